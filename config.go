@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
 	"github.com/troupe-go/troupe/internal/cluster/release"
@@ -317,7 +318,7 @@ func (c Config) checkRoles(problem func(format string, args ...any)) {
 	if c.MinMembers < 0 {
 		problem("MinMembers is %d: use 1 or more", c.MinMembers)
 	}
-	for _, role := range slices.Sorted(maps.Keys(c.MinMembersOf)) {
+	for _, role := range sorting.Keys(c.MinMembersOf) {
 		name("MinMembersOf", role)
 		if least := c.MinMembersOf[role]; least < 0 {
 			problem("MinMembersOf[%q] is %d: use 0 or more", role, least)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/agnivade/levenshtein"
 	"github.com/caarlos0/env/v11"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 const prefix = "TROUPE_"
@@ -47,7 +49,7 @@ func (s *settings) readEnvironment(environ []string) (unknown []error) {
 			known = append(known, f.Key)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(values)) {
+	for _, name := range sorting.Keys(values) {
 		switch pair := name + "=" + values[name]; {
 		case slices.Contains(known, name):
 			s.fromEnvironment[name] = values[name] != ""

@@ -17,6 +17,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/operations/accept"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
@@ -64,7 +65,7 @@ type server struct {
 	keyPair  *tls.Certificate // as it was at the start, or nil
 	http     http.Server
 	serving  sync.WaitGroup
-	unused   sync.Map // connections without a request yet, as keys
+	unused   syncmap.Map // connections without a request yet, as keys
 	sockets  upgraded.Set
 
 	healthPaths []string          // exempt from the limits

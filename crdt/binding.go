@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -22,7 +22,7 @@ type Binding[T any] struct {
 func Bind[T Value[T]]() (Binding[T], error) { return bind[T]() }
 
 // derived caches what depends only on a Go type.
-var derived sync.Map
+var derived syncmap.Map
 
 func memoize[R any](derive func() (R, error)) (R, error) {
 	r, ok := derived.Load((*R)(nil))

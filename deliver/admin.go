@@ -3,12 +3,12 @@ package deliver
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
@@ -32,7 +32,7 @@ func Backlogs(n *troupe.Node) (all []Backlog) {
 		return nil
 	}
 	status := service.Status()
-	for _, typ := range slices.Sorted(maps.Keys(status)) {
+	for _, typ := range sorting.Keys(status) {
 		st := status[typ]
 		b := Backlog{Type: typ, Pending: st.Pending, Oldest: st.Oldest.UTC(), Entity: st.Entity, DeadLetters: st.DeadLetters}
 		if st.Problem != nil {

@@ -16,12 +16,12 @@ import (
 	"context"
 	"fmt"
 	"reflect"
-	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
 	"github.com/troupe-go/troupe/shard"
@@ -148,7 +148,7 @@ func (t Type[M]) reminder(name string, s Schedule, m M) (store.Message, error) {
 type Inbox[M any] struct {
 	typ     Type[M]
 	queue   *inbox.Queue
-	replies sync.Map // reflect.Type of R to *wire.Value[R]
+	replies syncmap.Map // reflect.Type of R to *wire.Value[R]
 }
 
 // Open starts to deliver stored messages to the type's entities on this node.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // An Address is the host and port that a node advertises.
@@ -62,7 +63,7 @@ func (s Static) Validate() error {
 func (s Static) String() string { return "list " + strings.Join(s, ",") }
 
 func ordered(found []Address) []Address {
-	slices.SortFunc(found, Address.Compare)
+	sorting.Func(found, Address.Compare)
 	return slices.Compact(found)
 }
 

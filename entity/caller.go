@@ -10,13 +10,13 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -91,7 +91,7 @@ func nameOf(caller any) string {
 	return v.Interface().(Identity).CallerName()
 }
 
-var callerCodecs sync.Map // reflect.Type to *erased.Codec
+var callerCodecs syncmap.Map // reflect.Type to *erased.Codec
 
 func callerCodec(t erased.Type) (*erased.Codec, error) {
 	if codec, ok := callerCodecs.Load(t.Type); ok {

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
@@ -153,7 +154,7 @@ func (t *definition) schema() (text string, err error) {
 	if t.durable || t.settings.keepOnMove {
 		text, err = modelOf(t).Schema()
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.methods)) {
+	for _, name := range sorting.Keys(t.methods) {
 		text += t.methods[name].args.Schema() + t.methods[name].results.Schema()
 	}
 	for _, p := range t.pushes {

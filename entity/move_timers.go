@@ -1,11 +1,10 @@
 package entity
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // KeepTimers is [KeepOnMove] for a type whose timers and tickers follow too. Each keeps its argument, its caller and
@@ -61,7 +60,7 @@ func noteFired(all keptTimers, a *actor.Ctx[Message], m Message) {
 
 // packTimers sends the time left, because the clocks of two nodes may differ.
 func packTimers(all keptTimers) (moved []movedTimer) {
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	for _, name := range sorting.Keys(all) {
 		m := all[name].message
 		moved = append(moved, movedTimer{[]byte(name), max(time.Until(m.timer.due), 0), all[name].period, m.Method, m.argument(), m.Caller})
 	}

@@ -3,15 +3,15 @@ package entity
 import (
 	"context"
 	"log/slog"
-	"sync"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 )
 
 // A driftCheck warns if the state of an entity in a strict Sandbox differs from what it has stored. A nil check does nothing.
 type driftCheck struct {
-	idle sync.Map // the *incarnation by ID, unless it is handling a message or has failed in one
+	idle syncmap.Map // the *incarnation by ID, unless it is handling a message or has failed in one
 }
 
 // beforeMessage finds a change that was made between two messages, before the second would store it.

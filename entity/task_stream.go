@@ -2,9 +2,8 @@ package entity
 
 import (
 	"context"
-	"maps"
-	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -44,7 +43,7 @@ func (t taskStreams) open(r openRequest) (token int64, _ error) {
 	return control.Token, nil
 }
 
-func (t taskStreams) names() []string { return slices.Sorted(maps.Keys(t.Streams)) }
+func (t taskStreams) names() []string { return sorting.Keys(t.Streams) }
 
 func (t taskStreams) end() {
 	for _, name := range t.names() {

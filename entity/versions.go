@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
@@ -131,12 +131,12 @@ func namesOf(method string, all []version) []string {
 		if target, isAlias := v.Aliases[method]; isAlias {
 			same, names = target, append(names, target)
 		}
-		for _, alias := range slices.Sorted(maps.Keys(v.Aliases)) {
+		for _, alias := range sorting.Keys(v.Aliases) {
 			if v.Aliases[alias] == same {
 				names = append(names, alias)
 			}
 		}
 	}
-	slices.Sort(names)
+	sorting.Ascending(names)
 	return slices.Compact(names)
 }

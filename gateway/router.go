@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -10,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A route is one verb of a path.
@@ -146,7 +147,7 @@ func (x *exchange) findRoute() error {
 		}
 		x.route = p.routes[verb]
 		if x.route == nil {
-			return x.wrongVerb(slices.Sorted(maps.Keys(p.routes))...)
+			return x.wrongVerb(sorting.Keys(p.routes)...)
 		}
 		x.r.Pattern = x.route.pattern // as http.ServeMux does; tracing middleware names its span by it
 		return x.identify(values)

@@ -1,8 +1,7 @@
 package gateway
 
 import (
-	"maps"
-	"slices"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // frames returns the schemas of the calls, views and pushes. Each group of them passes through wrap.
@@ -68,7 +67,7 @@ func addSocketSchemas(schemas object, c *components, routes []*route, ids map[*r
 func objectWith(properties object) object {
 	schema := object{"type": "object", "properties": properties, "additionalProperties": false}
 	if len(properties) > 0 {
-		schema["required"] = slices.Sorted(maps.Keys(properties))
+		schema["required"] = sorting.Keys(properties)
 	}
 	return schema
 }

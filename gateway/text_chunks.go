@@ -4,10 +4,10 @@ import (
 	"context"
 	"maps"
 	"reflect"
-	"slices"
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 )
 
@@ -59,7 +59,7 @@ func (read chunkReader) wholeCharacters(chunk reflect.Type) chunkReader {
 			more = yield(c, err) && err == nil
 			return more
 		})
-		for _, step := range slices.Sorted(maps.Keys(pending)) { // these are never completed
+		for _, step := range sorting.Keys(pending) { // these are never completed
 			if more && pending[step] != "" {
 				text := reflect.New(chunk)
 				text.Elem().SetString(pending[step])

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/discover"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Pods finds nodes by pod label. It implements [discover.Registry].
@@ -60,7 +61,7 @@ func (p *Pods) Find(ctx context.Context) ([]discover.Address, error) {
 		}
 		found = append(found, a)
 	}
-	slices.SortFunc(found, discover.Address.Compare)
+	sorting.Func(found, discover.Address.Compare)
 	return slices.Compact(found), nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
@@ -109,7 +110,7 @@ func (l *auditLog) save(ctx context.Context) error {
 			return err
 		}
 		all = append(slices.DeleteFunc(all, func(a action) bool { return a.Node == l.node.ID().UID }), own...)
-		slices.SortStableFunc(all, func(a, b action) int { return a.Latest.Compare(b.Latest) })
+		sorting.Stable(all, func(a, b action) int { return a.Latest.Compare(b.Latest) })
 		err = checkpoint.Save(auditJob.Begin(ctx, l.node), last(slices.DeleteFunc(all, action.expired), maxActions))
 		if err == nil {
 			l.mu.Lock()

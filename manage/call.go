@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net/http"
 	"reflect"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
 	"github.com/troupe-go/troupe/workflow"
@@ -154,7 +154,7 @@ func findMethod(n *troupe.Node, typeName, name string) (*console.Type, console.M
 	}
 	m, declared := typ.Methods[name]
 	if !declared {
-		names := slices.DeleteFunc(slices.Sorted(maps.Keys(typ.Methods)), func(name string) bool { return typ.Methods[name].Argument == nil })
+		names := slices.DeleteFunc(sorting.Keys(typ.Methods), func(name string) bool { return typ.Methods[name].Argument == nil })
 		return nil, m, fmt.Errorf("%s has no method %.80q; it has: %s", typeName, name, strings.Join(names, ", "))
 	} else if m.Argument == nil {
 		return nil, m, fmt.Errorf("%q takes the result of a task or a request, and cannot be called", name)

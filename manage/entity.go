@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/outage"
@@ -293,7 +294,7 @@ func queueWaits(region shard.Region, id string, view extension.Viewer) []troupe.
 	}
 	queue, total := mailboxes.QueueOf(id, view), 0
 	var parts []string
-	for _, method := range slices.SortedFunc(maps.Keys(queue), func(a, b string) int { return cmp.Or(queue[b]-queue[a], cmp.Compare(a, b)) }) {
+	for _, method := range sorting.Collect(maps.Keys(queue), func(a, b string) int { return cmp.Or(queue[b]-queue[a], cmp.Compare(a, b)) }) {
 		total += queue[method]
 		parts = append(parts, fmt.Sprintf("%d for %s", queue[method], method))
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
@@ -85,7 +86,7 @@ func (c *failureCount) count(ctx context.Context) (console.Failures, error) {
 		doc.Groups, doc.Partial = slices.AppendSeq(doc.Groups, maps.Values(t.groups)), doc.Partial || t.partial
 	}
 	rank := map[bool]int{true: 1} // ordinary outcomes go last, however many they are
-	slices.SortFunc(doc.Groups, func(a, b console.FailureGroup) int {
+	sorting.Func(doc.Groups, func(a, b console.FailureGroup) int {
 		return cmp.Or(rank[a.Rejected]-rank[b.Rejected], b.Runs-a.Runs, b.Latest.Compare(a.Latest), cmp.Compare(a.Cause, b.Cause))
 	})
 	if len(doc.Groups) > shownGroups {

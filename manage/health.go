@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/shard"
@@ -171,7 +171,7 @@ func degraded(troubles []shard.Trouble) (lines []string) {
 			lines = append(lines, fmt.Sprintf("degraded: entity type %s: %d more waits are overdue", name, n-fewTroubles))
 		}
 	}
-	slices.Sort(lines)
+	sorting.Ascending(lines)
 	return lines
 }
 
@@ -223,7 +223,7 @@ func (r *readiness) check(v *member.View, regions []shard.Region) health {
 			h.degraded = append(h.degraded, "degraded: entity type "+name+" has found no coordinator yet")
 		}
 	}
-	slices.Sort(h.degraded)
+	sorting.Ascending(h.degraded)
 	r.once = r.once || len(h.failed) == 0
 	return h
 }

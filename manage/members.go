@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Namer knows how addresses are shown: scheme://cluster@host:port. A
@@ -84,7 +85,7 @@ func memberOf(m member.Member, uri func(member.Address) string) Member {
 // rolesOf includes the data center, which is a role like any other to tools.
 func rolesOf(m member.Member) []string {
 	roles := append(slices.Clone(m.Roles), "dc-"+m.DataCenter)
-	slices.Sort(roles)
+	sorting.Ascending(roles)
 	return slices.Compact(roles)
 }
 
@@ -95,7 +96,7 @@ func observers(v *member.View, subject member.ID, uri func(member.Address) strin
 			ids = append(ids, o.Observer)
 		}
 	}
-	slices.SortFunc(ids, member.ID.Compare)
+	sorting.Func(ids, member.ID.Compare)
 	by := make([]string, 0, len(ids))
 	for _, id := range slices.Compact(ids) {
 		by = append(by, uri(id.Address))
@@ -107,7 +108,7 @@ func oldestPerRole(v *member.View, uri func(member.Address) string) map[string]s
 	up := slices.DeleteFunc(slices.Clone(v.Members), func(m member.Member) bool {
 		return m.Status != member.Up || m.DataCenter != v.DataCenter
 	})
-	slices.SortFunc(up, member.Member.CompareAge)
+	sorting.Func(up, member.Member.CompareAge)
 	oldest := make(map[string]string)
 	for _, m := range slices.Backward(up) { // the oldest is written last
 		for _, role := range rolesOf(m) {

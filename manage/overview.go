@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/exporters"
@@ -176,7 +177,7 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 	doc.Timeline = append(doc.Timeline, entriesOf(stored)...)
 	doc.BusyKeys = busiestKeys(doc.Limits, reports)
 	addOverrides(context.WithoutCancel(ctx), g.node, doc.Limits) // a silent member may have used up ctx
-	slices.SortStableFunc(doc.Timeline, func(a, b TimelineEntry) int { return a.At.Compare(b.At) })
+	sorting.Stable(doc.Timeline, func(a, b TimelineEntry) int { return a.At.Compare(b.At) })
 	doc.Timeline = last(doc.Timeline, maxTimeline)
 	return doc
 }

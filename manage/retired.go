@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -78,7 +79,7 @@ func (r *retiredWorkflows) join(ctx context.Context, name string) (*workflow.Man
 	if err := r.checkUndeclared(ctx, view, name); err != nil {
 		return nil, err
 	}
-	for _, m := range slices.SortedFunc(slices.Values(view.Members), troupe.Member.CompareAge) {
+	for _, m := range sorting.Collect(slices.Values(view.Members), troupe.Member.CompareAge) {
 		if m.Status != troupe.Up || m.CompareAge(self) > 0 {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
@@ -144,7 +145,7 @@ func withExecuting(stored []workflow.StepDetail, executing []workflow.StepInfo) 
 			all, known[s.Name] = append(all, workflow.StepDetail{StepInfo: s}), true
 		}
 	}
-	slices.SortStableFunc(all, func(a, b workflow.StepDetail) int { return a.Began.Compare(b.Began) })
+	sorting.Stable(all, func(a, b workflow.StepDetail) int { return a.Began.Compare(b.Began) })
 	return all, began
 }
 
@@ -168,7 +169,7 @@ func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (wa
 	}
 	steps, running := withExecuting(d.Steps, executing)
 	steps = slices.DeleteFunc(steps, func(s workflow.StepDetail) bool { return !s.Ended.IsZero() })
-	slices.SortStableFunc(steps, func(a, b workflow.StepDetail) int { return urgency(b.StepInfo) - urgency(a.StepInfo) })
+	sorting.Stable(steps, func(a, b workflow.StepDetail) int { return urgency(b.StepInfo) - urgency(a.StepInfo) })
 	for _, s := range steps[:min(len(steps), maxWaits)] {
 		waits = append(waits, stepWait(name, s.StepInfo, running[s.Name]))
 	}

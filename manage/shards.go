@@ -1,8 +1,7 @@
 package manage
 
 import (
-	"slices"
-
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -30,7 +29,7 @@ func ShardTypesOf(regions []shard.Region) ShardTypes {
 	for _, r := range regions {
 		doc.EntityTypeKeys = append(doc.EntityTypeKeys, r.TypeName())
 	}
-	slices.Sort(doc.EntityTypeKeys)
+	sorting.Ascending(doc.EntityTypeKeys)
 	return doc
 }
 

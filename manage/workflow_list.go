@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
@@ -120,7 +121,7 @@ func (wr workflowRoutes) count(r *http.Request) (any, error) {
 	for _, m := range workflow.Managers(wr.node) {
 		all[m.Name()], joined[m.Name()] = true, !slices.Contains(retired, m.Name())
 	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	for _, name := range sorting.Keys(all) {
 		scan := runScan{lister: listing.Of(wr.node, name), counting: true}
 		counts, err := scan.countAll(r.Context())
 		if err != nil {

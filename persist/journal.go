@@ -4,8 +4,8 @@ import (
 	"context"
 	"iter"
 	"log/slog"
-	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -23,7 +23,7 @@ type Node interface {
 type Journal[S any] struct {
 	core    *engine.Journal
 	codec   wire.Codec
-	replies sync.Map // reflect.Type of R to *wire.Value[R]
+	replies syncmap.Map // reflect.Type of R to *wire.Value[R]
 }
 
 // Open validates a model and connects it to the node's store. Call it once for each node.

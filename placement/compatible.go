@@ -3,9 +3,9 @@ package placement
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Compatible is the assignment of Effect Cluster 4, a variant of consistent hashing with bounded
@@ -75,7 +75,7 @@ func (d *deal) nearestFirst(homes []member.Address, servers []server) (left []in
 		server, distance := d.line.nearest(shardPosition(shard))
 		pairs[shard] = pair{distance: distance, shard: shard, server: server}
 	}
-	slices.SortFunc(pairs, func(a, b pair) int {
+	sorting.Func(pairs, func(a, b pair) int {
 		return cmp.Or(cmp.Compare(a.distance, b.distance), cmp.Compare(a.shard, b.shard))
 	})
 	for _, p := range pairs {
@@ -86,7 +86,7 @@ func (d *deal) nearestFirst(homes []member.Address, servers []server) (left []in
 		d.take(p.server)
 		homes[p.shard] = servers[p.server].address
 	}
-	slices.Sort(left)
+	sorting.Ascending(left)
 	return left
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // ringPoints is how often each region's node is on the ring.
@@ -64,5 +65,5 @@ func (c ConsistentHashing) ring(regions []Region) ring {
 }
 
 func byAddress(regions []Region) []Region {
-	return slices.SortedFunc(slices.Values(regions), func(a, b Region) int { return a.ID.Compare(b.ID) })
+	return sorting.Collect(slices.Values(regions), func(a, b Region) int { return a.ID.Compare(b.ID) })
 }

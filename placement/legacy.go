@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // LeastShardsLegacy is the older algorithm of the JVM's sharding: a few shards
@@ -50,6 +51,6 @@ func (l LeastShardsLegacy) Rebalance(s State, inProgress []string) []string {
 	if n <= 0 {
 		return nil
 	}
-	slices.Sort(most)
+	sorting.Ascending(most)
 	return most[:n]
 }

@@ -3,6 +3,8 @@ package placement
 import (
 	"cmp"
 	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // linePoints is how often a runner of weight 1 is on the line.
@@ -24,7 +26,7 @@ func newLine(servers []server) line {
 			l = append(l, point{at: effectSum(effectAdd(effectNumber(effectStart, n), s.key+":")), node: i})
 		}
 	}
-	slices.SortFunc(l, func(a, b point) int {
+	sorting.Func(l, func(a, b point) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.node, b.node))
 	})
 	return l

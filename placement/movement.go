@@ -2,9 +2,9 @@ package placement
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // LeastMovement is the default ring assignment. It balances by weight and moves no shard between
@@ -94,7 +94,7 @@ func (m marks) keep(homes, holders []member.Address, servers []server, room []in
 	}
 	for i, bids := range held {
 		if len(bids) > room[i] {
-			slices.SortFunc(bids, bid.compare)
+			sorting.Func(bids, bid.compare)
 			bids = bids[:room[i]]
 		}
 		for _, b := range bids {
@@ -152,7 +152,7 @@ func (m *market) round(pool []int) (next []int) {
 		if len(m.bids[i]) < n {
 			continue
 		}
-		slices.SortFunc(m.bids[i], bid.compare)
+		sorting.Func(m.bids[i], bid.compare)
 		for _, b := range m.bids[i][n:] {
 			next = append(next, b.shard)
 		}

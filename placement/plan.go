@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Plan previews the moves that a cluster change would cause; see [PlanChange] and [PlanRing]. It
@@ -154,7 +155,7 @@ func nodePlans(before, after []member.Address, joins, leaves func(member.Address
 	for _, a := range nodes {
 		plans = append(plans, NodePlan{Address: a, Joins: joins(a), Leaves: leaves(a)})
 	}
-	slices.SortFunc(plans, func(a, b NodePlan) int { return a.Address.Compare(b.Address) })
+	sorting.Func(plans, func(a, b NodePlan) int { return a.Address.Compare(b.Address) })
 	plans = slices.CompactFunc(plans, func(a, b NodePlan) bool { return a.Address == b.Address })
 	for i := range plans {
 		counts[plans[i].Address] = &plans[i]

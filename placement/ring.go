@@ -5,6 +5,8 @@ import (
 	"math/bits"
 	"slices"
 	"unicode/utf16"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A ring maps keys to nodes so that few keys move when nodes come and go
@@ -29,7 +31,7 @@ func newRing(nodes []string, factor int) ring {
 			points = append(points, point{at: ringPosition(h, r), node: i})
 		}
 	}
-	slices.SortFunc(points, func(a, b point) int {
+	sorting.Func(points, func(a, b point) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(b.node, a.node))
 	})
 	points = slices.CompactFunc(points, func(a, b point) bool { return a.at == b.at })

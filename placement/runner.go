@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // An Assigner maps a group's shards to runners. Every node calls it with the runner and lock
@@ -100,7 +101,7 @@ func (g Group) servers(runners []Runner) []server {
 			})
 		}
 	}
-	slices.SortFunc(servers, func(a, b server) int {
+	sorting.Func(servers, func(a, b server) int {
 		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.weight, b.weight), cmp.Compare(a.version, b.version))
 	})
 	return slices.CompactFunc(servers, func(a, b server) bool { return a.key == b.key })

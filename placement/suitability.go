@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A candidate is a region together with what its member tells about it.
@@ -64,7 +65,7 @@ func going(s member.Status) bool {
 // ranked are the candidates, the most suitable first.
 func (s State) ranked() []candidate {
 	cs := slices.Collect(s.candidates())
-	slices.SortStableFunc(cs, candidate.compare)
+	sorting.Stable(cs, candidate.compare)
 	return cs
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -194,7 +195,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 	for _, s := range m.statuses {
 		statuses[s.Name] = s
 	}
-	for _, name := range slices.Sorted(maps.Keys(statuses)) {
+	for _, name := range sorting.Keys(statuses) {
 		if w, waiting := m.waitOf(name, statuses[name]); waiting {
 			waits = append(waits, w)
 		}
@@ -229,7 +230,7 @@ func (m *monitor) waitOf(name string, s Status) (_ troupe.Wait, waiting bool) {
 }
 
 func (m *monitor) failingWorkers(name string) []workerID {
-	all := slices.SortedFunc(maps.Keys(m.failures), func(a, b workerID) int { return a.index - b.index })
+	all := sorting.Collect(maps.Keys(m.failures), func(a, b workerID) int { return a.index - b.index })
 	return slices.DeleteFunc(all, func(w workerID) bool { return w.projection != name })
 }
 

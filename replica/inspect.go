@@ -7,6 +7,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 )
 
@@ -48,7 +49,7 @@ func Keys(n *troupe.Node, after string, limit int) []KeyInfo {
 	}
 	var first []*replicator.Entry
 	trim := func() {
-		slices.SortFunc(first, func(a, b *replicator.Entry) int { return cmp.Compare(a.Key, b.Key) })
+		sorting.Func(first, func(a, b *replicator.Entry) int { return cmp.Compare(a.Key, b.Key) })
 		first = first[:min(len(first), limit)]
 	}
 	for i := range 256 {

@@ -12,6 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
@@ -31,7 +32,7 @@ type service struct {
 	node     *troupe.Node
 	ctx      context.Context // ends with the node
 	wake     chan struct{}
-	absent   sync.Map // IDs that NoPort has reported since the last tick
+	absent   syncmap.Map // IDs that NoPort has reported since the last tick
 	edits    keyLocks
 	storage  *storage
 	drops    drops.Counter[string]

@@ -8,10 +8,10 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
@@ -36,7 +36,7 @@ type storage struct {
 	active atomic.Bool // a durable key has been opened
 	rescan chan struct{}
 	clock  atomic.Uint64 // orders calls of save and the snapshots that they write
-	saving sync.Map      // key → time.Time at which its save began
+	saving syncmap.Map   // key → time.Time at which its save began
 }
 
 func (st *storage) activate() {

@@ -2,9 +2,10 @@ package sbr
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // sum puts the splits of one size together that end alike, and says what tells
@@ -70,7 +71,7 @@ func (w *splitter) byNumber(row Split, splits []split, k int, left []int) []Spli
 			rows = append(rows, r)
 		}
 	}
-	for _, n := range slices.Sorted(maps.Keys(parts)) {
+	for _, n := range sorting.Keys(parts) {
 		sub := w.sum(row, parts[n], left)
 		if !slices.Equal(sub, last) {
 			flush()

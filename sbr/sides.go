@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // sides is a situation as the rules look at it: who is here, who is there, and
@@ -130,7 +131,7 @@ func ends(observations []member.Observation) (observers, subjects []member.ID) {
 
 func sorted(ids []member.ID) []member.ID {
 	ids = slices.Clone(ids)
-	slices.SortFunc(ids, member.ID.Compare)
+	sorting.Func(ids, member.ID.Compare)
 	return slices.Compact(ids)
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // An Outlook tells which side would survive each split of a cluster into two
@@ -148,7 +149,7 @@ func newSplitter(strategy Strategy, members []member.Member) *splitter {
 			w.others++
 		}
 	}
-	slices.SortFunc(w.members, func(a, b member.Member) int { return a.ID.Compare(b.ID) })
+	sorting.Func(w.members, func(a, b member.Member) int { return a.ID.Compare(b.ID) })
 	w.pivots(first, staying)
 	rest := []kind{{counted: true, name: "up"}, {counted: true, name: "leaving"}, {name: "joining"}}
 	for _, m := range w.members {

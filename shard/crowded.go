@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 const (
@@ -73,7 +73,7 @@ func (all *expiries) crowded(now time.Time) map[string]expiredCalls {
 // next by a type assertion.
 func (m *monitor) Crowded() (waits []troupe.Wait) {
 	found := m.expiries.crowded(time.Now())
-	for _, id := range slices.Sorted(maps.Keys(found)) {
+	for _, id := range sorting.Keys(found) {
 		cell := m.busyCell(id)
 		if cell == nil { // it has caught up
 			continue

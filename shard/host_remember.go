@@ -3,11 +3,10 @@ package shard
 import (
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/placement"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/remember"
@@ -254,7 +253,7 @@ func newAlways(t config) always {
 // shards are those that have to have a home, by number.
 func (in always) shards() []string {
 	var names []string
-	for _, n := range slices.Sorted(maps.Keys(in)) {
+	for _, n := range sorting.Keys(in) {
 		names = append(names, placement.ShardText(n))
 	}
 	return names

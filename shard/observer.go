@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"hash/crc32"
-	"sync"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -54,8 +54,8 @@ func (t *tag) Carried() (m observe.Metadata, durable bool) {
 // metadata.
 type tagPort struct {
 	port    port
-	without sync.Map // set of troupe.ID
-	last    sync.Map // tagStream to announcedTag
+	without syncmap.Map // set of troupe.ID
+	last    syncmap.Map // tagStream to announcedTag
 }
 
 type tagStream struct {

@@ -2,11 +2,10 @@ package shard
 
 import (
 	"log/slog"
-	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 )
 
@@ -73,7 +72,7 @@ func (h *host) releaseInOrder(o *window.Order[message], now time.Time) {
 // unordered empties what waits when the shard ends here: the next home puts it in
 // order again.
 func (h *host) unordered() (all []message) {
-	for _, id := range slices.Sorted(maps.Keys(h.orders)) {
+	for _, id := range sorting.Keys(h.orders) {
 		for _, p := range h.orders[id].Take() {
 			p.inOrder = false
 			all = append(all, p)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"slices"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -14,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 )
 
@@ -132,7 +132,7 @@ func (k *refSink) LeastRecentlyUsed(yield func(id string, cell any) bool) {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b usedEntity) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	sorting.Func(all, func(a, b usedEntity) int { return cmp.Compare(a.lastUse, b.lastUse) })
 	for i, more := 0, true; more && i < len(all); i++ {
 		if k.MayPassivate(all[i].id) {
 			more = yield(all[i].id, all[i].cell)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Ring names what runners divide among themselves: the shards of one entity
@@ -118,7 +120,7 @@ func (l Latch) Take(seat Token, lasts bool, term uint64, claimed Epoch) (Latch, 
 // Seated builds the result of [Locks.Table] from raw rows. It is driver API.
 func Seated(seats []TakenSeat, locks []Lock) ([]TakenSeat, []Lock) {
 	seats = slices.DeleteFunc(seats, func(s TakenSeat) bool { return s.Left <= 0 })
-	slices.SortFunc(seats, func(a, b TakenSeat) int { return strings.Compare(a.Runner, b.Runner) })
+	sorting.Func(seats, func(a, b TakenSeat) int { return strings.Compare(a.Runner, b.Runner) })
 	runners := make(map[Token]string, len(seats))
 	for _, s := range seats {
 		runners[s.Token] = s.Runner
@@ -127,6 +129,6 @@ func Seated(seats []TakenSeat, locks []Lock) ([]TakenSeat, []Lock) {
 	for i := range locks {
 		locks[i].Runner = runners[locks[i].Token]
 	}
-	slices.SortFunc(locks, func(a, b Lock) int { return cmp.Compare(a.Shard, b.Shard) })
+	sorting.Func(locks, func(a, b Lock) int { return cmp.Compare(a.Shard, b.Shard) })
 	return seats, locks
 }

@@ -5,9 +5,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Memory is an in-process store for tests and demonstrations. It behaves like the databases but is
@@ -232,7 +233,7 @@ func (m *Memory) Lapsed(ctx context.Context, cluster string) ([]Runner, error) {
 			lapsed = append(lapsed, r.Runner)
 		}
 	}
-	slices.SortFunc(lapsed, func(a, b Runner) int { return cmp.Compare(a.Address, b.Address) })
+	sorting.Func(lapsed, func(a, b Runner) int { return cmp.Compare(a.Address, b.Address) })
 	return lapsed, nil
 }
 
@@ -257,7 +258,7 @@ func (c *founding) live(now time.Time) []LiveRunner {
 			live = append(live, l)
 		}
 	}
-	slices.SortFunc(live, func(a, b LiveRunner) int { return cmp.Compare(a.Address, b.Address) })
+	sorting.Func(live, func(a, b LiveRunner) int { return cmp.Compare(a.Address, b.Address) })
 	return live
 }
 

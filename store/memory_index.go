@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 var _ Indexer = (*Memory)(nil)
@@ -140,7 +142,7 @@ func (m *Memory) EntriesOf(ctx context.Context, r Ring, entities []string) ([][]
 				all[i] = append(all[i], IndexEntries{Index: e.Index, Keys: slices.Clone(e.Keys), Value: slices.Clone(e.Value), Unique: e.Unique})
 			}
 		}
-		slices.SortFunc(all[i], func(a, b IndexEntries) int { return cmp.Compare(a.Index, b.Index) })
+		sorting.Func(all[i], func(a, b IndexEntries) int { return cmp.Compare(a.Index, b.Index) })
 	}
 	return all, ended(ctx)
 }

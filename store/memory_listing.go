@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 var _ Purger = (*Memory)(nil)
@@ -16,7 +17,7 @@ func (j memoryJournal) entities(r Ring, after string, limit int) (page []Listed)
 			page = append(page, Listed{id.entity, s.head == s.snapshot.Origin})
 		}
 	}
-	slices.SortFunc(page, func(a, b Listed) int { return cmp.Compare(a.Key, b.Key) })
+	sorting.Func(page, func(a, b Listed) int { return cmp.Compare(a.Key, b.Key) })
 	return page[:min(limit, len(page))]
 }
 

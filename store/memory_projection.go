@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 var _ Projections = (*Memory)(nil)
@@ -38,7 +40,7 @@ func (j memoryJournal) prune(log shardLog, s Shard, selected func(ShardEvent) bo
 		}
 		return pruned
 	})
-	slices.SortFunc(log.retained, byPosition)
+	sorting.Func(log.retained, byPosition)
 	return log
 }
 
@@ -50,7 +52,7 @@ func (l shardLog) after(position int64, limit int) (page []ShardEvent) {
 		at := sort.Search(len(events), func(i int) bool { return events[i].Position > position })
 		page = append(page, events[at:min(at+limit, len(events))]...)
 	}
-	slices.SortFunc(page, byPosition)
+	sorting.Func(page, byPosition)
 	return page[:min(limit, len(page))]
 }
 
@@ -160,7 +162,7 @@ func (m *Memory) ListProjections(ctx context.Context, cluster string) (all []Pro
 		}
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b ProjectionState) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Func(all, func(a, b ProjectionState) int { return cmp.Compare(a.Name, b.Name) })
 	return all, ended(ctx)
 }
 

@@ -5,13 +5,15 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 var _ Reminders = (*Memory)(nil)
 
 // memoryPage returns copies of the first messages in an order.
 func memoryPage(all []*Message, limit int, order func(a, b *Message) int) (page []Message) {
-	slices.SortFunc(all, order)
+	sorting.Func(all, order)
 	for size := 0; len(page) < min(limit, len(all)) && size < PageBytes; {
 		m := *all[len(page)]
 		m.Data = bytes.Clone(m.Data)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
@@ -332,7 +332,7 @@ func (h *hub) publishAcknowledged(ctx context.Context, name string, body []byte,
 	delete(h.receipts, r.id)
 	*refused = r.refused
 	if len(r.missing) > 0 {
-		return r.Result, fmt.Errorf("%w: no acknowledgement from %v", ErrUnconfirmed, slices.SortedFunc(maps.Keys(r.missing), troupe.ID.Compare))
+		return r.Result, fmt.Errorf("%w: no acknowledgement from %v", ErrUnconfirmed, sorting.Collect(maps.Keys(r.missing), troupe.ID.Compare))
 	}
 	return r.Result, nil
 }

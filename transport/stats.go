@@ -1,11 +1,11 @@
 package transport
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Traffic counts frames and the bytes of their payloads. Sent means handed to
@@ -137,6 +137,6 @@ func byName(names []string, counts []atomic.Uint64) map[string]uint64 {
 
 // sortLinks puts a listing in the order of identities.
 func sortLinks(links []LinkStats) []LinkStats {
-	slices.SortFunc(links, func(a, b LinkStats) int { return a.Peer.Compare(b.Peer) })
+	sorting.Func(links, func(a, b LinkStats) int { return a.Peer.Compare(b.Peer) })
 	return links
 }

@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 )
@@ -26,8 +27,8 @@ type fleet struct {
 	verdict    *verdict
 	reach      func(phase, *process)
 	release    atomic.Pointer[setupFunc] // with which nodes start
-	starting   sync.Map                  // by store.Store: its *process
-	timers     sync.Map                  // by each entity that has started: the name of its last timer, or ""
+	starting   syncmap.Map               // by store.Store: its *process
+	timers     syncmap.Map               // by each entity that has started: the name of its last timer, or ""
 	loseAnswer atomic.Bool
 	exhaustion exhaustion
 	downtime   downtime

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 )
 
@@ -23,7 +23,7 @@ type process struct {
 	ctx      context.Context // ends with it
 	cancel   func()
 	hooks    observe.Simulation
-	entities sync.Map // of observe.Passivator
+	entities syncmap.Map // of observe.Passivator
 	handling atomic.Int64
 
 	// These are set before it is in its cluster.

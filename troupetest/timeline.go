@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 const (
@@ -79,7 +80,7 @@ func (l *timeline) summary() string {
 	rank := func(i int) int {
 		return distance[i] * [...]int{routine: 10, notable: 1, crucial: 0}[l.entries[i].weight]
 	}
-	slices.SortStableFunc(order, func(i, j int) int { return rank(i) - rank(j) })
+	sorting.Stable(order, func(i, j int) int { return rank(i) - rank(j) })
 	var text strings.Builder
 	next := 0
 	for _, i := range slices.Sorted(slices.Values(order[:min(len(order), maxShown)])) {

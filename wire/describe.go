@@ -5,13 +5,14 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // descriptions caches a *structure.Schema for each described.
-var descriptions sync.Map
+var descriptions syncmap.Map
 
 type described struct {
 	codec string
@@ -115,7 +116,7 @@ func (d describer) keyName(t reflect.Type) string {
 	for _, f := range key.Fields {
 		keys = append(keys, f.Key)
 	}
-	slices.Sort(keys)
+	sorting.Ascending(keys)
 	return "{" + strings.Join(keys, ", ") + "}"
 }
 

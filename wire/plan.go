@@ -14,6 +14,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A plan is the fast path of [CBOR] for one Go type. Types with their own marshaler, except times
@@ -170,7 +171,7 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 		p.omits = p.omits || omitEmpty
 		p.fields = append(p.fields, planField{key, f.Offset, inner, omitEmpty})
 	}
-	slices.SortFunc(p.fields, func(a, b planField) int { return bytes.Compare(a.key, b.key) })
+	sorting.Func(p.fields, func(a, b planField) int { return bytes.Compare(a.key, b.key) })
 	return p
 }
 

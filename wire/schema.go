@@ -3,11 +3,11 @@ package wire
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // schemaOf describes the entries in their order, and the structs that their
@@ -31,7 +31,7 @@ func schemaOf(entries []Entry) (string, error) {
 		}
 		b.WriteString(text)
 	}
-	for _, codec := range slices.Sorted(maps.Keys(s.codecs)) {
+	for _, codec := range sorting.Keys(s.codecs) {
 		b.WriteString(s.codecs[codec].String())
 	}
 	return b.String(), errors.Join(problems...)
@@ -113,7 +113,7 @@ func (ts *types) name(t reflect.Type, fields []string) string {
 
 func (ts *types) String() string {
 	var b strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(ts.sections)) {
+	for _, name := range sorting.Keys(ts.sections) {
 		b.WriteString(ts.sections[name])
 	}
 	return b.String()

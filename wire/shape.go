@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A structural codec works by reflection on Go types, by rules that are known
@@ -176,7 +177,7 @@ func (w *walk) structFields(t reflect.Type, where string) ([]string, error) {
 	if w.positional(t) {
 		return append([]string{"(without keys, in this order)"}, fields...), nil
 	}
-	slices.Sort(fields)
+	sorting.Ascending(fields)
 	return fields, nil
 }
 

@@ -4,15 +4,16 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // A timeNormalizer prepares the times in a value for RFC 3339, which both codecs write. That format
 // drops the seconds of a zone offset without adjusting the clock, which would change the instant.
 type timeNormalizer struct {
 	rules rules
-	paths sync.Map // reflect.Type to *timePath
+	paths syncmap.Map // reflect.Type to *timePath
 }
 
 // normalize returns v, or a copy of it if a time needs another zone.

@@ -26,6 +26,7 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Errors that a peer may see too.
@@ -113,7 +114,7 @@ func (p *protocol) init(of reflect.Type, entries []Entry) error {
 	if len(problems) > 0 {
 		return fmt.Errorf("wire: protocol of %v: %w", of, errors.Join(problems...))
 	}
-	schema, err := schemaOf(slices.SortedFunc(slices.Values(entries), func(a, b Entry) int { return cmp.Compare(a.name, b.name) }))
+	schema, err := schemaOf(sorting.Collect(slices.Values(entries), func(a, b Entry) int { return cmp.Compare(a.name, b.name) }))
 	if err != nil {
 		return fmt.Errorf("wire: protocol of %v: %w", of, err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -169,7 +170,7 @@ func stepsOf(steps map[string]*runlog.Step) (all []StepInfo) {
 	for _, s := range steps {
 		all = append(all, infoOf(s))
 	}
-	slices.SortFunc(all, StepInfo.compare)
+	sorting.Func(all, StepInfo.compare)
 	return all
 }
 
@@ -219,7 +220,7 @@ func describe(host *runentity.Host, id string, h *runlog.History) (Run, error) {
 			r.Pending = withLimited(r.Pending, w.Name, w.Limit, w.Since)
 		}
 	}
-	slices.SortFunc(r.Pending, StepInfo.compare)
+	sorting.Func(r.Pending, StepInfo.compare)
 	if latest := host.Listeners.Progress(h.Executions.Holder()); latest != nil {
 		r.Progress = latest
 	}
@@ -355,7 +356,7 @@ func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 		}
 		d.Steps = append(d.Steps, detail)
 	}
-	slices.SortStableFunc(d.Steps, func(a, b StepDetail) int {
+	sorting.Stable(d.Steps, func(a, b StepDetail) int {
 		return cmp.Or(a.Began.Compare(b.Began), h.Steps[a.Name].Last().Order-h.Steps[b.Name].Last().Order)
 	})
 	if e := h.Executions.Parked; e != nil && h.Steps[e.Step] == nil {
@@ -377,7 +378,7 @@ func (m *Manager) Executing(id string) (steps []StepInfo) {
 	for _, a := range joinedOf(m).Monitor.Running(joinedOf(m).Caller(id)) {
 		steps = append(steps, StepInfo{Name: a.Task, Kind: KindStep, Began: a.Since.UTC(), Failures: a.Number - 1})
 	}
-	slices.SortFunc(steps, StepInfo.compare)
+	sorting.Func(steps, StepInfo.compare)
 	return steps
 }
 

@@ -5,13 +5,12 @@ import (
 	"encoding/hex"
 	"fmt"
 	"iter"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/control"
 	"github.com/troupe-go/troupe/internal/workflows/function"
@@ -91,7 +90,7 @@ func (m *Manager) Sweeps(ctx context.Context, id string) (all []SweepInfo, _ err
 		return nil, err
 	}
 	codec := joinedOf(m).Type.CodecName()
-	for _, name := range slices.Sorted(maps.Keys(h.Sweeps)) {
+	for _, name := range sorting.Keys(h.Sweeps) {
 		s := h.Sweeps[name]
 		info := SweepInfo{Name: name, Taken: s.Taken, Succeeded: s.Succeeded, Failing: s.Failing, Failed: s.Failed, Skipped: s.Skipped}
 		for _, i := range s.Sorted() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -24,7 +25,7 @@ func types(o manage.Overview) (all []string) {
 			all = append(all, t.Name)
 		}
 	}
-	slices.Sort(all)
+	sorting.Ascending(all)
 	return slices.Compact(all)
 }
 
@@ -108,7 +109,7 @@ func shardsCommand(a *app) *cobra.Command {
 			}
 		}
 		if len(args) == 0 {
-			slices.SortStableFunc(counts, func(x, y count) int { return strings.Compare(x.Type, y.Type) })
+			sorting.Stable(counts, func(x, y count) int { return strings.Compare(x.Type, y.Type) })
 			return table(&a.terminal, counts, "TYPE NODE SHARDS ENTITIES", func(c count) []any { return []any{c.Type, c.Node, c.Shards, c.Entities} })
 		}
 		if !slices.Contains(types(o), args[0]) {

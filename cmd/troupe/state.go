@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/textfile"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
@@ -119,7 +120,7 @@ func commandForIDs(a *app, name, short string, do func(ctx context.Context, typ 
 		if len(ids) == 0 {
 			return fail(exitUsage, "name at least one ID, as an argument or in the file of --ids")
 		}
-		slices.Sort(ids)
+		sorting.Ascending(ids)
 		return do(ctx, args[0], slices.Compact(ids))
 	}, a.typeNames)
 	cmd.Flags().StringVar(&file, "ids", "", "`file` with one ID a line, plain or as a JSON string; - for standard input")
@@ -179,7 +180,7 @@ func refuseRows(ctx context.Context, a *app, typ, file string, lines []string) e
 		for _, at := range columnSeparator.FindAllStringIndex(line, maxColumns) { // the ID may contain a separator
 			columns = append(columns, line[:at[0]], line[at[1]:])
 		}
-		slices.Sort(columns)
+		sorting.Ascending(columns)
 		for _, id := range slices.Compact(columns) {
 			if id != "" && inUse(id) && !slices.Contains(lines, id) {
 				return notIDs(file, fmt.Sprintf("the line %.80q has several columns, or other text beside the ID %.80q", line, id))

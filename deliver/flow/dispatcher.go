@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 )
 
@@ -72,7 +73,7 @@ func (d *dispatcher) remove(i int) {
 		d.waiting = append(d.waiting, k.Item)
 		d.redelivered++
 	}
-	slices.SortFunc(d.waiting, func(a, b item) int { return cmp.Compare(a.seq, b.seq) })
+	sorting.Func(d.waiting, func(a, b item) int { return cmp.Compare(a.seq, b.seq) })
 	d.sessions = slices.Delete(d.sessions, i, i+1)
 }
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -28,7 +28,7 @@ type cleanupCursor struct {
 }
 
 // cleanupCursors has that of each type's retained events. The zero Ring stands for all results.
-type cleanupCursors struct{ byRing sync.Map }
+type cleanupCursors struct{ byRing syncmap.Map }
 
 // resume returns the cursor for the next batch.
 func (all *cleanupCursors) resume(ctx context.Context, db store.Vacuumed, r store.Ring) cleanupCursor {

@@ -5,11 +5,11 @@ import (
 	"cmp"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/seldom"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Counter counts by reason. The zero value is ready for concurrent use.
@@ -65,7 +65,7 @@ func (l *Log) Flush() {
 		rest[k.(line)] = more
 	}
 	order := func(a, b line) int { return cmp.Or(cmp.Compare(a.reason, b.reason), cmp.Compare(a.msg, b.msg)) }
-	for _, k := range slices.SortedFunc(maps.Keys(rest), order) {
+	for _, k := range sorting.Collect(maps.Keys(rest), order) {
 		k.write(l.log, rest[k])
 	}
 }

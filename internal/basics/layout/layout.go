@@ -3,15 +3,16 @@ package layout
 
 import (
 	"reflect"
-	"sync"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // A Cache holds one T for each Go type. The zero value is ready for concurrent use.
 type Cache[T any] struct {
 	recent [256]atomic.Pointer[entry[T]] // indexed by a hash of the type's address
-	all    sync.Map                      // reflect.Type to *entry[T]
+	all    syncmap.Map                   // reflect.Type to *entry[T]
 }
 
 type entry[T any] struct {

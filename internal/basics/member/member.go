@@ -12,6 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Status is where a member stands in its life. A member goes from Joining
@@ -91,6 +93,6 @@ func OldestFirst(members []Member) ([]Member, error) {
 		}
 	}
 	sorted := slices.Clone(members)
-	slices.SortFunc(sorted, Member.CompareAge)
+	sorting.Func(sorted, Member.CompareAge)
 	return sorted, nil
 }

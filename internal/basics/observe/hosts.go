@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // WaitHost is the kind of the wait of entity types for a node that does not answer.
@@ -56,7 +57,7 @@ func (p *Placements) Waits(now time.Time, view *member.View, late []member.ID) (
 			hosts[peer.ID].add(now, placement, peer)
 		}
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(hosts), member.ID.Compare) {
+	for _, id := range sorting.Collect(maps.Keys(hosts), member.ID.Compare) {
 		waits = append(waits, hosts[id].wait(id))
 	}
 	return waits

@@ -1,15 +1,16 @@
 package observe
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // Jobs measures the background jobs of a node.
 type Jobs struct {
 	CallOnly bool // the node only calls; it is set before any job runs
-	meters   sync.Map
+	meters   syncmap.Map
 }
 
 // A JobMeter counts the queries of one job, for all types.

@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // The kinds of waits that a Journal reports.
@@ -79,7 +78,7 @@ func (j *Journal) AllBlocked() (all []BlockedCommit) {
 // Blocked returns the oldest overdue commits, and how many it has left out.
 func (j *Journal) Blocked() (oldest []BlockedCommit, more int) {
 	oldest = j.AllBlocked()
-	slices.SortFunc(oldest, func(a, b BlockedCommit) int { return a.Since.Compare(b.Since) })
+	sorting.Func(oldest, func(a, b BlockedCommit) int { return a.Since.Compare(b.Since) })
 	n := min(len(oldest), maxBlocked)
 	return oldest[:n], len(oldest) - n
 }
@@ -134,7 +133,7 @@ func (j *Journal) Waits() (waits []member.Wait) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, reaction := range slices.Sorted(maps.Keys(j.rewound)) {
+	for _, reaction := range sorting.Keys(j.rewound) {
 		if w := j.rewound[reaction]; time.Now().Before(w.Until) {
 			waits = append(waits, w)
 		}

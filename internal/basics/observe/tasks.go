@@ -1,11 +1,11 @@
 package observe
 
 import (
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // WaitRunning is documented in package entity.
@@ -59,7 +59,7 @@ func (t *Tasks) Read() (all []TaskStats) {
 	for _, source := range t.Sources() {
 		all = append(all, source.Stats())
 	}
-	slices.SortFunc(all, func(a, b TaskStats) int { return strings.Compare(a.Name, b.Name) })
+	sorting.Func(all, func(a, b TaskStats) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 

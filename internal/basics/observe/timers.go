@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // maxTimerNames bounds the names that a node knows, since they may contain IDs.
@@ -12,7 +14,7 @@ const maxTimerNames = 1000
 
 // Timers warns once for each name of an application's timers that passivation ends.
 type Timers struct {
-	warnings sync.Map // by type and name: a func()
+	warnings syncmap.Map // by type and name: a func()
 	names    atomic.Int64
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Declaration is what other versions of a program depend on in an entity type.
@@ -82,7 +84,7 @@ func (d Declaration) Hidden() (fields []string) {
 	for _, s := range all {
 		fields = append(fields, s.Hidden()...)
 	}
-	slices.Sort(fields)
+	sorting.Ascending(fields)
 	return slices.Compact(fields)
 }
 
@@ -168,7 +170,7 @@ func (s Summary) Breaks(old Summary) (breaks []string) {
 
 // changedPointers reports the fields whose stored absence has another meaning now.
 func (s Summary) changedPointers(old Summary) (breaks []string) {
-	for _, field := range slices.Sorted(maps.Keys(old.Absent)) {
+	for _, field := range sorting.Keys(old.Absent) {
 		isPointer, exists := s.isPointer[fold(field)]
 		switch was := old.Absent[field]; {
 		case !exists || was == s.Absent[field]:
@@ -183,7 +185,7 @@ func (s Summary) changedPointers(old Summary) (breaks []string) {
 
 // changedIndexes reports any change of a value, because even a new field would stay unset in the stored entries.
 func changedIndexes(old, current map[string]map[string]string) (breaks []string) {
-	for _, name := range slices.Sorted(maps.Keys(old)) {
+	for _, name := range sorting.Keys(old) {
 		if value, declared := current[name]; declared && !maps.Equal(value, old[name]) {
 			breaks = append(breaks, fmt.Sprintf("the value of index %q has changed, and its stored entries have not: give the index a new name", name))
 		}
@@ -193,7 +195,7 @@ func changedIndexes(old, current map[string]map[string]string) (breaks []string)
 
 // compare checks the values of one role. With empty advice for that, a missing one is not reported.
 func compare(role string, old, current map[string]map[string]string, ifMissing, ifChanged string) (breaks []string) {
-	for _, name := range slices.Sorted(maps.Keys(old)) {
+	for _, name := range sorting.Keys(old) {
 		if current[name] == nil {
 			if ifMissing != "" {
 				breaks = append(breaks, fmt.Sprintf("%s %q is gone: %s", role, name, ifMissing))
@@ -201,13 +203,13 @@ func compare(role string, old, current map[string]map[string]string, ifMissing, 
 			continue
 		}
 		folded := map[string]string{}
-		for _, path := range slices.Sorted(maps.Keys(current[name])) {
+		for _, path := range sorting.Keys(current[name]) {
 			if old[name][path] == "" {
 				folded[fold(path)] = current[name][path]
 			}
 		}
 		var reported []string // what lies below these needs no line of its own
-		for _, path := range slices.Sorted(maps.Keys(old[name])) {
+		for _, path := range sorting.Keys(old[name]) {
 			was, is := old[name][path], current[name][path]
 			if is == "" {
 				is = folded[fold(path)]

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // The option omitempty leaves out a list or map without items, which then decodes as nil. An argument
@@ -98,7 +99,7 @@ func (b finderBuilder) entries(items []item) []byte {
 	if items == nil {
 		return nil
 	}
-	slices.SortFunc(items, func(a, b item) int { return bytes.Compare(a.key, b.key) })
+	sorting.Func(items, func(a, b item) int { return bytes.Compare(a.key, b.key) })
 	return b.codec.join(items, true, 0)
 }
 

@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Schema describes the encoding of one Go type. It is immutable. Its JSON form is stored.
@@ -96,7 +98,7 @@ func (s *Schema) Hidden() (fields []string) {
 			fields = append(fields, t.Name+"."+name)
 		}
 	}
-	slices.Sort(fields)
+	sorting.Ascending(fields)
 	return slices.Compact(fields)
 }
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // An item is an encoded element of a list, or an entry of a map or struct.
@@ -163,7 +164,7 @@ func (c Codec) encodeKey(key string, asInt bool) []byte {
 // order puts fields, given in the order of their declaration, in the order of the encoder.
 func (c Codec) order(fields []item) []item {
 	if c == CBOR {
-		slices.SortFunc(fields, func(a, b item) int { return bytes.Compare(a.key, b.key) })
+		sorting.Func(fields, func(a, b item) int { return bytes.Compare(a.key, b.key) })
 	}
 	return fields
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Summary is what one node concludes from a state; the difference between two
@@ -138,7 +139,7 @@ func (s Summary) leaderEvents(old Summary) []Event {
 		events = append(events, LeaderChanged{s.leader})
 	}
 	roles := slices.Concat(s.roles(), old.roles())
-	slices.Sort(roles)
+	sorting.Ascending(roles)
 	for _, role := range slices.Compact(roles) {
 		if now := s.roleLeader(role); now != old.roleLeader(role) {
 			events = append(events, RoleLeaderChanged{role, now})

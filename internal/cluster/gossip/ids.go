@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // ids is a set of nodes: sorted, without repeats, never changed in place.
@@ -59,6 +60,6 @@ func (s ids) union(o ids) ids {
 
 // setOf sorts a list into a set; the list is the set's from then on.
 func setOf(list []member.ID) ids {
-	slices.SortFunc(list, member.ID.Compare)
+	sorting.Func(list, member.ID.Compare)
 	return slices.Compact(list)
 }

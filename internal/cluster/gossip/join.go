@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // joining is how this node gets in.
@@ -213,7 +214,7 @@ func (m *Machine) newClusterID() member.ClusterID { return member.ClusterID(m.cf
 
 func newMember(j Join) member.Member {
 	roles := slices.Clone(j.Roles)
-	slices.Sort(roles)
+	sorting.Ascending(roles)
 	return member.Member{
 		ID: j.Node, Status: member.Joining, UpNumber: member.NeverUp,
 		Roles: slices.Compact(roles), DataCenter: j.DataCenter, AppVersion: j.AppVersion, Release: j.Release,

@@ -1,10 +1,10 @@
 package gossip
 
 import (
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // leaderTick runs the duties of the leader, should this node be it, and what
@@ -161,7 +161,7 @@ func (m *Machine) forgetOldTombstones(s *State) *State {
 	for _, t := range s.Tombstones {
 		times = append(times, t.Removed)
 	}
-	slices.Sort(times)
+	sorting.Ascending(times)
 	return s.PruneTombstones(times[len(times)-maxTombstones-1])
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Packed is a [State] as it travels: every node and every string is in a table
@@ -190,7 +191,7 @@ func stringsOf(s *State) []string {
 		}
 		all = append(append(all, m.Roles...), m.DataCenter, m.AppVersion)
 	}
-	slices.Sort(all)
+	sorting.Ascending(all)
 	return slices.Compact(all)
 }
 

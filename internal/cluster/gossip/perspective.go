@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Perspective is a state as one node looks at it: convergence, leadership and
@@ -198,7 +199,7 @@ func (p Perspective) UnreachableDataCenters() []string {
 			}
 		}
 	}
-	slices.Sort(names)
+	sorting.Ascending(names)
 	return slices.Compact(names)
 }
 
@@ -226,7 +227,7 @@ func (p Perspective) oldest(dc string, n int) []member.Member {
 			all = append(all, m)
 		}
 	}
-	slices.SortFunc(all, member.Member.CompareAge)
+	sorting.Func(all, member.Member.CompareAge)
 	return all[:min(n, len(all))]
 }
 
@@ -250,7 +251,7 @@ func (p Perspective) dataCenters() []string {
 			names = append(names, m.DataCenter)
 		}
 	}
-	slices.Sort(names)
+	sorting.Ascending(names)
 	return slices.Compact(names)
 }
 
@@ -262,6 +263,6 @@ func (p Perspective) roles() []string {
 			names = append(names, m.Roles...)
 		}
 	}
-	slices.Sort(names)
+	sorting.Ascending(names)
 	return slices.Compact(names)
 }

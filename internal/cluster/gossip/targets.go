@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // DifferentViewProbability is the probability p of preferring targets that have
@@ -93,7 +94,7 @@ func (p Perspective) ExitingTargets(exiting []member.ID) []member.ID {
 	if len(exiting) == 0 {
 		return nil
 	}
-	slices.Sort(roles)
+	sorting.Ascending(roles)
 	var targets []member.ID
 	byAge := p.oldest(p.DataCenter, len(p.Members))
 	for _, role := range slices.Compact(append([]string{""}, roles...)) {

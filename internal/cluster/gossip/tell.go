@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // tell publishes what has changed in this Step and acts on it: the ring of
@@ -64,7 +65,7 @@ func (m *Machine) departedLately(events []Event) []member.Departure {
 }
 
 func sortedDepartures(departed []member.Departure) []member.Departure {
-	return slices.SortedFunc(slices.Values(departed), func(a, b member.Departure) int { return a.Compare(b.ID) })
+	return sorting.Collect(slices.Values(departed), func(a, b member.Departure) int { return a.Compare(b.ID) })
 }
 
 func (m *Machine) followRing(events []Event) {

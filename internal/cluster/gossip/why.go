@@ -2,12 +2,12 @@ package gossip
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Joins tells what keeps this node from becoming a member, or members from
@@ -140,7 +140,7 @@ func (m *Machine) missing(p Perspective) []string {
 			missing = append(missing, fmt.Sprintf("role %s needs %d members, and there are %d", role, required, n))
 		}
 	}
-	slices.Sort(missing)
+	sorting.Ascending(missing)
 	return missing
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
@@ -74,8 +75,8 @@ func (k *crashes) cutOffIn(v *member.View, silent []member.ID) time.Time {
 // lostMost tells whether a majority is lost, and when the last one of it was heard,
 // with as many of those who may vote as make that the earliest.
 func lostMost(voters int, lost, maybe []time.Time) (at time.Time, ok bool) {
-	slices.SortFunc(lost, time.Time.Compare)
-	slices.SortFunc(maybe, time.Time.Compare)
+	sorting.Func(lost, time.Time.Compare)
+	sorting.Func(maybe, time.Time.Compare)
 	for i := range len(maybe) + 1 {
 		need := majority(voters + i)
 		if need < 2 || len(lost)+i < need {
@@ -140,7 +141,7 @@ func (k *crashes) missedBy(observations []member.Observation) []member.ID {
 			all = append(all, o.Subject)
 		}
 	}
-	slices.SortFunc(all, member.ID.Compare)
+	sorting.Func(all, member.ID.Compare)
 	return slices.Compact(all)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
@@ -178,7 +179,7 @@ func (h *history) mistakes(now time.Time) []member.Wait {
 		}
 		waits = append(waits, member.Wait{What: m.what, Why: m.text, Since: m.since, On: []member.Holdup{{Node: m.from, Why: "was heard last at " + clock(m.last)}}, Act: act})
 	}
-	slices.SortStableFunc(waits, func(a, b member.Wait) int { return cmp.Or(cmp.Compare(a.What, b.What), a.Since.Compare(b.Since)) })
+	sorting.Stable(waits, func(a, b member.Wait) int { return cmp.Or(cmp.Compare(a.What, b.What), a.Since.Compare(b.Since)) })
 	return waits
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Ring arranges nodes by a hash of their incarnation and lets each watch the
@@ -104,6 +105,6 @@ func (r *Ring) Receivers(sender member.ID) []member.ID {
 			break
 		}
 	}
-	slices.SortFunc(to, member.ID.Compare)
+	sorting.Func(to, member.ID.Compare)
 	return to
 }

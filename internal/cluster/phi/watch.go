@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Watch is one node's share of the mutual watching: whom it sends heartbeats
@@ -80,7 +81,7 @@ func (w *Watch) Receivers() []member.ID {
 		return w.neighbors
 	}
 	all := slices.Concat(w.neighbors, w.silent)
-	slices.SortFunc(all, member.ID.Compare)
+	sorting.Func(all, member.ID.Compare)
 	return slices.Compact(all)
 }
 

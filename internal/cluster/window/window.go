@@ -16,7 +16,11 @@
 // what is unconfirmed and by what is in hand.
 package window
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+)
 
 // A Range is the numbers from Lo to Hi, both included.
 type Range struct{ Lo, Hi uint64 }
@@ -120,7 +124,7 @@ func (s *Set) Without(r Range) (out []Range) {
 // Compact sorts numbers and appends to dst the ranges that they make; numbers may
 // occur twice.
 func Compact(dst []Range, numbers []uint64) []Range {
-	slices.Sort(numbers)
+	sorting.Ascending(numbers)
 	first := len(dst)
 	for _, n := range numbers {
 		if last := len(dst) - 1; last >= first && n <= dst[last].Hi+1 {

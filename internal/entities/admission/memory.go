@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/headroom"
 	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 const (
@@ -132,7 +133,7 @@ func (m *Memory) relieve(heap overload.Heap) (passivated, wanted int) {
 // A reliever watches the heap for all durable types of a node.
 type reliever struct {
 	warnings *drops.Log
-	types    sync.Map // a set of *Memory
+	types    syncmap.Map // a set of *Memory
 	growth   atomic.Int64
 	running  atomic.Bool
 	timer    *time.Timer // of the next check; running guards it

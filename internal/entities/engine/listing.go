@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
@@ -77,7 +77,7 @@ func keyRanges(prefix string) []keyRange {
 	if store.EntityKey(text) == text {
 		ranges = append(ranges, keyRange(text))
 	}
-	slices.Sort(ranges)
+	sorting.Ascending(ranges)
 	return ranges
 }
 

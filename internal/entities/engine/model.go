@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"log/slog"
-	"maps"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
@@ -155,7 +154,7 @@ func (m Model) Schema() (text string, err error) {
 		text = c.state.Schema()
 	}
 	for _, formats := range []map[string]Encoding{c.oldStates, c.events} {
-		for _, name := range slices.Sorted(maps.Keys(formats)) {
+		for _, name := range sorting.Keys(formats) {
 			text += formats[name].Schema
 		}
 	}

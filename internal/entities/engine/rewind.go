@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -21,7 +22,7 @@ var errReload = fmt.Errorf("%w: the entity reloads its state", store.ErrRewound)
 // that was loaded in an earlier generation restarts before its next command.
 type rewinds struct {
 	generation atomic.Uint32
-	claimed    sync.Map // shard ID to its latest reclaim
+	claimed    syncmap.Map // shard ID to its latest reclaim
 }
 
 type reclaim struct {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -15,6 +14,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -37,7 +38,7 @@ type audit struct {
 	requested atomic.Bool
 	types     atomic.Pointer[storedTypes]
 	waits     atomic.Pointer[[]troupe.Wait]
-	methods   sync.Map // by type; see DeclareMethods
+	methods   syncmap.Map // by type; see DeclareMethods
 }
 
 // DeclareMethods tells the audit the names of a type's methods, which may differ between two starts of one executable.
@@ -177,7 +178,7 @@ func (a *audit) scan(p *jobs.Pass, limit int) (r auditResult, _ error) {
 		}
 		limit, r.complete = limit-len(page), len(page) == 0
 	}
-	r.findings, r.types = append(r.findings, tasks.findings()...), slices.Sorted(maps.Keys(types))
+	r.findings, r.types = append(r.findings, tasks.findings()...), sorting.Keys(types)
 	return r, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -50,7 +51,7 @@ func (r auditRecord) enter(self auditedMember, members, removed []int64) auditRe
 			next.Programs = append(next.Programs, m.Program)
 		}
 	}
-	slices.Sort(next.Programs)
+	sorting.Ascending(next.Programs)
 	next.Programs = slices.Compact(next.Programs)
 	if slices.Equal(next.Programs, r.Programs) && !slices.ContainsFunc(removed, r.lacks) {
 		next.Passed = r.Passed

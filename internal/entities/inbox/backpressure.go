@@ -9,6 +9,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
 )
@@ -86,7 +87,7 @@ func (s *Service) RefusalWaits() (all []troupe.Wait) {
 		return nil
 	}
 	status := s.scanner.last()
-	for _, typ := range slices.Sorted(maps.Keys(status)) {
+	for _, typ := range sorting.Keys(status) {
 		w := troupe.Wait{What: outage.WaitInbox, Act: "find out what delays the messages with /why?type=TYPE&id=ID; sends succeed again once there is room"}
 		w.About.Type = typ
 		switch st := status[typ]; {

@@ -3,13 +3,13 @@ package inbox
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
 )
@@ -45,7 +45,7 @@ func (s *Service) ReminderWaits() (all []troupe.Wait) {
 			all = append(all, reminderWait(m))
 		}
 	}
-	slices.SortFunc(all, func(a, b troupe.Wait) int { return strings.Compare(a.Why, b.Why) })
+	sorting.Func(all, func(a, b troupe.Wait) int { return strings.Compare(a.Why, b.Why) })
 	return all
 }
 

@@ -4,11 +4,11 @@ import (
 	"hash/crc32"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -35,7 +35,7 @@ type link struct {
 	start   func() error // calls open once
 	port    *troupe.Port
 	frames  *wire.Value[frame]
-	asks    sync.Map // reply address to chan []byte
+	asks    syncmap.Map // reply address to chan []byte
 	asked   atomic.Uint64
 }
 

@@ -3,12 +3,11 @@ package inbox
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -36,8 +35,8 @@ func (o orphanedTasks) add(s *Service, m store.Message) {
 }
 
 func (o orphanedTasks) findings() (all []finding) {
-	for _, typ := range slices.Sorted(maps.Keys(o)) {
-		if ids := slices.Sorted(maps.Keys(o[typ])); len(ids) > 0 {
+	for _, typ := range sorting.Keys(o) {
+		if ids := sorting.Keys(o[typ]); len(ids) > 0 {
 			all = append(all, finding{typ: typ, undeclared: errNoTask, count: len(ids), first: store.Message{Entity: ids[0]}})
 		}
 	}

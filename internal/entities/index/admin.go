@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -62,7 +62,7 @@ func List(ctx context.Context, n *troupe.Node) ([]Status, error) {
 	for typ := range hostsOf(n.Component).Range {
 		types = append(types, typ.(string))
 	}
-	slices.Sort(types)
+	sorting.Ascending(types)
 	all := []Status{}
 	for _, typ := range types {
 		records, err := catalogOf(n, typ).list(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/store"
@@ -131,7 +132,7 @@ func encodeKeys(d *Definition, keys [][]any) ([]string, error) {
 		}
 		encoded[i] = key
 	}
-	slices.Sort(encoded)
+	sorting.Ascending(encoded)
 	return slices.Compact(encoded), nil
 }
 

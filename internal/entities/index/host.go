@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/shard"
@@ -111,8 +111,8 @@ type components = func(key any, create func() any) any
 type hostsKey struct{}
 
 // hostsOf maps the name of a type to its *Host.
-func hostsOf(in components) *sync.Map {
-	return in(hostsKey{}, func() any { return new(sync.Map) }).(*sync.Map)
+func hostsOf(in components) *syncmap.Map {
+	return in(hostsKey{}, func() any { return new(syncmap.Map) }).(*syncmap.Map)
 }
 
 // HostOf returns nil unless the node has joined the type.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
@@ -88,7 +89,7 @@ func (o *Overlay) IndexRows(ctx context.Context, ring store.Ring, q store.IndexR
 		}
 	}
 	rows = append(rows, o.added(q)...)
-	slices.SortFunc(rows, compareRows)
+	sorting.Func(rows, compareRows)
 	if q.Reverse {
 		slices.Reverse(rows)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
@@ -100,7 +101,7 @@ func (p pass) orphans(ctx context.Context, from progress) (next page, err error)
 			}
 		}
 	}
-	slices.Sort(next.ids)
+	sorting.Ascending(next.ids)
 	next.ids = slices.Compact(next.ids)
 	return next, nil
 }

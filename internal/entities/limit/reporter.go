@@ -1,8 +1,9 @@
 package limit
 
 import (
-	"maps"
 	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // reportPage bounds the tickets and the grants in one message.
@@ -84,7 +85,7 @@ func (r *Reporter) Report(room int, mayLeave bool) Report {
 
 func (r *Reporter) reset() {
 	var held, waiting []uint64
-	for _, id := range slices.Sorted(maps.Keys(r.tickets)) {
+	for _, id := range sorting.Keys(r.tickets) {
 		if r.tickets[id].Held {
 			held = append(held, id)
 		} else {

@@ -3,9 +3,10 @@ package limit
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Status describes a limit and its overrides. It is the response of GET /limits.
@@ -46,7 +47,7 @@ func (p *Policy) Status(now int64, withKeys bool) Status {
 	for _, o := range p.Overrides.Keys { // any order: sorted below
 		s.Keys = append(s.Keys, KeyStatus{Raw: o.Key, Numbers: p.KeyNumbers(o).String(), Paused: o.paused()})
 	}
-	slices.SortFunc(s.Keys, func(a, b KeyStatus) int { return bytes.Compare(a.Raw, b.Raw) })
+	sorting.Func(s.Keys, func(a, b KeyStatus) int { return bytes.Compare(a.Raw, b.Raw) })
 	return s
 }
 

@@ -2,9 +2,10 @@ package live
 
 import (
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Budget bounds the pushes that wait for all connections of one node. A push counts once, however many wait for it.
@@ -62,7 +63,7 @@ func (b *Budget) enforce() {
 		sizes[c] = c.bytes
 		c.mu.Unlock()
 	}
-	for _, c := range slices.SortedFunc(maps.Keys(sizes), func(x, y *Conn) int { return sizes[y] - sizes[x] }) {
+	for _, c := range sorting.Collect(maps.Keys(sizes), func(x, y *Conn) int { return sizes[y] - sizes[x] }) {
 		if b.bytes.Load() <= maxOnNode-maxOnNode/8 {
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A handle refers to a connection, which may have left its table.
@@ -64,7 +66,7 @@ func (t *table) unsorted(matches func(Connection) bool) (found []agedHandle) {
 // matching returns connections, oldest first.
 func (t *table) matching(matches func(Connection) bool) []handle {
 	found := t.unsorted(matches)
-	slices.SortFunc(found, byAge)
+	sorting.Func(found, byAge)
 	handles := make([]handle, len(found))
 	for i, h := range found {
 		handles[i] = h.handle

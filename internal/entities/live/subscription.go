@@ -2,10 +2,10 @@ package live
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // ErrFull refuses a connection beyond [MaxConnections].
@@ -113,7 +113,7 @@ func (s *subscription) abandon(err error) {
 func (s *subscription) restart() {
 	s.session, s.token, s.known, s.added, s.removed = 0, 0, Progress{}, nil, nil
 	s.barriers.restart()
-	for _, id := range slices.Sorted(maps.Keys(s.members)) {
+	for _, id := range sorting.Keys(s.members) {
 		m := s.members[id]
 		m.sent, m.accepted = false, false
 		m.suspend()

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
@@ -39,7 +40,7 @@ type Host struct {
 // entity's incarnation. The methods are safe for concurrent use.
 type Tables struct {
 	host   Host
-	byID   sync.Map // of *entry
+	byID   syncmap.Map // of *entry
 	count  atomic.Int64
 	queued atomic.Int64 // bytes of pushes
 }

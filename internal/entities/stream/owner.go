@@ -2,9 +2,9 @@ package stream
 
 import (
 	"context"
-	"sync"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -18,7 +18,7 @@ type Owner struct {
 	// calls found before it waits.
 	Await func(ctx context.Context, id, name string, found func()) error
 
-	codecs sync.Map // reflect.Type to *erased.Codec
+	codecs syncmap.Map // reflect.Type to *erased.Codec
 }
 
 // CodecOf returns the encoding of chunks of a type.

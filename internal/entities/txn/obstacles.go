@@ -3,12 +3,12 @@ package txn
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 const (
@@ -83,7 +83,7 @@ func (all *obstacles) lasting(k Key) bool {
 func (all *obstacles) waits() (waits []troupe.Wait) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	for _, o := range slices.SortedFunc(maps.Values(all.byKey), func(a, b obstacle) int { return a.first.Compare(b.first) }) {
+	for _, o := range sorting.Collect(maps.Values(all.byKey), func(a, b obstacle) int { return a.first.Compare(b.first) }) {
 		if o.reportable() && len(waits) < maxReported {
 			waits = append(waits, o.wait())
 		}

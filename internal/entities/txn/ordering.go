@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
 )
 
@@ -97,6 +98,6 @@ func improve(old locks.Order, locked []Key, queues map[string]float64) locks.Ord
 	if !slices.Contains(better, hot) {
 		better = append(better, hot)
 	}
-	slices.SortStableFunc(better, byQueue)
+	sorting.Stable(better, byQueue)
 	return better[max(0, len(better)-maxLastTypes):]
 }

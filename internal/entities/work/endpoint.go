@@ -3,9 +3,9 @@ package work
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 )
@@ -14,7 +14,7 @@ import (
 type Endpoint struct {
 	name  string
 	limit atomic.Pointer[Limit]
-	gates sync.Map // by the Runner's type
+	gates syncmap.Map // by the Runner's type
 }
 
 // A Limit is a limit that has joined a node.

@@ -6,9 +6,9 @@ import (
 	"hash/crc32"
 	"iter"
 	"log/slog"
-	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 )
@@ -107,7 +107,7 @@ func (g *gate) withhold(t *ticket) {
 
 // restore asks again for those of the tickets that it withholds.
 func (g *gate) restore(tickets iter.Seq[*ticket]) {
-	for _, t := range slices.SortedFunc(tickets, func(a, b *ticket) int { return cmp.Compare(a.id, b.id) }) {
+	for _, t := range sorting.Collect(tickets, func(a, b *ticket) int { return cmp.Compare(a.id, b.id) }) {
 		if _, withheld := g.withheld[t]; withheld {
 			delete(g.withheld, t)
 			delete(g.listed, t.id)

@@ -3,16 +3,15 @@ package work
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // This file finds the attempts that have stopped finishing, although they have neither failed nor timed out.
@@ -46,7 +45,7 @@ func (p *stepPace) overdueAfter(timeout time.Duration) time.Duration {
 }
 
 type paces struct {
-	byName sync.Map
+	byName syncmap.Map
 	count  atomic.Int64
 	others stepPace
 }
@@ -87,9 +86,9 @@ func (m *Monitor) hangs() (all []hang) {
 			overdue[stemOf(s.Name)] = append(overdue[stemOf(s.Name)], t)
 		}
 	}
-	for _, stem := range slices.Sorted(maps.Keys(overdue)) {
+	for _, stem := range sorting.Keys(overdue) {
 		h, finished := hang{attempts: overdue[stem]}, m.paces.of(stem).finished.Load()
-		slices.SortFunc(h.attempts, func(a, b tracked) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Caller, b.Caller)) })
+		sorting.Func(h.attempts, func(a, b tracked) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Caller, b.Caller)) })
 		forLimit, forKey := m.runner.Permits.waitingBehind(h.attempts)
 		h.waiting = forKey
 		if stopped := time.Since(time.Unix(0, finished)) > minOverdue; stopped {

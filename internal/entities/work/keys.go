@@ -3,9 +3,10 @@ package work
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 const maxKeyName = 1024 // bytes
@@ -51,7 +52,7 @@ func Busiest(keys []BusyKey, n int) []BusyKey {
 		}
 		sums[k.Hash] = k
 	}
-	keys = slices.SortedFunc(maps.Values(sums), func(a, b BusyKey) int { return cmp.Or(b.Waiting-a.Waiting, cmp.Compare(a.Hash, b.Hash)) })
+	keys = sorting.Collect(maps.Values(sums), func(a, b BusyKey) int { return cmp.Or(b.Waiting-a.Waiting, cmp.Compare(a.Hash, b.Hash)) })
 	return keys[:min(n, len(keys))]
 }
 

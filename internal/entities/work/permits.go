@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/limit"
@@ -372,7 +373,7 @@ func (b *backlog) overrides() (why, act string) {
 func (p *Permits) backlogs(caller string) (all []backlog) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(p.gates)) {
+	for _, name := range sorting.Keys(p.gates) {
 		if b := p.gates[name].backlog(caller); b.count > 0 {
 			all = append(all, b)
 		}

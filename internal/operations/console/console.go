@@ -6,9 +6,9 @@ import (
 	"context"
 	"iter"
 	"strings"
-	"sync"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // A Type is an entity type on one node.
@@ -54,8 +54,8 @@ type Components = func(key any, create func() any) any
 
 type key struct{}
 
-func types(of Components) *sync.Map {
-	return of(key{}, func() any { return new(sync.Map) }).(*sync.Map)
+func types(of Components) *syncmap.Map {
+	return of(key{}, func() any { return new(syncmap.Map) }).(*syncmap.Map)
 }
 
 // Register adds a type to a node, or replaces it.

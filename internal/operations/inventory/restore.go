@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/store"
@@ -29,7 +29,7 @@ func PlanReminders(current, backup []store.Message) (p ReminderPlan) {
 	now, then := byName(current), byName(backup)
 	all := maps.Clone(now)
 	maps.Copy(all, then)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	for _, name := range sorting.Keys(all) {
 		have, want := now[name], then[name]
 		from, to := scheduleOf(have), scheduleOf(want)
 		if from == to && bytes.Equal(have.Data, want.Data) {

@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"slices"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // ErrConflict refuses a patch because a field that it changes no longer has the value that was read.
@@ -35,7 +35,7 @@ func objectOf(text []byte) (o object) {
 func keysOf(a, b object) []string {
 	all := maps.Clone(a)
 	maps.Copy(all, b)
-	return slices.Sorted(maps.Keys(all))
+	return sorting.Keys(all)
 }
 
 // equal ignores spacing, escapes and the order of keys. It does not round numbers.
@@ -114,7 +114,7 @@ func MissingRemoval(path string, document, patch []byte) string {
 		return path
 	}
 	fields, changes := objectOf(document), objectOf(patch)
-	for _, key := range slices.Sorted(maps.Keys(changes)) {
+	for _, key := range sorting.Keys(changes) {
 		if missing := MissingRemoval(path+"."+key, fields[key], changes[key]); missing != "" {
 			return missing
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Holders has the lease holders that a node last read, for each of its types with ring placement.
@@ -29,7 +30,7 @@ func Of(node interface{ Component(any, func() any) any }) *Holders {
 
 // Record replaces the holders of a type. It keeps the slice.
 func (h *Holders) Record(now time.Time, typ string, holders []string) {
-	slices.Sort(holders)
+	sorting.Ascending(holders)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if slices.ContainsFunc(h.byType[typ], func(old string) bool { return !contains(holders, old) }) {

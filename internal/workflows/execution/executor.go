@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/function"
@@ -27,7 +28,7 @@ import (
 type Executor struct {
 	host   *runentity.Host
 	Code   atomic.Pointer[function.Code] // a Sandbox can replace it
-	Audits sync.Map                      // *function.Audit by the run's ID, during a Replay
+	Audits syncmap.Map                   // *function.Audit by the run's ID, during a Replay
 	cache  cache
 	stacks scheduler.Stacks
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 )
@@ -109,7 +110,7 @@ func (a *Audit) Err(status runlog.Status) error {
 	defer a.mu.Unlock()
 	past := a.past
 	if status == runlog.StatusWaiting && !a.caughtUp && len(a.ended) > 0 { // it waits before steps that the run has passed
-		past = slices.Concat(past, slices.Sorted(maps.Keys(a.waits)))
+		past = slices.Concat(past, sorting.Keys(a.waits))
 	}
 	switch {
 	case len(past) > 0:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 )
@@ -51,7 +52,7 @@ func (w Ctx) compensate(failed bool) {
 	for _, c := range f.compensations {
 		declared[c.name] = true
 	}
-	for _, e := range slices.SortedFunc(maps.Values(f.History.Compensations), runlog.ByOrder) {
+	for _, e := range sorting.Collect(maps.Values(f.History.Compensations), runlog.ByOrder) {
 		if (failed || e.Always) && !declared[e.Compensation] && !f.History.Steps[e.Compensation].Done() {
 			w.Stall(fmt.Errorf("the stored compensation %q is no longer registered", e.Compensation))
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -78,7 +78,7 @@ func storedError(h *runlog.History) (step string, _ []byte) {
 	} else if h.Outcome != nil {
 		return failedStep(h), h.Outcome.Error
 	}
-	for _, name := range slices.Sorted(maps.Keys(h.Open)) {
+	for _, name := range sorting.Keys(h.Open) {
 		if s := h.Open[name]; s.Failure() != nil {
 			return name, s.Failure()
 		} else if s.Sweep != nil && s.Sweep.Failing > 0 {

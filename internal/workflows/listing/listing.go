@@ -21,6 +21,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
@@ -253,7 +255,7 @@ type undeclaredWatch struct {
 	start sync.Once
 	node  *troupe.Node
 	inbox *inbox.Service
-	found sync.Map // the troupe.Wait of each, by entity type; only run changes it
+	found syncmap.Map // the troupe.Wait of each, by entity type; only run changes it
 }
 
 type undeclaredKey struct{}
@@ -345,7 +347,7 @@ func (w *undeclaredWatch) waits() (waits []troupe.Wait) {
 	for _, wait := range w.found.Range {
 		waits = append(waits, wait.(troupe.Wait))
 	}
-	slices.SortFunc(waits, func(a, b troupe.Wait) int { return strings.Compare(a.Why, b.Why) })
+	sorting.Func(waits, func(a, b troupe.Wait) int { return strings.Compare(a.Why, b.Why) })
 	return waits
 }
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
@@ -46,7 +46,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 		}
 		markers = append(markers, found...)
 	}
-	slices.SortFunc(markers, func(a, b store.Message) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.Func(markers, func(a, b store.Message) int { return cmp.Compare(a.ID, b.ID) })
 	byStatus := map[runlog.Status][]Entry{}
 	for _, m := range markers {
 		if i := m.Due - Marker(l.typ, runlog.Markers[0]).UnixMicro(); i >= 0 && i < int64(len(runlog.Markers)) {

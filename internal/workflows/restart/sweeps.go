@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 )
 
@@ -15,7 +16,7 @@ import (
 // failedSweeps returns the last pages of the sweeps whose items' errors the function has returned. It
 // also returns the name of a sweep that has failed items whose errors are not in the function's, or "".
 func failedSweeps(h *runlog.History) (pages []*runlog.Step, other string) {
-	for _, name := range slices.Sorted(maps.Keys(h.Sweeps)) {
+	for _, name := range sorting.Keys(h.Sweeps) {
 		s := h.Sweeps[name]
 		page := h.Steps[s.Page]
 		returned := func(item []byte) bool {

@@ -3,10 +3,10 @@ package runentity
 import (
 	"context"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 )
@@ -52,7 +52,7 @@ func onRetryNow(c command, _ entity.None) (entity.None, error) {
 			c.store(runlog.Encode(&last))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.h.Sweeps)) {
+	for _, name := range sorting.Keys(c.h.Sweeps) {
 		s := c.h.Sweeps[name]
 		if s.Failing > 0 && c.h.Open[s.Page] != nil {
 			items, _ := runlog.ItemRequest{Sweep: name, Action: runlog.RetryItem}.Selection(c.h) // the sweep exists

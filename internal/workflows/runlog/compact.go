@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
@@ -35,7 +36,7 @@ func (h *History) Needed() []Event {
 
 // InOrder sorts events, and removes the repeats.
 func InOrder(events []Event) []Event {
-	slices.SortFunc(events, ByOrder)
+	sorting.Func(events, ByOrder)
 	return slices.Compact(events)
 }
 

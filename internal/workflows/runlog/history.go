@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // This file folds events into the state of a run. Folding trusts its events and never fails: the
@@ -331,7 +333,7 @@ func (h *History) Full(undo bool, pending int) bool {
 
 // SortedSteps returns the steps of the current turn in the order of their first events.
 func (h *History) SortedSteps() []*Step {
-	return slices.SortedFunc(maps.Values(h.Steps), func(a, b *Step) int { return a.First().Order - b.First().Order })
+	return sorting.Collect(maps.Values(h.Steps), func(a, b *Step) int { return a.First().Order - b.First().Order })
 }
 
 // Age returns the start of a run's turn. A child's first turn is part of its parent's, and has that age.

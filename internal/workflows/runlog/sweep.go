@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -94,7 +95,7 @@ func (s *itemSet) count(item StoredItem, sign int) {
 
 // Sorted returns the items by number.
 func (s *itemSet) Sorted() []StoredItem {
-	return slices.SortedFunc(maps.Values(s.Items), func(a, b StoredItem) int { return a.Number - b.Number })
+	return sorting.Collect(maps.Values(s.Items), func(a, b StoredItem) int { return a.Number - b.Number })
 }
 
 // FirstErrors returns the errors of the first items that have failed for good.
@@ -230,7 +231,7 @@ func (h *History) addToSweep(e *Swept) {
 // Events returns the shortest log with the state of all sweeps. A rewritten log needs them, or its
 // sweeps lose their progress.
 func (all SweepStates) Events() (log []Event) {
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	for _, name := range sorting.Keys(all) {
 		log = append(log, all[name].events(name)...)
 	}
 	return log

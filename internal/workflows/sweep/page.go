@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/planner"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -80,7 +81,7 @@ func newPage(s *Sweep, stored, results *runlog.SweepState, now int64) *page {
 			p.addNew(item)
 		}
 	}
-	slices.SortFunc(p.waiting, func(a, b int) int { return cmp.Or(cmp.Compare(p.Items[a].Due, p.Items[b].Due), a-b) })
+	sorting.Func(p.waiting, func(a, b int) int { return cmp.Or(cmp.Compare(p.Items[a].Due, p.Items[b].Due), a-b) })
 	return p
 }
 
@@ -242,7 +243,7 @@ func encodeItemError(err error) []byte {
 // carryOut retries and skips items. A running one is skipped once its attempt has failed.
 func (p *page) carryOut(requests map[int]runlog.ItemAction, now int64) {
 	p.waiting = slices.DeleteFunc(p.waiting, func(number int) bool { return requests[number] != 0 })
-	for _, number := range slices.Sorted(maps.Keys(requests)) {
+	for _, number := range sorting.Keys(requests) {
 		item := p.Items[number]
 		_, runs := p.running[number]
 		if item.GaveUp {
@@ -285,7 +286,7 @@ func (p *page) mustSave() bool {
 // takeChanges returns the next checkpoint.
 func (p *page) takeChanges() runlog.SweepChange {
 	c, u := p.Checkpoint, p.unsaved
-	for _, number := range slices.Sorted(maps.Keys(u.before)) {
+	for _, number := range sorting.Keys(u.before) {
 		item, kept := p.Items[number]
 		if !kept {
 			c.Finished = append(c.Finished, number)
@@ -306,7 +307,7 @@ func (p *page) result(earlier *runlog.SweepState) (*runlog.Checkpoint, error) {
 	if p.problem != nil && p.progressed == 0 {
 		return nil, p.problem
 	}
-	c := &runlog.Checkpoint{Taken: p.Taken, Succeeded: p.Succeeded, Failed: p.Failed, Paused: p.paused, Finished: slices.Sorted(maps.Keys(earlier.Items))}
+	c := &runlog.Checkpoint{Taken: p.Taken, Succeeded: p.Succeeded, Failed: p.Failed, Paused: p.paused, Finished: sorting.Keys(earlier.Items)}
 	if p.Complete() {
 		c.Exhausted, c.Errors = true, p.FirstErrors()
 	} else if p.Serial == 0 { // only the results have the position

@@ -5,12 +5,12 @@ package replicator
 
 import (
 	"errors"
-	"maps"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
@@ -392,7 +392,7 @@ func (c *Core) Cancel(id uint64) (w member.Wait, pending bool) {
 
 // Waits describes the oldest requests that have been pending for at least minAge.
 func (c *Core) Waits(minAge time.Duration) (waits []member.Wait) {
-	for _, id := range slices.Sorted(maps.Keys(c.quorums.pending)) {
+	for _, id := range sorting.Keys(c.quorums.pending) {
 		if r := c.quorums.pending[id]; len(waits) < MaxWaits && c.peers.now.Sub(r.since) >= minAge {
 			waits = append(waits, c.quorums.describe(r))
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
@@ -137,7 +138,7 @@ func (ms marks) append(b []byte) []byte {
 	if b = binary.AppendUvarint(b, uint64(len(ms))); len(ms) == 0 {
 		return b
 	}
-	for _, r := range slices.Sorted(maps.Keys(ms)) {
+	for _, r := range sorting.Keys(ms) {
 		m := ms[r]
 		b = binary.AppendVarint(binary.BigEndian.AppendUint64(b, uint64(r)), m.obsoleteAt)
 		b = appendHashes(lattice.AppendID(b, m.owner), m.seen)

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Levels other than a positive number of nodes.
@@ -83,7 +83,7 @@ func (q *quorums) ask(id uint64, r *request, to []*peer) {
 }
 
 func (q *quorums) each(f func(id uint64, r *request)) {
-	for _, id := range slices.Sorted(maps.Keys(q.pending)) {
+	for _, id := range sorting.Keys(q.pending) {
 		r := q.pending[id]
 		f(id, r)
 		q.check(id, r)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
@@ -66,7 +67,7 @@ func (s *selector) add(key string, t *lattice.Type, d lattice.Delta) {
 
 // collect calls send for those of the next size targets that lack something.
 func (s *selector) collect(targets []member.ID, size int, send func(member.ID, []batch)) {
-	keys := slices.Sorted(maps.Keys(s.logs))
+	keys := sorting.Keys(s.logs)
 	for i := range min(size, len(targets)) {
 		to := targets[(s.turn+i)%len(targets)]
 		due, served := make([]batch, 0, len(keys)), s.served[to]

@@ -7,6 +7,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -32,7 +33,7 @@ func (c *Loop) publishPeers(now time.Time, waiting []protocol.Waiting) {
 			ids = append(ids, peer.ID)
 		}
 	}
-	slices.SortFunc(ids, troupe.ID.Compare)
+	sorting.Func(ids, troupe.ID.Compare)
 	var peers []observe.Peer
 	for _, id := range slices.Compact(ids) {
 		if id != c.self && !id.IsZero() {

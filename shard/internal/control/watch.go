@@ -2,10 +2,10 @@ package control
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -80,7 +80,7 @@ func (w *watch) look(now time.Time, waiting []protocol.Waiting) (overdue, fresh 
 		}
 	}
 	w.waits = seen
-	slices.SortStableFunc(overdue, func(a, b Trouble) int { return cmp.Compare(a.Shard, b.Shard) })
+	sorting.Stable(overdue, func(a, b Trouble) int { return cmp.Compare(a.Shard, b.Shard) })
 	return overdue, fresh
 }
 

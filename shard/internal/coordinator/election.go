@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -185,6 +186,6 @@ func (e *Election) candidates() []member.Member {
 			up = append(up, m)
 		}
 	}
-	slices.SortFunc(up, member.Member.CompareAge)
+	sorting.Func(up, member.Member.CompareAge)
 	return up
 }

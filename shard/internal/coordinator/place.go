@@ -1,12 +1,12 @@
 package coordinator
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -88,7 +88,7 @@ func (c *Core) wantAlways(now time.Time) {
 func (c *Core) placeAll(now time.Time) {
 	r := c.reign
 	c.wantAlways(now)
-	homeless := slices.Sorted(maps.Keys(r.wanted))
+	homeless := sorting.Keys(r.wanted)
 	homeless = append(homeless, r.state.Orphans()...)
 	for _, name := range homeless {
 		c.place(now, r.shard(name), c.candidates())

@@ -1,11 +1,11 @@
 package coordinator
 
 import (
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/margin"
 	"github.com/troupe-go/troupe/placement"
@@ -128,7 +128,7 @@ func (r *reign) shard(name string) *shard {
 
 func (r *reign) sorted() []*shard {
 	shards := make([]*shard, 0, len(r.shards))
-	for _, name := range slices.Sorted(maps.Keys(r.shards)) {
+	for _, name := range sorting.Keys(r.shards) {
 		shards = append(shards, r.shards[name])
 	}
 	return shards

@@ -1,10 +1,9 @@
 package coordinator
 
 import (
-	"maps"
-	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -32,7 +31,7 @@ func (c *Core) unsaved() *wish {
 	if c.reign == nil || !c.set.Stored {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.reign.wishes)) {
+	for _, name := range sorting.Keys(c.reign.wishes) {
 		if w := c.reign.wishes[name]; !w.saved {
 			return w
 		}

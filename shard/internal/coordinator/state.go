@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -148,7 +149,7 @@ func (s *State) Shards(region member.ID) []string { return s.regions[region] }
 // Regions that can host, in order, with their shards.
 func (s *State) Regions() []placement.Region {
 	regions := make([]placement.Region, 0, len(s.regions))
-	for _, id := range slices.SortedFunc(maps.Keys(s.regions), member.ID.Compare) {
+	for _, id := range sorting.Collect(maps.Keys(s.regions), member.ID.Compare) {
 		regions = append(regions, placement.Region{ID: id, Shards: s.regions[id]})
 	}
 	return regions
@@ -156,8 +157,8 @@ func (s *State) Regions() []placement.Region {
 
 // Proxies, in order.
 func (s *State) Proxies() []member.ID {
-	return slices.SortedFunc(maps.Keys(s.proxies), member.ID.Compare)
+	return sorting.Collect(maps.Keys(s.proxies), member.ID.Compare)
 }
 
 // Orphans are the shards that lost their home, in order.
-func (s *State) Orphans() []string { return slices.Sorted(maps.Keys(s.orphans)) }
+func (s *State) Orphans() []string { return sorting.Keys(s.orphans) }

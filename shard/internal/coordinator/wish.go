@@ -2,11 +2,10 @@ package coordinator
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -163,7 +162,7 @@ func (c *Core) learnWishes(now time.Time, from member.ID, kept []protocol.Wish) 
 // tellWishes tells the regions of wishes until they have confirmed that they keep
 // them.
 func (c *Core) tellWishes(now time.Time) {
-	for _, name := range slices.Sorted(maps.Keys(c.reign.wishes)) {
+	for _, name := range sorting.Keys(c.reign.wishes) {
 		w := c.reign.wishes[name]
 		if len(w.missing) == 0 || now.Before(w.due) {
 			continue

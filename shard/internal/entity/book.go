@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // Pages is how many pages the book of a shard has. It is fixed for good: who
@@ -124,7 +125,7 @@ func (p *page) write(n int) Write {
 	}
 	ids := slices.DeleteFunc(slices.Clone(p.ids), func(id string) bool { return stopped[id] })
 	ids = append(ids, w.Started...)
-	slices.Sort(ids)
+	sorting.Ascending(ids)
 	p.ids = slices.Compact(ids)
 	for _, id := range p.ids {
 		w.Value = quoted(w.Value, id)
@@ -153,6 +154,6 @@ func parse(value []byte) ([]string, error) {
 		}
 		ids, value = append(ids, id), rest
 	}
-	slices.Sort(ids)
+	sorting.Ascending(ids)
 	return slices.Compact(ids), nil
 }

@@ -1,11 +1,10 @@
 package region
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -226,7 +225,7 @@ func (c *Core) shard(name string) *shard {
 
 func (c *Core) sorted() []*shard {
 	shards := make([]*shard, 0, len(c.shards))
-	for _, name := range slices.Sorted(maps.Keys(c.shards)) {
+	for _, name := range sorting.Keys(c.shards) {
 		shards = append(shards, c.shards[name])
 	}
 	return shards

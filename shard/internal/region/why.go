@@ -3,9 +3,9 @@ package region
 import (
 	"cmp"
 	"maps"
-	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -54,7 +54,7 @@ func (c *Core) Peers() []member.ID {
 		known[s.home] = true
 	}
 	delete(known, member.ID{})
-	return slices.SortedFunc(maps.Keys(known), member.ID.Compare)
+	return sorting.Collect(maps.Keys(known), member.ID.Compare)
 }
 
 // drainStalled reports whether this node is drained and has shards, none of which is moving.

@@ -1,9 +1,7 @@
 package region
 
 import (
-	"maps"
-	"slices"
-
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -23,7 +21,7 @@ func (c *Core) keep(w protocol.Wish) {
 // keptWishes are all, sorted by shard.
 func (c *Core) keptWishes() []protocol.Wish {
 	var wishes []protocol.Wish
-	for _, name := range slices.Sorted(maps.Keys(c.wishes)) {
+	for _, name := range sorting.Keys(c.wishes) {
 		wishes = append(wishes, c.wishes[name])
 	}
 	return wishes

@@ -1,10 +1,9 @@
 package ring
 
 import (
-	"maps"
-	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -56,7 +55,7 @@ func (c *Core) next(now time.Time) Request {
 	case c.seat.token != 0 && len(d.giving) > 0:
 		d.out = c.nextGive()
 	case c.seat.token != 0 && len(d.taking) > 0:
-		names := slices.Sorted(maps.Keys(d.taking))
+		names := sorting.Keys(d.taking)
 		d.out = Take{Token: c.seat.token, Shards: names[:min(len(names), maxBatch)], MinTerm: d.minTerm}
 	case timing.Due(d.lookDue, now):
 		d.lookDue, d.lookedAt = time.Time{}, now
@@ -67,7 +66,7 @@ func (c *Core) next(now time.Time) Request {
 
 func (c *Core) nextGive() Give {
 	g := Give{Token: c.seat.token}
-	names := slices.Sorted(maps.Keys(c.desk.giving))
+	names := sorting.Keys(c.desk.giving)
 	for _, name := range names[:min(len(names), maxBatch)] {
 		s := c.desk.giving[name]
 		g.Locks = append(g.Locks, Lock{Shard: s.name, Runner: c.self.String(), Token: c.seat.token, Epoch: s.lock})

@@ -1,11 +1,10 @@
 package ring
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -19,7 +18,7 @@ func (c *Core) Waits() []protocol.Waiting {
 			Since: c.desk.failing, Act: "check the database and the network path to it",
 		}})
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.shards)) {
+	for _, name := range sorting.Keys(c.shards) {
 		for _, w := range c.Why(name) {
 			if w.What != member.WaitStore { // said once
 				waits = append(waits, protocol.Waiting{Shard: name, Wait: w})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/transport"
@@ -122,7 +123,7 @@ func custodiansIn(v *troupe.View) (ids []troupe.ID) {
 	}
 	self, _ := v.SelfMember()
 	members := slices.Clone(v.Members)
-	slices.SortStableFunc(members, func(a, b troupe.Member) int { return cmp.Compare(b.UpNumber, a.UpNumber) })
+	sorting.Stable(members, func(a, b troupe.Member) int { return cmp.Compare(b.UpNumber, a.UpNumber) })
 	for _, m := range members {
 		if m.ID != self.ID && m.Status == troupe.Up && m.DataCenter == v.DataCenter && v.Reachable(m.ID) {
 			ids = append(ids, m.ID)

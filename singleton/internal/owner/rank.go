@@ -3,9 +3,9 @@ package owner
 import (
 	"cmp"
 	"hash/fnv"
-	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // ranked are the members that may own the singleton, the right one first: all
@@ -20,7 +20,7 @@ func (c *Core) ranked() []member.Member {
 			able = append(able, m)
 		}
 	}
-	slices.SortFunc(able, func(a, b member.Member) int {
+	sorting.Func(able, func(a, b member.Member) int {
 		if !c.set.Spread {
 			return a.CompareAge(b)
 		}

@@ -2,8 +2,8 @@ package ringcalls
 
 import (
 	"context"
-	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -19,7 +19,7 @@ type Table struct {
 // Tables combines the reads of one store.
 type Tables struct {
 	queue Queue[*Table]
-	rows  sync.Map // of each ring's last read
+	rows  syncmap.Map // of each ring's last read
 }
 
 // maxRows keeps a read well within the timeout of its callers.

@@ -4,10 +4,10 @@
 package interest
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // maxLog is the number of changes kept. A member that is further behind gets the whole set.
@@ -101,7 +101,7 @@ func (t *Table) Announce(retry bool, send func(member.ID, Announcement)) {
 		}
 		a := Announcement{To: t.version}
 		if behind := t.version - p.acked; behind > uint64(len(t.log)) {
-			a.Add = slices.Sorted(maps.Keys(t.topics))
+			a.Add = sorting.Keys(t.topics)
 		} else {
 			a.From = p.acked
 			for _, topic := range t.log[len(t.log)-int(behind):] {

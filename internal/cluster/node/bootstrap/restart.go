@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -70,7 +71,7 @@ func (t table) runners() []store.Runner {
 	for _, r := range t.live {
 		all = append(all, r.Runner)
 	}
-	slices.SortFunc(all, func(a, b store.Runner) int { return idOf(a).Compare(idOf(b)) })
+	sorting.Func(all, func(a, b store.Runner) int { return idOf(a).Compare(idOf(b)) })
 	return slices.Compact(all)
 }
 

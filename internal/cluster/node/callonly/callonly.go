@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/storage/relay"
@@ -98,7 +99,7 @@ func (c *Contacts) Run(ctx context.Context) {
 		})
 		var addresses []member.Address
 		c.update(func() { addresses = append(c.roster.settle(now), c.listed...) })
-		slices.SortFunc(addresses, member.Address.Compare)
+		sorting.Func(addresses, member.Address.Compare)
 		for _, a := range slices.Compact(addresses) {
 			c.cfg.Send(gossip.Packet{To: member.ID{Address: a}, Msg: gossip.InitJoin{Cluster: c.cfg.Cluster}})
 		}
@@ -210,7 +211,7 @@ func (c *Contacts) Releases() *member.View {
 	v := &member.View{Self: c.cfg.Self.ID}
 	if len(c.members) > 0 && !slices.ContainsFunc(c.listed, unknown) {
 		v.Members = append(slices.Clone(c.members), c.cfg.Self)
-		slices.SortFunc(v.Members, func(a, b member.Member) int { return a.ID.Compare(b.ID) })
+		sorting.Func(v.Members, func(a, b member.Member) int { return a.ID.Compare(b.ID) })
 	}
 	return v
 }

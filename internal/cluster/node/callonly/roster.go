@@ -2,10 +2,10 @@ package callonly
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 const (
@@ -75,7 +75,7 @@ func (r *roster) settle(now time.Time) (addresses []member.Address) {
 
 // members returns the sorted peers that take calls.
 func (r *roster) members(now time.Time) (all []member.Member) {
-	for _, id := range slices.SortedFunc(maps.Keys(r.peers), member.ID.Compare) {
+	for _, id := range sorting.Collect(maps.Keys(r.peers), member.ID.Compare) {
 		if p := r.peers[id]; p.stays && !p.isLost(now) {
 			all = append(all, member.Member{ID: id, Status: member.Up, Release: p.release})
 		}

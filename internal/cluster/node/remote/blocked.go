@@ -2,12 +2,11 @@ package remote
 
 import (
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // blockedAfter is how long a handler may work on one message before it is reported.
@@ -41,7 +40,7 @@ func (n *Service) Blocked() (waits []member.Wait) {
 	b := &n.blocked
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(b.since)) {
+	for _, name := range sorting.Keys(b.since) {
 		waits = append(waits, member.Wait{
 			What: member.WaitHandler, Since: b.since[name], Why: name + " has not finished a message",
 			Act: "find what its handler waits for in a goroutine dump",
