@@ -55,7 +55,7 @@ func unordered(t *testing.T, s *source) []string {
 			what := ""
 			switch n := n.(type) {
 			case *ast.CallExpr:
-				if calls(n.Fun, "slices", ordered...) {
+				if calls(n.Fun, "slices", ordered...) || calls(n.Fun, module+"/internal/basics/sorting", "Collect") {
 					sorted[n.Args[0]] = true
 				}
 				if calls(n.Fun, "maps", "All", "Keys", "Values") && !sorted[n] {
