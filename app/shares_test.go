@@ -18,7 +18,7 @@ import (
 // The server's limit is below the gateway's, so only the server notices that one entity has taken all requests.
 func TestTheServersLimitMakesTheGatewayShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tills, sandbox := entity.InMemory[int]("till"), entity.NewSandbox()
+		tills, sandbox := entity.InMemory[int]("till"), entity.NewStrictSandbox()
 		defer sandbox.Close()
 		count := entity.View(tills, "count", func(*int, entity.None) (int, error) { time.Sleep(20 * time.Millisecond); return 0, nil })
 		client, err := tills.In(sandbox)

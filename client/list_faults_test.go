@@ -36,7 +36,7 @@ func TestListOfHashesBytesAndDamagedValues(t *testing.T) {
 		*i = next
 		return entity.None{}, nil
 	})
-	api, sandbox := gateway.New(gateway.AllowAll), entity.NewSandbox()
+	api, sandbox := gateway.New(gateway.AllowAll), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	byCustomer := entity.NewIndex(typ, "customer", func(i *Invoice) ([]entity.IndexKey, fragile) {
 		return []entity.IndexKey{{uuid{15: 0xab}, []byte(i.Customer)}}, fragile(i.Number)

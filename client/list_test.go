@@ -36,7 +36,7 @@ func serveInvoices(authorize func(*http.Request, gateway.Call) error) (c *client
 	ByNumber := entity.NewIndex(Invoices, "number", func(i *Invoice) ([]entity.IndexKey, Invoice) {
 		return []entity.IndexKey{{i.Number%2 == 0, i.Number}}, *i
 	}).Unique()
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	invoices, err := Invoices.In(sandbox)
 	for n, customer := range strings.Fields("ann ann ann ann ann 7 7") {
 		_, failed := Issue(context.Background(), invoices, fmt.Sprint("i", n+1), Invoice{customer, n + 1})
@@ -143,7 +143,7 @@ func listScores(t *testing.T, scoreOfD float64, path string) (ids string, last e
 		}
 		return []entity.IndexKey{{"red", p.Rank}}, p.Score
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	players, err := typ.In(sandbox)
 	for id, p := range map[string]player{"a": {0, 1}, "b": {0, 1}, "c": {1, 1}, "d": {2, scoreOfD}, "e": {3, 1}, "f": {4, 1}} {

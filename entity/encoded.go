@@ -46,8 +46,9 @@ func (b *boundCall) encoded() (Encoded, error) {
 	return Encoded{t.name, m.Method, m.argument()}, nil
 }
 
-// SendEncoded is [Request] for an encoded call, or [Op.SendDurable] in a method if done is nil. It is
-// extension API.
+// SendEncoded is [Request] for an encoded call, or [Op.SendDurable] in a method if done is nil.
+//
+// Deprecated: It serves Troupe's own packages. Use [Request] or [Op.SendDurable].
 func SendEncoded[S any](c Ctx, call Encoded, id string, done Op[S, Result[Raw], None]) TaskID {
 	m := Message{Method: call.Method, Arg: call.Arg, Caller: c.call.message.Caller}
 	if done != nil {
@@ -57,7 +58,9 @@ func SendEncoded[S any](c Ctx, call Encoded, id string, done Op[S, Result[Raw], 
 	return ""
 }
 
-// InMethod reports whether ctx belongs to a running method. It is extension API.
+// InMethod reports whether ctx belongs to a running method.
+//
+// Deprecated: It serves Troupe's own packages. Give code that needs a running method a parameter of type [Ctx].
 func InMethod(ctx context.Context) bool {
 	c, ok := ctx.Value(callKey{}).(*call)
 	return ok && c.running()
@@ -66,10 +69,14 @@ func InMethod(ctx context.Context) bool {
 // Locate is shard.Local.Locate. It is extension API.
 func (c *Client[S]) Locate(id string) (owner troupe.ID, err error) { return c.locate(id) }
 
-// Node returns what stands for a node in the Sandbox. It is for Troupe's own packages.
+// Node returns what stands for a node in the Sandbox.
+//
+// Deprecated: It serves Troupe's own packages. Pass the Sandbox itself wherever a [Host] is expected.
 func (s *Sandbox) Node() work.Node { return s.node }
 
-// PolicyOf returns the retry policy that options set. It is for Troupe's own packages.
+// PolicyOf returns the retry policy that options set.
+//
+// Deprecated: It serves Troupe's own packages. Pass the options to [NewTask] or to workflow.Step.
 func PolicyOf(options []Option) (work.Policy, error) {
 	s := apply(options)
 	if s.parallel != 0 || !s.forTask() || s.Codec != nil {

@@ -57,7 +57,7 @@ func ExampleIndex_Hashed() {
 		return []entity.IndexKey{{e.Email}}, entity.None{}
 	}).Unique().Hashed(secret)
 
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	workers := ok(Workers.In(sandbox))
 	ok(Save(ctx, workers, "ann", Worker{Email: "ann@example.com"}))
@@ -68,7 +68,7 @@ func ExampleIndex_Hashed() {
 }
 
 func ExampleIndexQuery_strict() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	Workers := entity.Stored[Worker]("worker")
 	Save := entity.Method(Workers, "save", (*Worker).Save)

@@ -89,7 +89,9 @@ func NewStrictSandbox() *Sandbox {
 }
 
 // NewSandbox returns a Sandbox that never passivates an entity, and accepts IDs and type names that a node would refuse.
-// It logs a warning where a node would differ. Prefer [NewStrictSandbox].
+// It logs a warning where a node would differ.
+//
+// Deprecated: Use [NewStrictSandbox], which behaves as a node does.
 func NewSandbox() *Sandbox {
 	return &Sandbox{
 		node:   &sandboxNode{db: store.NewMemory(), done: make(chan struct{}), components: map[any]any{}},

@@ -12,7 +12,7 @@ import (
 
 func TestGetWithACachedClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		client, err := counters.In(sandbox)
 		if err != nil {

@@ -472,7 +472,7 @@ func TestAuthenticatedResponsesArePrivate(t *testing.T) {
 }
 
 func TestMistakesInNewKindsOfRoutesPanic(t *testing.T) {
-	box := entity.NewSandbox()
+	box := entity.NewStrictSandbox()
 	defer box.Close()
 	reports, err := report.In(box)
 	check(err)

@@ -28,7 +28,7 @@ func ExampleSocket_sessions() {
 		*latest = session
 		return nil
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := desks.In(sandbox)
 	check(err)

@@ -35,7 +35,7 @@ func TestMissingEntityIs404(t *testing.T) {
 			}
 			return workflow.Call(w, "earn", earn, to, 1)
 		})
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		ctx, err := entity.Join(t.Context(), sandbox, entity.Sharding{}, players, gifts)
 		if err != nil {

@@ -48,7 +48,7 @@ func TestTheListOfTheRuntimesErrorsIsComplete(t *testing.T) {
 
 func TestAFailedRunShowsTheApplicationsError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		runs, err := workflow.New("ship", func(w workflow.Ctx, text string) (string, error) {
 			if w.ID() == "late" {

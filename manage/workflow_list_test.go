@@ -14,13 +14,14 @@ import (
 
 func TestPagesOfARarePrefixAreBoundedAndComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		runs, err := workflow.New("import", func(workflow.Ctx, int) (int, error) { return 0, nil }).In(sandbox)
 		for i := 0; i < 20 && err == nil; i++ {
 			err = runs.Start(t.Context(), fmt.Sprint(i%9, "/", i), 0)
 			time.Sleep(time.Second)
 		}
+		//lint:ignore SA1019 it is deprecated only for applications
 		scan, pages := runScan{lister: listing.Of(sandbox.Node(), "import"), prefix: "8/"}, []string{}
 		for after := int64(0); err == nil && (after > 0 || len(pages) == 0); {
 			var entries []listing.Entry

@@ -14,6 +14,7 @@ import (
 func BenchmarkSignals(b *testing.B) {
 	for _, count := range []int{250, 1000, 4000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			//lint:ignore SA1019 the checks of a strict Sandbox would be measured too
 			sandbox := entity.NewSandbox()
 			defer sandbox.Close()
 			runs := ok(declare(func(w workflow.Ctx) (string, error) {

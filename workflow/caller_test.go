@@ -134,7 +134,7 @@ func TestRunKeepsTheCallerOfItsStart(t *testing.T) {
 		}
 	})
 	bubble(t, "in a sandbox and in its export", func(t *testing.T) {
-		box := entity.NewSandbox()
+		box := entity.NewStrictSandbox()
 		defer box.Close()
 		runs := ok(declare(func(w workflow.Ctx) (string, error) { return who(w), nil }).In(box))
 		check(runs.Start(as(t, "ann"), "r", none))

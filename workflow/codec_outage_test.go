@@ -187,7 +187,7 @@ func TestAllWorkOutlastsACodecOutageAtEveryCall(t *testing.T) {
 		}
 		for from, reached := int64(1), true; reached && !t.Failed(); from += stride {
 			synctest.Test(t, func(t *testing.T) {
-				codec, sandbox := &keyService{rotating: newRotating(), lasts: lasts, hangs: hangs}, entity.NewSandbox()
+				codec, sandbox := &keyService{rotating: newRotating(), lasts: lasts, hangs: hangs}, entity.NewStrictSandbox()
 				defer sandbox.Close()
 				s := newEncryptedShop(codec, sandbox)
 				codec.from.Store(codec.calls.Load() + from)

@@ -129,7 +129,7 @@ func TestEncryptedRuns(t *testing.T) {
 		equal(t, ok(runs.Result(ctx, "a")), "secret-secret1-secret2-secret3")
 		expectWords(t, runs, "s@3:secret-secret1-secret2-secret3 ")
 
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		equal(t, ok(ok(flow.In(sandbox)).Replay(ctx, "a", ok(runs.Export(ctx, "a")))).Status, workflow.Succeeded)
 	})

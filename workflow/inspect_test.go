@@ -11,7 +11,7 @@ import (
 )
 
 func ExampleManager_Inspect() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	_, err := Stocks.In(sandbox)
 	check(err)

@@ -259,7 +259,7 @@ func TestACachedRunGetsNewCodeAndSurvivesAMove(t *testing.T) {
 			equal(t, s.result(fmt.Sprint(i)), "old1 2<nil>")
 		}
 
-		l := &lab{t: t, sandbox: entity.NewSandbox()}
+		l := &lab{t: t, sandbox: entity.NewStrictSandbox()}
 		defer l.sandbox.Close()
 		l.start(version("old"))
 		l.signal(1)

@@ -95,7 +95,7 @@ func TestRestartNamesTheKeysInDoubtOfAChild(t *testing.T) {
 
 func ExampleNewKeys() {
 	bank := map[string]string{} // by idempotency key
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	runs := ok(workflow.New("pay", func(w workflow.Ctx, _ entity.None) (string, error) {
 		state, err := workflow.Step(w, "charge", func(ctx context.Context) (string, error) {

@@ -309,6 +309,7 @@ func Request[S, I, R, X any](c entity.Ctx, workflow *Workflow[I, R], id string, 
 		return "", err
 	}
 	// SendEncoded calls this function only to learn the method's name.
+	//lint:ignore SA1019 it is deprecated only for applications
 	return entity.SendEncoded(c, call, id, func(ctx context.Context, to *entity.Client[S], id string, r entity.Result[entity.Raw]) (entity.None, error) {
 		_, err := done(ctx, to, id, entity.Result[R]{Err: r.Err})
 		return entity.None{}, err

@@ -228,7 +228,7 @@ func TestSweepStoresAWaitingItemOnce(t *testing.T) {
 				numbersTo(waiting+100)(ctx, after.Line)(func(n int, err error) bool { return yield(row{n, strings.Repeat("x", 50_000)}, err) })
 			}
 		}
-		sandbox, began := entity.NewSandbox(), time.Now()
+		sandbox, began := entity.NewStrictSandbox(), time.Now()
 		defer sandbox.Close()
 		var v visits
 		flow := declare(sweeping(rows, 1, func(ctx context.Context, r row) error {
@@ -439,7 +439,7 @@ func TestIDsWithAPrefix(t *testing.T) {
 func TestSweepsEraseATenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var activations atomic.Int64
-		players, sandbox := entity.Stored[int]("player"), entity.NewSandbox()
+		players, sandbox := entity.Stored[int]("player"), entity.NewStrictSandbox()
 		defer sandbox.Close()
 		add := func(n *int, _ entity.Ctx, more int) (int, error) { *n += more; return *n, nil }
 		register, earn := entity.Method(players, "register", add).Creates(), entity.Method(players, "earn", add)

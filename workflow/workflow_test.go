@@ -39,7 +39,7 @@ type lab struct {
 
 func inLab(t *testing.T, f func(*testing.T, *lab)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{t: t, sandbox: entity.NewSandbox()}
+		l := &lab{t: t, sandbox: entity.NewStrictSandbox()}
 		defer l.sandbox.Close()
 		f(t, l)
 		equal(t, fmt.Sprint(l.sandbox.DeadLetters()), "[]")
@@ -541,7 +541,7 @@ func TestLimitsOfARun(t *testing.T) {
 }
 
 func FuzzReplay(f *testing.F) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	f.Cleanup(sandbox.Close)
 	reviews := ok(Review.In(sandbox))
 	check(errors.Join(reviews.Start(f.Context(), "a", none), Approved.Send(f.Context(), reviews, "a", "ann")))

@@ -526,7 +526,7 @@ func TestWhatRemovesDeadLetters(t *testing.T) {
 
 func TestAStepsErasureIsCompleteWhenItsRunSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox, mended := entity.NewSandbox(), time.Now().Add(10*time.Second)
+		sandbox, mended := entity.NewStrictSandbox(), time.Now().Add(10*time.Second)
 		defer sandbox.Close()
 		people := entity.Stored[string]("person")
 		move := entity.Method(people, "move", func(address *string, _ entity.Ctx, to string) (from string, err error) {

@@ -64,7 +64,7 @@ func add[S any](t *testing.T, sandbox *entity.Sandbox, codec wire.Codec, n int, 
 func TestANewTagIsSafeUnderEncryption(t *testing.T) {
 	for _, inner := range []wire.Codec{wire.CBOR, wire.JSON} {
 		synctest.Test(t, func(t *testing.T) {
-			sandbox := entity.NewSandbox()
+			sandbox := entity.NewStrictSandbox()
 			defer sandbox.Close()
 			add(t, sandbox, inner, 500, func(s *stock) *int { return &s.OnHand })
 			deployed := add(t, sandbox, cipher{inner}, 1, func(s *retagged) *int { return &s.OnHand })
@@ -91,7 +91,7 @@ func TestAViewIsCheckedWithItsTypesCodec(t *testing.T) {
 		cache int
 	}
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		typ := entity.Stored[cart]("cart", entity.Codec(cipher{wire.CBOR}))
 		fill := entity.Method(typ, "fill", func(c *cart, _ entity.Ctx, n int) (int, error) { c.Total = &n; return n, nil })

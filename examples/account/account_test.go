@@ -33,7 +33,7 @@ func TestStory(t *testing.T) {
 
 func TestHTTP(t *testing.T) {
 	declareTransactions()
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := accounts.In(sandbox)
 	if err != nil {
@@ -77,7 +77,7 @@ func TestHTTP(t *testing.T) {
 
 func TestTransferToAFullAccountIsRefunded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		client, _ := accounts.In(sandbox)
 		_, _ = deposit(t.Context(), client, "full", math.MaxInt64)

@@ -22,7 +22,7 @@ func must(t *testing.T, err error) {
 }
 
 func inSandbox(t *testing.T) (*service, *entity.Sandbox) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	t.Cleanup(func() { sandbox.Close() })
 	s := new(service)
 	must(t, s.join(t.Context(), sandbox, entity.Sharding{}))

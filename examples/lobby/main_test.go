@@ -19,7 +19,7 @@ func TestRecipes(t *testing.T) {
 				t.Fatalf("got %v, want %s", got, want)
 			}
 		}
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		rooms, err := Rooms.In(sandbox)
 		expect(err, "<nil>")

@@ -20,7 +20,7 @@ import (
 
 func TestTheModuleInNode(t *testing.T) {
 	node := tier.Program(t, "node")
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	api := gateway.Authenticated(func(r *http.Request, _ gateway.Call) (player, error) {
 		if !slices.Contains([]string{"", "b=%20&a"}, r.URL.RawQuery) || r.RequestURI != r.URL.RequestURI() {

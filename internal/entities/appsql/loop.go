@@ -22,6 +22,7 @@ import (
 func NodeOf(host entity.Host) (work.Node, error) {
 	switch h := host.(type) {
 	case *entity.Sandbox:
+		//lint:ignore SA1019 it is deprecated only for applications
 		return h.Node(), nil
 	case work.Node:
 		return h, nil

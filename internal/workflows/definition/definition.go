@@ -80,6 +80,7 @@ func New(name string, input, result erased.Type, hasFunction bool, s Settings) *
 	d.Results, resultErr = result.NewCodec(name+"/result", d.Codec)
 	d.Recurrence, scheduleErr = newRecurrence(d.Settings, input.Type)
 	d.Err = errors.Join(inputErr, resultErr, scheduleErr)
+	//lint:ignore SA1019 it is deprecated only for applications
 	policy, err := entity.PolicyOf(d.StepOptions(nil))
 	d.policy = policy
 	if err != nil {
@@ -121,6 +122,7 @@ func (d *Definition) StepPolicy(options []entity.Option) (work.Policy, error) {
 	if len(options) == 0 {
 		return d.policy, nil
 	}
+	//lint:ignore SA1019 it is deprecated only for applications
 	return entity.PolicyOf(d.StepOptions(options))
 }
 

@@ -79,6 +79,7 @@ func controlStreams(c command, change stream.Control) {
 
 func controlStream(c command, name string, change stream.Control) {
 	call := entity.Encoded{Type: stream.TypePrefix + name, Method: stream.ControlMethod, Arg: change.Encode()}
+	//lint:ignore SA1019 it is deprecated only for applications
 	entity.SendEncoded[State](c.ctx, call, stream.ID(c.host.Streams.Type, c.ctx.ID()), nil)
 }
 

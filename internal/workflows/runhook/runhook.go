@@ -60,7 +60,9 @@ func Describe(w function.Ctx, name string, result erased.Type, options []entity.
 	f, stored := w.Resolve(name)
 	def, h := f.Def, f.History
 	codec, err := def.StepCodec(result)
+	//lint:ignore SA1019 it is deprecated only for applications
 	policy, invalid := entity.PolicyOf(def.StepOptions(options))
+	//lint:ignore SA1019 it is deprecated only for applications
 	if own, _ := entity.PolicyOf(def.StepOptions(append([]entity.Option{entity.Uninterruptible()}, options...))); own.Interruptible {
 		invalid = errors.New("a transaction cannot be Interruptible, because its outcome would be unknown")
 	}

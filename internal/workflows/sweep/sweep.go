@@ -137,6 +137,7 @@ func (s *Sweep) configure(def *definition.Definition, options []entity.Option, h
 	defaults := []entity.Option{entity.Timeout(pageTime), entity.Interruptible()}
 	var unencodable, invalid error
 	s.codec, unencodable = def.StepCodec(s.Item)
+	//lint:ignore SA1019 it is deprecated only for applications
 	s.policy, invalid = entity.PolicyOf(slices.Concat(defaults, def.StepOptions(options)))
 	return cmp.Or(unencodable, invalid)
 }

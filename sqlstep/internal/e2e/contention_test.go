@@ -265,7 +265,7 @@ func TestNodesStartTogetherAtAnyIsolationLevel(t *testing.T) {
 		joinAll := func() (wait func()) {
 			var all sync.WaitGroup
 			for range 3 {
-				db, s := connect(t, direct+"&default_transaction_isolation="+level, 2), entity.NewSandbox()
+				db, s := connect(t, direct+"&default_transaction_isolation="+level, 2), entity.NewStrictSandbox()
 				all.Go(func() {
 					defer s.Close()
 					_, err := outbox.Join(t.Context(), s, db.DB)

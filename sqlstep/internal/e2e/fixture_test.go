@@ -133,7 +133,7 @@ func onBoth(t *testing.T, test func(*testing.T, *database)) {
 }
 
 func newSandbox(t testing.TB) *entity.Sandbox {
-	s := entity.NewSandbox()
+	s := entity.NewStrictSandbox()
 	t.Cleanup(s.Close)
 	return s
 }

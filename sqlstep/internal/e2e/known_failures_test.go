@@ -69,7 +69,7 @@ func TestRiver171EveryQueryMode(t *testing.T) {
 	const odd = "'\\x00\x00\xff"
 	for mode := pgx.QueryExecModeCacheStatement; mode <= pgx.QueryExecModeSimpleProtocol; mode++ {
 		db := connect(t, direct+"&synchronous_commit=off", 4, func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = mode })
-		s := entity.NewSandbox()
+		s := entity.NewStrictSandbox()
 		check(sqlstep.Join(t.Context(), s, db.DB))
 		relay := relayIn(s, db)
 		r := must(workflow.New("w", func(w workflow.Ctx, _ int) (string, error) {

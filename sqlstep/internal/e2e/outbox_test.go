@@ -140,7 +140,7 @@ func TestOrderHoldsAcrossBatches(t *testing.T) {
 
 func TestOpenTransactionDelaysNothingAndIsNotSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db, s := open(t, true), entity.NewSandbox()
+		db, s := open(t, true), entity.NewStrictSandbox()
 		relayIn(s, db)
 		s.Close()
 		tx := must(db.Begin())

@@ -297,7 +297,7 @@ func TestMistakesStallTheRun(t *testing.T) {
 			{"pgx's driver", pgxFlow(0), 0},
 			{"committed the transaction itself", after(func(tx *sql.Tx) string { return fmt.Sprint(tx.Commit()) }), 1},
 		} {
-			s := entity.NewSandbox()
+			s := entity.NewStrictSandbox()
 			check(sqlstep.Join(t.Context(), s, db.faulty))
 			r := must(c.w.In(s))
 			check(r.Start(t.Context(), "a", 0))

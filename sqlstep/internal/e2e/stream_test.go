@@ -23,7 +23,7 @@ func TestAStepCannotWriteToAStream(t *testing.T) {
 	}
 	defer db.Close()
 	db.SetMaxOpenConns(1)
-	sandbox, lines := entity.NewSandbox(), entity.NewStream[string]("lines")
+	sandbox, lines := entity.NewStrictSandbox(), entity.NewStream[string]("lines")
 	defer sandbox.Close()
 	runs, err := workflow.New("order", func(w workflow.Ctx, _ int) (int, error) {
 		return sqlstep.Do(w, "insert", func(ctx context.Context, _ *sql.Tx) (int, error) { return 0, lines.Write(ctx, "a") })

@@ -130,7 +130,7 @@ func TestScheduleAcrossClockChanges(t *testing.T) {
 	} {
 		bubble(t, name, func(t *testing.T) {
 			sleepTo("2027-" + c.from + ":00")
-			sandbox := entity.NewSandbox()
+			sandbox := entity.NewStrictSandbox()
 			defer sandbox.Close()
 			ok(reports(t, c.option).In(sandbox))
 			time.Sleep(time.Minute)
@@ -143,7 +143,7 @@ func TestScheduleAcrossClockChanges(t *testing.T) {
 
 func TestScheduleRefusesMistakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		for want, flow := range map[string]entity.Joinable{
 			"input is a time.Time": workflow.New("count", func(workflow.Ctx, int) (string, error) { return "", nil }, onCron("@daily", "")),
@@ -190,7 +190,7 @@ func TestScheduleSurvivesACrashRightAfterJoin(t *testing.T) {
 
 func TestScheduleIsChangedRemovedAndRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox, hourly := entity.NewSandbox(), onCron("@hourly", "")
+		sandbox, hourly := entity.NewStrictSandbox(), onCron("@hourly", "")
 		defer sandbox.Close()
 		ctx := ok(entity.Join(t.Context(), sandbox, entity.Sharding{}, reports(t, hourly)))
 		deployAt := func(hour string, options ...workflow.Option) *workflow.Runs[time.Time, int] {
@@ -212,7 +212,7 @@ func TestScheduleIsChangedRemovedAndRestored(t *testing.T) {
 
 func TestScheduleGoesOnAfterATakenID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		flow := workflow.New("report", func(_ workflow.Ctx, due time.Time) (int, error) { return due.UTC().Hour(), nil }, onCron("@hourly", ""))
 		runs := ok(flow.In(sandbox))
@@ -241,7 +241,7 @@ func (c *brokenCodec) Append(dst []byte, v any) ([]byte, error) {
 func TestScheduleGoesOnAfterADeadLetter(t *testing.T) {
 	for name, when := range map[string]deliver.Schedule{"cron": cron.Schedule("*/3 * * * *", ""), "interval": deliver.Every(3 * time.Minute)} {
 		bubble(t, name, func(t *testing.T) {
-			sandbox, codec := entity.NewSandbox(), &brokenCodec{Codec: wire.JSON}
+			sandbox, codec := entity.NewStrictSandbox(), &brokenCodec{Codec: wire.JSON}
 			defer sandbox.Close()
 			ctx := ok(entity.Join(t.Context(), sandbox, entity.Sharding{}, reports(t, workflow.Schedule(when), workflow.Codec(codec))))
 			sleepTo("2000-01-01 00:05:30")
