@@ -119,7 +119,7 @@ var rules = []rule{
 	{at: "shard/internal/coordinator", pure: true, may: "internal/basics/timing internal/basics/member internal/cluster/margin placement shard/internal/protocol"},
 	{at: "shard/internal/region", pure: true, may: "internal/basics/timing internal/basics/member placement shard/internal/protocol"},
 	{at: "shard/internal/ring", pure: true, may: "internal/basics/fields internal/basics/timing internal/basics/member placement shard/internal/protocol"},
-	{at: "shard/internal/evict", pure: true, may: "internal/basics/minheap"},
+	{at: "shard/internal/evict", pure: true},
 	{at: "internal/cluster/window", pure: true, may: "internal/basics/fields internal/basics/timing internal/basics/member"},
 	{at: "shard/internal/entity", pure: true, may: "internal/basics/fields internal/basics/minheap internal/basics/timing"},
 	{at: "shard/internal/budget"},

@@ -8,8 +8,6 @@
 // concurrent use; all it does follows from its calls and what it sees there.
 package evict
 
-import "github.com/troupe-go/troupe/internal/basics/minheap"
-
 // An Entry is an item's place in a policy. Its owner sets the first fields,
 // before it is added, and may change Size and State at any time.
 type Entry[T any] struct {
@@ -18,10 +16,10 @@ type Entry[T any] struct {
 	Hash  uint32 // of the item's name, by which it is known again after it has gone
 	State uint8  // not looked at by the policies
 
-	in   where
-	freq uint32 // uses, as the policy counts them
-	minheap.Position
-	key        int64 // the rank in a heap
+	in         where
+	freq       uint32 // uses, as the policy counts them
+	at         int32  // in a heap
+	key        int64  // the rank in a heap
 	last       int64
 	prev, next *Entry[T] // in a list
 }

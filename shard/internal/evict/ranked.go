@@ -1,22 +1,19 @@
 package evict
 
-import (
-	"cmp"
-
-	"github.com/troupe-go/troupe/internal/basics/minheap"
-)
+import "cmp"
 
 // ranking is a policy that lets go the entry of the lowest rank, by a heap whose
 // ranks may be out of date. Use only raises a rank, so the least of the heap is
 // the least of all once it was looked at and has not changed; one that has
-// changed goes to its new place, and the next is looked at.
+// changed goes to its new place, and the next is looked at. It has its own heap, because
+// the indirect calls of package minheap make a choice slower.
 type ranking[T any] struct {
 	look func(T) Use
 	// rank gives an entry's key after a look. It never falls.
 	rank func(e *Entry[T], u Use) int64
 	// gone is told of the entry that goes.
 	gone func(e *Entry[T])
-	heap minheap.Heap[*Entry[T]]
+	heap []*Entry[T]
 }
 
 // NewLRU lets the one go that was not used for the longest time. One that is added
@@ -61,16 +58,25 @@ func (r *ranking[T]) Add(e *Entry[T]) {
 	if e.in != nowhere {
 		return
 	}
-	e.in = ranked
+	e.in, e.at = ranked, int32(len(r.heap))
 	r.refresh(e)
-	r.heap.Put(e)
+	r.heap = append(r.heap, e)
+	r.up(e.at)
 }
 
 func (r *ranking[T]) Remove(e *Entry[T]) {
 	if e.in != ranked {
 		return
 	}
-	r.heap.Remove(e)
+	last := int32(len(r.heap) - 1)
+	at := e.at
+	r.swap(at, last)
+	r.heap[last] = nil
+	r.heap = r.heap[:last]
+	if at < last {
+		r.down(at)
+		r.up(at)
+	}
 	e.in = nowhere
 }
 
@@ -83,7 +89,7 @@ func (r *ranking[T]) Next() (*Entry[T], bool) {
 		if e := r.heap[0]; !r.refresh(e) {
 			break
 		}
-		r.heap.Put(r.heap[0])
+		r.down(0)
 	}
 	e := r.heap[0]
 	r.Remove(e)
@@ -99,7 +105,35 @@ func (r *ranking[T]) refresh(e *Entry[T]) (changed bool) {
 	return e.key != key || e.last != last
 }
 
-// Before orders entries by rank, and then by their last use.
-func (e *Entry[T]) Before(other *Entry[T]) bool {
-	return cmp.Or(cmp.Compare(e.key, other.key), cmp.Compare(e.last, other.last)) < 0
+func (r *ranking[T]) less(i, j int32) bool {
+	a, b := r.heap[i], r.heap[j]
+	return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.last, b.last)) < 0
+}
+
+func (r *ranking[T]) swap(i, j int32) {
+	r.heap[i], r.heap[j] = r.heap[j], r.heap[i]
+	r.heap[i].at, r.heap[j].at = i, j
+}
+
+func (r *ranking[T]) up(i int32) {
+	for i > 0 && r.less(i, (i-1)/2) {
+		r.swap(i, (i-1)/2)
+		i = (i - 1) / 2
+	}
+}
+
+func (r *ranking[T]) down(i int32) {
+	for n := int32(len(r.heap)); ; {
+		least := i
+		for child := 2*i + 1; child <= 2*i+2 && child < n; child++ {
+			if r.less(child, least) {
+				least = child
+			}
+		}
+		if least == i {
+			return
+		}
+		r.swap(i, least)
+		i = least
+	}
 }
