@@ -383,8 +383,8 @@ func TestWhyNamesWhoMustAct(t *testing.T) {
 	if !happened[Slow](giver) {
 		t.Errorf("it is not reported as slow: %+v", giver.events)
 	}
-	if d := giver.core.Describe(); !strings.Contains(d, "shard "+name+": hand-over") {
-		t.Errorf("described as\n%s", d)
+	if w := giver.core.Why(name); len(w) != 1 || w[0].What != protocol.WaitHandOver {
+		t.Errorf("it waits for %v", w)
 	}
 }
 

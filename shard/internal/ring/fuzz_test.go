@@ -50,7 +50,9 @@ func FuzzStep(f *testing.F) {
 					}
 				}
 			}
-			_ = core.Describe()
+			for _, s := range core.sorted {
+				_ = core.Why(s.name)
+			}
 		}
 	})
 }

@@ -2,7 +2,6 @@ package ring
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -81,27 +80,4 @@ func (c *Core) whyHomeless(s *shard) member.Wait {
 		w.On = member.Holdups([]member.ID{who}, "has not acknowledged the assignment")
 	}
 	return w
-}
-
-// Describe gives the whole state in words, for logs and tests: a line for the seat,
-// one for each seat of the table, and one for each shard that is here or waits.
-func (c *Core) Describe() string {
-	var b strings.Builder
-	if c.seat.token == 0 {
-		b.WriteString("no seat\n")
-	} else {
-		fmt.Fprintf(&b, "seat %d\n", c.seat.token)
-	}
-	for _, s := range c.table.seats {
-		fmt.Fprintf(&b, "seat %d of %s, leaving %v\n", s.token, s.Node, s.Leaving)
-	}
-	for _, s := range c.sorted {
-		if s.settled() {
-			fmt.Fprintf(&b, "shard %s is here by %s\n", s.name, s.lock)
-		}
-		for _, w := range c.Why(s.name) {
-			fmt.Fprintf(&b, "shard %s: %s\n", s.name, w)
-		}
-	}
-	return b.String()
 }
