@@ -130,9 +130,7 @@ func testAnswerLost(t *testing.T, w *world) {
 	if got, err := a.Acquire(ctx); err != nil || got != 1 {
 		t.Fatalf("Acquire when the first answers are lost = %d, %v; want token 1", got, err)
 	}
-	if err := a.Release(wait(t)); err != nil {
-		t.Fatal(err)
-	}
+	succeeded(t, "Release", a.Release(wait(t)))
 
 	a.way.Set(LoseAnswer)
 	short, cancel := context.WithTimeout(t.Context(), ttl/4)

@@ -220,14 +220,10 @@ func testRestart(t *testing.T, w *world) {
 	}
 	a, b := w.open(), w.open()
 	acquire(t, a, "lease", "a", 1)
-	if _, err := a.Found(wait(t), "restart", "id", ttl); err != nil {
-		t.Fatal(err)
-	}
+	succeeded(t, "Found", errorOf(a.Found(wait(t), "restart", "id", ttl)))
 	r := store.Runner{Cluster: "restart", ClusterID: "id", Address: "a:1", Incarnation: 1}
 	g, err := a.Register(wait(t), r, ttl)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeded(t, "Register", err)
 	w.Restart(t)
 	again(t, func(ctx context.Context) error {
 		_, err := b.Holder(ctx, "lease")

@@ -31,9 +31,7 @@ func testStateOfManyAtOnce(t *testing.T, w *world) {
 	}
 	wg.Wait()
 	e, err := stores[0].Get(wait(t), of(1, 1).Shard, "key")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeded(t, "Get", err)
 	sum := 0
 	for _, n := range counts {
 		sum += n

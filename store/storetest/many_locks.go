@@ -174,9 +174,7 @@ func same(t *testing.T, step int, a, b store.Store) {
 	var looks [2]string
 	for i, s := range []store.Store{a, b} {
 		seats, locks, err := s.Table(wait(t), dads)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeded(t, "Table", err)
 		for i := range seats {
 			seats[i].Left = seats[i].Left.Round(time.Millisecond)
 		}

@@ -60,9 +60,7 @@ func testLargePages(t *testing.T, w *world) {
 	var got []string
 	for after := ""; ; {
 		page, err := a.List(wait(t), as.Shard, after, store.MaxPage)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeded(t, "List", err)
 		if len(page) == 0 {
 			break
 		}

@@ -29,9 +29,7 @@ func (w *world) sitter(name string) *sitter {
 	w.t.Helper()
 	way := NewFaulty(w.open())
 	h, err := store.NewSeating(way, store.SeatingConfig{Ring: dads, Runner: name, TTL: ttl})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	succeeded(w.t, "NewSeating", err)
 	w.t.Cleanup(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()

@@ -146,15 +146,11 @@ func testState(t *testing.T, w *world) {
 func testValuesAreCopied(t *testing.T, w *world) {
 	a, as := w.open(), of(1, 1)
 	value := []byte("one")
-	if _, err := a.Put(wait(t), as, "key", 0, value); err != nil {
-		t.Fatal(err)
-	}
+	succeeded(t, "Put", errorOf(a.Put(wait(t), as, "key", 0, value)))
 	clear(value)
 	has(t, a, as, "key", "one")
 	e, err := a.Get(wait(t), as.Shard, "key")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeded(t, "Get", err)
 	clear(e.Value)
 	has(t, a, as, "key", "one")
 	page, err := a.List(wait(t), as.Shard, "", 1)
