@@ -176,9 +176,11 @@ bench-steady: #bench# rates and table sizes each minute under keyed load with ex
 bench-tasks: #bench# tasks, views, watches, listing, indexes, transactions, limits and streams on PostgreSQL (Linux, 12 minutes)
 	$(GO) run ./bench/speed -with ./bench/tasks
 
-.PHONY: bench-orders
+.PHONY: bench-orders bench-market
 bench-orders: #bench# an order-entry workload as transactions and as hand-written SQL; DELAY=1ms adds latency (Linux, 3 minutes)
-	$(GO) run ./bench/speed -with ./bench/orders \
+bench-market: #bench# the same for a marketplace
+bench-orders bench-market:
+	$(GO) run ./bench/speed -with ./bench/$(@:bench-%=%) \
 		-settings 'shared_preload_libraries=pg_stat_statements shared_buffers=512MB max_wal_size=4GB checkpoint_timeout=1h max_connections=200' \
 		-- -delay $(or $(DELAY),0)
 

@@ -84,14 +84,6 @@ type system interface {
 	counters() counts
 }
 
-type counts map[string]float64
-
-func (c counts) add(other counts, factor float64) {
-	for name, n := range other {
-		c[name] += factor * n
-	}
-}
-
 // data is a whole database, by ID.
 type data struct {
 	warehouses map[string]Warehouse

@@ -3,10 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"net/http/httptest"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,8 +12,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/bench/internal/versus"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/placement"
 )
 
@@ -61,7 +58,7 @@ func newTable[S any](name string) table[S] {
 
 func (t table[S]) fill(app context.Context, rows map[string]S) error {
 	ids := slices.Collect(maps.Keys(rows))
-	return each(len(ids), 256, func(i int) error { return only(t.put(app, t.From(app), ids[i], rows[ids[i]])) })
+	return versus.Each(len(ids), 256, func(i int) error { return only(t.put(app, t.From(app), ids[i], rows[ids[i]])) })
 }
 
 func (t table[S]) dump(app context.Context, rows map[string]S) error {
@@ -73,7 +70,7 @@ func (t table[S]) dump(app context.Context, rows map[string]S) error {
 		}
 	}
 	var mu sync.Mutex
-	return each(len(ids), 256, func(i int) error {
+	return versus.Each(len(ids), 256, func(i int) error {
 		s, err := t.get(app, t.From(app), ids[i], none{})
 		mu.Lock()
 		defer mu.Unlock()
@@ -89,7 +86,6 @@ type Carrier struct{ Delivered [districts]int }
 
 type onTroupe struct {
 	style
-	node       *troupe.Node
 	app        context.Context
 	executions [len(kinds)]atomic.Int64
 
@@ -125,7 +121,7 @@ func join(n *troupe.Node, how style) (s *onTroupe, err error) {
 		sharding.ShardOf = func(id string, shards int) int { return placement.JavaHash(id[:min(5, len(id))], shards) }
 	}
 	s = &onTroupe{
-		style: how, node: n, warehouses: newTable[Warehouse](warehouseName), districts: newTable[District]("district"), customers: newTable[Customer]("customer"),
+		style: how, warehouses: newTable[Warehouse](warehouseName), districts: newTable[District]("district"), customers: newTable[Customer]("customer"),
 		items: newTable[Item]("item"), stock: newTable[Stock]("stock"), orders: newTable[Order]("order"), history: newTable[History](historyName), carriers: newTable[Carrier]("carrier"),
 	}
 	s.declareOrders()
@@ -343,7 +339,7 @@ func (s *onTroupe) lowStock(c context.Context, r Request) (int, error) {
 	d, err := s.districts.get(c, s.districts.From(s.app), id(r.W, r.D), none{})
 	var recent [20]Order
 	if err == nil {
-		err = each(len(recent), 20, func(i int) (err error) {
+		err = versus.Each(len(recent), 20, func(i int) (err error) {
 			recent[i], err = s.orders.get(c, s.orders.From(s.app), id(r.W, r.D, d.Next-1-i), none{})
 			return err
 		})
@@ -360,7 +356,7 @@ func (s *onTroupe) lowStock(c context.Context, r Request) (int, error) {
 	slices.Sort(sold)
 	sold = slices.Compact(sold)
 	var low atomic.Int64
-	err = errors.Join(err, each(len(sold), 20, func(i int) error {
+	err = errors.Join(err, versus.Each(len(sold), 20, func(i int) error {
 		n, err := s.quantity(c, s.stock.From(s.app), id(r.W, sold[i]), none{})
 		if n < r.Amount {
 			low.Add(1)
@@ -395,16 +391,8 @@ func (s *onTroupe) dump() (*data, error) {
 	return all, err
 }
 
-var metric = regexp.MustCompile(`(?m)^troupe_transaction_(refusals|yields|lock_wait)_(?:total|seconds_sum)\{type="(\w+)"\} (\S+)$`)
-
 func (s *onTroupe) counters() counts {
-	c, page := counts{}, httptest.NewRecorder()
-	prometheus.Handler(s.node).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
-	for _, m := range metric.FindAllStringSubmatch(page.Body.String(), -1) {
-		n, _ := strconv.ParseFloat(m[3], 64)
-		c[m[1]] += n
-		c[fmt.Sprint(m[1], " ", m[2])] += n
-	}
+	c := counts{}
 	for i, kind := range kinds {
 		c["executions "+kind] = float64(s.executions[i].Load())
 	}

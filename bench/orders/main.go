@@ -1,138 +1,56 @@
 // Command orders runs an order-entry workload on Troupe and in hand-written SQL, and checks the data
 // of both. The workload is derived from TPC-C. It is no TPC benchmark, and its results cannot be
 // compared with published ones. Run it on Linux with make bench-orders.
+//
+// A style is plain, tuned, or some of ordered, cached, nofind, together, locked and renamed, joined by _.
 package main
 
 import (
-	"context"
-	"errors"
 	"flag"
-	"fmt"
-	"net/url"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
-	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/troupe-go/troupe/bench/internal/pgmeter"
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/bench/internal/versus"
 )
 
-var (
-	serverURL = flag.String("url", "", "of a PostgreSQL server on this machine that has loaded pg_stat_statements; each side creates a database")
-	port      = flag.Int("port", 28201, "the first of the nodes' ports on 127.0.0.1")
-	styles    = flag.String("styles", "plain,tuned", "each is plain, tuned, or some of ordered, cached, nofind, together, locked and renamed, joined by _")
-	sizes     = flag.String("nodes", "1,3", "the sizes of the clusters, up to 5")
-	rounds    = flag.Int("rounds", 3, "for each size")
-	length    = flag.Duration("for", 3*time.Second, "of a round")
-	delay     = flag.Duration("delay", 0, "that a proxy adds to each round trip to the database")
-	crashes   = flag.Bool("crash", true, "at the end, kill one node under load and then all nodes, and check the data again")
-	profiles  = flag.String("profiles", "", "a directory for the CPU profiles of the nodes")
-	workerOf  = flag.String("worker", "", "internal: run one process of this side")
-)
-
-func exitOn(err error) {
-	if err != nil {
-		fmt.Fprintf(os.Stderr, "orders: %.1000v\n", err)
-		os.Exit(1)
-	}
+var workload = versus.Workload{
+	SQLSides: []string{"steps", "batched"},
+	WarmUp:   1500 * time.Millisecond,
+	OnSQL: func(pool *pgxpool.Pool, side string) versus.System {
+		return driver{&onSQL{pool: pool, batched: side == "batched"}}
+	},
+	OnTroupe: func(n *troupe.Node, style string) (versus.System, error) {
+		s, err := join(n, styleOf(style))
+		return driver{s}, err
+	},
 }
-
-func must[T any](v T, err error) T {
-	exitOn(err)
-	return v
-}
-
-var sqlSides = []string{"steps", "batched"}
-
-func isSQL(side string) bool { return slices.Contains(sqlSides, side) }
 
 func main() {
 	flag.IntVar(&warehouses, "warehouses", warehouses, "each has ten terminals")
-	flag.Parse()
-	if *workerOf != "" {
-		serve(*workerOf, must(strconv.Atoi(*sizes)))
-		return
-	}
-	if *serverURL == "" {
-		exitOn(errors.New("set -url, or run make bench-orders"))
-	}
-	sides := createSides()
-	for size := range strings.SplitSeq(*sizes, ",") {
-		inParallel(sides, func(s *side) { s.restart(must(strconv.Atoi(size))) })
-		compare(sides, size)
-	}
-	for _, s := range sides {
-		if *crashes && len(s.processes) > 2 {
-			fmt.Printf("%s while a node is killed, survivors only: %v\n", s.name, s.crash())
-		}
-	}
-	inParallel(sides, func(s *side) {
-		if *crashes {
-			s.restart(1)
-		} else {
-			s.require(command{Check: s.acknowledged})
-		}
-		for _, p := range s.processes {
-			p.kill()
-		}
-		fmt.Printf("%s: all consistency conditions hold; %.0f calls failed\n", s.name, s.acknowledged["errors"])
-	})
+	workload.Main()
 }
 
-func inParallel(sides []*side, f func(*side)) {
-	var all sync.WaitGroup
-	for _, s := range sides {
-		all.Go(func() { f(s) })
+type counts = versus.Counts
+
+// A driver implements versus.System.
+type driver struct{ system }
+
+func (d driver) Fill() error      { return d.fill(initial()) }
+func (d driver) Terminals() int   { return warehouses * districts }
+func (d driver) Counters() counts { return d.counters() }
+
+func (d driver) Run(terminal int, end time.Time, t *versus.Tally) {
+	for time.Now().Before(end) {
+		transact(d.system, terminal, end, t)
 	}
-	all.Wait()
 }
 
-// createSides returns those of SQL first.
-func createSides() (sides []*side) {
-	ctx := context.Background()
-	admin := must(pgx.Connect(ctx, *serverURL))
-	must(admin.Exec(ctx, `CREATE EXTENSION IF NOT EXISTS pg_stat_statements`))
-	database := must(url.Parse(*serverURL))
-	if *delay > 0 {
-		database = must(url.Parse(must(pgmeter.NewProxy(*serverURL, *delay)).URL))
+func (d driver) Check(acknowledged versus.Tally) error {
+	all, err := d.dump()
+	if err != nil {
+		return err
 	}
-	for i, name := range slices.Concat(sqlSides, strings.Split(*styles, ",")) {
-		must(admin.Exec(ctx, `CREATE DATABASE `+pgx.Identifier{name}.Sanitize()))
-		database.Path = "/" + name
-		sides = append(sides, &side{name: name, url: database.String(), port: *port + 5*i, admin: admin})
-	}
-	return sides
-}
-
-// compare warms the sides up, runs their rounds in turn, and prints the results.
-func compare(sides []*side, size string) {
-	for _, s := range sides {
-		s.round(*length/2, "")
-	}
-	sums, rates := make([]tally, len(sides)), make([][]float64, len(sides))
-	for range *rounds {
-		for i, s := range sides {
-			profile := ""
-			if *profiles != "" {
-				profile = filepath.Join(*profiles, s.name+size+"-*.pprof")
-			}
-			t := s.round(*length, profile)
-			sums[i].add(t)
-			rates[i] = append(rates[i], t.rate())
-		}
-	}
-	rate := func(i int) float64 { return quantile(slices.Clone(rates[i]), 0.5) }
-	cpu := func(i int) float64 { return sums[i].per("go") + sums[i].per("postgres") }
-	for i, s := range sides {
-		fmt.Printf("%s on %d, rounds %.0f: %v\n", s.name, len(s.processes), rates[i], sums[i])
-		if !isSQL(s.name) {
-			fmt.Printf("  to SQL in steps and batched: rate %.2f and %.2f; work for each CPU second %.2f and %.2f\n",
-				rate(i)/rate(0), rate(i)/rate(1), cpu(0)/cpu(i), cpu(1)/cpu(i))
-		}
-	}
+	return check(all, acknowledged.Counts)
 }

@@ -7,9 +7,9 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/bench/internal/versus"
 )
 
 func skewed(mask, n int) int { return (rand.N(mask+1) | rand.N(n)) % n }
@@ -57,46 +57,8 @@ func sortLines(lines []Line) {
 	slices.SortFunc(lines, func(a, b Line) int { return (a.Supply-b.Supply)*2*items + a.Item - b.Item })
 }
 
-// A tally is what terminals have seen.
-type tally struct {
-	Counts counts
-	Millis [len(kinds)][]float64
-	Error  string
-}
-
-func (t *tally) add(other tally) {
-	if t.Counts == nil {
-		t.Counts = counts{}
-	}
-	t.Counts.add(other.Counts, 1)
-	for i := range kinds {
-		t.Millis[i] = append(t.Millis[i], other.Millis[i]...)
-	}
-	t.Error = max(t.Error, other.Error)
-}
-
-// work runs the terminals whose number has the given remainder.
-func work(s system, remainder, of int, d time.Duration) (sum tally) {
-	var all sync.WaitGroup
-	tallies, end := make([]tally, warehouses*districts), time.Now().Add(d)
-	for terminal := remainder; terminal < len(tallies); terminal += of {
-		t := &tallies[terminal]
-		t.Counts = counts{}
-		all.Go(func() {
-			for time.Now().Before(end) {
-				t.transact(s, terminal, end)
-			}
-		})
-	}
-	all.Wait()
-	for _, t := range tallies {
-		sum.add(t)
-	}
-	return sum
-}
-
 // transact runs a terminal's next transaction. A call that fails is counted, and repeated with its key.
-func (t *tally) transact(s system, terminal int, end time.Time) {
+func transact(s system, terminal int, end time.Time, t *versus.Tally) {
 	kind, r := draw(terminal)
 	began := time.Now()
 	for range 3 {
@@ -104,15 +66,11 @@ func (t *tally) transact(s system, terminal int, end time.Time) {
 		n, err := s.do(ctx, kind, r)
 		cancel()
 		if err != nil && !errors.Is(err, errNoItem) {
-			t.Counts["errors"]++
-			t.Error = kinds[kind] + ": " + err.Error()
+			t.Fail(kinds[kind], err)
 			continue
 		}
-		t.Millis[kind] = append(t.Millis[kind], time.Since(began).Seconds()*1000)
-		t.Counts["done"]++
-		if time.Now().Before(end) {
-			t.Counts["in time"]++
-		}
+		t.Time(kinds[kind], began)
+		t.Done(end)
 		if err == nil {
 			t.Counts[kinds[kind]]++
 		}
@@ -121,24 +79,4 @@ func (t *tally) transact(s system, terminal int, end time.Time) {
 		}
 		return
 	}
-}
-
-// each calls f for 0 to n-1, some at a time.
-func each(n, width int, f func(i int) error) error {
-	var next atomic.Int64
-	var all sync.WaitGroup
-	errs := make([]error, min(n, width))
-	for w := range errs {
-		all.Go(func() {
-			for errs[w] == nil {
-				i := int(next.Add(1))
-				if i > n {
-					return
-				}
-				errs[w] = f(i - 1)
-			}
-		})
-	}
-	all.Wait()
-	return errors.Join(errs...)
 }

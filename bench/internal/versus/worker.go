@@ -1,14 +1,18 @@
-package main
+package versus
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/pprof"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -17,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 	"github.com/troupe-go/troupe/bench/internal/service"
+	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
 )
@@ -25,10 +30,10 @@ import (
 type counted struct {
 	*postgres.Store
 	mu sync.Mutex
-	n  counts
+	n  Counts
 }
 
-func (c *counted) note(more counts) {
+func (c *counted) note(more Counts) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.n.add(more, 1)
@@ -36,7 +41,7 @@ func (c *counted) note(more counts) {
 }
 
 func (c *counted) CommitAll(ctx context.Context, b store.Batch) error {
-	err, n := c.Store.CommitAll(ctx, b), counts{"commits": 1}
+	err, n := c.Store.CommitAll(ctx, b), Counts{"commits": 1}
 	for i := range b.Writes {
 		n["results"] += float64(len(b.Writes[i].Results))
 		if b.Writes[i].Snapshot != nil {
@@ -51,24 +56,24 @@ func (c *counted) CommitAll(ctx context.Context, b store.Batch) error {
 }
 
 func (c *counted) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
-	c.note(counts{"loads": 1})
+	c.note(Counts{"loads": 1})
 	return c.Store.Load(ctx, r, q)
 }
 
 func (c *counted) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
-	c.note(counts{"key reads": 1})
+	c.note(Counts{"key reads": 1})
 	return c.Store.Results(ctx, r, ids)
 }
 
 func (c *counted) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange) ([]store.IndexRow, error) {
-	c.note(counts{"finds": 1})
+	c.note(Counts{"finds": 1})
 	return c.Store.IndexRows(ctx, r, q)
 }
 
 // A command has a worker fill its database, check it, or run terminals.
 type command struct {
 	Fill          bool
-	Check         counts
+	Check         *Tally
 	Remainder, Of int
 	For           time.Duration
 	Profile       string
@@ -76,19 +81,20 @@ type command struct {
 
 // A worker is a process with a share of the terminals: a node, or a client of the SQL tables.
 type worker struct {
-	system system
+	system System
+	node   *troupe.Node // nil for SQL
 	db     *counted
 }
 
 // serve runs the commands on the standard input, until that ends.
-func serve(side string, nodes int) {
+func (w Workload) serve(side string, nodes int) {
 	service.TuneCollector()
-	w := newWorker(side, nodes)
+	own := w.newWorker(side, nodes)
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for in.More() {
 		var c command
 		exitOn(in.Decode(&c))
-		t, err := w.run(c)
+		t, err := own.run(c)
 		if err != nil {
 			t.Error = err.Error()
 		}
@@ -96,32 +102,28 @@ func serve(side string, nodes int) {
 	}
 }
 
-func newWorker(side string, nodes int) worker {
-	ctx, db := context.Background(), &counted{n: counts{}}
-	if isSQL(side) {
+func (w Workload) newWorker(side string, nodes int) worker {
+	ctx, db := context.Background(), &counted{n: Counts{}}
+	if slices.Contains(w.SQLSides, side) {
 		config := must(pgxpool.ParseConfig(*serverURL))
 		config.MaxConns = 16
-		return worker{&onSQL{pool: must(pgxpool.NewWithConfig(ctx, config)), batched: side == "batched"}, db}
+		return worker{w.OnSQL(must(pgxpool.NewWithConfig(ctx, config)), side), nil, db}
 	}
 	db.Store = must(postgres.Open(ctx, postgres.Config{URL: *serverURL}))
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	n := must(troupe.Start(ctx, troupe.Config{Store: db, Listen: fmt.Sprint("127.0.0.1:", *port), MinMembers: nodes, Log: log}))
-	s := must(join(n, styleOf(side)))
+	s := must(w.OnTroupe(n, side))
 	exitOn(n.WhenUp(ctx))
-	return worker{s, db}
+	return worker{s, n, db}
 }
 
 // run returns the worker's counters for the zero command.
-func (w worker) run(c command) (tally, error) {
+func (w worker) run(c command) (Tally, error) {
 	switch {
 	case c.Fill:
-		return tally{}, w.system.fill(initial())
+		return Tally{}, w.system.Fill()
 	case c.Check != nil:
-		all, err := w.system.dump()
-		if err != nil {
-			return tally{}, err
-		}
-		return tally{}, check(all, c.Check)
+		return Tally{}, w.system.Check(*c.Check)
 	case c.For > 0:
 		if c.Profile != "" {
 			file := must(os.CreateTemp(filepath.Split(c.Profile)))
@@ -131,16 +133,34 @@ func (w worker) run(c command) (tally, error) {
 		}
 		return work(w.system, c.Remainder, c.Of, c.For), nil
 	}
-	return tally{Counts: w.counters()}, nil
+	return Tally{Counts: w.counters()}, nil
 }
 
-func (w worker) counters() counts {
+func (w worker) counters() Counts {
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	c := w.system.counters()
+	c := w.system.Counters()
+	if w.node != nil {
+		c.add(lockCounters(w.node), 1)
+	}
 	c["go"], c["allocated"] = float64(pgmeter.CPU(os.Getpid()).Microseconds()), float64(memory.TotalAlloc)
 	w.db.mu.Lock()
 	defer w.db.mu.Unlock()
 	c.add(w.db.n, 1)
+	return c
+}
+
+var metric = regexp.MustCompile(`(?m)^troupe_transaction_(executions|refusals|yields|lock_wait)_(?:total|seconds_sum)\{type="(\w+)"\} (\S+)$`)
+
+func lockCounters(node *troupe.Node) Counts {
+	c, page := Counts{}, httptest.NewRecorder()
+	prometheus.Handler(node).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+	for _, m := range metric.FindAllStringSubmatch(page.Body.String(), -1) {
+		n, _ := strconv.ParseFloat(m[3], 64)
+		c[m[1]] += n
+		if m[1] == "lock_wait" {
+			c["lock_wait "+m[2]] += n
+		}
+	}
 	return c
 }

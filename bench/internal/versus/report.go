@@ -1,8 +1,10 @@
-package main
+package versus
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 )
 
 func quantile(values []float64, q float64) float64 {
@@ -13,11 +15,11 @@ func quantile(values []float64, q float64) float64 {
 	return values[int(q*float64(len(values)-1))]
 }
 
-func (t tally) rate() float64 { return t.Counts["in time"] / t.Counts["seconds"] }
+func (t Tally) rate() float64 { return t.Counts["in time"] / t.Counts["seconds"] }
 
-func (t tally) per(name string) float64 { return t.Counts[name] / t.Counts["done"] }
+func (t Tally) per(name string) float64 { return t.Counts[name] / t.Counts["done"] }
 
-func (t tally) String() string {
+func (t Tally) String() string {
 	c := t.Counts
 	text := fmt.Sprintf("%.0f a second; %.0f transactions, %.0f errors %.300s\n", t.rate(), c["done"], c["errors"], t.Error)
 	if c["go"] > 0 {
@@ -30,15 +32,18 @@ func (t tally) String() string {
 	}
 	if c["lock_wait"] > 0 {
 		text += fmt.Sprintf("  %.0f refused locks, %.0f gave way; ms of waiting for locks, each:", c["refusals"], c["yields"])
-		for _, typ := range []string{"warehouse", "district", "customer", "stock", "order"} {
-			text += fmt.Sprintf(" %s %.1f", typ, 1e3*t.per("lock_wait "+typ))
+		for _, name := range slices.Sorted(maps.Keys(c)) {
+			if typ, ok := strings.CutPrefix(name, "lock_wait "); ok {
+				text += fmt.Sprintf(" %s %.1f", typ, 1e3*t.per(name))
+			}
 		}
 		text += "\n"
 	}
 	text += "  median/p99/most ms (executions):"
-	for i, all := range t.Millis {
-		text += fmt.Sprintf(" %s %.0f/%.0f/%.0f", kinds[i], quantile(all, 0.5), quantile(all, 0.99), quantile(all, 1))
-		if n := c["executions "+kinds[i]]; n > 0 {
+	for _, kind := range slices.Sorted(maps.Keys(t.Millis)) {
+		all := t.Millis[kind]
+		text += fmt.Sprintf(" %s %.0f/%.0f/%.0f", kind, quantile(all, 0.5), quantile(all, 0.99), quantile(all, 1))
+		if n := c["executions "+kind]; n > 0 {
 			text += fmt.Sprintf(" (%.2f)", n/float64(len(all)))
 		}
 	}

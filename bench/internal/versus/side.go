@@ -1,4 +1,4 @@
-package main
+package versus
 
 import (
 	"context"
@@ -21,7 +21,7 @@ type process struct {
 	out *json.Decoder
 }
 
-func (p *process) ask(c command) (t tally) {
+func (p *process) ask(c command) (t Tally) {
 	exitOn(errors.Join(p.in.Encode(c), p.out.Decode(&t)))
 	return t
 }
@@ -33,8 +33,9 @@ type side struct {
 	name, url    string
 	port         int
 	processes    []*process
-	acknowledged counts // nil until it is filled
-	admin        *pgx.Conn
+	sql          bool
+	acknowledged *Tally // nil until it is filled
+	admin, db    *pgx.Conn
 }
 
 // restart kills all processes, so the check that follows reads what is stored.
@@ -43,12 +44,12 @@ func (s *side) restart(size int) {
 		p.kill()
 	}
 	s.processes = nil
-	if isSQL(s.name) {
+	if s.sql {
 		size = 1
 	}
 	for i := range size {
-		cmd := exec.Command(must(os.Executable()), "-worker", s.name, "-url", s.url, "-nodes", fmt.Sprint(size),
-			"-port", fmt.Sprint(s.port+i), "-warehouses", fmt.Sprint(warehouses))
+		own := []string{"-worker", s.name, "-url", s.url, "-nodes", fmt.Sprint(size), "-port", fmt.Sprint(s.port + i)}
+		cmd := exec.Command(must(os.Executable()), slices.Concat(os.Args[1:], own)...)
 		cmd.Stderr = os.Stderr
 		s.processes = append(s.processes, &process{cmd, json.NewEncoder(must(cmd.StdinPipe())), json.NewDecoder(must(cmd.StdoutPipe()))})
 		exitOn(cmd.Start())
@@ -58,7 +59,7 @@ func (s *side) restart(size int) {
 		time.Sleep(2 * time.Second) // until the coordinators know all hosts
 	}
 	if s.acknowledged == nil {
-		s.acknowledged = counts{}
+		s.acknowledged = new(Tally)
 		s.require(command{Fill: true})
 	}
 	s.require(command{Check: s.acknowledged})
@@ -71,18 +72,12 @@ func (s *side) require(c command) {
 	}
 }
 
-func ask(processes []*process, c command) (sum tally) {
-	all := make([]tally, len(processes))
-	_ = each(len(all), len(all), func(i int) error {
+func ask(processes []*process, c command) Tally {
+	return together(len(processes), func(i int) Tally {
 		own := c
-		own.Remainder, own.Of = i, len(all)
-		all[i] = processes[i].ask(own)
-		return nil
+		own.Remainder, own.Of = i, len(processes)
+		return processes[i].ask(own)
 	})
-	for _, t := range all {
-		sum.add(t)
-	}
-	return sum
 }
 
 // serverCPU has the microseconds of each of the server's processes, without those of other databases.
@@ -98,7 +93,7 @@ func (s *side) serverCPU() map[int]float64 {
 	return all
 }
 
-func (s *side) meters() counts {
+func (s *side) meters() Counts {
 	var statements, wal, buffers float64
 	exitOn(s.admin.QueryRow(context.Background(), `SELECT sum(calls), sum(wal_bytes), sum(shared_blks_hit + shared_blks_read) FROM pg_stat_statements(false)
 		WHERE dbid = (SELECT oid FROM pg_database WHERE datname = $1)`, s.name).Scan(&statements, &wal, &buffers))
@@ -107,10 +102,28 @@ func (s *side) meters() counts {
 	return c
 }
 
-func (s *side) round(d time.Duration, profile string) tally {
+// drain waits until no durable message is due, and returns how long that has taken.
+func (s *side) drain() (took time.Duration) {
+	for began := time.Now(); !s.sql; took = time.Since(began) {
+		var due bool
+		exitOn(s.db.QueryRow(context.Background(), `SELECT count(*) > 0 FROM troupe.inbox_messages WHERE due = 0`).Scan(&due))
+		if !due {
+			break
+		}
+		if took > time.Minute {
+			exitOn(errors.New(s.name + ": messages are still due after a minute"))
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return took
+}
+
+// round includes the time and the cost of the messages that its operations have left.
+func (s *side) round(d time.Duration, profile string) Tally {
 	before, cpu := s.meters(), s.serverCPU()
 	t := ask(s.processes, command{For: d, Profile: profile})
-	s.acknowledged.add(t.Counts, 1)
+	s.acknowledged.add(Tally{Counts: t.Counts, Facts: t.Facts})
+	d += s.drain()
 	for pid, now := range s.serverCPU() {
 		t.Counts["postgres"] += now - cpu[pid]
 	}
@@ -121,10 +134,10 @@ func (s *side) round(d time.Duration, profile string) tally {
 }
 
 // crash kills the node that has initiated the most, in the middle of a round. The terminals are on the others, so each outcome is known.
-func (s *side) crash() tally {
+func (s *side) crash() Tally {
 	busy := map[*process]float64{}
 	for _, p := range s.processes {
-		busy[p] = p.ask(command{}).Counts["executions new-order"]
+		busy[p] = p.ask(command{}).Counts["executions"]
 	}
 	slices.SortFunc(s.processes, func(a, b *process) int { return int(busy[b] - busy[a]) })
 	time.AfterFunc(*length/2, s.processes[0].kill)
