@@ -41,6 +41,9 @@ func rewriteEntries(cmd *command) error {
 // stops again, and is never activated.
 func wokenByBuild(e *incarnation) actor.Behavior[Message] {
 	return func(a *actor.Ctx[Message], m Message) error {
+		if m.probe != nil {
+			return errNoLoan
+		}
 		switch {
 		case m.Method != indexMethod && e.host.needsLive(a):
 			return becomeLive(e.host, a, e, nil, m)

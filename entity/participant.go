@@ -36,8 +36,8 @@ func (p participant) Sync() {
 	_ = p.of.entity.Sync()
 }
 
-// Serve implements txn.Entity. If the entity has failed, it then restarts without handling a message.
-func (p participant) Serve(session *txn.Session) {
+// Open implements txn.Entity. If the entity has failed, it then restarts without handling a message.
+func (p participant) Open(session *txn.Session) {
 	var branch *engine.Branch
 	err := p.live.prepare()
 	if err == nil {
@@ -49,7 +49,7 @@ func (p participant) Serve(session *txn.Session) {
 	}
 	before, _ := p.of.entity.Seq()
 	p.actor.Label(observe.LockLabel)
-	session.Run(p.actor, branch, func(nested txn.Call, scope *txn.Scope) (engine.Step, error) {
+	session.Accept(p.actor, branch, func(nested txn.Call, scope *txn.Scope) (engine.Step, error) {
 		defer p.actor.Label(observe.LockLabel)
 		h := p.of.host
 		if len(h.chain) == 0 {
@@ -62,8 +62,7 @@ func (p participant) Serve(session *txn.Session) {
 		}
 		handled(cmp.Or(err, step.Err))
 		return step, err
-	})
-	announce(p.of, p.actor, before)
+	}, func() { announce(p.of, p.actor, before) })
 }
 
 func (p participant) run(values context.Context, branch *engine.Branch, n txn.Call, scope *txn.Scope) (engine.Step, error) {

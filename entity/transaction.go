@@ -24,6 +24,8 @@ import (
 // execution counts: do other work in [Ctx.AfterCommit], a message or a task. An execution has at most 100 entities,
 // 4 MiB of writes and 5 s.
 //
+// Calls from several goroutines of f run at once, with the same result as if they had run in the order in which they were made.
+//
 // Give a transaction a name that no method has had, because older code would run that method without atomicity.
 func Transaction[S, A, R any](t *Type[S], name string, f func(*S, Ctx, A) (R, error)) Op[S, A, R] {
 	op := declare(t, name, false, f)
@@ -174,13 +176,18 @@ func callInTransaction(ctx context.Context, from *call, to *client, id string, m
 	if !to.of.durable {
 		return nil, withOutcome(fmt.Errorf("%w: a transaction cannot call %s", ErrNotDurable, to.of.name), NotHandled)
 	}
+	if _, direct := ctx.(Ctx); !direct {
+		var stop func()
+		ctx, stop = withoutGroupCancel(ctx)
+		defer stop()
+	}
 	if to.timeout != 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, to.timeout)
 		defer cancel()
 	}
 	nested := txn.Call{Method: m.Method, Key: m.Key, Arg: m.Arg, Empties: m.Empties, Caller: m.Caller, Callers: m.Callers}
-	nested.Optimistic = isOptimistic(to.of, m.Method)
+	nested.Optimistic, nested.View = isOptimistic(to.of, m.Method), to.of.isView(m.Method)
 	err := from.site.chain.Send(ctx, intercept.Message{Type: to.of.name, ID: id, Name: m.Method}, func(md observe.Metadata) error {
 		nested.Metadata = md
 		return nil
@@ -193,6 +200,27 @@ func callInTransaction(ctx context.Context, from *call, to *client, id string, m
 		err = from.observe(askFailed(err, to.ref(id), m.Method))
 	}
 	return data, err
+}
+
+// withoutGroupCancel ignores a cancellation that has a cause, as an errgroup's has after its first error. An interrupted
+// call fails the execution temporarily, which would hide that error. The execution's own deadline still applies.
+func withoutGroupCancel(parent context.Context) (_ context.Context, stop func()) {
+	deadline, limited := parent.Deadline()
+	if !limited {
+		deadline = time.Now().Add(DefaultTimeout)
+	}
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(parent), deadline)
+	propagate := func() {
+		if errors.Is(context.Cause(parent), context.Canceled) {
+			cancel()
+		}
+	}
+	propagate()
+	unregister := context.AfterFunc(parent, propagate)
+	return ctx, func() {
+		unregister()
+		cancel()
+	}
 }
 
 // progressOf describes a method that is about to call a participant.

@@ -27,7 +27,7 @@ type wallets [4]int
 
 // A walletOp is a transfer, a deposit, a view of one wallet or a transaction that reads all. A "peek" reads one wallet under a
 // shared lock, and a "find" reads all through their indexes; both then add 1 to their own. A "glance" is a peek
-// through an optimistic view, whose result only some changes affect.
+// through an optimistic view, whose result only some changes affect. A "spread" and a "gather" make concurrent calls.
 type walletOp struct {
 	Kind          string
 	From, To, Sum int
@@ -60,6 +60,15 @@ var walletModel = porcupine.Model{
 		case op.Kind == "find":
 			w[op.From]++
 			want.Seen = w
+		case op.Kind == "gather":
+			w[op.To] += 2
+		case op.Kind == "spread":
+			for i := range w {
+				if i != op.From {
+					w[i]++
+					want.Seen[i] = w[i]
+				}
+			}
 		case op.Kind == "view":
 			want.Seen[op.From] = w[op.From]
 		case op.Kind == "deposit":
@@ -143,6 +152,7 @@ type walletApp struct {
 	ops     [2]map[string]entity.Op[int, walletOp, wallets]
 	indexes [2]*entity.Index[int, int]
 	bug     string
+	spreads atomic.Int64
 	nodes   sync.Map // by troupe.ID: the context of its Join
 }
 
@@ -159,6 +169,8 @@ func newWalletApp(bug string) *walletApp {
 			"view": entity.Op[int, walletOp, wallets](view), "deposit": entity.Method(typ, "deposit", a.deposit),
 			"transfer": entity.Transaction(typ, "transfer", a.transfer), "audit": entity.Transaction(typ, "audit", a.audit),
 			"peek": entity.Transaction(typ, "peek", a.peek), "find": entity.Transaction(typ, "find", a.find),
+			"spread": entity.Transaction(typ, "spread", a.spread), "panic": entity.Method(typ, "panic", a.depositAndPanic),
+			"gather": entity.Transaction(typ, "gather", a.gather), "increment": entity.Method(typ, "increment", a.increment), "set": entity.Method(typ, "set", a.set),
 		}
 		a.indexes[i] = entity.NewIndex(typ, "tens", func(n *int) ([]entity.IndexKey, int) { return []entity.IndexKey{{*n / 10}}, *n })
 	}
@@ -273,7 +285,7 @@ func walletHistory(t *testing.T, seed uint64, app *walletApp, c *walletCluster, 
 		clients.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(i)))
 			for n := 0; !stop.Load(); n++ {
-				kinds, pair := []string{"transfer", "transfer", "transfer", "transfer", "peek", "peek", "glance", "glance", "glance", "find", "audit", "view", "view", "deposit"}, random.Perm(4)
+				kinds, pair := []string{"transfer", "transfer", "transfer", "transfer", "peek", "peek", "glance", "glance", "glance", "find", "audit", "view", "view", "deposit", "spread", "gather"}, random.Perm(4)
 				op := walletOp{kinds[random.IntN(len(kinds))], pair[0], pair[1], random.IntN(61) - 30}
 				if op.Kind == "deposit" {
 					op.Sum = 1

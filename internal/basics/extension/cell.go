@@ -22,7 +22,7 @@ func CellOf(actor Values) Cell { return actor.Value(CellKey{}).(Cell) }
 // ErrUnwanted is what an actor's Start returns after [Cell.Withdraw]. It does not count as a failure.
 var ErrUnwanted = errors.New("the entity was not loaded, because no caller waits for it any more")
 
-// A Cell is an actor's mailbox, as admission control sees it. Only the actor may call its methods, apart from Mailbox and PassivateIf.
+// A Cell is an actor's mailbox, as admission control sees it. Only the actor may call its methods, apart from Mailbox, PassivateIf and Borrow.
 type Cell interface {
 	// Waited returns how long ago the current message has arrived. ok is false unless that message is an ask with a deadline.
 	Waited() (_ time.Duration, ok bool)
@@ -36,6 +36,11 @@ type Cell interface {
 	Withdraw()
 	// PassivateIf passivates the actor if it is idle, has no timer, and allow returns true. The actor cannot run during allow.
 	PassivateIf(allow func() bool) bool
+	// Borrow gives a message to the behavior of a managed actor, on the caller's goroutine, if the actor is idle and
+	// not paused. The behavior must not block. If it returns nil, the caller acts as the actor until it calls GiveBack.
+	Borrow(probe any)
+	// GiveBack ends that, from any goroutine. An error fails the actor.
+	GiveBack(failure error)
 	// Region returns nil unless the actor is a sharded entity.
 	Region() Region
 }

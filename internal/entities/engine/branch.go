@@ -132,7 +132,8 @@ func (b *Branch) End(outcome Outcome) {
 	e, g := b.entity, &b.entity.gate
 	var committed, lost []*part
 	var err error
-	links := append(b.chain.close(), link{[]*part{b.current}, b.current.write, outcome})
+	links := append(make([]link, 0, 1), b.chain.close()...) // on the stack, unless there is a chain
+	links = append(links, link{[]*part{b.current}, b.current.write, outcome})
 	stored := store.Write{After: links[0].write.After}
 	for _, l := range links {
 		if err == nil {

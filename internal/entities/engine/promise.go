@@ -34,6 +34,16 @@ func (r *Reading) sameCall(other *Reading) bool {
 // Promises reports whether an entity has promised a result of a view.
 func (j *Journal) Promises(id, view string) bool { return j.promises.has(store.EntityKey(id), view) }
 
+// Promise is [Branch.Promise] outside a branch. It leaves a contradiction to that, because it must not wait for the store.
+func (e *Entity) Promise(r *Reading) *store.Promise {
+	g := &e.gate
+	if g.phase != loaded || g.usable() != nil {
+		return nil
+	}
+	p, _ := g.promises.covering(g.promiser(), r)
+	return p
+}
+
 func (s *stream) promiser() promiser { return promiser{s.entity, s.owner.Owned(), s.generation} }
 
 // keepPromise follows each method, before its write can leave the entity. If a promised result has

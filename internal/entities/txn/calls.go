@@ -1,18 +1,35 @@
 package txn
 
-import "github.com/troupe-go/troupe/store"
+import (
+	"cmp"
+	"slices"
+	"time"
 
-// A callStack has the methods of an execution that are running: the initiator's first, and the
-// innermost call last. An execution does one thing at a time, so the stack can put the messages of
-// all its methods into the order in which they were sent. The execution's mutex guards it.
-type callStack []runningMethod
+	"github.com/troupe-go/troupe/store"
+)
 
-type runningMethod struct {
+// A method is a node in the tree of an execution's calls. The root is the initiator's method.
+//
+// Calls may overlap, but they must act as if each had returned before its caller made the next. That is the order of
+// their paths, and it is also the order of their messages. The execution's mutex guards the tree.
+type method struct {
 	entity Key
-	// progress is what the method has reported with its latest call.
-	progress progress
-	// nested has the messages of the method's calls that have returned.
-	nested []nestedMessages
+	caller *method
+	path   []int // the numbers of the calls that lead to it
+	after  int   // the number of the caller's own messages that precede it
+	view   bool  // as far as its caller's node knows
+
+	calls   int       // that it has made
+	running []*method // those of them that have not returned
+	indexed bool      // see progress
+	// These describe its calls that have returned.
+	nested  []nestedMessages // in order
+	changed bool
+	waited  time.Duration // for locks; overlapping waits count once
+
+	waitedBefore time.Duration // its caller's, when it began
+	returned     bool
+	successor    chan struct{} // nil unless the entity's next call waits for it
 }
 
 // progress describes a method at the moment at which it makes a call.
@@ -23,8 +40,8 @@ type progress struct {
 
 // nestedMessages are all the messages that one call has sent, at any depth.
 type nestedMessages struct {
-	after    int // the number of the caller's own messages that precede them
-	messages []sentMessage
+	number, after int // see method
+	messages      []sentMessage
 }
 
 type sentMessage struct {
@@ -32,34 +49,53 @@ type sentMessage struct {
 	store.Message
 }
 
-// push begins a call that the innermost method makes.
-func (s *callStack) push(callee Key, caller progress) {
-	(*s)[len(*s)-1].progress = caller
-	*s = append(*s, runningMethod{entity: callee})
+// begin adds a call that m makes.
+func (m *method) begin(callee Key, view bool, at progress) *method {
+	m.calls++
+	call := &method{entity: callee, caller: m, path: append(slices.Clip(m.path), m.calls), after: at.Sent, view: view, waitedBefore: m.waited}
+	m.running, m.indexed = append(m.running, call), at.Indexed
+	return call
 }
 
-// pop ends the innermost call. own has the messages that its method has sent itself.
-func (s *callStack) pop(own []store.Message) {
-	last := len(*s) - 1
-	messages, caller := (*s)[last].messages(own), &(*s)[last-1]
-	if len(messages) > 0 {
-		caller.nested = append(caller.nested, nestedMessages{caller.progress.Sent, messages})
+// end passes what a call has done on to its caller.
+func (m *method) end(r *reply) {
+	caller := m.caller
+	if messages := m.messages(r.messages()); len(messages) > 0 {
+		at, _ := slices.BinarySearchFunc(caller.nested, m.number(), func(n nestedMessages, number int) int { return cmp.Compare(n.number, number) })
+		caller.nested = slices.Insert(caller.nested, at, nestedMessages{m.number(), m.after, messages})
 	}
-	*s = (*s)[:last]
+	caller.running = slices.DeleteFunc(caller.running, func(other *method) bool { return other == m })
+	caller.changed = caller.changed || m.changed || r.Changed
+	caller.waited = max(caller.waited, m.waitedBefore+m.waited+r.Waited)
+	m.returned = true
+	notify(m.successor)
 }
 
-// indexedCallers returns the entities of a type whose methods wait for a call, and can report their index entries.
-func (s *callStack) indexedCallers(typ string) (callers []Key) {
-	for _, m := range (*s)[:len(*s)-1] {
-		if m.entity.Type == typ && m.progress.Indexed {
-			callers = append(callers, m.entity)
-		}
+func (m *method) number() int { return m.path[len(m.path)-1] }
+
+// precedes is false if other is nil.
+func (m *method) precedes(other *method) bool {
+	return other != nil && slices.Compare(m.path, other.path) < 0
+}
+
+// isLatest reports whether all earlier calls have returned, apart from m's callers, and no later one has begun.
+func (m *method) isLatest() bool {
+	if m.caller == nil {
+		return true
 	}
-	return callers
+	return len(m.caller.running) == 1 && m.number() == m.caller.calls && m.caller.isLatest()
+}
+
+// innermost returns the earliest running method that waits for no call.
+func (m *method) innermost() *method {
+	if len(m.running) == 0 {
+		return m
+	}
+	return m.running[0].innermost()
 }
 
 // messages merges the method's own messages with those of its calls, in the order of sending.
-func (m *runningMethod) messages(own []store.Message) (all []sentMessage) {
+func (m *method) messages(own []store.Message) (all []sentMessage) {
 	calls := m.nested
 	for i, message := range own {
 		for ; len(calls) > 0 && calls[0].after <= i; calls = calls[1:] {
@@ -71,4 +107,32 @@ func (m *runningMethod) messages(own []store.Message) (all []sentMessage) {
 		all = append(all, call.messages...)
 	}
 	return all
+}
+
+// A callQueue has an execution's calls to one entity, which run one at a time. A call waits only for earlier
+// calls and for views, so no two wait for each other.
+type callQueue struct {
+	current, tail       *method // the last that was sent, and the last that was added
+	latest, latestWrite *method // in the order of paths
+}
+
+// overtaken reports whether a later call has come first. Only two views may change places.
+func (q *callQueue) overtaken(m *method) bool {
+	return m.precedes(q.latestWrite) || !m.view && m.precedes(q.latest)
+}
+
+// add returns a channel that gets a value when it is m's turn, or nil if it is already.
+func (q *callQueue) add(m *method) (turn chan struct{}) {
+	if q.tail != nil && !q.tail.returned {
+		turn = make(chan struct{}, 1)
+		q.tail.successor = turn
+	}
+	q.tail = m
+	if !m.precedes(q.latest) {
+		q.latest = m
+	}
+	if !m.view {
+		q.latestWrite = m
+	}
+	return turn
 }

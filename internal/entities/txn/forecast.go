@@ -17,6 +17,9 @@ const (
 // unchainFindFor is how long a method's Find stays out of chains after it has aborted one.
 const unchainFindFor = time.Second
 
+// inTurnAfterCollision is how many transactions of a method make their calls one at a time, after one was repeated for that.
+const inTurnAfterCollision = 8
+
 // A forecast guesses which call of a transaction's method is its last, from its earlier executions on this node. That
 // call's entity then need not wait a round trip for the hand-over. A wrong guess repeats the execution and those behind it.
 type forecast struct {
@@ -25,6 +28,7 @@ type forecast struct {
 	repeated   bool // the one before it had as many
 	penalty    int
 	outdatedAt time.Time // see course.outdated
+	inTurn     int       // what is left of inTurnAfterCollision
 }
 
 // lastCall counts from 1, and returns 0 for no guess.
@@ -44,6 +48,15 @@ func (f *forecast) findHolds() bool {
 	return time.Since(f.outdatedAt) > unchainFindFor
 }
 
+// admitOverlap reports whether the calls of the method's next transaction may overlap.
+func (f *forecast) admitOverlap() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	admitted := f.inTurn == 0
+	f.inTurn = max(f.inTurn-1, 0)
+	return admitted
+}
+
 // A course is what a forecast learns from one execution.
 type course struct {
 	calls    int  // that have succeeded
@@ -51,6 +64,7 @@ type course struct {
 	sealed   bool
 	stalled  bool // it was sealed, and has then kept its chain waiting
 	outdated bool // it has used Find, and its commit was aborted as outdated
+	collided bool // its concurrent calls have depended on each other
 }
 
 func (c course) misguessed() bool { return c.sealed && !c.fit }
@@ -69,6 +83,9 @@ func (f *forecast) learn(c course) {
 	}
 	if c.fit {
 		f.calls, f.repeated = c.calls, c.calls == f.calls
+	}
+	if c.collided {
+		f.inTurn = inTurnAfterCollision
 	}
 	if c.outdated {
 		f.outdatedAt = time.Now()

@@ -102,21 +102,29 @@ type question struct {
 	about     Key
 	frame     frame
 	done      <-chan struct{}
+	ended     <-chan struct{} // like done; may be nil
 	interrupt <-chan struct{} // may be nil
 	meanwhile func()          // called after each value of interrupt
 }
 
 // ask returns nil if done was closed first.
-func (l *link) ask(q question) *reply {
-	if reason := l.unavailable(q.to); reason != "" {
-		return refusal(giveWay, q.about, reason)
-	}
+func (l *link) ask(q question) *reply { return l.await(&q, l.pose(&q)) }
+
+// pose sends a question. The caller must then call await.
+func (l *link) pose(q *question) <-chan *reply {
 	replies := make(chan *reply, 1)
 	q.frame.Number = l.expect(replies)
-	defer l.forget(q.frame.Number)
-	if err := l.send(q.to, q.execution, q.frame); err != nil {
-		return unsent(q.about, err)
+	if reason := l.unavailable(q.to); reason != "" {
+		l.deliver(q.to, frame{Number: q.frame.Number, Reply: refusal(giveWay, q.about, reason)})
+	} else if err := l.send(q.to, q.execution, q.frame); err != nil {
+		l.deliver(q.to, frame{Number: q.frame.Number, Reply: unsent(q.about, err)})
 	}
+	return replies
+}
+
+func (l *link) await(q *question, replies <-chan *reply) *reply {
+	defer l.forget(q.frame.Number)
+	check := l.nextCheck(q.to)
 	for {
 		select {
 		case r := <-replies:
@@ -125,7 +133,10 @@ func (l *link) ask(q question) *reply {
 			q.meanwhile()
 		case <-q.done:
 			return nil
-		case <-l.nextCheck(q.to):
+		case <-q.ended:
+			return nil
+		case <-check:
+			check = l.nextCheck(q.to)
 			if reason := l.unavailable(q.to); reason != "" {
 				return refusal(giveWay, q.about, reason)
 			}

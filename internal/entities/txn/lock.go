@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -22,7 +21,7 @@ const outcomeGrace = 500 * time.Millisecond
 // A Lock is an execution's request for one entity, and then its hold on it.
 type Lock struct {
 	manager *Manager
-	host    Host
+	host    *Host
 	id      lockID
 	lockRequest
 	asker               address // zero for the initiator's own lock
@@ -33,11 +32,13 @@ type Lock struct {
 	scope               atomic.Pointer[Scope] // of its latest call
 
 	// The manager's mutex guards these.
-	granted time.Time
-	overdue *time.Timer
-	step    *step // that waits for the session
-	outcome *engine.Outcome
-	signal  chan struct{} // of its session
+	granted   time.Time
+	overdue   *time.Timer
+	step      *step // that waits for the session
+	outcome   *engine.Outcome
+	session   *Session // nil until it is granted
+	calling   int      // the calls for which its method waits
+	contended bool     // it was queued behind a transaction that may change the entity
 }
 
 // A step is a request under a lock.
@@ -47,7 +48,7 @@ type step struct {
 	view  bool // its call only reads
 }
 
-func newLock(m *Manager, h Host, asker address, r *request) *Lock {
+func newLock(m *Manager, h *Host, asker address, r *request) *Lock {
 	now := time.Now()
 	l := &Lock{
 		manager: m, host: h, id: lockID{r.Key, r.Execution}, lockRequest: *r.Lock, asker: asker, bytes: len(r.Key.ID),
@@ -98,7 +99,7 @@ func (l *Lock) request() locks.Request {
 }
 
 func (l *Lock) perform(c *Call, run Runner) *reply {
-	scope := newScope(l.id.key, l.deadline, l.Isolated, l)
+	scope := newScope(l.id.key, l.deadline, l.Isolated, l.Overlaps, l)
 	l.scope.Store(scope)
 	done, err := run(*c, scope)
 	if failed := scope.close(); failed != nil {
@@ -120,23 +121,36 @@ func (l *Lock) perform(c *Call, run Runner) *reply {
 	return r
 }
 
-func (l *Lock) call(ctx context.Context, k Key, owner troupe.ID, c *Call, caller progress) *reply {
+// call implements coordinator.
+func (l *Lock) call(ctx context.Context, c *outgoing) (await func() *reply) {
 	l.manager.occupy(l)
-	defer l.manager.vacate(l)
-	return l.askInitiator(ctx, &nested{Key: k, Owner: owner.UID, Call: *c, Caller: caller})
+	var answered func() *reply
+	if x := l.manager.running(l.id.execution); x != nil {
+		answered = x.call(ctx, c)
+	} else {
+		answered = l.askInitiator(ctx, &nested{Key: c.to, Owner: c.owner.UID, Call: c.Call, Caller: c.caller})
+	}
+	return func() *reply {
+		defer l.manager.vacate(l)
+		return answered()
+	}
 }
 
 func (l *Lock) entries(ctx context.Context, typ, index string) *reply {
-	return l.askInitiator(ctx, &nested{Key: Key{Type: typ}, Index: index})
+	return l.askInitiator(ctx, &nested{Key: Key{Type: typ}, Index: index})()
 }
 
-func (l *Lock) askInitiator(ctx context.Context, n *nested) *reply {
+func (l *Lock) askInitiator(ctx context.Context, n *nested) (await func() *reply) {
 	ctx, cancel := context.WithDeadline(ctx, l.deadline)
-	defer cancel()
 	n.Execution = l.id.execution
-	r := l.manager.link.ask(question{to: l.asker.node, execution: n.Execution, about: n.Key, frame: frame{Nested: n}, done: ctx.Done()})
-	if r == nil {
-		return refusal(failTemporarily, n.Key, "its call has not returned in time")
+	q := &question{to: l.asker.node, execution: n.Execution, about: n.Key, frame: frame{Nested: n}, done: ctx.Done()}
+	replies := l.manager.link.pose(q)
+	return func() *reply {
+		defer cancel()
+		r := l.manager.link.await(q, replies)
+		if r == nil {
+			return refusal(failTemporarily, n.Key, lateReason)
+		}
+		return r
 	}
-	return r
 }

@@ -25,25 +25,27 @@ const (
 type Host struct {
 	Locate Locator
 	// Wake has an entity look for its requests. It is shard.Local.Offer.
-	Wake   func(id string, receipt shard.LocalReceipt) bool
+	Wake func(id string, receipt shard.LocalReceipt) bool
+	// Borrow returns nil unless an entity is idle.
+	Borrow func(id string) Loan
 	Meter  *observe.Meter
 	IsView func(method string) bool
 	// Promises is engine.Journal.Promises.
 	Promises func(id, view string) bool
 }
 
-// onlyReads reports whether a call, which may be nil, stores nothing. A key would be stored.
-func (h Host) onlyReads(c *Call) bool {
-	return c != nil && c.Key == "" && h.IsView != nil && h.IsView(c.Method)
+// onlyReads reports whether a call stores nothing. A key would be stored. h and c may be nil.
+func (h *Host) onlyReads(c *Call) bool {
+	return h != nil && c != nil && c.Key == "" && h.IsView(c.Method)
 }
 
-// An Entity is one in memory, on its own goroutine.
+// An Entity is one in memory. One goroutine at a time uses it.
 type Entity interface {
 	// Sync activates it if necessary, and waits for its earlier commits and their callbacks. All of that may call other
 	// entities. So it precedes each grant, because only a request can give way.
 	Sync()
-	// Serve returns when the locks can be released.
-	Serve(*Session)
+	// Open calls [Session.Accept] or [Session.Decline].
+	Open(*Session)
 	// Idle reports whether it has nothing to do but serve locks.
 	Idle() bool
 }
@@ -54,16 +56,19 @@ type Manager struct {
 	sealed     sealedLocks
 	arbitrates bool // see store.Arbiter
 	ordering   *ordering
-	readers    blockingReaders
+	contention contention
+	workers    workers
+	running    func(execution string) *Execution // see Service.running
 
-	mu      sync.Mutex
-	table   locks.Table
-	hosts   map[string]Host
-	pending map[string]*atomic.Int64 // by type: its locks and requests
-	locks   map[lockID]*Lock
-	signals map[Key]chan struct{} // of initiators that wait for lower locks
-	turns   map[Key]turn
-	bytes   int
+	mu       sync.Mutex
+	table    locks.Table
+	hosts    map[string]*Host
+	pending  map[string]*atomic.Int64 // by type: its locks and requests
+	locks    map[lockID]*Lock
+	signals  map[Key]chan struct{} // of initiators that wait for lower locks
+	turns    map[Key]turn
+	bytes    int
+	checking bool // requestChecks is due
 }
 
 type lockID struct {
@@ -72,14 +77,14 @@ type lockID struct {
 }
 
 func newManager(l *link) *Manager {
-	return &Manager{link: l, ordering: newOrdering(), turns: map[Key]turn{}, hosts: map[string]Host{}, pending: map[string]*atomic.Int64{}, locks: map[lockID]*Lock{}, signals: map[Key]chan struct{}{}}
+	return &Manager{link: l, ordering: newOrdering(), turns: map[Key]turn{}, hosts: map[string]*Host{}, pending: map[string]*atomic.Int64{}, locks: map[lockID]*Lock{}, signals: map[Key]chan struct{}{}}
 }
 
 // Add returns a number that is 0 while no entity of the type has a request.
 func (m *Manager) Add(typ string, h Host) *atomic.Int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.hosts[typ] = h
+	m.hosts[typ] = &h
 	if m.pending[typ] == nil {
 		m.pending[typ] = new(atomic.Int64)
 	}
@@ -96,11 +101,21 @@ func (m *Manager) receive(asker address, r *request) {
 	if r.Lock != nil {
 		m.ordering.adopt(r.Lock.Order)
 	}
-	_, refused := m.admit(asker, r)
+	l, refused := m.admit(asker, r)
 	if refused != nil {
 		m.link.answer(asker, r.Execution, r.Key, refused)
 	} else if r.Lock != nil {
 		m.wake(r.Key)
+		m.limitWait(l)
+	}
+}
+
+// limitWait refuses a request that is not granted in time. Most are granted at once, and need no timer.
+func (m *Manager) limitWait(l *Lock) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if l.granted.IsZero() && m.locks[l.id] == l {
+		l.overdue = time.AfterFunc(maxLockWait, func() { m.refuse(l, giveWay, m.holderOf(l.id.key)) })
 	}
 }
 
@@ -133,7 +148,7 @@ func (m *Manager) admit(asker address, r *request) (l *Lock, refused *reply) {
 		return nil, refusal(giveWay, r.Key, "its lock was lost")
 	}
 	l.step = &step{r, asker, view}
-	notify(l.signal)
+	l.session.rouse()
 	return l, nil
 }
 
@@ -162,14 +177,25 @@ func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
 	m.locks[l.id] = l
 	m.bytes += l.bytes
 	m.pending[r.Key.Type].Add(1)
-	if asker != (address{}) {
-		l.overdue = time.AfterFunc(maxLockWait, func() { m.refuse(l, giveWay, m.holderOf(l.id.key)) })
-	}
 	notify(m.signals[r.Key])
-	if holder, _ := m.table.State(r.Key); holder != "" && (l.Shared || wanted.Guest) {
-		notify(m.locks[lockID{r.Key, holder}].signal)
+	if holder, _ := m.table.State(r.Key); holder != "" {
+		held := m.locks[lockID{r.Key, holder}]
+		l.contended = !held.Shared && held.asker != (address{})
+		if l.Shared || wanted.Guest {
+			held.session.rouse()
+		}
 	}
 	return l, nil
+}
+
+// outOfOrder refuses a request that would have been refused without InOrder.
+func (m *Manager) outOfOrder(id lockID) {
+	m.mu.Lock()
+	l, needsOrder := m.locks[id], m.table.NeedsOrder(id.key, id.execution)
+	m.mu.Unlock()
+	if needsOrder {
+		m.refuse(l, runAgain, "it is locked")
+	}
 }
 
 // Awaited reports whether a transaction waits for an entity's lock.
@@ -273,19 +299,19 @@ func (m *Manager) end(e *end) {
 		m.discard(l)
 	case l.outcome == nil:
 		l.outcome = &e.Outcome
-		notify(l.signal)
+		l.session.rouse()
 	}
 }
 
 // grant returns nil if there is no request, or if an earlier incarnation still has the lock.
-func (m *Manager) grant(k Key) *Session {
+func (m *Manager) grant(k Key, e Entity, round int) *Session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	execution := m.table.Grant(k)
 	if execution == "" {
 		return nil
 	}
-	s := &Session{manager: m, key: k, began: time.Now(), signal: make(chan struct{}, 1)}
+	s := m.newSession(k, e, round)
 	s.take(execution)
 	return s
 }
@@ -318,6 +344,7 @@ func (m *Manager) demote(guest *Lock) {
 // occupy precedes a holder's calls to other entities, for which no guest may wait.
 func (m *Manager) occupy(holder *Lock) {
 	m.mu.Lock()
+	holder.calling++
 	guests := m.removeAll(holder.id.key, m.table.Occupy(holder.id.key, holder.id.execution))
 	m.mu.Unlock()
 	for _, guest := range guests {
@@ -328,7 +355,10 @@ func (m *Manager) occupy(holder *Lock) {
 func (m *Manager) vacate(holder *Lock) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.table.Vacate(holder.id.key, holder.id.execution)
+	holder.calling--
+	if holder.calling == 0 {
+		m.table.Vacate(holder.id.key, holder.id.execution)
+	}
 }
 
 // beginRound returns the number of requests to serve, and whether there are guests.
@@ -370,15 +400,16 @@ func (m *Manager) serveUntil(k Key, own *Lock, e Entity) (granted bool) {
 	defer m.endRound(k, time.Now())
 	if guests {
 		e.Sync()
-		e.Serve(&Session{manager: m, key: k})
+		m.newSession(k, e, 0).proceed()
 	}
 	for waiting > 0 || own != nil {
 		e.Sync()
-		s := m.grant(k)
+		s := m.grant(k, e, waiting)
 		if s == nil || s.holders[0] == own {
 			return s != nil
 		}
-		waiting = s.serve(e, waiting)
+		s.proceed()
+		waiting = s.left
 	}
 	return false
 }

@@ -1,64 +1,99 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
-	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A Scope makes the calls of one method within a transaction. They take turns, so a whole execution does one
-// thing at a time.
+// A Scope makes the calls of one method within a transaction. They take turns to begin, which gives them their order.
 type Scope struct {
 	Deadline time.Time
 
 	own       Key
 	isolated  bool // see Transaction.isolated
+	overlaps  bool // otherwise a call begins only when the last one has returned
 	execution coordinator
-	turn      chan struct{} // a semaphore
-	closed    chan struct{}
-	// waiting holds the method's Caller.Entries while it waits for a call. The call does not return until it has taken
-	// the function back, so the method cannot change its state while the function reads it.
-	waiting chan EntriesFunc
+	overlays  []*index.Overlay // the turn guards these
 
-	// The turn guards these.
-	failed   *setback
-	overlays []*index.Overlay
+	mu            sync.Mutex
+	changed       sync.Cond
+	tickets, turn int
+	running       int // calls and reads of an index
+	// entries is the method's Caller.Entries. No call returns while that has readers, so the method cannot change its state meanwhile.
+	entries EntriesFunc
+	readers int
+	failed  *setback
+	closed  bool
 }
 
 // A coordinator is an execution, or a participant's way to it.
 type coordinator interface {
-	call(ctx context.Context, k Key, owner troupe.ID, c *Call, caller progress) *reply
+	// call gives a call its place in the order, and does not block. The caller must then call await.
+	call(ctx context.Context, c *outgoing) (await func() *reply)
 	entries(ctx context.Context, typ, index string) *reply
 }
 
-func newScope(own Key, deadline time.Time, isolated bool, execution coordinator) *Scope {
-	return &Scope{
-		Deadline: deadline, own: own, isolated: isolated, execution: execution,
-		turn: make(chan struct{}, 1), closed: make(chan struct{}), waiting: make(chan EntriesFunc, 1),
+func newScope(own Key, deadline time.Time, isolated, overlaps bool, execution coordinator) *Scope {
+	s := &Scope{Deadline: deadline, own: own, isolated: isolated, overlaps: overlaps, execution: execution}
+	s.changed.L = &s.mu
+	return s
+}
+
+// enter waits for the turn and, with alone, for the running calls. It fails if the method has returned or the
+// execution has failed. Otherwise the caller must call pass and leave.
+func (s *Scope) enter(alone bool, entries EntriesFunc) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ticket := s.tickets
+	s.tickets++
+	for ; ; s.changed.Wait() {
+		switch {
+		case s.closed:
+			return context.Canceled
+		case s.failed != nil:
+			return s.failed.temporary()
+		case s.turn == ticket && (!alone || s.running == 0):
+			s.running++
+			s.entries = entries
+			return nil
+		}
 	}
 }
 
-// inTurn runs f, unless the method has returned or the execution has failed. f may set s.failed.
-func (s *Scope) inTurn(f func() error) (err error) {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-s.closed:
-		return context.Canceled
+// pass ends a turn.
+func (s *Scope) pass() { s.update(func() { s.turn++ }) }
+
+// leave returns the error of a reply.
+func (s *Scope) leave(r *reply) error {
+	s.update(func() {
+		for s.readers > 0 {
+			s.changed.Wait()
+		}
+		s.running--
+		s.failed = cmp.Or(s.failed, r.Setback)
+	})
+	switch {
+	case r.Setback != nil:
+		return r.Setback.temporary()
+	case r.Error != nil:
+		return wire.DecodeError(r.Error)
 	}
-	if s.failed == nil {
-		err = f()
-	}
-	if s.failed != nil {
-		return s.failed.temporary()
-	}
-	return err
+	return nil
+}
+
+func (s *Scope) update(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+	s.changed.Broadcast()
 }
 
 // A Caller is a method at the moment at which it calls a participant.
@@ -71,58 +106,57 @@ type Caller struct {
 type EntriesFunc func(index string) (map[string]store.IndexEntries, error)
 
 // Call runs a method or a view of a participant.
-func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call, from Caller) (data []byte, err error) {
-	err = s.inTurn(func() error {
-		owner, err := locate(ctx, find, k.ID)
-		if err != nil {
-			return err
-		}
-		s.waiting <- from.Entries
-		r := s.execution.call(ctx, k, owner, &c, progress{from.Sent, from.Entries != nil})
-		<-s.waiting
-		s.failed = r.Setback
-		if r.Error != nil {
-			return wire.DecodeError(r.Error)
-		}
-		data = r.Data
-		return nil
-	})
-	return data, err
+func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call, from Caller) ([]byte, error) {
+	if _, err := find(k.ID); err != nil { // before the turn, so that the shards of concurrent calls are allocated together
+		return nil, err
+	}
+	if err := s.enter(!s.overlaps, from.Entries); err != nil {
+		return nil, err
+	}
+	await := s.execution.call(ctx, &outgoing{c, k, locate(ctx, find, k.ID), progress{from.Sent, from.Entries != nil}})
+	s.pass()
+	r := await()
+	if err := s.leave(r); err != nil {
+		return nil, err
+	}
+	return r.Data, nil
 }
 
 // ownEntries reports the uncommitted entries of the method's entity to one of its callees. Any goroutine may call it.
 func (s *Scope) ownEntries(index string) *reply {
-	select {
-	case read := <-s.waiting:
-		defer func() { s.waiting <- read }()
-		if read == nil {
-			return new(reply)
+	var read EntriesFunc
+	s.update(func() {
+		s.readers++
+		if s.running > 0 {
+			read = s.entries
 		}
-		entries, err := read(index)
-		if err != nil {
-			return refusal(remedyFor(err), s.own, err.Error())
-		}
-		return &reply{Entries: entries}
-	default:
+	})
+	defer s.update(func() { s.readers-- })
+	if read == nil {
 		return refusal(failTemporarily, s.own, "its method no longer waits for its call")
 	}
+	entries, err := read(index)
+	if err != nil {
+		return refusal(remedyFor(err), s.own, err.Error())
+	}
+	return &reply{Entries: entries}
 }
 
 // ChecksReads reports whether the commit checks what Find has read.
 func (s *Scope) ChecksReads() bool { return s.isolated }
 
 // Overlay returns what one Find must read through.
-func (s *Scope) Overlay(ctx context.Context, d *index.Definition) (o *index.Overlay, err error) {
-	err = s.inTurn(func() error {
-		r := s.execution.entries(ctx, d.Type, index.StoredName(d))
-		o = index.NewOverlay(d, r.Entries, s.overlays)
-		s.failed = r.Setback
-		if s.isolated {
-			s.overlays = append(s.overlays, o)
-		}
-		return nil
-	})
-	return o, err
+func (s *Scope) Overlay(ctx context.Context, d *index.Definition) (*index.Overlay, error) {
+	if err := s.enter(true, nil); err != nil {
+		return nil, err
+	}
+	defer s.pass()
+	r := s.execution.entries(ctx, d.Type, index.StoredName(d))
+	o := index.NewOverlay(d, r.Entries, s.overlays)
+	if s.isolated {
+		s.overlays = append(s.overlays, o)
+	}
+	return o, s.leave(r)
 }
 
 // reads follows a close without a setback.
@@ -134,14 +168,14 @@ func (s *Scope) reads() (all []engine.Read) {
 }
 
 // close follows the method, and returns what keeps its execution from committing.
-func (s *Scope) close() *setback {
-	defer close(s.closed)
-	select {
-	case s.turn <- struct{}{}:
-		return s.failed
-	default:
-		return &setback{failAsDefect, s.own, "its method has returned before one of its calls"}
-	}
+func (s *Scope) close() (failed *setback) {
+	s.update(func() {
+		s.closed, failed = true, s.failed
+		if unfinished := s.running > 0 || s.turn < s.tickets; unfinished && failed == nil {
+			failed = &setback{failAsDefect, s.own, "its method has returned before one of its calls"}
+		}
+	})
+	return failed
 }
 
 func (s *setback) String() string { return describe(s.About) + ": " + s.Reason }

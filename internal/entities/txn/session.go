@@ -12,28 +12,53 @@ import (
 // maxChain is how long a session takes successors. The timers and callbacks of its executions wait for its end.
 const maxChain = 50 * time.Millisecond
 
-// A Session serves the locks that use one engine.Branch, on their entity's goroutine. It has several holders while they
+// A Session serves the locks that use one engine.Branch, on their entity's goroutine or on a [Loan].
+// It has several holders while they
 // share the lock. An exclusive holder has a successor once it is sealed: at its hand-over, or at a call that is expected to be its last.
 // Between their calls it answers guests. A session without a holder does only that.
 type Session struct {
 	manager *Manager
 	key     Key
 	began   time.Time
-	signal  chan struct{} // of capacity 1: a holder has a step or an outcome, or a request can join
 	holders []*Lock
 	left    int // of the requests in its round
 	entity  Entity
-	branch  *engine.Branch
-	run     Runner
-	check   *time.Ticker // nil until it first waits
-	view    string       // the last that was called under a shared lock, unless that is optimistic
+	loan    Loan   // nil on the entity's goroutine
+	view    string // the last that was called under a shared lock, unless that is optimistic
+
+	// Accept sets these.
+	ctx    context.Context
+	branch *engine.Branch
+	run    Runner
+	ended  func()
+
+	// The manager's mutex guards these.
+	parked   bool          // it waits until it is roused
+	signal   chan struct{} // of capacity 1; nil on a loan
+	checkDue bool
 }
 
-// take adds a lock that the table has granted. The caller holds the manager's mutex.
+func (m *Manager) newSession(k Key, e Entity, round int) *Session {
+	s := &Session{manager: m, key: k, began: time.Now(), entity: e, left: round}
+	s.loan, _ = e.(Loan)
+	if s.loan == nil {
+		s.signal = make(chan struct{}, 1)
+	}
+	return s
+}
+
+// take adds the lock that the table has granted, if any. The caller holds the manager's mutex.
 func (s *Session) take(execution string) {
+	if execution == "" {
+		return
+	}
 	l := s.manager.locks[lockID{s.key, execution}]
-	l.granted, l.signal = time.Now(), s.signal
-	l.host.Meter.LockWait.Add(l.granted.Sub(l.requested))
+	l.granted, l.session = time.Now(), s
+	waited := l.granted.Sub(l.requested)
+	l.host.Meter.LockWait.Add(waited)
+	if l.contended {
+		s.manager.contention.note(s.key, "", waited)
+	}
 	s.holders = append(s.holders, l)
 	s.left--
 }
@@ -48,18 +73,6 @@ func (s *Session) hasTurn(limit time.Duration) bool {
 	return time.Since(s.began) < limit && (s.left > 0 || s.entity.Idle())
 }
 
-// serve returns how many requests of the round are left.
-func (s *Session) serve(e Entity, round int) (left int) {
-	s.entity, s.left = e, round-1
-	defer func() {
-		for _, l := range s.holders {
-			s.manager.release(l)
-		}
-	}()
-	e.Serve(s)
-	return s.left
-}
-
 // Decline answers for an entity that is about to restart.
 func (s *Session) Decline(err error) {
 	for _, l := range append(s.manager.takeGuests(s.key), s.holders...) {
@@ -67,30 +80,60 @@ func (s *Session) Decline(err error) {
 	}
 }
 
-// Run runs the executions' calls, and ends the branch.
-func (s *Session) Run(ctx context.Context, branch *engine.Branch, run Runner) {
-	s.branch, s.run = branch, run
-	ended := false
-	defer func() {
-		if s.check != nil {
-			s.check.Stop()
-		}
-		if !ended {
-			branch.Abandon()
-		}
-	}()
-	outcome := s.serveHolders(ctx)
-	branch.End(outcome)
-	ended = true
+// Accept gives the session its entity's branch. ended follows the end of that.
+func (s *Session) Accept(ctx context.Context, branch *engine.Branch, run Runner, ended func()) {
+	s.ctx, s.branch, s.run, s.ended = ctx, branch, run, ended
 }
 
-// serveHolders returns the outcome of the branch's current execution.
-func (s *Session) serveHolders(ctx context.Context) engine.Outcome {
+// proceed runs the executions' calls, ends the branch and releases the locks. On a loan it returns as soon as the
+// session is parked, and is called again when that is roused.
+func (s *Session) proceed() (parked bool) {
+	defer func() {
+		if !parked {
+			s.close()
+		}
+	}()
+	if s.branch == nil {
+		s.entity.Open(s)
+	}
+	if s.branch == nil { // it has declined
+		return false
+	}
+	outcome := s.serveHolders()
+	if outcome == nil {
+		return true
+	}
+	s.branch.End(*outcome)
+	s.branch = nil
+	s.ended()
+	return false
+}
+
+func (s *Session) close() {
+	if s.branch != nil { // after a panic
+		s.branch.Abandon()
+	}
+	s.manager.mu.Lock()
+	defer s.manager.mu.Unlock()
+	for _, l := range s.holders {
+		s.manager.discard(l) // the end of the round wakes the entity
+	}
+}
+
+// serveHolders returns the outcome of the branch's current execution, or nil if the session is parked on a loan.
+func (s *Session) serveHolders() *engine.Outcome {
 	for s.serveGuests(); len(s.holders) > 0; s.serveGuests() {
-		l, next, outcome := s.poll()
-		switch {
-		case l == nil:
-			s.wait(ctx)
+		t := s.poll()
+		switch l, next := t.holder, t.step; {
+		case t.parked && s.loan != nil:
+			return nil
+		case t.parked:
+			<-s.signal
+		case t.check:
+			for _, l := range s.holders {
+				l.check(s.ctx.Err() != nil)
+			}
+		case l == nil: // a guest has come
 		case next != nil && l.Instant:
 			l.answer(next.asker, new(reply))
 			s.release(l)
@@ -106,14 +149,14 @@ func (s *Session) serveHolders(ctx context.Context) engine.Outcome {
 		case !l.called: // so the initiator has no write
 			s.release(l)
 		case l.Shared:
-			s.branch.Confirm(*outcome, l.readings)
+			s.branch.Confirm(*t.outcome, l.readings)
 			s.release(l)
 		default:
-			return *outcome
+			return t.outcome
 		}
 	}
 	s.noteBlockedWriters()
-	return engine.Outcome{Verdict: engine.Aborted}
+	return &engine.Outcome{Verdict: engine.Aborted}
 }
 
 // serveGuests runs their views. A result that no promise covers may show uncommitted changes, so
@@ -157,11 +200,19 @@ func (s *Session) noteBlockedWriters() {
 	if !s.entity.Idle() { // a message waits
 		waited = time.Since(s.began)
 	}
-	m.readers.note(s.key, s.view, min(waited, time.Since(s.began)))
+	m.contention.note(s.key, s.view, min(waited, time.Since(s.began)))
 }
 
-// poll lets readers join, and returns a holder with its step or its outcome, if one has either.
-func (s *Session) poll() (*Lock, *step, *engine.Outcome) {
+// A task is what a session must do next.
+type task struct {
+	holder        *Lock // that has a step or an outcome
+	step          *step
+	outcome       *engine.Outcome
+	check, parked bool
+}
+
+// poll lets readers join, and returns the next task. If there is none, it parks the session.
+func (s *Session) poll() task {
 	last := s.holders[0].Shared && !s.hasTurn(maxDuration)
 	s.manager.mu.Lock()
 	defer s.manager.mu.Unlock()
@@ -172,26 +223,51 @@ func (s *Session) poll() (*Lock, *step, *engine.Outcome) {
 	}
 	for _, l := range s.holders {
 		if l.outcome != nil {
-			return l, nil, l.outcome
+			return task{holder: l, outcome: l.outcome}
 		}
 		if next := l.step; next != nil {
 			l.step = nil
-			return l, next, nil
+			return task{holder: l, step: next}
 		}
 	}
-	return nil, nil, nil
+	if s.checkDue {
+		s.checkDue = false
+		return task{check: true}
+	}
+	if m := s.manager; !m.checking {
+		m.checking = true
+		time.AfterFunc(checkEvery, m.requestChecks)
+	}
+	s.parked = len(s.manager.table.Guests(s.key)) == 0
+	return task{parked: s.parked}
 }
 
-func (s *Session) wait(ctx context.Context) {
-	if s.check == nil {
-		s.check = time.NewTicker(checkEvery)
+// requestChecks has the sessions look whether their older locks have lost their executions.
+func (m *Manager) requestChecks() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.checking = len(m.locks) > 0
+	if m.checking {
+		time.AfterFunc(checkEvery, m.requestChecks)
 	}
-	select {
-	case <-s.signal:
-	case <-s.check.C:
-		for _, l := range s.holders {
-			l.check(ctx.Err() != nil)
+	for _, l := range m.locks {
+		if l.session != nil && time.Since(l.granted) >= checkEvery/2 {
+			l.session.checkDue = true
+			l.session.rouse()
 		}
+	}
+}
+
+// rouse has a parked session poll again. s may be nil. The caller holds the manager's mutex.
+func (s *Session) rouse() {
+	if s == nil || !s.parked {
+		return
+	}
+	s.parked = false
+	if s.loan != nil {
+		s.manager.workers.run(s)
+	} else {
+		notify(s.signal)
 	}
 }
 

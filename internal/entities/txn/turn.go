@@ -20,11 +20,16 @@ type turn struct {
 // A wakeUp is the message that has an entity look for requests. It implements shard.LocalReceipt.
 type wakeUp struct {
 	manager *Manager
-	host    Host
+	host    *Host
 	key     Key
 }
 
 func (w *wakeUp) send() {
+	loan := w.host.Borrow(w.key.ID)
+	if loan != nil {
+		w.manager.serveOnLoan(w.key, loan)
+		return
+	}
 	sent := w.host.Wake(w.key.ID, w)
 	if sent {
 		return

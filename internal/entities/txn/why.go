@@ -30,8 +30,8 @@ func (s *Service) entityWaits(typ, id string) (all []troupe.Wait) {
 // describeLock takes a lock that has been granted. The initiator's node also knows what the holder waits for.
 func (s *Service) describeLock(l *Lock) troupe.Wait {
 	why := fmt.Sprintf("%s is locked by %s", describe(l.id.key), l.Name)
-	if x, here := s.executions.Load(l.id.execution); here {
-		why += x.(*Execution).describeWait()
+	if x := s.running(l.id.execution); x != nil {
+		why += x.describeWait()
 	}
 	return waitAt(l.id.key, l.granted, why, "")
 }
@@ -43,8 +43,8 @@ func (x *Execution) describeWait() string {
 	switch {
 	case x.closed:
 		return ", which waits for its commit"
-	case len(x.calls) > 1:
-		return ", which waits for " + describe(x.calls[len(x.calls)-1].entity)
+	case len(x.root.running) > 0:
+		return ", which waits for " + describe(x.root.innermost().entity)
 	case len(x.members) > 0:
 		return ", whose method is slow, or has called one of its locked entities without its Ctx"
 	}

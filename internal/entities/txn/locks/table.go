@@ -2,7 +2,8 @@
 //
 // Locks have an [Order]. An execution waits only for a lock above all that it holds, so no two wait for
 // each other. Any other request is refused unless the entity is free. The next execution then takes all the locks
-// that it knows of first, in order.
+// that it knows of first, in order. With concurrent calls, a request stops being in order when its execution asks for a
+// higher lock.
 //
 // A transaction that keeps being refused becomes a senior, which waits in any order. No cycle can include one, because
 // an execution that holds a lock waits for a senior only if it is an older senior itself.
@@ -61,8 +62,8 @@ type Table struct{ queues map[Key]*queue }
 
 // edit changes the queue of an entity, and keeps it only while it is needed.
 func (t *Table) edit(k Key, change func(*queue)) {
-	q := t.queues[k]
-	if q == nil {
+	q, known := t.queues[k]
+	if !known {
 		q = new(queue)
 	}
 	change(q)
@@ -71,7 +72,7 @@ func (t *Table) edit(k Key, change func(*queue)) {
 	}
 	if len(q.holders)+len(q.waiting)+len(q.guests) == 0 && q.blocked == 0 {
 		delete(t.queues, k)
-	} else {
+	} else if !known {
 		t.queues[k] = q
 	}
 }
@@ -80,6 +81,18 @@ func (t *Table) edit(k Key, change func(*queue)) {
 func (t *Table) Request(k Key, r Request) (answer Answer) {
 	t.edit(k, func(q *queue) { answer = q.add(r) })
 	return answer
+}
+
+// NeedsOrder reports whether an execution's request is in the queue only because it is in order.
+func (t *Table) NeedsOrder(k Key, execution string) bool {
+	at := slices.IndexFunc(t.Waiting(k), func(r Request) bool { return r.Execution == execution })
+	if at < 0 {
+		return false
+	}
+	ahead := *t.queues[k]
+	r := ahead.waiting[at]
+	ahead.waiting = ahead.waiting[:at]
+	return r.Rank == 0 && !ahead.freeFor(r)
 }
 
 // Grant gives a free lock to the first request, and returns its execution or "".

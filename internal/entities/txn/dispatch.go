@@ -1,0 +1,167 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/wire"
+)
+
+const lateReason = "its call has not returned in time"
+
+// An outgoing is a call on its way from a method to the execution.
+type outgoing struct {
+	Call
+	to     Key
+	owner  troupe.ID
+	caller progress
+}
+
+// call implements coordinator.
+func (x *Execution) call(ctx context.Context, c *outgoing) (await func() *reply) {
+	m, turn, refused := x.place(c)
+	if refused != nil {
+		return func() *reply { return refused }
+	}
+	return func() *reply { return x.complete(ctx, m, c, turn) }
+}
+
+// complete sends a call when it has its turn, and records the reply.
+func (x *Execution) complete(ctx context.Context, m *method, c *outgoing, turn <-chan struct{}) *reply {
+	if turn != nil {
+		select {
+		case <-turn:
+		case <-ctx.Done():
+			x.fail(&setback{failTemporarily, c.to, lateReason})
+		}
+	}
+	q, r := x.prepare(m, c)
+	if r == nil {
+		q.done, q.ended = ctx.Done(), x.ctx.Done()
+		r = x.of.service.ask(q)
+	}
+	if !r.endsCall() {
+		r = refusal(failTemporarily, c.to, lateReason)
+	}
+	x.of.noteOrder(r)
+	x.record(m, r)
+	return r
+}
+
+// place adds a call to the tree and to its entity's queue.
+func (x *Execution) place(c *outgoing) (m *method, turn <-chan struct{}, refused *reply) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	caller := x.callerOf(&c.Call)
+	switch {
+	case x.closed || x.failure != nil || caller == nil:
+		return nil, nil, x.ended(c.to)
+	case x.members[c.to] == nil && len(x.members)+1 == maxEntities:
+		x.rejection = fmt.Errorf("%w: a transaction has at most %d entities", engine.ErrTooLarge, maxEntities)
+		return nil, nil, &reply{Error: wire.AppendError(nil, x.rejection)}
+	case x.members[c.to] == nil:
+		x.members[c.to] = new(member)
+	}
+	x.noteGranted(caller)
+	m = caller.begin(c.to, c.View, c.caller)
+	x.overlapped = x.overlapped || len(caller.running) > 1
+	queue := &x.members[c.to].calls
+	if queue.overtaken(m) || caller.view && x.overlapped {
+		x.failure = x.againInTurn()
+		return m, nil, nil
+	}
+	return m, queue.add(m), nil
+}
+
+// callerOf returns the method that makes a call, or nil if that has returned. The caller holds the mutex.
+func (x *Execution) callerOf(c *Call) *method {
+	var k Key
+	if len(c.Callers) > 0 {
+		k.Type, k.ID, _ = strings.Cut(c.Callers[len(c.Callers)-1], "/")
+	}
+	if k == x.of.own {
+		return &x.root
+	}
+	if m := x.members[k]; m != nil && m.calls.current != nil && !m.calls.current.returned {
+		return m.calls.current
+	}
+	return nil
+}
+
+// ended returns the reply to a call that must not be made. The caller holds the mutex.
+func (x *Execution) ended(k Key) *reply {
+	return &reply{Setback: cmp.Or(x.failure, &setback{failTemporarily, k, "the execution has ended"}), View: true}
+}
+
+// againInTurn returns a setback after which the transaction's calls do not overlap. The caller holds the mutex.
+func (x *Execution) againInTurn() *setback {
+	x.course.collided = true
+	return &setback{runAgain, x.of.own, "its concurrent calls depend on each other"}
+}
+
+// prepare returns the question for a call that has its turn. It returns a reply instead if none may be asked.
+func (x *Execution) prepare(m *method, c *outgoing) (q question, refused *reply) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.course.sealed && !x.closed {
+		x.failure = cmp.Or(x.failure, x.misguessed())
+	}
+	if x.closed || x.failure != nil {
+		return q, x.ended(c.to)
+	}
+	x.members[c.to].calls.current = m
+	q = x.questionFor(c.to, c.owner)
+	r := q.frame.Request
+	r.Call, r.Last = &c.Call, x.course.calls+1 == x.lastCall && m.isLatest()
+	if r.Lock == nil {
+		return q, nil
+	}
+	r.Lock.Promise = c.Optimistic && x.of.optimistic && x.of.plan.OnlyReads(c.to)
+	if r.Lock.InOrder && r.Lock.Overlaps {
+		q.interrupt, q.meanwhile = x.replaceWaiter(m, q.to)
+	}
+	return q, nil
+}
+
+// questionFor returns a question without a call. It asks for the lock, unless the execution has that. The caller holds the mutex.
+func (x *Execution) questionFor(k Key, owner troupe.ID) question {
+	t := x.of
+	r := &request{Execution: x.id, Key: k, Lock: t.requestFor(k, x.limit)}
+	if t.service.suspects.has(k) {
+		x.lastCall = 0
+	}
+	if r.Lock != nil {
+		t.owners[k] = owner
+	}
+	return question{to: t.owners[k], execution: x.id, about: k, frame: frame{Request: r}}
+}
+
+// A waiter is the call that has asked for an execution's highest lock, and so may be waiting for another transaction.
+type waiter struct {
+	call       *method
+	outOfOrder chan struct{}
+}
+
+// replaceWaiter takes a call that asks for a lock above all others. The last such call must not go on waiting.
+// It tells its entity so itself, because the frame must follow its request. The caller holds the mutex.
+func (x *Execution) replaceWaiter(m *method, owner troupe.ID) (interrupt <-chan struct{}, meanwhile func()) {
+	notify(x.waiter.outOfOrder)
+	outOfOrder := make(chan struct{}, 1)
+	x.waiter = waiter{m, outOfOrder}
+	return outOfOrder, func() {
+		_ = x.of.service.link.send(owner, x.id, frame{OutOfOrder: &probe{x.id, m.entity}})
+		time.AfterFunc(blockedAfter, func() { notify(outOfOrder) }) // a frame may be lost, and a guest may join the queue later
+	}
+}
+
+// noteGranted takes a method that is running, and so waits for no lock. The caller holds the mutex.
+func (x *Execution) noteGranted(m *method) {
+	if x.waiter.call == m {
+		x.waiter = waiter{}
+	}
+}

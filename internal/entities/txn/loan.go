@@ -1,0 +1,135 @@
+package txn
+
+import (
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A node keeps this many idle goroutines for loans, and for this long.
+const (
+	maxIdleWorkers = 256
+	keepWorkers    = 2 * time.Second
+)
+
+// A Loan is an idle entity that a session uses in place of its actor, which handles no message meanwhile. Such a
+// session has a goroutine only while it has work; see ADR 72.
+type Loan interface {
+	Entity
+	// GiveBack ends the loan. A failure restarts the entity.
+	GiveBack(failure error)
+	// Read runs an optimistic view on the caller's goroutine, and ends the loan. Without a promise, its result is void.
+	Read(*Call) ([]byte, *store.Promise)
+}
+
+// readOnLoan answers a guest of an idle entity without a session, or returns nil.
+func (m *Manager) readOnLoan(k Key, c *Call) *reply {
+	m.mu.Lock()
+	host := m.hosts[k.Type]
+	m.mu.Unlock()
+	if !host.onlyReads(c) || !host.Promises(k.ID, c.Method) {
+		return nil
+	}
+	loan := host.Borrow(k.ID)
+	if loan == nil {
+		return nil
+	}
+	data, promise := loan.Read(c)
+	if promise == nil {
+		return nil
+	}
+	host.Meter.LockWait.Add(0)
+	return &reply{Data: data, View: true, Promise: promise}
+}
+
+// serveOnLoan replaces a wake-up. It makes a round of one session.
+func (m *Manager) serveOnLoan(k Key, loan Loan) {
+	m.mu.Lock()
+	m.turns[k] = turn{rounds: m.turns[k].rounds + 1}
+	s := m.newSession(k, loan, len(m.table.Waiting(k)))
+	s.take(m.table.Grant(k))
+	m.mu.Unlock()
+	m.workers.run(s)
+}
+
+// resume runs a session on loan until it has ended or is parked. In the second case another worker may already have it.
+func (s *Session) resume() {
+	parked, returned := false, false
+	defer func() {
+		var failure error
+		p := recover()
+		if !returned {
+			failure = fmt.Errorf("panic in a transaction: %v\n%s", p, debug.Stack())
+		}
+		if !parked {
+			s.loan.GiveBack(failure)
+			s.manager.endRound(s.key, s.began)
+		}
+	}()
+	parked = s.proceed()
+	returned = true
+}
+
+// workers run the sessions on loan, so that a blocking method does not hold its caller. They are kept because a new
+// goroutine must first grow its stack. An entity uses at most one at a time.
+type workers struct {
+	done <-chan struct{} // of the node
+
+	mu       sync.Mutex
+	idle     []chan *Session
+	retiring bool
+}
+
+// run does not block.
+func (w *workers) run(s *Session) {
+	w.mu.Lock()
+	last := len(w.idle) - 1
+	if last < 0 {
+		w.mu.Unlock()
+		go w.work(s)
+		return
+	}
+	next := w.idle[last]
+	w.idle = w.idle[:last]
+	w.mu.Unlock()
+	next <- s
+}
+
+func (w *workers) work(s *Session) {
+	for next := make(chan *Session, 1); s != nil; s = <-next {
+		s.resume()
+		w.rest(next)
+	}
+}
+
+// rest keeps a worker for the next session, or ends it.
+func (w *workers) rest(next chan *Session) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.idle) == maxIdleWorkers {
+		close(next)
+		return
+	}
+	w.idle = append(w.idle, next)
+	if !w.retiring {
+		w.retiring = true
+		go w.retire()
+	}
+}
+
+// retire ends the idle workers after a while, or with their node.
+func (w *workers) retire() {
+	select {
+	case <-w.done:
+	case <-time.After(keepWorkers):
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, next := range w.idle {
+		close(next)
+	}
+	w.idle, w.retiring = nil, false
+}
