@@ -6,7 +6,7 @@ import "container/heap"
 // A Position is an item's index in its heap plus one, or 0 outside it. An item embeds it.
 type Position int32
 
-func (p *Position) at() *Position { return p }
+func (p *Position) at() *Position { return p } //lint:ignore U1000 the items of other packages embed it
 
 // An Item is a pointer to a struct that embeds a [Position].
 type Item[T any] interface {
