@@ -44,6 +44,7 @@ type turn struct {
 	Compensations map[string]*Registered
 	Resets        map[string]*Reset
 	Dropped       map[string]*Dropped // nil while it is empty
+	lastDropped   int                 // the highest order among them
 	Sweeps        SweepStates
 	Failure       *Failing
 	bytes         int  // of the input and the steps, without failed attempts
@@ -182,7 +183,15 @@ func (h *History) addDropped(e *Dropped) {
 	if h.Dropped == nil {
 		h.Dropped = map[string]*Dropped{}
 	}
-	h.Dropped[e.Step] = e
+	h.Dropped[e.Step], h.lastDropped = e, max(h.lastDropped, e.Order)
+}
+
+// EndedOnlyAfterRestart reports whether a finished step had no result at the restart that has stored the Dropped events.
+func (h *History) EndedOnlyAfterRestart(s *Step) bool {
+	if e := h.Dropped[s.Step]; e != nil {
+		return !e.Done
+	}
+	return s.End.Order > h.lastDropped
 }
 
 func (h *History) resume() {

@@ -43,7 +43,9 @@ type Branch struct {
 	Unsure bool
 	// Rewound means the same of an execution before a restart, which has passed the branch's last step.
 	Rewound bool
-	Stored  int // the highest order of the results that it has waited for
+	// Advanced overrules Rewound: the branch has also waited for a step that had not ended before the restart.
+	Advanced bool
+	Stored   int // the highest order of the results that it has waited for
 
 	Last     *runlog.Step // that it has performed
 	Selected bool         // it was given to a Select
@@ -118,6 +120,7 @@ func (b *Branch) Signal() *runlog.Signalled {
 // Follow records that b has waited for another branch.
 func (b *Branch) Follow(other *Branch) {
 	b.Unsure = b.Unsure && other.Unsure
+	b.Advanced = b.Advanced || other.Advanced && other.LostAt == 0
 	if other.Stored > b.Stored && other.LostAt == 0 {
 		b.Rewound = other.Rewound
 	}
