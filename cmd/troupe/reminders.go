@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -28,7 +27,7 @@ func remindersCommand(a *app) *cobra.Command {
 			all, after = append(all, page.Reminders...), page.Next
 		}
 		return table(&a.terminal, all, "NAME METHOD DUE REPEAT ATTEMPTS ERROR", func(r deliver.Reminder) []any {
-			return []any{r.Name, r.Method, r.Due.Local().Format(time.DateTime), r.Repeat, r.Attempts, oneLine(r.Error)}
+			return []any{r.Name, r.Method, localTime(r.Due), r.Repeat, r.Attempts, oneLine(r.Error)}
 		})
 	}, a.typeNames)
 	cmd.AddCommand(command("cancel TYPE ID NAME", "Delete a reminder", cobra.ExactArgs(3), func(ctx context.Context, args []string) error {

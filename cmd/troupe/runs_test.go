@@ -172,7 +172,7 @@ func TestControlOneRun(t *testing.T) {
 
 func TestFailingRunsAreNotWaiting(t *testing.T) {
 	withBilling(t, fewShards, func(b *billing) {
-		began := localTime(time.Now())
+		began := time.Now().Format(time.DateTime + " MST")
 		b.start("x", "flaky", 2)
 		b.start("w", "wait", 3)
 		time.Sleep(10 * time.Minute)

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -84,7 +83,7 @@ func deadLettersCommand(a *app) *cobra.Command {
 		}
 		return table(&a.terminal, letters, "ID TYPE ENTITY SENT ATTEMPTS ERROR METHOD ARGUMENT", func(d deadLetter) []any {
 			summary, _, _ := strings.Cut(d.Error, "\n")
-			return []any{d.ID, d.Type, printable.ID(escape(d.Entity)), d.Sent.Local().Format(time.DateTime), d.Attempts, summary, d.Method, fmt.Sprintf("%.200s", excerptText(d.Argument))}
+			return []any{d.ID, d.Type, printable.ID(escape(d.Entity)), localTime(d.Sent), d.Attempts, summary, d.Method, fmt.Sprintf("%.200s", excerptText(d.Argument))}
 		})
 	})
 	cmd.Flags().Int64Var(&after, "after", 0, "list those after this `ID`")

@@ -41,7 +41,7 @@ func watchCommand(a *app) *cobra.Command {
 }
 
 func entryText(e manage.TimelineEntry) string {
-	return e.At.Local().Format(time.TimeOnly) + "  " + e.Text
+	return e.At.Local().Format(time.TimeOnly+" MST") + "  " + e.Text
 }
 
 // A watcher turns successive overviews into events.

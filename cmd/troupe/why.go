@@ -148,7 +148,7 @@ func isProblem(w manage.Wait) bool {
 func printWait(t *terminal, w manage.Wait) {
 	t.line("%s: %s", w.What, oneLine(w.Why))
 	if since, err := time.Parse(time.RFC3339, w.Since); err == nil {
-		t.line("  since: %s", since.Local().Format(time.DateTime+" MST"))
+		t.line("  since: %s", localTime(since))
 	}
 	if w.About.Held > 0 {
 		t.line("  holds up: %d", w.About.Held)
