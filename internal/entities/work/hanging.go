@@ -76,6 +76,16 @@ type hang struct {
 	waiting  int       // work that needs their slots or permits
 }
 
+// hasMany reports whether the attempts are a problem even if nothing waits for them. A step whose pace is unknown may
+// just be slow, so it gets half of the default timeout, or all of a longer one.
+func (h hang) hasMany(paceKnown bool) bool {
+	if len(h.attempts) < manyOverdue {
+		return false
+	}
+	t := h.attempts[manyOverdue-1]
+	return paceKnown || t.attempt.Timeout <= defaultTimeout && time.Since(t.Since) > defaultTimeout/2
+}
+
 // hangs returns the overdue attempts that hold up other work or that are many. One slow attempt beside a queue that
 // moves is no problem.
 func (m *Monitor) hangs() (all []hang) {
@@ -94,7 +104,7 @@ func (m *Monitor) hangs() (all []hang) {
 		if stopped := time.Since(time.Unix(0, finished)) > minOverdue; stopped {
 			h.waiting = forLimit + m.runner.Queued()
 		}
-		if h.waiting > 0 || finished != 0 && len(h.attempts) >= manyOverdue {
+		if h.waiting > 0 || h.hasMany(finished != 0) {
 			all = append(all, h)
 		}
 	}

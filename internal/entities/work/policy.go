@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+const defaultTimeout = 10 * time.Minute // of an attempt
+
 // Forever is a Policy.RetryFor without a limit.
 const Forever time.Duration = math.MaxInt64
 
@@ -61,7 +63,7 @@ func (p Policy) Complete() (Policy, error) {
 	p.RetryFor = cmp.Or(p.RetryFor, Forever)
 	p.First = cmp.Or(p.First, min(time.Second, cmp.Or(p.Longest, time.Second)))
 	p.Longest = min(cmp.Or(p.Longest, max(time.Minute, p.First)), Century)
-	p.Timeout = min(cmp.Or(p.Timeout, 10*time.Minute), Century)
+	p.Timeout = min(cmp.Or(p.Timeout, defaultTimeout), Century)
 	return p, nil
 }
 
