@@ -21,12 +21,13 @@ type Scope struct {
 	isolated  bool // see Transaction.isolated
 	overlaps  bool // otherwise a call begins only when the last one has returned
 	execution coordinator
+	turn      chan struct{}    // has a value while a call has the turn, so that only that call waits for changed
 	overlays  []*index.Overlay // the turn guards these
 
-	mu            sync.Mutex
-	changed       sync.Cond
-	tickets, turn int
-	running       int // calls and reads of an index
+	mu       sync.Mutex
+	changed  sync.Cond
+	entering int // calls that have the turn or wait for it
+	running  int // calls and reads of an index
 	// entries is the method's Caller.Entries. No call returns while that has readers, so the method cannot change its state meanwhile.
 	entries EntriesFunc
 	readers int
@@ -42,7 +43,7 @@ type coordinator interface {
 }
 
 func newScope(own Key, deadline time.Time, isolated, overlaps bool, execution coordinator) *Scope {
-	s := &Scope{Deadline: deadline, own: own, isolated: isolated, overlaps: overlaps, execution: execution}
+	s := &Scope{Deadline: deadline, own: own, isolated: isolated, overlaps: overlaps, execution: execution, turn: make(chan struct{}, 1)}
 	s.changed.L = &s.mu
 	return s
 }
@@ -50,17 +51,26 @@ func newScope(own Key, deadline time.Time, isolated, overlaps bool, execution co
 // enter waits for the turn and, with alone, for the running calls. It fails if the method has returned or the
 // execution has failed. Otherwise the caller must call pass and leave.
 func (s *Scope) enter(alone bool, entries EntriesFunc) error {
+	s.update(func() { s.entering++ })
+	s.turn <- struct{}{}
+	err := s.begin(alone, entries)
+	if err != nil {
+		s.pass()
+	}
+	return err
+}
+
+// begin is the part of enter that needs the turn.
+func (s *Scope) begin(alone bool, entries EntriesFunc) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ticket := s.tickets
-	s.tickets++
 	for ; ; s.changed.Wait() {
 		switch {
 		case s.closed:
 			return context.Canceled
 		case s.failed != nil:
 			return s.failed.temporary()
-		case s.turn == ticket && (!alone || s.running == 0):
+		case !alone || s.running == 0:
 			s.running++
 			s.entries = entries
 			return nil
@@ -69,7 +79,10 @@ func (s *Scope) enter(alone bool, entries EntriesFunc) error {
 }
 
 // pass ends a turn.
-func (s *Scope) pass() { s.update(func() { s.turn++ }) }
+func (s *Scope) pass() {
+	s.update(func() { s.entering-- })
+	<-s.turn
+}
 
 // leave returns the error of a reply.
 func (s *Scope) leave(r *reply) error {
@@ -171,7 +184,7 @@ func (s *Scope) reads() (all []engine.Read) {
 func (s *Scope) close() (failed *setback) {
 	s.update(func() {
 		s.closed, failed = true, s.failed
-		if unfinished := s.running > 0 || s.turn < s.tickets; unfinished && failed == nil {
+		if unfinished := s.running > 0 || s.entering > 0; unfinished && failed == nil {
 			failed = &setback{failAsDefect, s.own, "its method has returned before one of its calls"}
 		}
 	})
