@@ -1,6 +1,9 @@
 package arch
 
 import (
+	"bytes"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -17,6 +20,10 @@ func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
 		"examples/quickstart":    3_300_000,
 
 		"testdata/compile/onemessage": 9_000_000,
+
+		"internal/workflows/control": 1,
+		"internal/workflows/runhook": 2,
+		"deliver":                    3,
 	} {
 		cost, err := compiletest.Measure(t.Context(), root(t), filepath.Join(root(t), dir))
 		if err != nil {
@@ -25,6 +32,21 @@ func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
 		if cost.Archive > limit {
 			t.Errorf("%s compiles into %d bytes, want at most %d: a field, a signature or a generic function of the API "+
 				"reaches more generic code; see docs/adr/0037-generic-code-is-a-thin-shell.md", dir, cost.Archive, limit)
+		}
+	}
+}
+
+func TestTheLinkerCanDropUnusedMethods(t *testing.T) {
+	tier.Need(t, tier.Processes)
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "-ldflags=-w -dumpdep", "./examples/quickstart")
+	build.Dir = root(t)
+	references, err := build.CombinedOutput()
+	if err != nil || !bytes.Contains(references, []byte("main.main -> ")) {
+		t.Fatalf("the linker has listed no references: %v\n%.2000s", err, references)
+	}
+	for line := range bytes.Lines(references) {
+		if bytes.Contains(line, []byte("<ReflectMethod>")) {
+			t.Fatalf("a method is looked up by a variable name; see docs/adr/0037-generic-code-is-a-thin-shell.md:\n%s", line)
 		}
 	}
 }

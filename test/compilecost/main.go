@@ -1,4 +1,4 @@
-// Compilecost measures what it costs to compile an application's package, with this tree and with a
+// Compilecost measures what it costs to compile packages of applications and of the library, with this tree and with a
 // release. Run it in the root of the repository.
 package main
 
@@ -21,7 +21,10 @@ var (
 	rounds  = flag.Int("rounds", 5, "compilations of each package with each version")
 )
 
-var samples = []string{"testdata/compile/small", "testdata/compile/large", "examples/quickstart", "testdata/compile/onemessage", "testdata/compile/twomessages"}
+var samples = []string{
+	"testdata/compile/small", "testdata/compile/large", "examples/quickstart", "testdata/compile/onemessage", "testdata/compile/twomessages",
+	"internal/workflows/control", "internal/workflows/runhook", "internal/entities/txn", "deliver",
+}
 
 func main() {
 	flag.Parse()
@@ -61,7 +64,7 @@ func compare(ctx context.Context, sample, released string) (now, then compiletes
 	costs := map[string][]compiletest.Cost{}
 	for range *rounds {
 		for _, module := range []string{".", released} {
-			cost, err := compiletest.Measure(ctx, module, sample)
+			cost, err := compiletest.Measure(ctx, module, filepath.Join(module, sample))
 			if err != nil {
 				return now, then, err
 			}
