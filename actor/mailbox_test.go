@@ -11,9 +11,11 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestACT06LargeStash(t *testing.T) {
+	tier.Need(t, tier.Full)
 	const reads, patience = 500_000, 50_000_000
 	sys := actortest.NewSystem(t, actor.Config{})
 	turn, all := make(chan struct{}), make(chan int)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // withProcessors runs a test in a bubble, which reports a lost wake-up as a deadlock. Go changes GOMAXPROCS when a
@@ -77,6 +78,7 @@ func TestSpinningBehaviorStrandsNoActor(t *testing.T) {
 
 // Short bursts from several senders keep meeting workers that are about to park.
 func TestNoWakeUpIsLost(t *testing.T) {
+	tier.Need(t, tier.Full)
 	withProcessors(t, func(t *testing.T, sys *actor.System) {
 		refs := make([]actor.Ref[any], 4)
 		for i := range refs {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -48,6 +49,7 @@ func TestAnIgnoredDatabaseVariableIsAWarning(t *testing.T) {
 
 // A test cannot hide the time zone databases of the system and of the Go installation.
 func TestTimeZonesAreEmbedded(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, pkg := range []string{".", "../deliver/cron"} {
 		linked, err := exec.CommandContext(t.Context(), "go", "list", "-deps", pkg).Output()
 		if err != nil || !strings.Contains(string(linked), "\ntime/tzdata\n") {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/certtest"
@@ -62,6 +63,7 @@ func TestLinksThroughTheStore(t *testing.T) {
 }
 
 func TestARotatedTokenIsReadAgain(t *testing.T) {
+	tier.Need(t, tier.Full)
 	const first, second = "the-first-long-token", "the-second-long-token"
 	file := filepath.Join(t.TempDir(), "token")
 	must(t, os.WriteFile(file, []byte(first), 0o600))

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/client"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -91,6 +92,7 @@ func TestARouteThatIgnoresKeysIsNotRepeated(t *testing.T) {
 }
 
 func TestCallsOutliveKillsAndRestarts(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onSite(t, 3, func(s *site) {
 		const writers, each = 8, 20
 		var calls sync.WaitGroup

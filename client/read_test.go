@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/client"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -185,6 +186,7 @@ func TestCharactersThatAreSplitBetweenChunksArriveWhole(t *testing.T) {
 }
 
 func TestReadReportsDroppedChunksAndFindsTheOldest(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onSite(t, 1, func(s *site) {
 		filler := []byte(strings.Repeat("x", 250_000))
 		scripts := s.cluster.App(0).scripts

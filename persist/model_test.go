@@ -25,7 +25,7 @@ func TestInvalidModelsAreRefused(t *testing.T) {
 		"zero Format":                     eventSourced(persist.Options{Formats: []persist.Format{{}}}),
 		`name "added" is declared twice`:  eventSourced(persist.Options{Formats: []persist.Format{persist.Event[int]("added")}}),
 		`name "state" is declared twice`:  eventSourced(persist.Options{Formats: []persist.Format{persist.Event[int]("state")}}),
-		"persist.added is declared twice": eventSourced(persist.Options{Formats: []persist.Format{persist.Event[added]("other")}}),
+		"persist_test.added is declared twice": eventSourced(persist.Options{Formats: []persist.Format{persist.Event[added]("other")}}),
 		"neither a declared event":        eventSourced(persist.Options{Formats: []persist.Format{persist.Upcast("old", func(int) string { return "" })}}),
 		"must not be negative":            eventSourced(persist.Options{KeyTTL: -1}),
 		"requires snapshots":              eventSourced(persist.Options{KeepEvents: 1, SnapshotEvery: -1}),

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // The numbers of docs/benchmarks/placement.md; -v shows them.
@@ -46,6 +47,7 @@ func TestNumbersOfAssignments(t *testing.T) {
 }
 
 func TestNumbersOfStrategies(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, size := range []struct{ nodes, shards int }{{3, 300}, {3, 1000}, {10, 1000}, {50, 1000}} {
 		for _, strategy := range []Strategy{LeastShards{}, LeastLoad{}, ConsistentHashing{}, LeastShardsLegacy{}} {
 			s := cluster(size.nodes + 1)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/testing/seeded"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // three nodes with a hundred shards each, and a fourth.
@@ -95,6 +96,7 @@ func (restless) Rebalance(s State, _ []string) []string {
 }
 
 func TestPlanWarns(t *testing.T) {
+	tier.Need(t, tier.Full)
 	tests := []struct {
 		name     string
 		strategy Strategy

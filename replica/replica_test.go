@@ -14,6 +14,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -204,6 +205,7 @@ func TestWrongType(t *testing.T) {
 }
 
 func TestFD04LargeValues(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inCluster(t, 3, func(t *testing.T, c cluster) {
 		add := func(name string, size int) error {
 			return open[words](t, c.Node(0), name).Update(t.Context(), replica.Local, func(w *crdt.Writer, s words) words {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/placement"
 )
 
@@ -38,6 +39,7 @@ func (l *lockedBuffer) String() string {
 // OPS-04: whatever happens ten thousand times per second is a handful of lines
 // per minute; the first has all that is known, later ones the total.
 func TestOPS04LogFloodHidesTheCause(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		var log lockedBuffer
 		c := drops.NewLog(slog.New(slog.NewTextHandler(&log, nil)))

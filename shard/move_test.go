@@ -78,6 +78,7 @@ func TestLeaveWithTrafficLosesAndRepeatsNothing(t *testing.T) {
 
 // A leave hands a thousand shards over in a handful of round trips.
 func TestLeaveOfAThousandShards(t *testing.T) {
+	tier.Need(t, tier.Full)
 	in(t, func(w *world) {
 		l := newLedger(t)
 		a, b := w.start(), w.start()
@@ -354,6 +355,7 @@ func TestCrashOfAHost(t *testing.T) {
 // SHD-17: asks end with an answer or an error within their time, whatever
 // happens to the topology, and leave nothing behind.
 func TestSHD17CallsThatNeverComplete(t *testing.T) {
+	tier.Need(t, tier.Full)
 	both(t, func(t *testing.T, w *world) {
 		l := newLedger(t)
 		a, b := w.start(), w.start()

@@ -3,6 +3,7 @@ package transport_test
 import (
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/certtest"
 	"github.com/troupe-go/troupe/transport/transporttest"
@@ -10,6 +11,7 @@ import (
 
 // TestSuite runs the suite over each kind of stream and each way to secure it.
 func TestSuite(t *testing.T) {
+	tier.Need(t, tier.Full)
 	f := certtest.NewAuthority(t).Issue(t, "127.0.0.1", "node-2.example")
 	files := &transport.TLS{CertFile: f.Cert, KeyFile: f.Key, CAFile: f.CA}
 	const secret transport.Secret = "known to the nodes of the suite"

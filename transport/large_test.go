@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // drainAll takes everything, as a peer's scanner sees it.
@@ -42,6 +43,7 @@ func drainAll(t *testing.T, q *queue, each func(payload []byte)) {
 // Random frames in random streams: each stream keeps its order, nothing is lost,
 // and the accounts are even.
 func TestStreamsKeepOrderAroundLargeFrames(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for seed := range uint64(50) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		q := newQueue(64 << 20)

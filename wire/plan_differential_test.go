@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/x448/float16"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // A UUID has the binary encoding of uuid.UUID. Package internal/e2e tests the real type.
@@ -144,6 +146,7 @@ func TestPlansOfRandomTypesMatchTheLibrary(t *testing.T) {
 }
 
 func TestPlanMatchesTheLibraryAroundEveryHalfFloat(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for bits := range 1 << 16 {
 		f := float16.Frombits(uint16(bits)).Float32()
 		comparePlan(t, reflect.ValueOf(&[3]float32{f, f / 2, math.Nextafter32(f, 0)}).Elem(), nil)

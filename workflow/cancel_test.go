@@ -157,6 +157,7 @@ func TestCancellationGetsPastAValueThatIsTooLarge(t *testing.T) {
 }
 
 func TestNoStepBeginsAfterACancellationThatAStoppingNodeHasSeen(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, how := range []string{"leave", "crash"} {
 		bubble(t, how, func(t *testing.T) {
 			var second atomic.Int32
@@ -249,6 +250,7 @@ func TestAParentStopsOnlyAChildThatNobodyElseWants(t *testing.T) {
 }
 
 func TestCancellationEndsAWaitForATypeThatNoMemberHas(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, how := range []string{"child", "call", "detach", "removed child", "terminated"} {
 		bubble(t, how, func(t *testing.T) {
 			var effects atomic.Int32
@@ -333,6 +335,7 @@ func TestCancellationWaitsForACalleeOnAnotherMember(t *testing.T) {
 }
 
 func TestInterruptibleSteps(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, cause := range []string{"cancel", "race", "deadline"} {
 		for _, state := range []string{"running", "backing off", "not begun", "succeeding", "uninterruptible"} {
 			t.Run(cause+" "+state, func(t *testing.T) {
@@ -396,6 +399,7 @@ func testInterruption(t *testing.T, l *lab, cause, state string) {
 }
 
 func TestDeadlineHoldsForARunThatExecutesLate(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inLab(t, func(t *testing.T, l *lab) {
 		f := func(w workflow.Ctx) (string, error) {
 			if err := workflow.Sleep(w, "sleep", 30*time.Minute); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
@@ -265,6 +266,7 @@ func TestAFailedChildIsRepeatedIfItsWorkMayBeUndone(t *testing.T) {
 }
 
 func TestRestartKeepsNoStepOfAChildThatItsParentMayHaveUndone(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, shape := range []string{"registered afterwards", "second branch", "grandchild", "finally"} {
 		for remedy, effects := range map[string]string{"from the beginning": "charge ship", "child first": "ship"} {
 			t.Run(shape+"/"+remedy, func(t *testing.T) {

@@ -13,10 +13,12 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 func TestOlderCodeDoesNotExecuteANewerRun(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		var charges atomic.Int32
 		version := func(n int) *workflow.Workflow[entity.None, string] {
@@ -49,6 +51,7 @@ func TestOlderCodeDoesNotExecuteANewerRun(t *testing.T) {
 }
 
 func TestTerminateEndsAnyRun(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, how := range []string{"panics", "blocks", "blocks beside a step", "loops", "loops over branches", "hangs in a step", "retries", "waits", "compensates"} {
 		t.Run(how, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
@@ -371,6 +374,7 @@ func TestWakeExecutesARunWhoseWaitWasRemoved(t *testing.T) {
 }
 
 func TestFindTellsFailingRunsFromWaitingOnes(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inLab(t, func(t *testing.T, l *lab) {
 		broken, began := set(), time.Now()
 		l.deploy(func(w workflow.Ctx) (string, error) {

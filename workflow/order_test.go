@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -35,6 +36,7 @@ func TestLostRaceLeavesItsSignal(t *testing.T) {
 }
 
 func TestEarliestWinsHoweverLateTheRunExecutes(t *testing.T) {
+	tier.Need(t, tier.Full)
 	contenders := func(w workflow.Ctx) []workflow.Branch {
 		twice := workflow.Go(w, func(w workflow.Ctx) (int, error) {
 			if _, err := pong.Wait(w, "first pong", entity.Forever); err != nil {
@@ -82,6 +84,7 @@ func TestRaceThatIsReachedLateKnowsWhichStepEndedFirst(t *testing.T) {
 }
 
 func TestSignalAtTheEndOfARunIsTakenOrRefused(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for name, wait := range map[string]func(w workflow.Ctx, i int) error{
 		"timeout": func(w workflow.Ctx, i int) error { _, err := ping.Wait(w, fmt.Sprint(i), 3*time.Second); return err },
 		"poll":    func(w workflow.Ctx, i int) error { _, err := ping.Wait(w, fmt.Sprint(i), 0); return err },
@@ -193,6 +196,7 @@ func TestWhatAMethodHasCommittedComesFirst(t *testing.T) {
 }
 
 func TestSignalsFromEntitiesWaitForRoom(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		const senders = 1500
 		s := newSite(t, 1, func(w workflow.Ctx) (string, error) {
@@ -224,6 +228,7 @@ func TestSignalsFromEntitiesWaitForRoom(t *testing.T) {
 }
 
 func TestLargeSignalsBeyondTheLimitAreNotLost(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		const count = 37
 		large := workflow.NewSignal[[]byte]("large")

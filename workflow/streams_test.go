@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/stream"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -148,6 +149,7 @@ func TestARepeatedStepResetsItsChunks(t *testing.T) {
 }
 
 func TestStreamEndsWithItsRun(t *testing.T) {
+	tier.Need(t, tier.Full)
 	endless := func(w workflow.Ctx) (string, error) {
 		return "", writing(w, "s", func(ctx context.Context) error {
 			check(words.Write(ctx, "part"))
@@ -239,6 +241,7 @@ func TestStreamIsDeletedWithItsRun(t *testing.T) {
 }
 
 func TestStreamsUnderFaults(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, fault := range []string{"kill", "leave", "partition"} {
 		bubble(t, fault, func(t *testing.T) {
 			var attempts atomic.Int32
@@ -312,6 +315,7 @@ func TestACursorOfAPurgedStreamIsRefused(t *testing.T) {
 }
 
 func TestAFullStreamDropsItsOldestChunks(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inStreamLab(t, "many turns", func(t *testing.T, l *lab) {
 		const turns = 300
 		ctx, filler := t.Context(), strings.Repeat("x", 250_000)

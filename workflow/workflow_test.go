@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -219,6 +220,7 @@ func TestDeploymentAddsRemovesAndReordersSteps(t *testing.T) {
 }
 
 func TestFaultyCodeStallsUntilItIsFixed(t *testing.T) {
+	tier.Need(t, tier.Full)
 	step := func(w workflow.Ctx, name string) (string, error) {
 		return workflow.Step(w, name, func(context.Context) (string, error) { return "text", nil })
 	}
@@ -516,6 +518,7 @@ func TestEntitiesAndRemindersStartRunsWithTheirCommit(t *testing.T) {
 }
 
 func TestLimitsOfARun(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inLab(t, func(t *testing.T, l *lab) {
 		l.start(func(w workflow.Ctx) (string, error) {
 			var large []*workflow.Future[[]byte]

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/workflow"
@@ -105,6 +106,7 @@ func (c *cluster) wantOutput(line, want string) {
 }
 
 func TestCall(t *testing.T) {
+	tier.Need(t, tier.Full)
 	withWallets(t, func(c *cluster, client *entity.Client[int64], _ *http.Server) {
 		c.wantOutput("call wallet a/b?c deposit 9007199254740993", "9007199254740993")
 		c.wantOutput("call wallet a/b?c add -2 --key -1", "9007199254740991")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -47,6 +48,7 @@ func withOrders(t *testing.T, fixed *atomic.Bool, test func(*cluster, *workflow.
 }
 
 func TestWorkflowsListAndShow(t *testing.T) {
+	tier.Need(t, tier.Full)
 	withOrders(t, new(atomic.Bool), func(c *cluster, runs *workflow.Runs[int, string]) {
 		for i, steps := range []int{1, 1100, 0, 0, 0, 0} {
 			c.check(runs.Start(c.t.Context(), fmt.Sprint("o-", i), steps))
@@ -83,6 +85,7 @@ func TestWorkflowsListAndShow(t *testing.T) {
 }
 
 func TestDrillStalledRun(t *testing.T) {
+	tier.Need(t, tier.Full)
 	var fixed atomic.Bool
 	withOrders(t, &fixed, func(c *cluster, runs *workflow.Runs[int, string]) {
 		c.check(runs.Start(c.t.Context(), "a/1", -1))

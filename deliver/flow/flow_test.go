@@ -221,6 +221,7 @@ func TestUndecodableMessageCanBeSkipped(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := start(t, 2, nil)
 		for _, s := range []flow.Stream[int]{{}, {Name: "s", Window: -1}, {Name: "s", Buffer: 1e6}, {Name: "s", Durable: true}} {

@@ -54,6 +54,7 @@ func TestCommands(t *testing.T) {
 }
 
 func TestATokenReachesOnlyItsOwnChats(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	s := startNode(t)
 	for _, tt := range []struct {

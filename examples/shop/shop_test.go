@@ -23,6 +23,7 @@ import (
 )
 
 func TestPlay(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	var out strings.Builder
 	if err := play(&out); err != nil {
@@ -210,6 +211,7 @@ func TestOrders(t *testing.T) {
 }
 
 func TestUnclearPaymentsAreRetriedUnderOneKey(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	b := newBank(t, func(w http.ResponseWriter, what string, attempt int) bool {
 		switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3/driver"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -20,6 +21,7 @@ func succeed(t *testing.T, err error) {
 }
 
 func TestWALShrinksAfterALongReader(t *testing.T) {
+	tier.Need(t, tier.Full)
 	ctx, path := t.Context(), filepath.Join(folder(t), "wal.db")
 	s, err := Open(ctx, Config{Path: path})
 	succeed(t, err)

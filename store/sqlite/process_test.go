@@ -192,6 +192,7 @@ func stop(t *testing.T, child *exec.Cmd) {
 }
 
 func TestProcessesExcludeEachOther(t *testing.T) {
+	tier.Need(t, tier.Full)
 	path := filepath.Join(folder(t), "processes.db")
 	const processes = 3
 	var all []*exec.Cmd
@@ -222,6 +223,7 @@ func TestProcessesExcludeEachOther(t *testing.T) {
 // TestDWN03PausedProcess: the lease of a stopped process is free after its ttl,
 // and the first thing that it sees on going on is that it holds nothing.
 func TestDWN03PausedProcess(t *testing.T) {
+	tier.Need(t, tier.Full)
 	path := filepath.Join(folder(t), "paused.db")
 	child, in, out := process(t, "hold", path)
 	if !out.Scan() || out.Text() != "held 1" {

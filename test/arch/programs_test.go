@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // A program is a code block of a guide with a whole package main. If the comment above it names
@@ -45,6 +47,7 @@ func TestGuidesOpenWithAProgram(t *testing.T) {
 }
 
 func TestTheManualsProgramsCompileAndMatchTheirSources(t *testing.T) {
+	tier.Need(t, tier.Full)
 	code, fset := sources(t, ".go"), token.NewFileSet()
 	var programs []*ast.File
 	for page, text := range sources(t, ".md") {

@@ -3,6 +3,8 @@ package arch
 import (
 	"slices"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestSQLStepsAndTheOutboxLinkNoDriver(t *testing.T) {
@@ -15,6 +17,7 @@ func TestSQLStepsAndTheOutboxLinkNoDriver(t *testing.T) {
 }
 
 func TestEachPackageWithPgxLinksItsDurabilityCheck(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, at := range []string{"/sqlstep/pgxstep", "/outbox/pgxoutbox", "/store/postgres"} {
 		if !slices.Contains(goList(t, `{{.ImportPath}}`, module+at), module+"/internal/storage/pgxconfirm") {
 			t.Errorf("%s does not link pgxconfirm", at)

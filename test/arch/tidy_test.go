@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // goList returns the words that a template prints for some packages and all that they import.
@@ -21,6 +23,7 @@ func goList(t *testing.T, template string, packages ...string) []string {
 
 // `go mod tidy` downloads what the tests of each imported package import.
 func TestOurTestsAddNoModuleToTheREADMEsProgram(t *testing.T) {
+	tier.Need(t, tier.Full)
 	const (
 		program     = module + "/examples/quickstart"
 		modules     = `{{with .Module}}{{.Path}}{{end}}`

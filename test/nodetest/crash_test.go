@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -220,6 +221,7 @@ func linked(from, to *troupe.Node) bool {
 
 // The node still reaches its peers. It must connect to them again before they can vote, or pause.
 func TestNodeRefusedInOneDirectionIsNotReplacedWhileItActs(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for after := time.Duration(0); after < time.Second; after += 50 * time.Millisecond {
 		inWorld(t, func(t *testing.T, w *world) {
 			nodes := w.startAll(3)

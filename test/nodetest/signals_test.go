@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // TestMain runs the program of TestACT08SecondSignalForces when it is asked to.
@@ -52,6 +53,7 @@ func program(hang bool) (status int) {
 // A process in which something hangs can be ended by a second signal, at once and
 // with another status than success; without one, the first is enough.
 func TestACT08SecondSignalForces(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, tt := range []struct {
 		program string
 		status  int

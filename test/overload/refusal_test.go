@@ -94,6 +94,7 @@ func TestARefusedCallNeverRunsThroughMovesAndCrashes(t *testing.T) {
 }
 
 func TestAnOverloadedInMemoryEntityStaysUseful(t *testing.T) {
+	tier.Need(t, tier.Full)
 	run(t, func(t *testing.T, s *service) {
 		var w witness
 		var to *entity.Client[Wallet]

@@ -425,6 +425,7 @@ func renamedCluster(t *testing.T, url string) {
 }
 
 func TestRenamedClusterOnSQLite(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	renamedCluster(t, "sqlite:"+filepath.Join(t.TempDir(), "a.db"))
 }

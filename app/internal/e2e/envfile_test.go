@@ -4,10 +4,12 @@ import (
 	"os"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
 func TestTheSyntaxOfAnEnvFileCreatesNoStore(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"shop.db # was sqlite:/old/shop.db", "shop.db # live", "shop.db#live", "shop.db\t; live", `"shop.db"`, "shop.db'", "“shop.db”", "shop.db;", " shop.db", "${NAME}.db", "$name.db", "shop.db#see notes.txt"} {
 		t.Setenv("TROUPE_STORE", "sqlite:"+name)

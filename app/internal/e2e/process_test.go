@@ -195,6 +195,7 @@ func TestADownedNodeFailsAndLogsOnlyJSON(t *testing.T) {
 }
 
 func TestFailuresAndHelpPrintNoSecret(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	database := httptest.NewServer(http.NotFoundHandler()) // not PostgreSQL
 	defer database.Close()
@@ -236,6 +237,7 @@ func TestAProgramLinksOnlyWhatItImports(t *testing.T) {
 
 // The service gets the manifest's arguments, and a stand-in for the API server that lists no pods.
 func TestTheManifestsRunAnyProgram(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	dir, asked := t.TempDir(), make(chan string, 100)
 	api := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -53,6 +54,7 @@ func withDeadReminder(t *testing.T, s deliver.Schedule, f func(a *app, letter in
 }
 
 func TestACancelledReminderIsNotRetried(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, s := range []deliver.Schedule{deliver.After(time.Minute), deliver.Every(time.Minute)} {
 		for change, want := range map[string]string{"pay": "[place pay]", "place": "[place place]", "delete": "[]", "": "[place]"} {
 			for _, retryFirst := range []bool{false, true} {

@@ -212,6 +212,7 @@ func TestBacklogIsBoundedAndVisible(t *testing.T) {
 }
 
 func TestSlowRecipientCausesNoDeadLetters(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inBubble(t, func(a *app) {
 		a.on = func(c entity.Ctx, text string) error {
 			if c.ID() == "slow" {

@@ -142,6 +142,7 @@ func TestMessagesOutlastAnOutageInOrder(t *testing.T) {
 }
 
 func TestRetryForHoldsMessagesAndRemindersOverABadRelease(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inBubble(t, func(a *app) {
 		a.failFor(10*time.Minute, func() error { panic("the bank is down") })
 		a.start(2)

@@ -3,11 +3,14 @@ package gossip
 import (
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // Soon after a cluster has formed, a majority has links to each member, so that
 // it can tell a crash by links that break; then nobody says hello any more.
 func TestAMajorityHasLinksToEveryMember(t *testing.T) {
+	tier.Need(t, tier.Full)
 	const size = 60
 	w := newWorld(t, 1)
 	nodes := w.cluster(size)

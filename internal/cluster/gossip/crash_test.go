@@ -13,6 +13,7 @@ import (
 // A member whose crash is confirmed is gone after a few trips of a message,
 // whoever finds out: nobody waits for a round or for a leader's tick.
 func TestCrashedMemberIsRemovedAtOnce(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, size := range tier.Size([]int{3, 5, 9}, []int{3, 5, 9, 50}) {
 		for _, who := range []struct{ finder, crashed int }{{0, 1}, {1, 0}, {2, 0}, {1, 2}} {
 			t.Run(fmt.Sprintf("%d of %d by %d", who.crashed, size, who.finder), func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestMEM01RestartedNodeLockedOutWhileUnrelatedNodeIsDown(t *testing.T) {
@@ -74,6 +75,7 @@ func TestMEM03NodeThatDiesBeforeItIsUp(t *testing.T) {
 }
 
 func TestMEM04RemovedMemberReappears(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, apart := range []time.Duration{time.Second, time.Minute, time.Hour} {
 		t.Run(apart.String(), func(t *testing.T) {
 			w := newWorld(t, 4)

@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // Of a large side that is declared down at one moment, only some are sent the
 // whole state: the burst of who decides does not grow with the square of the cluster.
 func TestDownOfManyTellsFew(t *testing.T) {
+	tier.Need(t, tier.Full)
 	w := newWorld(t, 1)
 	nodes := w.cluster(60)
 	w.run(10 * time.Second)

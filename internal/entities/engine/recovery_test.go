@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -77,6 +78,7 @@ func TestPER04ReplayIsPagedAndStoppable(t *testing.T) {
 }
 
 func TestPER05RecoverySlotsAreReturned(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		var applying, recovered atomic.Int64
 		j := (&generated{length: 2}).open(t, func(n *int64, event any) {

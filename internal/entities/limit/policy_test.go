@@ -112,6 +112,7 @@ func (w *window) add(t *testing.T, now int64) {
 }
 
 func TestEveryGrantKeepsTheNumbersOfItsTime(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for seed := range tier.Size(30, 500) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			const keys = 4
@@ -161,6 +162,7 @@ func TestEveryGrantKeepsTheNumbersOfItsTime(t *testing.T) {
 }
 
 func TestABlockedKeyLeavesTheTotalToOthers(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, c := range []Change{{Pause: true}, {Numbers: Numbers{KeyRate: &Rate{1, time.Minute}}}} {
 		r := newRig(t, Numbers{Total: new(10)})
 		r.change(1, c)

@@ -175,6 +175,7 @@ func (w *World) members() []int {
 }
 
 func TestPartitionLeavesOneSide(t *testing.T) {
+	tier.Need(t, tier.Full)
 	tests := []struct {
 		strategy sbr.Strategy
 		sides    [][]int

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/projection"
@@ -153,6 +154,7 @@ func (s *countingStore) ReadEvents(ctx context.Context, r store.Ring, after []st
 }
 
 func TestWorkersSpreadWakeAndIdle(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		m, db := newTally(t), &countingStore{Memory: store.NewMemory()}
 		c := start(t, 3, db, projection.Config{Handler: m.handler()})
@@ -203,6 +205,7 @@ func TestNoEventIsSkippedUnderFaults(t *testing.T) {
 }
 
 func TestWorkersLeaveASilentHostWithinFiveSeconds(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for silent := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			m := newTally(t)

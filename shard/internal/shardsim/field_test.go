@@ -240,6 +240,7 @@ func TestSHD10ShardsGoOnlyToThoseWhoStay(t *testing.T) {
 }
 
 func TestSHD13RebalanceSettles(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	const nodes, shards = 10, 1000
 	w := calm(t, byCoordinator, nodes, shards, func(w *world) { w.cfg.coordinator.RebalanceEvery = 10 * time.Second })

@@ -74,6 +74,7 @@ func playAll(t *testing.T, who authority, wanted []string) {
 
 // TestSeed replays one seed: twice, for a run must repeat itself exactly.
 func TestSeed(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, who := range []authority{byCoordinator, byRing} {
 		t.Run(string(who), func(t *testing.T) {
 			one, two := play(who, *seed, none, true), play(who, *seed, none, false)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/member/membertest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 var a, b, c, nobody = membertest.Node("a"), membertest.Node("b"), membertest.Node("c"), member.ID{}
@@ -304,6 +305,7 @@ func TestNewsOfOwners(t *testing.T) {
 }
 
 func TestSpreadIsEvenAndMovesLittle(t *testing.T) {
+	tier.Need(t, tier.Full)
 	const nodes, names = 10, 2000
 	var v member.View
 	for i := range nodes {

@@ -13,6 +13,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -215,6 +216,7 @@ func TestRelaySurvivesCommitsWithAnUnknownOutcome(t *testing.T) {
 }
 
 func TestBadRowsDelayOnlyTheirEntity(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onBoth(t, func(t *testing.T, db *database) {
 		c := relayCluster(t, 1, db, store.NewMemory())
 		r, later := c.App(0), entity.Stored[string]("later")

@@ -16,6 +16,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/sqlstep/pgxstep"
 	"github.com/troupe-go/troupe/store"
@@ -216,6 +217,7 @@ func TestLoopsContinueRestartAndAReusedID(t *testing.T) {
 }
 
 func TestUnstoredResultIsKeptForWeeks(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, how := range []string{"stalled", "terminated", "deleted"} {
 		t.Run(how, func(t *testing.T) {
 			onBoth(t, func(t *testing.T, db *database) {

@@ -33,6 +33,7 @@ func byLength(typ shard.Type[deposit]) shard.Type[deposit] {
 }
 
 func TestStoredShardCountIsAdoptedOrRefused(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		n, ids := startNode(t, db), accounts(50)
 		credit(t, join(t, n, walletType("w", 0, nil)), ids, 1)
@@ -101,6 +102,7 @@ var (
 )
 
 func TestEveryAcceptedIDKeepsItsStateAndIsRemembered(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		for run := 1; run <= 2; run++ {
 			n := startNode(t, db)
@@ -129,6 +131,7 @@ func TestEveryAcceptedIDKeepsItsStateAndIsRemembered(t *testing.T) {
 }
 
 func TestEntitiesResumeAfterLosingTheStoreAndANode(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for placed, ring := range map[string]*shard.Ring{"coordinator": nil, "ring": {}} {
 		for _, loss := range []string{"crash", "partition"} {
 			t.Run(placed+"/"+loss, func(t *testing.T) {
