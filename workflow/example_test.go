@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -113,7 +112,6 @@ func ExampleRace() {
 }
 
 func TestUnconfirmedOrderReturnsItsStock(t *testing.T) {
-	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()

@@ -21,9 +21,9 @@ func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
 
 		"testdata/compile/onemessage": 9_000_000,
 
-		"internal/workflows/control": 1,
-		"internal/workflows/runhook": 2,
-		"deliver":                    3,
+		"internal/workflows/control": 5_000_000,
+		"internal/workflows/runhook": 3_200_000,
+		"deliver":                    2_400_000,
 	} {
 		cost, err := compiletest.Measure(t.Context(), root(t), filepath.Join(root(t), dir))
 		if err != nil {

@@ -95,7 +95,7 @@ var processes = on(rotated, []step{
 	{name: "chaos", cost: 100 * sec, tag: "chaos", packages: "./test/chaos/...", run: "^Test(OneSideSurvives|Outcomes)", script: "make chaos-quick"},
 	{name: "modules", cost: 110 * sec, groups: servers, packages: "./bench/... ./test/chaos/... ./test/linear/... ./test/replay/..."},
 	{name: "growth", cost: 60 * sec, groups: "postgres,long", packages: "./test/growth", run: "^Test(TenTimes|ARunTakes)"},
-	{name: "orders", cost: 40 * sec, groups: "long", packages: "./bench/orders"},
+	{name: "orders", cost: 80 * sec, groups: "long", packages: "./bench/orders ./bench/market"},
 	{name: "sim", cost: 90 * sec, packages: "./internal/testing/sim ./shard/internal/shardsim", script: "make sim"},
 	{name: "lifetime", cost: 60 * sec, packages: "./test/swarm", run: "^TestLifetime", args: "-seeds 100"},
 	{name: "race-overload", cost: 120 * sec, runner: ".ci/race", packages: "./test/overload", groups: "long", run: smallOverloads},

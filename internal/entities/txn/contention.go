@@ -3,11 +3,11 @@ package txn
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A cause is reported once it has kept others waiting for reportAfter in all. The waits for a view's readers must add up
@@ -73,6 +73,6 @@ func (all *contention) waits() (waits []troupe.Wait) {
 			waits = append(waits, b.wait())
 		}
 	}
-	slices.SortFunc(waits, func(a, b troupe.Wait) int { return cmp.Compare(a.Why, b.Why) })
+	sorting.Func(waits, func(a, b troupe.Wait) int { return cmp.Compare(a.Why, b.Why) })
 	return waits[:min(len(waits), maxReported)]
 }

@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -23,7 +24,7 @@ type link struct {
 	port      func() (*troupe.Port, error)
 	handle    func(from troupe.ID, f frame)
 	dropped   *drops.Log
-	answering sync.Map // by address: the questions of other nodes that will get a reply
+	answering syncmap.Map // by address: the questions of other nodes that will get a reply
 
 	mu      sync.Mutex
 	last    uint64

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
 	"github.com/troupe-go/troupe/shard"
@@ -465,6 +466,6 @@ func (m *Manager) oldLocks() []*Lock {
 	held := slices.DeleteFunc(slices.Collect(maps.Values(m.locks)), func(l *Lock) bool {
 		return l.granted.IsZero() || time.Since(l.granted) < reportAfter
 	})
-	slices.SortFunc(held, func(a, b *Lock) int { return a.granted.Compare(b.granted) })
+	sorting.Func(held, func(a, b *Lock) int { return a.granted.Compare(b.granted) })
 	return held
 }

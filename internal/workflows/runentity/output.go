@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -57,7 +57,7 @@ func onOpenStream(c command, stored runlog.StoredEvent) (token int64, _ error) {
 func reopenStreams(c command) {
 	for _, name := range c.h.Streams.Of("") {
 		var dropped []string
-		for _, step := range slices.Sorted(maps.Keys(c.h.Streams[name])) {
+		for _, step := range sorting.Keys(c.h.Streams[name]) {
 			if step != "" && c.h.Steps[step] == nil && !c.h.Sweeps.Resumes(step) {
 				dropped = append(dropped, streamLabel(step, c.h.Start.Turn))
 			}
@@ -153,7 +153,7 @@ func onCheckpoint(c command, r SweepReport) (SweepReply, error) {
 		}
 	}
 	n := SweepReply{Held: true, Requests: map[int]runlog.ItemAction{}, Others: h.Sweeps.BytesWithout(r.Sweep)}
-	numbers := slices.Sorted(maps.Keys(stored().Requests))
+	numbers := sorting.Keys(stored().Requests)
 	for _, number := range numbers[:min(len(numbers), runlog.MaxRequests)] {
 		n.Requests[number] = stored().Requests[number]
 	}
