@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package txn_test
 
 import (
