@@ -21,14 +21,14 @@ func eventSourced(o persist.Options) persist.Model[tally] {
 
 func TestInvalidModelsAreRefused(t *testing.T) {
 	for want, m := range map[string]persist.Model[tally]{
-		"both Apply and events":           {Apply: (*tally).apply},
-		"zero Format":                     eventSourced(persist.Options{Formats: []persist.Format{{}}}),
-		`name "added" is declared twice`:  eventSourced(persist.Options{Formats: []persist.Format{persist.Event[int]("added")}}),
-		`name "state" is declared twice`:  eventSourced(persist.Options{Formats: []persist.Format{persist.Event[int]("state")}}),
+		"both Apply and events":                {Apply: (*tally).apply},
+		"zero Format":                          eventSourced(persist.Options{Formats: []persist.Format{{}}}),
+		`name "added" is declared twice`:       eventSourced(persist.Options{Formats: []persist.Format{persist.Event[int]("added")}}),
+		`name "state" is declared twice`:       eventSourced(persist.Options{Formats: []persist.Format{persist.Event[int]("state")}}),
 		"persist_test.added is declared twice": eventSourced(persist.Options{Formats: []persist.Format{persist.Event[added]("other")}}),
-		"neither a declared event":        eventSourced(persist.Options{Formats: []persist.Format{persist.Upcast("old", func(int) string { return "" })}}),
-		"must not be negative":            eventSourced(persist.Options{KeyTTL: -1}),
-		"requires snapshots":              eventSourced(persist.Options{KeepEvents: 1, SnapshotEvery: -1}),
+		"neither a declared event":             eventSourced(persist.Options{Formats: []persist.Format{persist.Upcast("old", func(int) string { return "" })}}),
+		"must not be negative":                 eventSourced(persist.Options{KeyTTL: -1}),
+		"requires snapshots":                   eventSourced(persist.Options{KeepEvents: 1, SnapshotEvery: -1}),
 	} {
 		if _, err := m.Schema(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

@@ -50,7 +50,8 @@ func (c *collection) variables() *variables {
 }
 
 func (c *collection) release(s *variables) {
-	if s.whole.Value.SetZero(); c.key != nil {
+	s.whole.Value.SetZero()
+	if c.key != nil {
 		s.key.Value.SetZero()
 		s.elem.Value.SetZero()
 	}
