@@ -48,7 +48,7 @@ func BenchmarkCallsFromManyGoroutines(b *testing.B) {
 		together(n, func(i int) { _, errs[i] = add(c, shops.On(c), fmt.Sprint(i%20), 1) })
 		return 0, errors.Join(errs...)
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := shops.In(sandbox)
 	if err != nil {
