@@ -8,6 +8,9 @@ const (
 	maxLimit = 1 << 14 // a limit that grows beyond it is lifted
 	// queueTime is how much longer than that latency a batch may take.
 	queueTime = 200 * time.Millisecond
+	// No limit is imposed for a batch that ends within both of these.
+	poolRoundTrips = 5
+	maxPoolWait    = time.Second
 	// holdAfterCut is how long only quick batches raise the limit after one has timed out.
 	holdAfterCut = 10 * time.Second
 )
@@ -52,7 +55,9 @@ func (l *Limit) Observe(now time.Time, b Batch) {
 		l.latency = b.Took
 	}
 	target := queueTime + l.latency*3/2
-	slow := b.Took > target
+	// With a distant store, a batch may wait a few round trips for a connection. A limit would not free one, and would make runs late.
+	mayAwaitConnection := l.limit == 0 && b.Uncut && b.Took < min(poolRoundTrips*l.latency, maxPoolWait)
+	slow := b.Took > target && !mayAwaitConnection
 	if !slow {
 		l.peak = Batch{}
 	} else if b.Work > l.peak.Work {
