@@ -53,18 +53,14 @@ func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange
 	return page, err
 }
 
-func indexRows(q *session, r store.Ring, in store.IndexRange) (page []store.IndexRow) {
+func indexRows(q *session, r store.Ring, in store.IndexRange) []store.IndexRow {
 	selected := ` AND (key, entity) > (?4, ?6) AND key < ?5 ORDER BY key, entity`
 	if in.Reverse {
 		selected = ` AND (key, entity) < (?5, ?6) AND key >= ?4 ORDER BY key DESC, entity DESC`
 	}
 	args := []any{r.Cluster, r.Type, in.Index, []byte(in.From), []byte(in.To), in.After, in.Limit}
 	var row store.IndexRow
-	q.query(`SELECT key, entity, value`+entriesOfIndex+selected+` LIMIT ?7`, args, []any{&row.Key, &row.Entity, &row.Value}, func() bool {
-		page = append(page, row)
-		return true
-	})
-	return page
+	return collect(q, `SELECT key, entity, value`+entriesOfIndex+selected+` LIMIT ?7`, args, &row, &row.Key, &row.Entity, &row.Value)
 }
 
 // KeyOwners implements [store.Indexer].

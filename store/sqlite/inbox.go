@@ -67,9 +67,7 @@ func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
 				[]any{b.Ring.Cluster, b.Ring.Type, store.EntityKey(entity)}, []any{&has.Messages, &has.Bytes}, nil)
 			return has
 		})
-		if q.err == nil {
-			q.err = refused
-		}
+		q.fail(refused)
 		insertMessages(q, b.Ring.Cluster, b.Messages)
 	})
 }
@@ -94,11 +92,8 @@ func (s *Store) Pending(ctx context.Context, cluster string, after store.Positio
 	const read = `SELECT due, id, type, recipient, sent FROM inbox_messages INDEXED BY inbox_messages_due WHERE cluster = ?1`
 	err = s.session(ctx, "list messages of", store.Ring{Cluster: cluster}, true, func(q *session) {
 		var m store.Message
-		q.query(read+` AND due = ?2 AND id > ?3 UNION ALL `+read+` AND due > ?2 AND due <= ?4 ORDER BY due, id LIMIT ?5`,
-			[]any{cluster, after.Due, after.ID, until, max(limit, 0)}, []any{&m.Due, &m.ID, &m.Type, &m.Entity, &m.Sent}, func() bool {
-				page = append(page, m)
-				return true
-			})
+		page = collect(q, read+` AND due = ?2 AND id > ?3 UNION ALL `+read+` AND due > ?2 AND due <= ?4 ORDER BY due, id LIMIT ?5`,
+			[]any{cluster, after.Due, after.ID, until, max(limit, 0)}, &m, &m.Due, &m.ID, &m.Type, &m.Entity, &m.Sent)
 	})
 	return page, err
 }
@@ -119,17 +114,9 @@ func (s *Store) RecordFailure(ctx context.Context, cluster string, m store.Messa
 }
 
 // DeadLetters implements [store.Inbox].
-func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) (page []store.Message, err error) {
-	err = s.session(ctx, "list dead letters of", store.Ring{Cluster: cluster}, true, func(q *session) {
-		var m store.Message
-		size := 0
-		q.query(`SELECT id, `+messageColumns+` FROM inbox_dead_letters NOT INDEXED WHERE cluster = ? AND id > ? ORDER BY id LIMIT ?`,
-			[]any{cluster, after, max(limit, 0)}, messageFields(&m), func() bool {
-				page, size = append(page, m), size+len(m.Data)
-				return size < store.PageBytes
-			})
-	})
-	return page, err
+func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+	const read = `SELECT id, ` + messageColumns + ` FROM inbox_dead_letters NOT INDEXED WHERE cluster = ? AND id > ? ORDER BY id LIMIT ?`
+	return s.messagePage(ctx, "list dead letters of", store.Ring{Cluster: cluster}, read, cluster, after, max(limit, 0))
 }
 
 // CountDeadLetters implements [store.Inbox].

@@ -32,18 +32,17 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 		return store.Holding{}, err
 	}
 	var h store.Holding
-	err := s.transact(ctx, func(tx *sql.Tx) (err error) {
+	err := s.transact(ctx, false, func(q *session) {
 		if strings.HasPrefix(name, lease.JoinPrefix) {
 			const forget = `DELETE FROM leases WHERE name GLOB ?1 AND (boot <> boot() OR until < clock() - ?2)`
-			if _, err := tx.ExecContext(ctx, forget, lease.JoinPrefix+"*", lease.KeepJoins.Microseconds()); err != nil {
-				return err
-			}
+			q.exec(forget, lease.JoinPrefix+"*", lease.KeepJoins.Microseconds())
 		}
-		h, err = scan(owner, tx.QueryRowContext(ctx, acquire, store.Key(name, limit), owner, ttl.Microseconds()))
-		if errors.Is(err, sql.ErrNoRows) {
-			h, err = look(ctx, tx, name)
+		var micros int64
+		granted := q.optionalRow(acquire, []any{store.Key(name, limit), owner, ttl.Microseconds()}, &h.Token, &micros)
+		h.Owner, h.Left = owner, time.Duration(micros)*time.Microsecond
+		if !granted && q.err == nil {
+			h, q.err = look(ctx, q.tx, name)
 		}
-		return err
 	})
 	switch {
 	case err != nil:
@@ -68,14 +67,15 @@ func (s *Store) Renew(ctx context.Context, name, owner string, token store.Token
 	if err := s.inPlace(); err != nil {
 		return store.Holding{}, unknown("renew", name, err)
 	}
-	h, err := scan(owner, s.db.QueryRowContext(ctx, renew, store.Key(name, limit), owner, int64(token), ttl.Microseconds()))
+	var micros int64
+	err := s.db.QueryRowContext(ctx, renew, store.Key(name, limit), owner, int64(token), ttl.Microseconds()).Scan(&token, &micros)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return h, fmt.Errorf("%w: renew %q: the store knows no such holder with token %d", store.ErrLeaseLost, name, token)
+		return store.Holding{}, fmt.Errorf("%w: renew %q: the store knows no such holder with token %d", store.ErrLeaseLost, name, token)
 	case err != nil:
-		return h, unknown("renew", name, err)
+		return store.Holding{}, unknown("renew", name, err)
 	default:
-		return h, nil
+		return store.Holding{Owner: owner, Token: token, Left: time.Duration(micros) * time.Microsecond}, nil
 	}
 }
 
@@ -85,19 +85,14 @@ func (s *Store) Release(ctx context.Context, name, owner string, token store.Tok
 		return err
 	}
 	const release = `UPDATE leases SET owner = '' WHERE name = ?1 AND owner = ?2 AND token = ?3`
-	if _, err := s.db.ExecContext(ctx, release, store.Key(name, limit), owner, int64(token)); err != nil {
-		return unknown("release", name, err)
-	}
-	return nil
+	_, err := s.db.ExecContext(ctx, release, store.Key(name, limit), owner, int64(token))
+	return unknown("release", name, err)
 }
 
 // Holder implements [store.Leases].
 func (s *Store) Holder(ctx context.Context, name string) (store.Holding, error) {
 	h, err := look(ctx, s.db, name)
-	if err != nil {
-		return store.Holding{}, unknown("look at", name, err)
-	}
-	return h, nil
+	return h, unknown("look at", name, err)
 }
 
 // querier is a database or a transaction.
@@ -139,13 +134,4 @@ func look(ctx context.Context, q querier, name string) (store.Holding, error) {
 	default:
 		return store.Holding{Owner: owner, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond}, nil
 	}
-}
-
-// scan reads what was granted to owner.
-func scan(owner string, row *sql.Row) (store.Holding, error) {
-	var token, micros int64
-	if err := row.Scan(&token, &micros); err != nil {
-		return store.Holding{}, err
-	}
-	return store.Holding{Owner: owner, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond}, nil
 }

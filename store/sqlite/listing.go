@@ -23,14 +23,11 @@ func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit 
 	}
 	err = s.session(ctx, "list entities of", r, true, func(q *session) {
 		var e store.Listed
-		q.query(`SELECT entity, max(deleted) FROM (
+		page = collect(q, `SELECT entity, max(deleted) FROM (
 			SELECT * FROM (SELECT entity, CASE WHEN `+deletedS+` THEN 1 ELSE 0 END AS deleted`+snapshotsS+`)
 			UNION ALL
 			SELECT * FROM (SELECT entity, 0 FROM journal_events INDEXED BY journal_events_first WHERE seq = 1 AND`+pageOfType+`)
-		) GROUP BY entity ORDER BY entity LIMIT ?4`, []any{r.Cluster, r.Type, after, limit}, []any{&e.Key, &e.Deleted}, func() bool {
-			page = append(page, e)
-			return true
-		})
+		) GROUP BY entity ORDER BY entity LIMIT ?4`, []any{r.Cluster, r.Type, after, limit}, &e, &e.Key, &e.Deleted)
 	})
 	return page, err
 }

@@ -2,9 +2,7 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -15,33 +13,24 @@ import (
 // at runs f in a transaction on a ring, of which the seats that have run out are
 // gone: there is one moment, and after it a seat that is there lasts. If ctx ends first, f may
 // still be running when at returns.
-func (s *Store) at(ctx context.Context, what string, r store.Ring, shards int, f func(ctx context.Context, tx *sql.Tx, ring int64) error) error {
+func (s *Store) at(ctx context.Context, what string, r store.Ring, shards int, f func(q *session, ring int64)) error {
 	const (
 		enter = `INSERT INTO rings (cluster, type, term, token) VALUES (?1, ?2, 0, 0) ON CONFLICT DO NOTHING`
 		look  = `SELECT id FROM rings WHERE cluster = ?1 AND type = ?2`
 		clean = `DELETE FROM seats WHERE ring = ?1 AND ` + left + ` <= 0`
 	)
-	c := &ringChange{apply: func(ctx context.Context, tx *sql.Tx) error {
-		if _, err := tx.ExecContext(ctx, enter, r.Cluster, r.Type); err != nil {
-			return err
-		}
+	c := &ringChange{apply: func(q *session) {
+		q.exec(enter, r.Cluster, r.Type)
 		var ring int64
-		if err := tx.QueryRowContext(ctx, look, r.Cluster, r.Type).Scan(&ring); err != nil {
-			return err
-		}
-		if _, err := tx.ExecContext(ctx, clean, ring); err != nil {
-			return err
-		}
-		return f(ctx, tx, ring)
+		q.row(look, []any{r.Cluster, r.Type}, &ring)
+		q.exec(clean, ring)
+		f(q, ring)
 	}}
 	err := s.ringChanges.Do(ctx, r, c, 1+shards)
 	if err == nil {
 		err = c.err
 	}
-	if err != nil && !store.Refused(err) {
-		err = unknown(what, r.String(), err)
-	}
-	return err
+	return unknownUnlessRefused(what, r.String(), err)
 }
 
 // Sit implements [store.Locks].
@@ -62,17 +51,13 @@ VALUES (?1, ?2, coalesce(?3, x''), ?5, boot(), clock() + ?4)`
 	)
 	seat.Note = slices.Clone(seat.Note)
 	var token int64
-	err := s.at(ctx, "sit down in", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
+	err := s.at(ctx, "sit down in", r, 0, func(q *session, ring int64) {
 		row := []any{ring, seat.Runner, seat.Note, ttl.Microseconds()}
-		err := tx.QueryRowContext(ctx, known, row...).Scan(&token)
-		if !errors.Is(err, sql.ErrNoRows) {
-			return err
+		renewed := q.optionalRow(known, row, &token)
+		if !renewed {
+			q.row(next, []any{ring}, &token)
+			q.exec(enter, append(row, token)...)
 		}
-		if err := tx.QueryRowContext(ctx, next, ring).Scan(&token); err != nil {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, enter, append(row, token)...)
-		return err
 	})
 	if err != nil {
 		return 0, err
@@ -89,12 +74,11 @@ func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token s
 UPDATE seats SET note = coalesce(?4, x''), until = clock() + ?5
 WHERE ring = ?1 AND runner = ?2 AND token = ?3`
 	seat.Note = slices.Clone(seat.Note)
-	return s.at(ctx, "renew a ring lease in", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
-		done, err := changed(tx.ExecContext(ctx, keep, ring, seat.Runner, int64(token), seat.Note, ttl.Microseconds()))
-		if err == nil && !done {
-			err = store.NoSeat(r, seat.Runner, token)
+	return s.at(ctx, "renew a ring lease in", r, 0, func(q *session, ring int64) {
+		renewed := q.exec(keep, ring, seat.Runner, int64(token), seat.Note, ttl.Microseconds())
+		if renewed == 0 {
+			q.fail(store.NoSeat(r, seat.Runner, token))
 		}
-		return err
 	})
 }
 
@@ -104,9 +88,8 @@ func (s *Store) Rise(ctx context.Context, r store.Ring, runner string, token sto
 		return err
 	}
 	const rise = `DELETE FROM seats WHERE ring = ?1 AND runner = ?2 AND token = ?3`
-	return s.at(ctx, "rise from", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
-		_, err := tx.ExecContext(ctx, rise, ring, runner, int64(token))
-		return err
+	return s.at(ctx, "rise from", r, 0, func(q *session, ring int64) {
+		q.exec(rise, ring, runner, int64(token))
 	})
 }
 
@@ -135,19 +118,15 @@ func (s *Store) Take(ctx context.Context, r store.Ring, runner string, token sto
 		return nil, fmt.Errorf("%w: shards %q: %w", store.ErrBadArgument, shards, err)
 	}
 	var locks []store.Lock
-	err = s.at(ctx, "take shards of", r, len(shards), func(ctx context.Context, tx *sql.Tx, ring int64) (err error) {
+	err = s.at(ctx, "take shards of", r, len(shards), func(q *session, ring int64) {
 		var there bool
-		if err := tx.QueryRowContext(ctx, sits, ring, runner, int64(token)).Scan(&there); err != nil {
-			return err
-		}
+		q.row(sits, []any{ring, runner, int64(token)}, &there)
 		if !there {
-			return store.NoSeat(r, runner, token)
+			q.fail(store.NoSeat(r, runner, token))
 		}
-		if _, err := tx.ExecContext(ctx, take, ring, int64(token), string(ask)); err != nil {
-			return err
-		}
-		locks, err = mine(ctx, tx, ring, store.Lock{Runner: runner, Token: token}, string(ask))
-		return err
+		q.exec(take, ring, int64(token), string(ask))
+		l := store.Lock{Runner: runner, Token: token}
+		locks = collect(q, held, []any{ring, int64(token), string(ask)}, &l, &l.Shard, &l.Epoch.Term, &l.Epoch.N)
 	})
 	if err != nil {
 		return nil, err
@@ -155,21 +134,11 @@ func (s *Store) Take(ctx context.Context, r store.Ring, runner string, token sto
 	return locks, nil
 }
 
-// mine reads which of the asked shards are locked as l is.
-func mine(ctx context.Context, tx *sql.Tx, ring int64, l store.Lock, ask string) ([]store.Lock, error) {
-	const mine = `
+// held reads which of the requested shards are locked with a token.
+const held = `
 SELECT shard, term, n FROM locks
 WHERE ring = ?1 AND token = ?2 AND shard IN (SELECT value FROM json_each(?3))
 ORDER BY shard`
-	var locks []store.Lock
-	var term, n int64
-	err := eachRow(ctx, tx, mine, []any{ring, int64(l.Token), ask}, []any{&l.Shard, &term, &n}, func() error {
-		l.Epoch = epoch(term, n)
-		locks = append(locks, l)
-		return nil
-	})
-	return locks, err
-}
 
 // Give implements [store.Locks].
 func (s *Store) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
@@ -189,9 +158,8 @@ WHERE ring = ?1 AND token = ?3
 	if err != nil {
 		return fmt.Errorf("%w: locks %v: %w", store.ErrBadArgument, locks, err)
 	}
-	return s.at(ctx, "give shards back to", r, len(locks), func(ctx context.Context, tx *sql.Tx, ring int64) error {
-		_, err := tx.ExecContext(ctx, give, ring, runner, int64(token), string(given))
-		return err
+	return s.at(ctx, "give shards back to", r, len(locks), func(q *session, ring int64) {
+		q.exec(give, ring, runner, int64(token), string(given))
 	})
 }
 
@@ -201,10 +169,7 @@ func (s *Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []s
 		return nil, nil, err
 	}
 	seats, locks, err := s.ringTables.Read(ctx, r)
-	if err != nil {
-		return nil, nil, unknown("look at", r.String(), err)
-	}
-	return seats, locks, nil
+	return seats, locks, unknown("look at", r.String(), err)
 }
 
 // RaiseTerm implements [store.Locks].
@@ -219,8 +184,8 @@ SET term = max(?2, 1 + max(term, (
 WHERE id = ?1
 RETURNING term`
 	var term int64
-	err := s.at(ctx, "raise the term of", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
-		return tx.QueryRowContext(ctx, raise, ring, int64(atLeast)).Scan(&term)
+	err := s.at(ctx, "raise the term of", r, 0, func(q *session, ring int64) {
+		q.row(raise, []any{ring, int64(atLeast)}, &term)
 	})
 	if err != nil {
 		return 0, err

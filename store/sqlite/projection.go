@@ -84,11 +84,8 @@ const projectionOffsets = ` FROM projections p
 func (s *Store) Offsets(ctx context.Context, id store.ProjectionID) (all []store.Offset, err error) {
 	err = s.session(ctx, "read offsets of", store.Ring{Cluster: id.Cluster, Type: id.Name}, true, func(q *session) {
 		var o store.Offset
-		q.query(`SELECT s.shard, coalesce(o.position, 0), s.position, coalesce(o.failure, '')`+projectionOffsets+` AND p.name = ?2 AND s.id NOT NULL`,
-			[]any{id.Cluster, id.Name}, []any{&o.Shard, &o.Position, &o.Head, &o.Failure}, func() bool {
-				all = append(all, o)
-				return true
-			})
+		all = collect(q, `SELECT s.shard, coalesce(o.position, 0), s.position, coalesce(o.failure, '')`+projectionOffsets+` AND p.name = ?2 AND s.id NOT NULL`,
+			[]any{id.Cluster, id.Name}, &o, &o.Shard, &o.Position, &o.Head, &o.Failure)
 	})
 	return all, err
 }

@@ -63,10 +63,7 @@ func openSQL(text string) (*sql.DB, error) {
 func clusterNames(ctx context.Context, db store.Store, limit int) (names []string, err error) {
 	err = db.(*Store).session(ctx, "list the clusters", store.Ring{}, true, func(q *session) {
 		var name string
-		q.query(`SELECT name FROM clusters ORDER BY name LIMIT ?1`, []any{limit}, []any{&name}, func() bool {
-			names = append(names, name)
-			return true
-		})
+		names = collect(q, `SELECT name FROM clusters ORDER BY name LIMIT ?1`, []any{limit}, &name, &name)
 	})
 	return names, err
 }

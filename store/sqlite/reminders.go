@@ -9,8 +9,8 @@ import (
 var _ store.Reminders = (*Store)(nil)
 
 // messagePage runs a query for id and messageColumns.
-func (s *Store) messagePage(ctx context.Context, r store.Ring, query string, args ...any) (page []store.Message, err error) {
-	err = s.session(ctx, "list messages of", r, true, func(q *session) {
+func (s *Store) messagePage(ctx context.Context, what string, r store.Ring, query string, args ...any) (page []store.Message, err error) {
+	err = s.session(ctx, what, r, true, func(q *session) {
 		var m store.Message
 		size := 0
 		q.query(query, args, messageFields(&m), func() bool {
@@ -24,13 +24,13 @@ func (s *Store) messagePage(ctx context.Context, r store.Ring, query string, arg
 // Messages implements [store.Reminders].
 func (s *Store) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
 	const read = `SELECT id, ` + messageColumns + ` FROM inbox_messages INDEXED BY inbox_messages_due WHERE cluster = ?1`
-	return s.messagePage(ctx, store.Ring{Cluster: cluster},
+	return s.messagePage(ctx, "list messages of", store.Ring{Cluster: cluster},
 		read+` AND due = ?2 AND id > ?3 UNION ALL `+read+` AND due > ?2 ORDER BY due, id LIMIT ?4`, cluster, after.Due, after.ID, max(limit, 0))
 }
 
 // Reminders implements [store.Reminders].
 func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
-	return s.messagePage(ctx, r, `SELECT id, `+messageColumns+` FROM inbox_messages INDEXED BY inbox_messages_reminder`+ofEntity+`
+	return s.messagePage(ctx, "list messages of", r, `SELECT id, `+messageColumns+` FROM inbox_messages INDEXED BY inbox_messages_reminder`+ofEntity+`
 		AND reminder <> '' AND reminder >= ?4 ORDER BY reminder LIMIT ?5`, r.Cluster, r.Type, store.EntityKey(entity), from, max(limit, 0))
 }
 

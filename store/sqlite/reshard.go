@@ -12,11 +12,8 @@ var _ store.Cutter = (*Store)(nil)
 func (s *Store) CutPositions(ctx context.Context, r store.Ring) (all []store.Offset, err error) {
 	err = s.session(ctx, "read the last positions of", r, true, func(q *session) {
 		var o store.Offset
-		q.query(`SELECT shard, position FROM shards WHERE cluster = ?1 AND type = ?2 AND position > 0`,
-			[]any{r.Cluster, r.Type}, []any{&o.Shard, &o.Head}, func() bool {
-				all = append(all, o)
-				return true
-			})
+		all = collect(q, `SELECT shard, position FROM shards WHERE cluster = ?1 AND type = ?2 AND position > 0`,
+			[]any{r.Cluster, r.Type}, &o, &o.Shard, &o.Head)
 	})
 	return all, err
 }

@@ -13,7 +13,7 @@ import (
 
 // A ringChange is one call that changes a ring.
 type ringChange struct {
-	apply func(context.Context, *sql.Tx) error
+	apply func(*session)
 	err   error
 }
 
@@ -22,21 +22,23 @@ const maxRingChanges = 1000
 
 // changeRings applies changes in one transaction. One that fails is rolled back alone.
 func (s *Store) changeRings(ctx context.Context, changes []*ringChange) {
-	err := s.transact(ctx, func(tx *sql.Tx) error {
+	err := s.transact(ctx, false, func(q *session) {
 		for _, c := range changes {
-			if _, err := tx.ExecContext(ctx, `SAVEPOINT change`); err != nil {
-				return err
+			q.exec(`SAVEPOINT change`)
+			if q.err != nil {
+				return
 			}
-			c.err = c.apply(ctx, tx)
-			end := `RELEASE change`
+			c.apply(q)
+			c.err, q.err = q.err, nil
 			if c.err != nil {
-				end = `ROLLBACK TO change; RELEASE change`
+				q.exec(`ROLLBACK TO change`)
 			}
-			if _, err := tx.ExecContext(ctx, end); err != nil {
-				return errors.Join(err, c.err) // an error such as a full disk ends the transaction
+			q.exec(`RELEASE change`)
+			if q.err != nil {
+				q.err = errors.Join(q.err, c.err) // an error such as a full disk ends the transaction
+				return
 			}
 		}
-		return nil
 	})
 	for _, c := range changes {
 		if err != nil {
@@ -62,24 +64,16 @@ SELECT i, token, '', NULL, 0, shard, term, n FROM asked JOIN locks USING (ring)`
 	if err != nil {
 		return err
 	}
-	rows, err := s.db.QueryContext(ctx, read, string(asked))
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var seat store.Seat
-		var shard sql.NullString
-		var i, token, micros, term, n int64
-		if err := rows.Scan(&i, &token, &seat.Runner, &seat.Note, &micros, &shard, &term, &n); err != nil {
-			return err
-		}
+	var seat store.Seat
+	var shard sql.NullString
+	var i, token, micros, term, n int64
+	return eachRow(ctx, s.db, read, []any{string(asked)}, []any{&i, &token, &seat.Runner, &seat.Note, &micros, &shard, &term, &n}, func() error {
 		t := tables[i]
 		if shard.Valid {
 			t.Locks = append(t.Locks, store.Lock{Shard: shard.String, Token: store.Token(token), Epoch: epoch(term, n)})
-			continue
+		} else {
+			t.Leases = append(t.Leases, store.TakenSeat{Seat: seat, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond})
 		}
-		t.Leases = append(t.Leases, store.TakenSeat{Seat: seat, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond})
-	}
-	return rows.Err()
+		return nil
+	})
 }

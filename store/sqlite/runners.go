@@ -2,8 +2,6 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"time"
 
@@ -23,17 +21,12 @@ ON CONFLICT (name) DO UPDATE
 	WHERE ` + left + ` <= 0
 		AND NOT EXISTS (SELECT 1 FROM runners WHERE cluster = ?1 AND ` + left + ` > 0)`
 	var id string
-	err := s.transact(ctx, func(tx *sql.Tx) error {
-		done, err := changed(tx.ExecContext(ctx, found, cluster, proposal, ttl.Microseconds()))
-		if err != nil {
-			return err
+	err := s.transact(ctx, false, func(q *session) {
+		founded := q.exec(found, cluster, proposal, ttl.Microseconds())
+		if founded > 0 {
+			q.exec(`DELETE FROM runners WHERE cluster = ?1`, cluster)
 		}
-		if done {
-			if _, err := tx.ExecContext(ctx, `DELETE FROM runners WHERE cluster = ?1`, cluster); err != nil {
-				return err
-			}
-		}
-		return tx.QueryRowContext(ctx, `SELECT id FROM clusters WHERE name = ?1`, cluster).Scan(&id)
+		q.row(`SELECT id FROM clusters WHERE name = ?1`, []any{cluster}, &id)
 	})
 	if err != nil {
 		return "", unknown("found cluster", cluster, err)
@@ -58,22 +51,14 @@ INSERT OR REPLACE INTO runners (cluster, address, incarnation, generation, boot,
 VALUES (?1, ?2, ?3, ?4, boot(), clock() + ?5)`
 	)
 	var g int64
-	err := s.transact(ctx, func(tx *sql.Tx) error {
-		if err := sameCluster(ctx, tx, r); err != nil {
-			return err
+	err := s.transact(ctx, false, func(q *session) {
+		sameCluster(q, r)
+		q.exec(clean, r.Cluster, ttl.Microseconds())
+		refreshed := q.optionalRow(known, []any{r.Cluster, r.Address, r.Incarnation, ttl.Microseconds()}, &g)
+		if !refreshed {
+			q.row(next, []any{r.Cluster}, &g)
+			q.exec(enter, r.Cluster, r.Address, r.Incarnation, g, ttl.Microseconds())
 		}
-		if _, err := tx.ExecContext(ctx, clean, r.Cluster, ttl.Microseconds()); err != nil {
-			return err
-		}
-		err := tx.QueryRowContext(ctx, known, r.Cluster, r.Address, r.Incarnation, ttl.Microseconds()).Scan(&g)
-		if !errors.Is(err, sql.ErrNoRows) {
-			return err
-		}
-		if err := tx.QueryRowContext(ctx, next, r.Cluster).Scan(&g); err != nil {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, enter, r.Cluster, r.Address, r.Incarnation, g, ttl.Microseconds())
-		return err
 	})
 	if err != nil {
 		return 0, outcome("register", r, err)
@@ -89,29 +74,21 @@ func (s *Store) Refresh(ctx context.Context, r store.Runner, g store.Generation,
 	const refresh = `
 UPDATE runners SET boot = boot(), until = clock() + ?4
 WHERE cluster = ?1 AND address = ?2 AND generation = ?3`
-	err := s.transact(ctx, func(tx *sql.Tx) error {
-		if err := sameCluster(ctx, tx, r); err != nil {
-			return err
+	err := s.transact(ctx, false, func(q *session) {
+		sameCluster(q, r)
+		refreshed := q.exec(refresh, r.Cluster, r.Address, int64(g), ttl.Microseconds())
+		if refreshed == 0 {
+			q.fail(fmt.Errorf("%w: generation %d", store.ErrRunnerGone, g))
 		}
-		done, err := changed(tx.ExecContext(ctx, refresh, r.Cluster, r.Address, int64(g), ttl.Microseconds()))
-		if err == nil && !done {
-			err = fmt.Errorf("%w: generation %d", store.ErrRunnerGone, g)
-		}
-		return err
 	})
-	if err != nil {
-		return outcome("refresh", r, err)
-	}
-	return nil
+	return outcome("refresh", r, err)
 }
 
 // Remove implements [store.Runners].
 func (s *Store) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
 	const remove = `DELETE FROM runners WHERE cluster = ?1 AND address = ?2 AND generation = ?3`
-	if _, err := s.db.ExecContext(ctx, remove, r.Cluster, r.Address, int64(g)); err != nil {
-		return unknown("remove", r.Address, err)
-	}
-	return nil
+	_, err := s.db.ExecContext(ctx, remove, r.Cluster, r.Address, int64(g))
+	return unknown("remove", r.Address, err)
 }
 
 // Live implements [store.Runners].
@@ -155,44 +132,15 @@ ORDER BY r.address`
 }
 
 // sameCluster refuses a runner whose cluster has another id now.
-func sameCluster(ctx context.Context, tx *sql.Tx, r store.Runner) error {
+func sameCluster(q *session, r store.Runner) {
 	var id string
-	err := tx.QueryRowContext(ctx, `SELECT id FROM clusters WHERE name = ?1`, r.Cluster).Scan(&id)
+	founded := q.optionalRow(`SELECT id FROM clusters WHERE name = ?1`, []any{r.Cluster}, &id)
 	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return fmt.Errorf("%w: %q was never founded", store.ErrOtherCluster, r.Cluster)
-	case err != nil:
-		return err
+	case !founded:
+		q.fail(fmt.Errorf("%w: %q was never founded", store.ErrOtherCluster, r.Cluster))
 	case id != r.ClusterID:
-		return fmt.Errorf("%w: %q is %s, not %s", store.ErrOtherCluster, r.Cluster, id, r.ClusterID)
-	default:
-		return nil
+		q.fail(fmt.Errorf("%w: %q is %s, not %s", store.ErrOtherCluster, r.Cluster, id, r.ClusterID))
 	}
-}
-
-// transact runs f in a transaction that holds the file's lock for writing.
-func (s *Store) transact(ctx context.Context, f func(*sql.Tx) error) error {
-	if err := s.inPlace(); err != nil {
-		return err
-	}
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	if err := f(tx); err != nil {
-		_ = tx.Rollback() // what failed says more
-		return err
-	}
-	return tx.Commit()
-}
-
-// changed tells whether a statement changed a row.
-func changed(r sql.Result, err error) (bool, error) {
-	if err != nil {
-		return false, err
-	}
-	n, err := r.RowsAffected()
-	return n > 0, err
 }
 
 // outcome keeps a refusal, and takes all else for unknown.

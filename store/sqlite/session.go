@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,40 +11,53 @@ import (
 
 // A session is a transaction that prepares each statement once and stops at its first error.
 type session struct {
+	ctx      context.Context // interrupts the statements
 	tx       *sql.Tx
 	prepared map[string]*sql.Stmt
 	err      error
 }
 
-// session runs f in a transaction, which it commits unless the session has an error.
+// session waits for its turn at the connection, and then runs f in a transaction.
 func (s *Store) session(ctx context.Context, what string, r store.Ring, readOnly bool, f func(*session)) error {
 	leave, err := s.lineUp(ctx, what, r.Shard(""))
 	if err != nil {
 		return err
 	}
 	defer leave()
-	q := session{prepared: map[string]*sql.Stmt{}, err: s.inPlace()}
-	if q.err == nil {
-		q.tx, q.err = s.db.BeginTx(ctx, &sql.TxOptions{ReadOnly: readOnly})
-	}
-	if q.err == nil {
-		if f(&q); q.err == nil {
-			q.err = q.tx.Commit()
-		} else {
-			_ = q.tx.Rollback() // the first error says more
-		}
-	}
-	if q.err != nil && !store.Refused(q.err) {
-		return unknown(what, r.String(), q.err)
-	}
-	return q.err
+	err = s.transact(ctx, readOnly, func(q *session) {
+		q.ctx = context.Background() // the statements end with the transaction
+		f(q)
+	})
+	return unknownUnlessRefused(what, r.String(), err)
 }
+
+// transact runs f in a transaction, which it commits unless the session has an error.
+// A transaction that is not read-only holds the file's write lock.
+func (s *Store) transact(ctx context.Context, readOnly bool, f func(*session)) error {
+	if err := s.inPlace(); err != nil {
+		return err
+	}
+	tx, err := s.db.BeginTx(ctx, &sql.TxOptions{ReadOnly: readOnly})
+	if err != nil {
+		return err
+	}
+	q := session{ctx: ctx, tx: tx, prepared: map[string]*sql.Stmt{}}
+	f(&q)
+	if q.err != nil {
+		_ = tx.Rollback() // the first error says more
+		return q.err
+	}
+	return tx.Commit()
+}
+
+// fail records err, which may be nil, unless the session already has an error.
+func (q *session) fail(err error) { q.err = cmp.Or(q.err, err) }
 
 // prepare returns a statement that ends with the transaction, and so with its context.
 func (q *session) prepare(text string) *sql.Stmt {
 	stmt := q.prepared[text]
 	if stmt == nil && q.err == nil {
-		stmt, q.err = q.tx.PrepareContext(context.Background(), text)
+		stmt, q.err = q.tx.PrepareContext(q.ctx, text)
 		q.prepared[text] = stmt
 	}
 	return stmt
@@ -53,7 +67,7 @@ func (q *session) prepare(text string) *sql.Stmt {
 func (q *session) exec(text string, args ...any) (n int64) {
 	var r sql.Result
 	if stmt := q.prepare(text); q.err == nil {
-		r, q.err = stmt.ExecContext(context.Background(), args...)
+		r, q.err = stmt.ExecContext(q.ctx, args...)
 	}
 	if q.err == nil {
 		n, q.err = r.RowsAffected()
@@ -67,7 +81,7 @@ func (q *session) query(text string, args, dest []any, more func() bool) {
 	if q.err != nil {
 		return
 	}
-	rows, err := stmt.QueryContext(context.Background(), args...)
+	rows, err := stmt.QueryContext(q.ctx, args...)
 	if q.err = err; err != nil {
 		return
 	}
@@ -78,4 +92,34 @@ func (q *session) query(text string, args, dest []any, more func() bool) {
 		}
 	}
 	q.err = errors.Join(err, rows.Err())
+}
+
+// row scans the first row into dest. A missing row is an error.
+func (q *session) row(text string, args []any, dest ...any) {
+	stmt := q.prepare(text)
+	if q.err == nil {
+		q.err = stmt.QueryRowContext(q.ctx, args...).Scan(dest...)
+	}
+}
+
+// optionalRow scans the first row into dest, and reports whether there is one.
+func (q *session) optionalRow(text string, args []any, dest ...any) bool {
+	if q.err != nil {
+		return false
+	}
+	q.row(text, args, dest...)
+	if errors.Is(q.err, sql.ErrNoRows) {
+		q.err = nil
+		return false
+	}
+	return q.err == nil
+}
+
+// collect returns a copy of *row for each row of a query. The pointers in dest are those of its fields.
+func collect[T any](q *session, text string, args []any, row *T, dest ...any) (all []T) {
+	q.query(text, args, dest, func() bool {
+		all = append(all, *row)
+		return true
+	})
+	return all
 }

@@ -11,14 +11,14 @@ import (
 
 // A fenced is a transaction that may write to a shard.
 type fenced struct {
-	tx    *sql.Tx
+	*session
 	shard int64 // its id
 	fence store.Fence
 }
 
 // fenced runs f in a transaction in which the tenure's epoch is the shard's. The
 // file's lock, which the transaction has, keeps it so. What is no refusal is unknown.
-func (s *Store) fenced(ctx context.Context, what string, t store.Tenure, f func(fenced) error) error {
+func (s *Store) fenced(ctx context.Context, what string, t store.Tenure, f func(fenced)) error {
 	const (
 		enter = `INSERT INTO shards (cluster, type, shard, term, n, deleted) VALUES (?1, ?2, ?3, 0, 0, 0) ON CONFLICT DO NOTHING`
 		look  = `SELECT id, term, n, deleted FROM shards WHERE cluster = ?1 AND type = ?2 AND shard = ?3`
@@ -29,32 +29,20 @@ func (s *Store) fenced(ctx context.Context, what string, t store.Tenure, f func(
 		return err
 	}
 	defer leave()
-	err = s.transact(ctx, func(tx *sql.Tx) error {
+	err = s.transact(ctx, false, func(q *session) {
 		name := []any{t.Shard.Cluster, t.Shard.Type, t.Shard.ID}
-		if _, err := tx.ExecContext(ctx, enter, name...); err != nil {
-			return err
+		q.exec(enter, name...)
+		var shard int64
+		var before store.Fence
+		q.row(look, name, &shard, &before.Epoch.Term, &before.Epoch.N, &before.Deleted)
+		fence, err := before.Admit(t)
+		q.fail(err)
+		if fence != before {
+			q.exec(claim, shard, int64(t.Epoch.Term), int64(t.Epoch.N))
 		}
-		w := fenced{tx: tx}
-		var term, n, deleted int64
-		if err := tx.QueryRowContext(ctx, look, name...).Scan(&w.shard, &term, &n, &deleted); err != nil {
-			return err
-		}
-		before := store.Fence{Epoch: epoch(term, n), Deleted: store.Revision(deleted)}
-		var err error
-		if w.fence, err = before.Admit(t); err != nil {
-			return err
-		}
-		if w.fence != before {
-			if _, err := tx.ExecContext(ctx, claim, w.shard, int64(t.Epoch.Term), int64(t.Epoch.N)); err != nil {
-				return err
-			}
-		}
-		return f(w)
+		f(fenced{q, shard, fence})
 	})
-	if err != nil && !store.Refused(err) {
-		err = unknown(what, t.Shard.String(), err)
-	}
-	return err
+	return unknownUnlessRefused(what, t.Shard.String(), err)
 }
 
 // lineUp waits until no other call for an entity's state has the connection or is
@@ -69,13 +57,11 @@ func (s *Store) lineUp(ctx context.Context, what string, shard store.Shard) (lea
 }
 
 // entry reads what is under a key.
-func (w fenced) entry(ctx context.Context, key string) (store.Entry, error) {
+func (w fenced) entry(key string) store.Entry {
 	const look = `SELECT key, revision, term, n, value FROM state WHERE shard = ?1 AND key = ?2`
-	e, err := entry(w.tx.QueryRowContext(ctx, look, w.shard, key))
-	if errors.Is(err, sql.ErrNoRows) {
-		return w.fence.Absent(key), nil
-	}
-	return e, err
+	e := w.fence.Absent(key)
+	w.optionalRow(look, []any{w.shard, key}, entryFields(&e)...)
+	return e
 }
 
 // Claim implements [store.State].
@@ -83,7 +69,7 @@ func (s *Store) Claim(ctx context.Context, t store.Tenure) error {
 	if err := store.CheckClaim(t); err != nil {
 		return err
 	}
-	return s.fenced(ctx, "claim", t, func(fenced) error { return nil })
+	return s.fenced(ctx, "claim", t, func(fenced) {})
 }
 
 // Put implements [store.State].
@@ -102,16 +88,11 @@ INSERT INTO state (shard, key, revision, term, n, value) VALUES (?1, ?2, ?3, ?4,
 ON CONFLICT (shard, key) DO UPDATE
 	SET revision = excluded.revision, term = excluded.term, n = excluded.n, value = excluded.value`
 	var e store.Entry
-	err := s.fenced(ctx, "put to", t, func(w fenced) error {
-		found, err := w.entry(ctx, key)
-		if err != nil {
-			return err
-		}
-		if e, err = w.fence.Put(t, found, at, value); err != nil {
-			return err
-		}
-		_, err = w.tx.ExecContext(ctx, put, w.shard, key, int64(e.Revision), int64(e.Epoch.Term), int64(e.Epoch.N), e.Value)
-		return err
+	err := s.fenced(ctx, "put to", t, func(w fenced) {
+		var err error
+		e, err = w.fence.Put(t, w.entry(key), at, value)
+		w.fail(err)
+		w.exec(put, w.shard, key, int64(e.Revision), int64(e.Epoch.Term), int64(e.Epoch.N), e.Value)
 	})
 	if err != nil {
 		return 0, err
@@ -129,19 +110,14 @@ func (s *Store) Delete(ctx context.Context, t store.Tenure, key string, at store
 		rise   = `UPDATE shards SET deleted = ?2 WHERE id = ?1`
 	)
 	var fence store.Fence
-	err := s.fenced(ctx, "delete from", t, func(w fenced) error {
-		found, err := w.entry(ctx, key)
-		if err != nil {
-			return err
+	err := s.fenced(ctx, "delete from", t, func(w fenced) {
+		var err error
+		fence, err = w.fence.Delete(t, w.entry(key), at)
+		w.fail(err)
+		if fence != w.fence {
+			w.exec(remove, w.shard, key)
+			w.exec(rise, w.shard, int64(fence.Deleted))
 		}
-		if fence, err = w.fence.Delete(t, found, at); err != nil || fence == w.fence {
-			return err
-		}
-		if _, err := w.tx.ExecContext(ctx, remove, w.shard, key); err != nil {
-			return err
-		}
-		_, err = w.tx.ExecContext(ctx, rise, w.shard, int64(fence.Deleted))
-		return err
 	})
 	if err != nil {
 		return 0, err
@@ -159,20 +135,15 @@ SELECT coalesce(v.revision, s.deleted), coalesce(v.term, 0), coalesce(v.n, 0), v
 FROM shards s LEFT JOIN state v ON v.shard = s.id AND v.key = ?4
 WHERE s.cluster = ?1 AND s.type = ?2 AND s.shard = ?3`
 	e := store.Entry{Key: key}
-	var revision, term, n int64
 	leave, err := s.lineUp(ctx, "get from", shard)
 	if err != nil {
 		return store.Entry{}, err
 	}
 	defer leave()
-	err = s.db.QueryRowContext(ctx, get, shard.Cluster, shard.Type, shard.ID, key).Scan(&revision, &term, &n, &e.Value)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return e, nil
-	case err != nil:
+	err = s.db.QueryRowContext(ctx, get, shard.Cluster, shard.Type, shard.ID, key).Scan(&e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return store.Entry{}, unknown("get from", shard.String(), err)
 	}
-	e.Revision, e.Epoch = store.Revision(revision), epoch(term, n)
 	return e, nil
 }
 
@@ -198,8 +169,8 @@ ORDER BY v.key LIMIT ?5`
 	defer rows.Close()
 	var page []store.Entry
 	for size := 0; size < store.PageBytes && rows.Next(); {
-		e, err := entry(rows)
-		if err != nil {
+		var e store.Entry
+		if err := rows.Scan(entryFields(&e)...); err != nil {
 			return nil, unknown("list", shard.String(), err)
 		}
 		page = append(page, e)
@@ -211,15 +182,9 @@ ORDER BY v.key LIMIT ?5`
 	return page, nil
 }
 
-// entry reads a row of key, revision, term, n and value.
-func entry(row interface{ Scan(...any) error }) (store.Entry, error) {
-	var e store.Entry
-	var revision, term, n int64
-	if err := row.Scan(&e.Key, &revision, &term, &n, &e.Value); err != nil {
-		return store.Entry{}, err
-	}
-	e.Revision, e.Epoch = store.Revision(revision), epoch(term, n)
-	return e, nil
+// entryFields returns the destinations for the columns key, revision, term, n and value.
+func entryFields(e *store.Entry) []any {
+	return []any{&e.Key, &e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value}
 }
 
 func epoch(term, n int64) store.Epoch { return store.Epoch{Term: uint64(term), N: uint64(n)} }
