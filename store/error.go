@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -87,10 +88,6 @@ func NoSeat(r Ring, runner string, token Token) error {
 
 // Refused reports whether err means that the call certainly had no effect.
 func Refused(err error) bool {
-	for _, refusal := range []error{ErrHeld, ErrLeaseLost, ErrRunnerGone, ErrOtherCluster, ErrStaleEpoch, ErrConflict, ErrBadArgument, ErrBacklog, ErrNoMessage, ErrRewound, ErrKeyTaken, ErrAborted} {
-		if errors.Is(err, refusal) {
-			return true
-		}
-	}
-	return false
+	refusals := []error{ErrHeld, ErrLeaseLost, ErrRunnerGone, ErrOtherCluster, ErrStaleEpoch, ErrConflict, ErrBadArgument, ErrBacklog, ErrNoMessage, ErrRewound, ErrKeyTaken, ErrAborted}
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }

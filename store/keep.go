@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,10 +101,7 @@ func (l *Lease) tellOf(e lease.Event, waiting command) command {
 }
 
 func lostError(what string, e lease.Lost) error {
-	cause := e.Cause
-	if cause == nil {
-		cause = errSilence
-	}
+	cause := cmp.Or[error](e.Cause, errSilence)
 	return fmt.Errorf("%w: %s, held with token %d: %w", ErrLeaseLost, what, e.Token, cause)
 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -21,8 +22,9 @@ type seat struct {
 }
 
 // at runs f on the table of the ring, of which the seats that have run out are gone.
-func (m *Memory) at(ctx context.Context, r Ring, f func(t *table, now time.Time) error) error {
-	if err := ended(ctx); err != nil {
+// If the check of the arguments has failed with the error invalid, at returns that instead.
+func (m *Memory) at(ctx context.Context, r Ring, invalid error, f func(t *table, now time.Time) error) error {
+	if err := cmp.Or(invalid, ended(ctx)); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -50,10 +52,7 @@ func (t *table) sit(s Seat, token Token, until time.Time) {
 
 // Sit implements [Locks].
 func (m *Memory) Sit(ctx context.Context, r Ring, s Seat, ttl time.Duration) (token Token, err error) {
-	if err := CheckSeat(r, s, ttl); err != nil {
-		return 0, err
-	}
-	err = m.at(ctx, r, func(t *table, now time.Time) error {
+	err = m.at(ctx, r, CheckSeat(r, s, ttl), func(t *table, now time.Time) error {
 		if len(t.seats) == 0 {
 			t.term++
 		}
@@ -69,10 +68,7 @@ func (m *Memory) Sit(ctx context.Context, r Ring, s Seat, ttl time.Duration) (to
 
 // Keep implements [Locks].
 func (m *Memory) Keep(ctx context.Context, r Ring, s Seat, token Token, ttl time.Duration) error {
-	if err := CheckSeat(r, s, ttl); err != nil {
-		return err
-	}
-	return m.at(ctx, r, func(t *table, now time.Time) error {
+	return m.at(ctx, r, CheckSeat(r, s, ttl), func(t *table, now time.Time) error {
 		if !t.sits(s.Runner, token) {
 			return NoSeat(r, s.Runner, token)
 		}
@@ -83,10 +79,7 @@ func (m *Memory) Keep(ctx context.Context, r Ring, s Seat, token Token, ttl time
 
 // Rise implements [Locks].
 func (m *Memory) Rise(ctx context.Context, r Ring, runner string, token Token) error {
-	if err := CheckRise(r, runner); err != nil {
-		return err
-	}
-	return m.at(ctx, r, func(t *table, _ time.Time) error {
+	return m.at(ctx, r, CheckRise(r, runner), func(t *table, _ time.Time) error {
 		if t.sits(runner, token) {
 			delete(t.seats, runner)
 		}
@@ -96,10 +89,7 @@ func (m *Memory) Rise(ctx context.Context, r Ring, runner string, token Token) e
 
 // Take implements [Locks].
 func (m *Memory) Take(ctx context.Context, r Ring, runner string, token Token, shards []string) (mine []Lock, err error) {
-	if err := CheckTake(r, runner, shards); err != nil {
-		return nil, err
-	}
-	err = m.at(ctx, r, func(t *table, _ time.Time) error {
+	err = m.at(ctx, r, CheckTake(r, runner, shards), func(t *table, _ time.Time) error {
 		if !t.sits(runner, token) {
 			return NoSeat(r, runner, token)
 		}
@@ -123,10 +113,7 @@ func (m *Memory) Take(ctx context.Context, r Ring, runner string, token Token, s
 
 // Give implements [Locks].
 func (m *Memory) Give(ctx context.Context, r Ring, runner string, token Token, locks []Lock) error {
-	if err := CheckGive(r, runner, locks); err != nil {
-		return err
-	}
-	return m.at(ctx, r, func(t *table, _ time.Time) error {
+	return m.at(ctx, r, CheckGive(r, runner, locks), func(t *table, _ time.Time) error {
 		if !t.sits(runner, token) {
 			return nil // all of them are void
 		}
@@ -141,10 +128,7 @@ func (m *Memory) Give(ctx context.Context, r Ring, runner string, token Token, l
 
 // Table implements [Locks].
 func (m *Memory) Table(ctx context.Context, r Ring) (seats []TakenSeat, locks []Lock, err error) {
-	if err := CheckRing(r); err != nil {
-		return nil, nil, err
-	}
-	err = m.at(ctx, r, func(t *table, now time.Time) error {
+	err = m.at(ctx, r, CheckRing(r), func(t *table, now time.Time) error {
 		for _, s := range t.seats {
 			s.Note = slices.Clone(s.Note)
 			seats = append(seats, TakenSeat{Seat: s.Seat, Token: s.Token, Left: s.until.Sub(now)})
@@ -160,10 +144,7 @@ func (m *Memory) Table(ctx context.Context, r Ring) (seats []TakenSeat, locks []
 
 // RaiseTerm implements [Locks].
 func (m *Memory) RaiseTerm(ctx context.Context, r Ring, atLeast uint64) (term uint64, err error) {
-	if err := CheckTerm(r, atLeast); err != nil {
-		return 0, err
-	}
-	err = m.at(ctx, r, func(t *table, _ time.Time) error {
+	err = m.at(ctx, r, CheckTerm(r, atLeast), func(t *table, _ time.Time) error {
 		t.term = max(t.term, m.claimed(r).Term)
 		t.term = max(t.term+1, atLeast)
 		term = t.term

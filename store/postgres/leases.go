@@ -77,10 +77,8 @@ func (s *Store) Release(ctx context.Context, name, owner string, token store.Tok
 	const release = `UPDATE leases SET owner = '' WHERE name = $1 AND owner = $2 AND token = $3`
 	var q script
 	q.add(release, store.Key(name, limit), owner, int64(token))
-	if err := s.control.run(ctx, &q); err != nil {
-		return unknown("release", name, err)
-	}
-	return nil
+	err := s.control.run(ctx, &q)
+	return unknown("release", name, err)
 }
 
 // Holder implements [store.Leases].

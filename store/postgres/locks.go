@@ -38,10 +38,8 @@ func (c *change) do(sql string, args ...any) *result {
 
 // carry carries the change out as one transaction, in one round trip.
 func (s *Store) carry(ctx context.Context, what string, c *change) error {
-	if err := s.rings.apply(ctx, c); err != nil {
-		return unknown(what, c.ring.String(), err)
-	}
-	return nil
+	err := s.rings.apply(ctx, c)
+	return unknown(what, c.ring.String(), err)
 }
 
 // Sit implements [store.Locks].
@@ -171,10 +169,7 @@ func (s *Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []s
 		return nil, nil, err
 	}
 	seats, locks, err := s.rings.tables.Read(ctx, r)
-	if err != nil {
-		return nil, nil, unknown("look at", r.String(), err)
-	}
-	return seats, locks, nil
+	return seats, locks, unknown("look at", r.String(), err)
 }
 
 // RaiseTerm implements [store.Locks].

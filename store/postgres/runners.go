@@ -114,10 +114,8 @@ func (s *Store) Remove(ctx context.Context, r store.Runner, g store.Generation) 
 	const remove = `DELETE FROM runners WHERE cluster = $1 AND address = $2 AND generation = $3`
 	var q script
 	q.add(remove, r.Cluster, r.Address, int64(g))
-	if err := s.control.run(ctx, &q); err != nil {
-		return unknown("remove", r.Address, err)
-	}
-	return nil
+	err := s.control.run(ctx, &q)
+	return unknown("remove", r.Address, err)
 }
 
 // Live implements [store.Runners].

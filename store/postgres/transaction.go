@@ -122,14 +122,10 @@ func (s *Store) sendParts(ctx context.Context, b store.Batch, parts []*typePart,
 	lost := checkRevocations(q, &b)
 	addMarkers(q, &b)
 	err := s.data.run(ctx, q)
-	if len(lost) > 0 && hasCode(err, codeRefused) {
-		return lost
-	}
-	if len(revoked) > 0 && hasCode(err, codeRefused) {
-		return revoked
-	}
-	if len(changed) > 0 && hasCode(err, codeRefused) {
-		return changed
+	for _, refused := range []store.Refusals{lost, revoked, changed} {
+		if len(refused) > 0 && hasCode(err, codeRefused) {
+			return refused
+		}
 	}
 	if failed := slices.IndexFunc(outcomes, func(o outcome) bool { return o.verdict != applied }); failed >= 0 && err != nil {
 		return parts[failed].inBatch(s.explain(ctx, attempts[failed], &outcomes[failed], err))
