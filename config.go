@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
@@ -225,48 +226,38 @@ func (c Config) resolve() (settings, error) {
 	c.LeaveWithin = cmp.Or(c.LeaveWithin, defaultLeaveWithin)
 	c.MinMembersOf = maps.Clone(c.MinMembersOf)
 	s := settings{Config: c, ownLeases: ownLeases, release: published}
-	problems := []error{relayErr}
-	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+	found := problems.List{relayErr}
 	name := func(field, text string) {
-		if !namePattern.MatchString(text) {
-			problem("%s %q: use letters, digits, - and _", field, text)
-		}
+		found.Check(namePattern.MatchString(text), "%s %q: use letters, digits, - and _", field, text)
 	}
 	name("Name", c.Name)
 	name("Scheme", c.Scheme)
 	name("DataCenter", c.DataCenter)
 	address := func(field, text string, into *member.Address) {
 		var err error
-		if *into, err = member.ParseAddress(text); err != nil {
-			problem("%s: %w", field, err)
-		}
+		*into, err = member.ParseAddress(text)
+		found.Wrap(field, err)
 	}
 	address("Listen", c.Listen, &s.listen)
 	if c.Advertise != "" {
 		address("Advertise", c.Advertise, &s.advertise)
 	} else if allInterfaces(s.listen) {
-		problem("Listen %s binds all interfaces: set Advertise to the host:port that peers can dial", c.Listen)
+		found.Addf("Listen %s binds all interfaces: set Advertise to the host:port that peers can dial", c.Listen)
 	}
 	for _, seed := range c.Seeds {
 		var a member.Address
 		address("Seeds", seed, &a)
 		s.seeds = append(s.seeds, a)
 	}
-	checkDialable("Seeds", c.Seeds, problem)
-	c.checkRoles(problem)
-	c.checkVersion(problem)
-	c.resolveContacts(&s, problem)
-	c.checkDowning(problem)
-	if c.LeaveWithin < time.Second {
-		problem("LeaveWithin is %v: use 1 s or more, or none for %v", c.LeaveWithin, defaultLeaveWithin)
-	}
-	if err := c.Times.Validate(); err != nil {
-		problem("Times: %w", err)
-	}
-	if c.Lanes < 1 || c.Lanes > maxLanes {
-		problem("Lanes is %d: use 1 to %d", c.Lanes, maxLanes)
-	}
-	return s, errors.Join(problems...)
+	checkDialable("Seeds", c.Seeds, &found)
+	c.checkRoles(&found)
+	c.checkVersion(&found)
+	c.resolveContacts(&s, &found)
+	c.checkDowning(&found)
+	found.Check(c.LeaveWithin >= time.Second, "LeaveWithin is %v: use 1 s or more, or none for %v", c.LeaveWithin, defaultLeaveWithin)
+	found.Wrap("Times", c.Times.Validate())
+	found.Check(c.Lanes >= 1 && c.Lanes <= maxLanes, "Lanes is %d: use 1 to %d", c.Lanes, maxLanes)
+	return s, errors.Join(found...)
 }
 
 func allInterfaces(a Address) bool {
@@ -275,17 +266,17 @@ func allInterfaces(a Address) bool {
 }
 
 // checkDialable finds addresses that can be bound, but that no node is known by.
-func checkDialable(field string, addresses []string, problem func(format string, args ...any)) {
+func checkDialable(field string, addresses []string, found *problems.List) {
 	for _, text := range addresses {
 		if a, err := member.ParseAddress(text); err == nil && (a.Port == 0 || allInterfaces(a)) {
-			problem("%s: cannot dial %s: use the host and port that the node advertises", field, text)
+			found.Addf("%s: cannot dial %s: use the host and port that the node advertises", field, text)
 		}
 	}
 }
 
 // checkVersion refuses what would be put in order as a text, where v1.10 is older
 // than v1.9: a roll-out would give new shards to the nodes that are about to go.
-func (c Config) checkVersion(problem func(format string, args ...any)) {
+func (c Config) checkVersion(found *problems.List) {
 	ordered := func(text string) bool {
 		_, err := placement.ParseVersion(text)
 		return err == nil && strings.IndexFunc(text, unicode.IsDigit) == 0
@@ -293,35 +284,33 @@ func (c Config) checkVersion(problem func(format string, args ...any)) {
 	switch bare := strings.TrimPrefix(c.AppVersion, "v"); {
 	case c.AppVersion == "", ordered(c.AppVersion):
 	case ordered(bare):
-		problem("AppVersion %q does not begin with a number: write %q", c.AppVersion, bare)
+		found.Addf("AppVersion %q does not begin with a number: write %q", c.AppVersion, bare)
 	default:
-		problem("AppVersion %q cannot be ordered: use up to three numbers, such as 1.2.3 or 1.2.3-rc1", c.AppVersion)
+		found.Addf("AppVersion %q cannot be ordered: use up to three numbers, such as 1.2.3 or 1.2.3-rc1", c.AppVersion)
 	}
 }
 
 // checkRoles checks the roles, and how many members there must be, also of a role.
-func (c Config) checkRoles(problem func(format string, args ...any)) {
+func (c Config) checkRoles(found *problems.List) {
 	name := func(field, role string) {
 		switch {
 		case role == "", strings.HasPrefix(role, "dc-"):
-			problem("%s: %q is not a role name (empty, or reserved by the prefix dc-)", field, role)
+			found.Addf("%s: %q is not a role name (empty, or reserved by the prefix dc-)", field, role)
 		case strings.ContainsFunc(role, unicode.IsSpace), strings.Contains(role, ","):
-			problem("%s: %q has a space or a comma: make an entry for each role, or use - or _", field, role)
+			found.Addf("%s: %q has a space or a comma: make an entry for each role, or use - or _", field, role)
 		}
 	}
 	for _, role := range c.Roles {
 		name("Roles", role)
 	}
 	if err := gossip.CheckSizes(c.Roles, c.DataCenter, c.AppVersion); err != nil {
-		problem("Roles, DataCenter, AppVersion: %w: use fewer or shorter ones", err)
+		found.Addf("Roles, DataCenter, AppVersion: %w: use fewer or shorter ones", err)
 	}
-	if c.MinMembers < 0 {
-		problem("MinMembers is %d: use 1 or more", c.MinMembers)
-	}
+	found.Check(c.MinMembers >= 0, "MinMembers is %d: use 1 or more", c.MinMembers)
 	for _, role := range sorting.Keys(c.MinMembersOf) {
 		name("MinMembersOf", role)
 		if least := c.MinMembersOf[role]; least < 0 {
-			problem("MinMembersOf[%q] is %d: use 0 or more", role, least)
+			found.Addf("MinMembersOf[%q] is %d: use 0 or more", role, least)
 		}
 	}
 }
@@ -335,49 +324,40 @@ func needsLease(s sbr.Strategy) bool {
 }
 
 // checkDowning checks what decides that a member is dead.
-func (c Config) checkDowning(problem func(format string, args ...any)) {
+func (c Config) checkDowning(found *problems.List) {
 	if needsLease(c.Downing.Strategy) && c.Leases == nil {
-		problem("Downing.Strategy is %s, which needs a database that all sides can reach: set Store, or use sbr.KeepMajority or sbr.StaticQuorum, or set Leases", c.Downing.Strategy.Name())
+		found.Addf("Downing.Strategy is %s, which needs a database that all sides can reach: set Store, or use sbr.KeepMajority or sbr.StaticQuorum, or set Leases", c.Downing.Strategy.Name())
 	}
-	if err := c.Downing.Validate(); err != nil {
-		problem("Downing: %w", err)
-	}
-	if c.NoCrashDetection && c.Times.Isolation != 0 {
-		problem("Times.Isolation is %v, and NoCrashDetection disables it: leave one of them out", c.Times.Isolation)
-	}
+	found.Wrap("Downing", c.Downing.Validate())
+	found.Check(!c.NoCrashDetection || c.Times.Isolation == 0,
+		"Times.Isolation is %v, and NoCrashDetection disables it: leave one of them out", c.Times.Isolation)
 }
 
 // resolveContacts checks the ways to find the cluster against each other.
-func (c Config) resolveContacts(s *settings, problem func(format string, args ...any)) {
+func (c Config) resolveContacts(s *settings, found *problems.List) {
 	static, isStatic := c.Contacts.(discover.Static)
 	switch {
 	case c.RequiredContacts < 0:
-		problem("RequiredContacts is %d: use more than half of the nodes that are started", c.RequiredContacts)
+		found.Addf("RequiredContacts is %d: use more than half of the nodes that are started", c.RequiredContacts)
 	case c.RequiredContacts > 0 && c.Contacts == nil:
-		problem("RequiredContacts is %d, and there are no Contacts to count: set them, or leave it out", c.RequiredContacts)
+		found.Addf("RequiredContacts is %d, and there are no Contacts to count: set them, or leave it out", c.RequiredContacts)
 	case c.RequiredContacts > 0 && c.Store != nil:
-		problem("RequiredContacts is %d, and the Store chooses the bootstrap node: leave it out", c.RequiredContacts)
+		found.Addf("RequiredContacts is %d, and the Store chooses the bootstrap node: leave it out", c.RequiredContacts)
 	case bootstrap.Complete(c.Contacts):
 		s.RequiredContacts = max(c.RequiredContacts, 1)
 	case c.RequiredContacts == 0 && c.Contacts != nil && c.Store == nil && !isStatic:
-		problem("RequiredContacts must say how many nodes are needed to bootstrap: use more than half of those that are started")
+		found.Addf("RequiredContacts must say how many nodes are needed to bootstrap: use more than half of those that are started")
 	case isStatic:
 		s.RequiredContacts = max(c.RequiredContacts, 1) // the membership asks for more than half of the list
 	}
 	if findsNobody := c.Store == nil && c.Contacts == nil && len(c.Seeds) == 0; c.CallOnly && findsNobody {
-		problem("CallOnly needs a way to find the members: set Store, Seeds or Contacts")
+		found.Addf("CallOnly needs a way to find the members: set Store, Seeds or Contacts")
 	}
-	if c.Contacts != nil && len(c.Seeds) > 0 {
-		problem("Seeds and Contacts are both set: use one of them")
-	}
-	checkDialable("Contacts", static, problem)
-	if isStatic && len(static) == 0 {
-		problem("Contacts is an empty list: name the nodes, or leave it out for a cluster of one")
-	}
+	found.Check(c.Contacts == nil || len(c.Seeds) == 0, "Seeds and Contacts are both set: use one of them")
+	checkDialable("Contacts", static, found)
+	found.Check(!isStatic || len(static) > 0, "Contacts is an empty list: name the nodes, or leave it out for a cluster of one")
 	if v, ok := c.Contacts.(interface{ Validate() error }); ok {
-		if err := v.Validate(); err != nil {
-			problem("Contacts: %w", err)
-		}
+		found.Wrap("Contacts", v.Validate())
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/problems"
 )
 
 // settings are the flags and variables as text. They are parsed afterwards, so that one mistake
@@ -60,7 +62,7 @@ type settings struct {
 	fromEnvironment map[string]bool // by variable
 	replaced        []string        // the standard flags whose names the application uses for its own
 	embedded        bool            // the node opens no HTTP port
-	problems        []error
+	problems        problems.List
 }
 
 // A toggle is a boolean flag that may also be unset.
@@ -270,7 +272,7 @@ func (s *settings) unknownFlag(name string) {
 	if slices.Contains(known, "-"+name+"-file") {
 		advice = fmt.Sprintf("use -%s-file or %s", name, variableOf(name))
 	}
-	s.problems = append(s.problems, fmt.Errorf("-%.60s is not a flag: %s", name, advice))
+	s.problems.Addf("-%.60s is not a flag: %s", name, advice)
 }
 
 // label returns the name under which a setting was given.
@@ -292,9 +294,7 @@ func (s *settings) given(name string) bool {
 
 // check records err, if any, as a problem of the named setting.
 func (s *settings) check(name string, err error) {
-	if err != nil {
-		s.problems = append(s.problems, fmt.Errorf("%s: %w", s.label(name), err))
-	}
+	s.problems.Wrap(s.label(name), err)
 }
 
 func (s *settings) reject(name, format string, args ...any) {

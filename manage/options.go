@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/problems"
 )
 
 const (
@@ -87,50 +88,32 @@ func (o Options) withDefaults() Options {
 
 // check tells all that is wrong with the options together.
 func (o Options) check() error {
-	var problems []error
-	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+	var found problems.List
 	if o.Token != "" {
-		if err := CheckToken(o.Token); err != nil {
-			problem("Token: %w", err)
-		}
+		found.Wrap("Token", CheckToken(o.Token))
 	}
-	if err := CheckToken(o.ReadToken); o.ReadToken != "" && err != nil {
-		problem("ReadToken: %w", err)
+	if o.ReadToken != "" {
+		found.Wrap("ReadToken", CheckToken(o.ReadToken))
 	}
-	if o.ReadToken != "" && (o.Token == "" || o.Token == o.ReadToken) {
-		problem("ReadToken needs a Token that differs from it")
-	}
-	if o.RequireToken && o.Token == "" {
-		problem("RequireToken needs a Token")
-	}
-	if o.AllowCalls && o.Token == "" {
-		problem("AllowCalls needs a Token")
-	}
-	if o.AllowRepairs && o.Token == "" {
-		problem("AllowRepairs needs a Token")
-	}
+	found.Check(o.ReadToken == "" || o.Token != "" && o.Token != o.ReadToken, "ReadToken needs a Token that differs from it")
+	found.Check(!o.RequireToken || o.Token != "", "RequireToken needs a Token")
+	found.Check(!o.AllowCalls || o.Token != "", "AllowCalls needs a Token")
+	found.Check(!o.AllowRepairs || o.Token != "", "AllowRepairs needs a Token")
 	for _, name := range o.Hosts {
-		if name == "" || strings.ContainsAny(name, ":/* ") {
-			problem("Hosts: use a host name without scheme, port or wildcard, not %q", name)
-		}
+		found.Check(name != "" && !strings.ContainsAny(name, ":/* "), "Hosts: use a host name without scheme, port or wildcard, not %q", name)
 	}
-	if o.Streams < 0 {
-		problem("Streams is %d: use a positive number, or none for %d", o.Streams, DefaultStreams)
-	}
-	if o.CheckLimit < 0 {
-		problem("CheckLimit is %v: use a positive time, or none for %v", o.CheckLimit, DefaultCheckLimit)
-	}
+	found.Check(o.Streams >= 0, "Streams is %d: use a positive number, or none for %d", o.Streams, DefaultStreams)
+	found.Check(o.CheckLimit >= 0, "CheckLimit is %v: use a positive time, or none for %v", o.CheckLimit, DefaultCheckLimit)
 	for _, list := range []struct {
 		field  string
 		checks []Check
 	}{{"Ready", o.Ready}, {"Alive", o.Alive}, {"Startup", o.Startup}} {
 		names := map[string]bool{checkNode: true, checkMembership: true, checkSharding: true}
 		for _, c := range list.checks {
-			if c.Name == "" || c.Ask == nil || names[c.Name] {
-				problem("%s: a check needs a function and a name of its own, not %q", list.field, c.Name)
-			}
+			found.Check(c.Name != "" && c.Ask != nil && !names[c.Name],
+				"%s: a check needs a function and a name of its own, not %q", list.field, c.Name)
 			names[c.Name] = true
 		}
 	}
-	return errors.Join(problems...)
+	return errors.Join(found...)
 }

@@ -1,11 +1,13 @@
 package sbr
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/problems"
 )
 
 // Settings configures a [Resolver]. All fields except DryRun must be equal on all nodes.
@@ -34,33 +36,24 @@ const maxWait = time.Hour
 
 // Validate reports all invalid settings.
 func (s Settings) Validate() error {
-	var problems []error
-	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
-	if s.StableAfter > maxWait {
-		problem("StableAfter is %v: use up to %v, or zero to follow the size of the cluster", s.StableAfter, maxWait)
-	}
-	if s.DownAllWhenUnstable > maxWait {
-		problem("DownAllWhenUnstable is %v: use up to %v, or a negative value to never down all", s.DownAllWhenUnstable, maxWait)
-	}
+	var found problems.List
+	found.Check(s.StableAfter <= maxWait, "StableAfter is %v: use up to %v, or zero to follow the size of the cluster", s.StableAfter, maxWait)
+	found.Check(s.DownAllWhenUnstable <= maxWait,
+		"DownAllWhenUnstable is %v: use up to %v, or a negative value to never down all", s.DownAllWhenUnstable, maxWait)
 	strategy := s.withDefaults().Strategy
 	switch q := strategy.(type) {
 	case StaticQuorum:
-		if q.Size < 1 {
-			problem("StaticQuorum.Size is %d: use more than half of the nodes that the cluster has when it is whole", q.Size)
-		}
+		found.Check(q.Size >= 1, "StaticQuorum.Size is %d: use more than half of the nodes that the cluster has when it is whole", q.Size)
 	case LeaseMajority:
-		if q.AcquireDelay < 0 || q.AcquireDelay > maxAcquireDelay {
-			problem("LeaseMajority.AcquireDelay is %v: use 0 to %v; 2s is usual", q.AcquireDelay, maxAcquireDelay)
-		}
-		if s.DownAllWhenUnstable < 0 {
-			problem("DownAllWhenUnstable is off and the strategy is %s: an unstable side could acquire the lease after it expires; leave it at zero", q.Name())
-		}
+		found.Check(q.AcquireDelay >= 0 && q.AcquireDelay <= maxAcquireDelay,
+			"LeaseMajority.AcquireDelay is %v: use 0 to %v; 2s is usual", q.AcquireDelay, maxAcquireDelay)
+		found.Check(s.DownAllWhenUnstable >= 0,
+			"DownAllWhenUnstable is off and the strategy is %s: an unstable side could acquire the lease after it expires; leave it at zero", q.Name())
 	}
 	role := roleOf(strategy)
-	if strings.TrimSpace(role) != role || strings.HasPrefix(role, "dc-") {
-		problem("Role %q of %s is not a role name (spaces around it, or the reserved prefix dc-)", role, strategy.Name())
-	}
-	return errors.Join(problems...)
+	found.Check(strings.TrimSpace(role) == role && !strings.HasPrefix(role, "dc-"),
+		"Role %q of %s is not a role name (spaces around it, or the reserved prefix dc-)", role, strategy.Name())
+	return errors.Join(found...)
 }
 
 // AskWithin is how long a side asks for the lease before it counts as denied, or pauses: see
@@ -106,10 +99,7 @@ func StableAfter(members int) time.Duration {
 }
 
 func (s Settings) withDefaults() Settings {
-	if s.Strategy == nil {
-		s.Strategy = KeepMajority{}
-	}
-	s.Strategy = byValue(s.Strategy)
+	s.Strategy = byValue(cmp.Or[Strategy](s.Strategy, KeepMajority{}))
 	return s
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/shard/internal/limit"
 )
 
@@ -68,12 +69,12 @@ func (p *Pool) problems(sized bool) error {
 	if p == nil {
 		return nil
 	}
-	var problems problemList
-	check := problems.check
+	var found problems.List
+	check := found.Check
 	check(p.Limit != 0 || p.LimitBytes != 0, "Pool is empty: set its Limit or LimitBytes")
 	check(p.Limit >= 0, "Pool.Limit is %d: it cannot be negative", p.Limit)
 	check(p.LimitBytes >= 0, "Pool.LimitBytes is %d: it cannot be negative", p.LimitBytes)
 	check(p.LimitBytes <= 0 || sized, "Pool.LimitBytes is %d, but without StartSized no entity reports its size", p.LimitBytes)
 	check(p.Evict <= S3FIFO, "Pool.Evict is %d: use LRU, LFU or S3FIFO", p.Evict)
-	return errors.Join(problems...)
+	return errors.Join(found...)
 }

@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
@@ -189,15 +190,6 @@ type config struct {
 	stop reflect.Type // of Type.Stop; nil if entities get no last message
 }
 
-// A problemList collects what is wrong with a declaration.
-type problemList []error
-
-func (p *problemList) check(ok bool, format string, args ...any) {
-	if !ok {
-		*p = append(*p, fmt.Errorf(format, args...))
-	}
-}
-
 // withDefaults fills in the defaults and reports all problems together.
 func (t config) withDefaults() (config, error) {
 	if t.Ring != nil {
@@ -242,17 +234,17 @@ func (t config) limited() bool { return t.Limit > 0 || t.LimitBytes > 0 }
 func (t config) recovers() bool { return t.Remember || len(t.Always) > 0 }
 
 func (t config) validate() error {
-	var problems problemList
-	check := problems.check
+	var found problems.List
+	check := found.Check
 	check(typeName.MatchString(t.Name), "Name %q: use 1 to 128 letters, digits, - _ and dots, a letter or digit first", t.Name)
 	check(t.hasStart || t.hasStartSized, "Start is nil: it makes an entity's behavior")
 	check(!t.hasStart || !t.hasStartSized, "Start and StartSized are both set: use one")
 	check(t.hasProtocol, "Protocol is nil: it names the messages that travel; see wire.NewProtocol")
 	check(t.Shards >= 1 && t.Shards <= shardid.MaxShards, "Shards is %d: use 1 to %d", t.Shards, shardid.MaxShards)
-	problems = append(problems, t.probe())
+	found = append(found, t.probe())
 	check(t.Ring == nil || t.Strategy == nil, "Strategy and Ring are both set: a coordinator has a strategy, and a ring has Ring.Assign; use one of them")
 	if t.Ring != nil {
-		problems = append(problems, t.Ring.problems())
+		found = append(found, t.Ring.problems())
 	}
 	check(t.Buffer >= 1, "Buffer is %d: use 1 or more", t.Buffer)
 	check(t.BufferBytes >= 1, "BufferBytes is %d: use 1 or more", t.BufferBytes)
@@ -262,12 +254,12 @@ func (t config) validate() error {
 	check(t.Evict <= S3FIFO, "Evict is %d: use LRU, LFU or S3FIFO", t.Evict)
 	check(t.Evict == LRU || t.limited(), "Evict is set without Limit or LimitBytes; to set the eviction policy of a pool, use Pool.Evict")
 	check(!t.stopInProtocol, "Stop is %v, which is in Protocol, so that others could send it: use a message of its own", t.stop)
-	problems = append(problems, t.Pool.problems(t.hasStartSized))
+	found = append(found, t.Pool.problems(t.hasStartSized))
 	check(!t.Remember || !t.limited(), "Remember and Limit or LimitBytes are both set: evicted entities would be forgotten; use one of them")
 	check(!t.Remember || t.Pool == nil, "Remember and Pool are both set: evicted entities would be forgotten; use one of them")
 	check(!t.Remember || t.Backoff.Min >= 0, "Backoff.Min is %s: with Remember a failing entity would restart in a busy loop; use 0 or more", t.Backoff.Min)
 	check(t.recovers() || t.RecoverRate == 0 && t.RecoverOpen == 0, "RecoverRate or RecoverOpen is set without Remember or Always")
-	problems = append(problems, t.alwaysProblems())
+	found = append(found, t.alwaysProblems())
 	check(t.RecoverRate >= 0, "RecoverRate is %d: it cannot be negative", t.RecoverRate)
 	check(t.RecoverOpen >= 0, "RecoverOpen is %d: it cannot be negative", t.RecoverOpen)
 	check(t.Backoff.Max >= t.Backoff.Min, "Backoff.Max is %s: it cannot be less than Min, %s", t.Backoff.Max, t.Backoff.Min)
@@ -282,7 +274,7 @@ func (t config) validate() error {
 	positive("DeliverWithin", t.DeliverWithin)
 	positive("Overdue", t.Overdue)
 	positive("RollOut", t.RollOut)
-	return errors.Join(problems...)
+	return errors.Join(found...)
 }
 
 // A Ring places shards without a coordinator. Each host holds a lease in the store, computes the
@@ -332,15 +324,13 @@ func (r Ring) withDefaults() *Ring {
 
 // problems of a ring with its defaults.
 func (r *Ring) problems() error {
-	var problems problemList
-	check := func(ok bool, format string, args ...any) { problems.check(ok, "Ring."+format, args...) }
-	if err := (placement.Runner{Address: troupe.Address{Host: "any"}, Weight: r.Weight}).Check(); err != nil {
-		check(false, "Weight: %w", err)
-	}
+	var found problems.List
+	check := func(ok bool, format string, args ...any) { found.Check(ok, "Ring."+format, args...) }
+	found.Wrap("Ring.Weight", placement.Runner{Address: troupe.Address{Host: "any"}, Weight: r.Weight}.Check())
 	check(len(r.Group) <= maxRingGroup, "Group has %d bytes: use at most %d", len(r.Group), maxRingGroup)
 	check(r.Lease >= minRingLease && r.Lease <= maxRingLease, "Lease is %s: use %s to %s, or none for %s", r.Lease, minRingLease, maxRingLease, defaultRingLease)
 	check(r.Poll >= minRingPoll && r.Poll <= max(r.Lease, minRingPoll), "Poll is %s: use %s to Lease (%s), or none for %s", r.Poll, minRingPoll, r.Lease, min(defaultRingPoll, r.Lease))
-	return errors.Join(problems...)
+	return errors.Join(found...)
 }
 
 // needs of a ring, that its node must have.
@@ -401,16 +391,16 @@ func (t config) alwaysProblems() error {
 	if len(t.Always) == 0 {
 		return nil
 	}
-	var problems problemList
+	var found problems.List
 	if err := t.misnamed(); err != nil {
-		problems = append(problems, fmt.Errorf("Always%w", err))
+		found.Addf("Always%w", err)
 	}
-	check := problems.check
+	check := found.Check
 	check(!t.Remember, "Always and Remember are both set: Always entities restart without a store; use two types")
 	check(!t.limited(), "Always and Limit or LimitBytes are both set: Always entities cannot be evicted; use two types")
 	check(t.Pool == nil, "Always and Pool are both set: Always entities cannot be evicted; use two types")
 	check(t.Backoff.Min >= 0, "Backoff.Min is %s: with Always a failing entity would restart in a busy loop; use 0 or more", t.Backoff.Min)
-	return errors.Join(problems...)
+	return errors.Join(found...)
 }
 
 // division names the way in which the ids are divided.

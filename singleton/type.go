@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -98,33 +99,23 @@ func (t Type[M]) withDefaults() (Type[M], error) {
 }
 
 func (t Type[M]) validate() error {
-	var problems []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			problems = append(problems, fmt.Errorf(format, args...))
-		}
-	}
+	var found problems.List
+	check := found.Check
 	check(typeName.MatchString(t.Name), "Name %q: use 1 to 128 letters, digits, - _ and dots, a letter or digit first", t.Name)
 	check(t.Start != nil || t.StartLeased != nil, "Start is nil: it makes the instance's behavior")
 	check(t.Start == nil || t.StartLeased == nil, "Start and StartLeased are both set: use one")
 	check(t.StartLeased == nil || t.Lease != nil, "StartLeased is set without Lease, so that there is no token: set Lease, or use Start")
 	check(t.Protocol != nil, "Protocol is nil: it names the messages that travel; see wire.NewProtocol")
 	check(t.LeaseTTL == 0 || t.Lease != nil, "LeaseTTL is %s without Lease: leave it out", t.LeaseTTL)
-	for _, d := range []struct {
-		name  string
-		value time.Duration
-	}{
-		{"StopWithin", t.StopWithin},
-		{"LeaseTTL", t.LeaseTTL},
-		{"Patience", t.Patience},
-		{"Retry", t.Retry},
-	} {
-		check(d.value >= 0, "%s is %s: it must be positive", d.name, d.value)
-	}
+	notNegative := func(name string, d time.Duration) { check(d >= 0, "%s is %s: it must be positive", name, d) }
+	notNegative("StopWithin", t.StopWithin)
+	notNegative("LeaseTTL", t.LeaseTTL)
+	notNegative("Patience", t.Patience)
+	notNegative("Retry", t.Retry)
 	check(t.Buffer >= 0, "Buffer is %d: it cannot be negative", t.Buffer)
 	check(t.BufferBytes >= 0, "BufferBytes is %d: it cannot be negative", t.BufferBytes)
 	check(t.Mailbox >= 0, "Mailbox is %d: it cannot be negative", t.Mailbox)
-	return errors.Join(problems...)
+	return errors.Join(found...)
 }
 
 // stops tells whether the instance ends by a message of its own.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/internal/storage/lease"
 )
 
@@ -49,16 +50,11 @@ func timing(what string, ttl, renew, try, margin time.Duration) (lease.Config, e
 		Try:    cmp.Or(try, ttl/5),
 		Margin: cmp.Or(margin, ttl/8),
 	}
-	var errs []error
-	wrong := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("%w: %s: "+format, append([]any{ErrBadArgument, what}, args...)...))
-	}
-	if t.Renew < 0 || t.Try < 0 || t.Margin < 0 {
-		wrong("Renew %v, Try %v and Margin %v must not be negative", t.Renew, t.Try, t.Margin)
-	}
-	if t.Renew+2*t.Try+t.Margin > t.TTL {
-		wrong("Renew %v + twice Try %v + Margin %v exceed TTL %v, so that one lost answer loses it: raise TTL or lower Try",
-			t.Renew, t.Try, t.Margin, t.TTL)
-	}
-	return t, errors.Join(errs...)
+	var found problems.List
+	found.Check(t.Renew >= 0 && t.Try >= 0 && t.Margin >= 0,
+		"%w: %s: Renew %v, Try %v and Margin %v must not be negative", ErrBadArgument, what, t.Renew, t.Try, t.Margin)
+	found.Check(t.Renew+2*t.Try+t.Margin <= t.TTL,
+		"%w: %s: Renew %v + twice Try %v + Margin %v exceed TTL %v, so that one lost answer loses it: raise TTL or lower Try",
+		ErrBadArgument, what, t.Renew, t.Try, t.Margin, t.TTL)
+	return t, errors.Join(found...)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/problems"
 )
 
 // Bounds of the settings.
@@ -81,12 +82,8 @@ func (c Config) withDefaults() Config {
 
 // validate reports every bad setting of a configuration with defaults.
 func (c *Config) validate() error {
-	var errs []error
-	bad := func(wrong bool, format string, args ...any) {
-		if wrong {
-			errs = append(errs, fmt.Errorf("transport: "+format, args...))
-		}
-	}
+	var errs problems.List
+	bad := func(wrong bool, format string, args ...any) { errs.Check(!wrong, "transport: "+format, args...) }
 	bad(c.Cluster == "" || len(c.Cluster) > maxCluster, "Config.Cluster %q: want 1 to %d bytes", c.Cluster, maxCluster)
 	bad(c.MaxFrame < minFrame || c.MaxFrame > maxFrame, "Config.MaxFrame %d: want %d to %d bytes", c.MaxFrame, minFrame, maxFrame)
 	bad(c.Lanes < 1 || c.Lanes > maxLanes, "Config.Lanes %d: want 1 to %d", c.Lanes, maxLanes)
@@ -99,20 +96,14 @@ func (c *Config) validate() error {
 	bad(c.Secret != "" && c.SecretFile != "", "Config.Secret and Config.SecretFile are both set: use one")
 	bad(c.Insecure && c.secured(), "Config.Insecure allows plain links, which Config.TLS or Config.Secret rules out: set one or the other")
 	bad(c.TLS != nil && c.TLS.Every < 0, "Config.TLS.Every is negative")
-	for _, d := range []struct {
-		name string
-		d    time.Duration
-	}{
-		{"DialTimeout", c.DialTimeout},
-		{"HandshakeTimeout", c.HandshakeTimeout},
-		{"WriteTimeout", c.WriteTimeout},
-		{"MinBackoff", c.MinBackoff},
-		{"MaxBackoff", c.MaxBackoff},
-		{"GiveUp", c.GiveUp},
-		{"IdleTimeout", c.IdleTimeout},
-	} {
-		bad(d.d < 0, "Config.%s %v is negative", d.name, d.d)
-	}
+	notNegative := func(name string, d time.Duration) { bad(d < 0, "Config.%s %v is negative", name, d) }
+	notNegative("DialTimeout", c.DialTimeout)
+	notNegative("HandshakeTimeout", c.HandshakeTimeout)
+	notNegative("WriteTimeout", c.WriteTimeout)
+	notNegative("MinBackoff", c.MinBackoff)
+	notNegative("MaxBackoff", c.MaxBackoff)
+	notNegative("GiveUp", c.GiveUp)
+	notNegative("IdleTimeout", c.IdleTimeout)
 	errs = append(errs, normalise("Listen", &c.Listen))
 	if !c.Advertise.IsZero() {
 		errs = append(errs, normalise("Advertise", &c.Advertise))

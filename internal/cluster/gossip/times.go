@@ -3,8 +3,9 @@ package gossip
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/problems"
 )
 
 // Times are the protocol's settings in time; zero means the default beside
@@ -85,35 +86,25 @@ func (t Times) WithDefaults() Times {
 func (t Times) Validate() error {
 	isolation := t.Isolation // its default fits everybody who did not ask
 	t = t.WithDefaults()
-	var problems []error
-	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
+	var found problems.List
 	for _, s := range append(t.settings(), setting{name: "GiveUp", value: &t.GiveUp}) {
-		if *s.value < 0 {
-			problem("%s is %v: use a positive time, or none for the default", s.name, *s.value)
-		}
+		found.Check(*s.value >= 0, "%s is %v: use a positive time, or none for the default", s.name, *s.value)
 	}
 	for _, s := range t.settings() {
 		if s.periodic && *s.value >= 0 && *s.value < leastPeriod {
-			problem("%s is %v: use at least %v", s.name, *s.value, leastPeriod)
+			found.Addf("%s is %v: use at least %v", s.name, *s.value, leastPeriod)
 		}
 	}
-	if t.AcceptablePause < t.Heartbeat {
-		problem("AcceptablePause %v is less than Heartbeat %v: one heartbeat that is lost would be reason for suspicion", t.AcceptablePause, t.Heartbeat)
-	}
-	if t.Isolation < leastIsolation && t.Isolation >= 0 {
-		problem("Isolation is %v: use at least %v", t.Isolation, leastIsolation)
-	}
-	if isolation > t.AcceptablePause {
-		problem("Isolation %v is more than AcceptablePause %v: silence would be noticed before a crash", isolation, t.AcceptablePause)
-	}
-	if t.SeedTimeout < t.JoinRetry {
-		problem("SeedTimeout %v is less than JoinRetry %v: no seed would be asked twice", t.SeedTimeout, t.JoinRetry)
-	}
-	if t.JoinTimeout < t.JoinRetry {
-		problem("JoinTimeout %v is less than JoinRetry %v: no join would be sent twice", t.JoinTimeout, t.JoinRetry)
-	}
-	if t.GiveUp > 0 && t.GiveUp < t.SeedTimeout {
-		problem("GiveUp %v is less than SeedTimeout %v: the first seed would stop before it may bootstrap a cluster", t.GiveUp, t.SeedTimeout)
-	}
-	return errors.Join(problems...)
+	found.Check(t.AcceptablePause >= t.Heartbeat,
+		"AcceptablePause %v is less than Heartbeat %v: one heartbeat that is lost would be reason for suspicion", t.AcceptablePause, t.Heartbeat)
+	found.Check(t.Isolation >= leastIsolation || t.Isolation < 0, "Isolation is %v: use at least %v", t.Isolation, leastIsolation)
+	found.Check(isolation <= t.AcceptablePause,
+		"Isolation %v is more than AcceptablePause %v: silence would be noticed before a crash", isolation, t.AcceptablePause)
+	found.Check(t.SeedTimeout >= t.JoinRetry,
+		"SeedTimeout %v is less than JoinRetry %v: no seed would be asked twice", t.SeedTimeout, t.JoinRetry)
+	found.Check(t.JoinTimeout >= t.JoinRetry,
+		"JoinTimeout %v is less than JoinRetry %v: no join would be sent twice", t.JoinTimeout, t.JoinRetry)
+	found.Check(t.GiveUp <= 0 || t.GiveUp >= t.SeedTimeout,
+		"GiveUp %v is less than SeedTimeout %v: the first seed would stop before it may bootstrap a cluster", t.GiveUp, t.SeedTimeout)
+	return errors.Join(found...)
 }
