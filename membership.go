@@ -82,7 +82,7 @@ func (h membersReceiver) Receive(from member.ID, _ transport.Lane, payload []byt
 // deliverMembership takes a message that has passed the admission gate.
 func (n *Node) deliverMembership(in gossip.Received) {
 	if _, join := in.Msg.(gossip.Join); join && n.failover.Delays(in.From) {
-		n.offer(gossip.Early{Joiner: in.From})
+		n.offer(gossip.Early{})
 		return
 	}
 	n.offer(in)
@@ -195,12 +195,7 @@ type Downing = membership.Downing
 // many members may crash at the same time.
 func (n *Node) WhatIf() sbr.Outlook {
 	v := n.View()
-	var own []Member
-	for _, m := range v.Members {
-		if m.DataCenter == v.DataCenter {
-			own = append(own, m)
-		}
-	}
+	own := member.Select(v.Members, func(m Member) bool { return m.DataCenter == v.DataCenter })
 	return sbr.WhatIf(n.cfg.Downing.Strategy, own)
 }
 

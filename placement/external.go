@@ -54,13 +54,6 @@ func (e External) homewards(s State, inProgress []string) []string {
 	return moves
 }
 
-func (e External) otherwise() Strategy {
-	if e.Otherwise == nil {
-		return LeastShards{}
-	}
-	return e.Otherwise
-}
-
 // home is the region at the address that was set for the shard, if it can take it.
 func (s State) home(shard string) (region member.ID, ok bool) {
 	address, ok := s.Homes[shard]
@@ -71,7 +64,7 @@ func (s State) home(shard string) (region member.ID, ok bool) {
 		if r.ID.Address != address {
 			continue
 		}
-		if m, ok := s.member(r.ID); ok && !going(m.Status) {
+		if m, ok := member.Find(s.Members, r.ID); ok && !going(m.Status) {
 			return r.ID, true
 		}
 	}
@@ -90,3 +83,5 @@ func (s State) withoutHomes() State {
 	s.Regions = regions
 	return s
 }
+
+func (e External) otherwise() Strategy { return cmp.Or[Strategy](e.Otherwise, LeastShards{}) }

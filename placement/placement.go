@@ -6,11 +6,7 @@
 // strategies and assigners.
 package placement
 
-import (
-	"slices"
-
-	"github.com/troupe-go/troupe/internal/basics/member"
-)
+import "github.com/troupe-go/troupe/internal/basics/member"
 
 // A Region is one node's part in an entity type: a place that can host shards.
 type Region struct {
@@ -48,13 +44,4 @@ type Strategy interface {
 	Allocate(s State, shard string) (region member.ID, ok bool)
 	// Rebalance returns distinct shards to hand off and allocate again, none of them in inProgress.
 	Rebalance(s State, inProgress []string) []string
-}
-
-// member finds the entry of a region's node, exactly this incarnation.
-func (s State) member(id member.ID) (member.Member, bool) {
-	i, ok := slices.BinarySearchFunc(s.Members, id, func(m member.Member, id member.ID) int { return m.ID.Compare(id) })
-	if !ok {
-		return member.Member{}, false
-	}
-	return s.Members[i], true
 }

@@ -23,7 +23,7 @@ func (s State) candidates() iter.Seq[candidate] {
 	return func(yield func(candidate) bool) {
 		var version Version // of the one before: most have the same
 		for _, r := range s.Regions {
-			m, ok := s.member(r.ID)
+			m, ok := member.Find(s.Members, r.ID)
 			if !ok {
 				continue
 			}
@@ -122,7 +122,7 @@ func (s State) Describe() string {
 		fmt.Fprintf(&b, "%s: %s, version %q, %d shards\n", c.ID, c.status, c.version, len(c.Shards))
 	}
 	for _, r := range s.Regions {
-		if _, ok := s.member(r.ID); !ok {
+		if _, ok := member.Find(s.Members, r.ID); !ok {
 			fmt.Fprintf(&b, "%s: not a member, passed over\n", r.ID)
 		}
 	}

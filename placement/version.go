@@ -3,6 +3,7 @@ package placement
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -69,10 +70,8 @@ func number(s string) (int, bool) {
 
 // Compare is negative when v is older than o, positive when it is newer.
 func (v Version) Compare(o Version) int {
-	for i, n := range v.numbers {
-		if c := cmp.Compare(n, o.numbers[i]); c != 0 {
-			return c
-		}
+	if c := slices.Compare(v.numbers[:], o.numbers[:]); c != 0 {
+		return c
 	}
 	switch {
 	case v.rest == o.rest:

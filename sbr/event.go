@@ -168,10 +168,7 @@ func accusations(accused []member.ID, observations []member.Observation) string 
 	var observers []string // of each
 	for _, id := range accused {
 		o := by(id, observations)
-		i := len(observers) - 1
-		for i >= 0 && observers[i] != o {
-			i--
-		}
+		i := slices.Index(observers, o)
 		if i < 0 {
 			subjects, observers = append(subjects, nil), append(observers, o)
 			i = len(observers) - 1

@@ -55,15 +55,7 @@ func (s *sides) withoutDoubt() *sides {
 }
 
 // downable are the members that a decision may down, in order.
-func (s *sides) downable() []member.ID {
-	var ids []member.ID
-	for _, m := range s.Members {
-		if downable(m) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
-}
+func (s *sides) downable() []member.ID { return member.SelectIDs(s.Members, downable) }
 
 // downable tells whether a decision may down m: it is not on its way out.
 func downable(m member.Member) bool { return m.Status != member.Down && m.Status != member.Exiting }
@@ -114,7 +106,7 @@ func (s *sides) count(e electorate) (here, there int) {
 func (s *sides) isUnreachable(id member.ID) bool { return contains(s.Unreachable, id) }
 
 func (s *sides) isMember(id member.ID) bool {
-	_, ok := slices.BinarySearchFunc(s.Members, id, func(m member.Member, id member.ID) int { return m.ID.Compare(id) })
+	_, ok := member.Find(s.Members, id)
 	return ok
 }
 

@@ -1,9 +1,6 @@
 package member
 
-import (
-	"slices"
-	"sort"
-)
+import "slices"
 
 // An Observation says that Observer holds Subject for unreachable.
 type Observation struct {
@@ -30,13 +27,7 @@ type View struct {
 }
 
 // Member finds the member with exactly this identity.
-func (v *View) Member(id ID) (Member, bool) {
-	i, ok := sort.Find(len(v.Members), func(i int) int { return id.Compare(v.Members[i].ID) }) // copies no members, which are large
-	if !ok {
-		return Member{}, false
-	}
-	return v.Members[i], true
-}
+func (v *View) Member(id ID) (Member, bool) { return Find(v.Members, id) }
 
 // At finds the member at an address, whatever its incarnation.
 func (v *View) At(a Address) (Member, bool) {

@@ -25,13 +25,9 @@ func (m *Machine) acquaint() {
 	if 3*(len(m.beats.met)+1) >= 2*len(m.state.Members) {
 		return
 	}
-	var strangers []member.ID
-	for i := range m.state.Members {
-		other := &m.state.Members[i]
-		if other.ID != m.cfg.Self && other.DataCenter == m.cfg.DataCenter && !going(other.Status) && !m.beats.met.has(other.ID) {
-			strangers = append(strangers, other.ID)
-		}
-	}
+	strangers := member.SelectIDs(m.state.Members, func(other member.Member) bool {
+		return other.ID != m.cfg.Self && other.DataCenter == m.cfg.DataCenter && !going(other.Status) && !m.beats.met.has(other.ID)
+	})
 	m.cfg.Rand.Shuffle(len(strangers), func(i, j int) { strangers[i], strangers[j] = strangers[j], strangers[i] })
 	for _, to := range strangers[:min(introductions, len(strangers))] {
 		m.send(to, Heartbeat{m.beats.seq})

@@ -12,7 +12,7 @@ import (
 type Summary struct {
 	Perspective
 	leader      member.ID
-	roleLeaders []RoleLeaderChanged // by role
+	roleLeaders map[string]member.ID // by role
 	unreachable []member.ID
 	centers     []string // that are unreachable
 	blocking    []member.ID
@@ -29,6 +29,7 @@ func Summarize(p Perspective) Summary {
 	s := Summary{
 		Perspective: p,
 		leader:      p.leader(byAnyone, ""),
+		roleLeaders: map[string]member.ID{},
 		unreachable: p.unreachable(byLiving),
 		centers:     p.UnreachableDataCenters(),
 		blocking:    p.blocking(byLiving, nil),
@@ -39,7 +40,7 @@ func Summarize(p Perspective) Summary {
 		crashed:      p.crashed(),
 	}
 	for _, role := range p.roles() {
-		s.roleLeaders = append(s.roleLeaders, RoleLeaderChanged{role, p.leader(byAnyone, role)})
+		s.roleLeaders[role] = p.leader(byAnyone, role)
 	}
 	return s
 }
@@ -141,17 +142,9 @@ func (s Summary) leaderEvents(old Summary) []Event {
 	roles := slices.Concat(s.roles(), old.roles())
 	sorting.Ascending(roles)
 	for _, role := range slices.Compact(roles) {
-		if now := s.roleLeader(role); now != old.roleLeader(role) {
+		if now := s.roleLeaders[role]; now != old.roleLeaders[role] {
 			events = append(events, RoleLeaderChanged{role, now})
 		}
 	}
 	return events
-}
-
-func (s Summary) roleLeader(role string) member.ID {
-	i := slices.IndexFunc(s.roleLeaders, func(l RoleLeaderChanged) bool { return l.Role == role })
-	if i < 0 {
-		return member.ID{}
-	}
-	return s.roleLeaders[i].Leader
 }

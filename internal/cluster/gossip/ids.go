@@ -10,10 +10,7 @@ import (
 // ids is a set of nodes: sorted, without repeats, never changed in place.
 type ids []member.ID
 
-func (s ids) has(id member.ID) bool {
-	_, ok := search(s, id, nodeOfID)
-	return ok
-}
+func (s ids) has(id member.ID) bool { return member.Set(s).Has(id) }
 
 func (s ids) with(id member.ID) ids {
 	i, ok := search(s, id, nodeOfID)

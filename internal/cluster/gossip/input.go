@@ -108,7 +108,7 @@ type (
 
 	// Early is a join that is not looked at, because votes on whether the member at
 	// the joiner's address has crashed are still coming in. It asks again.
-	Early struct{ Joiner member.ID }
+	Early struct{}
 
 	// LinkBroke tells that this node's link to a peer, once made, ended as it
 	// does when a process dies: closed or reset without a goodbye, and not by

@@ -113,16 +113,11 @@ func (m *Machine) comingUp(p Perspective) []member.Member {
 // each role too, and the cluster is not about to stop. Members of all statuses
 // count.
 func (m *Machine) enough(p Perspective) bool {
-	if len(p.Members) < max(m.cfg.MinMembers, p.Quorum) || m.shuttingDown() {
+	if len(p.Members) < max(m.cfg.MinMembers, p.Quorum) || m.ShuttingDown() {
 		return false
 	}
 	for role, required := range m.cfg.MinRoleMembers { // any order: all must be met
-		for _, other := range p.Members {
-			if other.HasRole(role) {
-				required--
-			}
-		}
-		if required > 0 {
+		if p.countRole(role) < required {
 			return false
 		}
 	}

@@ -196,14 +196,14 @@ func (m *Machine) endDown() {
 
 // prepareShutdown announces the end of the whole cluster.
 func (m *Machine) prepareShutdown() {
-	if m.phase == joined && !m.shuttingDown() {
+	if m.phase == joined && !m.ShuttingDown() {
 		m.prepare(func(member.Member) bool { return true })
 	}
 }
 
 // joinShutdown lets this node take part when it came up only afterwards.
 func (m *Machine) joinShutdown() {
-	if m.shuttingDown() {
+	if m.ShuttingDown() {
 		m.prepare(func(o member.Member) bool { return o.ID == m.cfg.Self })
 	}
 }
@@ -220,11 +220,4 @@ func (m *Machine) prepare(which func(member.Member) bool) {
 		m.change(m.state.Update(changed...))
 		m.gossipOnce()
 	}
-}
-
-// shuttingDown tells whether the whole cluster is about to stop.
-func (m *Machine) shuttingDown() bool {
-	return slices.ContainsFunc(m.state.Members, func(o member.Member) bool {
-		return o.Status == member.PreparingForShutdown || o.Status == member.ReadyForShutdown
-	})
 }

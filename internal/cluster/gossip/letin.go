@@ -55,7 +55,7 @@ func (m *Machine) checked(from member.ID, theirs []Setting) InitJoinAck {
 
 // ack tells of the cluster that this node is a member of.
 func (m *Machine) ack(settings []Setting) InitJoinAck {
-	return InitJoinAck{Cluster: m.cfg.Cluster, ID: m.state.ID, Stage: m.state.stage(), Settings: settings, Closing: m.shuttingDown(), Release: m.cfg.Release}
+	return InitJoinAck{Cluster: m.cfg.Cluster, ID: m.state.ID, Stage: m.state.stage(), Settings: settings, Closing: m.ShuttingDown(), Release: m.cfg.Release}
 }
 
 // letIn adds a joiner to the cluster.
@@ -76,7 +76,7 @@ func (m *Machine) letIn(from member.ID, msg Join) {
 	case m.phase != joined:
 		m.ignore(from, NotMember, "join")
 		return
-	case !m.admits(from), m.shuttingDown():
+	case !m.admits(from), m.ShuttingDown():
 		m.ignore(from, Departing, "join")
 		return
 	case msg.ID != 0 && msg.ID != m.state.ID:

@@ -166,13 +166,6 @@ func (p Perspective) Reaches(from, to member.ID) bool {
 	return p.Has(to) && p.Table.Status(from, to) == Reachable
 }
 
-// Unreachable lists, in order, the members of the own data center but self
-// that a member of it cannot reach, one that is not Down, nor Exiting and lost.
-func (p Perspective) Unreachable() []member.ID {
-	_, bad := p.suspects()
-	return p.unreachable(bad)
-}
-
 // lost tells whether a member that stays cannot reach a node.
 func (p Perspective) lost(id member.ID) bool {
 	return slices.ContainsFunc(p.Table.rows, func(r row) bool {
@@ -221,12 +214,7 @@ func (p Perspective) Youngest() member.ID {
 
 // oldest lists the n oldest members of a data center, oldest first.
 func (p Perspective) oldest(dc string, n int) []member.Member {
-	var all []member.Member
-	for _, m := range p.Members {
-		if m.DataCenter == dc {
-			all = append(all, m)
-		}
-	}
+	all := member.Select(p.Members, func(m member.Member) bool { return m.DataCenter == dc })
 	sorting.Func(all, member.Member.CompareAge)
 	return all[:min(n, len(all))]
 }
@@ -265,4 +253,9 @@ func (p Perspective) roles() []string {
 	}
 	sorting.Ascending(names)
 	return slices.Compact(names)
+}
+
+// countRole returns the number of members with a role.
+func (p Perspective) countRole(role string) int {
+	return len(member.SelectIDs(p.Members, func(m member.Member) bool { return m.HasRole(role) }))
 }

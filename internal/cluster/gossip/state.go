@@ -43,13 +43,7 @@ func (s *State) stage() Stage {
 }
 
 // Member finds a member by identity.
-func (s *State) Member(id member.ID) (member.Member, bool) {
-	i, ok := s.find(id)
-	if !ok {
-		return member.Member{}, false
-	}
-	return s.Members[i], true
-}
+func (s *State) Member(id member.ID) (member.Member, bool) { return member.Find(s.Members, id) }
 
 func (s *State) find(id member.ID) (int, bool) {
 	return search(s.Members, id, nodeOfMember)

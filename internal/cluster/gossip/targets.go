@@ -40,12 +40,7 @@ func (p Perspective) validTarget(id member.ID) bool {
 func (p Perspective) Targets(local, differ bool, others []string, n int) []member.ID {
 	if !local && p.amongOldest(n) {
 		for _, dc := range others {
-			var there []member.ID
-			for _, m := range p.oldest(dc, n) {
-				if p.validTarget(m.ID) {
-					there = append(there, m.ID)
-				}
-			}
+			there := member.SelectIDs(p.oldest(dc, n), func(m member.Member) bool { return p.validTarget(m.ID) })
 			if len(there) > 0 {
 				return there
 			}
@@ -98,13 +93,8 @@ func (p Perspective) ExitingTargets(exiting []member.ID) []member.ID {
 	var targets []member.ID
 	byAge := p.oldest(p.DataCenter, len(p.Members))
 	for _, role := range slices.Compact(append([]string{""}, roles...)) {
-		found := 0
-		for _, m := range byAge {
-			if found < 2 && m.HasRole(role) {
-				targets = append(targets, m.ID)
-				found++
-			}
-		}
+		withRole := member.SelectIDs(byAge, func(m member.Member) bool { return m.HasRole(role) })
+		targets = append(targets, withRole[:min(2, len(withRole))]...)
 	}
 	return setOf(targets)
 }

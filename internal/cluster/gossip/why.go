@@ -100,7 +100,7 @@ func (m *Machine) comesUp() []member.Wait {
 	w := member.Wait{What: member.WaitJoin}
 	s := m.summary()
 	switch missing := m.missing(s.Perspective); {
-	case m.shuttingDown():
+	case m.ShuttingDown():
 		w.Why, w.Act = "no member becomes Up while the whole cluster shuts down", "restart the whole cluster"
 	case len(missing) > 0:
 		w.Why, w.Act = strings.Join(missing, "; "), "start more nodes"
@@ -130,13 +130,7 @@ func (m *Machine) missing(p Perspective) []string {
 		missing = append(missing, fmt.Sprintf("MinMembers is %d, and there are %d", m.cfg.MinMembers, n))
 	}
 	for role, required := range m.cfg.MinRoleMembers { // any order: what is found is sorted
-		n := 0
-		for _, other := range p.Members {
-			if other.HasRole(role) {
-				n++
-			}
-		}
-		if n < required {
+		if n := p.countRole(role); n < required {
 			missing = append(missing, fmt.Sprintf("role %s needs %d members, and there are %d", role, required, n))
 		}
 	}
@@ -145,4 +139,4 @@ func (m *Machine) missing(p Perspective) []string {
 }
 
 // ShuttingDown tells whether the whole cluster is about to stop.
-func (m *Machine) ShuttingDown() bool { return m.shuttingDown() }
+func (m *Machine) ShuttingDown() bool { return member.ShuttingDown(m.state.Members) }

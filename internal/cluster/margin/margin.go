@@ -109,23 +109,18 @@ func (w *Watch) Settle(now time.Time) (over []Departure) {
 func (w *Watch) Gone() []Departure { return w.gone }
 
 // Since is when the margin of a removed member began; zero for others.
-func (w *Watch) Since(id member.ID) time.Time {
-	for _, d := range w.gone {
-		if d.ID == id {
-			return d.Since
-		}
-	}
-	return time.Time{}
-}
+func (w *Watch) Since(id member.ID) time.Time { return w.departure(id).Since }
 
 // Until is when the margin of a removed member ends; zero for others.
-func (w *Watch) Until(id member.ID) time.Time {
+func (w *Watch) Until(id member.ID) time.Time { return w.departure(id).Until }
+
+func (w *Watch) departure(id member.ID) Departure {
 	for _, d := range w.gone {
 		if d.ID == id {
-			return d.Until
+			return d
 		}
 	}
-	return time.Time{}
+	return Departure{}
 }
 
 // BlindUntil is when this node has watched for long enough to know of everybody

@@ -64,16 +64,6 @@ func (c *Core) ListenerWaits() []member.Wait {
 	}}
 }
 
-// joining is who asks to be let in by an input.
-func joining(in gossip.Input) (member.ID, bool) {
-	r, ok := in.(gossip.Received)
-	if !ok {
-		return member.ID{}, false
-	}
-	_, ok = r.Msg.(gossip.Join)
-	return r.From, ok
-}
-
 // undecided tells whether it is too early for somebody to join. A process that a
 // supervisor starts again at once would drive out its predecessor before votes
 // are in that this one has crashed, and without them nobody may take over from

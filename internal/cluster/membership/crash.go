@@ -109,11 +109,7 @@ func (k *crashes) step(now time.Time, v *member.View, in gossip.Input, quiet boo
 func (k *crashes) forget(now time.Time, v *member.View) {
 	if k.forgotten != v {
 		k.forgetSuspects(v)
-		k.votes = slices.DeleteFunc(k.votes, func(o vote) bool {
-			_, suspect := v.Member(o.suspect)
-			_, voter := v.Member(o.by)
-			return !suspect || !voter
-		})
+		k.votes = slices.DeleteFunc(k.votes, func(o vote) bool { return member.Absent(v, o.suspect) || member.Absent(v, o.by) })
 		k.forgotten = v
 	}
 	k.doubts = slices.DeleteFunc(k.doubts, func(d doubt) bool { return !now.Before(d.until) })

@@ -99,8 +99,9 @@ func (c *Core) Step(now time.Time, in gossip.Input) Output {
 		}
 	}
 	c.crashes.step(now, v, in, c.machine.Quiet(now))
-	if join, ok := joining(in); ok && c.crashes.undecided(now, v, join) {
-		in = gossip.Early{Joiner: join}
+	received, _ := in.(gossip.Received)
+	if _, joins := received.Msg.(gossip.Join); joins && c.crashes.undecided(now, v, received.From) {
+		in = gossip.Early{}
 	}
 	c.step(now, in, &out)
 	c.confirmCrashes(now, in, &out)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -137,10 +138,7 @@ func (h *history) lookAtBlames(now time.Time, observations []member.Observation)
 	h.observations = observations
 	blames := make(map[member.Observation]time.Time, len(observations))
 	for _, o := range observations {
-		blames[o] = now
-		if since, ok := h.blames[o]; ok {
-			blames[o] = since
-		}
+		blames[o] = cmp.Or(h.blames[o], now)
 	}
 	h.blames = blames
 }
@@ -229,23 +227,16 @@ func votesIn(n int) string {
 
 // blocks tells why a member holds up convergence.
 func (h *history) blocks(v *member.View, id member.ID) string {
-	why := ""
+	var observers []string
 	for _, o := range v.Observations {
 		if o.Subject == id {
-			why = join(why, fmt.Sprintf("%v since %s", o.Observer.Address, clock(h.blames[o])))
+			observers = append(observers, fmt.Sprintf("%v since %s", o.Observer.Address, clock(h.blames[o])))
 		}
 	}
-	if why != "" {
-		return "is unreachable for " + why
+	if len(observers) > 0 {
+		return "is unreachable for " + strings.Join(observers, ", ")
 	}
 	return "has not seen this version yet"
-}
-
-func join(a, b string) string {
-	if a == "" {
-		return b
-	}
-	return a + ", " + b
 }
 
 // departures are the members that are on their way out.

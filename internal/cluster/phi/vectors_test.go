@@ -298,8 +298,8 @@ func checkWatch(t *testing.T, in struct {
 		case "heartbeat_response":
 			w.Response(node, now)
 		case "detector_unavailable":
-			if at, ok := w.detectors.find(node); ok {
-				w.detectors.entries[at].detector.last = now.Add(-time.Hour)
+			if at, ok := w.find(node); ok {
+				w.entries[at].detector.last = now.Add(-time.Hour)
 			}
 		default:
 			t.Fatalf("unknown op %q", op.Op)
@@ -310,7 +310,7 @@ func checkWatch(t *testing.T, in struct {
 		}
 	}
 	var monitoring []member.ID
-	for _, e := range w.detectors.entries {
+	for _, e := range w.entries {
 		monitoring = append(monitoring, e.peer)
 	}
 	if got := in.Nodes.names(monitoring); !slices.Equal(got, want.Monitoring) {

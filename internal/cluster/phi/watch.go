@@ -15,14 +15,14 @@ import (
 type Watch struct {
 	self      member.ID
 	ring      *Ring
-	detectors *Registry
+	*Registry            // the detectors of the watched nodes
 	neighbors member.Set // ring.Receivers(self), in order
 	silent    member.Set // former neighbours under suspicion, in order
 }
 
 // NewWatch starts with a ring of self alone.
 func NewWatch(self member.ID, monitoredBy int, s Settings) *Watch {
-	return &Watch{self: self, ring: NewRing(monitoredBy, []member.ID{self}, nil), detectors: NewRegistry(s)}
+	return &Watch{self: self, ring: NewRing(monitoredBy, []member.ID{self}, nil), Registry: NewRegistry(s)}
 }
 
 // Init sets the ring to these nodes and self.
@@ -47,7 +47,7 @@ func (w *Watch) Remove(node member.ID, now time.Time) {
 	if w.ring.Remove(node) {
 		w.turn(now)
 	}
-	w.Forget(node)
+	w.Registry.Remove(node)
 	w.silent.Remove(node)
 }
 
@@ -67,8 +67,8 @@ func (w *Watch) turn(now time.Time) {
 		if w.neighbors.Has(node) {
 			continue
 		}
-		if w.detectors.Available(node, now) {
-			w.detectors.Remove(node)
+		if w.Available(node, now) {
+			w.Registry.Remove(node)
 		} else {
 			w.silent.Add(node)
 		}
@@ -96,39 +96,16 @@ func (w *Watch) Response(from member.ID, now time.Time) {
 	if !w.Active(from) {
 		return
 	}
-	w.detectors.Heartbeat(from, now)
+	w.Heartbeat(from, now)
 	if wasSilent := w.silent.Remove(from); wasSilent && !w.neighbors.Has(from) {
-		w.detectors.Remove(from)
+		w.Registry.Remove(from)
 	}
 }
 
 // Expect starts the clock of a receiver that has not answered at all yet, so
 // that one that never does comes under suspicion too.
 func (w *Watch) Expect(node member.ID, now time.Time) {
-	if w.Active(node) && !w.detectors.Monitoring(node) {
-		w.detectors.Heartbeat(node, now)
+	if w.Active(node) && !w.Monitoring(node) {
+		w.Heartbeat(node, now)
 	}
 }
-
-// Forget drops the history of a node, whose place in the ring stays.
-func (w *Watch) Forget(node member.ID) { w.detectors.Remove(node) }
-
-// Monitoring tells whether the node's clock runs.
-func (w *Watch) Monitoring(node member.ID) bool { return w.detectors.Monitoring(node) }
-
-// Available tells whether the node is above suspicion; those that this node
-// does not watch are.
-func (w *Watch) Available(node member.ID, now time.Time) bool {
-	return w.detectors.Available(node, now)
-}
-
-// Unavailable lists those under suspicion, in order.
-func (w *Watch) Unavailable(now time.Time) []member.ID { return w.detectors.Unavailable(now) }
-
-// Silent lists those that have not answered for longer than a limit, in order.
-func (w *Watch) Silent(now time.Time, limit time.Duration) []member.ID {
-	return w.detectors.Silent(now, limit)
-}
-
-// Phi is the suspicion level of a node; 0 for one that is not watched.
-func (w *Watch) Phi(node member.ID, now time.Time) float64 { return w.detectors.Phi(node, now) }

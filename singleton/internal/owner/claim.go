@@ -71,18 +71,11 @@ func (c *Core) abandon() {
 // members that have not granted the claim, downed ones until they are removed, and
 // removed ones until their margin has passed.
 func (c *Core) missing(now time.Time) []member.ID {
-	var ids []member.ID
-	add := func(m member.Member) {
-		if m.ID != c.self && c.mayHost(m) && !c.claim.granted[m.ID] {
-			ids = append(ids, m.ID)
-		}
-	}
-	for _, m := range c.view.Members {
-		add(m)
-	}
+	awaited := func(m member.Member) bool { return m.ID != c.self && c.mayHost(m) && !c.claim.granted[m.ID] }
+	ids := member.SelectIDs(c.view.Members, awaited)
 	for _, d := range c.gone.Gone() {
-		if now.Before(d.Until) {
-			add(d.Member)
+		if now.Before(d.Until) && awaited(d.Member) {
+			ids = append(ids, d.Member.ID)
 		}
 	}
 	return ids

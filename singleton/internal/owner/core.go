@@ -93,10 +93,7 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 // and that this node has it.
 func (c *Core) greet(now time.Time, before *member.View) {
 	_, in := c.view.SelfMember()
-	var known bool
-	if before != nil {
-		_, known = before.SelfMember()
-	}
+	known := before != nil && !member.Absent(before, before.Self)
 	for _, m := range c.view.Members {
 		if m.DataCenter != c.view.DataCenter {
 			continue
@@ -105,10 +102,7 @@ func (c *Core) greet(now time.Time, before *member.View) {
 			c.say(m.ID, Hello{c.set.Agree})
 			continue
 		}
-		if before == nil {
-			continue
-		}
-		if _, old := before.Member(m.ID); !old {
+		if before != nil && member.Absent(before, m.ID) {
 			c.tellOwner(m.ID)
 			if t := c.tenure; t != nil && t.stage == closing { // somebody else may have told it
 				t.unmarked, t.askAt = append(t.unmarked, m.ID), now
@@ -121,9 +115,7 @@ func (c *Core) received(now time.Time, from member.ID, m Message) {
 	if !c.lives(from) {
 		return // it asks again, or its view is not ours any more
 	}
-	if c.absent[from] {
-		delete(c.absent, from)
-	}
+	delete(c.absent, from)
 	c.heard[from] = true
 	switch m := m.(type) {
 	case Hello:
@@ -175,8 +167,7 @@ func (c *Core) isRight() bool {
 
 // goes tells whether this node is on its way out.
 func (c *Core) goes() bool {
-	self, ok := c.view.SelfMember()
-	return c.leaving || ok && (self.Status == member.Leaving || self.Status == member.Exiting)
+	return c.leaving || member.Leaves(c.view, c.view.Self)
 }
 
 func (c *Core) do(a Action)  { c.out.Do = append(c.out.Do, a) }

@@ -14,12 +14,7 @@ import (
 // name and address: a node that comes takes over only what is its own, one that
 // goes gives away only that, and one that restarts gets it back.
 func (c *Core) ranked() []member.Member {
-	var able []member.Member
-	for _, m := range c.view.Members {
-		if m.Status == member.Up && c.mayHost(m) {
-			able = append(able, m)
-		}
-	}
+	able := member.Select(c.view.Members, func(m member.Member) bool { return m.Status == member.Up && c.mayHost(m) })
 	sorting.Func(able, func(a, b member.Member) int {
 		if !c.set.Spread {
 			return a.CompareAge(b)

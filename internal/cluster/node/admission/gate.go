@@ -115,7 +115,4 @@ func (g *Gate) locked(f func()) {
 
 func (g *Gate) joined() bool { return g.isMember(g.env.Self) }
 
-func (g *Gate) isMember(id member.ID) bool {
-	_, is := g.env.View().Member(id)
-	return is
-}
+func (g *Gate) isMember(id member.ID) bool { return !member.Absent(g.env.View(), id) }

@@ -106,11 +106,7 @@ func (g *Gate) othersFor(joiner member.ID) (others []member.ID) {
 	if g.cfg.Store != nil {
 		return nil
 	}
-	for _, m := range g.env.View().Members {
-		if m.ID != g.env.Self && m.Status != member.Down {
-			others = append(others, m.ID)
-		}
-	}
+	others = member.SelectIDs(g.env.View().Members, func(m member.Member) bool { return m.ID != g.env.Self && m.Status != member.Down })
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if time.Since(g.arrival.at) > 2*requestTimeout {

@@ -30,6 +30,7 @@ type Mux struct {
 // New returns a Mux with the lanes and limits of cfg. Close stops its goroutine.
 func New(env *node.Env, guard *pause.Guard, cfg transport.Config) *Mux {
 	n := &Mux{Env: env, pause: guard, lanes: cfg.Lanes, maxFrame: cfg.MaxFrame, queue: cfg.Queue}
+	n.ports.table.Store(&map[uint32]*Port{})
 	n.loopback = newLoopback(n)
 	go n.loopback.run()
 	return n
@@ -97,21 +98,14 @@ type ports struct {
 }
 
 func (ps *ports) find(number uint32) (*Port, bool) {
-	t := ps.table.Load()
-	if t == nil {
-		return nil, false
-	}
-	p, ok := (*t)[number]
+	p, ok := (*ps.table.Load())[number]
 	return p, ok
 }
 
 func (ps *ports) update(change func(map[uint32]*Port) error) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	next := map[uint32]*Port{}
-	if t := ps.table.Load(); t != nil {
-		next = maps.Clone(*t)
-	}
+	next := maps.Clone(*ps.table.Load())
 	if err := change(next); err != nil {
 		return err
 	}

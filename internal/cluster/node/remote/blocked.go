@@ -29,9 +29,6 @@ func (n *Service) ReportBusy(name string, since time.Time) {
 	if _, known := b.since[name]; !known {
 		n.Log.Warn("handler is blocked", slog.String("actor", name), slog.Duration("for", time.Since(since)))
 	}
-	if b.since == nil {
-		b.since = map[string]time.Time{}
-	}
 	b.since[name] = since
 }
 

@@ -177,9 +177,6 @@ func (n *Service) rejectLater(peer member.ID) {
 	if r.timers[peer] {
 		return
 	}
-	if r.timers == nil {
-		r.timers = map[member.ID]bool{}
-	}
 	r.timers[peer] = true
 	time.AfterFunc(redeliveryTimeout, func() {
 		r.mu.Lock()

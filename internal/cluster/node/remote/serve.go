@@ -153,21 +153,14 @@ type served struct {
 func (s *served) set(name string, deliver receiver) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := map[string]receiver{}
-	if t := s.by.Load(); t != nil {
-		next = maps.Clone(*t)
-	}
+	next := maps.Clone(*s.by.Load())
 	next[name] = deliver
 	s.by.Store(&next)
 }
 
 // find takes the name as it came: looking it up makes no string of it.
 func (s *served) find(name []byte) (receiver, bool) {
-	t := s.by.Load()
-	if t == nil {
-		return receiver{}, false
-	}
-	deliver, ok := (*t)[string(name)]
+	deliver, ok := (*s.by.Load())[string(name)]
 	return deliver, ok
 }
 

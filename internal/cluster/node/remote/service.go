@@ -3,6 +3,7 @@ package remote
 
 import (
 	"context"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -29,6 +30,9 @@ type Service struct {
 func New(env *node.Env, ports *mux.Mux, home actor.Home, maxFrame int) *Service {
 	n := &Service{Env: env, home: home, maxFrame: maxFrame}
 	n.served.service = n
+	n.served.by.Store(&map[string]receiver{})
+	n.blocked.since = map[string]time.Time{}
+	n.replies.timers = map[member.ID]bool{}
 	n.replyPort = ports.MustOpen("troupe.reply", replyReceiver{n}, true)
 	n.servedPort = ports.MustOpen("troupe.actor", &n.served, false)
 	n.outboxes.open(n, ports)
