@@ -1,7 +1,6 @@
 package control
 
 import (
-	"log/slog"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -41,7 +40,6 @@ type Config struct {
 	Region    region.Settings
 	Overdue   time.Duration
 	Authority authority.Authority
-	Log       *slog.Logger
 	Warnings  *drops.Log
 	Drop      func(reason string)
 	Observe   func(Trouble)

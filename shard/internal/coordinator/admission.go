@@ -35,21 +35,16 @@ const (
 
 // see begins the admission with the first view that has this node.
 func (a *admission) see(v *member.View, role string) {
-	a.unanswered = slices.DeleteFunc(a.unanswered, func(id member.ID) bool {
-		_, isMember := v.Member(id)
-		return !isMember
-	})
+	a.unanswered = slices.DeleteFunc(a.unanswered, func(id member.ID) bool { return member.Absent(v, id) })
 	self, isMember := v.SelfMember()
 	if a.begun || !isMember {
 		return
 	}
-	for _, m := range v.Members {
+	a.unanswered = member.SelectIDs(v.Members, func(m member.Member) bool {
 		// Of two members that are not Up yet, either may become the younger.
 		mayBeYounger := m.ID != self.ID && m.DataCenter == v.DataCenter && m.UpNumber >= self.UpNumber
-		if mayBeYounger && self.HasRole(role) && m.HasRole(role) {
-			a.unanswered = append(a.unanswered, m.ID)
-		}
-	}
+		return mayBeYounger && self.HasRole(role) && m.HasRole(role)
+	})
 	a.begun, a.gap = true, a.retry/8
 	a.complete = len(a.unanswered) == 0
 }

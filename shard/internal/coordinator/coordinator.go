@@ -56,9 +56,7 @@ func (s Settings) withDefaults() Settings {
 	if s.Exists == nil {
 		s.Exists = func(string) bool { return true }
 	}
-	if s.Strategy == nil {
-		s.Strategy = placement.LeastShards{}
-	}
+	s.Strategy = cmp.Or[placement.Strategy](s.Strategy, placement.LeastShards{})
 	s.Retry = cmp.Or(s.Retry, 2*time.Second)
 	s.HandOffTimeout = cmp.Or(s.HandOffTimeout, time.Minute)
 	s.AckTimeout = min(cmp.Or(s.AckTimeout, 5*time.Second), s.HandOffTimeout)

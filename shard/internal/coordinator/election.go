@@ -180,12 +180,9 @@ func (e *Election) skipsAbsent() bool {
 
 // candidates returns the Up members with the role, oldest first.
 func (e *Election) candidates() []member.Member {
-	var up []member.Member
-	for _, m := range e.base.Members {
-		if m.Status == member.Up && m.DataCenter == e.base.DataCenter && m.HasRole(e.role) {
-			up = append(up, m)
-		}
-	}
+	up := member.Select(e.base.Members, func(m member.Member) bool {
+		return m.Status == member.Up && m.DataCenter == e.base.DataCenter && m.HasRole(e.role)
+	})
 	sorting.Func(up, member.Member.CompareAge)
 	return up
 }

@@ -47,10 +47,7 @@ func NewEligibility(self member.ID, set Settings, ring bool) *Eligibility {
 // See takes a new view of the membership and returns the view for the placement cores.
 func (e *Eligibility) See(v *member.View) *member.View {
 	e.view, e.changed = v, true
-	maps.DeleteFunc(e.known, func(id member.ID, _ declaration) bool {
-		_, ok := v.Member(id)
-		return !ok && id != e.self
-	})
+	maps.DeleteFunc(e.known, func(id member.ID, _ declaration) bool { return member.Absent(v, id) && id != e.self })
 	e.ineligible = e.findIneligible()
 	if !e.anyRefused() {
 		return v
@@ -172,13 +169,11 @@ func (e *Eligibility) declare(to member.ID, query bool) {
 	e.send = append(e.send, protocol.Packet{To: to, Msg: protocol.Declaration{Agree: own.agree, Refused: own.refused, Query: query}})
 }
 
-func (e *Eligibility) findIneligible() (ids []member.ID) {
-	for _, m := range e.view.Members {
-		if d := e.known[m.ID]; d.refused && e.opposed(d.agree) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
+func (e *Eligibility) findIneligible() []member.ID {
+	return member.SelectIDs(e.view.Members, func(m member.Member) bool {
+		d := e.known[m.ID]
+		return d.refused && e.opposed(d.agree)
+	})
 }
 
 // opposed reports whether an accepted host has, or may have, another declaration.

@@ -24,12 +24,10 @@ func (c *Core) begin(now time.Time, s *shard) {
 	if !ok || !s.started || s.move != nil || !c.lives(h.Node) || len(c.candidates()) == 0 {
 		return
 	}
-	var regions nodes
-	for _, m := range c.view.Members {
-		if p := c.reign.parties[m.ID]; p != nil && !p.absent && c.lives(m.ID) {
-			regions = append(regions, m.ID)
-		}
-	}
+	regions := member.SelectIDs(c.view.Members, func(m member.Member) bool {
+		p := c.reign.parties[m.ID]
+		return p != nil && !p.absent && c.lives(m.ID)
+	})
 	s.since = now
 	s.move = &move{
 		Worker: NewWorker(h.Node, regions), next: c.reign.epoch(),
@@ -186,7 +184,7 @@ func (c *Core) stopped(now time.Time, from member.ID, t protocol.Tenure) {
 	case !ok || h != there:
 		c.released(now, from, t)
 	case !s.started: // refused: what is to be carried over is still at the home before
-		r.apply(ShardDeallocated{s.name})
+		r.applied(r.state.Deallocate(s.name))
 		c.place(now, s, c.candidates())
 	case s.move == nil:
 		s.ending = true
@@ -205,7 +203,7 @@ func (c *Core) stopped(now time.Time, from member.ID, t protocol.Tenure) {
 func (c *Core) moved(now time.Time, s *shard, from protocol.Home) {
 	s.move, s.previous, s.since = nil, from, now
 	s.audience.Add(from.Node)
-	c.reign.apply(ShardDeallocated{s.name})
+	c.reign.applied(c.reign.state.Deallocate(s.name))
 	c.place(now, s, c.candidates())
 }
 

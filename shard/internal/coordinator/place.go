@@ -115,7 +115,7 @@ func (c *Core) place(now time.Time, s *shard, candidates []placement.Region) {
 	s.started, s.ending, s.hostDue, s.since, s.shuns = false, false, now, now, member.ID{}
 	r.unmeasure(s.name)
 	delete(r.wanted, s.name)
-	r.apply(ShardAllocated{Shard: s.name, Region: id})
+	r.applied(r.state.Allocate(s.name, id))
 	c.hostAgain(now, s)
 }
 
@@ -225,10 +225,10 @@ func (c *Core) found(now time.Time, from member.ID, hosted protocol.Hosted) {
 			return
 		}
 		c.stopCopy(now, here, other)
-		r.apply(ShardDeallocated{s.name})
+		r.applied(r.state.Deallocate(s.name))
 	}
 	delete(r.wanted, s.name)
-	r.apply(ShardAllocated{Shard: s.name, Region: from})
+	r.applied(r.state.Allocate(s.name, from))
 	s.epoch, s.started, s.ending, s.move, s.since = here.Epoch, true, hosted.Draining, nil, now
 	c.publish(s)
 	c.evict(now, s)

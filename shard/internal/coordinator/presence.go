@@ -30,8 +30,7 @@ func (p *presence) see(v *member.View) {
 	comesUp := !p.up && self.Status == member.Up
 	p.up = p.up || comesUp
 	maps.DeleteFunc(p.states, func(id member.ID, state presenceState) bool {
-		_, isMember := v.Member(id)
-		return !isMember || comesUp && state != present
+		return member.Absent(v, id) || comesUp && state != present
 	})
 }
 

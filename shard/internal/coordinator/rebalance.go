@@ -52,12 +52,9 @@ type unrest struct {
 
 // notice sees members that can host come and go.
 func (c *Core) notice(now time.Time) {
-	var up []member.ID
-	for _, m := range c.view.Members {
-		if m.Status == member.Up && m.DataCenter == c.view.DataCenter && m.HasRole(c.set.Role) {
-			up = append(up, m.ID)
-		}
-	}
+	up := member.SelectIDs(c.view.Members, func(m member.Member) bool {
+		return m.Status == member.Up && m.DataCenter == c.view.DataCenter && m.HasRole(c.set.Role)
+	})
 	u := &c.reign.unrest
 	if u.up != nil && !slices.Equal(u.up, up) {
 		u.changed = now

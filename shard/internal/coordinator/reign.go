@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/margin"
 	"github.com/troupe-go/troupe/placement"
@@ -126,18 +125,11 @@ func (r *reign) shard(name string) *shard {
 	return s
 }
 
-func (r *reign) sorted() []*shard {
-	shards := make([]*shard, 0, len(r.shards))
-	for _, name := range sorting.Keys(r.shards) {
-		shards = append(shards, r.shards[name])
-	}
-	return shards
-}
+func (r *reign) sorted() []*shard { return protocol.ByShard(r.shards) }
 
-// apply changes the allocation. An event that is refused is a mistake in this
-// package, which must not be lived with.
-func (r *reign) apply(e StateEvent) {
-	if err := r.state.Apply(e); err != nil {
+// applied takes the result of a change to the state. A refused change is a bug in the core.
+func (r *reign) applied(err error) {
+	if err != nil {
 		panic(err)
 	}
 	r.ledger.clean = false
@@ -252,9 +244,9 @@ func (c *Core) register(now time.Time, from member.ID, p *party, m protocol.Repo
 		c.tell(Disagrees{Region: from, Theirs: m.Agree, Ours: c.set.Agree})
 	}
 	if p.proxy {
-		r.apply(ProxyRegistered{from})
+		r.applied(r.state.AddProxy(from))
 	} else {
-		r.apply(RegionRegistered{from})
+		r.applied(r.state.AddRegion(from))
 		protocol.Each(m.Hosted, func(h protocol.Hosted) { c.found(now, from, h) })
 	}
 	protocol.Each(m.Released, func(t protocol.Tenure) { c.released(now, from, t) })
@@ -325,7 +317,7 @@ func (c *Core) terminate(now time.Time, id member.ID) {
 	switch {
 	case p == nil || !p.answered:
 	case p.proxy:
-		r.apply(ProxyTerminated{id})
+		r.applied(r.state.RemoveProxy(id))
 	default:
 		for _, name := range r.state.Shards(id) {
 			s := r.shards[name]
@@ -334,6 +326,6 @@ func (c *Core) terminate(now time.Time, id member.ID) {
 			}
 			s.started, s.move, s.since = false, nil, now
 		}
-		r.apply(RegionTerminated{id})
+		r.applied(r.state.RemoveRegion(id))
 	}
 }

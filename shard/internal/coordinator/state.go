@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// The reasons for which a State refuses an event.
+// The reasons for which a State refuses a change.
 const (
 	ErrRegistered    = protocol.Error("shard coordinator: registered twice")
 	ErrNotRegistered = protocol.Error("shard coordinator: no such region")
@@ -18,31 +18,8 @@ const (
 	ErrNotAllocated  = protocol.Error("shard coordinator: the shard has no home")
 )
 
-// A StateEvent is one change of a State.
-//
-//sumtype:decl
-type StateEvent interface{ apply(*State) error }
-
-type (
-	// RegionRegistered: a region can host.
-	RegionRegistered struct{ Region member.ID }
-	// RegionTerminated: a region is gone, and so are its shards.
-	RegionTerminated struct{ Region member.ID }
-	// ProxyRegistered: a region takes part in hand-overs and hosts nothing.
-	ProxyRegistered struct{ Region member.ID }
-	// ProxyTerminated: a proxy is gone.
-	ProxyTerminated struct{ Region member.ID }
-	// ShardAllocated: a shard without a home got one.
-	ShardAllocated struct {
-		Shard  string
-		Region member.ID
-	}
-	// ShardDeallocated: a shard lost its home.
-	ShardDeallocated struct{ Shard string }
-)
-
-// State is who hosts what, as a value that only events change. It knows nothing
-// of time, terms or messages.
+// State is who hosts what. It knows nothing of time, terms or messages.
+// A method that returns an error has changed nothing.
 type State struct {
 	// Remember keeps shards that lost their home, so that they are placed again
 	// without being asked for.
@@ -65,68 +42,70 @@ func NewState(remember bool) *State {
 	}
 }
 
-// Apply changes the state, or refuses an event that is illegal in it and changes
-// nothing.
-func (s *State) Apply(e StateEvent) error { return e.apply(s) }
-
-func (e RegionRegistered) apply(s *State) error {
-	if _, ok := s.regions[e.Region]; ok {
+// AddRegion registers a region that can host shards.
+func (s *State) AddRegion(region member.ID) error {
+	if _, ok := s.regions[region]; ok {
 		return ErrRegistered
 	}
-	s.regions[e.Region] = nil
+	s.regions[region] = nil
 	return nil
 }
 
-func (e RegionTerminated) apply(s *State) error {
-	shards, ok := s.regions[e.Region]
+// RemoveRegion removes a region, whose shards lose their home.
+func (s *State) RemoveRegion(region member.ID) error {
+	shards, ok := s.regions[region]
 	if !ok {
 		return ErrNotRegistered
 	}
-	delete(s.regions, e.Region)
+	delete(s.regions, region)
 	for _, shard := range shards {
 		s.orphan(shard)
 	}
 	return nil
 }
 
-func (e ProxyRegistered) apply(s *State) error {
-	if _, ok := s.proxies[e.Region]; ok {
+// AddProxy registers a region that takes part in handoffs and hosts nothing.
+func (s *State) AddProxy(region member.ID) error {
+	if _, ok := s.proxies[region]; ok {
 		return ErrRegistered
 	}
-	s.proxies[e.Region] = struct{}{}
+	s.proxies[region] = struct{}{}
 	return nil
 }
 
-func (e ProxyTerminated) apply(s *State) error {
-	if _, ok := s.proxies[e.Region]; !ok {
+// RemoveProxy removes a proxy.
+func (s *State) RemoveProxy(region member.ID) error {
+	if _, ok := s.proxies[region]; !ok {
 		return ErrNotRegistered
 	}
-	delete(s.proxies, e.Region)
+	delete(s.proxies, region)
 	return nil
 }
 
-func (e ShardAllocated) apply(s *State) error {
-	shards, ok := s.regions[e.Region]
+// Allocate gives a home to a shard that has none.
+func (s *State) Allocate(shard string, region member.ID) error {
+	shards, ok := s.regions[region]
 	if !ok {
 		return ErrNotRegistered
 	}
-	if _, ok := s.homes[e.Shard]; ok {
+	if _, ok := s.homes[shard]; ok {
 		return ErrAllocated
 	}
-	s.homes[e.Shard] = e.Region
-	s.regions[e.Region] = append(shards, e.Shard)
-	delete(s.orphans, e.Shard)
+	s.homes[shard] = region
+	s.regions[region] = append(shards, shard)
+	delete(s.orphans, shard)
 	return nil
 }
 
-func (e ShardDeallocated) apply(s *State) error {
-	region, ok := s.homes[e.Shard]
+// Deallocate takes away the home of a shard.
+func (s *State) Deallocate(shard string) error {
+	region, ok := s.homes[shard]
 	if !ok {
 		return ErrNotAllocated
 	}
-	i := slices.Index(s.regions[region], e.Shard)
+	i := slices.Index(s.regions[region], shard)
 	s.regions[region] = slices.Delete(s.regions[region], i, i+1)
-	s.orphan(e.Shard)
+	s.orphan(shard)
 	return nil
 }
 

@@ -45,7 +45,7 @@ func checkState(t *testing.T, in stateInput, want stateWant) {
 	s := NewState(in.Remember)
 	refused := -1
 	for i, e := range in.Events {
-		if err := s.Apply(stateEvent(t, e.Event, e.Region, e.Shard)); err != nil {
+		if err := applyEvent(t, s, e.Event, e.Region, e.Shard); err != nil {
 			refused = i
 			break
 		}
@@ -76,21 +76,21 @@ func checkState(t *testing.T, in stateInput, want stateWant) {
 	}
 }
 
-func stateEvent(t *testing.T, event, region, shard string) StateEvent {
+func applyEvent(t *testing.T, s *State, event, region, shard string) error {
 	t.Helper()
 	switch event {
 	case "region_registered":
-		return RegionRegistered{node(region)}
+		return s.AddRegion(node(region))
 	case "region_terminated":
-		return RegionTerminated{node(region)}
+		return s.RemoveRegion(node(region))
 	case "proxy_registered":
-		return ProxyRegistered{node(region)}
+		return s.AddProxy(node(region))
 	case "proxy_terminated":
-		return ProxyTerminated{node(region)}
+		return s.RemoveProxy(node(region))
 	case "shard_allocated":
-		return ShardAllocated{Shard: shard, Region: node(region)}
+		return s.Allocate(shard, node(region))
 	case "shard_deallocated":
-		return ShardDeallocated{shard}
+		return s.Deallocate(shard)
 	}
 	t.Fatalf("unknown event %q", event)
 	return nil

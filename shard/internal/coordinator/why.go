@@ -66,11 +66,7 @@ func (c *Core) Awaited() (ids []member.ID) {
 	if c.reign.surveyed {
 		return ids
 	}
-	for _, m := range c.view.Members {
-		if c.unheard(m) {
-			ids = append(ids, m.ID)
-		}
-	}
+	ids = append(ids, member.SelectIDs(c.view.Members, c.unheard)...)
 	for _, d := range c.gone.Gone() {
 		if c.unheard(d.Member) {
 			ids = append(ids, d.ID)

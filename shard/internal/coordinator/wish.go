@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -48,11 +47,7 @@ func (c *Core) wished(now time.Time, in Wish) error {
 			return fmt.Errorf("%w: %s %s", ErrUnfit, to.ID, why)
 		}
 	}
-	w := &wish{Wish: protocol.Wish{Shard: in.Shard, To: in.To, At: r.epoch()}, due: now}
-	for _, id := range c.registered() {
-		w.missing.Add(id)
-	}
-	r.wish(w)
+	r.wish(&wish{Wish: protocol.Wish{Shard: in.Shard, To: in.To, At: r.epoch()}, due: now, missing: c.registered()})
 	c.tellWishes(now)
 	if s, ok := r.shards[in.Shard]; ok { // what nobody has asked for goes there when somebody does
 		c.heed(now, s)
@@ -125,13 +120,10 @@ func (c *Core) wishedRegion(name string) (member.ID, bool) {
 
 // registered lists the regions that have reported, in order.
 func (c *Core) registered() []member.ID {
-	var ids []member.ID
-	for _, m := range c.view.Members {
-		if p := c.reign.parties[m.ID]; p != nil && p.answered && c.lives(m.ID) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
+	return member.SelectIDs(c.view.Members, func(m member.Member) bool {
+		p := c.reign.parties[m.ID]
+		return p != nil && p.answered && c.lives(m.ID)
+	})
 }
 
 // learnWishes takes in what a region keeps, in its first report of the term. Of
@@ -142,11 +134,7 @@ func (c *Core) learnWishes(now time.Time, from member.ID, kept []protocol.Wish) 
 	for _, k := range kept {
 		has[k.Shard] = k.At
 		if w := r.wishes[k.Shard]; c.set.Exists(k.Shard) && (w == nil || w.At.Less(k.At)) {
-			w = &wish{Wish: k, due: now}
-			for _, id := range c.registered() {
-				w.missing.Add(id)
-			}
-			r.wish(w)
+			r.wish(&wish{Wish: k, due: now, missing: c.registered()})
 		}
 	}
 	for name, w := range r.wishes { // any order: nothing is put out
@@ -162,8 +150,7 @@ func (c *Core) learnWishes(now time.Time, from member.ID, kept []protocol.Wish) 
 // tellWishes tells the regions of wishes until they have confirmed that they keep
 // them.
 func (c *Core) tellWishes(now time.Time) {
-	for _, name := range sorting.Keys(c.reign.wishes) {
-		w := c.reign.wishes[name]
+	for _, w := range protocol.ByShard(c.reign.wishes) {
 		if len(w.missing) == 0 || now.Before(w.due) {
 			continue
 		}

@@ -11,62 +11,37 @@ import (
 // A kind is the first byte of a message on the wire. Numbers are never reused.
 type kind byte
 
-const (
-	kindClaim kind = iota + 1
-	kindRegistered
-	kindMismatch
-	kindShardHomes
-	kindHostShards
-	kindBeginHandOff
-	kindHandOff
-	kindStopShards
-	kindReport
-	kindRefused
-	kindGetShardHomes
-	kindShardsStarted
-	kindBeginHandOffAck
-	kindShardsStopped
-	kindGracefulShutdown
-	kindStaleRoute
-	kindArriving
-	kindHighestTerm
-	kindWishes
-	kindStaying
-	kindWishesKept
-	kindLoads
-	kindLook
-	kindWhereIs
-	kindHoused
-	kindElsewhere
-	kindHanding
-	kindHanded
-	kindReleased
-	kindDeclaration
-	kindAcceptance
-)
-
-func (Claim) kind() kind            { return kindClaim }
-func (Registered) kind() kind       { return kindRegistered }
-func (Mismatch) kind() kind         { return kindMismatch }
-func (ShardHomes) kind() kind       { return kindShardHomes }
-func (HostShards) kind() kind       { return kindHostShards }
-func (BeginHandOff) kind() kind     { return kindBeginHandOff }
-func (HandOff) kind() kind          { return kindHandOff }
-func (StopShards) kind() kind       { return kindStopShards }
-func (Report) kind() kind           { return kindReport }
-func (Refused) kind() kind          { return kindRefused }
-func (GetShardHomes) kind() kind    { return kindGetShardHomes }
-func (ShardsStarted) kind() kind    { return kindShardsStarted }
-func (BeginHandOffAck) kind() kind  { return kindBeginHandOffAck }
-func (ShardsStopped) kind() kind    { return kindShardsStopped }
-func (GracefulShutdown) kind() kind { return kindGracefulShutdown }
-func (StaleRoute) kind() kind       { return kindStaleRoute }
-func (Arriving) kind() kind         { return kindArriving }
-func (HighestTerm) kind() kind      { return kindHighestTerm }
-func (Wishes) kind() kind           { return kindWishes }
-func (Staying) kind() kind          { return kindStaying }
-func (WishesKept) kind() kind       { return kindWishesKept }
-func (Loads) kind() kind            { return kindLoads }
+func (Claim) kind() kind            { return 1 }
+func (Registered) kind() kind       { return 2 }
+func (Mismatch) kind() kind         { return 3 }
+func (ShardHomes) kind() kind       { return 4 }
+func (HostShards) kind() kind       { return 5 }
+func (BeginHandOff) kind() kind     { return 6 }
+func (HandOff) kind() kind          { return 7 }
+func (StopShards) kind() kind       { return 8 }
+func (Report) kind() kind           { return 9 }
+func (Refused) kind() kind          { return 10 }
+func (GetShardHomes) kind() kind    { return 11 }
+func (ShardsStarted) kind() kind    { return 12 }
+func (BeginHandOffAck) kind() kind  { return 13 }
+func (ShardsStopped) kind() kind    { return 14 }
+func (GracefulShutdown) kind() kind { return 15 }
+func (StaleRoute) kind() kind       { return 16 }
+func (Arriving) kind() kind         { return 17 }
+func (HighestTerm) kind() kind      { return 18 }
+func (Wishes) kind() kind           { return 19 }
+func (Staying) kind() kind          { return 20 }
+func (WishesKept) kind() kind       { return 21 }
+func (Loads) kind() kind            { return 22 }
+func (Look) kind() kind             { return 23 }
+func (WhereIs) kind() kind          { return 24 }
+func (Housed) kind() kind           { return 25 }
+func (Elsewhere) kind() kind        { return 26 }
+func (Handing) kind() kind          { return 27 }
+func (Handed) kind() kind           { return 28 }
+func (Released) kind() kind         { return 29 }
+func (Declaration) kind() kind      { return 30 }
+func (Acceptance) kind() kind       { return 31 }
 
 // An Error is a fixed reason, to be compared with errors.Is.
 type Error string
@@ -108,39 +83,40 @@ type form struct {
 	read  func(*coder) Message
 }
 
-// forms is the one list of all kinds; nobody changes it.
+// forms is indexed by kind, and is never changed.
 var forms = [...]form{
-	kindClaim:            formOf[Claim](),
-	kindRegistered:       formOf[Registered](),
-	kindMismatch:         formOf[Mismatch](),
-	kindShardHomes:       formOf[ShardHomes](),
-	kindHostShards:       formOf[HostShards](),
-	kindBeginHandOff:     formOf[BeginHandOff](),
-	kindHandOff:          formOf[HandOff](),
-	kindStopShards:       formOf[StopShards](),
-	kindReport:           formOf[Report](),
-	kindRefused:          formOf[Refused](),
-	kindGetShardHomes:    formOf[GetShardHomes](),
-	kindShardsStarted:    formOf[ShardsStarted](),
-	kindBeginHandOffAck:  formOf[BeginHandOffAck](),
-	kindShardsStopped:    formOf[ShardsStopped](),
-	kindGracefulShutdown: formOf[GracefulShutdown](),
-	kindStaleRoute:       formOf[StaleRoute](),
-	kindArriving:         formOf[Arriving](),
-	kindHighestTerm:      formOf[HighestTerm](),
-	kindWishes:           formOf[Wishes](),
-	kindStaying:          formOf[Staying](),
-	kindWishesKept:       formOf[WishesKept](),
-	kindLoads:            formOf[Loads](),
-	kindLook:             formOf[Look](),
-	kindWhereIs:          formOf[WhereIs](),
-	kindHoused:           formOf[Housed](),
-	kindElsewhere:        formOf[Elsewhere](),
-	kindHanding:          formOf[Handing](),
-	kindHanded:           formOf[Handed](),
-	kindReleased:         formOf[Released](),
-	kindDeclaration:      formOf[Declaration](),
-	kindAcceptance:       formOf[Acceptance](),
+	{}, // no message has kind 0
+	formOf[Claim](),
+	formOf[Registered](),
+	formOf[Mismatch](),
+	formOf[ShardHomes](),
+	formOf[HostShards](),
+	formOf[BeginHandOff](),
+	formOf[HandOff](),
+	formOf[StopShards](),
+	formOf[Report](),
+	formOf[Refused](),
+	formOf[GetShardHomes](),
+	formOf[ShardsStarted](),
+	formOf[BeginHandOffAck](),
+	formOf[ShardsStopped](),
+	formOf[GracefulShutdown](),
+	formOf[StaleRoute](),
+	formOf[Arriving](),
+	formOf[HighestTerm](),
+	formOf[Wishes](),
+	formOf[Staying](),
+	formOf[WishesKept](),
+	formOf[Loads](),
+	formOf[Look](),
+	formOf[WhereIs](),
+	formOf[Housed](),
+	formOf[Elsewhere](),
+	formOf[Handing](),
+	formOf[Handed](),
+	formOf[Released](),
+	formOf[Declaration](),
+	formOf[Acceptance](),
 }
 
 func formOf[M Message, P interface {

@@ -8,8 +8,6 @@ type Declaration struct {
 	Query   bool // the sender wants the receiver's Declaration
 }
 
-func (Declaration) kind() kind { return kindDeclaration }
-
 func (m *Declaration) code(c *coder) { c.text(&m.Agree); c.flag(&m.Refused); c.flag(&m.Query) }
 
 // An Acceptance says how the sender declares the type and whether an authority has accepted that.
@@ -19,7 +17,5 @@ type Acceptance struct {
 	Accepted bool
 	Query    bool // the sender wants the receiver's Acceptance, and the other fields are empty
 }
-
-func (Acceptance) kind() kind { return kindAcceptance }
 
 func (m *Acceptance) code(c *coder) { c.text(&m.Agree); c.flag(&m.Accepted); c.flag(&m.Query) }

@@ -22,7 +22,7 @@ type Outbox struct {
 // Add puts a message behind those that were added before. The box owns its
 // lists from now on.
 func (o *Outbox) Add(to member.ID, m Message) {
-	if i, ok := o.last[to]; ok {
+	if i, ok := o.last[to]; ok && sameKindAndTerm(o.packets[i].Msg, m) {
 		if before, ok := o.packets[i].Msg.(joiner); ok {
 			if longer, ok := before.join(m); ok {
 				o.packets[i].Msg = longer
@@ -44,7 +44,12 @@ func (o *Outbox) Take() []Packet {
 	return packets
 }
 
-// A joiner is a message that can take in the next one.
+func sameKindAndTerm(a, b Message) bool {
+	order, isOrder := a.(Order)
+	return a.kind() == b.kind() && (!isOrder || order.Head().Term == b.(Order).Head().Term)
+}
+
+// A joiner is a message that can take in the next one, which must have the same kind and term.
 type joiner interface {
 	join(next Message) (Message, bool)
 }
@@ -58,56 +63,46 @@ func extend[E any](list *[]E, more []E) bool {
 }
 
 func (m ShardHomes) join(next Message) (Message, bool) {
-	n, ok := next.(ShardHomes)
-	return m, ok && n.Term == m.Term && extend(&m.Homes, n.Homes)
+	return m, extend(&m.Homes, next.(ShardHomes).Homes)
 }
 
 func (m HostShards) join(next Message) (Message, bool) {
-	n, ok := next.(HostShards)
-	return m, ok && n.Term == m.Term && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(HostShards).Shards)
 }
 
 func (m BeginHandOff) join(next Message) (Message, bool) {
-	n, ok := next.(BeginHandOff)
-	return m, ok && n.Term == m.Term && extend(&m.Moves, n.Moves)
+	return m, extend(&m.Moves, next.(BeginHandOff).Moves)
 }
 
 func (m HandOff) join(next Message) (Message, bool) {
-	n, ok := next.(HandOff)
-	return m, ok && n.Term == m.Term && slices.Equal(n.From, m.From) && extend(&m.Moves, n.Moves)
+	n := next.(HandOff)
+	return m, slices.Equal(n.From, m.From) && extend(&m.Moves, n.Moves)
 }
 
 func (m StopShards) join(next Message) (Message, bool) {
-	n, ok := next.(StopShards)
-	return m, ok && n.Term == m.Term && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(StopShards).Shards)
 }
 
 func (m GetShardHomes) join(next Message) (Message, bool) {
-	n, ok := next.(GetShardHomes)
-	return m, ok && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(GetShardHomes).Shards)
 }
 
 func (m ShardsStarted) join(next Message) (Message, bool) {
-	n, ok := next.(ShardsStarted)
-	return m, ok && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(ShardsStarted).Shards)
 }
 
 func (m BeginHandOffAck) join(next Message) (Message, bool) {
-	n, ok := next.(BeginHandOffAck)
-	return m, ok && extend(&m.Acks, n.Acks)
+	return m, extend(&m.Acks, next.(BeginHandOffAck).Acks)
 }
 
 func (m ShardsStopped) join(next Message) (Message, bool) {
-	n, ok := next.(ShardsStopped)
-	return m, ok && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(ShardsStopped).Shards)
 }
 
 func (m Wishes) join(next Message) (Message, bool) {
-	n, ok := next.(Wishes)
-	return m, ok && n.Term == m.Term && extend(&m.Wishes, n.Wishes)
+	return m, extend(&m.Wishes, next.(Wishes).Wishes)
 }
 
 func (m WishesKept) join(next Message) (Message, bool) {
-	n, ok := next.(WishesKept)
-	return m, ok && extend(&m.Kept, n.Kept)
+	return m, extend(&m.Kept, next.(WishesKept).Kept)
 }

@@ -48,14 +48,6 @@ func (Released) toPeer()  {}
 
 // The forms of these on the wire.
 
-func (Look) kind() kind      { return kindLook }
-func (WhereIs) kind() kind   { return kindWhereIs }
-func (Housed) kind() kind    { return kindHoused }
-func (Elsewhere) kind() kind { return kindElsewhere }
-func (Handing) kind() kind   { return kindHanding }
-func (Handed) kind() kind    { return kindHanded }
-func (Released) kind() kind  { return kindReleased }
-
 func (m *Look) code(c *coder)      {}
 func (m *WhereIs) code(c *coder)   { list(c, &m.Shards, (*coder).text) }
 func (m *Housed) code(c *coder)    { list(c, &m.Shards, (*coder).leaving) }
@@ -67,31 +59,25 @@ func (m *Released) code(c *coder)  { list(c, &m.Shards, (*coder).assignment) }
 // They join in an Outbox.
 
 func (m WhereIs) join(next Message) (Message, bool) {
-	n, ok := next.(WhereIs)
-	return m, ok && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(WhereIs).Shards)
 }
 
 func (m Housed) join(next Message) (Message, bool) {
-	n, ok := next.(Housed)
-	return m, ok && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(Housed).Shards)
 }
 
 func (m Elsewhere) join(next Message) (Message, bool) {
-	n, ok := next.(Elsewhere)
-	return m, ok && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(Elsewhere).Shards)
 }
 
 func (m Handing) join(next Message) (Message, bool) {
-	n, ok := next.(Handing)
-	return m, ok && extend(&m.Moves, n.Moves)
+	return m, extend(&m.Moves, next.(Handing).Moves)
 }
 
 func (m Handed) join(next Message) (Message, bool) {
-	n, ok := next.(Handed)
-	return m, ok && extend(&m.Acks, n.Acks)
+	return m, extend(&m.Acks, next.(Handed).Acks)
 }
 
 func (m Released) join(next Message) (Message, bool) {
-	n, ok := next.(Released)
-	return m, ok && extend(&m.Shards, n.Shards)
+	return m, extend(&m.Shards, next.(Released).Shards)
 }

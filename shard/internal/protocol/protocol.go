@@ -12,9 +12,11 @@ package protocol
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // An Epoch numbers the tenures of a shard: the coordinator's term, and a count
@@ -299,4 +301,13 @@ func Each[E any](list []E, do func(E)) {
 	for _, e := range list {
 		do(e)
 	}
+}
+
+// ByShard returns the values of a map in the order of its keys, which are the names of shards.
+func ByShard[V any](m map[string]V) (values []V) {
+	values = slices.Grow(values, len(m))
+	for _, name := range sorting.Keys(m) {
+		values = append(values, m[name])
+	}
+	return values
 }

@@ -85,7 +85,7 @@ func TestDecodeRefusesWhatWasCutOrLengthened(t *testing.T) {
 
 // A length is believed only as far as bytes follow it.
 func TestDecodeAllocatesNoMoreThanCame(t *testing.T) {
-	liar := []byte{byte(kindGetShardHomes), 0xff, 0xff, 0xff, 0xff, 0x0f, 1, 'a'}
+	liar := []byte{byte(GetShardHomes{}.kind()), 0xff, 0xff, 0xff, 0xff, 0x0f, 1, 'a'}
 	if _, err := Decode(liar); !errors.Is(err, ErrMalformed) {
 		t.Errorf("got %v, want ErrMalformed", err)
 	}

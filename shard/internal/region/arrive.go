@@ -31,10 +31,7 @@ func (c *Core) arrive(now time.Time) {
 	self, ok := c.view.SelfMember()
 	switch {
 	case a.begun:
-		a.unheard = slices.DeleteFunc(a.unheard, func(id member.ID) bool {
-			_, ok := c.view.Member(id)
-			return !ok
-		})
+		a.unheard = slices.DeleteFunc(a.unheard, func(id member.ID) bool { return member.Absent(c.view, id) })
 	case ok:
 		*a = arrival{begun: true, due: now, gap: c.set.Retry / 8}
 		if self.HasRole(c.set.Role) && !c.set.Own {
@@ -46,13 +43,9 @@ func (c *Core) arrive(now time.Time) {
 // reigned lists the other members that may have been a coordinator. One that is still joining in
 // this view may be Up in its own.
 func (c *Core) reigned() []member.ID {
-	var ids []member.ID
-	for _, m := range c.view.Members {
-		if m.ID != c.self && m.DataCenter == c.view.DataCenter && m.HasRole(c.set.Role) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
+	return member.SelectIDs(c.view.Members, func(m member.Member) bool {
+		return m.ID != c.self && m.DataCenter == c.view.DataCenter && m.HasRole(c.set.Role)
+	})
 }
 
 // arriveAgain asks those who have not answered yet.

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -173,9 +172,9 @@ func (c *Core) beat(now time.Time) {
 	case c.leaving:
 		c.giveAway(now)
 	case c.spared && c.hosts():
-		c.askRelief(now)
+		c.remind(now, protocol.GracefulShutdown{})
 	case c.staying:
-		c.stayAgain(now)
+		c.remind(now, protocol.Staying{})
 	}
 }
 
@@ -223,13 +222,7 @@ func (c *Core) shard(name string) *shard {
 	return s
 }
 
-func (c *Core) sorted() []*shard {
-	shards := make([]*shard, 0, len(c.shards))
-	for _, name := range sorting.Keys(c.shards) {
-		shards = append(shards, c.shards[name])
-	}
-	return shards
-}
+func (c *Core) sorted() []*shard { return protocol.ByShard(c.shards) }
 
 func (c *Core) do(a Action)                          { c.out.Do = append(c.out.Do, a) }
 func (c *Core) tell(e Event)                         { c.out.Events = append(c.out.Events, e) }

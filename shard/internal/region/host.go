@@ -233,7 +233,7 @@ func (c *Core) leave(now time.Time) {
 // of its shards, or ends them itself where there is nobody to take them.
 func (c *Core) giveAway(now time.Time) {
 	if !c.alone(now) {
-		c.askRelief(now)
+		c.remind(now, protocol.GracefulShutdown{})
 		return
 	}
 	for _, s := range c.sorted() {

@@ -86,12 +86,9 @@ func (c *Core) notePredecessors(next *member.View) {
 			return
 		}
 	}
-	c.link.predecessors = nil
-	for _, m := range next.Members {
-		if m.Status == member.Leaving || m.Status == member.Exiting {
-			c.link.predecessors = append(c.link.predecessors, m.ID)
-		}
-	}
+	c.link.predecessors = member.SelectIDs(next.Members, func(m member.Member) bool {
+		return m.Status == member.Leaving || m.Status == member.Exiting
+	})
 }
 
 // shortenBacklogWaits limits the waits for previous hosts that have exited. The last host of another
@@ -126,15 +123,11 @@ func crashed(before, after *member.View) []member.ID {
 	if before == nil {
 		return nil
 	}
-	var dead []member.ID
-	for _, m := range before.Members {
+	return member.SelectIDs(before.Members, func(m member.Member) bool {
 		now, ok := after.Member(m.ID)
 		end, _ := after.End(m.ID)
-		if ok && now.Status == member.Down || !ok && end != member.Exited {
-			dead = append(dead, m.ID)
-		}
-	}
-	return dead
+		return ok && now.Status == member.Down || !ok && end != member.Exited
+	})
 }
 
 // end is for a node that is not one of the cluster any more: others may start
@@ -223,7 +216,7 @@ func (c *Core) report(now time.Time, to member.ID) {
 	self, _ := c.view.SelfMember()
 	r := protocol.Report{
 		Term: l.term, Coordinator: l.obeyed,
-		Agree: c.set.Agree, Proxy: !self.HasRole(c.set.Role), Leaving: c.leaving || c.spared, Wishes: c.keptWishes(),
+		Agree: c.set.Agree, Proxy: !self.HasRole(c.set.Role), Leaving: c.leaving || c.spared, Wishes: protocol.ByShard(c.wishes),
 	}
 	for _, s := range c.sorted() {
 		switch t := s.tenancy; {

@@ -26,17 +26,11 @@ func (c *Core) hosts() bool {
 	return false
 }
 
-// askRelief asks the coordinator to have all handed over.
-func (c *Core) askRelief(now time.Time) {
+// remind tells the coordinator that this node gives its shards away, or that it takes shards again.
+// It does so at most once in each retry interval.
+func (c *Core) remind(now time.Time, word protocol.Word) {
 	if c.Registered() && !now.Before(c.leaveDue) {
 		c.leaveDue = now.Add(c.set.Retry)
-		c.say(c.link.obeyed, protocol.GracefulShutdown{})
-	}
-}
-
-func (c *Core) stayAgain(now time.Time) {
-	if c.Registered() && !now.Before(c.leaveDue) {
-		c.leaveDue = now.Add(c.set.Retry)
-		c.say(c.link.obeyed, protocol.Staying{})
+		c.say(c.link.obeyed, word)
 	}
 }

@@ -1,9 +1,6 @@
 package region
 
-import (
-	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/shard/internal/protocol"
-)
+import "github.com/troupe-go/troupe/shard/internal/protocol"
 
 // keep notes where somebody outside wants a shard, for the next coordinator, and
 // confirms it: only what all regions keep outlasts the coordinator's node.
@@ -16,13 +13,4 @@ func (c *Core) keep(w protocol.Wish) {
 	}
 	kept := c.wishes[w.Shard]
 	c.say(c.link.obeyed, protocol.WishesKept{Kept: []protocol.Tenure{{Shard: w.Shard, Epoch: kept.At}}})
-}
-
-// keptWishes are all, sorted by shard.
-func (c *Core) keptWishes() []protocol.Wish {
-	var wishes []protocol.Wish
-	for _, name := range sorting.Keys(c.wishes) {
-		wishes = append(wishes, c.wishes[name])
-	}
-	return wishes
 }

@@ -62,9 +62,7 @@ func (s Settings) withDefaults() Settings {
 		n, err := strconv.Atoi(name)
 		return err == nil && n >= 0 && n < shards && strconv.Itoa(n) == name || besides != nil && besides(name)
 	}
-	if s.Assign == nil {
-		s.Assign = placement.LeastMovement{}
-	}
+	s.Assign = cmp.Or[placement.Assigner](s.Assign, placement.LeastMovement{})
 	if s.Moves <= 0 {
 		s.Moves = 100
 	}

@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -13,10 +14,7 @@ import (
 func (c *Core) Waits() []protocol.Waiting {
 	var waits []protocol.Waiting
 	if !c.desk.failing.IsZero() {
-		waits = append(waits, protocol.Waiting{Wait: member.Wait{
-			What: member.WaitStore, Why: "the store does not answer: " + c.desk.cause,
-			Since: c.desk.failing, Act: "check the database and the network path to it",
-		}})
+		waits = append(waits, protocol.Waiting{Wait: c.desk.outage()})
 	}
 	for _, name := range sorting.Keys(c.shards) {
 		for _, w := range c.Why(name) {
@@ -47,10 +45,7 @@ func (c *Core) Alone() bool {
 	if !c.leaving || c.table.at.IsZero() {
 		return false
 	}
-	for _, s := range c.table.seats {
-		if s.Node != c.self && !s.Leaving && s.Agree == c.set.Agree && c.lives(s.Node) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(c.table.seats, func(s taken) bool {
+		return s.Node != c.self && !s.Leaving && s.Agree == c.set.Agree && c.lives(s.Node)
+	})
 }

@@ -21,12 +21,17 @@ func (c *Core) Why(name string) []member.Wait {
 		waits = append(waits, c.whyHomeless(s))
 	}
 	if len(waits) > 0 && !c.desk.failing.IsZero() {
-		waits = append(waits, member.Wait{
-			What: member.WaitStore, Why: "the store does not answer: " + c.desk.cause,
-			Since: c.desk.failing, Act: "check the database and the network path to it",
-		})
+		waits = append(waits, c.desk.outage())
 	}
 	return waits
+}
+
+// outage describes the wait for a store that does not answer.
+func (d *desk) outage() member.Wait {
+	return member.Wait{
+		What: member.WaitStore, Why: "the store does not answer: " + d.cause,
+		Since: d.failing, Act: "check the database and the network path to it",
+	}
 }
 
 func (m *move) why(s *shard) member.Wait {
