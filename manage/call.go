@@ -221,9 +221,7 @@ func (c call) follow(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	lines := make(chan []byte)
 	go c.watchLines(ctx, lines)
-	w.Header().Set("Content-Type", "application/x-ndjson")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set("Cache-Control", "no-store")
+	setContentType(w, "application/x-ndjson")
 	w.Header().Set("X-Accel-Buffering", "no")
 	out := http.NewResponseController(w)
 	for line, open := []byte(nil), true; open; {

@@ -20,11 +20,7 @@ const (
 )
 
 func (h *handler) joinMember(r *http.Request) (any, error) {
-	form, err := readForm(r)
-	if err != nil {
-		return nil, err
-	}
-	a, ok := parseNode(h.node, form("address"))
+	a, ok := parseNode(h.node, r.PostForm.Get("address"))
 	if !ok {
 		return nil, badRequest("address must be that of a node, such as %s", uriOf(h.node)(troupe.Address{Host: "10.0.0.1", Port: 25520}))
 	}
@@ -37,14 +33,10 @@ func (h *handler) routeMember(sent string) target {
 		return memberOf(m, uriOf(h.node)), err
 	}
 	change := func(r *http.Request) (any, error) {
-		form, err := readForm(r)
-		if err != nil {
-			return nil, err
-		}
-		return h.changeMember(r.Context(), sent, form("operation"))
+		return h.changeMember(r.Context(), sent, r.PostForm.Get("operation"))
 	}
 	leave := func(r *http.Request) (any, error) { return h.changeMember(r.Context(), sent, "leave") }
-	return reading(show).on(http.MethodPut, change).on(http.MethodDelete, leave)
+	return reading(show).on(http.MethodPut, withForm(change)).on(http.MethodDelete, leave)
 }
 
 func (h *handler) changeMember(ctx context.Context, sent, operation string) (any, error) {
@@ -67,11 +59,7 @@ func (h *handler) changeMember(ctx context.Context, sent, operation string) (any
 }
 
 func (h *handler) prepareShutdown(r *http.Request) (any, error) {
-	form, err := readForm(r)
-	if err != nil {
-		return nil, err
-	}
-	if !strings.EqualFold(form("operation"), "prepare-for-full-shutdown") {
+	if !strings.EqualFold(r.PostForm.Get("operation"), "prepare-for-full-shutdown") {
 		return nil, notSupported("prepare-for-full-shutdown")
 	}
 	return h.accepted("Preparing for full cluster shutdown", h.node.PrepareClusterShutdown(r.Context()))
@@ -95,17 +83,27 @@ func asksForDryRun(r *http.Request) bool {
 
 var errDryRun = withStatus(http.StatusBadRequest, "Nothing was changed: only the forms of a Restart and of PUT /dead-letters without an ID take dryRun")
 
-// readForm is parseForm for a change that has no dry run. Ignoring that field would make the change.
-func readForm(r *http.Request) (field func(name string) string, err error) {
-	field, err = parseForm(r)
-	if err == nil && asksForDryRun(r) {
-		return nil, errDryRun
+// withForm calls readForm before serve.
+func withForm(serve endpoint) endpoint {
+	return func(r *http.Request) (any, error) {
+		if err := readForm(r); err != nil {
+			return nil, err
+		}
+		return serve(r)
 	}
-	return field, err
+}
+
+// readForm is parseForm for a change that has no dry run. Ignoring that field would make the change.
+func readForm(r *http.Request) error {
+	err := parseForm(r)
+	if err == nil && asksForDryRun(r) {
+		return errDryRun
+	}
+	return err
 }
 
 // parseForm reads the fields of a body, URL-encoded or multipart. A body without a type has no fields.
-func parseForm(r *http.Request) (field func(name string) string, err error) {
+func parseForm(r *http.Request) (err error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch kind {
 	case "application/x-www-form-urlencoded":
@@ -114,13 +112,13 @@ func parseForm(r *http.Request) (field func(name string) string, err error) {
 		err = r.ParseMultipartForm(maxBody)
 	case "":
 	default:
-		return nil, withStatus(http.StatusUnsupportedMediaType, "Send the form as application/x-www-form-urlencoded or multipart/form-data")
+		return withStatus(http.StatusUnsupportedMediaType, "Send the form as application/x-www-form-urlencoded or multipart/form-data")
 	}
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return nil, withStatus(http.StatusRequestEntityTooLarge, "The form is larger than 16 KiB")
+		return withStatus(http.StatusRequestEntityTooLarge, "The form is larger than 16 KiB")
 	}
 	if err != nil {
-		return nil, withStatus(http.StatusBadRequest, "The form cannot be read: %v", err)
+		return withStatus(http.StatusBadRequest, "The form cannot be read: %v", err)
 	}
-	return r.PostForm.Get, nil
+	return nil
 }

@@ -45,6 +45,11 @@ func (e endpoint) within(limit time.Duration) http.HandlerFunc {
 // reading returns a target that serves GET and HEAD.
 func reading(e endpoint) target { return target{read: e.within(changeWithin)} }
 
+// showing is a route that answers GET with a document whose reading cannot fail.
+func showing(doc func() any) target {
+	return reading(func(*http.Request) (any, error) { return doc(), nil })
+}
+
 // on adds a change to a target.
 func (t target) on(method string, e endpoint) target {
 	if t.writes == nil {

@@ -120,15 +120,15 @@ func (h *handler) route(path string) target {
 	type writes = map[string]http.HandlerFunc
 	switch path {
 	case "/cluster", "/cluster/":
-		return target{}.on(http.MethodPut, h.prepareShutdown)
+		return target{}.on(http.MethodPut, withForm(h.prepareShutdown))
 	case "/cluster/members", "/cluster/members/":
-		return target{read: h.members}.on(http.MethodPost, h.joinMember)
+		return showing(func() any { return MembersOf(h.node, h.node.View()) }).on(http.MethodPost, withForm(h.joinMember))
 	case "/cluster/shards", "/cluster/shards/":
-		return target{read: h.shardTypes}
+		return showing(func() any { return ShardTypesOf(h.types.regions()) })
 	case "/cluster/domain-events":
 		return target{read: h.domainEvents}
 	case "/bootstrap/seed-nodes":
-		return target{read: h.seedNodes}
+		return showing(func() any { return SeedNodesOf(h.node, h.node.View()) })
 	case "/metrics":
 		if h.metrics != nil {
 			return target{read: h.metrics.ServeHTTP}
@@ -175,7 +175,7 @@ func (h *handler) routeServices(n *troupe.Node, path string) target {
 	}
 	if sent, ok := strings.CutPrefix(path, "/projections/"); ok {
 		p := projectionRoutes{n, unescape(sent)}
-		return reading(p.read).on(http.MethodPut, p.change)
+		return reading(p.read).on(http.MethodPut, withForm(p.change))
 	}
 	if t := routeDashboard(n, h.guard, path); t.read != nil || t.writes != nil {
 		return t
@@ -196,7 +196,7 @@ func (h *handler) routeShards(sent string) target {
 	case rest == "" || strings.Contains(rest, "/"):
 		return target{}
 	}
-	return target{}.on(http.MethodPut, func(r *http.Request) (any, error) { return h.changeShard(r, unescape(typeName), unescape(rest)) })
+	return target{}.on(http.MethodPut, withForm(func(r *http.Request) (any, error) { return h.changeShard(r, unescape(typeName), unescape(rest)) }))
 }
 
 // refuse answers a method that the target does not have, or not in read-only
@@ -230,10 +230,6 @@ func (h *handler) describeAccess(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, map[string]bool{"hasToken": h.guard.open(), "allowRepairs": h.repairs, "readOnly": h.guard.onlyReads(r)})
 }
 
-func (h *handler) members(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, MembersOf(h.node, h.node.View()))
-}
-
 // find looks up the member that a caller wrote.
 func (h *handler) find(sent string) (troupe.Member, error) {
 	m, ok := find(h.node, h.node.View(), unescape(sent))
@@ -242,14 +238,6 @@ func (h *handler) find(sent string) (troupe.Member, error) {
 		return m, statusError{http.StatusNotFound, "Member [" + sent + "] not found", hint}
 	}
 	return m, nil
-}
-
-func (h *handler) seedNodes(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, SeedNodesOf(h.node, h.node.View()))
-}
-
-func (h *handler) shardTypes(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, ShardTypesOf(h.types.regions()))
 }
 
 func (h *handler) shards(w http.ResponseWriter, sent string) {

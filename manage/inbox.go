@@ -44,7 +44,7 @@ func routeInbox(node *troupe.Node, g guard, path string) target {
 	in := inboxRoutes{node, id}
 	switch {
 	case path == "/inbox":
-		return target{read: in.backlogs}.on(http.MethodPut, in.setAside)
+		return showing(func() any { return Inbox{append([]deliver.Backlog{}, deliver.Backlogs(node)...)} }).on(http.MethodPut, withForm(in.setAside))
 	case path == "/reminders":
 		return reading(reminderRoutes{node}.list).on(http.MethodDelete, reminderRoutes{node}.cancel)
 	case path == "/dead-letters":
@@ -52,23 +52,15 @@ func routeInbox(node *troupe.Node, g guard, path string) target {
 	case path == "/dead-letters/groups":
 		return reading(letterRoutes{node}.groups).behind(ifSent(g.admits))
 	case err == nil && strings.HasPrefix(path, "/dead-letters/"):
-		return reading(letterRoutes{node}.one(id)).behind(ifSent(g.admits)).on(http.MethodPut, in.change)
+		return reading(letterRoutes{node}.one(id)).behind(ifSent(g.admits)).on(http.MethodPut, withForm(in.change))
 	}
 	return target{}
 }
 
-func (in inboxRoutes) backlogs(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, Inbox{append([]deliver.Backlog{}, deliver.Backlogs(in.node)...)})
-}
-
 func (in inboxRoutes) change(r *http.Request) (any, error) {
-	form, err := readForm(r)
-	if err != nil {
-		return nil, err
-	}
-	switch strings.ToLower(form("operation")) {
+	switch strings.ToLower(r.PostForm.Get("operation")) {
 	case "retry":
-		err = deliver.Retry(r.Context(), in.node, in.id)
+		err := deliver.Retry(r.Context(), in.node, in.id)
 		if errors.Is(err, deliver.ErrNoReminder) {
 			err = withStatus(http.StatusConflict, "%v", err)
 		}
@@ -80,12 +72,9 @@ func (in inboxRoutes) change(r *http.Request) (any, error) {
 }
 
 func (in inboxRoutes) setAside(r *http.Request) (any, error) {
-	form, err := readForm(r)
 	to := store.Message{Type: r.URL.Query().Get("type"), Entity: r.URL.Query().Get("id")}
 	switch {
-	case err != nil:
-		return nil, err
-	case !strings.EqualFold(form("operation"), "SetAside"):
+	case !strings.EqualFold(r.PostForm.Get("operation"), "SetAside"):
 		return nil, notSupported("SetAside")
 	case to.Check() != nil:
 		return nil, badRequest("a valid type and id are required")
@@ -128,8 +117,7 @@ func onlyFields(place string, given url.Values, names ...string) error {
 }
 
 func (in inboxRoutes) changeMany(r *http.Request) (any, error) {
-	_, err := parseForm(r)
-	if err != nil {
+	if err := parseForm(r); err != nil {
 		return nil, err
 	}
 	b, err := parseBulk(r.URL.RawQuery, r.PostForm)

@@ -51,27 +51,23 @@ func (j journalRoute) serve(r *http.Request) (any, error) {
 	if err != nil || q.Get("type") == "" || !q.Has("id") {
 		return nil, withStatus(http.StatusBadRequest, "Use ?type=TYPE&id=ID; after must be a sequence number, and limit from 1 to 1000")
 	}
-	doc, err := j.load(r.Context(), q.Get("type"), store.Query{Entity: store.EntityKey(q.Get("id")), After: after, Limit: limit})
+	doc, err := newStoredReader(j.node, q.Get("type"), q.Get("id")).journal(r.Context(), store.Query{After: after, Limit: limit})
 	if err == nil && doc.Head == 0 {
 		return nil, withStatus(http.StatusNotFound, "Nothing is stored for %.80q of type %.80q", q.Get("id"), q.Get("type"))
 	}
 	return doc, err
 }
 
-func (j journalRoute) load(ctx context.Context, typ string, q store.Query) (Journal, error) {
-	doc, ring := Journal{Events: []JournalRecord{}}, store.Ring{Cluster: j.node.Name(), Type: typ}
-	db, ok := j.node.Store().(store.Journal)
-	if !ok {
-		return doc, nil
-	}
-	found, err := db.Load(ctx, ring, []store.Query{q})
+func (s storedReader) journal(ctx context.Context, q store.Query) (Journal, error) {
+	doc := Journal{Events: []JournalRecord{}}
+	found, err := s.load(ctx, q)
 	if err != nil {
 		return doc, err
 	}
-	for _, e := range found[0].Events {
+	for _, e := range found.Events {
 		doc.Events, doc.Next = append(doc.Events, recordOf(e)), e.Seq
 	}
-	if doc.Head = found[0].Head; doc.Next >= doc.Head {
+	if doc.Head = found.Head; doc.Next >= doc.Head {
 		doc.Next = 0
 	}
 	if q.After > 0 {
@@ -81,9 +77,9 @@ func (j journalRoute) load(ctx context.Context, typ string, q store.Query) (Jour
 		return doc, nil
 	}
 	// A query with a snapshot skips the events before it, so this is a second one.
-	found, err = db.Load(ctx, ring, []store.Query{{Entity: q.Entity, Limit: 1, Snapshot: true}})
-	if err == nil && found[0].Snapshot.Seq > 0 {
-		doc.Snapshot = new(recordOf(found[0].Snapshot.Record))
+	found, err = s.load(ctx, store.Query{Limit: 1, Snapshot: true})
+	if err == nil && found.Snapshot.Seq > 0 {
+		doc.Snapshot = new(recordOf(found.Snapshot.Record))
 	}
 	return doc, err
 }

@@ -108,8 +108,7 @@ func showLimit(r *http.Request, l work.Limit) (any, error) {
 }
 
 func changeLimit(r *http.Request, l work.Limit) (any, error) {
-	_, err := readForm(r)
-	if err != nil {
+	if err := readForm(r); err != nil {
 		return nil, err
 	}
 	c, err := parseLimitChange(r.URL.RawQuery, r.PostForm)

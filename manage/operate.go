@@ -55,17 +55,13 @@ func (h *handler) hasBacklog(typeName string) bool {
 
 // changeShard moves or releases a shard.
 func (h *handler) changeShard(r *http.Request, typeName, name string) (any, error) {
-	form, err := readForm(r)
-	if err != nil {
-		return nil, err
-	}
 	region, err := h.region(typeName)
 	if err != nil {
 		return nil, err
 	}
-	switch strings.ToLower(form("operation")) {
+	switch strings.ToLower(r.PostForm.Get("operation")) {
 	case "move":
-		to, ok := parseDestination(h.node, form("to"))
+		to, ok := parseDestination(h.node, r.PostForm.Get("to"))
 		if !ok {
 			return nil, badRequest("to must be the address of a member, such as %s", uriOf(h.node)(h.node.View().Self.Address))
 		}

@@ -86,13 +86,9 @@ func (p projectionRoutes) failingEvents(ctx context.Context, all []Projection) (
 }
 
 func (p projectionRoutes) change(r *http.Request) (any, error) {
-	form, err := readForm(r)
-	if err != nil {
-		return nil, err
-	}
 	ctx := r.Context()
 	joined, err := projection.Find(p.node, p.name)
-	switch operation := strings.ToLower(form("operation")); {
+	switch operation := strings.ToLower(r.PostForm.Get("operation")); {
 	case operation == "retire":
 		err = projection.Retire(ctx, p.node, p.name)
 	case err != nil:
@@ -103,11 +99,11 @@ func (p projectionRoutes) change(r *http.Request) (any, error) {
 	case operation == "rebuild":
 		err = joined.Rebuild(ctx)
 	case operation == "skip":
-		seq, invalid := strconv.ParseInt(strings.TrimSpace(form("seq")), 10, 64)
+		seq, invalid := strconv.ParseInt(strings.TrimSpace(r.PostForm.Get("seq")), 10, 64)
 		if invalid != nil {
 			return nil, withStatus(http.StatusBadRequest, "Skip needs the entity and the seq of the failing event")
 		}
-		err = joined.Skip(ctx, form("entity"), seq)
+		err = joined.Skip(ctx, r.PostForm.Get("entity"), seq)
 	default:
 		err = notSupported("Pause, Resume, Rebuild, Skip or Retire")
 	}

@@ -215,11 +215,10 @@ func (c runChange) outdated(err error) bool {
 }
 
 func (wr workflowRoutes) change(r *http.Request) (any, error) {
-	form, err := parseForm(r)
-	if err != nil {
+	if err := parseForm(r); err != nil {
 		return nil, err
 	}
-	c, err := parseRunChange(form)
+	c, err := parseRunChange(r.PostForm.Get)
 	if !slices.Contains(runOperations, c.operation) {
 		return nil, notSupported("Cancel, Retry, RetryNow, Signal, Wake, Terminate, Delete or Restart")
 	}

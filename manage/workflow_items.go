@@ -69,12 +69,8 @@ func parseItems(text string) (numbers []int, _ error) {
 }
 
 func (wr workflowRoutes) changeItems(r *http.Request) (any, error) {
-	form, err := readForm(r)
-	if err != nil {
-		return nil, err
-	}
 	change, text := (*workflow.Manager).RetryItems, "Items to be retried: "
-	if operation := strings.ToLower(form("operation")); operation == "skip" {
+	if operation := strings.ToLower(r.PostForm.Get("operation")); operation == "skip" {
 		change, text = (*workflow.Manager).SkipItems, "Items to be skipped: "
 	} else if operation != "retry" {
 		return nil, notSupported("Retry or Skip")
@@ -87,6 +83,6 @@ func (wr workflowRoutes) changeItems(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	count, err := change(m, r.Context(), r.URL.Query().Get("id"), form("sweep"), numbers...)
+	count, err := change(m, r.Context(), r.URL.Query().Get("id"), r.PostForm.Get("sweep"), numbers...)
 	return map[string]any{"message": fmt.Sprint(text, count), "items": count}, noteUncertain(err)
 }

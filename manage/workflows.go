@@ -77,7 +77,7 @@ func routeWorkflows(n *troupe.Node, g guard, rest string) target {
 	case sub == "runs":
 		return reading(routes.search)
 	case sub == "items":
-		return reading(withID(routes.showItems)).behind(ifSent(g.admitsToData)).on(http.MethodPut, withID(routes.changeItems))
+		return reading(withID(routes.showItems)).behind(ifSent(g.admitsToData)).on(http.MethodPut, withID(withForm(routes.changeItems)))
 	case sub == "run":
 		return reading(withID(routes.show)).behind(ifSent(g.admitsToData)).on(http.MethodPut, withID(routes.change))
 	}

@@ -43,13 +43,18 @@ func protectNumbers(root *cobra.Command, args []string) []string {
 	return args
 }
 
+// restoreNumbers removes the marks that protectNumbers has added.
+func restoreNumbers(args []string) {
+	for i := range args {
+		args[i] = strings.TrimPrefix(args[i], numberMark)
+	}
+}
+
 func callCommand(a *app) *cobra.Command {
 	c := &caller{app: a}
 	var cmd *cobra.Command
 	cmd = command("call TYPE ID METHOD [JSON]", "Call a method or a view of an entity", cobra.RangeArgs(3, 4), func(ctx context.Context, args []string) error {
-		for i := range args {
-			args[i] = strings.TrimPrefix(args[i], numberMark)
-		}
+		restoreNumbers(args)
 		if c.key = strings.TrimPrefix(c.key, numberMark); c.key == "" && cmd.Flags().Changed("key") {
 			return fail(exitUsage, "--key is empty")
 		}

@@ -74,12 +74,7 @@ func rebuildIndexCommand(a *app) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var m message
-		err = a.authorized(ctx, http.MethodPut, "/indexes?"+indexQuery(args).Encode(), nil, &m)
-		if err != nil {
-			return err
-		}
-		return a.done(m.Message)
+		return printAnswer(ctx, a, http.MethodPut, "/indexes?"+indexQuery(args).Encode(), nil)
 	}, a.typeNames)
 }
 

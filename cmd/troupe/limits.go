@@ -66,14 +66,11 @@ func changeLimitCommand(a *app, operation, short string) (cmd *cobra.Command) {
 				form.Set(f.field, cmd.Flag(f.name).Value.String())
 			}
 		}
-		var m message
-		err := a.authorized(ctx, http.MethodPut, "/limits?"+query.Encode(), form, &m)
+		err := printAnswer(ctx, a, http.MethodPut, "/limits?"+query.Encode(), form)
 		if statusOf(err) == http.StatusBadRequest {
 			return exitError{err, exitUsage}
-		} else if err != nil {
-			return err
 		}
-		return a.done(m.Message)
+		return err
 	}, a.limitNames)
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "change only this `key`")
 	return cmd

@@ -169,8 +169,13 @@ func moveCommand(a *app) *cobra.Command {
 
 // change requests an operation and prints the response.
 func change(ctx context.Context, a *app, path, operation string) error {
+	return printAnswer(ctx, a, http.MethodPut, path, url.Values{"operation": {operation}})
+}
+
+// printAnswer sends a request with the token, and prints the message of the response.
+func printAnswer(ctx context.Context, a *app, method, path string, form url.Values) error {
 	var m message
-	if err := a.authorized(ctx, http.MethodPut, path, url.Values{"operation": {operation}}, &m); err != nil {
+	if err := a.authorized(ctx, method, path, form, &m); err != nil {
 		return err
 	}
 	return a.done(m.Message)

@@ -34,12 +34,8 @@ func remindersCommand(a *app) *cobra.Command {
 		if err := a.confirm(ctx, fmt.Sprintf("cancel reminder %.80q of %s %.80q", args[2], args[0], args[1]), "The reminder will not run again."); err != nil {
 			return err
 		}
-		var m message
 		query := url.Values{"type": {args[0]}, "id": {args[1]}, "name": {args[2]}}
-		if err := a.authorized(ctx, http.MethodDelete, "/reminders?"+query.Encode(), nil, &m); err != nil {
-			return err
-		}
-		return a.done(m.Message)
+		return printAnswer(ctx, a, http.MethodDelete, "/reminders?"+query.Encode(), nil)
 	}, a.typeNames))
 	return cmd
 }

@@ -17,9 +17,7 @@ and the application must allow it with manage.Options.AllowCalls.`
 
 func startRunCommand(a *app) *cobra.Command {
 	cmd := command("start NAME ID [JSON]", "Start a run", cobra.RangeArgs(2, 3), func(ctx context.Context, args []string) error {
-		for i := range args {
-			args[i] = strings.TrimPrefix(args[i], numberMark)
-		}
+		restoreNumbers(args)
 		name := strings.TrimPrefix(args[0], workflow.TypePrefix)
 		c := &caller{app: a, starts: true}
 		err := c.call(ctx, append([]string{workflow.TypePrefix + name, args[1], console.StartRun}, args[2:]...))

@@ -53,15 +53,6 @@ func argumentOf(t console.Task) string {
 	return fmt.Sprintf("%.200s", text)
 }
 
-// printAnswer makes a change, and prints the node's message.
-func printAnswer(ctx context.Context, a *app, method, path string, form url.Values) error {
-	var m message
-	if err := a.authorized(ctx, method, path, form, &m); err != nil {
-		return err
-	}
-	return a.done(m.Message)
-}
-
 func schedulesCommand(a *app) *cobra.Command {
 	return command("schedules", "List the schedules with their next due times", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		var list struct{ Schedules []console.Schedule }
@@ -76,9 +67,7 @@ func signalCommand(a *app) *cobra.Command {
 	var key string
 	var cmd *cobra.Command
 	cmd = command("signal NAME ID SIGNAL [JSON]", "Send a signal to a run", cobra.RangeArgs(3, 4), func(ctx context.Context, args []string) error {
-		for i := range args {
-			args[i] = strings.TrimPrefix(args[i], numberMark)
-		}
+		restoreNumbers(args)
 		if key == "" && cmd.Flags().Changed("key") {
 			return fail(exitUsage, "--key is empty")
 		}

@@ -74,11 +74,7 @@ func changeItemsCommand(a *app, operation, warning string) *cobra.Command {
 		if err := a.confirm(ctx, fmt.Sprintf("%s failures of %q (%.80s)", verb, args[2], items), warning); err != nil {
 			return err
 		}
-		var reply message
 		form := url.Values{"operation": {operation}, "sweep": {args[2]}, "items": {items}}
-		if err := a.authorized(ctx, http.MethodPut, itemsPath(args[0], args[1]), form, &reply); err != nil {
-			return err
-		}
-		return a.done(reply.Message)
+		return printAnswer(ctx, a, http.MethodPut, itemsPath(args[0], args[1]), form)
 	}, a.workflowNames)
 }
