@@ -68,7 +68,7 @@ type endpoint struct {
 }
 
 // listen opens an endpoint on a network.
-func listen(ctx context.Context, cfg Config, n network, h Handler) (*endpoint, error) {
+func listen(ctx context.Context, cfg Config, n network, h Handler) (Endpoint, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err

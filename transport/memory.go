@@ -51,11 +51,7 @@ func NewMemory() *Memory {
 // Listen opens an endpoint on this network; see [Transport]. Port 0 takes one
 // that was never used.
 func (m *Memory) Listen(ctx context.Context, cfg Config, h Handler) (Endpoint, error) {
-	e, err := listen(ctx, cfg, &memNetwork{memory: m}, h)
-	if err != nil {
-		return nil, err
-	}
-	return e, nil
+	return listen(ctx, cfg, &memNetwork{memory: m}, h)
 }
 
 // Cut stops everything on the way from one address to another; the addresses

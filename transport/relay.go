@@ -39,11 +39,7 @@ func (r Relay) Listen(ctx context.Context, cfg Config, h Handler) (Endpoint, err
 	cfg = cfg.withDefaults()
 	observer, _ := h.(relay.Observer)
 	n := &relayNetwork{cfg: relay.Config{Store: r.Store, Self: member.ID{UID: cfg.UID}, Timeout: cfg.WriteTimeout, Observer: observer, Log: cfg.Log}}
-	e, err := listen(ctx, cfg, n, h)
-	if err != nil {
-		return nil, err
-	}
-	return e, nil
+	return listen(ctx, cfg, n, h)
 }
 
 // relayNetwork is the relay of one endpoint.

@@ -28,11 +28,7 @@ type TCP struct {
 
 // Listen binds cfg.Listen and opens an endpoint there; see [Transport].
 func (t TCP) Listen(ctx context.Context, cfg Config, h Handler) (Endpoint, error) {
-	e, err := listen(ctx, cfg, tcpNetwork{TCP: t, anywhere: cfg.Insecure || cfg.secured()}, h)
-	if err != nil {
-		return nil, err
-	}
-	return e, nil
+	return listen(ctx, cfg, tcpNetwork{TCP: t, anywhere: cfg.Insecure || cfg.secured()}, h)
 }
 
 // tcpNetwork is TCP under the configuration of one endpoint.
