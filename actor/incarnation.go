@@ -3,8 +3,6 @@ package actor
 import (
 	"context"
 	"sync/atomic"
-
-	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // An incarnation is the part of a [Ctx] that does not depend on the message type.
@@ -68,16 +66,8 @@ func (in *incarnation) err() error {
 }
 
 func (in *incarnation) value(key any) any {
-	switch key.(type) {
-	case cellKey:
+	if _, wantsCell := key.(cellKey); wantsCell {
 		return in.core.impl
-	case extension.CellKey:
-		return viewOf(in.core.impl)
-	case extension.ViewerKey:
-		return extension.Viewer(viewOf)
-	}
-	if accepts, ok := key.(extension.QueuedKey); ok || key == (extension.NextKey{}) {
-		return in.core.impl.(interface{ peek(extension.QueuedKey) any }).peek(accepts)
 	}
 	s := in.waited()
 	if values := s.values.Load(); values != nil {

@@ -38,6 +38,8 @@ type Config struct {
 
 // System owns the actors of one node, and the workers that run them.
 type System struct {
+	bridge
+
 	root      root
 	sched     *scheduler
 	log       *slog.Logger

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
@@ -102,7 +101,7 @@ func (c *command) identify(stored *inbox.Delivery) engine.Command {
 	if cmd.Key != "" {
 		cmd.Comparer = comparerOf(e.host, e.entity.State(), m)
 	}
-	if scoper, ok := e.entity.State().(extension.KeyScoper); ok && cmd.Key != "" {
+	if scoper, ok := e.entity.State().(engine.KeyScoper); ok && cmd.Key != "" {
 		seq, _ := e.entity.Seq()
 		cmd.Key = scoper.KeyScope(seq) + cmd.Key
 		if cmd.Alias != "" {

@@ -53,14 +53,14 @@ func define(name string, state erased.Type, durable bool, options []Option) *def
 		name: name, state: state, settings: apply(options), durable: durable,
 		methods: map[string]*method{}, aliases: map[string]string{},
 	}
-	t.joiner = extension.JoinerOf(func(host, sharding any) (err error) {
+	t.joiner = new(extension.JoinFunc[Host, Sharding](func(host Host, sharding Sharding) (err error) {
 		if s, ok := host.(*Sandbox); ok {
-			_, err = s.join(t, idleOf(sharding.(Sharding)))
+			_, err = s.join(t, idleOf(sharding))
 		} else {
-			_, err = t.join(host.(*troupe.Node), []Sharding{sharding.(Sharding)})
+			_, err = t.join(host.(*troupe.Node), []Sharding{sharding})
 		}
 		return err
-	})
+	}))
 	return t
 }
 

@@ -27,9 +27,14 @@ func isRefusal(err error, final bool) bool {
 	if !final && (timedOut(err) || !hasSentinel(err)) {
 		return false
 	}
+	return !unresolved(err) && !isFault(err)
+}
+
+// isFault reports whether an error shows a bug of the application, and no mistake of its caller.
+func isFault(err error) bool {
 	faults := []error{
 		ErrCycle, ErrNotJoined, ErrNotProvided, ErrNotDurable, ErrViewChanged, ErrViewPanicked,
 		persist.ErrUnjournaled, persist.ErrUnreadable, shard.ErrDisagree, shard.ErrShardNumber, wire.ErrUnencodable, wire.ErrUndecodable,
 	}
-	return !unresolved(err) && !slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
+	return slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/store"
@@ -29,7 +28,7 @@ func rewriteEntries(cmd *command) error {
 		}
 		entries, reason, err := commands.Rewrite(c.actor, string(c.message.Arg), c.actor.Name(), e.existingState())
 		if err != nil {
-			return nil, extension.Unrecorded{Err: err}
+			return nil, engine.Unrecorded{Err: err}
 		}
 		engine.TxOf(Ctx{c}).Repeatable()
 		engine.TxOf(Ctx{c}).SetEntries([]store.IndexEntries{entries}, index.Duplicate)
@@ -53,8 +52,7 @@ func wokenByBuild(e *incarnation) actor.Behavior[Message] {
 		}
 		err := e.handle(a, m)
 		failure := e.entity.Sync() // which the entity reports itself
-		_, queued := a.Value(extension.NextKey{}).(extension.Next)
-		if err == nil && failure == nil && !queued {
+		if err == nil && failure == nil && !hasQueued(a, nil) {
 			a.Stop()
 		}
 		return err

@@ -6,43 +6,45 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/index"
-	"github.com/troupe-go/troupe/internal/entities/live"
 )
 
-// internals is the value of [extension.InternalsKey].
-type internals struct{ call *call }
+// internals has the operations for Troupe's other packages, which reach it through the bridge in [Sandbox].
+type internals struct{}
 
-var _ interface {
-	extension.Mail
-	index.Resolver
-	live.Binder
-	observe.StatusFinder
-} = internals{}
+type bridge = extension.Bridge[internals]
 
-func (in internals) Post(typ, id string, m any) error {
-	posted, err := in.call.post(func(tx transaction) error { return messagesOf(typ).Post(tx, id, m.(Message)) })
+// ActAs replaces the caller of a running method, for the messages that it sends from now on.
+func (internals) ActAs(c Ctx, caller []byte) { c.call.message.Caller = caller }
+
+// Post adds a message to the commit of a durable method. Unlike [SendEncoded], it returns the error that has failed the commit.
+func (internals) Post(c Ctx, typ, id string, m Message) error {
+	posted, err := c.call.post(func(tx transaction) error { return messagesOf(typ).Post(tx, id, m) })
 	if !posted {
 		return ErrNotDurable
 	}
 	return err
 }
 
-func (internals) ReaderOf(x, in any) (*index.Reader, error) {
+// ForGateway hides the type of its result, because every application would otherwise compile what its methods reach.
+func (internals) ForGateway() any { return gatewayAccess{} }
+
+// gatewayAccess implements the interface entityAccess of package gateway, which documents its methods.
+type gatewayAccess struct{}
+
+func (gatewayAccess) IsFault(err error) bool { return isFault(err) }
+
+func (gatewayAccess) ReaderOf(x, in any) (*index.Reader, error) {
 	return readerOf(x.(interface{ definition() *index.Definition }).definition(), untyped(in))
 }
 
-func (internals) HasUnique(in any) bool {
+func (gatewayAccess) HasUnique(in any) bool {
 	c := untyped(in)
 	return c != nil && slices.ContainsFunc(c.of.indexes, func(d *index.Definition) bool { return d.Unique })
 }
 
-func (internals) StatusesOf(in any) *observe.Statuses {
+func (gatewayAccess) StatusesOf(in any) *observe.Statuses {
 	if c := untyped(in); c != nil {
 		return c.statuses
 	}
 	return nil
-}
-
-func (internals) Bind(typed any, operations []any) (*live.Binding, error) {
-	return bindOperations(typed, operations)
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // A Joinable is a *[Type], a *[Stream], a *[Limit], a *workflow.Workflow, or the result of [Task.Using].
-type Joinable interface{ extension.Joiner }
+type Joinable interface{ joiner }
 
-type joiner = extension.Joiner
+type joiner = extension.Joiner[Host, Sharding]
 
 // Join registers declarations on a *troupe.Node or a *[Sandbox], in order, as their own Join or In
 // would. A Sandbox uses only the Idle and Remember of the sharding. The error names each declaration that has failed; the
@@ -44,11 +44,21 @@ func isDeclared(d Joinable) bool {
 	return v.IsValid() && !v.IsZero()
 }
 
+// newJoiner takes a declaration's functions that join a node and a sandbox.
+func newJoiner(onNode func(*troupe.Node, []Sharding) error, inSandbox func(*Sandbox) error) joiner {
+	return new(extension.JoinFunc[Host, Sharding](func(host Host, sharding Sharding) error {
+		if s, ok := host.(*Sandbox); ok {
+			return inSandbox(s)
+		}
+		return onNode(host.(*troupe.Node), []Sharding{sharding})
+	}))
+}
+
 //go:noinline
-func streamJoiner(kind streamCore) joiner { return extension.NewJoiner(kind.join, kind.in) }
+func streamJoiner(kind streamCore) joiner { return newJoiner(kind.join, kind.in) }
 
 //go:noinline
 func taskJoiner(kind taskCore, f taskFunc) joiner {
 	onNode := func(n *troupe.Node, sharding []Sharding) error { return kind.join(n, f, sharding) }
-	return extension.NewJoiner(onNode, func(s *Sandbox) error { return kind.in(s, f) })
+	return newJoiner(onNode, func(s *Sandbox) error { return kind.in(s, f) })
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
@@ -61,7 +60,7 @@ func limitNumbers(options []LimitOption) limit.Numbers {
 // everything. [Limit.Join] reports any error in the declaration.
 func NewLimit(name string, options ...LimitOption) *Limit {
 	l := &Limit{keys: new(work.KeyNames), name: name, numbers: limitNumbers(options)}
-	l.joiner = extension.NewJoiner(func(n *troupe.Node, s []Sharding) error { return l.Join(n, s...) }, l.In)
+	l.joiner = newJoiner(func(n *troupe.Node, s []Sharding) error { return l.Join(n, s...) }, l.In)
 	l.err = l.numbers.Check()
 	if !validTaskName(name) {
 		l.err = errors.New("a limit's name has 1 to 100 letters, digits, - _ and dots")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/txn"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -24,7 +25,7 @@ type loan struct {
 }
 
 func (e *incarnation) lend(a *actor.Ctx[Message], p *loanProbe) {
-	p.loan = &loan{participant{of: e, actor: a, woken: true}, extension.CellOf(a)}
+	p.loan = &loan{participant{of: e, actor: a, woken: true}, admission.CellOf(a)}
 }
 
 // Read implements txn.Loan. Interceptors and the application's codecs may block, so they need a session.
@@ -51,15 +52,16 @@ func (l *loan) Read(n *txn.Call) (data []byte, promise *store.Promise) {
 
 // borrowerOf returns txn.Host.Borrow. region is nil in a Sandbox, whose entities are always woken.
 func borrowerOf(region shard.Region) func(id string) txn.Loan {
-	router, sharded := region.(interface{ ActiveCell(id string) any })
-	view := new(actor.Ctx[Message]).Value(extension.ViewerKey{}).(extension.Viewer)
+	router, sharded := region.(interface {
+		ActiveCell(id string) extension.Cell
+	})
 	return func(id string) txn.Loan {
 		if !sharded {
 			return nil
 		}
 		cell, p := router.ActiveCell(id), new(loanProbe)
 		if cell != nil {
-			view(cell).Borrow(Message{probe: p})
+			cell.Borrow(Message{probe: p})
 		}
 		borrowed, _ := p.loan.(txn.Loan)
 		return borrowed

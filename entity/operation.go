@@ -42,7 +42,7 @@ func untyped(typed any) *client {
 	return reflect.ValueOf(typed).Convert(reflect.TypeFor[*client]()).Interface().(*client)
 }
 
-func bindOperations(typed any, operations []any) (*live.Binding, error) {
+func (gatewayAccess) Bind(typed any, operations []any) (*live.Binding, error) {
 	to := untyped(typed)
 	if to == nil {
 		return nil, ErrNotJoined

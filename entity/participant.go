@@ -9,7 +9,6 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -27,7 +26,7 @@ type participant struct {
 
 // Idle implements txn.Entity.
 func (p participant) Idle() bool {
-	return p.woken && p.actor.Err() == nil && !p.actor.Draining() && p.actor.Value(extension.NextKey{}) == nil
+	return p.woken && p.actor.Err() == nil && !p.actor.Draining() && !hasQueued(p.actor, nil)
 }
 
 // Sync implements txn.Entity. The entity's next command or branch meets the same errors.

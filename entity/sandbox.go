@@ -20,6 +20,8 @@ import (
 // deduplication, timers, durable messages, reminders, tasks and watches, and works in testing/synctest. A method that
 // changes event-sourced state without Emit fails, and so does a view that changes any state.
 type Sandbox struct {
+	bridge
+
 	node   *sandboxNode
 	strict bool
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/shard"
@@ -25,19 +25,26 @@ func (h *host) load(a *actor.Ctx[Message], hint engine.Hint) (*incarnation, erro
 // firstMessage returns the message for which an entity is starting. It is zero in a Sandbox, and for an entity that
 // starts without one. stored is nil unless it comes from the inbox.
 func firstMessage(a *actor.Ctx[Message]) (m Message, stored *inbox.Delivery) {
-	router, sharded := a.Self().Door().(interface{ AwaitActivation(id string) })
-	next, queued := a.Value(extension.NextKey{}).(extension.Next)
-	if !sharded { // a Sandbox takes no shortcut for the first message
-		m, _ = next.Message.(Message)
+	cell := admission.CellOf(a)
+	region := cell.Region()
+	next, queued := cell.Peek(nil)
+	if region == nil { // a Sandbox takes no shortcut for the first message
+		m, _ = next.Value.(Message)
 		return Message{Callers: m.Callers}, nil
 	}
 	if !queued {
-		router.AwaitActivation(a.Name())
-		next, _ = a.Value(extension.NextKey{}).(extension.Next)
+		region.AwaitActivation(a.Name())
+		next, _ = cell.Peek(nil)
 	}
-	m, _ = next.Message.(Message)
+	m, _ = next.Value.(Message)
 	stored, _ = next.Receipt.(*inbox.Delivery)
 	return m, stored
+}
+
+// hasQueued reports whether the actor's mailbox has a message that accepts allows, or any message if that is nil.
+func hasQueued(a *actor.Ctx[Message], accepts func(message any) bool) bool {
+	_, found := admission.CellOf(a).Peek(accepts)
+	return found
 }
 
 // hint describes a message. stored is nil unless it comes from the inbox.

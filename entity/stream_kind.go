@@ -11,7 +11,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/erased"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -72,7 +71,7 @@ func (k *streamKind) takeBatch(s *stream.State, c Ctx, b stream.Batch) (None, er
 		drop, err = k.findRoom(c, s, &b)
 	}
 	if err != nil {
-		return None{}, extension.Unrecorded{Err: err}
+		return None{}, engine.Unrecorded{Err: err}
 	}
 	engine.TxOf(c).Repeatable()
 	if fresh {

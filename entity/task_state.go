@@ -121,7 +121,7 @@ func (t taskCall) mark() {
 	bind(t.Ctx, t.kind.retry, None{}).remind(t.call, workReminder, deliver.At(work.Marker(t.kind.typ.name)), false)
 }
 
-// CreatedBy implements extension.Creator.
+// CreatedBy implements engine.Creator.
 func (*taskState) CreatedBy(method string) bool { return method == startMethod }
 
 // resume marks the task as ready to run. If a slot is free, the same commit begins the attempt.

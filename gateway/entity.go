@@ -10,7 +10,9 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/operations/accept"
 )
 
@@ -65,7 +67,7 @@ func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
 func (a *API) addOperation(verb, path string, op operation, options []Option) {
 	r := &route{call: op.call, result: schemaOf(op.result), accepts: op.durable, keyed: op.durable, async: op.durable, repeatable: op.durable}
 	reportTo(a, op.client)
-	r.unique = extension.Of[index.Resolver](entity.Ctx{}).HasUnique(op.client)
+	r.unique = entities.HasUnique(op.client)
 	r.serveWrite(op.argument, func(ctx context.Context, x *exchange, arg any) error {
 		if x.prefersAsync() {
 			if err := op.store(fromHTTP(ctx), x.id, arg); err == nil {
@@ -213,3 +215,19 @@ func lists(header []string, value string) bool {
 	}
 	return false
 }
+
+// entityAccess is what routes need of package entity beyond its API. Each client is an *entity.Client of any type.
+type entityAccess interface {
+	// ReaderOf takes an *entity.Index.
+	ReaderOf(x, client any) (*index.Reader, error)
+	// HasUnique reports whether the client's type has a unique index.
+	HasUnique(client any) bool
+	// StatusesOf returns the counts of the client's node, or nil.
+	StatusesOf(client any) *observe.Statuses
+	// Bind takes entity.Operation values of the client's type.
+	Bind(client any, operations []any) (*live.Binding, error)
+	// IsFault reports whether an error shows a bug of the application.
+	IsFault(err error) bool
+}
+
+var entities = extension.Open((*entity.Sandbox)(nil)).ForGateway().(entityAccess)

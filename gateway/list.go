@@ -9,7 +9,6 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -54,7 +53,7 @@ const defaultListLimit = 50
 
 func (a *API) addList(path string, x, in any, result reflect.Type, options []Option) {
 	r := &route{pattern: http.MethodGet + " " + path, lists: true, takes: reflect.TypeFor[entity.None]()}
-	reader, err := extension.Of[index.Resolver](entity.Ctx{}).ReaderOf(x, in)
+	reader, err := entities.ReaderOf(x, in)
 	if reader == nil {
 		r.refuse(err.Error())
 		return

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/overload"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
@@ -95,7 +93,7 @@ func admit(active *atomic.Int64, limit int64) error {
 // reportTo makes the API's statuses part of the metrics of an entity.Client's node, unless it has a node already.
 func reportTo(a *API, client any) {
 	if a.statusCounts == nil && client != nil {
-		a.statusCounts = extension.Of[observe.StatusFinder](entity.Ctx{}).StatusesOf(client)
+		a.statusCounts = entities.StatusesOf(client)
 	}
 }
 

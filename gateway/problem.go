@@ -105,12 +105,6 @@ var clientErrors = []mapping{
 	{transport.ErrTooLarge, http.StatusRequestEntityTooLarge, "too-large", "the request is too large"},
 }
 
-// faults are the errors that neither the client nor a retry can mend.
-var faults = []error{
-	entity.ErrCycle, entity.ErrNotJoined, entity.ErrNotProvided, entity.ErrNotDurable, entity.ErrViewChanged, entity.ErrViewPanicked,
-	persist.ErrUnjournaled, persist.ErrUnreadable, shard.ErrDisagree, shard.ErrShardNumber, wire.ErrUnencodable, wire.ErrUndecodable,
-}
-
 // problemOf decides what a client learns of an error, and logs what it does not.
 func (x *exchange) problemOf(err error) *problem {
 	if p, ok := errors.AsType[*problem](err); ok {
@@ -132,7 +126,7 @@ func (x *exchange) problemOf(err error) *problem {
 	}
 	constant, declared := errors.AsType[entity.Error](err)
 	switch {
-	case slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) }):
+	case entities.IsFault(err):
 		return x.hide(err, http.StatusInternalServerError, "internal", "the server has logged the cause")
 	case outcome == entity.NotHandled && errors.Is(err, entity.ErrOverloaded):
 		return overloaded("the request had no effect; repeat it later")

@@ -14,7 +14,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
@@ -262,7 +261,7 @@ func handlerWaits(why *shard.Why, host report) (waits []troupe.Wait) {
 
 // entityWaits returns an entity's overdue commit, failed recovery, transactions and failing tasks on this node,
 // or the outage that causes them.
-func entityWaits(n *troupe.Node, typ, id string, view extension.Viewer) (waits []troupe.Wait) {
+func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 	observed := observe.Of(n)
 	for _, b := range observed.AllBlocked() {
 		if b.Type == typ && b.Entity == store.EntityKey(id) {
@@ -275,7 +274,7 @@ func entityWaits(n *troupe.Node, typ, id string, view extension.Viewer) (waits [
 		waits = append(waits, tasks.WaitsOf(typ+"/"+printable.ID(id))...)
 	}
 	if region, ok := regionNamed(shard.Regions(n), typ); ok {
-		waits = append(withCrowded(waits, []shard.Region{region}, id), queueWaits(region, id, view)...)
+		waits = append(withCrowded(waits, []shard.Region{region}, id), queueWaits(region, id)...)
 	}
 	declared := console.Find(n.Component, typ)
 	if managerOf(n, typ) == nil && (declared == nil || !declared.Durable) {
@@ -286,13 +285,13 @@ func entityWaits(n *troupe.Node, typ, id string, view extension.Viewer) (waits [
 }
 
 // queueWaits describes a long mailbox by method.
-func queueWaits(region shard.Region, id string, view extension.Viewer) []troupe.Wait {
+func queueWaits(region shard.Region, id string) []troupe.Wait {
 	const long = 10
 	mailboxes, ok := region.(queues)
 	if !ok {
 		return nil
 	}
-	queue, total := mailboxes.QueueOf(id, view), 0
+	queue, total := mailboxes.QueueOf(id), 0
 	var parts []string
 	for _, method := range sorting.Collect(maps.Keys(queue), func(a, b string) int { return cmp.Or(queue[b]-queue[a], cmp.Compare(a, b)) }) {
 		total += queue[method]

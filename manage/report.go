@@ -10,7 +10,6 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/projection"
@@ -129,7 +128,7 @@ func serveReports(n *troupe.Node, g *gatherer) error {
 				r.Ended = new(work.EndHanging(n, q.EndHanging))
 			}
 			if q.Type != "" {
-				r.EntityWaits = entityWaits(n, q.Type, string(q.Entity), c.Value(extension.ViewerKey{}).(extension.Viewer))
+				r.EntityWaits = entityWaits(n, q.Type, string(q.Entity))
 				r.Executing = managerOf(n, q.Type).Executing(string(q.Entity))
 			}
 			data, err := json.Marshal(r)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/projection"
@@ -95,7 +94,7 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 // queues has further methods of a shard.Region, which that package documents.
 type queues interface {
 	Crowded() []troupe.Wait
-	QueueOf(id string, view extension.Viewer) map[string]int
+	QueueOf(id string) map[string]int
 }
 
 // withCrowded adds the entities whose callers give up in their mailboxes, unless they are listed for refusing calls. An ID

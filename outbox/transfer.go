@@ -79,8 +79,9 @@ func (t transfer) admit(c entity.Ctx, batch []message) (admitted []message, _ er
 
 // post adds the messages to the method's commit. A refusal that admit could not foresee fails all of it.
 func (t transfer) post(c entity.Ctx, batch []message) (tokens []string, _ error) {
+	entities := extension.Open((*entity.Sandbox)(nil))
 	for _, m := range batch {
-		if refusal := extension.Of[extension.Mail](c).Post(m.call.Type, m.entity, entity.Message{Method: m.call.Method, Arg: m.call.Arg, Caller: m.caller}); refusal != nil {
+		if refusal := entities.Post(c, m.call.Type, m.entity, entity.Message{Method: m.call.Method, Arg: m.call.Arg, Caller: m.caller}); refusal != nil {
 			err := t.table.hold(c, &m, refusal)
 			return nil, cmp.Or(err, refusal)
 		}

@@ -1,13 +1,24 @@
 package shard
 
+import (
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+)
+
+// mailboxOf takes an entity's cell.
+func mailboxOf(c cell) extension.Cell { return extension.Open((*actor.System)(nil)).View(c) }
+
 // ActiveCell returns the cell of an entity that takes messages on this node, or nil. That counts as a use of the
 // entity. Package entity finds this method by a type assertion.
-func (m *monitor) ActiveCell(id string) any {
+func (m *monitor) ActiveCell(id string) extension.Cell {
 	e, open := m.r.active.mailbox(id)
 	if open == nil {
 		return nil
 	}
 	e.uses.Count()
 	m.r.countMessage(e.host)
-	return e.cell()
+	if cell := e.cell(); cell != nil {
+		return mailboxOf(cell)
+	}
+	return nil
 }

@@ -88,13 +88,13 @@ func (m *monitor) Crowded() (waits []troupe.Wait) {
 }
 
 // QueueOf counts the messages in an entity's mailbox by their method or type.
-func (m *monitor) QueueOf(id string, view extension.Viewer) map[string]int {
+func (m *monitor) QueueOf(id string) map[string]int {
 	cell := m.busyCell(id)
 	if cell == nil {
 		return nil
 	}
 	var messages []any
-	view(cell).Mailbox(func(queued extension.Message) bool {
+	mailboxOf(cell).Mailbox(func(queued extension.Message) bool {
 		messages = append(messages, queued.Value)
 		return len(messages) < maxCounted
 	})

@@ -118,10 +118,10 @@ func (k *refSink) MayPassivate(id string) bool {
 
 func (k *refSink) Active() int64 { return k.r.count.Load() }
 
-func (k *refSink) LeastRecentlyUsed(yield func(id string, cell any) bool) {
+func (k *refSink) LeastRecentlyUsed(yield func(id string, cell extension.Cell) bool) {
 	type usedEntity struct {
 		id      string
-		cell    any
+		cell    cell
 		lastUse int64
 	}
 	var all []usedEntity
@@ -135,7 +135,7 @@ func (k *refSink) LeastRecentlyUsed(yield func(id string, cell any) bool) {
 	sorting.Func(all, func(a, b usedEntity) int { return cmp.Compare(a.lastUse, b.lastUse) })
 	for i, more := 0, true; more && i < len(all); i++ {
 		if k.MayPassivate(all[i].id) {
-			more = yield(all[i].id, all[i].cell)
+			more = yield(all[i].id, mailboxOf(all[i].cell))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package extension
 
 // CallerKey is the context key of the encoded caller. Its value is a *[]byte, which is empty without one.
+// The pointer only saves an allocation: nobody writes through it.
 type CallerKey struct{}
 
 // Values is the part of a context.Context that a workflow's Ctx has too.
@@ -13,9 +14,6 @@ func CallerOf(ctx Values) []byte {
 	}
 	return nil
 }
-
-// ActAs replaces the caller of a running method, for the messages that it sends from now on. c is its Ctx.
-func ActAs(c Values, caller []byte) { *c.Value(CallerKey{}).(*[]byte) = caller }
 
 // IdempotencyKey is the context key of entity.WithKey. Its value is a string.
 type IdempotencyKey struct{}

@@ -5,20 +5,6 @@ import (
 	"time"
 )
 
-// These are keys of an actor's context. With them, admission control adds nothing to the API of package actor.
-type (
-	// CellKey has the actor's own [Cell].
-	CellKey struct{}
-	// ViewerKey has the [Viewer].
-	ViewerKey struct{}
-)
-
-// A Viewer takes an *actor.Cell of any message type.
-type Viewer func(cell any) Cell
-
-// CellOf takes an *actor.Ctx of any message type.
-func CellOf(actor Values) Cell { return actor.Value(CellKey{}).(Cell) }
-
 // ErrUnwanted is what an actor's Start returns after [Cell.Withdraw]. It does not count as a failure.
 var ErrUnwanted = errors.New("the entity was not loaded, because no caller waits for it any more")
 
@@ -32,6 +18,9 @@ type Cell interface {
 	Queued(yield func(Message) bool)
 	// Mailbox is Queued without the batch of up to 64 messages that the actor has taken out of its mailbox.
 	Mailbox(yield func(Message) bool)
+	// Peek returns the Value and the Receipt of the first queued message that accepts allows, or of the very first if that
+	// is nil. Unlike Queued, it includes abandoned asks.
+	Peek(accepts func(message any) bool) (_ Message, found bool)
 	// Withdraw passivates a starting actor, and drops the abandoned asks at the front of its mailbox.
 	Withdraw()
 	// PassivateIf passivates the actor if it is idle, has no timer, and allow returns true. The actor cannot run during allow.
@@ -81,9 +70,17 @@ type Region interface {
 	CallerGaveUp(id string)
 	// Active returns the number of entities in memory.
 	Active() int64
-	// LeastRecentlyUsed yields the entities that may be passivated, in that order. The cells are for a [Viewer].
-	LeastRecentlyUsed(yield func(id string, cell any) bool)
+	// LeastRecentlyUsed yields the entities that may be passivated, in that order.
+	LeastRecentlyUsed(yield func(id string, cell Cell) bool)
 }
 
 // Overloaded is the text of the error with which admission control refuses an ask.
 const Overloaded = "entity: overloaded"
+
+// MoveMessage is the MessageName of what an entity tells itself, while it stops, for its next incarnation. Package shard
+// delivers it before all of that entity's other messages, and at most once.
+const MoveMessage = "troupe.move:"
+
+// LockMessage is the MessageName of what has an entity serve the transactions that wait for it. Package shard also
+// delivers it during a handoff that may depend on one of them.
+const LockMessage = "troupe.lock:"

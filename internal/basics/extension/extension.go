@@ -1,56 +1,12 @@
-// Package extension has what package workflow needs of packages entity and persist beyond their API.
+// Package extension has what Troupe's public packages share without exporting it: the context keys of a call, the
+// contract of an actor's mailbox, and the [Bridge] to a package's internal operations.
 package extension
 
-// An Unrecorded error is not stored under its command's idempotency key, so a repeat runs again.
-type Unrecorded struct{ Err error }
+// A Bridge gives Troupe's other packages the methods of T, an unexported empty struct. A public type embeds it through
+// an unexported alias, which adds nothing to its API or its size.
+type Bridge[T ~struct{}] struct{}
 
-func (e Unrecorded) Error() string { return e.Err.Error() }
+func (Bridge[T]) leadsTo(T) {}
 
-func (e Unrecorded) Unwrap() error { return e.Err }
-
-// A KeyScoper is a state that chooses a prefix for the idempotency keys of its entity's commands.
-type KeyScoper interface {
-	// KeyScope returns the prefix. seq is the entity's sequence number.
-	KeyScope(seq int64) string
-}
-
-// A Creator is a state whose entity is usually new when it gets certain methods. It is then not loaded
-// first: the commit checks that, and otherwise the method runs again on the stored state.
-type Creator interface {
-	CreatedBy(method string) bool
-}
-
-// A Pending state has a view whose watchers, after its first result, wait only for its last.
-type Pending interface {
-	// PendingView returns that view's name, or "" if its result is final.
-	PendingView() string
-}
-
-// An ExactEvent is emitted only as a value that equals its decoded form and shares no bytes with its sender.
-// It is applied as it is.
-type ExactEvent interface{ EqualsDecodedForm() }
-
-// NextKey is a key of an actor's context. The value, which only the actor may ask for, is a [Next] or nil.
-type NextKey struct{}
-
-// A QueuedKey is [NextKey] for the first queued message that it accepts.
-type QueuedKey func(message any) bool
-
-// A Deleter is an event-sourced state with a method that also ends what the entity has begun elsewhere. An erasure runs
-// that method, if need be on the events that are still readable, and deletes the entity even if it fails.
-type Deleter interface {
-	DeletedBy() (method string)
-	// BeginSalvage prepares an empty state for the readable events, which may lack the first one.
-	BeginSalvage()
-}
-
-// Next is the message that an actor will handle next, with its receipt.
-type Next struct{ Message, Receipt any }
-
-// MoveMessage is the MessageName of what an entity tells itself, while it stops, for its next incarnation. Package shard
-// delivers it before all of that entity's other messages, and at most once.
-const MoveMessage = "troupe.move:"
-
-// LockMessage is the MessageName of what has an entity serve the transactions that wait for it. Package shard also
-// delivers it during a handoff that may depend on one of them.
-const LockMessage = "troupe.lock:"
+// Open returns the T of a type that embeds a [Bridge]. The compiler infers it, so the argument may be a nil pointer.
+func Open[T ~struct{}](interface{ leadsTo(T) }) T { return T{} }

@@ -11,9 +11,3 @@ func (s *Statuses) Add(status int) {
 		s[status].Add(1)
 	}
 }
-
-// A StatusFinder is what package entity offers to package gateway.
-type StatusFinder interface {
-	// StatusesOf returns the counts of a client's node, or nil.
-	StatusesOf(client any) *Statuses
-}

@@ -51,7 +51,6 @@ type Memory struct {
 	reliever *reliever
 	watched  sync.Once
 	region   extension.Region // set before the reliever knows the type
-	view     extension.Viewer // likewise
 	excess   atomic.Int64     // the bytes of the large entities beyond smallEntity
 }
 
@@ -67,8 +66,7 @@ func (m *Memory) init(n Node, c *Controller) {
 // Started counts a new entity.
 func (m *Memory) Started(a Actor) {
 	m.watched.Do(func() {
-		m.region = extension.CellOf(a).Region()
-		m.view = a.Value(extension.ViewerKey{}).(extension.Viewer)
+		m.region = CellOf(a).Region()
 		if m.region != nil {
 			m.reliever.types.Store(m, nil)
 		}
@@ -118,7 +116,7 @@ func (m *Memory) relieve(heap overload.Heap) (passivated, wanted int) {
 		if m.of.connected(id) {
 			continue
 		}
-		stopped := m.view(cell).PassivateIf(func() bool { return true })
+		stopped := cell.PassivateIf(func() bool { return true })
 		if stopped {
 			passivated++
 		}

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/overload"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 )
@@ -69,7 +68,7 @@ func (s *Starts) pacedSince() time.Time {
 // AdmitStart precedes [Controller.Admit] for a call with [StartKey] whose run seems not to exist. It calls isNew, which
 // may read the store, only to confirm that before a refusal. A message that is not admitted needs no reply.
 func (c *Controller) AdmitStart(a Actor, isNew func() bool) (admitted bool) {
-	cell := extension.CellOf(a)
+	cell := CellOf(a)
 	m := c.describe(a, cell, cell.Current())
 	if c.Store.starts == nil || m.Ask == nil || m.Begun || m.Nested {
 		return true

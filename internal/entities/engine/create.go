@@ -11,7 +11,7 @@ type Hint struct {
 	// ReportSize, if set, gets the estimated bytes of the entity whenever they change.
 	ReportSize func(int64)
 	Key        string // its idempotency key, whose result is read with the state
-	New        bool   // see extension.Creator
+	New        bool   // see Creator
 }
 
 // loadsAfterMiss is how many entities are loaded after one that was wrongly taken for new. A refused

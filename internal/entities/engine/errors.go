@@ -9,7 +9,6 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -83,7 +82,7 @@ func reportsOutage(err error) (found bool) {
 
 // recorded reports whether a handler's error is stored as its command's result.
 func recorded(err error) bool {
-	_, unrecorded := errors.AsType[extension.Unrecorded](err)
+	_, unrecorded := errors.AsType[Unrecorded](err)
 	return !unrecorded && !Temporary(err)
 }
 

@@ -30,12 +30,6 @@ type Reader struct {
 	Cursors *Cursors
 }
 
-// A Resolver takes an *entity.Index and an *entity.Client; see extension.Of.
-type Resolver interface {
-	ReaderOf(index, client any) (*Reader, error)
-	HasUnique(client any) bool
-}
-
 // An Entry is an entity.IndexEntry.
 type Entry struct {
 	ID, Cursor string

@@ -5,11 +5,6 @@ import (
 	"reflect"
 )
 
-// A Binder returns what package gateway needs of an *entity.Client and of its type's entity.Operation values; see extension.Of.
-type Binder interface {
-	Bind(client any, operations []any) (*Binding, error)
-}
-
 // A Binding is an entity type on one node, without its Go types. Values are passed as pointers.
 type Binding struct {
 	Type       string
