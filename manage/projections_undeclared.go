@@ -10,7 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 )
@@ -37,17 +37,17 @@ func undeclaredProjectionsOf(n *troupe.Node) *undeclaredProjections {
 
 func (u *undeclaredProjections) run() {
 	var checked []troupe.Member
-	for pace.Sleep(u.node, undeclaredEvery, u.node.Done()) {
+	jobs.Job{Every: undeclaredEvery, ForCalls: true}.Run(u.node, func(*jobs.Pass) {
 		members := u.node.View().Members
 		if slices.EqualFunc(members, checked, func(a, b troupe.Member) bool { return a.ID == b.ID }) {
-			continue
+			return
 		}
 		found, err := u.find(members)
 		u.found.Store(found)
 		if err == nil && len(found) == 0 {
 			checked = members
 		}
-	}
+	})
 }
 
 // find returns none if a member does not answer, because that one may have them.

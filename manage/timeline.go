@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/sbr"
 )
@@ -39,9 +39,8 @@ type timeline struct {
 // watchOutages records when the database stops and starts answering, also while no dashboard is open.
 // It makes no query, and ends with the node.
 func (t *timeline) watchOutages(n *troupe.Node) {
-	const every = 2 * time.Second
 	var since time.Time // zero while the database answers
-	for running := true; running; running = pace.Sleep(n, every, n.Done()) {
+	jobs.Job{First: time.Nanosecond, Every: 2 * time.Second, ForCalls: true}.Run(n, func(*jobs.Pass) {
 		found, _ := outage.Diagnosis(n.Store())
 		if o := inbox.Of(n).Outage(); o != nil {
 			found = append(found, outage.Wait(o.Err.Error(), "", o.Since))
@@ -56,12 +55,12 @@ func (t *timeline) watchOutages(n *troupe.Node) {
 			entry = TimelineEntry{At: time.Now(), Text: fmt.Sprintf("%s has the database again, after %v", self, time.Since(since).Round(time.Second))}
 			since = time.Time{}
 		default:
-			continue
+			return
 		}
 		t.mu.Lock()
 		t.outages = last(append(t.outages, entry), maxDecisions)
 		t.mu.Unlock()
-	}
+	})
 }
 
 func (t *timeline) record(v *troupe.View, e troupe.Event) {

@@ -11,11 +11,10 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/timing"
-	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 )
 
 // NodeOf returns the node of a host.
@@ -47,24 +46,18 @@ func (l Loop) Start(n work.Node) {
 		}
 		return nil
 	})
-	go l.run(wake.Context(n.Done()), n, &failure)
-}
-
-func (l Loop) run(ctx context.Context, n work.Node, failure *atomic.Pointer[troupe.Wait]) {
 	warnings, healthy := drops.NewLog(n.Log()), time.Now()
-	for delay := l.Every; ; {
-		running := pace.Sleep(n, delay, n.Done())
-		if !running {
-			return
-		}
-		err := l.Do(ctx)
-		if err == nil || ctx.Err() != nil {
+	delay := l.Every
+	go jobs.Job{Every: l.Every, ForCalls: true}.Run(n, func(p *jobs.Pass) {
+		err := l.Do(p.Context())
+		if err == nil || p.Context().Err() != nil {
 			failure.Store(nil)
 			delay, healthy = l.Every, time.Now()
-			continue
+			return
 		}
 		failure.Store(&troupe.Wait{What: l.Kind, Why: printable.Text(err.Error()), Since: healthy, Act: l.Act})
 		warnings.Warn("work on a table of the application's database failed", string(l.Kind), slog.Any("error", err))
 		delay = max(l.Every, timing.Double(delay, time.Second))
-	}
+		p.Next = delay
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -105,7 +106,7 @@ func revoke(ctx context.Context, j *Journal, entities []promiser) error {
 
 // evictPromises makes room for new promises until the node ends. A failed revocation is repeated in the next round.
 func evictPromises(j *Journal) {
-	for j.sleep(time.Minute) {
+	jobs.Job{Every: time.Minute, ForCalls: true}.Run(j.node, func(*jobs.Pass) {
 		for tenure, entities := range j.promises.sweep(j.rewinds.generation.Load()) {
 			ctx, cancel := context.WithTimeout(j.ctx, storeTimeout)
 			err := revoke(ctx, j, entities)
@@ -114,5 +115,5 @@ func evictPromises(j *Journal) {
 				j.promises.forgetTenure(tenure)
 			}
 		}
-	}
+	})
 }

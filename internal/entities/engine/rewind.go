@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -62,7 +64,8 @@ func (a *appliedBatch) remembered(generation uint32) bool {
 // verify notices a rewind while entities are only read. All writers of all types are checked at the same
 // moment, so that the store can answer them with one query.
 func (j *Journal) verify(db store.Witness) {
-	for j.sleep(time.Until(time.Now().Truncate(verifyEvery).Add(verifyEvery))) {
+	untilNext := func() time.Duration { return wake.Until(time.Now().Truncate(verifyEvery).Add(verifyEvery)) }
+	jobs.Job{First: untilNext(), ForCalls: true}.Run(j.node, func(p *jobs.Pass) {
 		var checks sync.WaitGroup
 		for _, want := range append(j.foreign.latest(), j.commits.lastBatches()...) {
 			if want.remembered(j.rewinds.generation.Load()) {
@@ -70,7 +73,8 @@ func (j *Journal) verify(db store.Witness) {
 			}
 		}
 		checks.Wait()
-	}
+		p.Next = untilNext()
+	})
 }
 
 func (j *Journal) verifyBatch(db store.Witness, want *appliedBatch) {

@@ -41,7 +41,7 @@ type Node interface {
 
 // A Job is work that a node repeats in the background.
 type Job struct {
-	Name  string        // its label in the metrics
+	Name  string        // its label in the metrics; a job without one is not counted
 	Every time.Duration // the pause after a pass
 	First time.Duration // the pause before the first pass; Every if 0
 	// Rest is the pause after a query, as a multiple of its duration. With 19, the job keeps a
@@ -75,7 +75,11 @@ func (j Job) Run(n Node, pass func(*Pass)) {
 
 // Begin returns one pass, for a job that events start.
 func (j Job) Begin(ctx context.Context, n Node) *Pass {
-	return &Pass{Next: j.Every, job: j, node: n, ctx: ctx, meter: observe.Of(n).Jobs.Meter(j.Name)}
+	p := &Pass{Next: j.Every, job: j, node: n, ctx: ctx}
+	if j.Name != "" {
+		p.meter = observe.Of(n).Jobs.Meter(j.Name)
+	}
+	return p
 }
 
 // A Pass is one execution of a job. One goroutine uses it.
@@ -90,6 +94,9 @@ type Pass struct {
 	rest  time.Duration // owed for the last query
 }
 
+// Context returns the context of the pass. Under [Job.Run], it ends with the node.
+func (p *Pass) Context() context.Context { return p.ctx }
+
 // Query makes one request to the store, after the rest that the previous one has earned.
 func (p *Pass) Query(request func(context.Context) (rows int, err error)) error {
 	if p.rest > 0 {
@@ -100,7 +107,9 @@ func (p *Pass) Query(request func(context.Context) (rows int, err error)) error 
 	began := time.Now()
 	rows, err := request(ctx)
 	took := time.Since(began)
-	p.meter.Add(rows, took, err)
+	if p.meter != nil {
+		p.meter.Add(rows, took, err)
+	}
 	p.Rows += rows
 	p.rest = 0
 	if err == nil { // a timeout during an outage must not delay the recovery
