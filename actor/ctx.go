@@ -52,7 +52,7 @@ func (*root) converter() any { return nil }
 type controls[M any] interface {
 	self() Ref[M]
 	become(Behavior[M])
-	startTimer(c *Ctx[M], t timing, m M) error
+	startTimer(c *Ctx[M], t timerSpec, m M) error
 	goAside(c *Ctx[M], f func(context.Context) M)
 	endBackground(c *Ctx[M], err error)
 	deferCurrent() (Deferred[M], error)

@@ -3,6 +3,8 @@ package actor
 import (
 	"context"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // Loop makes an actor from a function that reads its messages from an inbox, on its own goroutine.
@@ -35,10 +37,7 @@ func (l *loop[M]) signal() {
 		return
 	}
 	l.waiting = false
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	wake.Signal(l.wake)
 }
 
 // Inbox is a Loop's mailbox and Ctx. Only the loop's goroutine may use it.

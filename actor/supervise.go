@@ -3,6 +3,8 @@ package actor
 import (
 	"math"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // policy says what happens after a failure. The zero value stops the actor. It is a value: actors may share one.
@@ -53,14 +55,7 @@ func (p policy) decide(past []time.Time, now time.Time, jitter float64) (delay t
 	if p.limit >= 0 && len(past) >= p.limit {
 		return 0, past, false
 	}
-	delay = p.min
-	for range past {
-		if delay > p.max/2 {
-			delay = p.max
-			break
-		}
-		delay *= 2
-	}
+	delay = timing.Backoff(len(past), p.min, p.max)
 	extra := float64(delay) / 5 * jitter
 	return time.Duration(math.Min(float64(delay)+extra, math.MaxInt64/2)), past, true
 }

@@ -8,19 +8,19 @@ import (
 // After delivers m to the actor once, after d. The timer ends with the incarnation. It returns
 // ErrBadDuration, or ErrStopped if the actor is stopping.
 func (c *Ctx[M]) After(d time.Duration, m M) error {
-	return cellOf(c).startTimer(c, timing{delay: d}, m)
+	return cellOf(c).startTimer(c, timerSpec{delay: d}, m)
 }
 
 // Schedule is After with a name: it replaces the timer or ticker with that key, whose message is not delivered any more even if it
 // is already in the mailbox.
 func (c *Ctx[M]) Schedule(key string, d time.Duration, m M) error {
-	return cellOf(c).startTimer(c, timing{delay: d, key: key, keyed: true}, m)
+	return cellOf(c).startTimer(c, timerSpec{delay: d, key: key, keyed: true}, m)
 }
 
 // Every delivers m at a positive interval d until the key is cancelled or replaced, or the
 // incarnation ends. At most one tick is queued, so a slow actor skips ticks.
 func (c *Ctx[M]) Every(key string, d time.Duration, m M) error {
-	return cellOf(c).startTimer(c, timing{delay: d, key: key, keyed: true, repeats: true}, m)
+	return cellOf(c).startTimer(c, timerSpec{delay: d, key: key, keyed: true, repeats: true}, m)
 }
 
 // Cancel ends the timer or ticker with that key; its message is not delivered any more even if it
@@ -69,14 +69,14 @@ func (c *Cell[M]) reportTimers(reason StopReason) {
 	}
 }
 
-// A timing describes a timer or a ticker.
-type timing struct {
+// A timerSpec describes a timer or a ticker.
+type timerSpec struct {
 	delay          time.Duration
 	key            string
 	keyed, repeats bool
 }
 
-func (c *Cell[M]) startTimer(life *Ctx[M], t timing, m M) error { //nolint:unused // called through controls
+func (c *Cell[M]) startTimer(life *Ctx[M], t timerSpec, m M) error { //nolint:unused // called through controls
 	switch {
 	case t.delay == 0 && t.repeats:
 		return fmt.Errorf("every 0s: %w", ErrBadDuration)

@@ -183,12 +183,9 @@ func (a *localAttempt) handOver() {
 		if e.local(run.ID) {
 			delay = localFor
 		}
-		select {
-		case <-a.stored:
+		stored := wake.SleepUnless(run.Calling, a.stored, delay)
+		if stored || run.Calling.Err() != nil {
 			return
-		case <-run.Calling.Done():
-			return
-		case <-time.After(delay):
 		}
 		if a.requestIsGone() {
 			break

@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
@@ -250,9 +251,7 @@ func askUntilRun(ctx context.Context, to *client, id string, m Message) ([]byte,
 		if !errors.Is(err, inbox.ErrGaveWay) {
 			return data, withTimeout(ctx, err)
 		}
-		select {
-		case <-time.After(inbox.RetryAfter(time.Since(began))):
-		case <-ctx.Done():
+		if elapsed := wake.Sleep(ctx, inbox.RetryAfter(time.Since(began))); !elapsed {
 			return nil, &actor.AskError{To: to.ref(id).String(), Request: m.Method, Err: ctx.Err(), Fate: actor.NotHandled, Waited: err.Error()}
 		}
 	}

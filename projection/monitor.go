@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -58,11 +59,8 @@ type monitorKey struct{}
 
 func monitorOf(n *troupe.Node) *monitor {
 	return n.Component(monitorKey{}, func() any {
-		return &monitor{joined: map[string]*Projection{}, failures: map[workerID]failure{}, context: sync.OnceValue(func() context.Context {
-			ctx, cancel := context.WithCancel(context.Background())
-			go func() { <-n.Done(); cancel() }()
-			return ctx
-		})}
+		lifetime := sync.OnceValue(func() context.Context { return wake.Context(n.Done()) })
+		return &monitor{joined: map[string]*Projection{}, failures: map[workerID]failure{}, context: lifetime}
 	}).(*monitor)
 }
 

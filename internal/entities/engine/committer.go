@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/store"
 )
@@ -165,10 +166,7 @@ func (c *committer) unlock() {
 		}
 	}
 	for _, w := range toWake {
-		select {
-		case w.gathered <- struct{}{}:
-		default:
-		}
+		wake.Signal(w.gathered)
 	}
 }
 
@@ -223,12 +221,7 @@ func (c *committer) gather(w *writer, took time.Duration) {
 		runtime.Gosched() // lets the callers just answered join the next batch
 		return
 	}
-	timer := time.NewTimer(min(took/2, maxGather))
-	defer timer.Stop()
-	select {
-	case <-w.gathered:
-	case <-timer.C:
-	}
+	wake.Pause(w.gathered, min(took/2, maxGather))
 }
 
 // take returns a writer's next batch, in the array of room if it fits.
@@ -236,10 +229,7 @@ func (c *committer) take(w *writer, room []*commit) []*commit {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w.gathering = false
-	select {
-	case <-w.gathered: // sent just after the timer fired
-	default:
-	}
+	wake.Clear(w.gathered) // sent just after the timer fired
 	limit := batch.MaxItems
 	if c.solo.always {
 		limit = maxPerEntityBatch

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -84,7 +85,7 @@ func (w *writer) commit(group []*commit) {
 	}
 	if !w.isShared() {
 		if one := group[0]; w == w.committer.retrying {
-			one.backoff = min(max(2*one.backoff, 10*time.Millisecond), time.Second)
+			one.backoff = max(timing.Double(one.backoff, time.Second), 10*time.Millisecond)
 			w.journal.sleep(one.backoff - time.Since(one.triedAt))
 		}
 		w.send(group, storeTimeout)

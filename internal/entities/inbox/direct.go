@@ -172,13 +172,7 @@ func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // await waits until an ask is committed or can be stored. After an error its outcome is unknown.
 func (q *Queue) await(ctx context.Context, a *directAsk, within time.Duration) (handled bool, err error) {
-	overdue := time.NewTimer(within)
-	defer overdue.Stop()
-	select {
-	case <-a.ended:
-	case <-overdue.C:
-	case <-ctx.Done():
-	}
+	wake.SleepUnless(ctx, a.ended, within)
 	if a.move(unclaimed, withdrawn) == claimed {
 		select {
 		case <-a.ended:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -78,7 +79,7 @@ func (l lostTime) overdue(messages []store.Message, attempts int, now int64) (re
 func retryTime(attempts int) (total time.Duration) {
 	const doubling, atMost = 10, 1 << 20 // later delays are all the longest; atMost prevents an overflow
 	for failures := 1; failures < min(attempts, doubling); failures++ {
-		total += backoff(failures, firstRetry, longestRetry)
+		total += timing.Backoff(failures-1, firstRetry, longestRetry)
 	}
 	return total + time.Duration(min(max(attempts-doubling, 0), atMost))*longestRetry
 }

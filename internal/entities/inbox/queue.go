@@ -181,7 +181,7 @@ func (q *Queue) enqueue(sends []*send) error {
 	}
 	for tries := 1; ; tries++ {
 		err := s.request("enqueue", func(ctx context.Context) error { return s.db.Enqueue(ctx, b) })
-		if err == nil || store.Refused(err) || !s.sleep(backoff(tries, 10*time.Millisecond, time.Second)) {
+		if err == nil || store.Refused(err) || !s.sleep(timing.Backoff(tries-1, 10*time.Millisecond, time.Second)) {
 			return err
 		}
 	}

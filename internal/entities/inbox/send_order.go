@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -125,11 +126,10 @@ func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.D
 			o.forget(sender, id, sent)
 			return nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-o.stopped: // the message cannot overtake any more, and fails like any other on a stopped node
+		if stopped := wake.SleepUnless(ctx, o.stopped, pause); stopped { // the message cannot overtake any more, and fails like any other on a stopped node
 			return nil
-		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
 			return fmt.Errorf("wait for a transaction that was sent earlier: %w", ctx.Err())
 		}
 	}

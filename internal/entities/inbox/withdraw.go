@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -91,11 +92,10 @@ func (s *Service) AwaitDelivery(ctx context.Context, typ, id string) (stopped bo
 		case waiting[0].ID > lastID && (!truncated || waiting[0].Sent > asked):
 			return false, nil
 		}
-		select {
-		case <-time.After(delay):
-		case <-s.node.Done():
+		if ended := wake.SleepUnless(ctx, s.node.Done(), delay); ended {
 			return true, nil
-		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
 			return false, errors.Join(ctx.Err(), err)
 		}
 	}

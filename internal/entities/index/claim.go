@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
@@ -62,16 +63,14 @@ func (c *Commands) await(a engine.Actor, r *Reader, claim Claim, e store.IndexEn
 		case a.Draining() && !claim.InTransaction:
 			return ErrDraining
 		case attempt == 0 && time.Since(seen.at) > briefWait: // no more often, because each observation wakes all that wait
-			r.builder.moved.send()
+			wake.Signal(r.builder.moved)
 		case attempt%mendEvery == 1 && !claim.InTransaction:
 			if err := c.Mend(a, claim.ID, claim.Before, claim.Commit); err != nil {
 				return err
 			}
 		}
-		select {
-		case <-seen.outdated:
-		case <-time.After(claim.patience(began)):
-		case <-a.Done():
+		wake.SleepUnless(a, seen.outdated, claim.patience(began))
+		if a.Err() != nil {
 			return a.Err()
 		}
 	}

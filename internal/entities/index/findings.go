@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // differenceCountsFor is how long each change of the members repeats a rebuild, since old code may have served the last.
@@ -24,7 +26,7 @@ func (b *builder) report(id, reason string, differed bool) {
 	}
 	if differed || reason != "" && !seen.mayCount(id) {
 		b.findings.add(id, reason, differed)
-		b.woken.send()
+		wake.Signal(b.woken)
 	}
 }
 

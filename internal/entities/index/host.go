@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/shard"
@@ -46,7 +47,7 @@ func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 			return nil, err
 		}
 		log := n.Log().With(slog.String("type", typ), slog.String("index", d.Name))
-		b := &builder{of: d, catalog: records, log: log, woken: make(signal, 1), moved: make(signal, 1)}
+		b := &builder{of: d, catalog: records, log: log, woken: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
 		b.pass = pass{db: db, store: n.Store(), ring: ring, of: d, commands: h.Commands}
 		b.publish(observation{progress: progress{Since: time.Now()}})
 		h.readers = append(h.readers, &Reader{d, db, ring, b, cursors})
@@ -88,7 +89,7 @@ func (h *Host) Start(in components, region shard.Region, entities Entities) {
 
 func (h *Host) wake() {
 	for _, r := range h.readers {
-		r.builder.moved.send()
+		wake.Signal(r.builder.moved)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // Paused reports whether a limit for which work waits is known to be paused for a key.
@@ -27,14 +29,10 @@ func (p *Permits) Acquire(ctx context.Context, w Want) (release func(), err erro
 		if release != nil {
 			return release, nil
 		}
-		var again <-chan time.Time
-		if standing != Queued {
-			again = time.After(time.Second)
-		}
-		select {
-		case <-changed:
-		case <-again:
-		case <-ctx.Done():
+		if standing == Queued {
+			wake.Await(ctx, changed)
+		} else {
+			wake.SleepUnless(ctx, changed, time.Second)
 		}
 	}
 	return nil, ctx.Err()

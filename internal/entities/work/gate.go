@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 )
@@ -158,7 +159,7 @@ func (g *gate) run() {
 		pause, err := g.conclude(answer, err)
 		switch {
 		case err != nil:
-			due = time.After(min(time.Millisecond<<min(2*failures, 10), reportWaiting))
+			due = time.After(timing.Backoff(2*failures, time.Millisecond, reportWaiting))
 			failures++
 		case report.Leave:
 			due, failures = nil, 0

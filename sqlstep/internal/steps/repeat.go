@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 )
 
@@ -135,7 +136,7 @@ func (t *transaction) pause(ctx context.Context, b setback, d time.Duration) req
 	case b.obstacle == locked:
 		await(ctx, t.pool.wake, time.After(d))
 	default:
-		await(ctx, nil, time.After(d))
+		wake.Sleep(ctx, d)
 	}
 	return next
 }
