@@ -38,10 +38,11 @@ type frame struct {
 	Views                  []string
 }
 
-func (f *frame) failure() *failure {
+// failureIn decodes a problem document that has come without an HTTP status.
+func failureIn(document []byte) *failure {
 	var problem struct{ Status int }
-	_ = json.Unmarshal(f.Problem, &problem) // without a status it is still an error
-	return failureOf(problem.Status, f.Problem)
+	_ = json.Unmarshal(document, &problem) // without a status it is still an error
+	return failureOf(problem.Status, document)
 }
 
 // A link is one connection of a socket.
@@ -110,7 +111,7 @@ func (l *link) read(ctx context.Context, conn io.Reader, s *Socket) {
 			s.calls.setViews(f.Views)
 			l.answer(f)
 		case f.Problem != nil:
-			l.cause = *f.failure()
+			l.cause = *failureIn(f.Problem)
 			l.cause.temporary = mayReconnect(l.cause, !l.opened.IsZero())
 			l.cause.provisional = f.Provisional
 			return
@@ -204,7 +205,7 @@ func (l *link) conclude(w *call, answer frame, result any) *failure {
 	if answer.Problem == nil {
 		return decodeResult(answer.Result, result)
 	}
-	f := answer.failure()
+	f := failureIn(answer.Problem)
 	if f.code == "unauthenticated" && !w.renewed {
 		w.renewed, f.temporary = true, true
 		l.drop(ErrUnauthenticated)

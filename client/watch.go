@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -137,9 +138,7 @@ func (w *watch) deliver(e event, yield func(event, error) bool) (more bool) {
 		yield(e, w.errorOf(failure{err: errors.New("the route has chunks and not updates; use Read")}))
 		return false
 	case "problem":
-		var problem struct{ Status int }
-		_ = json.Unmarshal([]byte(e.data), &problem) // without a status it is still an error
-		f := failureOf(problem.Status, []byte(e.data))
+		f := failureIn([]byte(e.data))
 		return f.temporary && e.id == "" || yield(e, w.errorOf(*f))
 	}
 	return true
@@ -206,8 +205,5 @@ func (r eventReader) next() (event, error) {
 			}
 		}
 	}
-	if err := r.lines.Err(); err != nil {
-		return event{}, err
-	}
-	return event{}, io.EOF
+	return event{}, cmp.Or(r.lines.Err(), io.EOF)
 }

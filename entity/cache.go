@@ -96,14 +96,6 @@ func (m *method) identify(arg []byte) ([]byte, error) {
 	return seal.Digest(m.argument, m.args, arg)
 }
 
-// timeoutOf returns how long a call may take.
-func (c *client) timeoutOf(ctx context.Context) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok && c.timeout == 0 {
-		return time.Until(deadline)
-	}
-	return cmp.Or(c.timeout, DefaultTimeout)
-}
-
 func (c *client) query(ctx context.Context, key viewcache.Key, m Message) viewcache.Query {
 	q := viewcache.Query{Key: key, MaxAge: c.maxAge, Values: ctx, Timeout: max(c.timeoutOf(ctx), DefaultTimeout)}
 	if actor.Current(ctx) != nil { // the request may outlast that actor's message

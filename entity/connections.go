@@ -19,7 +19,6 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -82,15 +81,10 @@ func isGone(v *troupe.View, id troupe.ID) bool {
 	return removed || member && m.Status == troupe.Down
 }
 
-// observer returns the Sharding.Observe of a type with markers. It also calls next, which may be nil.
-func (c *connections) observer(next func(shard.Event)) func(shard.Event) {
-	return func(e shard.Event) {
-		if e.Kind == shard.HomeLearned && e.Node == c.node {
-			wake.Signal(c.rescan)
-		}
-		if next != nil {
-			next(e)
-		}
+// learnHome requests a scan for markers when this node has got a shard.
+func (c *connections) learnHome(home troupe.ID) {
+	if home == c.node {
+		wake.Signal(c.rescan)
 	}
 }
 

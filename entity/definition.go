@@ -102,7 +102,7 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 	typ.Backoff = cmp.Or(typ.Backoff, shard.Backoff{Max: 5 * time.Second, Wakes: true})
 	typ.FastFailover = typ.FastFailover || t.durable
 	if t.hasMarkers() {
-		typ.Observe = h.live.observer(typ.Observe)
+		typ.Observe = work.OnHome(h.live.learnHome, typ.Observe)
 	}
 	defer close(h.joined)
 	entities, err := shard.Join(n, typ)

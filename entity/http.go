@@ -1,9 +1,7 @@
 package entity
 
 import (
-	"errors"
-	"slices"
-
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -32,9 +30,8 @@ func isRefusal(err error, final bool) bool {
 
 // isFault reports whether an error shows a bug of the application, and no mistake of its caller.
 func isFault(err error) bool {
-	faults := []error{
+	return errtree.IsAny(err,
 		ErrCycle, ErrNotJoined, ErrNotProvided, ErrNotDurable, ErrViewChanged, ErrViewPanicked,
 		persist.ErrUnjournaled, persist.ErrUnreadable, shard.ErrDisagree, shard.ErrShardNumber, wire.ErrUnencodable, wire.ErrUndecodable,
-	}
-	return slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
+	)
 }

@@ -1,7 +1,6 @@
 package entity
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,10 +154,7 @@ func find(ctx context.Context, d *index.Definition, in *client, q IndexQuery, yi
 	if err != nil {
 		return err
 	}
-	patience := cmp.Or(in.timeout, DefaultTimeout)
-	if deadline, limited := ctx.Deadline(); limited && in.timeout == 0 {
-		patience = time.Until(deadline)
-	}
+	patience := in.timeoutOf(ctx)
 	from := methodOf(ctx, in)
 	if from != nil && from.running() {
 		patience = min(patience, findPatienceInMethod)

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
@@ -69,16 +70,6 @@ func (n *sandboxNode) Component(key any, create func() any) any {
 	n.components[key] = v
 	return v
 }
-
-// A sandboxOwner holds the only shard of a type.
-type sandboxOwner struct {
-	db     *store.Memory
-	tenure store.Tenure
-}
-
-func (o sandboxOwner) Owned() store.Tenure             { return o.tenure }
-func (o sandboxOwner) Claim(ctx context.Context) error { return o.db.Claim(ctx, o.tenure) }
-func (o sandboxOwner) Check(err error) error           { return err }
 
 // NewStrictSandbox returns an empty Sandbox that behaves as a node does. It passivates an entity that has been idle for 2 minutes, or for
 // the Idle given to [Join], and refuses an empty ID and an invalid name of a type. The caller must call Close.
@@ -144,7 +135,7 @@ func (s *Sandbox) join(t *definition, idle time.Duration) (*client, error) {
 		h.drift = new(driftCheck)
 	}
 	tenure := store.Tenure{Shard: store.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: store.Epoch{Term: 1}}
-	h.ownerOf = func(*actor.Ctx[Message]) (store.Owner, error) { return sandboxOwner{s.node.db, tenure}, nil }
+	h.ownerOf = func(*actor.Ctx[Message]) (store.Owner, error) { return engine.FixedOwner(s.node.db, tenure), nil }
 	warnOfTimers(h, observe.Of(s.node), idle)
 	door := &sandboxDoor{s, h, idle}
 	s.mu.Lock()

@@ -1,17 +1,9 @@
 package entity
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"time"
 )
-
-// A sendOrder is an *inbox.SendOrder, hidden from the compiler of an application's packages.
-type sendOrder interface {
-	Stored(sender, id string)
-	Await(ctx context.Context, sender, id string, timeout time.Duration) error
-}
 
 // senderOf names the entity of a method. All goroutines outside methods count as one sender.
 func senderOf(from *call) string {
@@ -43,9 +35,5 @@ func awaitSent(ctx context.Context, from *call, to *client, id string) error {
 	if to.order == nil {
 		return nil
 	}
-	timeout := cmp.Or(to.timeout, DefaultTimeout)
-	if deadline, limited := ctx.Deadline(); limited && to.timeout == 0 {
-		timeout = time.Until(deadline)
-	}
-	return to.order.Await(ctx, senderOf(from), id, timeout)
+	return to.order.Await(ctx, senderOf(from), id, to.timeoutOf(ctx))
 }

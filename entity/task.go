@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -146,9 +147,7 @@ func taskSharding(given []Sharding, hasWork bool, r *work.Runner) (s Sharding, e
 	if !hasWork && s.Role == "" {
 		return s, errors.New("the function is nil on a node that would run it; set Sharding.Role to one that this node lacks")
 	}
-	if s.Idle == 0 {
-		s.Idle = taskIdle
-	}
+	s.Idle = cmp.Or(s.Idle, taskIdle)
 	s.Observe = r.Observer(s.Observe)
 	return s, nil
 }

@@ -78,8 +78,7 @@ func (l *localAttempts) take(m *store.Message, hold *inbox.Hold) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.planned = max(l.planned-1, 0)
-	call, _ := protocol.Decode(m.Data, nil) // this node has just encoded both
-	r, _, _ := requests.Decode(call.Arg)
+	r, _ := requestIn(m.Data) // this node has just encoded it
 	if r.Claim == nil || !l.e.local(m.Entity) {
 		return false
 	}

@@ -241,11 +241,8 @@ func progressOf(from *call) (caller txn.Caller) {
 // askUntilRun repeats a call while its transaction gives way.
 func askUntilRun(ctx context.Context, to *client, id string, m Message) ([]byte, error) {
 	began := time.Now()
-	if _, limited := ctx.Deadline(); !limited || to.timeout != 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, cmp.Or(to.timeout, DefaultTimeout))
-		defer cancel()
-	}
+	ctx, cancel := to.limit(ctx)
+	defer cancel()
 	for {
 		data, err := actor.Ask(ctx, to.ref(id), m)
 		if !errors.Is(err, inbox.ErrGaveWay) {

@@ -2,7 +2,6 @@ package entity
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"sync"
@@ -10,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/wake"
@@ -211,15 +211,10 @@ func (w *watches) behind(ctx context.Context, p *poll) error {
 
 // endsWatch reports whether a request would fail again, whatever happens in the cluster.
 func endsWatch(err error) bool {
-	for _, final := range [...]error{
+	return errtree.IsAny(err,
 		ErrCursor, ErrNotDurable, ErrViewChanged, persist.ErrUnreadable, transport.ErrTooLarge,
 		shard.ErrEnded, shard.ErrNoID, shard.ErrLongID, shard.ErrShardNumber, shard.ErrDisagree,
-	} {
-		if errors.Is(err, final) {
-			return true
-		}
-	}
-	return false
+	)
 }
 
 // track has a request cancelled when its shard's home changes.

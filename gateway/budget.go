@@ -39,7 +39,7 @@ func (m *meter) readBody(x *exchange) ([]byte, error) {
 }
 
 func overBudget() *problem {
-	return &problem{Status: http.StatusServiceUnavailable, Code: "overloaded", Detail: "too many large requests are in progress"}
+	return overloaded("too many large requests are in progress")
 }
 
 func (m *meter) Read(p []byte) (int, error) {

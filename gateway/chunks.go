@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -72,8 +73,5 @@ func (read chunkReader) pass(ctx context.Context, id string, after int64, yield 
 		}
 		return yield(update{seq: c.Cursor, value: c.Value, noID: c.Cursor == 0})
 	})
-	if failure == nil {
-		return ctx.Err()
-	}
-	return failure
+	return cmp.Or(failure, ctx.Err())
 }

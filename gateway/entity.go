@@ -65,7 +65,7 @@ func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
 }
 
 func (a *API) addOperation(verb, path string, op operation, options []Option) {
-	r := &route{call: op.call, result: schemaOf(op.result), accepts: op.durable, keyed: op.durable, async: op.durable, repeatable: op.durable}
+	r := &route{call: op.call, result: schemaOf(op.result), keyed: op.durable, async: op.durable, repeatable: op.durable}
 	reportTo(a, op.client)
 	r.unique = entities.HasUnique(op.client)
 	r.serveWrite(op.argument, func(ctx context.Context, x *exchange, arg any) error {
@@ -94,11 +94,7 @@ func AllowUnknownFields() Option {
 
 // IgnoreAsync makes a route ignore "Prefer: respond-async", so that each client learns of a rejection.
 func IgnoreAsync() Option {
-	return func(r *route) {
-		if r.async {
-			r.async, r.accepts = false, r.waits
-		}
-	}
+	return func(r *route) { r.async = false }
 }
 
 func (x *exchange) prefersAsync() bool {

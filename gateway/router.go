@@ -29,7 +29,6 @@ type route struct {
 
 	argument *schema
 	result   *schema // nil if the route only answers 202
-	accepts  bool    // it can answer 202
 	streams  bool
 	chunks   bool // it always streams
 	lists    bool // its wildcards are a prefix of an index, and no ID

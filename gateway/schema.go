@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -326,11 +327,8 @@ func membersOf(t reflect.Type, within []reflect.Type) (all []member) {
 				all = append(all, inner)
 			}
 		default:
-			m := member{StructField: f, name: name, depth: len(within), tagged: name != "", quoted: slices.Contains(options, "string")}
+			m := member{StructField: f, name: cmp.Or(name, f.Name), depth: len(within), tagged: name != "", quoted: slices.Contains(options, "string")}
 			m.optional = slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero")
-			if name == "" {
-				m.name = f.Name
-			}
 			all = append(all, m)
 		}
 	}

@@ -47,7 +47,7 @@ func Cancel[I, R any](api *API, path string, runs *workflow.Runs[I, R], options 
 
 // addCommand adds a POST route that answers 202 once store has stored its argument.
 func (a *API) addCommand(path string, r *route, argument reflect.Type, options []Option, store func(ctx context.Context, id string, arg any) error) {
-	r.accepts, r.repeatable = true, true
+	r.repeatable = true
 	r.serveWrite(argument, func(ctx context.Context, x *exchange, arg any) error { return x.accept(store(ctx, x.id, arg)) })
 	a.add(http.MethodPost, path, r, options)
 }

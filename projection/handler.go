@@ -2,8 +2,8 @@ package projection
 
 import (
 	"context"
-	"fmt"
 
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -75,10 +75,6 @@ func (s funcSink) reset(ctx context.Context, _ int64) error {
 
 // guard turns a panic in application code into an error.
 func guard(f func() error) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-	}()
+	defer errtree.Catch(&err)
 	return f()
 }

@@ -150,11 +150,6 @@ func (m *monitor) latest(name string) (Status, time.Time) {
 	return Status{}, time.Time{}
 }
 
-// report records the result of a worker's last step.
-func (m *monitor) report(name string, worker int, err error) {
-	m.setFailure(workerID{name, worker}, err)
-}
-
 func (m *monitor) setFailure(subject workerID, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -3,12 +3,12 @@ package flow
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -112,11 +112,7 @@ func (c *consumerLoop[T]) deliver(ctx context.Context, m Message[T], data []byte
 }
 
 func (c *consumerLoop[T]) call(ctx context.Context, m Message[T], data []byte) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-	}()
+	defer errtree.Catch(&err)
 	if m.Value, _, err = c.codec.Decode(data); err == nil {
 		return c.handler(ctx, m)
 	}

@@ -1,5 +1,11 @@
-// Package errtree visits all the errors that an error wraps.
+// Package errtree visits all the errors that an error wraps, and makes errors of panics.
 package errtree
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
 
 // Walk calls visit for err and the errors below it, in the order of errors.Is. It skips those below an
 // error for which visit returns false.
@@ -28,4 +34,16 @@ func wrapped(err error) []error {
 		return e.Unwrap()
 	}
 	return nil
+}
+
+// IsAny reports whether [errors.Is] holds for one of the targets.
+func IsAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
+// Catch turns a panic into an error. It must be the deferred function itself.
+func Catch(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v", p)
+	}
 }

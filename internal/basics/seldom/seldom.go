@@ -7,6 +7,7 @@
 package seldom
 
 import (
+	"maps"
 	"sync"
 	"time"
 )
@@ -44,19 +45,10 @@ func (f *Filter) Due(now time.Time, k any) (more int, due bool) {
 		return 0, false
 	}
 	if !known && len(f.kinds) >= many {
-		f.forget(now)
+		maps.DeleteFunc(f.kinds, func(_ any, old kind) bool { return now.Sub(old.last) >= f.every })
 	}
 	f.kinds[k] = kind{last: now}
 	return seen.more, true
-}
-
-// forget drops the kinds whose interval is over; mu is held.
-func (f *Filter) forget(now time.Time) {
-	for k, seen := range f.kinds {
-		if now.Sub(seen.last) >= f.every {
-			delete(f.kinds, k)
-		}
-	}
 }
 
 // Rest gives how many of each kind were left out since the last that was due, and

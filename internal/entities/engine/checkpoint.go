@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -62,7 +63,7 @@ func (c *checkpoint) renew(m *model, im *image) {
 
 // exactCopy returns nil unless the state is known to survive its codec.
 func (m *model) exactCopy(im *image) (_ *store.Snapshot, err error) {
-	defer catch(&err)
+	defer errtree.Catch(&err)
 	if m.state == nil || mayAlias(m.State.Type, map[reflect.Type]bool{}) {
 		return nil, nil
 	}

@@ -32,11 +32,11 @@ func (j *Journal) removeAll(p *jobs.Pass, remove remover) error {
 	for limit, fastest := minCleanup, storeTimeout; ; {
 		var began time.Time
 		var deleted int
-		err := j.query(p, func(ctx context.Context) (_ int, err error) {
+		err := j.counted(p.Query(func(ctx context.Context) (_ int, err error) {
 			began = time.Now()
 			deleted, err = remove(ctx, limit)
 			return deleted, err
-		})
+		}))
 		if err != nil || deleted < limit {
 			return err
 		}

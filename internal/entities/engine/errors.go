@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
@@ -67,7 +66,7 @@ var defects = []error{
 func IsDefect(err error) bool {
 	ask, asked := errors.AsType[*actor.AskError](err)
 	calleeFailed := asked && ask.Fate == actor.Handled && !Temporary(ask.Err)
-	return calleeFailed || slices.ContainsFunc(defects, func(defect error) bool { return errors.Is(err, defect) })
+	return calleeFailed || errtree.IsAny(err, defects...)
 }
 
 // reportsOutage reports whether the application has wrapped [ErrTemporary] in an error, and not only Troupe.

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -48,7 +49,7 @@ func (f *Feed) Prunes() bool { return f.prunes }
 
 // Decode verifies, decodes and upcasts a stored event. A panic becomes an error.
 func (f *Feed) Decode(r store.Record) (event any, err error) {
-	defer catch(&err)
+	defer errtree.Catch(&err)
 	return f.decode(r)
 }
 

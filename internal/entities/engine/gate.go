@@ -356,10 +356,8 @@ func (g *gate) abort(err error) {
 func (g *gate) heldResult(key string) (held store.Result) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, r := range [...]*round{g.flying, g.next()} {
-		if r != nil && held.Key == "" {
-			held = resultIn(&r.write, key)
-		}
+	for r := g.flying; r != nil && held.Key == ""; r = r.next {
+		held = resultIn(&r.write, key)
 	}
 	return held
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
@@ -219,7 +220,7 @@ func (m *model) decodeEvent(r store.Record) (any, error) {
 // decodeState is strict about a snapshot's fields, because replay can rebuild a renamed one. Where
 // events are deleted, it accepts unknown fields that are unset.
 func (m *model) decodeState(r store.Record) (state any, err error) {
-	defer catch(&err)
+	defer errtree.Catch(&err)
 	state = m.State.New()
 	switch old, isOld := m.oldStates[r.Name]; {
 	case r.Checksum != checksum(r):
@@ -271,11 +272,4 @@ func checksum(r store.Record) uint32 {
 		sum = castagnoli[byte(sum)^b] ^ sum>>8
 	}
 	return crc32.Update(^sum, castagnoli, r.Data)
-}
-
-// catch, when deferred, turns a panic in application code into an error.
-func catch(err *error) {
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("panic: %v", p)
-	}
 }

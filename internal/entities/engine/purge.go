@@ -59,10 +59,10 @@ func (j *Journal) purgeFrom(p *jobs.Pass, db store.Purger, at *purgeCursor) (fai
 	for end := time.Now().Add(purgeTurn); time.Now().Before(end) && j.ctx.Err() == nil; {
 		var next string
 		var purged int
-		err := j.query(p, func(ctx context.Context) (_ int, err error) {
+		err := j.counted(p.Query(func(ctx context.Context) (_ int, err error) {
 			next, purged, err = db.Purge(ctx, j.ring, at.after, store.MaxPage, time.Now())
 			return purged, err
-		})
+		}))
 		switch {
 		case store.Refused(err):
 			return err

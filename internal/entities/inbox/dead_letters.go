@@ -29,15 +29,12 @@ func (s *Service) Failing(ctx context.Context, typ, entity string) (store.Messag
 	if s == nil {
 		return store.Message{}, ErrNotFailing
 	}
-	pages, err := s.db.Receive(ctx, store.Ring{Cluster: s.cluster, Type: typ}, []string{entity}, now())
-	if err != nil {
-		return store.Message{}, err
-	}
-	at := slices.IndexFunc(pages[0].Messages, func(m store.Message) bool { return m.Reminder == "" && m.Attempts > 0 })
+	page, err := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, now())
+	at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.Reminder == "" && m.Attempts > 0 })
 	if at < 0 {
-		return store.Message{}, ErrNotFailing
+		return store.Message{}, cmp.Or[error](err, ErrNotFailing)
 	}
-	return pages[0].Messages[at], nil
+	return page.Messages[at], nil
 }
 
 // SetAside makes a dead letter of an entity's failing message, unless that succeeds first. s may be nil.

@@ -216,16 +216,13 @@ func (d *Delivery) adopt(ctx context.Context) (found bool) {
 	}
 	q := d.round.queue
 	_ = q.service.request("receive", func(ctx context.Context) error { // logged; the next round reads the message
-		pages, err := q.service.db.Receive(ctx, q.ring, []string{d.Entity}, 0)
-		if err != nil {
-			return err
-		}
-		q.service.delivered.addPage(&pages[0])
-		at := slices.IndexFunc(pages[0].Messages, func(m store.Message) bool { return m.ReplyTo == d.ReplyTo && bytes.Equal(m.Data, d.Data) })
+		page, err := receive(ctx, q.service.db, q.ring, d.Entity, 0)
+		q.service.delivered.addPage(&page)
+		at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.ReplyTo == d.ReplyTo && bytes.Equal(m.Data, d.Data) })
 		if found = at >= 0; found {
-			d.Position = pages[0].Messages[at].Position
+			d.Position = page.Messages[at].Position
 		}
-		return nil
+		return err
 	})
 	return found
 }

@@ -55,11 +55,9 @@ func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all 
 	if s == nil {
 		return nil
 	}
-	pages, err := s.db.Receive(ctx, store.Ring{Cluster: s.cluster, Type: typ}, []string{entity}, time.Now().Add(2*longestRetry).UnixMicro())
-	if err != nil { // /why reports an outage of the store
-		return nil
-	}
-	for _, m := range pages[0].Messages {
+	// /why reports an outage of the store.
+	page, _ := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, time.Now().Add(2*longestRetry).UnixMicro())
+	for _, m := range page.Messages {
 		if m.Reminder != "" && m.Attempts > 0 && len(all) < atMost {
 			all = append(all, reminderWait(&m))
 		}

@@ -3,6 +3,7 @@ package inbox
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -41,30 +42,12 @@ func noteOf(m *store.Message) (n note) {
 	if !ok {
 		return note{text: m.Error}
 	}
-	n.text, ok = cutPart(text, earlierFormat, &n.earlier.length, &n.earlier.end)
-	if !ok {
-		n.earlier = span{}
-	}
-	n.text, ok = cutPart(n.text, sparedFormat, &n.spared)
-	if !ok {
-		n.spared = 0
-	}
-	n.text, ok = cutPart(n.text, buriedFormat, &n.buried)
-	if !ok {
-		n.buried = 0
-	}
-	n.text, ok = cutPart(n.text, awaitsFormat, &n.awaits.typ, &n.awaits.entity)
-	if !ok {
-		n.awaits = recipient{}
-	}
-	n.text, ok = cutPart(n.text, resultsFormat, &n.results)
-	if !ok {
-		n.results = ""
-	}
-	n.text, ok = cutPart(n.text, verdictFormat, &n.verdict)
-	if !ok {
-		n.verdict = 0
-	}
+	n.text, _ = cutPart(text, earlierFormat, &n.earlier.length, &n.earlier.end)
+	n.text, _ = cutPart(n.text, sparedFormat, &n.spared)
+	n.text, _ = cutPart(n.text, buriedFormat, &n.buried)
+	n.text, _ = cutPart(n.text, awaitsFormat, &n.awaits.typ, &n.awaits.entity)
+	n.text, _ = cutPart(n.text, resultsFormat, &n.results)
+	n.text, _ = cutPart(n.text, verdictFormat, &n.verdict)
 	return n
 }
 
@@ -74,6 +57,9 @@ func cutPart(text, format string, fields ...any) (rest string, ok bool) {
 		return text, false
 	}
 	if _, err := fmt.Sscanf(text, format, fields...); err != nil {
+		for _, field := range fields { // a partial match has set some
+			reflect.ValueOf(field).Elem().SetZero()
+		}
 		return text, false
 	}
 	_, rest, _ = strings.Cut(text, "]")

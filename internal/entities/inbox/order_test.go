@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -81,7 +82,7 @@ func (in failingInbox) release(due int64) int64 {
 	for i, failures := range in.failures {
 		m := immediateAt(int64(i+1), 0)
 		for ; m.Attempts < failures; m.Attempts++ {
-			delay := backoff(m.Attempts+1, firstRetry, longestRetry).Microseconds()
+			delay := timing.Backoff(m.Attempts, firstRetry, longestRetry).Microseconds()
 			if m.Attempts+1 == in.attempts {
 				delay = 0
 			}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
@@ -28,7 +29,7 @@ const (
 type SendOrder struct {
 	db       store.Inbox
 	ring     store.Ring
-	warnings warner
+	warnings *drops.Log
 	stopped  <-chan struct{} // the node's
 	seed     maphash.Seed
 	size     atomic.Int64
@@ -37,13 +38,8 @@ type SendOrder struct {
 	current, previous map[uint64]int64 // by pair: a time that no Message.Sent of its messages exceeds
 }
 
-// A warner is a *drops.Log.
-type warner interface {
-	Warn(msg, reason string, attrs ...any)
-}
-
 // NewSendOrder returns that of a type.
-func NewSendOrder(db store.Inbox, r store.Ring, warnings warner, stopped <-chan struct{}) *SendOrder {
+func NewSendOrder(db store.Inbox, r store.Ring, warnings *drops.Log, stopped <-chan struct{}) *SendOrder {
 	return &SendOrder{db: db, ring: r, warnings: warnings, stopped: stopped, seed: maphash.MakeSeed(), current: map[uint64]int64{}}
 }
 
@@ -86,15 +82,12 @@ func (o *SendOrder) forget(sender, id string, sent int64) {
 func (o *SendOrder) first(ctx context.Context, id string, sent int64) (store.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, stuckAge)
 	defer cancel()
-	pages, err := o.db.Receive(ctx, o.ring, []string{id}, 0)
-	if err != nil {
+	page, err := receive(ctx, o.db, o.ring, id, 0)
+	at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.Due == 0 && m.Sent <= sent })
+	if at < 0 {
 		return store.Message{}, err
 	}
-	at := slices.IndexFunc(pages[0].Messages, func(m store.Message) bool { return m.Due == 0 && m.Sent <= sent })
-	if at < 0 {
-		return store.Message{}, nil
-	}
-	return pages[0].Messages[at], nil
+	return page.Messages[at], nil
 }
 
 // Await waits until the sender's messages are handled. It does not wait for an inbox that is failing or stuck, because

@@ -29,34 +29,23 @@ func (s *Service) Declared(ctx context.Context, typ, name string) bool {
 func (s *Service) Immediate(ctx context.Context, typ, entity string) (_ []store.Message, more bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	pages, err := s.db.Receive(ctx, store.Ring{Cluster: s.cluster, Type: typ}, []string{entity}, 1)
-	if err != nil {
-		return nil, false, err
-	}
-	return pages[0].Messages, pages[0].Next == 1, nil
+	page, err := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, 1)
+	return page.Messages, page.Next == 1, err
 }
 
 // Withdraw makes dead letters of an entity's immediate messages that match, unless they are handled
 // first. A request among them is then answered with [ErrDeadLetter] and [ErrWithdrawn].
 func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*store.Message) bool) error {
-	return s.eachImmediate(ctx, typ, entity, func(m store.Message) error {
-		if !match(&m) {
-			return nil
-		}
-		m.Error = ErrWithdrawn.Error()
-		defer s.scanner.letters.Invalidate()
-		return s.recordFailure(m, true, 0)
-	})
-}
-
-func (s *Service) eachImmediate(ctx context.Context, typ, entity string, f func(store.Message) error) error {
 	page, more, err := s.Immediate(ctx, typ, entity)
 	for err == nil && len(page) > 0 {
 		for _, m := range page {
-			if m.Type != typ || m.Entity != entity {
+			if m.Type != typ || m.Entity != entity || !match(&m) {
 				continue
 			}
-			if err := f(m); err != nil {
+			m.Error = ErrWithdrawn.Error()
+			err := s.recordFailure(m, true, 0)
+			s.scanner.letters.Invalidate()
+			if err != nil {
 				return err
 			}
 		}

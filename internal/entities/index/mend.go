@@ -92,7 +92,7 @@ func (c *Commands) Mend(ctx context.Context, id string, current Baseline, commit
 // A commit between its reads does no harm, because that writes whatever it changes.
 func (c *Commands) inspect(ctx context.Context, d *Definition, id string) (reason string, err error) {
 	state, _, err := c.entities.Peek(ctx, id)
-	if errors.Is(err, engine.ErrUnreadable) && !codecwait.Is(err) {
+	if engine.IsDamage(err) {
 		return err.Error(), nil
 	}
 	if err != nil {

@@ -140,20 +140,17 @@ func (t *table) respond(s *session, a Answer) {
 
 // drop removes the matching sessions.
 func (t *table) drop(matches func(*session) bool) {
-	kept := t.sessions[:0]
-	for _, s := range t.sessions {
+	t.sessions = slices.DeleteFunc(t.sessions, func(s *session) bool {
 		if !matches(s) {
-			kept = append(kept, s)
-			continue
+			return false
 		}
 		t.respond(s, Answer{})
 		if len(s.Connections) > 0 {
 			t.version++
 		}
 		s.Connections = nil // for the handles that remain
-	}
-	clear(t.sessions[len(kept):])
-	t.sessions = kept
+		return true
+	})
 }
 
 func (t *table) push(m Message, limit int) (dropped int) {

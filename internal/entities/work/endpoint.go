@@ -67,8 +67,8 @@ func (e *Endpoint) Limit() Limit {
 }
 
 func (e *Endpoint) send(r limit.Report) (limit.Answer, error) {
-	if l := e.limit.Load(); l != nil {
-		return (*l).Report(r)
+	if l := e.Limit(); l != nil {
+		return l.Report(r)
 	}
 	return limit.Answer{}, errors.New("the limit is not joined on this node; call its Join")
 }

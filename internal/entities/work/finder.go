@@ -69,13 +69,9 @@ func (f *finder) followMembers(n *troupe.Node) {
 	n.Subscribe(func(v *troupe.View) {
 		if now := live(v); !slices.Equal(now, last) {
 			last = now
-			f.request()
+			wake.Signal(f.requested)
 		}
 	})
-}
-
-func (f *finder) request() {
-	wake.Signal(f.requested)
 }
 
 func (f *finder) run(ctx context.Context) {

@@ -13,7 +13,6 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -22,6 +21,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
@@ -41,14 +41,7 @@ const (
 )
 
 // A Node is what a Runner needs of its node. Only a *troupe.Node has other members.
-type Node interface {
-	ID() troupe.ID
-	Name() string
-	Store() store.Store
-	Log() *slog.Logger
-	Done() <-chan struct{}
-	Component(key any, create func() any) any
-}
+type Node = inbox.Node
 
 // A Config describes the work of one entity type on one node.
 type Config struct {
@@ -196,10 +189,13 @@ func (r *Runner) Start() error {
 }
 
 // Observer returns the shard.Type.Observe of the entities. It also calls next, which may be nil.
-func (r *Runner) Observer(next func(shard.Event)) func(shard.Event) {
+func (r *Runner) Observer(next func(shard.Event)) func(shard.Event) { return OnHome(r.learnHome, next) }
+
+// OnHome returns an observer that reports each new home of a shard to learned, and all events to next, which may be nil.
+func OnHome(learned func(troupe.ID), next func(shard.Event)) func(shard.Event) {
 	return func(e shard.Event) {
 		if e.Kind == shard.HomeLearned {
-			r.learnHome(e.Node)
+			learned(e.Node)
 		}
 		if next != nil {
 			next(e)
@@ -209,7 +205,7 @@ func (r *Runner) Observer(next func(shard.Event)) func(shard.Event) {
 
 func (r *Runner) learnHome(home troupe.ID) {
 	if waiting, _ := r.Permits.counts(); waiting > 0 || home == r.config.Node.ID() {
-		r.finder.request()
+		wake.Signal(r.finder.requested)
 	}
 }
 
@@ -332,7 +328,7 @@ func (r *Runner) Survived(id string) {
 }
 
 // Rescan looks for marked work now.
-func (r *Runner) Rescan() { r.finder.request() }
+func (r *Runner) Rescan() { wake.Signal(r.finder.requested) }
 
 func (r *Runner) enqueueLocked(id string, to lane) {
 	q := &r.lanes[to]
@@ -414,7 +410,7 @@ func (r *Runner) next(ended Run, limited bool) (next Run, more bool) {
 	}
 	if q := &r.lanes[ordinary]; r.overflow && q.ids.Len() < maxQueued/2 && q.bytes < maxQueuedBytes/2 {
 		r.overflow = false
-		r.finder.request()
+		wake.Signal(r.finder.requested)
 	}
 	if ended.ID == offerID {
 		r.queueNext = false
