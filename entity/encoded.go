@@ -11,7 +11,7 @@ import (
 
 // This file is extension API, for packages that build on entities, as package workflow does.
 
-// An Encoded is a call of a durable type with its argument encoded. It is extension API.
+// An Encoded is a call of a durable type with its argument encoded. Only the deprecated [Op.Encode] and [SendEncoded] use it.
 type Encoded struct {
 	Type, Method string
 	Arg          []byte
@@ -20,8 +20,9 @@ type Encoded struct {
 // Raw, as the value of a [Result], keeps a result of any type encoded. It is extension API.
 type Raw []byte
 
-// Encode returns the call that op would make, and a function that decodes its result. It is extension
-// API.
+// Encode returns the call that op would make, and a function that decodes its result.
+//
+// Deprecated: It serves Troupe's own packages. Pass the Op itself to [Request], workflow.Call or outbox.Send.
 func (op Op[S, A, R]) Encode(arg A) (_ Encoded, decode func(Raw) (R, error), err error) {
 	b := bind(context.Background(), op, arg)
 	call, err := b.encoded()
@@ -66,7 +67,9 @@ func InMethod(ctx context.Context) bool {
 	return ok && c.running()
 }
 
-// Locate is shard.Local.Locate. It is extension API.
+// Locate is shard.Local.Locate.
+//
+// Deprecated: It serves Troupe's own packages. Use ShardOf and Home of [Client.Region].
 func (c *Client[S]) Locate(id string) (owner troupe.ID, err error) { return c.locate(id) }
 
 // Node returns what stands for a node in the Sandbox.
@@ -86,7 +89,9 @@ func PolicyOf(options []Option) (work.Policy, error) {
 }
 
 // Describe returns the names of an operation's type and method, and whether the type is durable. The
-// names are empty if its declaration is invalid. It is extension API.
+// names are empty if its declaration is invalid.
+//
+// Deprecated: It serves Troupe's own packages. An interceptor and gateway.Call have the names of each call.
 func (op Op[S, A, R]) Describe() (typ, method string, durable bool) {
 	return bind(context.Background(), op, *new(A)).describe() // the argument is not used
 }

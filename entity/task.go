@@ -78,7 +78,9 @@ func eraseTask[A, R any](f func(context.Context, A) (R, error)) taskFunc {
 	}
 }
 
-// Declaration describes the stored argument and result. It is for Troupe's own packages.
+// Declaration describes the stored argument and result.
+//
+// Deprecated: It serves Troupe's own packages. Pass the task to entitytest.CheckSchema.
 func (t *Task[A, R]) Declaration() (structure.Declaration, error) { return t.kind.declaration() }
 
 // Start starts a task once the current method has committed, and later calls done on the current

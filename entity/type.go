@@ -131,7 +131,9 @@ func (t *Type[S]) From(ctx context.Context) *Client[S] {
 // test on incompatible changes only, use entitytest.CheckSchema.
 func (t *Type[S]) Schema() (text string, err error) { return (*definition)(t).schema() }
 
-// Declaration is [Type.Schema] as a structure. It is for Troupe's own packages.
+// Declaration is [Type.Schema] as a structure.
+//
+// Deprecated: It serves Troupe's own packages. Use [Type.Schema], or pass the type to entitytest.CheckSchema.
 func (t *Type[S]) Declaration() (d structure.Declaration, err error) {
 	return (*definition)(t).declaration()
 }

@@ -55,6 +55,7 @@ type invoker func(ctx context.Context, id string, arg any) (result any, err erro
 
 func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
 	o := operation{client: to, argument: reflect.TypeFor[A](), result: reflect.TypeFor[R]()}
+	//lint:ignore SA1019 it is deprecated only for applications
 	o.call.Type, o.call.Method, o.durable = op.Describe()
 	o.invoke = func(ctx context.Context, id string, arg any) (any, error) {
 		result, err := op(ctx, to, id, *arg.(*A))

@@ -35,6 +35,7 @@ type Tx interface {
 // Send is entity.Op.SendDurable as part of tx. The message has the caller of ctx, but not its idempotency
 // key. An invalid message is refused before tx is used.
 func Send[S, A, R any](ctx context.Context, tx Tx, method entity.Op[S, A, R], id string, arg A) error {
+	//lint:ignore SA1019 it is deprecated only for applications
 	call, _, err := method.Encode(arg)
 	return write(ctx, tx, call, id, err)
 }

@@ -87,6 +87,7 @@ func (r *Relay) joinEntity(host entity.Host, n work.Node, sharding []entity.Shar
 		if callonly.Is(n) {
 			return false
 		}
+		//lint:ignore SA1019 it is deprecated only for applications
 		owner, _ := client.Locate(relayID)             // fails only for an invalid ID
 		return owner == n.ID() || owner == troupe.ID{} // without an owner, the call's error explains the wait
 	}

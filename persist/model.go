@@ -106,6 +106,7 @@ func (m Model[S]) erase() engine.Model {
 // Schema validates the model and describes its stored formats.
 func (m Model[S]) Schema() (text string, err error) { return m.erase().Schema() }
 
-// Declaration validates the model and returns the structure of its stored formats. It is for
-// Troupe's own packages.
+// Declaration validates the model and returns the structure of its stored formats.
+//
+// Deprecated: It serves Troupe's own packages. Use [Model.Schema], or pass the model to entitytest.CheckSchema.
 func (m Model[S]) Declaration() (structure.Declaration, error) { return m.erase().Declaration() }

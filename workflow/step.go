@@ -102,6 +102,7 @@ func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string,
 	var decode func(entity.Raw) (R, error)
 	err = function.Ctx(w).Call(name, id, func(result *entity.Raw) (call entity.Encoded, err error) {
 		if result == nil {
+			//lint:ignore SA1019 it is deprecated only for applications
 			call, decode, err = method.Encode(arg)
 		} else {
 			r, err = decode(*result)
@@ -302,6 +303,7 @@ func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, i
 func Request[S, I, R, X any](c entity.Ctx, workflow *Workflow[I, R], id string, input I, done entity.Op[S, entity.Result[R], X]) (entity.TaskID, error) {
 	var receiver string
 	if done != nil {
+		//lint:ignore SA1019 it is deprecated only for applications
 		receiver, _, _ = done.Describe()
 	}
 	call, err := encodeRequest(c, definition.Of(workflow.source), workflow.runs.on(c), id, &input, receiver)

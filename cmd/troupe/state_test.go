@@ -299,6 +299,7 @@ func TestACrashBeforeTheReplyRepairsOnce(t *testing.T) {
 		k := newCustomers(false)
 		d.deploy(3, k.Type)
 		d.want("call customer ann deposit 5", 0)
+		//lint:ignore SA1019 it is deprecated only for applications
 		home, err := k.From(d.ctx).Locate("ann")
 		d.check(err)
 		owner := d.nodes.Index(home)

@@ -93,6 +93,7 @@ func (p *roomPair) await(ok func() bool) {
 func (p *roomPair) moveTo(version string) {
 	p.await(func() bool {
 		_ = p.rooms.Region().Move(p.ctx, p.rooms.Region().ShardOf("a"), p.ids[version].Address) // it fails until that node has joined the type
+		//lint:ignore SA1019 it is deprecated only for applications
 		owner, _ := p.rooms.Locate("a")
 		return owner == p.ids[version]
 	})

@@ -55,6 +55,7 @@ func TestAcceptanceConnectionsBesideThePreviousRelease(t *testing.T) {
 		}
 	}
 	moveTo := func(to troupe.ID) {
+		//lint:ignore SA1019 it is deprecated only for applications
 		for owner := (troupe.ID{}); owner != to; owner, _ = rooms.Locate("a") {
 			check(t, ctx.Err())
 			_ = rooms.Region().Move(ctx, rooms.Region().ShardOf("a"), to.Address) // it fails until that node has joined the type

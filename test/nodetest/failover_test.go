@@ -232,6 +232,7 @@ func TestSlowMethodLetsNoStaleViewFollow(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		check(add(ctx, clients[0], "a", 1))
+		//lint:ignore SA1019 it is deprecated only for applications
 		owner, _ := clients[0].Locate("a")
 		old := slices.IndexFunc(f.nodes, func(n *troupe.Node) bool { return n.ID() == owner })
 		go func() { _, _ = wait(ctx, clients[old], "a", entity.None{}) }()

@@ -116,6 +116,7 @@ func TestStoredWorkOutlastsADisagreementAboutItsType(t *testing.T) {
 		a.Cluster = troupetest.New(a.t, 2, func(n *troupe.Node) (*entity.Client[notes], error) {
 			c, err := a.typ.Join(n, a.sharding)
 			if err == nil {
+				//lint:ignore SA1019 it is deprecated only for applications
 				_, err = c.Locate("a") // as a scan of the inbox does
 			}
 			return c, err

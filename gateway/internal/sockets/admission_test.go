@@ -74,6 +74,7 @@ func (s laggingStore) Commit(ctx context.Context, b store.Batch) error {
 // inEach runs a test on three nodes, of which the first hosts no room.
 func inEach(t *testing.T, games []*game, test func(t *testing.T, c *cluster, first *server)) {
 	for _, g := range games {
+		//lint:ignore SA1019 it is deprecated only for applications
 		name, _, _ := g.say.Describe()
 		t.Run(fmt.Sprint(name, " admits=", g.admits), func(t *testing.T) {
 			onCluster(t, 3, setup{game: g, firstHost: 1, store: laggingStore{store.NewMemory()}}, func(t *testing.T, c *cluster) {
@@ -86,6 +87,7 @@ func inEach(t *testing.T, games []*game, test func(t *testing.T, c *cluster, fir
 
 func (s *server) ban(name string) int { return must(s.game.ban(s.t.Context(), s.rooms, "a", name)) }
 
+//lint:ignore SA1019 it is deprecated only for applications
 func hostOf(c *cluster) int { return c.Index(must(c.App(0).rooms.Locate("a"))) }
 
 // Also colyseus/colyseus#678 and #726.
@@ -202,6 +204,7 @@ func TestCallsWaitUntilTheirSocketIsListedAgain(t *testing.T) {
 		}
 		time.Sleep(8 * time.Second)
 		match(t, only("id", ann.take()), slices.Repeat([]string{"result"}, 20)...)
+		//lint:ignore SA1019 it is deprecated only for applications
 		if _, _, durable := s.game.move.Describe(); durable {
 			equal(t, "moves", s.room().X, 20)
 		}

@@ -279,6 +279,7 @@ func timeLeave(b *testing.B, want int, options ...entity.Option) time.Duration {
 	for i := 0; len(ids) < 10_000; i++ {
 		id := strconv.Itoa(i)
 		must(h.say(b.Context(), here, id, strings.Repeat("x", 1024)))
+		//lint:ignore SA1019 it is deprecated only for applications
 		if must(here.Locate(id)) == leaving.ID() {
 			ids = append(ids, id)
 		} else if i > 100_000 {

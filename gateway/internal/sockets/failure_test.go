@@ -40,6 +40,7 @@ func TestSocketsOutliveTheCrashOfTheirEntity(t *testing.T) {
 		s := c.App(0)
 		s.say("before")
 		ann, bob := s.join("/a/chat?as=ann"), s.join("/a/board?as=bob", boardAt(1))
+		//lint:ignore SA1019 it is deprecated only for applications
 		c.Kill(c.Index(must(s.rooms.Locate("a"))))
 		time.Sleep(3 * time.Second)
 		ann.has(reset)
@@ -61,6 +62,7 @@ func TestASocketMissesNothingWhileItsEntityMoves(t *testing.T) {
 		ann := s.join("/a/chat?as=ann")
 		var pushes []string
 		for range moves {
+			//lint:ignore SA1019 it is deprecated only for applications
 			host := c.Index(must(s.rooms.Locate("a")))
 			left := make(chan error)
 			go func() { left <- c.Leave(host) }()

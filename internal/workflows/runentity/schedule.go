@@ -164,6 +164,7 @@ func (host *Host) keepSchedule(def *definition.Definition) {
 			proposed = def.Recurrence.Following(known, time.Now())
 			proposed.Previous = known.Previous
 		}
+		//lint:ignore SA1019 it is deprecated only for applications
 		owner, _ := host.Entities.Locate(scheduleID) // the call reports an error
 		sameHost := owner == ensuredOn && !owner.IsZero()
 		if sameHost && !known.IsDue(time.Now()) {
