@@ -38,7 +38,7 @@ type Config struct {
 
 // System owns the actors of one node, and the workers that run them.
 type System struct {
-	bridge
+	bridge //lint:ignore U1000 extension.Open uses it
 
 	root      root
 	sched     *scheduler

@@ -13,7 +13,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/erased"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
@@ -53,7 +52,7 @@ func define(name string, state erased.Type, durable bool, options []Option) *def
 		name: name, state: state, settings: apply(options), durable: durable,
 		methods: map[string]*method{}, aliases: map[string]string{},
 	}
-	t.joiner = new(extension.JoinFunc[Host, Sharding](func(host Host, sharding Sharding) (err error) {
+	t.joiner = new(joinFunc(func(host Host, sharding Sharding) (err error) {
 		if s, ok := host.(*Sandbox); ok {
 			_, err = s.join(t, idleOf(sharding))
 		} else {

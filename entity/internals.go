@@ -48,3 +48,6 @@ func (gatewayAccess) StatusesOf(in any) *observe.Statuses {
 	}
 	return nil
 }
+
+// Joinable returns what a declaration of another package embeds to be accepted by [Join].
+func (internals) Joinable(join func(Host, Sharding) error) Joinable { return new(joinFunc(join)) }

@@ -7,14 +7,22 @@ import (
 	"reflect"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A Joinable is a *[Type], a *[Stream], a *[Limit], a *workflow.Workflow, or the result of [Task.Using].
-type Joinable interface{ joiner }
+type Joinable interface {
+	// joins takes no arguments, because each generic declaration gets a wrapper that would copy them.
+	joins() joinFunc
+}
 
-type joiner = extension.Joiner[Host, Sharding]
+// joiner lets a declaration embed a Joinable without an exported field.
+type joiner = Joinable
+
+// A joinFunc implements [Joinable] through a pointer, which keeps declarations comparable.
+type joinFunc func(Host, Sharding) error
+
+func (f *joinFunc) joins() joinFunc { return *f }
 
 // Join registers declarations on a *troupe.Node or a *[Sandbox], in order, as their own Join or In
 // would. A Sandbox uses only the Idle and Remember of the sharding. The error names each declaration that has failed; the
@@ -31,7 +39,7 @@ func Join(ctx context.Context, to Host, sharding Sharding, declarations ...Joina
 	failures := make([]error, len(declarations))
 	for i, d := range declarations {
 		if isDeclared(d) {
-			failures[i] = extension.Join(d, to, sharding)
+			failures[i] = d.joins()(to, sharding)
 		} else {
 			failures[i] = fmt.Errorf("entity: declaration %d of Join is nil or empty", i+1)
 		}
@@ -46,7 +54,7 @@ func isDeclared(d Joinable) bool {
 
 // newJoiner takes a declaration's functions that join a node and a sandbox.
 func newJoiner(onNode func(*troupe.Node, []Sharding) error, inSandbox func(*Sandbox) error) joiner {
-	return new(extension.JoinFunc[Host, Sharding](func(host Host, sharding Sharding) error {
+	return new(joinFunc(func(host Host, sharding Sharding) error {
 		if s, ok := host.(*Sandbox); ok {
 			return inSandbox(s)
 		}

@@ -21,7 +21,7 @@ import (
 // deduplication, timers, durable messages, reminders, tasks and watches, and works in testing/synctest. A method that
 // changes event-sourced state without Emit fails, and so does a view that changes any state.
 type Sandbox struct {
-	bridge
+	bridge //lint:ignore U1000 extension.Open uses it
 
 	node   *sandboxNode
 	strict bool

@@ -3,7 +3,14 @@ package entity
 import (
 	"context"
 	"fmt"
+	"time"
 )
+
+// A sendOrder is an *inbox.SendOrder, hidden from the compiler of an application's packages.
+type sendOrder interface {
+	Stored(sender, id string)
+	Await(ctx context.Context, sender, id string, timeout time.Duration) error
+}
 
 // senderOf names the entity of a method. All goroutines outside methods count as one sender.
 func senderOf(from *call) string {

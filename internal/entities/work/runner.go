@@ -41,7 +41,7 @@ const (
 )
 
 // A Node is what a Runner needs of its node. Only a *troupe.Node has other members.
-type Node = inbox.Node
+type Node interface{ inbox.Node }
 
 // A Config describes the work of one entity type on one node.
 type Config struct {
