@@ -28,14 +28,14 @@ func (e *incarnation) lend(a *actor.Ctx[Message], p *loanProbe) {
 	p.loan = &loan{participant{of: e, actor: a, woken: true}, admission.CellOf(a)}
 }
 
-// Read implements txn.Loan. Interceptors and the application's codecs may block, so they need a session.
+// Read implements txn.Loan. It leaves a type with interceptors or an application's codec to a session.
 func (l *loan) Read(n *txn.Call) (data []byte, promise *store.Promise) {
 	e, h := l.of, l.of.host
 	c := &call{site: h.site, actor: l.actor, parent: l.actor, deadline: time.Now().Add(DefaultTimeout)}
 	defer func() { l.GiveBack(c.err) }() // a view that has changed the state restarts the entity
 	view := h.of.method(n.Method)
-	mayBlock := len(h.chain) > 0 || !builtIn(codecName(h.of.settings.Codec))
-	if mayBlock || view == nil || !view.optimistic {
+	needsSession := len(h.chain) > 0 || !builtIn(codecName(h.of.settings.Codec))
+	if needsSession || view == nil || !view.optimistic {
 		return nil, nil
 	}
 	c.message = Message{Method: n.Method, Arg: n.Arg, Empties: n.Empties, Caller: n.Caller}

@@ -21,12 +21,13 @@ type Loan interface {
 	Entity
 	// GiveBack ends the loan. A failure restarts the entity.
 	GiveBack(failure error)
-	// Read runs an optimistic view on the caller's goroutine, and ends the loan. Without a promise, its result is void.
+	// Read runs an optimistic view, and ends the loan. Without a promise, its result is void.
 	Read(*Call) ([]byte, *store.Promise)
 }
 
 // readOnLoan answers a guest of an idle entity without a session, or returns nil.
-func (m *Manager) readOnLoan(k Key, c *Call) *reply {
+func (m *Manager) readOnLoan(q *question) *reply {
+	k, c := q.about, q.frame.Request.Call
 	m.mu.Lock()
 	host := m.hosts[k.Type]
 	m.mu.Unlock()
@@ -37,12 +38,23 @@ func (m *Manager) readOnLoan(k Key, c *Call) *reply {
 	if loan == nil {
 		return nil
 	}
-	data, promise := loan.Read(c)
-	if promise == nil {
-		return nil
+	replies := make(chan *reply, 1)
+	m.workers.run(func() {
+		defer close(replies)
+		defer func() { _ = recover() }() // a session repeats the view, and reports its panic
+		data, promise := loan.Read(c)
+		if promise != nil {
+			host.Meter.LockWait.Add(0)
+			replies <- &reply{Data: data, View: true, Promise: promise}
+		}
+	})
+	select {
+	case r := <-replies:
+		return r
+	case <-q.done:
+	case <-q.ended:
 	}
-	host.Meter.LockWait.Add(0)
-	return &reply{Data: data, View: true, Promise: promise}
+	return refusal(failTemporarily, k, lateReason)
 }
 
 // serveOnLoan replaces a wake-up. It makes a round of one session.
@@ -52,7 +64,7 @@ func (m *Manager) serveOnLoan(k Key, loan Loan) {
 	s := m.newSession(k, loan, len(m.table.Waiting(k)))
 	s.take(m.table.Grant(k))
 	m.mu.Unlock()
-	m.workers.run(s)
+	m.workers.run(s.resume)
 }
 
 // resume runs a session on loan until it has ended or is parked. In the second case another worker may already have it.
@@ -73,40 +85,40 @@ func (s *Session) resume() {
 	returned = true
 }
 
-// workers run the sessions on loan, so that a blocking method does not hold its caller. They are kept because a new
+// workers run the sessions and the views on loan, so that a blocking method does not hold its caller. They are kept because a new
 // goroutine must first grow its stack. An entity uses at most one at a time.
 type workers struct {
 	done <-chan struct{} // of the node
 
 	mu       sync.Mutex
-	idle     []chan *Session
+	idle     []chan func()
 	retiring bool
 }
 
 // run does not block.
-func (w *workers) run(s *Session) {
+func (w *workers) run(job func()) {
 	w.mu.Lock()
 	last := len(w.idle) - 1
 	if last < 0 {
 		w.mu.Unlock()
-		go w.work(s)
+		go w.work(job)
 		return
 	}
 	next := w.idle[last]
 	w.idle = w.idle[:last]
 	w.mu.Unlock()
-	next <- s
+	next <- job
 }
 
-func (w *workers) work(s *Session) {
-	for next := make(chan *Session, 1); s != nil; s = <-next {
-		s.resume()
+func (w *workers) work(job func()) {
+	for next := make(chan func(), 1); job != nil; job = <-next {
+		job()
 		w.rest(next)
 	}
 }
 
-// rest keeps a worker for the next session, or ends it.
-func (w *workers) rest(next chan *Session) {
+// rest keeps a worker for the next job, or ends it.
+func (w *workers) rest(next chan func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.idle) == maxIdleWorkers {

@@ -265,7 +265,7 @@ func (s *Session) rouse() {
 	}
 	s.parked = false
 	if s.loan != nil {
-		s.manager.workers.run(s)
+		s.manager.workers.run(s.resume)
 	} else {
 		notify(s.signal)
 	}
