@@ -38,10 +38,10 @@ func (a archive) rows(part string, bucket int64, where string, args ...any) *goc
 	return a.of.db.session.Query(selectRows+a.of.db.archive[part]+inBucket+` AND `+where, a.args(part, bucket, args...)...)
 }
 
-// copyRows copies the partition's events and results here. It updates h and returns the changes
+// copyRows copies the partition's events, results and traces here. It updates h and returns the changes
 // that complete the move.
 func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []statement, err error) {
-	for _, part := range []string{eventPart, resultPart} {
+	for _, part := range []string{eventPart, resultPart, tracePart} {
 		if err := a.copyPart(ctx, part, h.Last); err != nil {
 			return nil, err
 		}
@@ -53,10 +53,14 @@ func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []state
 
 // insert gives an event the lowest timestamp, so that a late copy cannot undo a deletion. A result gets the current
 // time, because compaction drops an expired row only if the partition's rows in all other files are newer.
+// A trace gets the expiry of its result, so that one deletion removes all up to a time.
 func (a archive) insert(part string, bucket int64, r row) statement {
 	stamp := int64(1)
-	if part != eventPart {
+	switch part {
+	case resultPart:
 		stamp = time.Now().UnixMicro()
+	case tracePart:
+		stamp = r.Seq
 	}
 	return statement{
 		`INSERT INTO ` + a.of.db.archive[part] + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
@@ -79,7 +83,7 @@ func (a archive) copyPart(ctx context.Context, part string, lastEvent int64) err
 	open, size := map[int64]*gocql.Batch{}, 0
 	err := scan(ctx, a.of.rows(`part = ?`, part), func(r row) bool {
 		bucket := eventBucket(r.Seq)
-		if part == resultPart {
+		if part != eventPart {
 			bucket = resultBucket(r.key)
 		} else if r.Seq > lastEvent {
 			return false

@@ -161,6 +161,7 @@ func (c *commit) archive(ctx context.Context, e entity) (_ entity, err error) {
 	t, s := begin(e), c.entities.stream(e.partition)
 	h := &t.header
 	t.owner = true
+	t.trimTraces(ctx)
 	if oversized := h.Bytes > 2*archiveBytes || h.Rows > 2*stageRows; oversized && h.Last > max(h.Archived, h.Pruned) {
 		t.changes, err = s.archivePage(ctx, h)
 	} else {
@@ -211,12 +212,7 @@ func (c *commit) plan(ctx context.Context, e *entity) (t *txn, outbox []outboxRo
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	write := *c.write
-	write.Results, err = e.prolongAwaited(ctx, write.Results)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	applyJournal(t, &write, c.writer, c.digest)
+	applyJournal(t, c.write, c.writer, c.digest)
 	outbox = outboxRows(messages, t.publish(c.write.Tenure.Shard.ID, c.write.Events))
 	t.openOutbox(outbox)
 	pieces = piecesOf(c.write.Events, t.header.Pruned, outbox)
@@ -351,6 +347,7 @@ func applyJournal(t *txn, w *store.Write, writer, digest string) {
 	rest.Events = nil
 	h.Commits = cmp.Or(h.Commits, t.now.UnixMicro()) // numbers results above those that a purge has deleted
 	t.changes = append(t.changes, h.apply(t.partition, &rest, writer, digest)...)
+	t.addTraces(w.Results)
 	if len(w.Events) > 0 && h.Last == 0 { // a read would otherwise search the archive below the purge floor
 		h.Pruned = max(h.Pruned, w.Events[0].Seq-1)
 	}

@@ -296,9 +296,6 @@ func (s *entities) run(ctx context.Context, t *txn) (applied bool, err error) {
 
 // prepare builds a transaction and writes what must precede it.
 func (s *entities) prepare(ctx context.Context, t *txn) (_ []statement, err error) {
-	if err := s.awaitKeys(ctx, t); err != nil {
-		return nil, err
-	}
 	lanes, err := s.hints.plan(ctx, t.hints)
 	if err != nil {
 		return nil, err

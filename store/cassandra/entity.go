@@ -31,7 +31,7 @@ type mailHeader struct {
 	Dead    int                `json:"dead,omitzero"`
 	Largest int                `json:"largest,omitzero"` // bytes of a timed message or dead letter
 
-	KeysUntil int64 `json:"keys_until,omitzero"` // the latest due time of a message with a key; release 0.7.0 drops it
+	Trimmed int64 `json:"trimmed,omitzero"` // see trimTraces; release 0.7.0 drops it, which delays the next deletion
 
 	Outbox span    `json:"outbox,omitzero"` // the rows of the last one
 	Staged staging `json:"staged,omitzero"`

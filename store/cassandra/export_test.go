@@ -28,6 +28,9 @@ func (s *Store) StopClock(at time.Time) {
 	s.db.now = func(context.Context) (time.Time, error) { return at, nil }
 }
 
+// TrimOften deletes old traces at every move to the archive.
+func (f *Full) TrimOften() { f.Store.db.trimEvery = 0 }
+
 // FenceEarly lets a scan refuse a paused writer without waiting for its request's timeout.
 func (f *Full) FenceEarly() { f.scanner.settler.fenceAfter = 0 }
 

@@ -5,10 +5,12 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -63,17 +65,20 @@ func (j *journal) Load(ctx context.Context, r store.Ring, queries []store.Query)
 // Results implements [store.Journal].
 func (j *journal) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
 	return mapAll(commands, func(c store.CommandID) (store.Result, error) {
-		found, err := j.stream(r, c.Entity).result(ctx, c.Key)
+		if strings.HasPrefix(c.Key, marker.TracePrefix) {
+			return j.stream(r, c.Entity).trace(ctx, c.Key)
+		}
+		found, err := j.stream(r, c.Entity).find(ctx, resultPart, c.Key, 0)
 		return store.Result{Key: found.key, Data: found.Data}, err
 	})
 }
 
-// result returns the zero row if there is none. Rows move to the archive, so that is read last.
-func (s stream) result(ctx context.Context, key string) (found row, _ error) {
+// find returns the first row of a key from a seq on, or the zero row. Rows move to the archive, so that is read last.
+func (s stream) find(ctx context.Context, part, key string, from int64) (found row, _ error) {
 	keep := func(r row) bool { found = r; return false }
-	err := scan(ctx, s.rows(`part = 'result' AND key = ? LIMIT 1`, key), keep)
+	err := scan(ctx, s.rows(`part = ? AND key = ? AND seq >= ? LIMIT 1`, part, key, from), keep)
 	if err == nil {
-		err = scan(ctx, s.archive().rows(resultPart, resultBucket(key), `key = ? LIMIT 1`, key), keep)
+		err = scan(ctx, s.archive().rows(part, resultBucket(key), `key = ? AND seq >= ? LIMIT 1`, key, from), keep)
 	}
 	return found, err
 }

@@ -2,6 +2,7 @@ package cassandra
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -88,7 +89,7 @@ func (l listing) purge(ctx context.Context, e entity, now time.Time) (done bool,
 		return false, err
 	}
 	if e.header.HasArchive {
-		if err := (archive{e.partition}).deleteID(ctx, commits); err != nil {
+		if err := cmp.Or(archive{e.partition}.deleteID(ctx, commits), e.deleteTraces(ctx, time.Now().UnixMicro())); err != nil {
 			return false, err
 		}
 	}
@@ -159,7 +160,7 @@ func erase(t *txn) {
 	t.header = entityHeader{Epoch: h.Epoch, Commits: h.Commits, Writer: h.Writer, Digest: h.Digest}
 	t.mail = mailHeader{Purged: true, Outbox: m.Outbox, Feed: m.Feed}
 	t.inbox = inboxHeader{Receipts: t.inbox.Receipts}
-	for _, part := range []string{eventPart, outboxPart, resultPart, snapshotPart} {
+	for _, part := range []string{eventPart, outboxPart, resultPart, snapshotPart, tracePart} {
 		t.changes = append(t.changes, t.remove(`part = ?`, part))
 	}
 	t.obsolete = append(t.obsolete, t.hint(m.Listed, store.Position{}).hintKey)

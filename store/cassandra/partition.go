@@ -31,6 +31,7 @@ type database struct {
 	archive  map[string]string                        // table names by part
 	now      func(context.Context) (time.Time, error) // the server's clock
 
+	trimEvery     time.Duration                                       // see trimTraces
 	awaitPrepared func(context.Context, partition, preparation) error // see resolver.await
 }
 
@@ -38,7 +39,7 @@ func newDatabase(s *gocql.Session, keyspace string, quorum, serial gocql.Consist
 	prefix := `"` + keyspace + `".troupe_`
 	return &database{
 		session: s, keyspace: keyspace, quorum: quorum, serial: serial, prefix: prefix, records: prefix + "records",
-		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results", awaitedPart: prefix + "results"},
+		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results", tracePart: prefix + "archive"}, trimEvery: 24 * time.Hour,
 		now: func(ctx context.Context) (t time.Time, err error) {
 			err = s.Query(`SELECT toTimestamp(now()) FROM system.local WHERE key = 'local'`).ScanContext(ctx, &t)
 			return t, unknown(err)

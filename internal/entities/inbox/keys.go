@@ -13,6 +13,7 @@ import (
 
 // A store that reports store.History.KeepsKeys does not delete an idempotency key that a stored message has.
 // Any other store is told to keep keys for twice their TTL, and a message may wait there for one TTL.
+// It may wait longer if the store keeps traces; see marker.TraceKey.
 
 // ErrOutlivedKey makes a dead letter of a message that may be a repeat. Its text is stored.
 const ErrOutlivedKey = actor.Error("deliver: the message has waited for longer than KeyTTL, so it may repeat one that has succeeded; " +
@@ -40,14 +41,21 @@ func (s *Service) StoredTTL(ttl time.Duration) time.Duration {
 	return max(ttl, ttl+wait) // the sum may overflow
 }
 
+// MayOutliveKey reports whether the result of the message's key may have expired since it was sent.
+func (d *Delivery) MayOutliveKey(ttl time.Duration) bool {
+	kept := d.Key != "" && d.round.queue.service.KeepsKeys()
+	return !kept && d.Reminder == "" && d.Sent < now()-ttl.Microseconds()
+}
+
 // CheckKeyAge is called if no result exists for a message's key. It returns ErrOutlivedKey if one may have expired.
 // It only warns if the sender has chosen the delay, or if the key is inside the data, where the store cannot see it.
-func (d *Delivery) CheckKeyAge(ttl time.Duration) error {
+// It also warns if the store keeps traces, because release 0.7.0 has stored none.
+func (d *Delivery) CheckKeyAge(ttl time.Duration, traced bool) error {
 	s, oldest := d.round.queue.service, now()-ttl.Microseconds()
 	switch {
-	case d.Sent >= oldest, d.Reminder != "", d.Key != "" && s.KeepsKeys():
+	case !d.MayOutliveKey(ttl):
 		return nil
-	case d.Due < oldest && d.Key != "":
+	case d.Due < oldest && d.Key != "" && !traced:
 		return ErrOutlivedKey
 	}
 	s.warnings.Warn("durable message is older than KeyTTL; applying it although it may be a repeat", d.Type,

@@ -54,9 +54,9 @@ func (s *expiringStore) Receive(ctx context.Context, r store.Ring, ids []string,
 }
 
 // RunOutage lets a repeated payment, and the dead letter of another, wait until their keys have expired. An erasure
-// of another entity is retried with one key across the same outage. Unless the store keeps keys, both payments must
-// become dead letters that an operator can apply.
-func RunOutage(t *testing.T, database Store, keepsKeys bool) {
+// of another entity is retried with one key across the same outage. A new payment waits just as long. Each payment
+// must be applied once.
+func RunOutage(t *testing.T, database Store) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	is := func(err, want error) {
@@ -96,6 +96,7 @@ func RunOutage(t *testing.T, database Store, keepsKeys bool) {
 	is(err, nil)
 	is(upload.SendDurable(ctx, client, "ann", make([]byte, store.ReceiveBytes)), nil)
 	is(pay.SendDurable(keyed, client, "ann", 100), nil)
+	is(pay.SendDurable(entity.WithKey(ctx, "new"), client, "ann", 1000), nil)
 	is(upload.SendDurable(ctx, client, "bob", nil), nil)
 	is(client.Erase(keyed, "bob"), deliver.ErrPending)
 	time.Sleep(3 * time.Second)
@@ -110,10 +111,7 @@ func RunOutage(t *testing.T, database Store, keepsKeys bool) {
 	readTotal("bob")
 	is(client.Erase(keyed, "bob"), nil)
 	readTotal("bob")
-	want := []int{0, 111, 111, 1, 0}
-	if !keepsKeys {
-		want[2] = 221
-	}
+	want := []int{0, 1111, 1111, 1, 0}
 	if !slices.Equal(totals, want) {
 		t.Errorf("ann's total at first and after each retry, and bob's before and after the second erasure: got %v, want %v", totals, want)
 	}

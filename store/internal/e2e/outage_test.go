@@ -18,7 +18,7 @@ func TestARepeatAndAnErasureDuringAnOutage(t *testing.T) {
 			if _, onSQLite := db.(*sqlite.Store); onSQLite { // it waits in real time
 				tier.Need(t, tier.Long)
 			}
-			inboxtest.RunOutage(t, inbox, true)
+			inboxtest.RunOutage(t, inbox)
 		}
 	})
 }

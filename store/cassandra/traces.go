@@ -1,0 +1,73 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/marker"
+	"github.com/troupe-go/troupe/store"
+)
+
+// This file lets a message be recognized as a repeat however long it waits. The transaction that stores the
+// result of an idempotency key also stores a trace of it, which does not expire. Traces move to the archive
+// with the results, and are deleted there once no stored message is old enough to need them.
+
+// tracePart has the traces. The key of one is a hash of its result's, and its seq is when that expires.
+const tracePart = "trace"
+
+func (t *txn) addTraces(results []store.Result) {
+	for _, r := range results {
+		isReply := strings.HasPrefix(r.Key, "key:") && len(r.Data) >= marker.TraceTo
+		if isReply {
+			r.Data = r.Data[marker.TraceFrom:marker.TraceTo]
+		}
+		if needed := isReply || strings.HasPrefix(r.Key, "fingerprint:"); needed && seconds(r.TTL) > 0 {
+			trace := row{Record: store.Record{Seq: t.now.Add(r.TTL).UnixMicro(), Data: r.Data}, key: shortHash(r.Key)}
+			t.changes = append(t.changes, t.insert(tracePart, trace))
+			t.mail.Trimmed = cmp.Or(t.mail.Trimmed, t.now.UnixMicro())
+		}
+	}
+}
+
+// trace answers a [marker.TraceKey].
+func (s stream) trace(ctx context.Context, request string) (store.Result, error) {
+	number, key, _ := strings.Cut(strings.TrimPrefix(request, marker.TracePrefix), ":")
+	at, invalid := strconv.ParseInt(number, 10, 64)
+	found, err := s.find(ctx, tracePart, shortHash(key), at)
+	return store.Result{Key: request, Data: found.Data}, cmp.Or(invalid, err)
+}
+
+// trimTraces starts a deletion in the archive, if one is due. That goes only up to the time of the previous one, because
+// a message may still be in its sender's outbox after an outage. It runs beside the commit, since it reads all messages.
+func (t *txn) trimTraces(ctx context.Context) {
+	e, previous := t.old, t.mail.Trimmed
+	if previous == 0 || t.now.Sub(time.UnixMicro(previous)) < t.db.trimEvery {
+		return
+	}
+	t.mail.Trimmed = t.now.UnixMicro()
+	go func() { _ = e.deleteTraces(context.WithoutCancel(ctx), previous) }() // the next one covers a failure
+}
+
+// deleteTraces deletes the archived traces whose results had expired before a time, and before the entity's oldest
+// message with a key was sent.
+func (e *entity) deleteTraces(ctx context.Context, before int64) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	page := min(queuePage, max(1, pageSize(4*max(e.mail.Largest, e.inbox.Largest))))
+	for _, kind := range []queueKind{immediate, timed, dead, immediate} { // the order in which a message can move meanwhile
+		err = cmp.Or(err, scan(ctx, e.rows(`part = ?`, kind.part()).PageSize(page), func(r row) bool {
+			if m, damaged := toMessageRow(r); damaged != nil || len(m.body.Key) > 0 {
+				before = min(before, m.body.Sent)
+			}
+			return true
+		}))
+	}
+	for bucket := int64(0); bucket < resultBuckets && err == nil; bucket++ {
+		deletion := e.db.session.Query(`DELETE FROM `+e.db.archive[tracePart]+inBucket, archive{e.partition}.args(tracePart, bucket)...)
+		err = unknown(deletion.WithTimestamp(max(before-1, 1)).ExecContext(ctx)) // the driver takes 0 for the current time
+	}
+	return err
+}

@@ -1,0 +1,111 @@
+//go:build acceptance
+
+package cassandra_test
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/storage/marker"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A hastyStore lets results expire in a second, and makes every message three days older.
+type hastyStore struct{ *cassandra.Full }
+
+func (s hastyStore) Commit(ctx context.Context, b store.Batch) error {
+	for _, w := range b.Writes {
+		for i := range w.Results {
+			w.Results[i].TTL = time.Second
+		}
+	}
+	return s.Full.Commit(ctx, b)
+}
+
+func (s hastyStore) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+	pages, err := s.Full.Receive(ctx, r, ids, now)
+	for _, page := range pages {
+		for i := range page.Messages {
+			page.Messages[i].Sent -= (72 * time.Hour).Microseconds()
+		}
+	}
+	return pages, err
+}
+
+// saltedCodec encodes a value differently each time, as a cipher does.
+type saltedCodec struct{ wire.Codec }
+
+const saltSize = 8
+
+func (saltedCodec) Name() string { return "salted" }
+
+func (c saltedCodec) Append(to []byte, v any) ([]byte, error) {
+	return c.Codec.Append(append(to, rand.Text()[:saltSize]...), v)
+}
+
+func (c saltedCodec) Decode(data []byte, v any) error {
+	return c.Codec.Decode(data[min(len(data), saltSize):], v)
+}
+
+// delayedRepeat sends delayed repeats before and after their keys' results are stored. One reuses a key for another amount.
+func (k keyspace) delayedRepeat(t *testing.T) {
+	for _, codec := range []wire.Codec{wire.CBOR, saltedCodec{wire.CBOR}} {
+		f, wallets := newFixture(t, k.openFull(t)), entity.Stored[int]("wallet", entity.Codec(codec))
+		pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
+		node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: hastyStore{f.db}, Log: slog.New(slog.DiscardHandler)}))
+		t.Cleanup(node.Kill)
+		client := must(wallets.Join(node, entity.Sharding{Shards: 1})).WithTimeout(time.Minute)
+		later := func(key string, amount int) {
+			must(0, pay.SendAt(entity.WithKey(t.Context(), key), client, "ann", time.Now().Add(6*time.Second), amount))
+		}
+		must(pay(entity.WithKey(t.Context(), "after"), client, "ann", 1))
+		later("after", 1)
+		later("after", 100)
+		later("before", 10)
+		must(pay(entity.WithKey(t.Context(), "before"), client, "ann", 10))
+		later("new", 1000)
+		eventually(t, "total", 1011, func() any { return must(pay(t.Context(), client, "ann", 0)) })
+		eventually(t, "dead letters", 1, func() any { return len(must(deliver.DeadLetters(t.Context(), node, 0, 10))) })
+	}
+}
+
+// trimmedTraces checks that traces are deleted, unless a message or a dead letter is old enough to need them.
+func (k keyspace) trimmedTraces(t *testing.T) {
+	f := newFixture(t, k.openFull(t))
+	f.db.TrimOften()
+	ids, sent := []string{"waiting", "delayed", "dead", "unkeyed"}, time.Now().UnixMicro()
+	messages := []store.Message{text(ids[0], "pay"), text(ids[1], "pay"), text(ids[2], "pay"), text(ids[3], "pay")}
+	for i := range 3 {
+		messages[i].Key, messages[i].Sent = "pay", sent
+	}
+	messages[1].Due = time.Now().Add(time.Hour).UnixMicro()
+	f.send(messages...)
+	must(0, f.db.RecordFailure(t.Context(), f.ring.Cluster, f.receive("dead")[0], true, 0))
+	for round := range int64(3) {
+		for _, id := range ids {
+			w := f.state(id, round)
+			for i := range 4 { // they fill the partition
+				w.Results = append(w.Results, store.Result{Key: fmt.Sprint("key:", round, i), Data: slices.Repeat([]byte{1}, store.MaxValue), TTL: time.Millisecond})
+			}
+			f.commit(w)
+		}
+	}
+	traceSize := func(id string, at int64) int {
+		return len(must(f.db.Results(t.Context(), f.ring, []store.CommandID{{Entity: id, Key: marker.TraceKey(at, "key:0 0")}}))[0].Data)
+	}
+	eventually(t, "a trace that nothing needs", 0, func() any { return traceSize("unkeyed", sent) })
+	for _, id := range ids[:3] {
+		f.equal("trace of "+id, traceSize(id, sent), marker.TraceTo-marker.TraceFrom)
+		f.equal("trace for a later message", traceSize(id, time.Now().UnixMicro()), 0)
+	}
+}
