@@ -33,7 +33,7 @@ var mutants = []mutant{
 	{"unsafe-advice", "shipped|lost", "internal/workflows/restart/restart.go", "if len(names) > maxNamed", "if ON && !p.earlier().All { start = strconv.Quote(p.earlier().from.Step) }; $0"},
 	{"outdated-preview-applies", "twice|shipped|lost", "manage/workflow_change.go", `if c.operation == "restartwithkeys"`, `if ON { c.revision = "" }; $0`},
 	{"cancellation-skips-a-charge", "refund", "internal/workflows/planner/planner.go", "case s.Unstorable() && strings.HasPrefix", "case s.Unstorable() && ON, s.Unstorable() && strings.HasPrefix"},
-	{"renamed-call-is-sent-again", "twice", "internal/workflows/function/function.go", "f.check.findRepeat(f)", "if !ON { $0 }"},
+	{"renamed-call-is-sent-again", "twice", "internal/workflows/function/divergence.go", "if len(c.requests) == 0", "$0 || ON"},
 	{"encryption-loses-a-tagged-field", "stock", "wire/value.go", "err = decodeCaught(v.entry.codec.Decode, data, into)", `if _, builtIn := v.entry.codec.(structural); ON && !builtIn { into = [1]any{into} }; $0`},
 	{"encryption-loses-a-tagged-field", "", "wire/codec.go", "err := c.decodeExact(data, into)", "if marked, ok := into.([1]any); ok { return c.decodeExact(data, marked[0]) }; $0"},
 	{"schema-ignores-encrypted-fields", "stock", "internal/basics/structure/declaration.go", "schema.Inner != nil && s.Detailed {", "schema.Inner != nil && ON { inner = &Schema{Root: new(Type)} } else if $0"},

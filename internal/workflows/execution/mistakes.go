@@ -17,6 +17,9 @@ func reportMistakes(host *runentity.Host, f *function.Function) {
 			host.Warnings.Warn("run diverged from its stored steps", "diverged", slog.String("run", host.Caller(f.ID)), slog.String("divergence", e.Text))
 		}
 	}
+	if steps := f.Abandoned(); steps != nil {
+		host.LogAbandoned(f.ID, slog.Any("steps", steps))
+	}
 	end, finished := f.Outcome.(*runlog.Finished)
 	if f.Outcome == nil || finished && end.Status != runlog.StatusSucceeded {
 		return

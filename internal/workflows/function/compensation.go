@@ -78,13 +78,19 @@ func (f *Function) orderedCompensations() []compensation {
 		branch *scheduler.Branch
 		prefix string // a replay gives the items of Each to other branches
 	}
+	registered := map[string]int{}
+	for i, e := range slices.Backward(f.unstored) { // a forced replay inherits these
+		if e, ok := e.(*runlog.Registered); ok {
+			registered[e.Compensation] = f.History.Orders + 1 + i
+		}
+	}
 	orders, following := map[string]int{}, map[sequence]int{}
 	for _, c := range slices.Backward(f.compensations) {
 		in := sequence{c.branch, c.prefix}
-		order := cmp.Or(following[in], math.MaxInt)
 		if e := f.History.Compensations[c.name]; e != nil {
-			order = min(order, e.Order)
+			registered[c.name] = e.Order
 		}
+		order := min(cmp.Or(following[in], math.MaxInt), cmp.Or(registered[c.name], math.MaxInt))
 		orders[c.name], following[in] = order, order
 	}
 	byFirst := func(a, b compensation) int { return cmp.Compare(orders[a.name], orders[b.name]) }

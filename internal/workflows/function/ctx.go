@@ -189,9 +189,6 @@ func (w Ctx) Perform(o *scheduler.Op) (*runlog.Step, error) {
 	b.Last, b.Rank, b.Stored = s, b.Rank.At(&s.Moment), max(b.Stored, s.End.Order)
 	b.Own = runlog.Later(b.Own, &s.Moment)
 	b.Unsure = b.Unsure && s.End.Order <= f.initial
-	dropped := f.History.Dropped[o.Name]
-	b.Rewound = dropped != nil && dropped.Unsure && !errors.Is(err, runlog.ErrCancelled)
-	b.Advanced = f.History.EndedOnlyAfterRestart(s)
 	f.sawCancel = f.sawCancel || errors.Is(err, runlog.ErrCancelled)
 	f.audit.pass(b, s, err)
 	w.noteResult(o, s, err)

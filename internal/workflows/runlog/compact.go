@@ -27,7 +27,7 @@ func (h *History) Needed() []Event {
 	events = AppendSet(AppendSet(events, h.Signals.All()...), h.Streams.events()...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.Compensations))...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.Resets))...)
-	events = AppendSet(events, slices.Collect(maps.Values(h.Dropped))...)
+	events = AppendSet(events, slices.Collect(maps.Values(h.NeededDropped()))...)
 	for _, s := range h.Steps {
 		events = append(events, s.Events()...)
 	}

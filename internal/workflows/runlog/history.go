@@ -44,7 +44,7 @@ type turn struct {
 	Compensations map[string]*Registered
 	Resets        map[string]*Reset
 	Dropped       map[string]*Dropped // nil while it is empty
-	lastDropped   int                 // the highest order among them
+	Unsearched    bool                // some of them are Unsure
 	Sweeps        SweepStates
 	Failure       *Failing
 	bytes         int  // of the input and the steps, without failed attempts
@@ -163,6 +163,8 @@ func (h *History) fold(e Event) {
 		h.Resets[e.Step] = e
 	case *Dropped:
 		h.addDropped(e)
+	case *Searched:
+		h.endSearch()
 	case *Began, *Retrying, *Cancelling, *Ended, *Returned:
 		x.Lost = 0
 		h.addToStep(e)
@@ -183,15 +185,14 @@ func (h *History) addDropped(e *Dropped) {
 	if h.Dropped == nil {
 		h.Dropped = map[string]*Dropped{}
 	}
-	h.Dropped[e.Step], h.lastDropped = e, max(h.lastDropped, e.Order)
+	h.Dropped[e.Step], h.Unsearched = e, h.Unsearched || e.Unsure
 }
 
-// EndedOnlyAfterRestart reports whether a finished step had no result at the restart that has stored the Dropped events.
-func (h *History) EndedOnlyAfterRestart(s *Step) bool {
-	if e := h.Dropped[s.Step]; e != nil {
-		return !e.Done
+func (h *History) endSearch() {
+	h.Unsearched = false
+	for _, e := range h.Dropped {
+		e.Unsure = false
 	}
-	return s.End.Order > h.lastDropped
 }
 
 func (h *History) resume() {

@@ -41,11 +41,7 @@ type Branch struct {
 	LostAt    int64 // when it has lost a race, however late the run executes; or 0
 	// Unsure means that an earlier execution may have begun its next step without storing that.
 	Unsure bool
-	// Rewound means the same of an execution before a restart, which has passed the branch's last step.
-	Rewound bool
-	// Advanced overrules Rewound: the branch has also waited for a step that had not ended before the restart.
-	Advanced bool
-	Stored   int // the highest order of the results that it has waited for
+	Stored int // the highest order of the results that it has waited for
 
 	Last     *runlog.Step // that it has performed
 	Selected bool         // it was given to a Select
@@ -120,10 +116,6 @@ func (b *Branch) Signal() *runlog.Signalled {
 // Follow records that b has waited for another branch.
 func (b *Branch) Follow(other *Branch) {
 	b.Unsure = b.Unsure && other.Unsure
-	b.Advanced = b.Advanced || other.Advanced && other.LostAt == 0
-	if other.Stored > b.Stored && other.LostAt == 0 {
-		b.Rewound = other.Rewound
-	}
 	b.Stored = max(b.Stored, other.Stored)
 	if other.LostAt == 0 || other.Rank.Clock.Compare(b.Rank.Clock) > 0 { // a loser that ends at once delays nothing
 		b.Rank, b.Own = b.Rank.after(other.Rank), runlog.Later(b.Own, other.Own)

@@ -151,7 +151,7 @@ func sweepStep(w function.Ctx, o *scheduler.Op, s *Sweep, paused bool, codec *er
 	}
 	stored, err := w.Perform(o)
 	if err == nil {
-		w.Decode(stored, codec, into)
+		err = w.Decode(stored, codec, into)
 	}
 	return err
 }

@@ -1,0 +1,71 @@
+package function
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/internal/workflows/scheduler"
+)
+
+// This file finds out where a function would get with results that its history does not have. Such a
+// trial replay starts no step, and stores and logs nothing.
+
+// try replays the function until all its branches wait for steps to which answer returns no result. It
+// then calls inspect.
+func (f *Function) try(ctx context.Context, h *runlog.History, slow scheduler.Watchdog, answer func(*scheduler.Branch) *runlog.Step, inspect func(*Function)) error {
+	trial := New(f.Def, f.Node, f.ID, h, false, nil, nil)
+	trial.passed = math.MaxInt
+	err := trial.Run(ctx, slow)
+	for i := 0; err == nil && i < len(trial.Changed); i++ {
+		if b := trial.Changed[i]; b.Waiting != nil && answer(b).Done() {
+			b.Waiting.Unstored = answer(b)
+			trial.Wake(b)
+			err = trial.Run(ctx, slow)
+		}
+	}
+	if err != nil {
+		trial.EndInBackground()
+		return err
+	}
+	inspect(trial)
+	trial.End() // so that its deferred calls do not run beside the function
+	return nil
+}
+
+// FindBegun adds to the next commit the steps that may have been in their first attempts at a restart. They
+// are those at which the function blocks with the results that it had then.
+func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (problem error) {
+	h := new(runlog.History) // a copy, because the run goes on if the trial hangs
+	for _, e := range f.History.Log {
+		h.Apply(runlog.Encode(e))
+	}
+	maps.DeleteFunc(h.Steps, func(name string, _ *runlog.Step) bool { return h.Dropped[name] != nil }) // a call may have ended since
+	earlier := func(b *scheduler.Branch) *runlog.Step { return h.Dropped[b.Waiting.Name].AtRestart(b.Waiting.Kind) }
+	err := f.try(ctx, h, slow, earlier, func(trial *Function) {
+		problem = trial.Problem
+		for _, b := range trial.Active {
+			if o := b.Waiting; o != nil && o.Kind == runlog.KindStep && !b.Compensating {
+				f.Store(&runlog.Dropped{Step: o.Name, Kind: o.Kind})
+			}
+		}
+	})
+	f.Store(new(runlog.Searched))
+	return cmp.Or(err, problem)
+}
+
+// Abandoned returns the steps and calls that were under way at a restart, if the function has ended without reaching them.
+func (f *Function) Abandoned() (names []string) {
+	if f.Outcome == nil || f.History.Dropped == nil {
+		return nil
+	}
+	for _, name := range sorting.Keys(f.History.Dropped) {
+		if f.History.Dropped[name].UnderWay() && !f.names[name] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
