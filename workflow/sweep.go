@@ -82,10 +82,7 @@ type FailedItem struct {
 //
 //go:noinline
 func (m *Manager) Sweeps(ctx context.Context, id string) (all []SweepInfo, _ error) {
-	if m == nil {
-		return nil, runlog.ErrNotJoined
-	}
-	h, err := joinedOf(m).History(ctx, id)
+	h, err := historyOf(ctx, m, id)
 	if err != nil {
 		return nil, err
 	}

@@ -163,7 +163,7 @@ var rules = []rule{
 	{at: "internal/workflows/restart", may: "entity internal/workflows/runlog"},
 	{at: "internal/workflows/childstate", may: "internal/workflows/restart internal/workflows/runlog"},
 	{at: "internal/workflows/definition", may: "internal/basics/timing deliver entity internal/basics/codecwait internal/basics/erased internal/basics/structure internal/entities/schedule internal/entities/seal internal/entities/work internal/workflows/runlog persist wire"},
-	{at: "internal/workflows/scheduler", may: "entity internal/basics/codecwait internal/entities/work internal/workflows/runlog"},
+	{at: "internal/workflows/scheduler", may: "internal/basics/wake entity internal/basics/codecwait internal/entities/work internal/workflows/runlog"},
 	{at: "internal/workflows/planner", may: "persist entity internal/basics/codecwait internal/entities/work internal/workflows/runlog internal/workflows/scheduler wire"},
 	{at: "internal/workflows/function", may: "internal/entities/seal internal/basics/callsite internal/operations/console entity internal/basics/codecwait internal/basics/erased internal/basics/errtree internal/basics/extension internal/basics/observe internal/basics/printable internal/basics/structure internal/entities/work internal/workflows/definition internal/workflows/planner internal/workflows/runlog internal/workflows/scheduler persist store wire"},
 	{at: "internal/workflows/listing", may: "internal/basics/timing internal/entities/engine internal/storage/jobs . internal/basics/observe internal/basics/pace internal/basics/printable internal/entities/inbox internal/entities/work internal/workflows/runlog store entity internal/basics/member internal/operations/console wire"},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -68,7 +69,7 @@ func (m *method) end(r *reply) {
 	caller.changed = caller.changed || m.changed || r.Changed
 	caller.waited = max(caller.waited, m.waitedBefore+m.waited+r.Waited)
 	m.returned = true
-	notify(m.successor)
+	wake.Signal(m.successor)
 }
 
 func (m *method) number() int { return m.path[len(m.path)-1] }

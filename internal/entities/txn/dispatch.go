@@ -8,6 +8,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -150,12 +151,12 @@ type waiter struct {
 // replaceWaiter takes a call that asks for a lock above all others. The last such call must not go on waiting.
 // It tells its entity so itself, because the frame must follow its request. The caller holds the mutex.
 func (x *Execution) replaceWaiter(m *method, owner troupe.ID) (interrupt <-chan struct{}, meanwhile func()) {
-	notify(x.waiter.outOfOrder)
+	wake.Signal(x.waiter.outOfOrder)
 	outOfOrder := make(chan struct{}, 1)
 	x.waiter = waiter{m, outOfOrder}
 	return outOfOrder, func() {
 		_ = x.of.service.link.send(owner, x.id, frame{OutOfOrder: &probe{x.id, m.entity}})
-		time.AfterFunc(blockedAfter, func() { notify(outOfOrder) }) // a frame may be lost, and a guest may join the queue later
+		time.AfterFunc(blockedAfter, func() { wake.Signal(outOfOrder) }) // a frame may be lost, and a guest may join the queue later
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -134,10 +135,7 @@ func (w *workers) rest(next chan func()) {
 
 // retire ends the idle workers after a while, or with their node.
 func (w *workers) retire() {
-	select {
-	case <-w.done:
-	case <-time.After(keepWorkers):
-	}
+	wake.Pause(w.done, keepWorkers)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, next := range w.idle {

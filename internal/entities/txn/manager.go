@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
 	"github.com/troupe-go/troupe/shard"
@@ -178,7 +179,7 @@ func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
 	m.locks[l.id] = l
 	m.bytes += l.bytes
 	m.pending[r.Key.Type].Add(1)
-	notify(m.signals[r.Key])
+	wake.Signal(m.signals[r.Key])
 	if holder, _ := m.table.State(r.Key); holder != "" {
 		held := m.locks[lockID{r.Key, holder}]
 		l.contended = !held.Shared && held.asker != (address{})

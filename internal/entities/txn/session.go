@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
@@ -267,7 +268,7 @@ func (s *Session) rouse() {
 	if s.loan != nil {
 		s.manager.workers.run(s.resume)
 	} else {
-		notify(s.signal)
+		wake.Signal(s.signal)
 	}
 }
 
@@ -334,12 +335,4 @@ func (s *Session) seal(l *Lock) chan<- engine.HandOver {
 		}
 	}
 	return chain
-}
-
-// notify wakes the reader of a channel of capacity 1, which may be nil.
-func notify(signal chan<- struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 )
@@ -51,7 +52,7 @@ func (r *Recurrence) Step(o Occurrence, busy bool, now time.Time) ScheduleStep {
 	due, oldest := runlog.TimeOf(o.Due), now.Add(-r.catchUp)
 	if busy && due.After(oldest) {
 		o.Waits++
-		return ScheduleStep{Next: o, At: now.Add(min(firstWait<<min(o.Waits, 10), CheckScheduleEvery)).UnixMicro()}
+		return ScheduleStep{Next: o, At: now.Add(timing.Backoff(min(o.Waits, 10), firstWait, CheckScheduleEvery)).UnixMicro()}
 	}
 	if o.Rule != r.rule { // the new schedule has missed nothing
 		oldest = now

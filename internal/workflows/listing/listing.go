@@ -120,6 +120,15 @@ func (l Listing) CountUnfinished(ctx context.Context) (count int, first string, 
 	}
 }
 
+// countInPass is CountUnfinished as a query of a background job.
+func (l Listing) countInPass(p *jobs.Pass) (count int, first string, err error) {
+	err = p.Query(func(ctx context.Context) (_ int, err error) {
+		count, first, err = l.CountUnfinished(ctx)
+		return count, err
+	})
+	return count, first, err
+}
+
 // List yields the runs with a status, in the order in which they got it. after is 0 or an entry's
 // Cursor.
 func (l Listing) List(ctx context.Context, status runlog.Status, after int64) iter.Seq2[Entry, error] {
@@ -205,7 +214,8 @@ func (l Listing) failing(ctx context.Context, f Filter) (map[string]bool, error)
 	return ids, nil
 }
 
-var storedEvents = runlog.OwnCodec[runlog.StoredEvent]()
+// StoredEvents decodes the records of a run's journal.
+var StoredEvents = runlog.OwnCodec[runlog.StoredEvent]()
 
 // WithStarts sets Started, from the first event of each run.
 func (l Listing) WithStarts(ctx context.Context, entries []Entry) ([]Entry, error) {
@@ -220,7 +230,7 @@ func (l Listing) WithStarts(ctx context.Context, entries []Entry) ([]Entry, erro
 	for i := 0; err == nil && i < len(entries); i++ {
 		if events := found[i].Events; len(events) > 0 { // otherwise it was deleted meanwhile
 			var first runlog.StoredEvent
-			_, _ = storedEvents.Decode(events[0].Data, &first) // a damaged run is still listed
+			_, _ = StoredEvents.Decode(events[0].Data, &first) // a damaged run is still listed
 			if start, ok := runlog.Decode(first).(*runlog.Started); ok {
 				entries[i].Started = runlog.TimeOf(start.Origin())
 			}
@@ -307,12 +317,7 @@ func (w *undeclaredWatch) check(p *jobs.Pass, typ string) (done bool) {
 	case <-observe.Of(w.node).Chores.Turn(w.node):
 	case <-w.node.Done():
 	}
-	var runs int
-	var first string
-	err := p.Query(func(ctx context.Context) (_ int, err error) {
-		runs, first, err = Of(w.node, name).CountUnfinished(ctx)
-		return runs, err
-	})
+	runs, first, err := Of(w.node, name).countInPass(p)
 	if err != nil {
 		return false
 	} else if runs == 0 {

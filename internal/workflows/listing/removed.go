@@ -109,11 +109,7 @@ func (w *removedWatch) expire(p *jobs.Pass, name string) {
 	if err != nil || stored != (hosting{Service: serviceOf(w.node)}) || inbox.Of(w.node).Status()[runlog.TypePrefix+name].HasImmediate() {
 		return
 	}
-	var unfinished int
-	err = p.Query(func(ctx context.Context) (_ int, err error) {
-		unfinished, _, err = Of(w.node, name).CountUnfinished(ctx)
-		return unfinished, err
-	})
+	unfinished, _, err := Of(w.node, name).countInPass(p)
 	if err == nil && unfinished == 0 {
 		p.Exclusively("troupe.removed/"+w.node.Name()+"/"+name, removedAfter, func() time.Duration {
 			err = w.erase(p, runlog.TypePrefix+name)

@@ -174,10 +174,6 @@ var entityCalls = wire.MustProtocol[entity.Message](wire.Request("call", entity.
 var errUnreadableRun = errors.New("unreadable run")
 
 func (u *unhostedRuns) load(ctx context.Context, id string, epoch store.Epoch) (h *runlog.History, head int64, err error) {
-	events, err := wire.NewValue[runlog.StoredEvent]("event", nil)
-	if err != nil {
-		return nil, 0, err
-	}
 	h = new(runlog.History)
 	query := store.Query{Entity: store.EntityKey(id), Limit: store.MaxPage, Snapshot: true, Epoch: epoch}
 	for {
@@ -187,7 +183,7 @@ func (u *unhostedRuns) load(ctx context.Context, id string, epoch store.Epoch) (
 		}
 		page := pages[0]
 		for _, r := range page.Events {
-			if err := replay(h, events, r); err != nil {
+			if err := replay(h, r); err != nil {
 				return nil, 0, fmt.Errorf("%w %.80q: event %d: %w", errUnreadableRun, id, r.Seq, err)
 			}
 			query.After = r.Seq
@@ -199,13 +195,14 @@ func (u *unhostedRuns) load(ctx context.Context, id string, epoch store.Epoch) (
 }
 
 // replay applies a stored event. A damaged log must not end the process.
-func replay(h *runlog.History, events *wire.Value[runlog.StoredEvent], r store.Record) (err error) {
+func replay(h *runlog.History, r store.Record) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
-	e, _, err := events.Decode(r.Data)
+	var e runlog.StoredEvent
+	_, err = listing.StoredEvents.Decode(r.Data, &e)
 	if err == nil {
 		h.Apply(e)
 	}

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
@@ -283,10 +284,7 @@ func (s *Scheduler) End() {
 	for _, b := range slices.Backward(s.Branches) {
 		s.ending.Store(b)
 		close(b.resume)
-		select {
-		case <-b.exited:
-		case <-time.After(work.ReturnGrace):
-		}
+		wake.Pause(b.exited, work.ReturnGrace)
 	}
 }
 
