@@ -21,21 +21,16 @@ type handle struct {
 
 func (w *world) handle(name, owner string) *handle {
 	w.t.Helper()
-	h := &handle{way: NewFaulty(w.Open(w.t)), lost: make(chan error, 1000)}
+	h := &handle{way: NewFaulty(w.open()), lost: make(chan error, 1000)}
 	l, err := store.NewLease(h.way, store.LeaseConfig{
 		Name: name, Owner: owner, TTL: ttl,
 		Lost: func(err error) { h.lost <- err },
 	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	succeeded(w.t, "NewLease", err)
 	h.Lease = l
 	w.t.Cleanup(func() {
 		h.way.Set(None)
 		h.close(w.t)
-		if err := h.way.Close(); err != nil {
-			w.t.Errorf("Close = %v", err)
-		}
 	})
 	return h
 }
@@ -123,10 +118,7 @@ func testAnswerLost(t *testing.T, w *world) {
 	a.way.Set(LoseAnswer)
 	ctx, cancel := context.WithTimeout(t.Context(), ttl/2)
 	defer cancel()
-	go func() {
-		time.Sleep(ttl / 4)
-		a.way.Set(None)
-	}()
+	time.AfterFunc(ttl/4, func() { a.way.Set(None) })
 	if got, err := a.Acquire(ctx); err != nil || got != 1 {
 		t.Fatalf("Acquire when the first answers are lost = %d, %v; want token 1", got, err)
 	}
@@ -135,9 +127,7 @@ func testAnswerLost(t *testing.T, w *world) {
 	a.way.Set(LoseAnswer)
 	short, cancel := context.WithTimeout(t.Context(), ttl/4)
 	defer cancel()
-	if _, err := a.Acquire(short); !errors.Is(err, store.ErrUnknown) || store.Refused(err) {
-		t.Fatalf("Acquire when all answers are lost = %v; want %v", err, store.ErrUnknown)
-	}
+	unanswered(t, "Acquire when all answers are lost", errorOf(a.Acquire(short)))
 	a.holds(t, 0)
 	_, err := b.Acquire(wait(t))
 	refused(t, "Acquire what the store gave to a", err, store.ErrHeld)

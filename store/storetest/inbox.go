@@ -62,8 +62,7 @@ func (j *inboxTest) enqueue(messages ...store.Message) error {
 func (j *inboxTest) mail(after int64, m store.Mail) error {
 	w := j.write("a", after, 1)
 	w.Mail = m
-	j.number++
-	return j.Commit(wait(j.t), store.Batch{Writer: "w", Number: j.number, Writes: []store.Write{w}})
+	return j.commit(w)
 }
 
 // receive returns an entity's page at time 100.

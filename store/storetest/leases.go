@@ -226,8 +226,7 @@ func testRestart(t *testing.T, w *world) {
 	succeeded(t, "Register", err)
 	w.Restart(t)
 	again(t, func(ctx context.Context) error {
-		_, err := b.Holder(ctx, "lease")
-		return err
+		return errorOf(b.Holder(ctx, "lease"))
 	})
 	holder(t, b, "lease", "a", 1)
 	again(t, func(ctx context.Context) error { return a.Refresh(ctx, r, g, ttl) })

@@ -37,9 +37,7 @@ func (r runner) keep() error {
 
 func (r runner) rise() {
 	r.t.Helper()
-	if err := r.s.Rise(wait(r.t), dads, r.name, r.token); err != nil {
-		r.t.Fatalf("Rise of %s = %v", r.name, err)
-	}
+	succeeded(r.t, "Rise of "+r.name, r.s.Rise(wait(r.t), dads, r.name, r.token))
 }
 
 // take asks for shards, and expects to have those of the epochs then.
@@ -59,9 +57,7 @@ func (r runner) take(shards string, want string) []store.Lock {
 
 func (r runner) give(locks []store.Lock) {
 	r.t.Helper()
-	if err := r.s.Give(wait(r.t), dads, r.name, r.token, locks); err != nil {
-		r.t.Fatalf("Give of %v by %s = %v", locks, r.name, err)
-	}
+	succeeded(r.t, fmt.Sprintf("Give of %v by %s", locks, r.name), r.s.Give(wait(r.t), dads, r.name, r.token, locks))
 }
 
 // told is each lock's shard and epoch.
@@ -262,12 +258,8 @@ func testTakeWithoutAnswer(t *testing.T, w *world) {
 	way := NewFaulty(w.open())
 	a, b := sits(t, way, "a", 1), sits(t, s, "b", 2)
 	way.Set(LoseAnswer)
-	if locks, err := way.Take(wait(t), dads, "a", a.token, []string{"7", "8"}); store.Refused(err) || err == nil {
-		t.Fatalf("Take without an answer = %v, %v; want an unknown outcome", locks, err)
-	}
-	if token, err := way.Sit(wait(t), dads, store.Seat{Runner: "a"}, ttl); store.Refused(err) || err == nil {
-		t.Fatalf("Sit without an answer = %v, %v; want an unknown outcome", token, err)
-	}
+	unanswered(t, "Take without an answer", errorOf(way.Take(wait(t), dads, "a", a.token, []string{"7", "8"})))
+	unanswered(t, "Sit without an answer", errorOf(way.Sit(wait(t), dads, store.Seat{Runner: "a"}, ttl)))
 	way.Set(None)
 	b.take("7 8", "")
 	a.take("7 8 9", "7@1.1 8@1.1 9@1.1")
@@ -283,18 +275,10 @@ func testLateLocks(t *testing.T, w *world) {
 	way.Set(Delay)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	for what, err := range map[string]error{
-		"Give": way.Give(ended, dads, "a", a.token, old),
-		"Keep": way.Keep(ended, dads, store.Seat{Runner: "a"}, a.token, ttl),
-		"Rise": way.Rise(ended, dads, "a", a.token),
-	} {
-		if store.Refused(err) || err == nil {
-			t.Fatalf("%s without an answer = %v; want an unknown outcome", what, err)
-		}
-	}
-	if locks, err := way.Take(ended, dads, "a", a.token, []string{"7", "8", "9"}); store.Refused(err) || err == nil {
-		t.Fatalf("Take without an answer = %v, %v; want an unknown outcome", locks, err)
-	}
+	unanswered(t, "Give without an answer", way.Give(ended, dads, "a", a.token, old))
+	unanswered(t, "Keep without an answer", way.Keep(ended, dads, store.Seat{Runner: "a"}, a.token, ttl))
+	unanswered(t, "Rise without an answer", way.Rise(ended, dads, "a", a.token))
+	unanswered(t, "Take without an answer", errorOf(way.Take(ended, dads, "a", a.token, []string{"7", "8", "9"})))
 	way.Set(None)
 	a.rise()
 	a = sits(t, way, "a", 3)
@@ -330,36 +314,27 @@ func testLocksThroughARestart(t *testing.T, w *world) {
 func testLocksBadArguments(t *testing.T, w *world) {
 	s := w.open()
 	long := strings.Repeat("x", 513)
-	many := make([]string, store.MaxLocks+1)
-	for i := range many {
-		many[i] = fmt.Sprint(i)
-	}
-	sit := func(r store.Ring, seat store.Seat, token store.Token) error {
-		if token > 0 {
-			return s.Keep(wait(t), r, seat, token, ttl)
-		}
-		_, err := s.Sit(wait(t), r, seat, ttl)
-		return err
+	many := shardsOf(store.MaxLocks + 1)
+	sit := func(r store.Ring, seat store.Seat) error {
+		return errorOf(s.Sit(wait(t), r, seat, ttl))
 	}
 	take := func(shards ...string) error {
-		_, err := s.Take(wait(t), dads, "a", 1, shards)
-		return err
+		return errorOf(s.Take(wait(t), dads, "a", 1, shards))
 	}
 	raise := func(r store.Ring, term uint64) error {
-		_, err := s.RaiseTerm(wait(t), r, term)
-		return err
+		return errorOf(s.RaiseTerm(wait(t), r, term))
 	}
 	_, _, table := s.Table(wait(t), store.Ring{Cluster: "c"})
 	_, forNoTime := s.Sit(wait(t), dads, store.Seat{Runner: "a"}, 0)
 	for what, err := range map[string]error{
-		"sit in no cluster":           sit(store.Ring{Type: "Dad"}, store.Seat{Runner: "a"}, 0),
-		"sit in no type":              sit(store.Ring{Cluster: "c"}, store.Seat{Runner: "a"}, 0),
-		"sit as nobody":               sit(dads, store.Seat{}, 0),
-		"sit as what is not UTF-8":    sit(dads, store.Seat{Runner: "\xff"}, 0),
-		"sit with a note too long":    sit(dads, store.Seat{Runner: "a", Note: make([]byte, store.MaxNote+1)}, 0),
+		"sit in no cluster":           sit(store.Ring{Type: "Dad"}, store.Seat{Runner: "a"}),
+		"sit in no type":              sit(store.Ring{Cluster: "c"}, store.Seat{Runner: "a"}),
+		"sit as nobody":               sit(dads, store.Seat{}),
+		"sit as what is not UTF-8":    sit(dads, store.Seat{Runner: "\xff"}),
+		"sit with a note too long":    sit(dads, store.Seat{Runner: "a", Note: make([]byte, store.MaxNote+1)}),
 		"sit for no time":             forNoTime,
-		"keep as nobody":              sit(dads, store.Seat{}, 1),
-		"keep with a note too long":   sit(dads, store.Seat{Runner: "a", Note: make([]byte, store.MaxNote+1)}, 1),
+		"keep as nobody":              s.Keep(wait(t), dads, store.Seat{}, 1, ttl),
+		"keep with a note too long":   s.Keep(wait(t), dads, store.Seat{Runner: "a", Note: make([]byte, store.MaxNote+1)}, 1, ttl),
 		"rise as a name too long":     s.Rise(wait(t), dads, long, 1),
 		"take a shard without a name": take("7", ""),
 		"take a name too long":        take(long),

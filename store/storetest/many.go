@@ -53,19 +53,18 @@ func testStateOfManyAtOnce(t *testing.T, w *world) {
 // count appends the epoch's count to an entry, so often or until a newer owner has
 // the shard, and tells how often it did.
 func count(ctx context.Context, s store.Store, as store.Tenure, rounds int) (done int, err error) {
-	if err = s.Claim(ctx, as); err == nil {
-		for done < rounds && err == nil {
-			var e store.Entry
-			if e, err = s.Get(ctx, as.Shard, "key"); err != nil {
-				break
-			}
-			_, err = s.Put(ctx, as, "key", e.Revision, fmt.Append(e.Value, " ", as.Epoch.N))
-			switch {
-			case err == nil:
-				done++
-			case errors.Is(err, store.ErrConflict):
-				err = nil // an older owner was quicker, and can be so only until the claim
-			}
+	err = s.Claim(ctx, as)
+	for done < rounds && err == nil {
+		var e store.Entry
+		if e, err = s.Get(ctx, as.Shard, "key"); err != nil {
+			break
+		}
+		_, err = s.Put(ctx, as, "key", e.Revision, fmt.Append(e.Value, " ", as.Epoch.N))
+		switch {
+		case err == nil:
+			done++
+		case errors.Is(err, store.ErrConflict):
+			err = nil // an older owner was quicker, and can be so only until the claim
 		}
 	}
 	if errors.Is(err, store.ErrStaleEpoch) {
@@ -111,18 +110,13 @@ func testAsInMemory(t *testing.T, w *world) {
 
 // kind is what a refusal is, with what it tells.
 func kind(err error) string {
-	var stale *store.StaleEpochError
-	var conflict *store.ConflictError
-	switch {
-	case err == nil:
-		return ""
-	case errors.As(err, &stale):
+	if stale, ok := errors.AsType[*store.StaleEpochError](err); ok {
 		return stale.Error()
-	case errors.As(err, &conflict):
-		return conflict.Error()
-	default:
-		return err.Error()
 	}
+	if conflict, ok := errors.AsType[*store.ConflictError](err); ok {
+		return conflict.Error()
+	}
+	return fmt.Sprint(err)
 }
 
 // BenchmarkPut measures what it takes an owner to overwrite an entry, again and

@@ -190,9 +190,7 @@ func same(t *testing.T, step int, a, b store.Store) {
 func BenchmarkLocks(b *testing.B, s store.Store) {
 	const runner = "10.0.0.1:2551#1"
 	token, err := s.Sit(b.Context(), dads, store.Seat{Runner: runner}, time.Hour)
-	if err != nil {
-		b.Fatal(err)
-	}
+	succeeded(b, "Sit", err)
 	ids := shardsOf(1000)
 	var locks []store.Lock
 	take := func(b *testing.B) {

@@ -8,10 +8,7 @@ import (
 
 // testReminderEdits tests store.Reminders.
 func testReminderEdits(j *inboxTest) {
-	db, ok := j.in.(store.Reminders)
-	if !ok {
-		j.t.Skip("the store is not a store.Reminders")
-	}
+	db := optional[store.Reminders](j.journalTest)
 	ctx := wait(j.t)
 	data := func(page []store.Message, err error) (all []string) {
 		j.equal(err, nil)

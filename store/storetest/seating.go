@@ -144,9 +144,7 @@ func calm(t *testing.T, w *world, sitters []*sitter, ids []string) {
 	}
 	w.pass(2 * ttl) // for requests that were delivered late
 	token, err := sitters[0].Sit(wait(t))
-	if err != nil {
-		t.Fatalf("Sit in calm = %v", err)
-	}
+	succeeded(t, "Sit in calm", err)
 	locks, err := sitters[0].way.Take(wait(t), dads, "a", token, ids)
 	if err != nil || len(locks) != len(ids) {
 		t.Errorf("Take of %d shards in calm = %v, %v", len(ids), locks, err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -18,9 +19,7 @@ func of(term, n uint64) store.Tenure {
 // claim expects the epoch to become the shard's.
 func claim(t testing.TB, s store.Store, as store.Tenure) {
 	t.Helper()
-	if err := s.Claim(wait(t), as); err != nil {
-		t.Fatalf("Claim %v of %v = %v", as.Epoch, as.Shard, err)
-	}
+	succeeded(t, fmt.Sprintf("Claim %v of %v", as.Epoch, as.Shard), s.Claim(wait(t), as))
 }
 
 // put expects the value to be written.
@@ -294,20 +293,23 @@ func testLateWrites(t *testing.T, w *world) {
 	puts := func(at store.Revision, value string) {
 		t.Helper()
 		delayed(func(ctx context.Context) error {
-			_, err := late.Put(ctx, as, "key", at, []byte(value))
-			return err
+			return errorOf(late.Put(ctx, as, "key", at, []byte(value)))
 		})
+	}
+	deletes := func(at store.Revision) {
+		t.Helper()
+		delayed(func(ctx context.Context) error { return errorOf(late.Delete(ctx, as, "key", at)) })
 	}
 	puts(0, "one")
 	first := put(t, a, as, "key", 0, "one")
 	puts(first, "two")
-	delayed(func(ctx context.Context) error { _, err := late.Delete(ctx, as, "key", first); return err })
+	deletes(first)
 	second := put(t, a, as, "key", first, "two")
 	late.Deliver(wait(t))
 	has(t, a, as, "key", "two")
 
 	puts(second, "three")
-	delayed(func(ctx context.Context) error { _, err := late.Delete(ctx, as, "key", second); return err })
+	deletes(second)
 	gone := remove(t, a, as, "key", second)
 	puts(0, "one")
 	puts(gone, "four")
@@ -352,8 +354,7 @@ func testStateThroughARestart(t *testing.T, w *world) {
 	claim(t, a, after)
 	w.Restart(t)
 	again(t, func(ctx context.Context) error {
-		_, err := a.Get(ctx, before.Shard, "key")
-		return err
+		return errorOf(a.Get(ctx, before.Shard, "key"))
 	})
 	has(t, a, before, "key", "one")
 	_, err := a.Put(wait(t), before, "key", at, []byte("old"))
@@ -364,13 +365,10 @@ func testStateThroughARestart(t *testing.T, w *world) {
 func testStateBadArguments(t *testing.T, w *world) {
 	a, as := w.open(), of(1, 1)
 	put := func(as store.Tenure, key string, value []byte) error {
-		_, err := a.Put(wait(t), as, key, 0, value)
-		return err
+		return errorOf(a.Put(wait(t), as, key, 0, value))
 	}
 	long := strings.Repeat("k", store.MaxKey)
-	if err := put(as, long, nil); err != nil {
-		t.Errorf("Put under a key of %d bytes = %v", len(long), err)
-	}
+	succeeded(t, "Put under the longest key", put(as, long, nil))
 	for what, err := range map[string]error{
 		"claim for nobody":       a.Claim(wait(t), of(0, 0)),
 		"claim a term too high":  a.Claim(wait(t), of(1<<62, 0)),
@@ -382,12 +380,12 @@ func testStateBadArguments(t *testing.T, w *world) {
 		"put what is not UTF-8":  put(as, "\xff", nil),
 		"put a zero byte":        put(as, "k\x00", nil),
 		"put too much":           put(as, "key", bytes.Repeat([]byte{1}, store.MaxValue+1)),
-		"delete without a key":   func() error { _, err := a.Delete(wait(t), as, "", 1); return err }(),
-		"get without a key":      func() error { _, err := a.Get(wait(t), as.Shard, ""); return err }(),
-		"get from no shard":      func() error { _, err := a.Get(wait(t), store.Shard{}, "key"); return err }(),
-		"list nothing":           func() error { _, err := a.List(wait(t), as.Shard, "", 0); return err }(),
-		"list too much":          func() error { _, err := a.List(wait(t), as.Shard, "", store.MaxPage+1); return err }(),
-		"list after no UTF-8":    func() error { _, err := a.List(wait(t), as.Shard, "\xff", 1); return err }(),
+		"delete without a key":   errorOf(a.Delete(wait(t), as, "", 1)),
+		"get without a key":      errorOf(a.Get(wait(t), as.Shard, "")),
+		"get from no shard":      errorOf(a.Get(wait(t), store.Shard{}, "key")),
+		"list nothing":           errorOf(a.List(wait(t), as.Shard, "", 0)),
+		"list too much":          errorOf(a.List(wait(t), as.Shard, "", store.MaxPage+1)),
+		"list after no UTF-8":    errorOf(a.List(wait(t), as.Shard, "\xff", 1)),
 	} {
 		refused(t, what, err, store.ErrBadArgument)
 	}

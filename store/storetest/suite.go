@@ -189,7 +189,7 @@ func succeeded(t testing.TB, what string, err error) {
 // unanswered ends the test unless the outcome of a call is unknown.
 func unanswered(t testing.TB, what string, err error) {
 	t.Helper()
-	if !errors.Is(err, store.ErrUnknown) {
+	if !errors.Is(err, store.ErrUnknown) || store.Refused(err) {
 		t.Fatalf("%s = %v; want %v", what, err, store.ErrUnknown)
 	}
 }

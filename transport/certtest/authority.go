@@ -2,6 +2,7 @@
 package certtest
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -88,9 +89,7 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 func sign(t testing.TB, template, parent *x509.Certificate, key, by *ecdsa.PrivateKey) *x509.Certificate {
 	t.Helper()
 	template.SerialNumber = big.NewInt(time.Now().UnixNano())
-	if parent == nil {
-		parent = template
-	}
+	parent = cmp.Or(parent, template)
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), by)
 	if err != nil {
 		t.Fatalf("sign a certificate: %v", err)

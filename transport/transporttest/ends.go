@@ -3,6 +3,7 @@ package transporttest
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 
@@ -54,19 +55,7 @@ func otherCluster(t *testing.T, tr transport.Transport) {
 	cfg := Config(2)
 	cfg.Cluster = "other"
 	a, b := Open(t, tr, Config(1), &gotA), Open(t, tr, cfg, &gotB)
-	if err := a.SendAddress(b.Self().Address, number(0)); err != nil {
-		t.Fatalf("SendAddress: %v", err)
-	}
-	err := gotA.UntilDown(t, member.ID{Address: b.Self().Address})
-	var refused *transport.RefusedError
-	if !errors.As(err, &refused) || !errors.Is(err, transport.ErrRefused) || refused.Reason != transport.RefusedCluster {
-		t.Fatalf("LinkDown: %v, want a RefusedError for the cluster", err)
-	}
-	for _, name := range []string{`"test"`, `"other"`} {
-		if !bytes.Contains([]byte(err.Error()), []byte(name)) {
-			t.Errorf("refusal %q does not name the cluster %s", err, name)
-		}
-	}
+	wantRefusal(t, a, &gotA, b.Self().Address, transport.RefusedCluster, `"test"`, `"other"`)
 	if len(gotB.Frames()) != 0 {
 		t.Errorf("the other cluster got %v", gotB.Frames())
 	}
@@ -82,19 +71,7 @@ func otherName(t *testing.T, tr transport.Transport) {
 	cfg.Advertise = member.Address{Host: "node-2.example"}
 	a, b := Open(t, tr, Config(1), &gotA), Open(t, tr, cfg, &Recorder{})
 	used := member.Address{Host: "127.0.0.1", Port: b.Self().Port}
-	if err := a.SendAddress(used, number(0)); err != nil {
-		t.Fatalf("SendAddress: %v", err)
-	}
-	err := gotA.UntilDown(t, member.ID{Address: used})
-	var refused *transport.RefusedError
-	if !errors.As(err, &refused) || refused.Reason != transport.RefusedAddress {
-		t.Fatalf("LinkDown: %v, want a RefusedError for the address", err)
-	}
-	for _, address := range []string{used.String(), b.Self().Address.String()} {
-		if !bytes.Contains([]byte(err.Error()), []byte(address)) {
-			t.Errorf("refusal %q does not show %s", err, address)
-		}
-	}
+	wantRefusal(t, a, &gotA, used, transport.RefusedAddress, used.String(), b.Self().Address.String())
 }
 
 // quarantine: REM-01 and REM-02.
@@ -225,4 +202,22 @@ func closeIsIdempotent(t *testing.T, tr transport.Transport) {
 	}
 	wg.Wait()
 	closeCleanly(t, a)
+}
+
+// wantRefusal sends a frame to an address, and expects a refusal whose text contains all the names.
+func wantRefusal(t *testing.T, from transport.Endpoint, got *Recorder, to member.Address, reason transport.Refusal, names ...string) {
+	t.Helper()
+	if err := from.SendAddress(to, number(0)); err != nil {
+		t.Fatalf("SendAddress: %v", err)
+	}
+	err := got.UntilDown(t, member.ID{Address: to})
+	refused, ok := errors.AsType[*transport.RefusedError](err)
+	if !ok || !errors.Is(err, transport.ErrRefused) || refused.Reason != reason {
+		t.Fatalf("LinkDown: %v, want a RefusedError with the reason %v", err, reason)
+	}
+	for _, name := range names {
+		if !strings.Contains(err.Error(), name) {
+			t.Errorf("refusal %q does not name %s", err, name)
+		}
+	}
 }

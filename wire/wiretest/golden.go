@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -84,17 +85,7 @@ func qualified(schema string) []string {
 }
 
 func without(lines, others []string) []string {
-	has := make(map[string]bool, len(others))
-	for _, line := range others {
-		has[line] = true
-	}
-	var rest []string
-	for _, line := range lines {
-		if !has[line] {
-			rest = append(rest, line)
-		}
-	}
-	return rest
+	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(others, line) })
 }
 
 func list(lines []string) string {
