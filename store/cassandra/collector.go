@@ -282,31 +282,32 @@ func (c *classCollector) count(ctx context.Context, v *laneView, t task) error {
 // After an error it goes on with the other hints.
 func (c *classCollector) drain(ctx context.Context, from []laneSource, before int64) (moved bool, err error) {
 	var failure error
-	err = c.hints.scanLanes(ctx, from, dueBefore(before), movePage, func(found []hint) (bool, error) {
+	err = c.scanLeased(ctx, from, before, movePage, func(ctx context.Context, found []hint) {
+		moved, failure = true, cmp.Or(c.mover.moveAll(ctx, found), failure)
+	})
+	return moved, cmp.Or(err, failure)
+}
+
+// scanLeased visits each page of the hints that are due before a time, with a timeout for each page.
+// It fails if this process loses the lease.
+func (c *classCollector) scanLeased(ctx context.Context, from []laneSource, before int64, size int, visit func(context.Context, []hint)) error {
+	return c.hints.scanLanes(ctx, from, dueBefore(before), size, func(found []hint) (bool, error) {
 		leased, err := c.lease(ctx)
 		if !leased {
 			return false, cmp.Or(err, errChanged)
 		}
 		ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 		defer cancel()
-		moved, failure = true, cmp.Or(c.mover.moveAll(ctx, found), failure)
+		visit(ctx, found)
 		return true, nil
 	})
-	return moved, cmp.Or(err, failure)
 }
 
 // audit settles the false hints of an index that no reader passes. After a crash they can hold the keys of deleted
 // entities. An entity that cannot be read is left to the next audit.
 func (c *classCollector) audit(ctx context.Context, v *laneView) error {
-	err := c.hints.scanLanes(ctx, v.readable(), dueBefore(endOfTime), indexPage, func(found []hint) (bool, error) {
-		leased, err := c.lease(ctx)
-		if !leased {
-			return false, cmp.Or(err, errChanged)
-		}
-		ctx, cancel := context.WithTimeout(ctx, collectTimeout)
-		defer cancel()
+	err := c.scanLeased(ctx, v.readable(), endOfTime, indexPage, func(ctx context.Context, found []hint) {
 		_, _ = c.mover.settler.confirmEntries(ctx, found)
-		return true, nil
 	})
 	if err != nil {
 		return err

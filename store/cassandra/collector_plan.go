@@ -1,6 +1,7 @@
 package cassandra
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -109,10 +110,7 @@ func planFloor(v *laneView, p planning) []task {
 func firstSeen(before map[milestone]time.Time, tasks []task, now time.Time) map[milestone]time.Time {
 	seen := map[milestone]time.Time{}
 	for _, t := range tasks {
-		seen[t.milestone] = now
-		if at, ok := before[t.milestone]; ok {
-			seen[t.milestone] = at
-		}
+		seen[t.milestone] = cmp.Or(before[t.milestone], now)
 	}
 	return seen
 }

@@ -154,15 +154,12 @@ func (x indexer) restoreHints(ctx context.Context, e *entity, registered *cache[
 			return err
 		}
 	}
-	found, err := mapAll(all, func(h hint) (bool, error) { return x.findable(ctx, h, registered) })
+	lost, err := filterAll(all, func(h hint) (bool, error) {
+		found, err := x.findable(ctx, h, registered)
+		return !found, err
+	})
 	if err != nil {
 		return err
-	}
-	var lost []hint
-	for i, h := range all {
-		if !found[i] {
-			lost = append(lost, h)
-		}
 	}
 	for _, group := range byTarget(lost) {
 		for some := range slices.Chunk(group, movePage) {

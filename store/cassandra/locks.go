@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -52,10 +53,7 @@ func (l ringLease) extended(to time.Time) ringLease {
 
 // grant starts or renews a lease.
 func (h *ringHeader) grant(s store.Seat, token store.Token, now time.Time, ttl time.Duration) {
-	until := now.Add(reservedTTLs * ttl)
-	if old := h.Leases[s.Runner].Until; old.After(until) {
-		until = old
-	}
+	until := timing.Later(now.Add(reservedTTLs*ttl), h.Leases[s.Runner].Until)
 	h.Leases[s.Runner] = ringLease{Token: token, Note: s.Note, Until: until, Expires: now.Add(ttl)}
 }
 

@@ -25,6 +25,17 @@ func mapAll[T, R any](items []T, f func(T) (R, error)) ([]R, error) {
 	return results, cmp.Or(errs...)
 }
 
+// filterAll calls keep for the items concurrently, and returns those that it has accepted, in order.
+func filterAll[T any](items []T, keep func(T) (bool, error)) (kept []T, err error) {
+	accepted, err := mapAll(items, keep)
+	for i, item := range items {
+		if accepted[i] {
+			kept = append(kept, item)
+		}
+	}
+	return kept, err
+}
+
 // backOff waits after a transaction has lost against another.
 func backOff(ctx context.Context, attempt int) {
 	wake.Sleep(ctx, rand.N(2*time.Millisecond<<min(attempt, 5)))

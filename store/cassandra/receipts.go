@@ -39,19 +39,13 @@ func receiptKey(p partition, t token) string { return shortHash(p.args(t.Name)..
 
 // missing returns the groups that were not appended.
 func (r *receipts) missing(ctx context.Context, p partition, groups []group) (rest []group, err error) {
-	seen, err := mapAll(groups, func(g group) (bool, error) {
+	return filterAll(groups, func(g group) (bool, error) {
 		if last := slices.Contains(r.Last, g.token); last || g.token.Born > r.Copied {
-			return last, nil
+			return !last, nil
 		}
 		it := p.db.session.Query(`SELECT receipt FROM `+p.db.prefix+`receipts WHERE receipt = ?`, receiptKey(p, g.token)).IterContext(ctx)
-		return it.NumRows() > 0, unknown(it.Close())
+		return it.NumRows() == 0, unknown(it.Close())
 	})
-	for i, g := range groups {
-		if !seen[i] {
-			rest = append(rest, g)
-		}
-	}
-	return rest, err
 }
 
 // record notes an append, and returns the writes that must precede its transaction.

@@ -1,6 +1,7 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"maps"
@@ -22,10 +23,7 @@ type routing struct {
 
 // newRouting wraps the policy of c.
 func newRouting(c *gocql.ClusterConfig) *routing {
-	r := &routing{HostSelectionPolicy: c.PoolConfig.HostSelectionPolicy}
-	if r.HostSelectionPolicy == nil {
-		r.HostSelectionPolicy = gocql.RoundRobinHostPolicy()
-	}
+	r := &routing{HostSelectionPolicy: cmp.Or(c.PoolConfig.HostSelectionPolicy, gocql.RoundRobinHostPolicy())}
 	c.PoolConfig.HostSelectionPolicy = r
 	return r
 }

@@ -84,17 +84,11 @@ func (s *scanner) Backlogs(ctx context.Context, r store.Ring, ids []string) ([]s
 
 // Confirm implements [store.Confirmer].
 func (s *scanner) Confirm(ctx context.Context, cluster string, page []store.Message) (stored []store.Message, err error) {
-	exists, err := mapAll(page, func(m store.Message) (bool, error) {
+	return filterAll(page, func(m store.Message) (bool, error) {
 		p := s.entities.recipient(cluster, m.Type, m.Entity)
 		row, err := s.entities.message(ctx, p, queueOf(m.Position), m.Position, p.db.quorum)
 		return row != nil, err
 	})
-	for i, m := range page {
-		if exists[i] {
-			stored = append(stored, m)
-		}
-	}
-	return stored, err
 }
 
 // Messages implements [store.Reminders].

@@ -1,7 +1,9 @@
 package cassandra
 
 import (
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 )
 
@@ -33,13 +35,10 @@ func (u *usage) note(l lane, more laneUsage) {
 	u.classes[l.class][l.number] = laneUsage{has.added + more.added, has.deleted + more.deleted}
 }
 
-func (u *usage) used() (all []class) {
+func (u *usage) used() []class {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for c := range u.classes {
-		all = append(all, c)
-	}
-	return all
+	return slices.Collect(maps.Keys(u.classes))
 }
 
 // take returns a class's usage by lane, and forgets it.
