@@ -6,7 +6,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
-// Reconcile is [State.Merge] as a member does it: what both sides know of nodes
+// Reconcile is [State.merge] as a member does it: what both sides know of nodes
 // on their way out is brought in line before and after.
 //
 // A member stays as far in its life as either side has it, so Down is final.
@@ -95,14 +95,10 @@ func (s *State) contradicts(o *State) bool {
 	return false
 }
 
-// Merge joins two concurrent states. It is commutative but for the removal
+// merge joins two concurrent states. It is commutative but for the removal
 // times of tombstones, so nodes that merge the same two states agree without
-// another word. Nobody has seen the result.
-func (s *State) Merge(o *State) *State {
-	return s.merge(o, func(m member.Member) bool { return going(m.Status) })
-}
-
-// merge drops, of the members that only one side has, those that are gone.
+// another word. Nobody has seen the result. It drops, of the members that only
+// one side has, those that are gone.
 func (s *State) merge(o *State, gone func(member.Member) bool) *State {
 	merged := &State{Tombstones: mergeTombstones(s.Tombstones, o.Tombstones), ID: s.ID, Quorum: min(s.Quorum, o.Quorum)}
 	merged.Version = s.Version.Merge(o.Version)

@@ -215,7 +215,7 @@ func checkMerge(t *testing.T, in struct {
 	Right jsonGossip `json:"right"`
 }, want jsonGossipWant,
 ) {
-	got := in.Nodes.state(t, in.Left).Merge(in.Nodes.state(t, in.Right))
+	got := in.Nodes.state(t, in.Left).merge(in.Nodes.state(t, in.Right), func(m member.Member) bool { return going(m.Status) })
 	same(t, "merged", in.Nodes.jsonGossip(got), want.Gossip)
 }
 

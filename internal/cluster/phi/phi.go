@@ -4,8 +4,8 @@
 // [Detector] is the accrual failure detector of Hayashibara et al. ("The φ
 // accrual failure detector", 2004): phi 8 means that, had the peer been alive,
 // a silence as long as this one would be seen about once in 10^8 times.
-// [Deadline] is the plain alternative. [Ring] spreads the work of watching, and
-// [Watch] ties ring and detectors together for one node.
+// [Ring] spreads the work of watching, and [Watch] ties ring and detectors
+// together for one node.
 //
 // Everything here is a plain value with one owner; time is an argument, only
 // differences of times matter, and nothing blocks. All sets come out in order.
