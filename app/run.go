@@ -252,9 +252,7 @@ func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)
 	if err != nil {
 		return err
 	}
-	if h == nil {
-		h = http.NotFoundHandler()
-	}
+	h = cmp.Or(h, http.NotFoundHandler())
 	if p.tracer != nil {
 		h = p.tracer.Wrap(h)
 	}

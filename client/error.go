@@ -112,10 +112,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // package's errors, their counterparts in the runtime, and any error whose text is that of the
 // application's rejection or failed run, or of an error that Validate has wrapped.
 func (e *Error) Is(target error) bool {
-	text, known := target.Error(), errorsByCode[e.Code]
-	if known == nil {
-		known = errorsByStatus[e.Status]
-	}
+	text, known := target.Error(), cmp.Or(errorsByCode[e.Code], errorsByStatus[e.Status])
 	switch {
 	case e.outcome != nil && text == e.outcome.Error(), known != nil && text == known.Error():
 		return true

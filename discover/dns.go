@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func (d DNS) Find(ctx context.Context) ([]Address, error) {
 	if d.Port == 0 {
 		find = d.services
 	}
-	found, err := find(ctx, d.resolver())
+	found, err := find(ctx, cmp.Or[Resolver](d.Resolver, net.DefaultResolver))
 	if missing, ok := errors.AsType[*net.DNSError](err); ok && missing.IsNotFound {
 		return nil, nil
 	}
@@ -87,13 +88,6 @@ func (d DNS) services(ctx context.Context, r Resolver) ([]Address, error) {
 		return found, nil
 	}
 	return nil, err
-}
-
-func (d DNS) resolver() Resolver {
-	if d.Resolver == nil {
-		return net.DefaultResolver
-	}
-	return d.Resolver
 }
 
 func (d DNS) String() string {

@@ -5,7 +5,6 @@ import (
 	"math"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -79,14 +78,7 @@ type runView struct {
 func shortError(text string) string { return fmt.Sprintf("%.*s", maxError, text) }
 
 // oneLine is printable.Text for a run's error, which may hold a stack.
-func oneLine(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, shortError(text))
-}
+func oneLine(text string) string { return printable.Line(shortError(text)) }
 
 func untroubled(s workflow.StepDetail) bool {
 	return s.Error == "" && s.Failures == 0 && !s.Ended.IsZero()

@@ -71,9 +71,7 @@ func (c Config) withDefaults() Config {
 		t.Every = cmp.Or(t.Every, 10*time.Second)
 		c.TLS = &t
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	for c.UID == 0 {
 		c.UID = int64(rand.Uint64())
 	}
@@ -127,12 +125,8 @@ func normalise(setting string, a *member.Address) error {
 // advertised is what peers dial, given what was bound.
 func (c *Config) advertised(bound member.Address) (member.Address, error) {
 	a := c.Advertise
-	if a.Host == "" {
-		a.Host = bound.Host
-	}
-	if a.Port == 0 {
-		a.Port = bound.Port
-	}
+	a.Host = cmp.Or(a.Host, bound.Host)
+	a.Port = cmp.Or(a.Port, bound.Port)
 	if unspecified(a.Host) {
 		return a, fmt.Errorf("transport: peers cannot dial %v: set Config.Advertise to the address that peers should use", a)
 	}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -137,7 +138,7 @@ func (d describer) addFields(s *structure.Type, t reflect.Type, embedding ...ref
 		case f.Anonymous && tag.key == "" && target.Kind() == reflect.Struct:
 			d.addFields(s, target, append(embedding, t)...)
 		case f.IsExported():
-			field := structure.Field{Key: tag.keyOr(f.Name), Name: f.Name, IntKey: tag.note == noteIntKey, Type: d.typeOf(f.Type, s.Name+"."+f.Name)}
+			field := structure.Field{Key: cmp.Or(tag.key, f.Name), Name: f.Name, IntKey: tag.note == noteIntKey, Type: d.typeOf(f.Type, s.Name+"."+f.Name)}
 			if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); key != field.Key {
 				field.JSONKey = key
 			}

@@ -198,7 +198,7 @@ func (w *walk) collect(t reflect.Type, where string, keys map[string]bool, field
 		case !f.IsExported():
 			return fmt.Errorf("%s is not exported, so it would not travel: export it, or leave it out by the tag %s:\"-\"", at, w.rules.tags[0])
 		}
-		key := tag.keyOr(f.Name)
+		key := cmp.Or(tag.key, f.Name)
 		if keys[key] {
 			return fmt.Errorf("%s: the key %s is there twice", at, key)
 		}
@@ -223,13 +223,6 @@ const (
 	noteIntKey = " (key as int)"
 	noteQuoted = " (as a string)"
 )
-
-func (t fieldTag) keyOr(name string) string {
-	if t.key == "" {
-		return name
-	}
-	return t.key
-}
 
 // tagText is the tag of a field that counts.
 func (r rules) tagText(f reflect.StructField) string {

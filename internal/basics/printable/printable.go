@@ -36,13 +36,16 @@ func Quote(id string) string {
 
 // Text returns the first 500 characters of a message, such as a database's error, with a space for
 // each one that is not printable.
-func Text(message string) string {
+func Text(message string) string { return Line(fmt.Sprintf("%.500s", message)) }
+
+// Line returns text with a space for each character that is not printable.
+func Line(text string) string {
 	return strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {
 			return ' '
 		}
 		return r
-	}, fmt.Sprintf("%.500s", message))
+	}, text)
 }
 
 // List joins up to limit names, and says how many more there are.

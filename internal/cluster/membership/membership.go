@@ -10,6 +10,7 @@
 package membership
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -165,9 +166,7 @@ func (c *Core) resolve(now time.Time, in sbr.Input, out *Output) {
 			out.Decision = &d
 		}
 	}
-	if o.Acquire != nil {
-		out.Acquire = o.Acquire
-	}
+	out.Acquire = cmp.Or(o.Acquire, out.Acquire)
 	out.Release = out.Release || o.Release
 	if len(o.Down) > 0 && !slices.Contains(o.Down, c.crashes.self) && c.isCutOff(now) {
 		o.Down = []member.ID{c.crashes.self}
@@ -201,12 +200,8 @@ func (c *Core) isCutOff(now time.Time) bool {
 func (o *Output) add(next gossip.Output) {
 	o.Send = append(o.Send, next.Send...)
 	o.Events = append(o.Events, next.Events...)
-	if next.View != nil {
-		o.View = next.View
-	}
+	o.View = cmp.Or(next.View, o.View)
 	o.StartExiting = o.StartExiting || next.StartExiting
 	o.Quarantine = append(o.Quarantine, next.Quarantine...)
-	if o.Stop == nil {
-		o.Stop = next.Stop
-	}
+	o.Stop = cmp.Or(o.Stop, next.Stop)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/store"
 )
@@ -60,12 +61,8 @@ type losses struct {
 
 // seeing returns l after a new view.
 func (l losses) seeing(view *troupe.View, now int64) losses {
-	lost := slices.Clone(view.Unreachable)
-	for _, m := range view.Members {
-		if m.Status == troupe.Down {
-			lost = append(lost, m.ID)
-		}
-	}
+	down := member.SelectIDs(view.Members, func(m member.Member) bool { return m.Status == troupe.Down })
+	lost := slices.Concat(view.Unreachable, down)
 	for _, d := range view.Departed {
 		lost = append(lost, d.ID)
 	}

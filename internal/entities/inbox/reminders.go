@@ -4,6 +4,7 @@ import (
 	"context"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -41,18 +42,15 @@ func (s *Service) AnnounceCancellation(ctx context.Context, typ, entity, name st
 }
 
 // remoteOwners returns the other nodes that may own an entity.
-func (s *Service) remoteOwners(typ, entity string) (nodes []troupe.ID) {
+func (s *Service) remoteOwners(typ, entity string) []troupe.ID {
 	var owner troupe.ID
 	if q := s.queue(typ); q != nil {
 		owner, _ = q.host.Locate(entity) // an invalid ID has no owner
 	}
 	view := s.link.node.View()
-	for _, m := range view.Members {
-		if m.ID != view.Self && (owner.IsZero() || m.ID == owner) {
-			nodes = append(nodes, m.ID)
-		}
-	}
-	return nodes
+	return member.SelectIDs(view.Members, func(m member.Member) bool {
+		return m.ID != view.Self && (owner.IsZero() || m.ID == owner)
+	})
 }
 
 func (s *Service) cancelled(typ, entity string, names ...string) {

@@ -206,10 +206,7 @@ func (m *Machine) plan() (Op, time.Time) {
 }
 
 func (m *Machine) wake() time.Time {
-	var wake time.Time
-	if op, at := m.plan(); op != 0 {
-		wake = at
-	}
+	_, wake := m.plan()
 	if m.held && (wake.IsZero() || m.until.Before(wake)) {
 		wake = m.until
 	}

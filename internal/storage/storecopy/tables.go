@@ -1,6 +1,9 @@
 package storecopy
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // A Kind is the Go type of a column's values in a [Row].
 type Kind int
@@ -106,8 +109,5 @@ var advice = map[string]string{
 }
 
 func leftOf(table string) Left {
-	if text, known := advice[table]; known {
-		return Left{table, text}
-	}
-	return Left{table, "the application's own; move it yourself if the nodes use it"}
+	return Left{table, cmp.Or(advice[table], "the application's own; move it yourself if the nodes use it")}
 }

@@ -231,9 +231,7 @@ func (p *page) giveUp(item runlog.StoredItem, err error, now int64) {
 func (p *page) setAside(item runlog.StoredItem, err error) {
 	item.Error, item.Due = encodeItemError(err), 0
 	p.update(item)
-	if p.panic == nil {
-		p.panic = err
-	}
+	p.panic = cmp.Or(p.panic, err)
 }
 
 func encodeItemError(err error) []byte {
@@ -269,9 +267,7 @@ func (p *page) carryOut(requests map[int]runlog.ItemAction, now int64) {
 // stop closes the page. problem is an interruption, an error of the source, or nil.
 func (p *page) stop(problem error) {
 	p.closed = true
-	if p.problem == nil {
-		p.problem = problem
-	}
+	p.problem = cmp.Or(p.problem, problem)
 }
 
 func (p *page) changed() bool { return len(p.unsaved.before) > 0 || p.unsaved.taken > 0 }

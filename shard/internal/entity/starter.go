@@ -66,17 +66,6 @@ func (s *Starter[K]) First(k K) {
 // Acked says that an entity has started, here or, because it belongs there, in
 // another shard.
 func (s *Starter[K]) Acked(k K, here bool) {
-	if s.known[k] == nil {
-		return
-	}
-	s.drop(k)
-	if !here {
-		s.moved = append(s.moved, k)
-	}
-}
-
-// drop forgets an entity that is not to be started any more.
-func (s *Starter[K]) drop(k K) {
 	e := s.known[k]
 	if e == nil {
 		return
@@ -89,6 +78,9 @@ func (s *Starter[K]) drop(k K) {
 		s.open--
 	}
 	e.waiting, e.open = false, false
+	if !here {
+		s.moved = append(s.moved, k)
+	}
 }
 
 // Done tells whether all that were added have started.

@@ -7,15 +7,6 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// Home is where this node sends a shard's messages; ok is false while they wait.
-func (c *Core) Home(name string) (home member.ID, ok bool) {
-	s, ok := c.shards[name]
-	if !ok || s.home.IsZero() {
-		return member.ID{}, false
-	}
-	return s.home, true
-}
-
 // Leaving returns the other node that is handing a shard off and since when, if there is one.
 func (c *Core) Leaving(name string) (home protocol.Home, since time.Time, ok bool) {
 	s := c.shards[name]

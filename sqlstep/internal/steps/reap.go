@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -83,10 +84,7 @@ func removedTags(v *troupe.View, tags []int64, before map[int64]time.Time, now t
 		if members[tag] {
 			continue
 		}
-		since, seen := before[tag]
-		if !seen {
-			since = now
-		}
+		since := cmp.Or(before[tag], now)
 		strangers[tag] = since
 		if departed[tag] || now.Sub(since) >= strangerGrace {
 			removed = append(removed, tag)
