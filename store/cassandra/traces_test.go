@@ -58,9 +58,10 @@ func (c saltedCodec) Decode(data []byte, v any) error {
 }
 
 // delayedRepeat sends delayed repeats before and after their keys' results are stored. One reuses a key for another amount.
+// The longest KeyTTL stands for one that was raised after the results were stored.
 func (k keyspace) delayedRepeat(t *testing.T) {
-	for _, codec := range []wire.Codec{wire.CBOR, saltedCodec{wire.CBOR}} {
-		f, wallets := newFixture(t, k.openFull(t)), entity.Stored[int]("wallet", entity.Codec(codec))
+	for ttl, codec := range map[time.Duration]wire.Codec{time.Hour: wire.CBOR, 24 * time.Hour: saltedCodec{wire.CBOR}, 100 * time.Hour: wire.CBOR} {
+		f, wallets := newFixture(t, k.openFull(t)), entity.Stored[int]("wallet", entity.Codec(codec), entity.KeyTTL(ttl))
 		pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
 		node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: hastyStore{f.db}, Log: slog.New(slog.DiscardHandler)}))
 		t.Cleanup(node.Kill)
