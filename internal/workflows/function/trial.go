@@ -3,6 +3,7 @@ package function
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"math"
 
@@ -13,6 +14,9 @@ import (
 
 // This file finds out where a function would get with results that its history does not have. Such a
 // trial replay starts no step, and stores and logs nothing.
+
+// zeroResult lets a call or a child succeed in a trial with the zero value. It is never changed.
+var zeroResult = &runlog.Step{End: new(runlog.Ended)}
 
 // try replays the function until all its branches wait for steps to which answer returns no result. It
 // then calls inspect.
@@ -44,8 +48,19 @@ func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (prob
 		h.Apply(runlog.Encode(e))
 	}
 	maps.DeleteFunc(h.Steps, func(name string, _ *runlog.Step) bool { return h.Dropped[name] != nil }) // a call may have ended since
-	earlier := func(b *scheduler.Branch) *runlog.Step { return h.Dropped[b.Waiting.Name].AtRestart(b.Waiting.Kind) }
-	err := f.try(ctx, h, slow, earlier, func(trial *Function) {
+	secondsLeft := math.MaxInt                                                                         // until the first dropped result, the run itself would have to wait too
+	earlier := func(b *scheduler.Branch) *runlog.Step {
+		secondsLeft = 20
+		return h.Dropped[b.Waiting.Name].AtRestart(b.Waiting.Kind)
+	}
+	limited := func(b *scheduler.Branch, seconds int) error {
+		secondsLeft--
+		if secondsLeft == 0 {
+			return errors.New("the function or its codec hangs with the earlier results")
+		}
+		return slow(b, seconds)
+	}
+	err := f.try(ctx, h, limited, earlier, func(trial *Function) {
 		problem = trial.Problem
 		for _, b := range trial.Active {
 			if o := b.Waiting; o != nil && o.Kind == runlog.KindStep && !b.Compensating {

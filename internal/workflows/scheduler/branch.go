@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -25,6 +26,7 @@ type Branch struct {
 	resume       chan bool // false ends it
 	exited       chan struct{}
 	mark         stackMark
+	outage       atomic.Value // a string; see CodecError
 	Waiting      *Op
 	joiners      []*Branch // that have waited for it
 	Queued       bool      // it waits for a permit, hidden from the planner

@@ -45,7 +45,6 @@ type Scheduler struct {
 	ending   atomic.Pointer[Branch] // whose deferred functions run
 	alive    context.Context        // until it is ended
 	kill     context.CancelFunc
-	outage   atomic.Value               // a string; see CodecError
 	Misuse   atomic.Pointer[work.Panic] // the first use of a Ctx on a wrong goroutine
 	Problem  error                      // stalls the run
 }
@@ -129,9 +128,9 @@ func (s *Scheduler) Fail(err error) {
 // nothing changes their order.
 func (s *Scheduler) AwaitCodec(b *Branch, call func() error) error {
 	s.CheckRunning(b)
-	s.outage.Store("its call has not returned")
-	err := codecwait.Retry(s.alive, s.noteOutage, call)
-	s.outage.Store("")
+	b.outage.Store("its call has not returned")
+	err := codecwait.Retry(s.alive, b.noteOutage, call)
+	b.outage.Store("")
 	s.CheckRunning(b)
 	return err
 }
@@ -147,15 +146,15 @@ func (s *Scheduler) Silent(passed int) bool {
 	return b != nil && passed > 0 && b.mark.onStack() && b.Stored <= passed
 }
 
-func (s *Scheduler) noteOutage(err error) {
+func (b *Branch) noteOutage(err error) {
 	if err != nil {
-		s.outage.Store(err.Error())
+		b.outage.Store(err.Error())
 	}
 }
 
-// CodecError returns why the running branch waits for a codec, or "".
-func (s *Scheduler) CodecError() string {
-	text, _ := s.outage.Load().(string)
+// CodecError returns why the branch waits for a codec, or "". Any goroutine may call it.
+func (b *Branch) CodecError() string {
+	text, _ := b.outage.Load().(string)
 	return text
 }
 
@@ -228,7 +227,7 @@ func (s *Scheduler) Run(ctx context.Context, slow Watchdog) error {
 			}
 			s.tick.Reset(time.Second)
 			blamed := 0
-			if s.CodecError() == "" {
+			if s.current.Load().CodecError() == "" {
 				seconds++
 				blamed = seconds
 			}
