@@ -31,7 +31,8 @@ type bench struct {
 	jvmOut *json.Decoder
 }
 
-// measureAll runs every work once in each round.
+// measureAll runs every work once in each round. Every second round is in reverse order, so that the same side
+// does not always meet the writes that the previous row has left for the disk.
 func (b *bench) measureAll(ctx context.Context, rows []row, end time.Time) map[work][]sample {
 	var works []work
 	for _, r := range rows {
@@ -64,6 +65,7 @@ func (b *bench) measureAll(ctx context.Context, rows []row, end time.Time) map[w
 				results[w] = append(results[w], s)
 			}
 		}
+		slices.Reverse(works)
 		took = time.Since(began)
 		fmt.Fprintf(os.Stderr, "round %d took %v\n", round, took.Round(time.Second))
 	}

@@ -92,11 +92,17 @@ func values(all []sample, unit string) string {
 	return fmt.Sprintf("%.0f%s (%.0f–%.0f)", median(all).value, unit, slices.MinFunc(all, byValue).value, slices.MaxFunc(all, byValue).value)
 }
 
+// ratio returns the median of each round's ratio, because a shared machine's speed drifts between rounds.
+// It is empty if one side lacks a round.
 func ratio(a, b []sample) string {
-	if len(a) == 0 || len(b) == 0 {
+	if len(a) == 0 || len(a) != len(b) {
 		return ""
 	}
-	return fmt.Sprintf("%.2f", median(a).value/median(b).value)
+	ratios := make([]sample, len(a))
+	for round := range a {
+		ratios[round].value = a[round].value / b[round].value
+	}
+	return fmt.Sprintf("%.2f", median(ratios).value)
 }
 
 func costs(all []sample) string {
