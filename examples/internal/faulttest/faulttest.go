@@ -4,7 +4,9 @@
 package faulttest
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -98,6 +100,21 @@ func (p *process) supervise(t *testing.T, args []string, log io.Writer) {
 	}
 }
 
+func (p *process) waits(ctx context.Context) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.manage+"/why", http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return io.ReadAll(resp.Body)
+}
+
 var lastPort atomic.Int32
 
 // freeAddress avoids ephemeral ports, which a connection might take while a node restarts.
@@ -118,6 +135,8 @@ type Cluster struct {
 	t     *testing.T
 	setup Setup
 	nodes [3]process
+
+	explained sync.Once // by the first request that gets no answer
 }
 
 // Start runs the node command of a program until the test ends.
@@ -180,8 +199,10 @@ func (c *Cluster) request(via []process, path, key, body string, result any) (st
 	if body == "" {
 		method = http.MethodGet
 	}
+	attempts := map[string]int{} // by node and outcome
 	for began := time.Now(); time.Since(began) < 2*time.Minute && !c.t.Failed(); time.Sleep(50 * time.Millisecond) {
-		r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+via[rand.IntN(len(via))].http+path, strings.NewReader(body))
+		node := via[rand.IntN(len(via))].http
+		r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+node+path, strings.NewReader(body))
 		if err != nil {
 			break
 		}
@@ -191,15 +212,26 @@ func (c *Cluster) request(via []process, path, key, body string, result any) (st
 		}
 		resp, err := client.Do(r)
 		if err != nil {
+			attempts[fmt.Sprint(node, " ", errors.Unwrap(err))]++
 			continue
 		}
+		attempts[node+" "+resp.Status]++
 		err = json.NewDecoder(resp.Body).Decode(result)
 		if resp.Body.Close() == nil && err == nil && resp.StatusCode < http.StatusInternalServerError {
 			return resp.StatusCode
 		}
 	}
-	c.t.Errorf("%s %s: no answer", method, path)
+	c.explained.Do(c.logWaits)
+	c.t.Errorf("%s %s: no answer after these attempts: %v", method, path, attempts)
 	return 0
+}
+
+// logWaits logs what each node is waiting for.
+func (c *Cluster) logWaits() {
+	for i := range c.nodes {
+		waits, err := c.nodes[i].waits(c.t.Context())
+		c.t.Logf("/why of node %d: %.8000s (error: %v)", i, waits, err)
+	}
 }
 
 // Recovered waits until every node answers every probe, and lets some traffic pass.
