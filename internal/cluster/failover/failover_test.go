@@ -128,3 +128,35 @@ func TestExitingMemberGetsTimeForItsRemoval(t *testing.T) {
 		}
 	}
 }
+
+func TestAMemberThatIsDownedFirstIsStillEvicted(t *testing.T) {
+	self, silent, began := member.ID{UID: 1}, member.ID{UID: 2}, time.Unix(1, 0)
+	for name, test := range map[string]struct {
+		end            member.End
+		silence        time.Duration
+		denied, evicts bool
+	}{
+		"downed":                 {end: member.Downed, silence: 12 * time.Second, evicts: true},
+		"downed, and just heard": {end: member.Downed},
+		"downed long ago":        {end: member.Downed, silence: 2 * time.Minute},
+		"downed with its lease":  {end: member.Downed, silence: 12 * time.Second, denied: true},
+		"crashed":                {end: member.Crashed, silence: 12 * time.Second},
+		"exited":                 {end: member.Exited, silence: 12 * time.Second},
+	} {
+		v := &member.View{Self: self, Members: []member.Member{{ID: self, Status: member.Up}, {ID: silent, Status: member.Up}}}
+		c := New(began, 3*time.Second, func(int) time.Duration { return time.Minute })
+		c.Pinged(began, v, silent, Ping{Timeout: 3 * time.Second})
+		if test.denied {
+			c.Denied(silent)
+		}
+		v.Members, v.Departed = v.Members[:1], []member.Departure{{ID: silent, End: test.end}}
+		now := began.Add(test.silence)
+		for range 5 {
+			c.Renewed(now, now, c.LeaseTTL())
+			now = now.Add(c.Interval())
+		}
+		if got := c.Tick(now, v).Evict; slices.Contains(got, silent) != test.evicts {
+			t.Errorf("%s: evicts %v", name, got)
+		}
+	}
+}
