@@ -64,6 +64,9 @@ type (
 	}
 )
 
+// pack writes a state for the wire.
+func pack(s *State) Packed { return packAfter(s, &State{}, Packed{}) }
+
 // packAfter is the same, and takes over from what was packed before what has not
 // changed since.
 func packAfter(s, before *State, packed Packed) Packed {

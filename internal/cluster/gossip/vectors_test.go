@@ -77,8 +77,8 @@ func checkAgeOrder(t *testing.T, in jsonMembers, want struct {
 	Error       string   `json:"error"`
 },
 ) {
-	sorted, err := oldestFirst(in.Nodes.members(t, in.Members))
-	if (want.Error == "different_data_centers") != errors.Is(err, errDifferentDataCenters) {
+	sorted, err := member.OldestFirst(in.Nodes.members(t, in.Members))
+	if (want.Error == "different_data_centers") != errors.Is(err, member.ErrDifferentDataCenters) {
 		t.Errorf("error %v, want %q", err, want.Error)
 	}
 	if err == nil {

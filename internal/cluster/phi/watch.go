@@ -25,6 +25,12 @@ func NewWatch(self member.ID, monitoredBy int, s Settings) *Watch {
 	return &Watch{self: self, ring: NewRing(monitoredBy, []member.ID{self}, nil), Registry: NewRegistry(s)}
 }
 
+// Init sets the ring to these nodes and self.
+func (w *Watch) Init(nodes, unreachable []member.ID) {
+	w.ring = NewRing(w.ring.monitoredBy, append(slices.Clone(nodes), w.self), unreachable)
+	w.neighbors = w.ring.Receivers(w.self)
+}
+
 // Add puts new members into the ring.
 func (w *Watch) Add(now time.Time, nodes ...member.ID) {
 	changed := false

@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -150,4 +152,27 @@ func (c *Core) whyUntaken(s *shard) member.Wait {
 		w.Act = "start a node, or fix the listed problems of the running ones"
 	}
 	return w
+}
+
+// Describe gives the whole state in words, for logs and tests: a line for the
+// reign, one for each region, and one for each shard that waits.
+func (c *Core) Describe() string {
+	if c.reign == nil {
+		return "not the coordinator\n"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "term %d, %d shards", c.reign.term, len(c.reign.state.homes))
+	if !c.reign.surveyed {
+		b.WriteString(", still asking")
+	}
+	b.WriteByte('\n')
+	for _, r := range c.reign.state.Regions() {
+		fmt.Fprintf(&b, "region %s: %s\n", r.ID, strings.Join(r.Shards, " "))
+	}
+	for _, s := range c.reign.sorted() {
+		for _, w := range c.Why(s.name) {
+			fmt.Fprintf(&b, "shard %s waits for %s\n", s.name, w)
+		}
+	}
+	return b.String()
 }
