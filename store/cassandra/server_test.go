@@ -144,7 +144,9 @@ func (k keyspace) longJournal(t *testing.T) {
 			slices.Sort(keys)
 			return []any{keys, must(j.Results(ctx, ring, []store.CommandID{{Entity: "long", Key: w.Results[0].Key}})), must(j.Load(ctx, ring, q))}
 		}
-		if got, want := read(s), read(model); !reflect.DeepEqual(got, want) {
+		got, want := read(s), read(model)
+		want[2].([]store.History)[0].KeepsKeys = false // unlike the model, Cassandra expires keys by the clock
+		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("write %d, query %+v: got %.500s, want %.500s", n, q, fmt.Sprint(got), fmt.Sprint(want))
 		}
 	}
