@@ -15,4 +15,7 @@ func TraceKey(at int64, resultKey string) string {
 }
 
 // The trace of a reply is this range of its stored form: the command's hash, and a byte that is 1 for an error.
-const TraceFrom, TraceTo = 4, 21
+const (
+	TraceFrom = 4
+	TraceTo   = 21
+)

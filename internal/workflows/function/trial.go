@@ -15,6 +15,9 @@ import (
 // This file finds out where a function would get with results that its history does not have. Such a
 // trial replay starts no step, and stores and logs nothing.
 
+// searchSeconds is how long the function or its codec may block after a dropped result.
+const searchSeconds = 20
+
 // zeroResult lets a call or a child succeed in a trial with the zero value. It is never changed.
 var zeroResult = &runlog.Step{End: new(runlog.Ended)}
 
@@ -48,9 +51,10 @@ func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (prob
 		h.Apply(runlog.Encode(e))
 	}
 	maps.DeleteFunc(h.Steps, func(name string, _ *runlog.Step) bool { return h.Dropped[name] != nil }) // a call may have ended since
-	secondsLeft := math.MaxInt                                                                         // until the first dropped result, the run itself would have to wait too
+
+	secondsLeft := math.MaxInt // until the first dropped result, the run itself would have to wait too
 	earlier := func(b *scheduler.Branch) *runlog.Step {
-		secondsLeft = 20
+		secondsLeft = searchSeconds
 		return h.Dropped[b.Waiting.Name].AtRestart(b.Waiting.Kind)
 	}
 	limited := func(b *scheduler.Branch, seconds int) error {
