@@ -100,7 +100,6 @@ func (*schemaVerdict) Logf(string, ...any)     {}
 
 func (l *lifetime) schemaAccepts(old, next itemSchema) bool {
 	s, path := l.cluster.App(0).shop, filepath.Join(l.dir, "item.json")
-	//lint:ignore SA1019 it is deprecated only for applications
 	declared, declareErr := s.declareItems(old).itemType.Declaration()
 	recorded, err := json.Marshal(declared.Summary())
 	if err := errors.Join(declareErr, err, os.WriteFile(path, recorded, 0o600)); err != nil {
