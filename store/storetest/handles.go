@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -250,21 +251,21 @@ func testStorm(t *testing.T, w *world) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	handles := []*handle{w.handle("lease", "a"), w.handle("lease", "b"), w.handle("lease", "c")}
 	faults := []Fault{None, None, None, LoseRequest, LoseAnswer, Hang, Delay, Stale}
-	calls := make(chan struct{}, steps)
+	var calls sync.WaitGroup
 	var last store.Token
 	held := 0
 	for step := range steps {
 		h := handles[r.IntN(len(handles))]
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(r.Int64N(int64(ttl))))
-		call := func(f func()) { go func() { defer func() { cancel(); calls <- struct{}{} }(); f() }() }
+		t.Cleanup(cancel)
 		switch r.IntN(4) {
 		case 0, 1:
-			call(func() { _, _ = h.Acquire(ctx) })
+			calls.Go(func() { _, _ = h.Acquire(ctx) })
 		case 2:
-			call(func() { _ = h.Release(ctx) })
+			calls.Go(func() { _ = h.Release(ctx) })
 		case 3:
 			h.way.Set(faults[r.IntN(len(faults))])
-			call(func() { h.way.Deliver(ctx) })
+			calls.Go(func() { h.way.Deliver(ctx) })
 		}
 		w.pass(time.Duration(r.Int64N(int64(ttl / 4))))
 		synctest.Wait()
@@ -282,9 +283,7 @@ func testStorm(t *testing.T, w *world) {
 			t.Fatalf("seed %d, step %d: held by %q at once", seed, step, holders)
 		}
 	}
-	for range steps {
-		<-calls
-	}
+	calls.Wait()
 	for _, h := range handles {
 		h.way.Set(None)
 		succeeded(t, "Release in calm", h.Release(wait(t)))

@@ -12,24 +12,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofInbox lists the tests of store.Inbox. They are skipped for a store without one.
-func ofInbox() []test {
-	return []test{
-		{"InboxOrderAndRepeats", onInbox(testEnqueue)},
-		{"InboxBacklog", onInbox(testBacklog)},
-		{"InboxBacklogWhileReceiving", onInbox(testBacklogWhileReceiving)},
-		{"InboxPages", onInbox(testInboxPages)},
-		{"InboxMailIsAtomic", onInbox(testMail)},
-		{"InboxReminders", onInbox(testReminders)},
-		{"InboxReminderEdits", onInbox(testReminderEdits)},
-		{"InboxDeadLetters", onInbox(testDeadLetters)},
-		{"InboxKeepsKeys", onInbox(testKeptKeys)},
-		{"InboxRetryReminder", onInbox(testRetryReminder)},
-		{"InboxEraseDeadLetters", onInbox(testEraseDeadLetters)},
-		{"InboxRepeatedDeadLetters", onInbox(testRepeatedDeadLetters)},
-	}
-}
-
 type inboxTest struct {
 	*journalTest
 	in    store.Inbox

@@ -11,20 +11,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofIndexes lists the tests of store.Indexer. They are skipped for other stores.
-func ofIndexes() []test {
-	return []test{
-		{"IndexRanges", onIndexer(testIndexRanges)},
-		{"IndexEntriesAreReplaced", onIndexer(testEntriesAreReplaced)},
-		{"IndexEntriesOfEntities", onIndexer(testEntriesOf)},
-		{"IndexUniqueKeys", onIndexer(testUniqueKeys)},
-		{"IndexRefusedWrites", onIndexer(testRefusedEntries)},
-		{"IndexOneKeyOfManyAtOnce", onIndexer(testOneKeyOfMany)},
-		{"IndexLimits", onIndexer(testIndexLimits)},
-		{"IndexDrop", onIndexer(testDropIndex)},
-	}
-}
-
 type indexTest struct {
 	*journalTest
 	db store.Indexer

@@ -16,21 +16,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofJournal lists the tests of store.Journal. They are skipped for a store without one.
-func ofJournal() []test {
-	return []test{
-		{"JournalSnapshotsAndPruning", onJournal(testSnapshots)},
-		{"JournalPER01TwoWriters", onJournal(testTwoWriters)},
-		{"JournalRefusals", onJournal(testRefusals)},
-		{"JournalRepeatedBatch", onJournal(testRepeatedBatch)},
-		{"JournalAbandon", onJournal(testAbandon)},
-		{"JournalPER07DistinctIDs", onJournal(testDistinctIDs)},
-		{"JournalPages", onJournal(testJournalPages)},
-		{"JournalResults", onJournal(testResults)},
-		{"BatchedPuts", onJournal(testBatchedPuts)},
-	}
-}
-
 type journalTest struct {
 	*world
 	store.Journal

@@ -9,16 +9,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofListing lists the tests of store.Lister and store.Purger. They are skipped for other stores.
-func ofListing() []test {
-	return []test{
-		{"ListingEntities", onJournal(testEntities)},
-		{"ListingExactIDs", onJournal(testExactIDs)},
-		{"ListingPurge", onJournal(testPurge)},
-		{"ListingPurgeRetainsUnreadEvents", onJournal(testPurgeRetains)},
-	}
-}
-
 func optional[I any](j *journalTest) I {
 	db, ok := j.Journal.(I)
 	if !ok {

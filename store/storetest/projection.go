@@ -9,15 +9,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofProjections lists the tests of store.Projections. They are skipped for a store without it.
-func ofProjections() []test {
-	return []test{
-		{"ProjectionOffsets", onProjections(testOffsets)},
-		{"ProjectionPages", onProjections(testProjectionPages)},
-		{"ProjectionRetention", onProjections(testRetention)},
-	}
-}
-
 type projectionTest struct {
 	*journalTest
 	store.Projections

@@ -7,16 +7,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofRestore lists the tests of store.Witness.
-func ofRestore() []test {
-	return []test{
-		{"JournalCommitAfterALostBatch", onJournal(testCommitAfterLoss)},
-		{"JournalCommitAfterAllBatchesAreLost", onJournal(testCommitAfterTotalLoss)},
-		{"JournalAbandonAfterALostBatch", onJournal(testAbandonAfterLoss)},
-		{"JournalRestoreThatLosesNothing", onJournal(testRestoreWithoutLoss)},
-	}
-}
-
 func (j *journalTest) backUp() (restore func()) {
 	optional[store.Witness](j)
 	if j.Backup == nil {

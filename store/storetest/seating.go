@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,31 +93,28 @@ func testSeatsInAStorm(t *testing.T, w *world) {
 	sitters := []*sitter{w.sitter("a"), w.sitter("b"), w.sitter("c")}
 	faults := []Fault{None, None, None, LoseRequest, LoseAnswer, Hang, Delay}
 	ids := shardsOf(6)
-	calls := make(chan struct{}, steps)
+	var calls sync.WaitGroup
 	last := map[string]store.Lock{}
 	served := 0
 	for step := range steps {
 		s := sitters[r.IntN(len(sitters))]
 		some := ids[r.IntN(len(ids)):]
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(r.Int64N(int64(ttl))))
-		call := func(f func()) { go func() { defer func() { cancel(); calls <- struct{}{} }(); f() }() }
+		t.Cleanup(cancel)
 		switch n := r.IntN(100); {
 		case n < 30:
-			call(func() { _, _ = s.Sit(ctx) })
+			calls.Go(func() { _, _ = s.Sit(ctx) })
 		case n < 33:
 			clear(s.serves)
-			call(func() { _ = s.Rise(ctx) })
+			calls.Go(func() { _ = s.Rise(ctx) })
 		case n < 40:
 			s.way.Set(faults[r.IntN(len(faults))])
-			call(func() {})
 		case n < 45:
-			call(func() { s.way.Deliver(ctx) })
+			calls.Go(func() { s.way.Deliver(ctx) })
 		case n < 75:
 			s.take(t, some)
-			call(func() {})
 		default:
 			s.give(t, some)
-			call(func() {})
 		}
 		w.pass(time.Duration(r.Int64N(int64(ttl / 10))))
 		synctest.Wait()
@@ -126,9 +124,7 @@ func testSeatsInAStorm(t *testing.T, w *world) {
 		}
 		served += n
 	}
-	for range steps {
-		<-calls
-	}
+	calls.Wait()
 	calm(t, w, sitters, ids)
 	if served < steps {
 		t.Errorf("shards were served %d times in %d steps: too few to show anything", served, steps)

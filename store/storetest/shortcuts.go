@@ -9,17 +9,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofShortcuts lists the tests of what a store may do to save its callers a request. Each is skipped for a
-// store that does not.
-func ofShortcuts() []test {
-	return []test{
-		{"JournalLoadWithAKey", onJournal(testLoadWithAKey)},
-		{"JournalWriteWithoutALoad", onJournal(testWriteWithoutALoad)},
-		{"InboxReceipts", onInbox(testReceipts)},
-		{"InboxRecalls", onInbox(testRecalls)},
-	}
-}
-
 // lacksShortcut skips the test. It fails it for the memory store and PostgreSQL, which promise all shortcuts.
 func (j *journalTest) lacksShortcut(reason string) {
 	j.t.Helper()

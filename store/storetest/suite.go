@@ -38,7 +38,7 @@ type Harness struct {
 // Run runs the suite. Each test calls empty, in its bubble, for a database in
 // which nothing was stored yet.
 func Run(t *testing.T, empty func(t testing.TB) Harness) {
-	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal(), ofRestore(), ofInbox(), ofProjections(), ofListing(), ofIndexes(), ofTransactions(), ofShortcuts()) {
+	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal()) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				test.run(t, newWorld(t, empty(t)))
@@ -117,6 +117,74 @@ func ofLocks() []test {
 		{"LocksThroughARestart", testLocksThroughARestart},
 		{"LocksBadArguments", testLocksBadArguments},
 		{"SeatsInAStorm", testSeatsInAStorm},
+	}
+}
+
+// ofJournal lists the tests of store.Journal and of the optional interfaces that build on it. Each is
+// skipped for a store that lacks what it tests.
+func ofJournal() []test {
+	return []test{
+		{"JournalSnapshotsAndPruning", onJournal(testSnapshots)},
+		{"JournalPER01TwoWriters", onJournal(testTwoWriters)},
+		{"JournalRefusals", onJournal(testRefusals)},
+		{"JournalRepeatedBatch", onJournal(testRepeatedBatch)},
+		{"JournalAbandon", onJournal(testAbandon)},
+		{"JournalPER07DistinctIDs", onJournal(testDistinctIDs)},
+		{"JournalPages", onJournal(testJournalPages)},
+		{"JournalResults", onJournal(testResults)},
+		{"BatchedPuts", onJournal(testBatchedPuts)},
+
+		{"JournalCommitAfterALostBatch", onJournal(testCommitAfterLoss)},
+		{"JournalCommitAfterAllBatchesAreLost", onJournal(testCommitAfterTotalLoss)},
+		{"JournalAbandonAfterALostBatch", onJournal(testAbandonAfterLoss)},
+		{"JournalRestoreThatLosesNothing", onJournal(testRestoreWithoutLoss)},
+
+		{"InboxOrderAndRepeats", onInbox(testEnqueue)},
+		{"InboxBacklog", onInbox(testBacklog)},
+		{"InboxBacklogWhileReceiving", onInbox(testBacklogWhileReceiving)},
+		{"InboxPages", onInbox(testInboxPages)},
+		{"InboxMailIsAtomic", onInbox(testMail)},
+		{"InboxReminders", onInbox(testReminders)},
+		{"InboxReminderEdits", onInbox(testReminderEdits)},
+		{"InboxDeadLetters", onInbox(testDeadLetters)},
+		{"InboxKeepsKeys", onInbox(testKeptKeys)},
+		{"InboxRetryReminder", onInbox(testRetryReminder)},
+		{"InboxEraseDeadLetters", onInbox(testEraseDeadLetters)},
+		{"InboxRepeatedDeadLetters", onInbox(testRepeatedDeadLetters)},
+
+		{"ProjectionOffsets", onProjections(testOffsets)},
+		{"ProjectionPages", onProjections(testProjectionPages)},
+		{"ProjectionRetention", onProjections(testRetention)},
+
+		{"ListingEntities", onJournal(testEntities)},
+		{"ListingExactIDs", onJournal(testExactIDs)},
+		{"ListingPurge", onJournal(testPurge)},
+		{"ListingPurgeRetainsUnreadEvents", onJournal(testPurgeRetains)},
+
+		{"IndexRanges", onIndexer(testIndexRanges)},
+		{"IndexEntriesAreReplaced", onIndexer(testEntriesAreReplaced)},
+		{"IndexEntriesOfEntities", onIndexer(testEntriesOf)},
+		{"IndexUniqueKeys", onIndexer(testUniqueKeys)},
+		{"IndexRefusedWrites", onIndexer(testRefusedEntries)},
+		{"IndexOneKeyOfManyAtOnce", onIndexer(testOneKeyOfMany)},
+		{"IndexLimits", onIndexer(testIndexLimits)},
+		{"IndexDrop", onIndexer(testDropIndex)},
+
+		{"TransactionBesideOwners", onTransactor(testBesideOwners)},
+		{"TransactionRefusals", onTransactor(testTransactionRefusals)},
+		{"TransactionRacesItsAbort", onTransactor(testRaceWithAbort)},
+		{"TransactionReminderIsCancelledByItsOwner", onTransactor(testForeignReminder)},
+		{"TransactionSwapsUniqueKeys", onTransactor(testSwappedKeys)},
+		{"TransactionReadsAreChecked", onIsolator(testCheckedReads)},
+		{"TransactionReadsExcludeEachOther", onIsolator(testRacingReads)},
+		{"TransactionSharesItsMarker", onArbiter(testSharedMarker)},
+		{"TransactionPromisesAreChecked", onArbiter(testPromises)},
+
+		// These test the shortcuts with which a store may save its callers a request.
+		{"JournalLoadWithAKey", onJournal(testLoadWithAKey)},
+		{"JournalWriteWithoutALoad", onJournal(testWriteWithoutALoad)},
+		{"InboxReceipts", onInbox(testReceipts)},
+		{"InboxRecalls", onInbox(testRecalls)},
 	}
 }
 

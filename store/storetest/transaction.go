@@ -11,21 +11,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ofTransactions lists the tests of store.Transactor. They are skipped for other stores.
-func ofTransactions() []test {
-	return []test{
-		{"TransactionBesideOwners", onTransactor(testBesideOwners)},
-		{"TransactionRefusals", onTransactor(testTransactionRefusals)},
-		{"TransactionRacesItsAbort", onTransactor(testRaceWithAbort)},
-		{"TransactionReminderIsCancelledByItsOwner", onTransactor(testForeignReminder)},
-		{"TransactionSwapsUniqueKeys", onTransactor(testSwappedKeys)},
-		{"TransactionReadsAreChecked", onIsolator(testCheckedReads)},
-		{"TransactionReadsExcludeEachOther", onIsolator(testRacingReads)},
-		{"TransactionSharesItsMarker", onArbiter(testSharedMarker)},
-		{"TransactionPromisesAreChecked", onArbiter(testPromises)},
-	}
-}
-
 // A transactionTest has the owner of each of two types, and a third process that commits transactions.
 type transactionTest struct {
 	*journalTest
