@@ -75,7 +75,7 @@ func (c *copyTarget) run(ctx context.Context, s *script) error {
 	defer cancel()
 	s.replication = alwaysWrites // Commit adds the barrier
 	err := c.store.data.exchange(ctx, c.conn.Conn(), s)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeLockTimeout {
+	if hasCode(err, codeLockTimeout) {
 		return fmt.Errorf("another copy, a node or a backup is using schema %q: %w", c.store.schema, err)
 	}
 	return err

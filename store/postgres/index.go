@@ -3,7 +3,6 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -100,7 +99,7 @@ func (b indexBuilder) advance(ctx context.Context, x index) (done bool, err erro
 		statement = fmt.Sprintf("CREATE INDEX CONCURRENTLY IF NOT EXISTS %s ON %s %s", x.name, pgx.Identifier{b.schema, x.table}.Sanitize(), x.definition)
 	}
 	err = b.builds.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return withoutTimeouts(ctx, c.Conn().PgConn(), statement) })
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "40P01" {
+	if hasCode(err, "40P01") {
 		return false, nil // a deadlock with a node that started at the same moment
 	}
 	return false, err

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
 )
@@ -135,10 +133,10 @@ func (m migrator) apply(ctx context.Context) error {
 	var s script
 	m.addMigrations(&s)
 	err := m.pool.run(ctx, &s)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeLockTimeout {
+	if hasCode(err, codeLockTimeout) {
 		return fmt.Errorf("%s holds a table that the migration must alter; try again when it has ended: %w", m.oldestHolder(ctx), err)
 	}
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeNoPrivilege {
+	if hasCode(err, codeNoPrivilege) {
 		return fmt.Errorf(`%w: name a schema that this role owns with %s=NAME in the URL, or run "troupe migrate" as the owner`, err, drivers.SchemaParameter)
 	}
 	return err

@@ -31,7 +31,7 @@ func (b backup) Load(ctx context.Context, r store.Ring, queries []store.Query) (
 	found = make([]store.History, len(queries))
 	for i := 0; i < len(found) && err == nil; i++ {
 		h := &found[i]
-		err = b.each(ctx, `SELECT `+recordColumns+`, origin FROM journal_snapshots`+ofEntity, []any{r.Cluster, r.Type, queries[i].Entity},
+		err = eachRow(ctx, b.tx, `SELECT `+recordColumns+`, origin FROM journal_snapshots`+ofEntity, []any{r.Cluster, r.Type, queries[i].Entity},
 			recordFields(&h.Snapshot.Record, &h.Snapshot.Origin), func() error { return nil })
 		h.Head = h.Snapshot.Seq
 	}
@@ -52,12 +52,8 @@ func (b backup) Receive(ctx context.Context, r store.Ring, entities []string, no
 }
 
 // messages reads those of an entity that match a condition, in which ?4 is the bound.
-func (b backup) messages(ctx context.Context, r store.Ring, entity, condition string, bound any, limit int) (page []store.Message, err error) {
+func (b backup) messages(ctx context.Context, r store.Ring, entity, condition string, bound any, limit int) ([]store.Message, error) {
 	var m store.Message
 	query := `SELECT id, ` + messageColumns + ` FROM inbox_messages` + ofEntity + ` AND ` + condition + ` LIMIT ?5`
-	err = b.each(ctx, query, []any{r.Cluster, r.Type, store.EntityKey(entity), bound, limit}, messageFields(&m), func() error {
-		page = append(page, m)
-		return nil
-	})
-	return page, err
+	return allRows(ctx, b.tx, query, []any{r.Cluster, r.Type, store.EntityKey(entity), bound, limit}, &m, messageFields(&m)...)
 }

@@ -45,10 +45,8 @@ func (s *copySource) readSchema(ctx context.Context) error {
 	s.version = version
 	var name string
 	const list = `SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name <> ? ORDER BY name`
-	return s.each(ctx, list, []any{versions}, []any{&name}, func() error {
-		s.tables = append(s.tables, name)
-		return nil
-	})
+	s.tables, err = allRows(ctx, s.tx, list, []any{versions}, &name, &name)
+	return err
 }
 
 func (s *copySource) CheckIdle(ctx context.Context) error {
@@ -107,7 +105,7 @@ func (s *copySource) Read(ctx context.Context, t storecopy.Table, each func(stor
 		values = append(values, copyExpression(c, s.version, time.Now()))
 	}
 	fields := storecopy.NewFields(t, true)
-	return s.each(ctx, `SELECT `+strings.Join(values, ", ")+` FROM `+t.Name, nil, fields, func() error { return each(storecopy.RowOf(fields)) })
+	return eachRow(ctx, s.tx, `SELECT `+strings.Join(values, ", ")+` FROM `+t.Name, nil, fields, func() error { return each(storecopy.RowOf(fields)) })
 }
 
 // copyExpression returns the SQL for a column of PostgreSQL's schema.

@@ -119,6 +119,18 @@ func eachRow(ctx context.Context, q querier, query string, args, dest []any, f f
 	return rows.Err()
 }
 
+// allRows does what [collect] does, outside a session. If the query fails, it returns no rows.
+func allRows[T any](ctx context.Context, q querier, query string, args []any, row *T, dest ...any) (all []T, _ error) {
+	err := eachRow(ctx, q, query, args, dest, func() error {
+		all = append(all, *row)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
 func look(ctx context.Context, q querier, name string) (store.Holding, error) {
 	const look = `SELECT owner, token, ` + left + ` FROM leases WHERE name = ?1`
 	var owner string

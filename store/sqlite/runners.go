@@ -119,16 +119,9 @@ SELECT c.name, c.id, r.address, r.incarnation
 FROM runners r JOIN clusters c ON c.name = r.cluster
 WHERE c.name = ?1 AND (r.boot <> boot() OR r.until <= clock())
 ORDER BY r.address`
-	var all []store.Runner
 	var r store.Runner
-	err := eachRow(ctx, s.db, lapsed, []any{cluster}, []any{&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation}, func() error {
-		all = append(all, r)
-		return nil
-	})
-	if err != nil {
-		return nil, unknown("list lapsed runners of", cluster, err)
-	}
-	return all, nil
+	all, err := allRows(ctx, s.db, lapsed, []any{cluster}, &r, &r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation)
+	return all, unknown("list lapsed runners of", cluster, err)
 }
 
 // sameCluster refuses a runner whose cluster has another id now.

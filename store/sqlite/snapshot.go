@@ -79,11 +79,6 @@ func (s stamps) readOptions() url.Values {
 	return options
 }
 
-// each scans every row of a query into dest, and calls f.
-func (s *snapshot) each(ctx context.Context, query string, args, dest []any, f func() error) error {
-	return eachRow(ctx, s.tx, query, args, dest, f)
-}
-
 // CheckUnchanged needs the stamps for an immutable file, and data_version because their times are coarse.
 func (s *snapshot) CheckUnchanged(ctx context.Context) error {
 	_ = s.tx.Rollback() // it has only read

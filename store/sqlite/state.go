@@ -199,14 +199,7 @@ SELECT s.shard, v.key FROM shards s CROSS JOIN state v
 WHERE s.cluster = ?1 AND s.type = ?2 AND v.shard = s.id
 	AND v.key IN (SELECT key FROM state WHERE shard = s.id AND key > ?3 ORDER BY key LIMIT ?4)
 LIMIT ?5`
-	var sample []store.ShardKey
 	var k store.ShardKey
-	err := eachRow(ctx, s.db, query, []any{r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample}, []any{&k.Shard, &k.Key}, func() error {
-		sample = append(sample, k)
-		return nil
-	})
-	if err != nil {
-		return nil, unknown("sample keys of", r.String(), err)
-	}
-	return sample, nil
+	sample, err := allRows(ctx, s.db, query, []any{r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample}, &k, &k.Shard, &k.Key)
+	return sample, unknown("sample keys of", r.String(), err)
 }
