@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 const (
@@ -68,7 +69,7 @@ func (h *handler) prepareShutdown(r *http.Request) (any, error) {
 // accepted returns the response to a change of the membership. If the node has not taken note of it in time, or has
 // ended, nothing was begun.
 func (h *handler) accepted(began string, err error) (any, error) {
-	if err == nil && isDone(h.node.Done()) {
+	if err == nil && wake.IsClosed(h.node.Done()) {
 		err = troupe.ErrEnding
 	}
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 )
 
 // A Check is an application health check, such as a database ping.
@@ -77,10 +79,6 @@ func (a *asked) ask(ctx context.Context, limit time.Duration) error {
 
 // answer asks; a check that panics has failed, and the process goes on.
 func (a *asked) answer(ctx context.Context) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v", p)
-		}
-	}()
+	defer errtree.Catch(&err)
 	return a.Ask(ctx)
 }

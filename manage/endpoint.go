@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/operations/console"
@@ -111,7 +111,7 @@ func statusOf(err error) int {
 		return chosen.status
 	}
 	for _, s := range errorStatuses {
-		if slices.ContainsFunc(s.causes, func(cause error) bool { return errors.Is(err, cause) }) {
+		if errtree.IsAny(err, s.causes...) {
 			return s.status
 		}
 	}

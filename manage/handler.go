@@ -188,7 +188,7 @@ func (h *handler) routeShards(sent string) target {
 	typeName, rest, inside := strings.Cut(sent, "/")
 	switch {
 	case !inside:
-		return target{read: func(w http.ResponseWriter, _ *http.Request) { h.shards(w, sent) }}
+		return reading(func(*http.Request) (any, error) { return h.shards(unescape(typeName)) })
 	case rest == "stats":
 		return reading(func(r *http.Request) (any, error) { return h.shardStats(r, unescape(typeName)) })
 	case rest == "slow":
@@ -240,14 +240,12 @@ func (h *handler) find(sent string) (troupe.Member, error) {
 	return m, nil
 }
 
-func (h *handler) shards(w http.ResponseWriter, sent string) {
-	name := unescape(sent)
+func (h *handler) shards(name string) (any, error) {
 	doc, ok := ShardsOf(h.types.regions(), name)
 	if !ok {
-		writeMessage(w, http.StatusNotFound, "Shard Region "+name+" is not started")
-		return
+		return nil, withStatus(http.StatusNotFound, "Shard Region %s is not started", name)
 	}
-	writeJSON(w, http.StatusOK, doc)
+	return doc, nil
 }
 
 // unescape undoes percent-encoding. [url.URL.EscapedPath] never gives an

@@ -81,7 +81,7 @@ func newHealthChecks(n node, ts types, now func() time.Time, o Options) *healthC
 func (h *healthChecks) ask(ctx context.Context, path string) health {
 	// A node that has ended keeps its last view, which may still say Up. Nothing
 	// short of a new process helps then.
-	if isDone(h.node.Done()) {
+	if wake.IsClosed(h.node.Done()) {
 		return notOK(checkNode)
 	}
 	var own health
@@ -246,8 +246,4 @@ func (r *readiness) started(v *member.View, regions []shard.Region) health {
 	default:
 		return health{}
 	}
-}
-
-func isDone(done <-chan struct{}) bool {
-	return wake.IsClosed(done)
 }

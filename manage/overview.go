@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/exporters"
@@ -104,7 +105,7 @@ func gathererOf(n *troupe.Node) *gatherer {
 }
 
 func (g *gatherer) serve(w http.ResponseWriter, r *http.Request) {
-	if isDone(g.node.Done()) {
+	if wake.IsClosed(g.node.Done()) {
 		writeStopped(w, g.node.Err())
 		return
 	}
