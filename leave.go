@@ -46,7 +46,7 @@ func (n *Node) LeaveMember(ctx context.Context, a Address) error {
 }
 
 // Down declares the member at an address dead, by hand. It returns before gossip has spread the
-// change.
+// change. Stop an unreachable member's process first, or it may go on as a second cluster.
 func (n *Node) Down(ctx context.Context, a Address) error {
 	return n.order(ctx, gossip.Down{Address: a})
 }

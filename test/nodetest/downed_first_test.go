@@ -1,0 +1,76 @@
+//go:build full || acceptance
+
+package nodetest
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/store/storetest"
+)
+
+// The first nodes lose the network and the store, and get the store back once their shards have moved.
+// Each limit is shorter than the downing margin would allow.
+func TestShardsOfADownedSilentNodeSkipTheMargin(t *testing.T) {
+	for name, tt := range map[string]struct {
+		size, silent  int
+		byHand        bool
+		outage, limit time.Duration
+	}{
+		"one of two":                    {size: 2, silent: 1, byHand: true, limit: 10 * time.Second},
+		"two of seven":                  {size: 7, silent: 2, byHand: true, limit: 13 * time.Second},
+		"two of three, by the resolver": {size: 3, silent: 2, limit: 20 * time.Second},
+		"outage ends before removal":    {size: 3, silent: 1, byHand: true, outage: 3 * time.Second, limit: 10 * time.Second},
+		"outage ends after removal":     {size: 3, silent: 1, byHand: true, outage: 9 * time.Second, limit: 14 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				f := w.startFleet(tt.size, true, defaults)
+				silent, others := f.nodes[:tt.silent], f.nodes[tt.silent:]
+				setFault(f.stores, storetest.Hang)
+				f.part(silent, others)
+				if tt.byHand {
+					downByHand(t, others[0], silent)
+				}
+				time.Sleep(tt.outage)
+				setFault(f.stores[tt.silent:], storetest.None)
+				took := tt.outage + f.callDurable(tt.silent) + f.callVolatile(tt.silent)
+				if took > tt.limit {
+					t.Fatalf("recovered in %v, want at most %v", took, tt.limit)
+				}
+				acts := func(n *troupe.Node) bool { return n.Err() == nil && !n.Paused() }
+				if slices.ContainsFunc(silent, acts) {
+					t.Error("a silent node may still act after its shards have moved")
+				}
+
+				setFault(f.stores, storetest.None)
+				time.Sleep(10 * time.Second)
+				for _, n := range silent {
+					if !errors.Is(n.Err(), troupe.ErrDowned) {
+						t.Errorf("a silent node ended with %v, want ErrDowned", n.Err())
+					}
+				}
+				w.sees(time.Second, others, others)
+				w.wantPaused(false, others)
+			})
+		})
+	}
+}
+
+func setFault(stores []*storetest.Faulty, fault storetest.Fault) {
+	for _, s := range stores {
+		s.Set(fault)
+	}
+}
+
+func downByHand(t *testing.T, through *troupe.Node, nodes []*troupe.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		if err := through.Down(t.Context(), n.ID().Address); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
