@@ -74,3 +74,51 @@ func downByHand(t *testing.T, through *troupe.Node, nodes []*troupe.Node) {
 		}
 	}
 }
+
+// The survivors have nobody left to down, so they never request the downing lease. The downed nodes must not win it.
+func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
+	for name, tt := range map[string]struct {
+		size, downed  int
+		after, outage time.Duration
+	}{
+		"one of three":                 {size: 3, downed: 1},
+		"one of two, once unreachable": {size: 2, downed: 1, after: 6 * time.Second},
+		"the larger side":              {size: 5, downed: 3},
+		"in an outage of the store":    {size: 3, downed: 1, after: 5 * time.Second, outage: 3 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				f := w.startFleet(tt.size, true, defaults)
+				downed, others := f.nodes[:tt.downed], f.nodes[tt.downed:]
+				if tt.outage > 0 {
+					setFault(f.stores, storetest.Hang)
+				}
+				f.part(downed, others)
+				time.Sleep(tt.after)
+				downByHand(t, others[0], downed)
+				time.Sleep(tt.outage)
+				setFault(f.stores, storetest.None)
+				f.callDurable(tt.downed)
+				f.callVolatile(tt.downed)
+				for _, n := range downed {
+					if !errors.Is(n.Err(), troupe.ErrDowned) {
+						t.Errorf("after its shards have moved, a downed node has the error %v, want ErrDowned", n.Err())
+					}
+				}
+				time.Sleep(time.Minute)
+				w.sees(time.Second, others, others)
+				w.wantPaused(false, others)
+			})
+		})
+	}
+}
+
+func TestADownByHandLeavesTheLeaseToTheResolver(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.startFleet(5, true, defaults)
+		smaller, larger := f.nodes[:2], f.nodes[2:]
+		f.part(smaller, larger)
+		downByHand(t, larger[2], smaller[1:])
+		w.sees(time.Minute, larger, larger)
+	})
+}
