@@ -46,7 +46,7 @@ const (
 // The scenario should report through its [Sim], not through t, and create its fakes again before it first uses the Sim.
 func Explore[A any](t *testing.T, o Options, setup func(*troupe.Node) (A, error), scenario func(*Sim[A])) {
 	t.Helper()
-	e := explorer{t: t, early: os.Stdout, options: o, setup: untyped(setup), scenario: func(r *run) { scenario(&Sim[A]{r.verdict, r}) }}
+	e := explorer{t: t, options: o, setup: untyped(setup), scenario: func(r *run) { scenario(&Sim[A]{r.verdict, r}) }}
 	if report := e.explore(); report != "" {
 		t.Error(report)
 	}
@@ -91,7 +91,7 @@ func (s *Sim[A]) Settle() { s.run.settle() }
 
 type explorer struct {
 	t        *testing.T
-	early    io.Writer // gets a failure before it is reduced, because a timeout would lose the log of t
+	early    io.Writer // gets a failure before it is reduced, because a timeout would lose the log of t; nil means standard output
 	options  Options
 	setup    setupFunc
 	scenario func(*run)
@@ -160,7 +160,7 @@ func (e explorer) firstFailure(seed int, faults []fault, tries int) *run {
 func (e explorer) report(failed *run) string {
 	seed, all, text := failed.seed, failed.faults, ""
 	if !e.t.Failed() {
-		fmt.Fprintln(e.early, e.describe(failed, ", and its faults are now being reduced"))
+		fmt.Fprintln(cmp.Or[io.Writer](e.early, os.Stdout), e.describe(failed, ", and its faults are now being reduced"))
 		again := 0
 		for range repeats {
 			if e.run(seed, all).verdict.Failed() {
