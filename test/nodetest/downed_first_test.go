@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -121,4 +122,29 @@ func TestADownByHandLeavesTheLeaseToTheResolver(t *testing.T) {
 		downByHand(t, larger[2], smaller[1:])
 		w.sees(time.Minute, larger, larger)
 	})
+}
+
+// The larger side cannot read its records when it begins to request the lease, and waits for the store.
+func TestADownedSideStopsWhenItsStoreReturns(t *testing.T) {
+	for name, fault := range map[string]storetest.Fault{"hangs": storetest.Hang, "fails": storetest.LoseRequest} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				db := store.NewMemory()
+				far := storetest.NewFaulty(db)
+				nodes := w.startOn(far, far, far, db, db)
+				downed, others := nodes[:3], nodes[3:]
+				far.Set(fault)
+				w.part(downed, others)
+				downByHand(t, others[0], downed)
+				time.Sleep(40 * time.Second)
+				w.wantPaused(true, downed)
+
+				far.Set(storetest.None)
+				if got := w.lives(20*time.Second, nodes); !slices.Equal(got, others) {
+					t.Errorf("%d nodes survive, want the two that were not downed", len(got))
+				}
+				w.wantPaused(false, others)
+			})
+		})
+	}
 }
