@@ -15,7 +15,7 @@ func RunRealTime(t *testing.T, empty func(t testing.TB) Harness) {
 	leases := slices.DeleteFunc(ofLeases(), func(x test) bool {
 		return strings.HasPrefix(x.name, "Handle") || strings.HasPrefix(x.name, "DWN")
 	})
-	for _, test := range slices.Concat(leases, ofState(), ofJournal()) {
+	for _, test := range slices.Concat(leases, ofState(), ofJournal(), ofTransactions()) {
 		t.Run(test.name, func(t *testing.T) { test.run(t, newWorld(t, empty(t))) })
 	}
 	locks := slices.DeleteFunc(ofLocks(), func(x test) bool { return x.name == "LocksAsInMemory" || x.name == "SeatsInAStorm" })

@@ -38,7 +38,7 @@ type Harness struct {
 // Run runs the suite. Each test calls empty, in its bubble, for a database in
 // which nothing was stored yet.
 func Run(t *testing.T, empty func(t testing.TB) Harness) {
-	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal()) {
+	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal(), ofTransactions()) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				test.run(t, newWorld(t, empty(t)))
@@ -170,6 +170,17 @@ func ofJournal() []test {
 		{"IndexLimits", onIndexer(testIndexLimits)},
 		{"IndexDrop", onIndexer(testDropIndex)},
 
+		// These test the shortcuts with which a store may save its callers a request.
+		{"JournalLoadWithAKey", onJournal(testLoadWithAKey)},
+		{"JournalWriteWithoutALoad", onJournal(testWriteWithoutALoad)},
+		{"InboxReceipts", onInbox(testReceipts)},
+		{"InboxRecalls", onInbox(testRecalls)},
+	}
+}
+
+// ofTransactions lists the tests of store.Transactor. They are skipped for other stores.
+func ofTransactions() []test {
+	return []test{
 		{"TransactionBesideOwners", onTransactor(testBesideOwners)},
 		{"TransactionRefusals", onTransactor(testTransactionRefusals)},
 		{"TransactionRacesItsAbort", onTransactor(testRaceWithAbort)},
@@ -179,12 +190,6 @@ func ofJournal() []test {
 		{"TransactionReadsExcludeEachOther", onIsolator(testRacingReads)},
 		{"TransactionSharesItsMarker", onArbiter(testSharedMarker)},
 		{"TransactionPromisesAreChecked", onArbiter(testPromises)},
-
-		// These test the shortcuts with which a store may save its callers a request.
-		{"JournalLoadWithAKey", onJournal(testLoadWithAKey)},
-		{"JournalWriteWithoutALoad", onJournal(testWriteWithoutALoad)},
-		{"InboxReceipts", onInbox(testReceipts)},
-		{"InboxRecalls", onInbox(testRecalls)},
 	}
 }
 
