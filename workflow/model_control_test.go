@@ -3,6 +3,7 @@
 package workflow_test
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"regexp"
@@ -44,6 +45,22 @@ func (s *modelScript) lifeAt(minute int, id string, in modelInput, op int) (foun
 }
 
 var modelLifeOfKey = regexp.MustCompile(`^(.*)/(\d+)~(\d+)/([^~]*)$`)
+
+// earlierKeys returns the keys that the same op has in the earlier lives of its run.
+func earlierKeys(key string) (keys []string) {
+	parts := modelLifeOfKey.FindStringSubmatch(key)
+	for life := range ok(strconv.Atoi(parts[3])) {
+		keys = append(keys, fmt.Sprintf("%s/%s~%d/%s", parts[1], parts[2], life, parts[4]))
+	}
+	return keys
+}
+
+// withoutLife returns the part of an op's key that is the same in all lives of its run.
+func withoutLife(key string) string { return modelLifeOfKey.ReplaceAllString(key, "$2/$4") }
+
+func withoutStep(steps []string, key string) []string {
+	return slices.DeleteFunc(steps, func(step string) bool { return step == withoutLife(key) })
+}
 
 // mayShareKey reports whether the second step repeats the first in the same run, and the outcome of the first
 // was unknown.
@@ -161,6 +178,7 @@ func (r *refRun) restart(from int, in modelInput) *refRun {
 	next.owner, next.restarted = r.owner, r.minute
 	if r.status == "" {
 		next.parents = r.parents
+		next.begunEarlier = slices.Concat(r.begunEarlier, r.begun)
 	}
 	if in.Turn == 0 {
 		next.first = in
@@ -297,6 +315,8 @@ func (r *refRun) leave(o *refOp, terminated bool) {
 	}
 	r.ambiguous = r.ambiguous || r.id == modelShared && r.released == r.minute // in either order
 	r.ambiguous = r.ambiguous || r.deployedAt == r.minute                      // the child may resume first
+	mayGetPermitLater := r.permit.holder.run == r && r.permit.passedOn == r.minute
+	r.ambiguous = r.ambiguous || mayGetPermitLater
 	r.released = r.minute
 	p := r.parents[i]
 	switch {
@@ -314,9 +334,10 @@ func (r *refRun) leave(o *refOp, terminated bool) {
 
 // A refPermit is the only permit of the limit.
 type refPermit struct {
-	holder  refWaiter
-	since   int // the minute in which it was taken without a wait
-	waiters []refWaiter
+	holder   refWaiter
+	since    int // the minute in which it was taken without a wait
+	passedOn int // the minute in which a waiter got it
+	waiters  []refWaiter
 }
 
 type refWaiter struct {
@@ -354,6 +375,7 @@ func (s *modelScript) grant() {
 	s.ambiguous = s.ambiguous || waited && len(p.waiters) == 0
 	if len(p.waiters) > 0 {
 		p.holder, p.waiters = p.waiters[0], p.waiters[1:]
+		p.passedOn = s.minute
 		p.holder.begin()
 		s.cover("wait for a permit", true)
 		holder := p.holder

@@ -31,6 +31,9 @@ type refRun struct {
 	retaken  map[int]bool    // given back by a restart
 	chunks   map[string]bool // the keys of the steps that have written, and whether they have succeeded
 
+	begun        []string // the steps that are under way
+	begunEarlier []string // those that were under way at a restart, and have not begun again
+
 	refTurn
 	refFamily
 	deleted   bool
@@ -228,6 +231,8 @@ func (r *refRun) cancel(byDeadline bool) {
 	if r.status != "" || r.stopped {
 		return
 	}
+	// The model does not cover the way back to such steps. The tests of restarts and cancellations do.
+	r.ambiguous = r.ambiguous || len(r.begunEarlier) > 0
 	r.stopped, r.expired = true, byDeadline
 	r.happen(func() { r.cancelled = true })
 	r.retry()
@@ -308,8 +313,10 @@ func (b *refBranch) bug(key string) {
 
 func (b *refBranch) step(name, key string, s modelStep) error {
 	_, err := b.perform(-1, func(o *refOp) { b.attempt(o, key, s, 0) })
+	b.begun = withoutStep(b.begun, key)
 	// A restart may have interrupted the step, and the engine then runs it in spite of a cancellation.
-	b.ambiguous = b.ambiguous || b.restarted == b.minute && b.minute > 0 && len(b.attempts[key]) == 0
+	mayHaveBegun := b.restarted == b.minute && b.minute > 0 || slices.Contains(b.begunEarlier, withoutLife(key))
+	b.ambiguous = b.ambiguous || mayHaveBegun && len(b.attempts[key]) == 0
 	if err == nil || !s.stalls {
 		return err
 	}
@@ -329,6 +336,8 @@ func (b *refBranch) attempt(o *refOp, key string, s modelStep, failures int) {
 }
 
 func (b *refBranch) admitted(o *refOp, key string, s modelStep, failures int) {
+	b.begun = append(b.begun, withoutLife(key))
+	b.begunEarlier = withoutStep(b.begunEarlier, key)
 	a := &modelAttempt{}
 	if s.writes {
 		b.chunks[key] = false

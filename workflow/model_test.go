@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -51,6 +52,9 @@ func TestAgainstModel(t *testing.T) {
 		})
 	}
 }
+
+// modelLogLevel is above that of all records. A function's logger has it enabled except in a replay.
+const modelLogLevel = slog.LevelError + 1
 
 var modelLimit = entity.NewLimit("model", entity.Total(1))
 
@@ -112,14 +116,25 @@ func startModelWorld(t *testing.T, s *modelScript, plain bool) *modelWorld {
 		app.relays, errs[3] = relays.Join(n, few)
 		errs[4], errs[5] = modelLimit.Join(n, few), words.Join(n, few)
 		return app, errors.Join(errs[:]...)
-	}, func(_ int, c *troupe.Config) { c.Store, c.Roundtrip = db, plain })
+	}, func(_ int, c *troupe.Config) {
+		c.Store, c.Roundtrip = db, plain
+		c.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: modelLogLevel}))
+	})
 	m.began = time.Now()
 	check(m.runs("root").Start(t.Context(), "root", modelInput{Program: s.root}))
 	return m
 }
 
 func (m *modelWorld) run(w workflow.Ctx, in modelInput) (string, error) {
-	result, next, err := playModel(engineBranch{m, w, m.minute()}, m.note, m.script.programs, w.ID(), in)
+	note := func(key, value string) {
+		// A restarted run first replays the results that it had before, to find the steps that had begun.
+		replaying := !w.Log().Enabled(context.Background(), modelLogLevel)
+		expected := m.script.facts[key] == modelFact(value, m.minute())
+		if expected || !replaying || !m.seenOnlyBeforeRestart(key, value) {
+			m.note(key, value)
+		}
+	}
+	result, next, err := playModel(engineBranch{m, w, m.minute()}, note, m.script.programs, w.ID(), in)
 	if next != nil {
 		return "", workflow.Continue(w, *next)
 	}
@@ -148,6 +163,14 @@ func (m *modelWorld) note(key, value string) {
 	} else if !strings.HasPrefix(first, value+" @") {
 		m.t.Errorf("%s was %s, and in a replay %s", key, first, modelFact(value, m.minute()))
 	}
+}
+
+// seenOnlyBeforeRestart reports whether the key has no value yet, and had this one in an earlier life of its run.
+func (m *modelWorld) seenOnlyBeforeRestart(key, value string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	hadValue := func(earlier string) bool { return strings.HasPrefix(m.facts[earlier], value+" @") }
+	return m.facts[key] == "" && slices.ContainsFunc(earlierKeys(key), hadValue)
 }
 
 func (m *modelWorld) checkKey(step, key string) {
