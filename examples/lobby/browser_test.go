@@ -85,12 +85,12 @@ func (b tab) await(script, want string) {
 // chatter types a line every 50 ms, with up to four under way. It stays within 40
 // lines of the other page, because a room keeps 100.
 const chatter = `
-	window.typed = []; window.repeats = 0;
+	window.typed = []; window.repeats = 0; window.beforeLoss = 0;
 	const me = new URLSearchParams(location.search).get("name"), send = WebSocket.prototype.send;
 	WebSocket.prototype.send = function (frame) { repeats += frame.includes('"repeat"'); send.call(window.socket = this, frame); };
 	window.typing = setInterval(() => {
 		const lines = [...$("#lines").children], mine = lines.filter(l => l.textContent.startsWith(me)).length;
-		if (typed.length - mine > 3 || 2 * mine - lines.length > 40) return;
+		if (typed.length - Math.max(mine, beforeLoss) > 3 || 2 * mine - lines.length > 40) return;
 		$("#text").value = "<b>" + typed.length;
 		typed.push(me + ": " + $("#text").value);
 		$("#say").requestSubmit();
@@ -191,7 +191,8 @@ func TestTwoPagesShowEachLineOnceUnderFaults(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		for node := range 3 {
 			if signal == syscall.SIGKILL && node < len(pages) { // this page loses the answers of calls that are stored
-				pages[node].await(`if (window.socket) socket.onmessage = null; String(typed.length - `+lines+`.filter(l => typed.includes(l)).length)`, "4")
+				// Earlier lines do not count, because a call's answer can arrive before its line is shown.
+				pages[node].await(`socket.onmessage = null; beforeLoss ||= typed.length; String(typed.length - beforeLoss >= 4)`, "true")
 			}
 			cluster.Restart(signal, node)
 			for _, b := range pages {
