@@ -357,7 +357,8 @@ func (s *modelScript) acquire(r *refRun, o *refOp, begin func()) {
 		return
 	}
 	// The model does not say which of two steps goes first.
-	s.ambiguous = s.ambiguous || p.since == s.minute || len(p.waiters) > 0
+	justTaken := p.since == s.minute || p.passedOn == s.minute
+	s.ambiguous = s.ambiguous || justTaken || len(p.waiters) > 0
 	p.waiters = append(p.waiters, refWaiter{r, o, begin})
 }
 
