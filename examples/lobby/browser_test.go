@@ -192,7 +192,7 @@ func TestTwoPagesShowEachLineOnceUnderFaults(t *testing.T) {
 		for node := range 3 {
 			if signal == syscall.SIGKILL && node < len(pages) { // this page loses the answers of calls that are stored
 				// Earlier lines do not count, because a call's answer can arrive before its line is shown.
-				pages[node].await(`socket.onmessage = null; beforeLoss ||= typed.length; String(typed.length - beforeLoss >= 4)`, "true")
+				pages[node].await(`socket.onmessage = null; beforeLoss ||= typed.length; String(typed.length - beforeLoss)`, "4")
 			}
 			cluster.Restart(signal, node)
 			for _, b := range pages {
