@@ -231,7 +231,7 @@ func (r *refRun) cancel(byDeadline bool) {
 	if r.status != "" || r.stopped {
 		return
 	}
-	// The model does not cover the way back to such steps. The tests of restarts and cancellations do.
+	// The model does not cover the way back to such steps. TestRandomRestartsAndACancellation does.
 	r.ambiguous = r.ambiguous || len(r.begunEarlier) > 0
 	r.stopped, r.expired = true, byDeadline
 	r.happen(func() { r.cancelled = true })
