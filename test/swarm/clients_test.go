@@ -74,6 +74,9 @@ func (sim *simulation) perform(o *op, clients *sync.WaitGroup) {
 		defer func() { sim.locked(func() { out.err, out.through = err, a }) }()
 		began := time.Now()
 		err = sim.request(ctx, a, o)
+		if entity.OutcomeOf(err) == entity.Unknown {
+			sim.locked(func() { out.inDoubt = true })
+		}
 		took, failed := time.Since(began), err != nil && entity.OutcomeOf(err) != entity.Rejected
 		if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) {
 			failed = false

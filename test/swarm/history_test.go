@@ -38,6 +38,7 @@ type outcome struct {
 	is           entity.Outcome
 	err          error
 	through      *app
+	inDoubt      bool // an attempt had an unknown outcome, and may be stored after the request has ended
 }
 
 // An observation is an entry that a client was shown. It must be in the final log.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 )
 
@@ -36,7 +37,10 @@ func (v *verifier) precedes(x, y *op) bool {
 	case earlier.is != entity.Succeeded || earlier.ended > later.began:
 		return false
 	case x.kind == "send":
-		return y.kind == "send" && x.n == y.n
+		// A dead letter leaves its key free, so an attempt that is stored late can take effect in its place.
+		dead := slices.ContainsFunc(v.dead, func(l deliver.DeadLetter) bool { return l.Key == x.effect.id })
+		mayApplyLate := earlier.inDoubt && dead
+		return y.kind == "send" && x.n == y.n && !mayApplyLate
 	case x.kind == "tell": // one to a transaction is stored first, and so takes another path
 		direct := y.kind == "once" || y.kind == "tell" && !y.effect.txn
 		return !x.effect.txn && direct && x.n == y.n && earlier.through == later.through

@@ -160,6 +160,9 @@ func (v *verifier) load() {
 		v.dead, err = deliver.DeadLetters(ctx, v.app.node, 0, 1000)
 		return err
 	})
+	for _, l := range v.dead {
+		v.logf("dead letter of %s with the key %q, sent at %s: %s", l.Entity, l.Key, l.Sent.Format(time.StampMicro), l.Error)
+	}
 }
 
 // applied returns how often an entry is in the logs.
