@@ -36,6 +36,27 @@ func (s *laggingStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Store.Commit(ctx, b)
 }
 
+// A burstGate lets methods return in bursts, so that enough writes queue up on a slow machine too.
+type burstGate struct {
+	mu      sync.Mutex
+	waiting int
+	open    chan struct{}
+}
+
+// join returns a channel that is closed once the burst has its size.
+func (g *burstGate) join(size int) <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.waiting == 0 {
+		g.open = make(chan struct{})
+	}
+	g.waiting = (g.waiting + 1) % size
+	if g.waiting == 0 {
+		close(g.open)
+	}
+	return g.open
+}
+
 // Each doubling moves shards to another writer while their earlier writes are in flight.
 func TestWritersGrowWithoutLosingOrRepeatingAWrite(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
@@ -50,8 +71,15 @@ func TestWritersGrowWithoutLosingOrRepeatingAWrite(t *testing.T) {
 	must(t, err)
 	defer node.Kill()
 	tallies := entity.EventSourced("tally", func(n *int, _ any) { *n++ }, entity.Event[int]("added"), entity.SnapshotEvery(-1))
+	var gate burstGate
+	bursts, endBursts := context.WithCancel(ctx)
+	defer endBursts()
 	add := entity.Method(tallies, "add", func(n *int, c entity.Ctx, _ entity.None) (int, error) {
 		c.Emit(1)
+		select {
+		case <-gate.join(800):
+		case <-bursts.Done():
+		}
 		return *n, nil
 	})
 	client, err := tallies.Join(node, entity.Sharding{Shards: 50})
@@ -61,6 +89,7 @@ func TestWritersGrowWithoutLosingOrRepeatingAWrite(t *testing.T) {
 	var calls atomic.Int64
 	for id := range 900 {
 		callers.Go(func() {
+			defer endBursts()
 			for want := 1; db.ofEighth.Load() < 3; want++ {
 				got, err := add(entity.WithKey(ctx, strconv.Itoa(want)), client, strconv.Itoa(id), entity.None{})
 				if got != want || err != nil {
