@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -150,6 +151,11 @@ func (k keyspace) runWorkload(t *testing.T, sharding entity.Sharding, faults fun
 	faults()
 	stop.Store(true)
 	clients.Wait()
+	defer func() {
+		if t.Failed() {
+			w.explain(k.openFull(t))
+		}
+	}()
 	w.check(k)
 }
 
@@ -172,6 +178,30 @@ func (w *workload) round(client, n int) {
 			_, err := f.sagas.Result(ctx, id)
 			return err
 		})
+	}
+}
+
+// explain logs what the nodes wait for, the stored messages, and the unfinished runs.
+func (w *workload) explain(db store.Reminders) {
+	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+	defer cancel()
+	for node := range 2 {
+		w.t.Logf("node %d waits for %+v", node, w.cluster.Node(node).Why().Waits)
+	}
+	messages, err := db.Messages(ctx, w.name, store.Position{}, 20)
+	w.t.Logf("messages at %d (error: %v):", time.Now().UnixMicro(), err)
+	for _, m := range messages {
+		w.t.Logf("%s/%s %q due at %d after %d attempts: %s", m.Type, m.Entity, m.Reminder, m.Due, m.Attempts, m.Error)
+	}
+	for list := range w.want {
+		id, isRun := strings.CutPrefix(list, "run")
+		if !isRun {
+			continue
+		}
+		run, err := w.cluster.App(0).sagas.Status(ctx, id)
+		if run.Status != workflow.Succeeded {
+			w.t.Logf("run %s is %+v (error: %v)", id, run, err)
+		}
 	}
 }
 
