@@ -125,13 +125,17 @@ func (c *commit) completeEarlier(ctx context.Context, p partition) (entity, erro
 	return e, c.relay.finish(ctx, &e)
 }
 
-// removeHandled relies on the last attempt of this process. If another attempt was applied, its messages are
-// gone too, and a hint is never used again. A scan finds what this misses.
+// removeHandled settles the hints that this process's last attempt would have made false. Some may be true, because
+// that attempt can have read the reminders that an earlier one has stored. A scan finds what this misses.
 func (c *commit) removeHandled(ctx context.Context, p partition) {
 	id := commitID{p, c.digest}
 	if keys := c.entities.uncertain.get(id); len(keys) > 0 {
 		c.entities.uncertain.put(id, nil)
-		c.entities.hints.remove(ctx, keys...)
+		doubtful := make([]hint, len(keys))
+		for i, key := range keys {
+			doubtful[i] = hint{key, hintValue{Type: p.ring.Type}}
+		}
+		c.settler.trySettle(ctx, doubtful)
 	}
 }
 

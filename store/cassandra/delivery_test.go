@@ -137,6 +137,33 @@ func (k keyspace) repeatedEnqueue(t *testing.T) {
 	f.equal("repetition", []any{f.db.Enqueue(t.Context(), b), f.inbox("left"), f.inbox("right")}, "[<nil> 1 2]")
 }
 
+// repeatedReplacement loses two answers to a commit that replaces a reminder. The second attempt has the old header
+// and reads the new reminder, whose hint must stay. With so many timers, the store does not cache them.
+func (k keyspace) repeatedReplacement(t *testing.T) {
+	const timers = 100
+	f := newFixture(t, k.openFull(t))
+	var all []store.Message
+	for i := range timers {
+		all = append(all, reminder("a", fmt.Sprint(i), int64(1+i)))
+	}
+	f.commit(f.mail("a", outbox(all...)))
+	var attempts atomic.Int32
+	f.db = k.openFaulty(t, func(request []byte) servertest.Fault {
+		if !isTransaction(request, "a") {
+			return servertest.Deliver
+		}
+		if attempt := attempts.Add(1); attempt > 2 {
+			return servertest.Deliver
+		}
+		return servertest.LoseAnswer
+	})
+	f.load("a", 0)
+	f.commit(f.mail("a", store.Mail{Cancels: []string{"7"}, Outbox: []store.Message{reminder("a", "7", 2*timers)}}))
+	f.equal("attempts", attempts.Load(), 3)
+	found := must(f.db.Messages(t.Context(), f.ring.Cluster, store.Position{}, store.MaxPage))
+	f.equal("reminders that a scan finds", len(found), timers)
+}
+
 func (k keyspace) formerOwner(t *testing.T) {
 	f := newFixture(t, k.openFull(t))
 	f.load("sender", 0)

@@ -35,6 +35,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("LateRelay", s.lateRelay)
 	t.Run("LateSender", s.lateSender)
 	t.Run("RepeatedEnqueue", s.repeatedEnqueue)
+	t.Run("RepeatedReplacement", s.repeatedReplacement)
 	t.Run("FormerOwner", s.formerOwner)
 	t.Run("CancelledReminder", s.cancelledReminder)
 	t.Run("DeletionDuringARollback", s.deletionDuringARollback)
