@@ -73,6 +73,7 @@ func (sim *simulation) perform(o *op, clients *sync.WaitGroup) {
 	attempt := func(ctx context.Context, a *app) (err error) {
 		defer func() { sim.locked(func() { out.err, out.through = err, a }) }()
 		began := time.Now()
+		sim.locked(func() { out.lastAttempt = began.Truncate(time.Microsecond) })
 		err = sim.request(ctx, a, o)
 		if entity.OutcomeOf(err) == entity.Unknown {
 			sim.locked(func() { out.inDoubt = true })

@@ -38,7 +38,8 @@ type outcome struct {
 	is           entity.Outcome
 	err          error
 	through      *app
-	inDoubt      bool // an attempt had an unknown outcome, and may be stored after the request has ended
+	inDoubt      bool      // an attempt had an unknown outcome, and may be stored after the request has ended
+	lastAttempt  time.Time // when that began, with the precision of a stored message
 }
 
 // An observation is an entry that a client was shown. It must be in the final log.

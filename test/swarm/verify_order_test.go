@@ -38,8 +38,10 @@ func (v *verifier) precedes(x, y *op) bool {
 		return false
 	case x.kind == "send":
 		// A dead letter leaves its key free, so an attempt that is stored late can take effect in its place.
-		dead := slices.ContainsFunc(v.dead, func(l deliver.DeadLetter) bool { return l.Key == x.effect.id })
-		mayApplyLate := earlier.inDoubt && dead
+		acknowledgedIsDead := slices.ContainsFunc(v.dead, func(l deliver.DeadLetter) bool {
+			return l.Key == x.effect.id && !l.Sent.Before(earlier.lastAttempt)
+		})
+		mayApplyLate := earlier.inDoubt && acknowledgedIsDead
 		return y.kind == "send" && x.n == y.n && !mayApplyLate
 	case x.kind == "tell": // one to a transaction is stored first, and so takes another path
 		direct := y.kind == "once" || y.kind == "tell" && !y.effect.txn
