@@ -157,7 +157,7 @@ integration: ## install missing servers (apt-get); run the tests with PostgreSQL
 	.ci/run tests servers 'faults-*' kubernetes
 
 .PHONY: release-check
-release-check: ## all that CI may leave out (over two hours); resumes, and with KEEP=1 also after a change of the code
+release-check: ## all that CI may leave out (about five hours on two cores); resumes, and with KEEP=1 also after a change of the code
 	.ci/run -release $(if $(KEEP),-keep)
 
 .PHONY: bench-speed bench-steady
