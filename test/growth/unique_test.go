@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -22,7 +23,7 @@ import (
 type slowLoads struct{ *store.Memory }
 
 func (s slowLoads) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
-	defer time.Sleep(200 * time.Millisecond)
+	defer wake.Pause(ctx.Done(), 200*time.Millisecond)
 	return s.Memory.Load(ctx, r, queries)
 }
 
