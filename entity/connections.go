@@ -70,7 +70,7 @@ func connectionsOf(n persist.Node, s *site, renewal time.Duration) *connections 
 			batch /= 2
 		}
 	}
-	c.tables = live.NewTables(live.Host{Type: s.name, Meter: c.meter, Done: n.Done(), Renewal: renewal, MaxBatch: batch, Gone: gone, Present: c.present})
+	c.tables = live.NewTables(live.Host{Type: s.name, Meter: c.meter, Done: n.Done(), Renewal: renewal, MaxBatch: batch, Gone: gone, Present: c.present, HostedSince: c.hostedSince})
 	c.hub = live.NewHub(live.Route{Type: s.name, Node: s.node, Meter: c.meter, Budget: budget, Done: n.Done(), MaxBatch: batch, Ask: c.ask, Final: endsWatch, DecodeReason: decodeReason})
 	return s.component(connectionsKey(s.name), func() any { return c }).(*connections)
 }
@@ -114,6 +114,14 @@ func (t *definition) hasMarkers() bool { return t.durable && t.present != nil }
 func (c *connections) push(id string, m live.Message) { c.tables.Push(id, m) }
 
 func (c *connections) countDropped() { c.meter.DroppedPushes.Add(1) }
+
+// hostedSince implements live.Host.HostedSince.
+func (c *connections) hostedSince(id string) (began store.Epoch) {
+	if region, sharded := c.client.Load().region.(interface{ HostedSince(string) store.Epoch }); sharded {
+		began = region.HostedSince(id)
+	}
+	return began
+}
 
 // present implements live.Host.Present.
 func (c *connections) present(id string) (elsewhere bool, err error) {

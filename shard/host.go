@@ -24,8 +24,9 @@ import (
 type host struct {
 	s     *slot
 	epoch protocol.Epoch
-	fence *fence.Fence // the same for the store; nil without one
-	open  atomic.Bool  // the shard's direct route leads here
+	began protocol.Epoch // its first epoch
+	fence *fence.Fence   // the same for the store; nil without one
+	open  atomic.Bool    // the shard's direct route leads here
 
 	entities []*entity // all of them; the order means nothing
 
@@ -53,7 +54,7 @@ type host struct {
 }
 
 func newHost(s *slot, epoch protocol.Epoch) *host {
-	h := &host{s: s}
+	h := &host{s: s, began: epoch}
 	if l := s.r.layout; l != nil {
 		h.fence = fence.New(l, s.shard, store.Epoch(epoch), func(highest store.Epoch) { s.disown(epoch, protocol.Epoch(highest)) })
 	}

@@ -34,6 +34,8 @@ type Host struct {
 	// Present has the entity call [Tables.Changed] and, after a change, [Tables.Next] and that function. It
 	// returns after the commit, or reports that another node owns the entity.
 	Present func(id string) (elsewhere bool, err error)
+	// HostedSince returns the epoch at which this node began to host the entity's shard, or zero.
+	HostedSince func(id string) store.Epoch
 }
 
 // Tables has a table for each of a type's entities on this node that has connections. A table outlives its
@@ -54,6 +56,7 @@ type entry struct {
 	removed    bool
 	timer      *time.Timer
 	tenure     store.Epoch // see Suspend; otherwise zero
+	hosted     store.Epoch // the latest result of Host.HostedSince
 	presentAt  time.Time   // zero unless the presence function waits; see Adopt
 	presenting bool        // a goroutine runs present
 	failure    failure     // of that
@@ -70,6 +73,26 @@ func (e *entry) awaitNextBatch(done <-chan struct{}) {
 	if pause > 0 {
 		wake.Pause(done, pause)
 	}
+}
+
+// follow empties a table if another node may have owned its entity meanwhile, because connections
+// may have closed there. Consecutive epochs rule that out. The nodes report the open ones again.
+func (e *entry) follow(hosted store.Epoch, now time.Time) {
+	if hosted == (store.Epoch{}) || hosted == e.hosted {
+		return
+	}
+	consecutive := hosted == store.Epoch{Term: e.hosted.Term, N: e.hosted.N + 1}
+	e.hosted = hosted
+	if !consecutive && e.connections() > 0 {
+		e.empty()
+		e.awaitReports(now)
+	}
+}
+
+// awaitReports has the presence function run once a node has reported its connections, or none has in time.
+func (e *entry) awaitReports(now time.Time) {
+	e.version++
+	e.presentAt = now.Add(awaitNodes)
 }
 
 // NewTables returns empty Tables.
@@ -90,7 +113,7 @@ func (t *Tables) find(id string) *entry {
 	return e
 }
 
-// create is update for a table that it adds if necessary.
+// create is updateAsOwner for a table that it adds if necessary.
 func (t *Tables) create(id string, f func(*entry, time.Time)) {
 	for done := false; !done; {
 		if !t.Has(id) {
@@ -100,8 +123,21 @@ func (t *Tables) create(id string, f func(*entry, time.Time)) {
 				t.count.Add(-1)
 			}
 		}
-		done = t.update(t.find(id), f)
+		done = t.updateAsOwner(id, f)
 	}
+}
+
+// updateAsOwner is update for a table that may be left from an earlier ownership of its entity.
+func (t *Tables) updateAsOwner(id string, f func(*entry, time.Time)) bool {
+	found := t.find(id)
+	if found == nil {
+		return false
+	}
+	hosted := t.host.HostedSince(id)
+	return t.update(found, func(e *entry, now time.Time) {
+		e.follow(hosted, now)
+		f(e, now)
+	})
 }
 
 // update calls f under the lock, and then does what follows from its changes. It reports false if e is nil or removed.
@@ -221,7 +257,7 @@ func (t *Tables) Push(id string, m Message) {
 // Restart follows the start of an entity. The presence function runs again. The connections get a
 // reset and are admitted again, unless the entity was suspended under the same tenure.
 func (t *Tables) Restart(id string, tenure store.Epoch) {
-	t.update(t.find(id), func(e *entry, _ time.Time) {
+	t.updateAsOwner(id, func(e *entry, _ time.Time) {
 		e.repeatList()
 		if tenure == (store.Epoch{}) || tenure != e.tenure {
 			e.relist()
@@ -259,8 +295,7 @@ func (t *Tables) Deleted(id string) {
 func (t *Tables) Adopt(id string) {
 	t.create(id, func(e *entry, now time.Time) {
 		if e.connections() == 0 && !e.changed() {
-			e.version++
-			e.presentAt = now.Add(awaitNodes)
+			e.awaitReports(now)
 		}
 	})
 }
