@@ -143,3 +143,30 @@ func TestPresenceOutlastsAnOutageOfTheRing(t *testing.T) {
 		equal(t, a.history(), "ann,ann bob")
 	})
 }
+
+// Node 2 never hears that node 1 has owned the room, and has no table of its connections.
+func TestAReturningShardClearsAListThatWasStoredElsewhere(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		a := newChat(t, storedRooms())
+		stores := a.startOnRing()
+		a.mustSay(0, saying{})
+		time.Sleep(time.Minute)
+		stores[1].Set(storetest.LoseRequest)
+		stores[2].Set(storetest.LoseRequest)
+		time.Sleep(4 * time.Second)
+		a.Network().Cut(a.Address(1), a.Address(2))
+		stores[1].Set(storetest.None)
+		a.mustSay(0, saying{})
+		ann := a.join(0, "ann")
+		equal(t, ok(a.show(t.Context(), a.App(0), "a", entity.None{})).Present, "ann")
+		stores[1].Set(storetest.LoseRequest)
+		ann.leave()
+		time.Sleep(4 * time.Second)
+		stores[2].Set(storetest.None)
+		a.moveTo(2)
+		a.Network().Heal(a.Address(1), a.Address(2))
+		stores[1].Set(storetest.None)
+		time.Sleep(15 * time.Second)
+		equal(t, ok(a.show(t.Context(), a.App(0), "a", entity.None{})).Present, "")
+	})
+}

@@ -23,7 +23,7 @@ type EventKind uint8
 const (
 	EntityStarted EventKind = iota + 1 // an incarnation has started here
 	EntityStopped                      // it has ended, or is about to be restarted
-	HomeLearned                        // the shard lives on Node
+	HomeLearned                        // the shard lives on Node; repeated when this node hosts it again
 	TenureDenied                       // fenced: the store knows a newer owner, so the shard stops on Node
 	Overdue                            // a wait of the shard, or of the type, is overdue; see [Trouble]
 )

@@ -131,6 +131,7 @@ func (s *slot) setHost(a region.Host, now time.Time) {
 	defer s.mu.Unlock()
 	if s.host == nil {
 		s.in.forgetStaleLocked(!a.Await.IsZero())
+		s.observed = troupe.ID{} // this node may have missed another owner, whose work observers must look for
 		s.host = newHost(s, a.Epoch)
 		s.host.populate()
 	} else if s.host.ending {
