@@ -13,7 +13,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/workflows/control"
 	"github.com/troupe-go/troupe/internal/workflows/restart"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
@@ -126,9 +125,7 @@ func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manage
 	if err != nil {
 		return nil, err
 	}
-	if release.GateOf(n).AllHave(release.V08) { // the run's entity checks again, in the commit of the change
-		ctx = control.WithRevision(ctx, revision)
-	}
+	ctx = control.WithRevision(ctx, revision) // the run's entity checks again, in the commit of the change
 	done := func(text string, err error) (any, error) { return map[string]string{"message": text}, err }
 	switch c.operation {
 	case "retrynow":

@@ -29,7 +29,7 @@ func TestAcceptanceOpenWorkAcrossReleases(t *testing.T) {
 func finishOpenWork(t *testing.T, b backend) {
 	for name, flags := range map[string]string{
 		"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last",
-		"0.5.0/first": "-generation 2 -last", "0.6.0/first": "-generation 2 -last",
+		"0.5.0/first": "-generation 2 -last", "0.6.0/first": "-generation 2 -last", "0.7.0/first": "-generation 2 -last",
 	} {
 		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
@@ -59,7 +59,7 @@ func TestAcceptanceReleasesBesideThePrevious(t *testing.T) {
 	nodes := []*troupe.Node{joinThrough(t, lines.Text()), joinThrough(t, lines.Text()), joinThrough(t, lines.Text())}
 	wantReleases := func(open bool, releases ...string) {
 		for _, n := range nodes {
-			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V08), releasesOf(n)) })
+			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V09), releasesOf(n)) })
 		}
 	}
 

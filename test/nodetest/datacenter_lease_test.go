@@ -48,13 +48,13 @@ func TestEachDataCenterSurvivesItsOwnPartition(t *testing.T) {
 	}
 }
 
-// A node of release 0.7.0 takes only the lease of the whole cluster.
+// A node of release 0.8.0 takes the lease of its data center under this name.
 func TestASideOfThePreviousReleaseExcludesTheOtherSide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := store.NewMemory()
 		c := startDataCenters(t, db, 2)
 		c.Partition(2)
-		if _, err := db.Acquire(t.Context(), "troupe/downing", c.Node(2).ID().String()+"/1", time.Minute); err != nil {
+		if _, err := db.Acquire(t.Context(), "troupe/east/downing", c.Node(2).ID().String()+"/1", time.Minute); err != nil {
 			t.Fatal(err)
 		}
 		wantRunning(t, c, "[2 3 4 5]")

@@ -12,14 +12,14 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.8.0"
+const Current = "0.9.0"
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
 
 var (
-	// V08 is release 0.8.0.
-	V08 = Number{0, 8}
+	// V09 is release 0.9.0.
+	V09 = Number{0, 9}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}
