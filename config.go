@@ -100,6 +100,12 @@ type Config struct {
 	// [sbr.KeepMajority], and with a Store [sbr.LeaseMajority], whose smaller side
 	// asks 2 s later.
 	Downing sbr.Settings
+	// PhiThreshold is the level of [Node.Suspicion] at which this node marks a member as
+	// unreachable: 8 to 16, default 8. Use 12 where heartbeats arrive unevenly, as on cloud
+	// networks. Nodes may differ. Above 8, Downing.StableAfter must be at least 7 s, as it is by
+	// default, and longer with slow Times; Start names the minimum. The threshold does not delay
+	// fast failover, which follows Times.AcceptablePause.
+	PhiThreshold float64
 	// NoCrashDetection ignores refused connections and relies on heartbeats alone. Set it on all
 	// nodes if a proxy, sidecar or firewall can refuse or reset connections to a live node. By
 	// default a crash is confirmed within Times.Isolation and a few round trips, and a cluster with
@@ -254,6 +260,7 @@ func (c Config) resolve() (settings, error) {
 	c.checkVersion(&found)
 	c.resolveContacts(&s, &found)
 	c.checkDowning(&found)
+	c.checkPhiThreshold(&found)
 	found.Check(c.LeaveWithin >= time.Second, "LeaveWithin is %v: use 1 s or more, or none for %v", c.LeaveWithin, defaultLeaveWithin)
 	found.Wrap("Times", c.Times.Validate())
 	found.Check(c.Lanes >= 1 && c.Lanes <= maxLanes, "Lanes is %d: use 1 to %d", c.Lanes, maxLanes)
@@ -331,6 +338,35 @@ func (c Config) checkDowning(found *problems.List) {
 	found.Wrap("Downing", c.Downing.Validate())
 	found.Check(!c.NoCrashDetection || c.Times.Isolation == 0,
 		"Times.Isolation is %v, and NoCrashDetection disables it: leave one of them out", c.Times.Isolation)
+}
+
+// Phi reaches these thresholds when a heartbeat is overdue by 5.2 and 7.1 standard deviations.
+const (
+	minPhiThreshold = 8
+	maxPhiThreshold = 16
+)
+
+// checkPhiThreshold keeps the downing margin sufficient. The losing side of a partition may have the
+// highest threshold and the winning side the lowest, so the loser may notice the partition almost two
+// standard deviations later, rounded up to its next check. That delay may use at most a quarter of
+// StableAfter. A margin below the default has no time to spare, because the loser must also stop.
+func (c Config) checkPhiThreshold(found *problems.List) {
+	if c.PhiThreshold == 0 || c.PhiThreshold == minPhiThreshold {
+		return
+	}
+	inRange := c.PhiThreshold > minPhiThreshold && c.PhiThreshold <= maxPhiThreshold // false for NaN
+	if !inRange {
+		found.Addf("PhiThreshold is %v: use %d to %d", c.PhiThreshold, minPhiThreshold, maxPhiThreshold)
+		return
+	}
+	times := c.Times.WithDefaults()
+	deviation := max(times.MinStdDeviation, times.Heartbeat/4) // the detector's first estimate
+	delay := 2*deviation + times.Reaper
+	least := max(4*delay, sbr.StableAfter(1))
+	stableAfter := cmp.Or(c.Downing.StableAfter, sbr.StableAfter(1))
+	found.Check(stableAfter >= least,
+		"PhiThreshold %v can delay the detection of a partition by %v, which the downing margin must cover: set Downing.StableAfter to at least %v",
+		c.PhiThreshold, delay, least)
 }
 
 // resolveContacts checks the ways to find the cluster against each other.

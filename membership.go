@@ -34,7 +34,7 @@ func newCore(s settings, id ID) *membership.Core {
 	return membership.New(membership.Config{
 		Gossip: gossip.Config{
 			Self: id, Cluster: s.Name, Roles: s.Roles, DataCenter: s.DataCenter, AppVersion: s.AppVersion,
-			Times: s.Times, MinMembers: s.MinMembers, MinRoleMembers: s.MinMembersOf, Rand: newRand(id),
+			Times: s.Times, Threshold: s.PhiThreshold, MinMembers: s.MinMembers, MinRoleMembers: s.MinMembersOf, Rand: newRand(id),
 			Release: s.release, CheckRelease: release.CheckJoin, Agree: s.agreement(), JoinAnyway: s.JoinAnyway,
 		},
 		Downing: s.Downing, NoCrashDetection: s.NoCrashDetection,

@@ -41,6 +41,7 @@ type settings struct {
 	Version          string `env:"VERSION"`
 	Seeds            string `env:"SEEDS"`
 	RequiredContacts string `env:"REQUIRED_CONTACTS"`
+	PhiThreshold     string `env:"PHI_THRESHOLD"`
 	K8sAccount       string `env:"K8S_ACCOUNT"`
 	Secret           string `env:"SECRET"`
 	SecretFile       string `env:"SECRET_FILE"`
@@ -79,7 +80,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
 	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
-	"manage-read-token-file",
+	"manage-read-token-file", "phi-threshold",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -144,6 +145,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.Version, "version", "", "`version` of the program, such as 1.2.3; in a rolling upgrade, shards move to the newest")
 	f.StringVar(&v.Seeds, "seeds", "", "`nodes` to join through: HOST:PORT,... or dns:NAME:PORT, srv:NAME or k8s:SELECTOR (default: found in the store)")
 	f.StringVar(&v.RequiredContacts, "required-contacts", "", "`number` of nodes that bootstrap a cluster without a store; more than half of all")
+	f.StringVar(&v.PhiThreshold, "phi-threshold", "", "`level` of suspicion at which a silent member is unreachable, from 8 to 16 (default 8)")
 	f.StringVar(&v.K8sAccount, "k8s-account", "", "`directory` with token, ca.crt and namespace (default: the pod's service account)")
 	f.StringVar(&v.SecretFile, "secret-file", "", "`file` with a shared secret that encrypts links; it is reloaded, and may list several (or set TROUPE_SECRET)")
 	f.StringVar(&v.TLSCert, "tls-cert", "", "`file` with this node's certificate, for links with mutual TLS")

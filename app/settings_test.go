@@ -331,3 +331,19 @@ func TestAFlagThatAProgramDeclaresTwiceStillPanics(t *testing.T) {
 	}()
 	mustLoad(t, Service{Flags: func(f *flag.FlagSet) { f.Int("http-key", 0, ""); f.Int("http-key", 0, "") }}, "")
 }
+
+func TestPhiThresholdSetting(t *testing.T) {
+	for line, want := range map[string]float64{"": 0, "-phi-threshold 12": 12, "TROUPE_PHI_THRESHOLD=9.5": 9.5} {
+		got := mustLoad(t, inMemory, line).Node.PhiThreshold
+		if got != want {
+			t.Errorf("%q gives the threshold %v, want %v", line, got, want)
+		}
+	}
+	for _, value := range []string{"0", "7.9", "17", "NaN", "Inf", "high"} {
+		_, err := load(inMemory, "-phi-threshold "+value)
+		const want = "-phi-threshold: use a number from 8 to 16"
+		if err == nil || err.Error() != want {
+			t.Errorf("%s: got %v, want %s", value, err, want)
+		}
+	}
+}
