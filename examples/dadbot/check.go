@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -29,6 +30,11 @@ func (f *nodeFlags) checkNumbers() error {
 	}
 	if t := h.Cluster.Times; t.AcceptablePause < t.Heartbeat && t.AcceptablePause > 0 {
 		problems = append(problems, fmt.Errorf("-acceptable-pause %v is less than -heartbeat %v, so every node would be suspected: use at least %v", t.AcceptablePause, t.Heartbeat, 3*t.Heartbeat))
+	}
+	threshold := h.Cluster.PhiThreshold
+	err := troupe.Config{PhiThreshold: threshold}.Validate()
+	if err != nil || threshold == 0 {
+		problems = append(problems, fmt.Errorf("-phi-threshold is %v: use a number from 8 to 16", threshold))
 	}
 	return errors.Join(problems...)
 }

@@ -21,7 +21,7 @@ import (
 )
 
 const playUsage = `Usage:
-  dadbot [-style states|loop]   play a scripted run with three nodes in this process
+  dadbot [flags]                play a scripted run with three nodes in this process
   dadbot demo [-port N]         run three nodes with generated traffic and a dashboard
   dadbot node I [flags]         run one real node, named node-I (I from 0 to 99)
 
@@ -39,17 +39,25 @@ make it leave gracefully; a second one ends it at once. Without flags, nodes
 Flags:
 `
 
-func parsePlay(args []string, help io.Writer) (dad.Style, error) {
+// parsePlay returns the style and the placement of the scripted run.
+func parsePlay(args []string, help io.Writer) (house.Config, error) {
+	var c house.Config
 	set := settings.New("")
-	style := set.Section("play").String("style", string(dad.StateMachine), "how Dad is written: states or loop")
+	s := set.Section("play")
+	style := s.String("style", string(dad.StateMachine), "how Dad is written: states or loop")
+	placement := s.String("placement", string(house.Coordinator), "how shards are placed: coordinator or ring")
+	s.BoolVar(&c.Replicated, "replicated", false, replicatedUsage)
 	rest, _, err := load(set, args, playUsage, help)
 	if err != nil {
-		return "", err
+		return c, err
 	}
 	if len(rest) > 0 {
-		return "", badUsage("%q is no command%s", rest[0], settings.Suggest(rest[0], []string{"node", "demo"}, `use "dadbot" or "dadbot node I"`))
+		return c, badUsage("%q is no command%s", rest[0], settings.Suggest(rest[0], []string{"node", "demo"}, `use "dadbot" or "dadbot node I"`))
 	}
-	return checkStyle(*style)
+	var styleErr, placementErr error
+	c.Style, styleErr = checkStyle(*style)
+	c.Placement, placementErr = parsePlacement(*placement, c.Replicated)
+	return c, errors.Join(styleErr, placementErr)
 }
 
 // nodeOptions is the command line of a node, checked.
@@ -140,6 +148,7 @@ func (f *nodeFlags) resolverFlags() {
 	s, c := f.set.Section("split-brain-resolver"), &f.opts.house.Cluster
 	s.StringVar(&f.downing, "downing", "", "who survives a partition: keep-majority, static-quorum:N, keep-oldest, keep-oldest:down-if-alone, down-all, or with a -store or k8s seeds lease-majority (default: lease-majority where possible, else keep-majority)")
 	s.BoolVar(&c.Downing.DryRun, "downing-dry-run", false, "decide who survives a partition and tell it, but down nobody")
+	s.Float64Var(&c.PhiThreshold, "phi-threshold", 8, "`level` of suspicion at which a silent node is unreachable, from 8 to 16")
 	s.BoolVar(&c.NoFastFailover, "no-fast-failover", false, "with a -store, do not let the others evict this node after 3 s of silence")
 	s.BoolVar(&c.NoCrashDetection, "no-crash-detection", false, "wait for silence instead; for networks that refuse connections in the name of living nodes")
 }

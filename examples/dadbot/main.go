@@ -69,9 +69,9 @@ func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 		}
 		return opts.settings.Mention(runNode(ctx, opts, log))
 	}
-	style, err := parsePlay(args, stdout)
+	config, err := parsePlay(args, stdout)
 	if err != nil {
 		return err
 	}
-	return play.Run(ctx, play.NewPaper(stdout, isTerminal(stdout)), style)
+	return play.RunWith(ctx, play.NewPaper(stdout, isTerminal(stdout)), config)
 }

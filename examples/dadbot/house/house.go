@@ -37,14 +37,15 @@ const (
 
 // Config declares a house.
 type Config struct {
-	Name      string         // of the node, for people: node-0
-	Cluster   troupe.Config  // its part in the cluster
-	Shards    int            // of all nodes the same; 0 for the default
-	Placement Placement      // of all nodes the same; default Coordinator
-	Durable   bool           // messages and Dads are kept in Cluster.Store; the same on all nodes
-	Style     dad.Style      // how its Dads are written
-	Dad       dad.Config     // how they are; Node and Record come from here
-	Record    audit.Recorder // told of each fact, with time and node
+	Name       string         // of the node, for people: node-0
+	Cluster    troupe.Config  // its part in the cluster
+	Shards     int            // of all nodes the same; 0 for the default
+	Placement  Placement      // of all nodes the same; default Coordinator
+	Replicated bool           // the coordinator keeps its allocations in replicated data
+	Durable    bool           // messages and Dads are kept in Cluster.Store; the same on all nodes
+	Style      dad.Style      // how its Dads are written
+	Dad        dad.Config     // how they are; Node and Record come from here
+	Record     audit.Recorder // told of each fact, with time and node
 }
 
 // House is a node with its part in the entity type.
@@ -94,7 +95,8 @@ func Join(n *troupe.Node, c Config) (*House, error) {
 	}
 	dads, inbox, err := join(c, n, shard.Type[dad.Msg]{
 		Name: TypeName, Start: start, Protocol: dad.Protocol,
-		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Idle: idle(c.Dad), FastFailover: n.Store() != nil,
+		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Replicated: c.Replicated,
+		Idle: idle(c.Dad), FastFailover: n.Store() != nil,
 	})
 	if err != nil {
 		return nil, err

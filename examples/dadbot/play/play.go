@@ -28,6 +28,9 @@ import (
 // within bounds the whole play, which takes about 20 s.
 const within = time.Minute
 
+// shards is fixed, so that a chat has the same shard with both placements.
+const shards = 1000
+
 // The chats.
 const (
 	engineering = "#engineering"
@@ -37,6 +40,11 @@ const (
 // Run plays, and leaves no node behind. When ctx ends first the nodes do not take
 // leave of each other: nobody is to be left who would miss them.
 func Run(ctx context.Context, p *Paper, style dad.Style) error {
+	return RunWith(ctx, p, house.Config{Style: style})
+}
+
+// RunWith is [Run] with the Style, Placement and Replicated of c. It ignores c's other fields.
+func RunWith(ctx context.Context, p *Paper, c house.Config) error {
 	playing, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	dir, err := os.MkdirTemp("", "dadbot")
@@ -50,7 +58,7 @@ func Run(ctx context.Context, p *Paper, style dad.Style) error {
 	}
 	defer db.Close()
 	d := &director{
-		paper: p, style: style, db: db,
+		paper: p, config: c, db: db,
 		facts: make(chan audit.Event, 256), gone: make(chan struct{}),
 		told: make(map[string]bool), homes: make(map[string]string),
 	}
@@ -66,7 +74,7 @@ func Run(ctx context.Context, p *Paper, style dad.Style) error {
 // shared with the nodes.
 type director struct {
 	paper  *Paper
-	style  dad.Style
+	config house.Config
 	db     store.Store
 	opened int // nodes so far
 	stage  []*house.House
@@ -152,10 +160,12 @@ func (d *director) crash(ctx context.Context) error {
 	if err := d.open(ctx); err != nil { // the survivors must be a majority
 		return err
 	}
-	i := slices.IndexFunc(d.stage, func(h *house.House) bool { return h.Name() == d.homes[engineering] })
+	isHost := func(h *house.House) bool { return h.Name() == d.homes[engineering] }
+	i := slices.IndexFunc(d.stage, isHost)
 	if err := d.say(ctx, line{i, engineering, "Ann", "Is that server supposed to smoke?"}); err != nil {
 		return err
 	}
+	i = slices.IndexFunc(d.stage, isHost) // the new node may have taken the shard
 	d.paper.line(scene, "--- %s crashes ---", d.stage[i].Name())
 	d.stage[i].Kill()
 	d.stage = slices.Delete(d.stage, i, i+1)
@@ -247,7 +257,8 @@ func (d *director) open(ctx context.Context) error {
 	name := fmt.Sprintf("node-%d", d.opened)
 	d.opened++
 	h, err := house.Open(ctx, house.Config{
-		Name: name, Style: d.style, Record: d.tell, Durable: true,
+		Name: name, Record: d.tell, Durable: true, Shards: shards,
+		Style: d.config.Style, Placement: d.config.Placement, Replicated: d.config.Replicated,
 		Cluster: troupe.Config{
 			Name: "dadbot", Store: d.db, Roles: []string{house.EdgeRole, house.DadRole},
 			Times: quick(), Log: slog.New(slog.DiscardHandler),
