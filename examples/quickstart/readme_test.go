@@ -79,9 +79,14 @@ func (r *reader) save(file, text string) {
 func (r *reader) newProgram(dir, page string) {
 	r.dir = filepath.Join(r.home, dir)
 	r.check(os.Mkdir(r.dir, 0o750))
-	_, program, _ := strings.Cut(r.read(page), "```go\n")
-	program, _, _ = strings.Cut(program, "```")
-	r.save("main.go", program)
+	for _, rest := range strings.Split(r.read(page), "```go\n")[1:] {
+		code, _, _ := strings.Cut(rest, "```")
+		if strings.Contains(code, "package main\n") {
+			r.save("main.go", code)
+			return
+		}
+	}
+	r.t.Fatalf("%s has no program", page)
 }
 
 func (r *reader) check(err error) {

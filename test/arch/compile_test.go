@@ -31,7 +31,7 @@ func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
 		}
 		if cost.Archive > limit {
 			t.Errorf("%s compiles into %d bytes, want at most %d: a field, a signature or a generic function of the API "+
-				"reaches more generic code; see docs/adr/0037-generic-code-is-a-thin-shell.md", dir, cost.Archive, limit)
+				"reaches more generic code; see docs/design/foundations.md", dir, cost.Archive, limit)
 		}
 	}
 }
@@ -46,7 +46,7 @@ func TestTheLinkerCanDropUnusedMethods(t *testing.T) {
 	}
 	for line := range bytes.Lines(references) {
 		if bytes.Contains(line, []byte("<ReflectMethod>")) {
-			t.Fatalf("a method is looked up by a variable name; see docs/adr/0037-generic-code-is-a-thin-shell.md:\n%s", line)
+			t.Fatalf("a method is looked up by a variable name; see docs/design/foundations.md:\n%s", line)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -27,14 +28,72 @@ func sources(t *testing.T, suffix string) map[string]string {
 	return found
 }
 
-func TestTheManualMatchesTheCode(t *testing.T) {
-	code, tests := sources(t, ".go"), map[string]bool{}
+// testNames returns the set of tests that the files declare.
+func testNames(code map[string]string) map[string]bool {
+	tests := map[string]bool{}
 	declared := regexp.MustCompile(`func (Test\w+)`)
 	for _, text := range code {
 		for _, m := range declared.FindAllStringSubmatch(text, -1) {
 			tests[m[1]] = true
 		}
 	}
+	return tests
+}
+
+func TestEveryGuaranteeHasTests(t *testing.T) {
+	const list, page = "test/arch/testdata/guarantees.txt", "docs/reference/guarantees.md"
+	tests := testNames(sources(t, "_test.go"))
+	var stated, tested []string
+	for _, m := range regexp.MustCompile(`(?m)^### (\d+)\. `).FindAllStringSubmatch(sources(t, page)[page], -1) {
+		stated = append(stated, m[1])
+	}
+	for _, m := range regexp.MustCompile(`(?m)^(\d+) (Test.*)`).FindAllStringSubmatch(sources(t, list)[list], -1) {
+		tested = append(tested, m[1])
+		for name := range strings.FieldsSeq(m[2]) {
+			if !tests[name] {
+				t.Errorf("%s: guarantee %s names %s, which does not exist", list, m[1], name)
+			}
+		}
+	}
+	slices.Sort(stated)
+	slices.Sort(tested)
+	if len(stated) == 0 || !slices.Equal(stated, tested) {
+		t.Errorf("%s has the guarantees\n%v\nand %s has tests for\n%v", page, stated, list, tested)
+	}
+}
+
+func TestTheManualStaysWithinItsBudget(t *testing.T) {
+	const budget = 115_000
+	words := 0
+	for page, text := range sources(t, ".md") {
+		if strings.HasPrefix(page, "docs/") {
+			words += len(strings.Fields(text))
+		}
+	}
+	if words > budget {
+		t.Errorf("the pages in docs have %d words, want at most %d: say each fact once", words, budget)
+	}
+}
+
+// Error messages name pages, and released programs go on printing them.
+func TestPagesThatTheCodeNamesExist(t *testing.T) {
+	pages := sources(t, ".md")
+	named := regexp.MustCompile(`\bdocs/[\w/-]+\.md`)
+	for file, text := range sources(t, ".go") {
+		for _, page := range named.FindAllString(text, -1) {
+			if pages[page] == "" {
+				t.Errorf("%s names %s, which does not exist", file, page)
+			}
+		}
+	}
+	if !slices.Contains(anchors(pages["docs/operations/deployment.md"]), "service-meshes") {
+		t.Error(`docs/operations/deployment.md lacks the section "Service meshes", which /why names`)
+	}
+}
+
+func TestTheManualMatchesTheCode(t *testing.T) {
+	code := sources(t, ".go")
+	tests := testNames(code)
 	for page, text := range sources(t, ".md") {
 		each := func(pattern string, ok func(m []string) bool) {
 			for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
@@ -45,7 +104,7 @@ func TestTheManualMatchesTheCode(t *testing.T) {
 		}
 		exists := func(name string) bool { _, err := fs.Stat(os.DirFS(root(t)), name); return err == nil }
 		each("`(Test[A-Z]\\w+)`", func(m []string) bool { return tests[m[1]] })
-		each(`(?:^|\s)!?\[[^\]]+\]\(([\w./-]+)[#)]`, func(m []string) bool { return exists(path.Join(path.Dir(page), m[1])) })
+		each(`(?:^|[\s(*])!?\[[^\]]+\]\(([\w./-]+)[#)]`, func(m []string) bool { return exists(path.Join(path.Dir(page), m[1])) })
 		each("(?s)<!-- (\\S+\\.go) -->\n```go\n(.*?)```", func(m []string) bool {
 			if showsPrograms(page) && program.MatchString(m[0]) {
 				return true // see TestTheManualsProgramsCompileAndMatchTheirSources

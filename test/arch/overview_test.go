@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"html"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -143,6 +145,10 @@ func TestOverviewOfBenchmarks(t *testing.T) {
 		headlines = append(headlines, c)
 		return c.row(dir)
 	})
+	worst := slices.MinFunc(all, func(a, b comparison) int { return cmp.Compare(a.ratio, b.ratio) })
+	if len(headlines) > 6 || !slices.Contains(headlines, worst) {
+		t.Errorf("README.md has %d headline figures; want at most six, including the worst, %q", len(headlines), worst.work)
+	}
 	halfRow := 0.5 / float64(len(headlines))
 	if got, want := share(headlines, comparison.lost), share(all, comparison.lost); got < want-halfRow {
 		t.Errorf("Troupe loses %.0f %% of the rows in README.md and %.0f %% in the overview: show more losses", 100*got, 100*want)

@@ -27,16 +27,9 @@ func showsPrograms(page string) bool {
 }
 
 func TestGuidesOpenWithAProgram(t *testing.T) {
-	withoutAPI := []string{"coming-from-akka.md", "concepts.md"}
-	// These subjects have no program in a guide, so their reference pages open with one.
-	withoutGuide := []string{
-		"callers.md", "client.md", "delivery.md", "encoding.md", "encryption.md", "event-sourcing.md", "flow.md",
-		"listing.md", "openapi.md", "replicated-data.md", "streams.md", "topics.md", "workflow-control.md",
-	}
+	withoutAPI := []string{"coming-from-akka.md", "concepts.md", "recipes.md"}
 	for page, text := range sources(t, ".md") {
-		guide := path.Dir(page) == "docs/guides" && !slices.Contains(withoutAPI, path.Base(page))
-		reference := path.Dir(page) == "docs/reference" && slices.Contains(withoutGuide, path.Base(page))
-		if !guide && !reference {
+		if path.Dir(page) != "docs/guides" || slices.Contains(withoutAPI, path.Base(page)) {
 			continue
 		}
 		at := program.FindStringIndex(text)

@@ -50,9 +50,13 @@ func TestTheMainFunctionsOfTheIntroductionAreShort(t *testing.T) {
 func TestTheIndexListsEveryPage(t *testing.T) {
 	pages := sources(t, ".md")
 	for page := range pages {
-		name, ok := strings.CutPrefix(page, "docs/")
-		if ok && name != "README.md" && !strings.HasPrefix(name, "adr/") && !strings.Contains(pages["docs/README.md"], "("+name+")") {
-			t.Errorf("docs/README.md has no link to %s", name)
+		dir := "docs/"
+		if strings.HasPrefix(page, "docs/design/") && page != "docs/design/README.md" {
+			dir = "docs/design/"
+		}
+		name, ok := strings.CutPrefix(page, dir)
+		if ok && name != "README.md" && !strings.Contains(pages[dir+"README.md"], "("+name+")") {
+			t.Errorf("%sREADME.md has no link to %s", dir, name)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package reshard changes the shard count of a type whose nodes are stopped. It rewrites no data: the
-// journal and the inbox are addressed by entity. See docs/adr/0050-resharding-needs-a-full-stop.md.
+// journal and the inbox are addressed by entity. See docs/design/changing-data.md.
 package reshard
 
 import (

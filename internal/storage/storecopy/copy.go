@@ -1,5 +1,5 @@
 // Package storecopy copies the store of a stopped cluster from SQLite to PostgreSQL, row by row. See
-// docs/adr/0049-a-copy-is-one-transaction.md.
+// docs/design/changing-data.md.
 package storecopy
 
 import (
