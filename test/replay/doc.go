@@ -1,18 +1,19 @@
-// Replay runs a package's tests so that one number decides all that may go one way
-// or another: which case of a select that has several, in what order a map is walked,
-// which of the timers of one instant fires first, and what is drawn at random. The
-// same seed is the same run, to the byte; another seed is another one.
+// Replay runs a package's tests so that a seed decides which goroutine runs next, which case of a
+// select is chosen, the order of maps and of simultaneous timers, and every random number. The same
+// seed gives the same run, at native speed.
 //
-//	go run ./test/replay -seed 7 ./test/stormtest -test.run TestStorm
-//	go run ./test/replay -seeds 100 ./test/stormtest -test.run TestStorm/3 -seed 3
+//	go run ./test/replay -seeds 200 ./test/swarm -test.run TestSwarm
+//	go run ./test/replay -seed 7 ./test/stormtest -test.run TestStormOfWholeNodes -seed 3
 //
-// It builds the package's test binary for GOOS=wasip1, where a process has one
-// thread, and runs it under wazero with a clock that moves by a millisecond each
-// time that it is read, and with random bytes that come from the seed, which
-// Go's runtime draws from, too. What follows the package is for the test binary. After
-// the first of several seeds that fails it says how to run that one again.
+// The arguments after the package go to the test binary. Each seed runs in its own process, and
+// prints a trace: a hash of all goroutine switches. With -times, the traces of a seed must be equal.
+// A failure prints the end of its log and the command that repeats it, which prints the whole log.
 //
-// What it cannot do: tests that need sockets, signals or other processes; goroutines
-// that become runnable one after the other take turns in that order, whatever the
-// seed; and no thread interrupts another, so it finds no data races.
+// The tests are built with an overlay of Go's runtime, so the first build compiles everything again.
+// The edits fit Go 1.26 on linux/amd64, unless the go command has downloaded that toolchain into the
+// module cache. Elsewhere the tool says so, and runs the tests with the ordinary runtime.
+//
+// A seed repeats a run only on the same code, and only within testing/synctest: real timers, sockets
+// and processes stay random. Garbage collection starts at 2 GiB, and may then change a run. There is
+// one thread at a time, so the tool finds no data races.
 package main

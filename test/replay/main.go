@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -9,87 +8,103 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"strings"
+	"syscall"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/replay"
 )
 
-// errFailed is what tests that fail end with; all has been said by then.
-var errFailed = errors.New("a test failed")
+const (
+	maxFailures = 5   // the remaining seeds are left out after so many
+	tailLines   = 100 // of the log of a failure among several seeds
+)
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	err := replay(ctx, os.Args[1:], os.Stdout)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:], os.Stdout)
+	stop()
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "replay:", err)
-		stop()
 		os.Exit(1)
 	}
 }
 
-// An order is what the command line asks for.
-type order struct {
-	seed   uint64        // the first
-	seeds  uint64        // how many, one after the other
-	within time.Duration // for each of them
-	pkg    string
-	args   []string // for the test binary
-}
-
-func parse(args []string) (order, error) {
-	var o order
-	flags := flag.NewFlagSet("replay", flag.ContinueOnError)
-	flags.Uint64Var(&o.seed, "seed", 1, "the first `seed`")
-	flags.Uint64Var(&o.seeds, "seeds", 1, "how many seeds to run, from the first on")
-	flags.DurationVar(&o.within, "within", 10*time.Minute, "how long each may take")
-	flags.Usage = func() {
-		fmt.Fprintln(flags.Output(), "replay [flags] package [flags of the test binary]")
-		flags.PrintDefaults()
-	}
-	if err := flags.Parse(args); err != nil {
-		return o, err
-	}
-	if flags.NArg() == 0 {
-		flags.Usage()
-		return o, errors.New("the package whose tests to run is missing")
-	}
-	o.pkg, o.args = flags.Arg(0), flags.Args()[1:]
-	return o, nil
-}
-
-// again is the command that runs one seed again.
-func (o order) again(seed uint64) string {
-	return fmt.Sprintf("go run ./test/replay -seed %d %s %s", seed, o.pkg, strings.Join(o.args, " "))
-}
-
-// replay does what the command line says. One seed tells all that its tests say;
-// several tell a line each, and all of the one that fails, which is the last.
-func replay(ctx context.Context, args []string, out io.Writer) error {
+func run(ctx context.Context, args []string, out io.Writer) error {
 	o, err := parse(args)
 	if err != nil {
 		return err
 	}
-	p, err := build(ctx, o.pkg)
+	dir, err := os.MkdirTemp("", "replay")
 	if err != nil {
 		return err
 	}
-	defer p.close(context.WithoutCancel(ctx))
-	for seed := o.seed; seed-o.seed < o.seeds; seed++ {
-		var said bytes.Buffer
-		began := time.Now()
-		r, err := p.run(ctx, run{seed: seed, args: o.args, within: o.within, out: &said})
-		if err != nil {
-			_, _ = said.WriteTo(out)
-			return fmt.Errorf("seed %d of %s: %w", seed, o.pkg, err)
+	defer os.RemoveAll(dir)
+	p, err := replay.Build(ctx, dir, o.pkg, nil)
+	if err != nil {
+		return err
+	}
+	if p.Inexact != nil {
+		fmt.Fprintf(out, "The edits of the runtime do not fit %s, so a seed will not repeat its run exactly: %v\n", runtime.Version(), p.Inexact)
+	}
+	return runSeeds(ctx, p, o, out)
+}
+
+func runSeeds(ctx context.Context, p *replay.Program, o options, out io.Writer) error {
+	var failed []uint64
+	end := time.Now().Add(o.duration)
+	for seed := o.first; len(failed) < maxFailures && (seed-o.first < o.seeds || time.Now().Before(end)); seed++ {
+		results := make([]replay.Result, max(o.times, 1))
+		for i := range results {
+			var err error
+			results[i], err = p.Run(ctx, replay.Run{Seed: seed, Args: o.args, Timeout: o.within})
+			if err != nil {
+				return fmt.Errorf("seed %d: %w", seed, err)
+			}
 		}
-		if o.seeds == 1 || r.code != 0 {
-			_, _ = said.WriteTo(out)
-		}
-		fmt.Fprintf(out, "seed %d: exit %d, trace %s, in %v\n", seed, r.code, r.trace, time.Since(began).Round(time.Millisecond))
-		if r.code != 0 {
-			fmt.Fprintln(out, "again:", o.again(seed))
-			return errFailed
+		text, passed := report(o, seed, results)
+		fmt.Fprint(out, text)
+		if !passed {
+			failed = append(failed, seed)
 		}
 	}
+	if len(failed) > 0 {
+		return fmt.Errorf("these seeds have failed: %v", failed)
+	}
 	return nil
+}
+
+// report returns what to print for the runs of one seed.
+func report(o options, seed uint64, results []replay.Result) (text string, passed bool) {
+	r, problem := firstProblem(results)
+	if o.single() {
+		text = r.Log
+	} else if problem != "" {
+		lines := strings.SplitAfter(r.Log, "\n")
+		text = strings.Join(lines[max(0, len(lines)-tailLines):], "")
+	}
+	if problem == "" {
+		return fmt.Sprintf("%sseed %d: passed, trace %s\n", text, seed, r.Trace), true
+	}
+	return fmt.Sprintf("%sseed %d: %s, trace %s\nagain: %s\n", text, seed, problem, r.Trace, o.again(seed)), false
+}
+
+// firstProblem returns the first run that has a problem, or else the first run.
+func firstProblem(results []replay.Result) (_ replay.Result, problem string) {
+	for _, r := range results {
+		switch {
+		case r.TimedOut:
+			return r, "timed out (-within allows more time)"
+		case r.Trace != results[0].Trace:
+			return r, "differs from its first run, " + results[0].Trace
+		case strings.Contains(r.Log, "testing: warning: no tests to run"):
+			return r, "ran no test"
+		case !r.Passed:
+			return r, "failed"
+		case len(results) > 1 && r.Trace == "":
+			return r, "has no trace to compare"
+		}
+	}
+	return results[0], ""
 }

@@ -1,128 +1,124 @@
+//go:build acceptance
+
 package main
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/replay"
 )
 
 // The fault in testdata/first shows in one schedule of two.
 const enough = 40
 
-// A fault that depends on the schedule is found by some seed, and found again by
-// the same seed, whatever ran in between.
 func TestFaultOfScheduleIsFoundAndReplayed(t *testing.T) {
 	p := built(t, "./testdata/first")
-	var passed, failed uint64
-	for seed := uint64(1); seed <= enough && (passed == 0 || failed == 0); seed++ {
-		switch r, said := ran(t, p, seed); {
-		case r.code == 0:
-			passed = seed
-		case strings.Contains(said, "the writer came first"):
-			failed = seed
-		default:
-			t.Fatalf("seed %d: exit %d: %s", seed, r.code, said)
+	failures := 0
+	for seed := range uint64(enough) {
+		r := sameAgain(t, p, seed)
+		if r.Passed == strings.Contains(r.Log, "the writer came first") {
+			t.Fatalf("seed %d: %+v", seed, r)
+		}
+		if !r.Passed {
+			failures++
 		}
 	}
-	if passed == 0 || failed == 0 {
-		t.Fatalf("%d seeds: last to pass %d, last to fail %d; want one of each", enough, passed, failed)
-	}
-	for _, seed := range []uint64{failed, passed, failed} {
-		sameAgain(t, p, seed)
+	if failures == 0 || failures == enough {
+		t.Errorf("%d of %d seeds fail, want some", failures, enough)
 	}
 }
 
-// Whole nodes in a storm go exactly the same way again by the same seed, with
-// plain links and with TLS; and another way by another.
+// One of the two fault tests has TLS.
 func TestStormOfWholeNodesIsReplayed(t *testing.T) {
-	if underRace {
-		t.Skip("nothing of ours runs side by side here, and the compiler of all that is slow under the detector")
-	}
 	p := built(t, "../stormtest")
 	for _, storm := range []string{"1", "3"} {
 		args := []string{"-test.run=TestStormOfWholeNodes", "-test.v", "-seed=" + storm}
-		a := sameAgain(t, p, 7, args...)
-		b, said := ran(t, p, 8, args...)
-		if a.trace == b.trace {
-			t.Errorf("storm %s: seeds 7 and 8 have one trace, %s", storm, a.trace)
-		}
-		if a.code != 0 || b.code != 0 {
-			t.Errorf("storm %s: exit %d by seed 7, and %d by seed 8, which said:\n%s", storm, a.code, b.code, said)
+		a, b := sameAgain(t, p, 7, args...), sameAgain(t, p, 8, args...)
+		if a.Trace == b.Trace || !a.Passed || !b.Passed {
+			t.Errorf("storm %s: want two passes with different traces, got\n%+v\n%+v", storm, a, b)
 		}
 	}
 }
 
-// A run whose time is over ends, and says how to give it more.
 func TestRunHasALimit(t *testing.T) {
-	p := built(t, "./testdata/first")
-	_, err := p.run(t.Context(), run{seed: 1, within: time.Nanosecond, out: t.Output()})
-	if err == nil || !strings.Contains(err.Error(), "-within") {
-		t.Errorf("got %v, want an error that names -within", err)
+	var out strings.Builder
+	err := run(t.Context(), []string{"-within", "50ms", "./testdata/first", "-test.count=1000000000"}, &out)
+	if err == nil || !strings.Contains(out.String(), "-within") {
+		t.Errorf("got %v, want a failure that names -within:\n%.2000s", err, &out)
+	}
+}
+
+func TestStopsAtFailure(t *testing.T) {
+	var out strings.Builder
+	err := run(t.Context(), []string{"-seeds", "40", "./testdata/first"}, &out)
+	for _, want := range []string{"again: go run ./test/replay -seed ", "came first"} {
+		if err == nil || strings.Count(out.String(), want) != maxFailures {
+			t.Errorf("got %v, want %q %d times in:\n%s", err, want, maxFailures, &out)
+		}
+	}
+}
+
+func TestNoSuchPackage(t *testing.T) {
+	err := run(t.Context(), []string{"./testdata/nowhere"}, t.Output())
+	if err == nil || !strings.Contains(err.Error(), "testdata/nowhere") {
+		t.Errorf("got %v, want an error that names the package", err)
 	}
 }
 
 func TestCommandLine(t *testing.T) {
-	o, err := parse([]string{"-seed", "7", "-seeds", "3", "./some", "-test.run", "TestIt"})
+	o, err := parse([]string{"-seed", "7", "-seeds", "3", "./some", "-test.run", "TestA|TestB"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := o.again(9), "go run ./test/replay -seed 9 ./some -test.run TestIt"; got != want {
+	if got, want := o.again(9), "go run ./test/replay -seed 9 ./some -test.run 'TestA|TestB'"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if _, err := parse([]string{"-seed", "7"}); err == nil || !strings.Contains(err.Error(), "package") {
-		t.Errorf("no package: %v", err)
+	_, err = parse([]string{"-seed", "7"})
+	if err == nil || !strings.Contains(err.Error(), "package") {
+		t.Errorf("without a package: got %v", err)
 	}
 }
 
-// An order of several seeds stops at the first that fails, tells all that it
-// said, and how to run it again.
-func TestStopsAtFailure(t *testing.T) {
-	var said strings.Builder
-	err := replay(t.Context(), []string{"-seeds", "40", "./testdata/first"}, &said)
-	if err == nil || strings.Count(said.String(), "exit 1") != 1 {
-		t.Errorf("got %v after\n%s", err, &said)
-	}
-	if want := "again: go run ./test/replay -seed "; !strings.Contains(said.String(), want) || !strings.Contains(said.String(), "came first") {
-		t.Errorf("want what the test said, and %q:\n%s", want, &said)
-	}
-}
-
-// A package that is not there is named.
-func TestNoSuchPackage(t *testing.T) {
-	_, err := build(t.Context(), "./testdata/nowhere")
-	if err == nil || !strings.Contains(err.Error(), "testdata/nowhere") {
-		t.Errorf("got %v", err)
+func TestAPassThatProvesNothingFails(t *testing.T) {
+	for want, results := range map[string][]replay.Result{
+		"differs":  {{Passed: true, Trace: "a"}, {Passed: true, Trace: "b"}},
+		"no trace": {{Passed: true}, {Passed: true}},
+		"no test":  {{Passed: true, Log: "testing: warning: no tests to run\n"}},
+	} {
+		if _, got := firstProblem(results); !strings.Contains(got, want) {
+			t.Errorf("%+v: got the problem %q, want %q", results, got, want)
+		}
 	}
 }
 
-func built(t *testing.T, pkg string) *program {
+func built(t *testing.T, pkg string) *replay.Program {
 	t.Helper()
-	p, err := build(t.Context(), pkg)
+	p, err := replay.Build(t.Context(), t.TempDir(), pkg, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { p.close(context.Background()) })
+	if p.Inexact != nil {
+		t.Fatalf("the edits of the runtime do not fit: %v", p.Inexact)
+	}
 	return p
 }
 
-func ran(t *testing.T, p *program, seed uint64, args ...string) (result, string) {
+// sameAgain runs a seed twice, and checks that the runs are equal.
+func sameAgain(t *testing.T, p *replay.Program, seed uint64, args ...string) replay.Result {
 	t.Helper()
-	var said strings.Builder
-	r, err := p.run(t.Context(), run{seed: seed, args: args, within: 5 * time.Minute, out: &said})
-	if err != nil {
-		t.Fatalf("seed %d: %v\n%s", seed, err, &said)
+	var results [2]replay.Result
+	for i := range results {
+		var err error
+		results[i], err = p.Run(t.Context(), replay.Run{Seed: seed, Args: args, Timeout: 5 * time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	return r, said.String()
-}
-
-// sameAgain runs a seed twice, and wants the same.
-func sameAgain(t *testing.T, p *program, seed uint64, args ...string) result {
-	t.Helper()
-	a, first := ran(t, p, seed, args...)
-	b, second := ran(t, p, seed, args...)
-	if a != b || first != second {
-		t.Errorf("seed %d: first %+v:\n%s\nthen %+v:\n%s", seed, a, first, b, second)
+	a, b := results[0], results[1]
+	if a.Trace == "" || a.Trace != b.Trace || a.Passed != b.Passed {
+		t.Errorf("seed %d: first %+v\nthen %+v", seed, a, b)
 	}
 	return a
 }

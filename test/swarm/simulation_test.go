@@ -38,6 +38,7 @@ type simulation struct {
 	counts      map[string]int
 	notes       map[string]string
 	problems    []string
+	leadUp      string // the events before the first problem
 	events      []event
 	history
 }
@@ -123,7 +124,8 @@ func (sim *simulation) failf(format string, args ...any) {
 	sim.logf("PROBLEM %s", text)
 	sim.locked(func() {
 		if len(sim.problems) == 0 { // the test's own log would be lost in a timeout
-			fmt.Printf("seed %d fails: %s\n%s", sim.seed, text, shortHistory(sim.events, text))
+			sim.leadUp = shortHistory(sim.events, text)
+			fmt.Printf("seed %d fails: %s\n%s", sim.seed, text, sim.leadUp)
 		}
 		sim.problems = append(sim.problems, text)
 	})

@@ -11,15 +11,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/replay"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 )
+
+// Under test/replay, a process runs one seed. It always writes its log, since that changes the schedule.
+var replaySeed, replayed = replay.Seed()
 
 var (
 	seeds     = flag.Uint64("seeds", tier.Size[uint64](2, 6), "number of seeds")
 	firstSeed = flag.Uint64("first", 0, "first seed")
 	forceOn   = flag.String("on", "", "features and faults to turn on in every seed, separated by commas")
 	forceOff  = flag.String("off", "", "features and faults to turn off in every seed, separated by commas")
-	verbose   = flag.Bool("log", false, "print the plan, the requests, the faults and the nodes' logs")
+	verbose   = flag.Bool("log", replayed, "print the plan, the requests, the faults and the nodes' logs")
 )
 
 // maxFailures is the number of failed seeds after which the rest are left out.
@@ -47,7 +51,11 @@ type preparation func(t *testing.T, seed uint64) (_ *simulation, run func())
 
 func runSeeds(t *testing.T, prepare preparation) {
 	totals, failures := map[string]int{}, 0
-	for seed := *firstSeed; seed < *firstSeed+*seeds && failures < maxFailures; seed++ {
+	first, count := *firstSeed, *seeds
+	if replayed {
+		first, count = replaySeed, 1
+	}
+	for seed := first; seed < first+count && failures < maxFailures; seed++ {
 		passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSeed(t, seed, prepare, totals) })
 		if !passed {
 			failures++
@@ -72,7 +80,7 @@ func forced(t *testing.T, known []string) map[string]bool {
 	return force
 }
 
-// repeatCommand returns the command that runs one seed again.
+// repeatCommand returns the command that runs a plan again with the ordinary runtime, whose schedules vary.
 func repeatCommand(t *testing.T, seed uint64) string {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	command := fmt.Sprintf("go test -tags full ./test/swarm -run %s -count 10 -failfast -seeds 1 -first %d", test, seed)
@@ -91,11 +99,16 @@ func runSeed(t *testing.T, seed uint64, prepare preparation, totals map[string]i
 			t.Errorf("panic: %v", r)
 		}
 		if t.Failed() {
-			t.Logf("plan: %v\nrepeat with: %s", p, repeatCommand(t, seed))
+			t.Logf("plan: %v", p)
+		}
+		if t.Failed() && !replayed {
+			t.Logf("repeat with: %s", repeatCommand(t, seed))
 		}
 	}()
-	stop := watchdog(repeatCommand(t, seed))
-	defer stop()
+	if !replayed { // a real timer would disturb the schedule, and test/replay has its own timeout
+		stop := watchdog(repeatCommand(t, seed))
+		defer stop()
+	}
 	synctest.Test(t, func(t *testing.T) {
 		sim, run := prepare(t, seed)
 		p = sim.plan
@@ -106,7 +119,7 @@ func runSeed(t *testing.T, seed uint64, prepare preparation, totals map[string]i
 			totals[name] += n
 		}
 		if sim.failed() {
-			t.Errorf("the first of %d problems: %s", len(sim.problems), sim.problems[0])
+			t.Errorf("the first of %d problems: %s\n%s", len(sim.problems), sim.problems[0], sim.leadUp)
 		}
 	})
 }
