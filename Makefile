@@ -75,10 +75,10 @@ bench-compare: bin/benchstat ## compare the hot paths with a baseline; SAVE=1 sa
 
 chaos: #soak# all network fault tests with real processes (needs root); writes bin/chaos.csv
 	@mkdir -p bin
-	.ci/chaos -run TestOneSideSurvives -parallel 5 -timeout 90m -whole -data ../../bin/chaos.csv
+	test/chaos/run -run TestOneSideSurvives -parallel 5 -timeout 90m -whole -data ../../bin/chaos.csv
 
 chaos-quick: ## six of the network fault tests, with two strategies (needs root)
-	.ci/chaos -run 'TestOneSideSurvives|TestOutcomes' -parallel 6 -timeout 10m
+	test/chaos/run -run 'TestOneSideSurvives|TestOutcomes' -parallel 6 -timeout 10m
 
 .PHONY: bench-replica bench-replica-large soak-replica
 bench-replica: #bench# replicated data with 100,000 keys on five nodes
@@ -117,27 +117,27 @@ cassandra-ageing: #bench# time operations before and after 500,000 messages and 
 
 cassandra-paxos-v1: #soak# all tests of the Cassandra store with the server's default Paxos
 	.ci/provision
-	TROUPE_TEST_PAXOS=v1 $(GO) test -tags acceptance -count 1 -parallel 10 -timeout 30m -run '^TestCassandra$$' ./store/cassandra
+	TROUPE_TEST_PAXOS=v1 $(GO) test -tags acceptance -count 1 -parallel 10 -timeout 30m -run '^TestCassandra' ./store/cassandra
 
 .PHONY: cassandra-upgrade
 cassandra-upgrade: #soak# the stored data of each release on Cassandra, a rolling upgrade and a rollback
 	.ci/run $@
 
-cassandra-scaling: #bench# count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
+cassandra-scaling: #soak# count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
 	.ci/provision
 	$(GO) test -tags acceptance -v -count 1 -timeout 15m -run TestScaling ./store/cassandra/internal/costs -replicas
 
 chaos-quic: #soak# chaos-quick over QUIC
-	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m -quic
+	test/chaos/run -run TestOneSideSurvives -parallel 6 -timeout 10m -quic
 
 bench-transports: #bench# ask latency over TCP and QUIC, with and without packet loss (needs root)
-	.ci/chaos -run '^$$' -bench Transports -benchtime 1x
+	test/chaos/run -run '^$$' -bench Transports -benchtime 1x
 
 chaos-loss: #soak# check that 5 % packet loss downs no node, for DURATION (10m)
-	.ci/chaos -run TestNobodyIsDownedByLoss -timeout 60m -lasting $(DURATION)
+	test/chaos/run -run TestNobodyIsDownedByLoss -timeout 60m -lasting $(DURATION)
 
 chaos-slow: #soak# check that a node with 10 % of a core is not downed, for DURATION (10m)
-	.ci/chaos -run TestNobodyIsDownedBySlowness -timeout 60m -lasting $(DURATION)
+	test/chaos/run -run TestNobodyIsDownedBySlowness -timeout 60m -lasting $(DURATION)
 
 cover: ## test coverage by function, and the total
 	@mkdir -p bin
@@ -157,8 +157,8 @@ integration: ## install missing servers (apt-get); run the tests with PostgreSQL
 	.ci/run tests servers 'faults-*' kubernetes
 
 .PHONY: release-check
-release-check: ## all that CI may leave out (about five hours on two cores); resumes, and with KEEP=1 also after a change of the code
-	.ci/run -release $(if $(KEEP),-keep)
+release-check: ## what a release must pass besides .ci/run; JOBS='NAME...' runs some of its jobs
+	set -f; .ci/run -release $(JOBS)
 
 .PHONY: bench-speed bench-steady
 bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.7.0 (Linux, 10 minutes)
@@ -223,30 +223,35 @@ lint-new: $(LINT) bin/staticcheck #other# golangci-lint and the check of conditi
 
 .PHONY: openapi
 openapi: #other# check the shop's OpenAPI document with a validator and schemathesis (needs Python)
-	.ci/openapi
+	test/clients/openapi
 
 .PHONY: clients
 clients: ## generate TypeScript, Python and Go clients, check their types and call a service (needs npm and Python)
-	.ci/clients
+	test/clients/generate
 
 race: ## the tests of concurrent code with the race detector
 	.ci/race ./... ./test/linear/... ./test/chaos/...
 
-.PHONY: long race-servers swarm lifetime
+.PHONY: long race-long race-servers swarm lifetime
 race-servers: #soak# the race detector, also on the tests with PostgreSQL and Chromium
-	.ci/run $@
+	.ci/provision
+	CI=true TROUPE_TESTS=postgres,browser .ci/race ./app/... ./cmd/... ./examples/... ./gateway/... ./manage/... ./outbox/... \
+		./projection/... ./sqlstep/... ./store/... ./test/linear ./test/relay ./workflow/internal/e2e
+
+race-long: #soak# the race detector at the long sizes, with the large overloads
+	TROUPE_TESTS=long .ci/race ./...
 
 long: #soak# the tests with all their seeds and data
 	TROUPE_TESTS=long $(GO) test -timeout 30m ./...
 
-swarm: SEEDS = 500
-swarm: #soak# all features together under random faults, over SEEDS (500) seeds
-	$(GO) test ./test/swarm -run TestSwarm -timeout 60m -seeds $(SEEDS)
+swarm lifetime: SEEDS = 500
+swarm lifetime: FIRST = 0
+swarm lifetime: REPLAY = -seed $(FIRST) -seeds $(SEEDS)
+swarm: #soak# all features together under random faults, over SEEDS (500) seeds from FIRST (0)
+	$(GO) run ./test/replay $(REPLAY) ./test/swarm -test.run TestSwarm
 
-lifetime: SEEDS = 500
-lifetime: FIRST = 0
 lifetime: #soak# deployments, long pauses and repairs under random faults, over SEEDS (500) seeds from FIRST (0)
-	$(GO) test ./test/swarm -run TestLifetime -timeout 60m -seeds $(SEEDS) -first $(FIRST)
+	$(GO) run ./test/replay $(REPLAY) ./test/swarm -test.run TestLifetime
 
 .PHONY: mixed
 mixed: SEEDS = 12

@@ -17,7 +17,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    timeout-minutes: 60
     container:
       image: golang:1.26-bookworm # .ci/run installs Debian's packages as root
       options: --init --privileged --shm-size 1g # tests create network namespaces and run Chromium

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,21 +15,19 @@ import (
 
 type testID struct{ pkg, name string }
 
-// results reads a step's output. It records the events of `go test -json`, and prints what a plain
+// results reads a job's output. It records the events of `go test -json`, and prints what a plain
 // `go test` would. Other lines pass through.
 type results struct {
 	out     io.Writer
 	partial []byte            // an unfinished line
 	running map[testID][]byte // the output of tests without a result
-	ended   map[testID]bool   // passed, or skipped for another reason than a group
-	skipped map[testID]tier.Group
-	passed  int
-	failed  bool
-	events  int
+	ended   map[testID]string // the group for which a test was skipped, or ""
+
+	sawEvent, sawPass bool
 }
 
 func newResults(out io.Writer) *results {
-	return &results{out: out, running: map[testID][]byte{}, ended: map[testID]bool{}, skipped: map[testID]tier.Group{}}
+	return &results{out: out, running: map[testID][]byte{}, ended: map[testID]string{}}
 }
 
 func (r *results) Write(p []byte) (int, error) {
@@ -45,21 +42,16 @@ func (r *results) Write(p []byte) (int, error) {
 	}
 }
 
-var skippedForGroup = regexp.MustCompile(tier.SkipPrefix + `(\w+)`)
-
-// failure does not match a crash of the race detector itself, after which .ci/race repeats the package.
-var failure = regexp.MustCompile(`^(--- FAIL|panic:|fatal error:|WARNING: DATA RACE|FAIL.* failed\]$)`)
+var skippedForGroup = regexp.MustCompile(tier.SkipPrefix + `\w+`)
 
 func (r *results) read(line []byte) {
 	var e struct{ Action, Package, Test, Output string }
 	err := json.Unmarshal(line, &e)
 	if err != nil || e.Action == "" {
-		r.failed = r.failed || failure.Match(line)
 		fmt.Fprintf(r.out, "%s\n", line)
 		return
 	}
-	r.events++
-	r.failed = r.failed || e.Action == "fail"
+	r.sawEvent = true
 	if e.Test == "" {
 		if e.Output != "PASS\n" && !strings.HasPrefix(e.Output, "?") {
 			fmt.Fprint(r.out, e.Output)
@@ -69,14 +61,9 @@ func (r *results) read(line []byte) {
 	id := testID{e.Package, e.Test}
 	switch e.Action {
 	case "pass":
-		r.passed++
-		r.ended[id] = true
+		r.ended[id], r.sawPass = "", true
 	case "skip":
-		if m := skippedForGroup.FindSubmatch(r.running[id]); m != nil {
-			r.skipped[id] = tier.Group(m[1])
-		} else {
-			r.ended[id] = true
-		}
+		r.ended[id] = strings.TrimPrefix(string(skippedForGroup.Find(r.running[id])), tier.SkipPrefix)
 	case "fail":
 		fmt.Fprintf(r.out, "%s", r.running[id])
 	default:
@@ -95,42 +82,25 @@ func (r *results) flush() {
 }
 
 // check returns an error if `go test` has succeeded without running the tests that were meant.
-func (r *results) check(wanted []testID) error {
-	if r.events > 0 && r.passed == 0 {
+func (r *results) check(j job, wanted []testID) (err error) {
+	if r.sawEvent && !r.sawPass {
 		return errors.New("no test has run")
 	}
-	var errs []error
+	skipped := r.skippedFor(j)
 	for _, id := range wanted {
-		later := r.skipped[id] == tier.Faults || r.skipped[id] == tier.Long
-		if !r.ended[id] && !later {
-			errs = append(errs, fmt.Errorf("%s of %s has not run", id.name, id.pkg))
+		if _, ended := r.ended[id]; !ended || slices.Contains(skipped, id) {
+			err = errors.Join(err, fmt.Errorf("%s of %s has not run", id.name, id.pkg))
 		}
 	}
-	return errors.Join(errs...)
+	return err
 }
 
-// resume makes a step select the wanted tests and those that were skipped for one of its groups, and returns them all.
-func (r *results) resume(s step, wanted ...testID) (step, []testID) {
-	for id, group := range r.skipped {
-		if slices.Contains(strings.Split(s.groups, ","), string(group)) {
-			wanted = append(wanted, id)
+// skippedFor returns the tests that were skipped for one of a job's groups.
+func (r *results) skippedFor(j job) (tests []testID) {
+	for id, group := range r.ended {
+		if slices.Contains(strings.Split(j.groups, ","), group) {
+			tests = append(tests, id)
 		}
 	}
-	packages := map[string]bool{}
-	var whole, patterns []string
-	for _, id := range wanted {
-		packages[id.pkg] = true
-		if strings.Contains(id.name, "/") {
-			patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(id.name), "/", "$/^")+"$")
-		} else {
-			whole = append(whole, id.name)
-		}
-	}
-	// go test uses the first alternative that fits, so a test must precede the subtests of a namesake.
-	slices.Sort(patterns)
-	if len(whole) > 0 {
-		patterns = slices.Insert(patterns, 0, "^("+strings.Join(whole, "|")+")$")
-	}
-	s.packages, s.run = strings.Join(slices.Sorted(maps.Keys(packages)), " "), strings.Join(patterns, "|")
-	return s, wanted
+	return tests
 }

@@ -1,4 +1,4 @@
-// Counter uses only the core packages. .ci/install checks what such a program downloads and links.
+// Counter uses only the core packages. test/install/module checks what such a program downloads and links.
 package main
 
 import (

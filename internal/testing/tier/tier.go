@@ -21,7 +21,7 @@ const Variable = "TROUPE_TESTS"
 // A Group is a reason why a test is costly.
 type Group string
 
-// The groups. CI always runs the first four, and the others in rotation.
+// The groups. CI runs the first four, and the release check the others.
 const (
 	Full      Group = "full"      // is too slow for a plain go test; the build tag of that name and any other group enable it
 	Postgres  Group = "postgres"  // starts PostgreSQL or PgBouncer

@@ -1,0 +1,78 @@
+package main
+
+const (
+	plainTests = "tests"
+	otherTests = "servers" // after plainTests, it runs only what those have left out
+	longTests  = "long"    // it runs only the tests that read the size
+
+	servers    = "full,postgres,browser,processes"
+	acceptance = "acceptance"
+	installed  = ".ci/acceptance -json"
+
+	commitPath = "./persist/... ./internal/entities/engine ./entity ./internal/basics/batch ./internal/entities/inbox ./internal/entities/txn/... ./store ./deliver/internal/e2e ./test/swarm"
+	// besideCommits matches those tests of these packages that are about other features.
+	besideCommits = "Task|Attempt|Limit|Permit|Slot|Stream|Watch|Connection|Push|Presence|Expir|Reminder|Index|Poison|Crashes|Argument|Fields"
+)
+
+// commit is CI.
+var commit = list{niceness: 19, foreground: []job{
+	{name: plainTests, script: "go test -json ./...", packages: "./..."},
+	{name: "provision", script: ".ci/provision"},
+	{name: otherTests, packages: "./...", groups: servers},
+	{name: "typecheck", script: "make typecheck"},
+	{name: "mypy", script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
+	{name: "faults-account", groups: "faults", packages: "./examples/account", run: "^TestBalancesAreExactUnderFaults$"},
+	{name: "cassandra-core", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$", skip: "^TestCassandra$/^Full$", args: "-parallel 6"},
+	{name: "stored-data", runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
+	{name: "upgrade", runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "race", runner: ".ci/race", packages: commitPath, skip: besideCommits},
+}, background: []job{
+	{name: "install", script: `.ci/programs "$ACCEPTANCE_PROGRAMS"`},
+	{name: "tidy", script: ".ci/tidy"},
+	{name: "vet", script: "make vet-source"},
+	{name: "troupevet", script: "make vet-examples"},
+	{name: "staticcheck", script: "make staticcheck"},
+	{name: "golangci-lint", script: "make lint-new"},
+	{name: "apidiff", script: "make apidiff"},
+	{name: "seeds", script: "make -k swarm lifetime REPLAY='-seeds 15'"},
+}}
+
+// release is the release check. A release must also pass CI.
+var release = list{niceness: 5, foreground: []job{
+	{name: "cassandra-features", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$/^Full$", args: "-parallel 6"},
+	{name: "cassandra-replicas", tag: acceptance, packages: "./store/cassandra ./examples/shop", run: "^TestReplicas(WithAllFeatures)?$", args: "-p 1 -replicas"},
+	{name: "cassandra-programs", tag: acceptance, packages: "./cmd/troupe ./examples/account ./examples/agent ./examples/shop", run: "^TestCassandra", args: "-parallel 6"},
+	{name: "cassandra-upgrade", runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", args: "-parallel 4"},
+	{name: "faults-examples", groups: "faults", packages: "./examples/account ./examples/agent ./examples/dadbot ./examples/fleet ./examples/lobby ./examples/shop", run: "UnderFaults$|^TestIsolated", args: "-parallel 4"},
+	{name: "faults-import", groups: "faults,postgres,long", packages: "./cmd/troupe", run: "UnderFaults$"},
+	{name: "faults-operators", groups: "faults", packages: "./examples/account ./examples/internal/faulttest", run: "^Test(NodeOnARestoredDump|ABadRelease)", args: "-p 1"},
+	{name: "upgrade-examples", runner: installed, tag: acceptance, packages: "./examples/account ./examples/dadbot", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "mixed", tag: acceptance, packages: "./examples/shop ./examples/internal/faulttest", run: "^TestMixed", script: "make mixed"},
+	{name: "kubernetes", tag: acceptance, packages: "./k8s ./examples/dadbot", run: "^Test(Kubernetes|Failover)", args: "-parallel 6"},
+	{name: "chaos", tag: "chaos", packages: "./test/chaos/...", run: "^Test(OneSideSurvives|Outcomes|NobodyIsDowned)", script: "make -k chaos-quick chaos-loss chaos-slow DURATION=1m"},
+	onPostgreSQL("13"), // the oldest that is supported
+	onPostgreSQL("18"),
+	{name: "modules", groups: servers + ",long", packages: "./bench/... ./test/chaos/... ./test/linear/..."},
+	{name: "growth", groups: "postgres,long", packages: "./test/growth", run: "^Test(TenTimes|ARunTakes)"},
+	{name: "quic", packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
+	{name: "screenshots", groups: servers, packages: "./manage/internal/e2e", run: "^TestScreenshot", args: `-manual "$PWD/bin"`},
+}, background: []job{
+	{name: "fresh-swarm", script: "make swarm REPLAY='-fresh -for 10m'"},
+	{name: "fresh-lifetime", script: "make lifetime REPLAY='-fresh -for 5m'"},
+	{name: "replay", tag: acceptance, packages: "./test/replay ./internal/testing/replay"},
+	{name: "replay-seeds", script: "make -k swarm lifetime REPLAY='-seeds 10 -times 3'"},
+	{name: "sim", script: "make sim"},
+	{name: longTests, packages: "./...", groups: "long"},
+	{name: "race-all", runner: ".ci/race", packages: "./... ./bench/internal/report ./test/chaos/... ./test/linear"},
+	{name: "previous-tests", script: ".ci/previous-tests"},
+	{name: "fuzz", packages: "./... ./bench/... ./test/...", run: "^Fuzz", script: ".ci/fuzz 60"},
+	{name: "vet-cross", script: "make vet-cross"},
+	{name: "image", script: "test/install/image"},
+	{name: "clients", script: "make -k openapi clients"},
+}}
+
+// onPostgreSQL runs the store's tests on another major version than the installed one.
+func onPostgreSQL(version string) job {
+	const packages = "./store/postgres/... ./store/internal/e2e ./app/internal/e2e ./test/relay"
+	return job{name: "postgres-" + version, runner: ".ci/with-postgres " + version + " go test -json", groups: "postgres", packages: packages}
+}
