@@ -18,7 +18,7 @@ const ofEntity = ` WHERE kind = 'entity' AND cluster = ? AND type = 't' AND id =
 func (f *fixture) lasting(id string) (columns []string) {
 	for _, column := range []string{"version", "header", "mail", "tail", "inbox"} {
 		var written, ttl int64
-		f.db.Session().Query(fmt.Sprintf(`SELECT DISTINCT WRITETIME(%s), TTL(%[1]s) FROM test.troupe_records`, column)+ofEntity, f.ring.Cluster, id).
+		f.db.Session().Query(fmt.Sprintf(`SELECT DISTINCT WRITETIME(%s), TTL(%[1]s) FROM $keyspace.troupe_records`, column)+ofEntity, f.ring.Cluster, id).
 			Iter().Scan(&written, &ttl)
 		if written != 0 && ttl == 0 {
 			columns = append(columns, column)
@@ -58,7 +58,7 @@ func (k keyspace) expiredClaim(t *testing.T) {
 		old := f.owner
 		for _, id := range []string{"claimed again", "missing"} {
 			must(former.Load(t.Context(), f.ring, []store.Query{{Entity: id, Limit: 1, Epoch: old.Epoch}}))
-			must(0, f.db.Session().Query(`DELETE version, header, mail FROM test.troupe_records`+ofEntity+` IF version > 0`, f.ring.Cluster, id).Exec())
+			must(0, f.db.Session().Query(`DELETE version, header, mail FROM $keyspace.troupe_records`+ofEntity+` IF version > 0`, f.ring.Cluster, id).Exec())
 		}
 		f.takeOver()
 		f.load("claimed again", 0)
@@ -77,7 +77,7 @@ func (k keyspace) indexAfterViews(t *testing.T) {
 	var deleting sync.WaitGroup
 	for i := range 1000 {
 		deleting.Go(func() {
-			must(0, f.db.Session().Query(`DELETE version, header, mail FROM test.troupe_records`+ofEntity, f.ring.Cluster, fmt.Sprint(i)).Exec())
+			must(0, f.db.Session().Query(`DELETE version, header, mail FROM $keyspace.troupe_records`+ofEntity, f.ring.Cluster, fmt.Sprint(i)).Exec())
 		})
 	}
 	deleting.Wait()

@@ -4,6 +4,7 @@ package cassandra
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,7 +13,21 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-func (s *Store) Session() *gocql.Session { return s.db.session }
+// A Session runs a test's own statements, in which $keyspace stands for the store's keyspace.
+type Session struct {
+	*gocql.Session
+	keyspace string
+}
+
+func (s *Store) Session() Session { return Session{s.db.session, s.db.keyspace} }
+
+func (s Session) Expand(statement string) string {
+	return strings.ReplaceAll(statement, "$keyspace", s.keyspace)
+}
+
+func (s Session) Query(statement string, values ...any) *gocql.Query {
+	return s.Session.Query(s.Expand(statement), values...)
+}
 
 // ShiftClock adds a number of nanoseconds to the server's time.
 func (s *Store) ShiftClock(by *atomic.Int64) {

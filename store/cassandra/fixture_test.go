@@ -238,14 +238,14 @@ func (f *fixture) keys() (all []string) {
 // count returns the number of the cluster's rows in a table that meet a condition.
 func (f *fixture) count(table, where string, args ...any) (n int) {
 	f.Helper()
-	q := f.db.Session().Query(`SELECT count(*) FROM test.troupe_`+table+` WHERE cluster = ? AND `+where, append([]any{f.ring.Cluster}, args...)...)
+	q := f.db.Session().Query(`SELECT count(*) FROM $keyspace.troupe_`+table+` WHERE cluster = ? AND `+where, append([]any{f.ring.Cluster}, args...)...)
 	eventually(f, "count", nil, func() any { return q.Scan(&n) }) // the tombstones of the current second count
 	return n
 }
 
 // lanes returns the lanes of a class that release 0.4.0 reads.
 func (f *fixture) lanes(class string) (all []int) {
-	it := f.db.Session().Query(`SELECT lane FROM test.troupe_lanes WHERE cluster = ? AND class = ?`, f.ring.Cluster, class).Iter()
+	it := f.db.Session().Query(`SELECT lane FROM $keyspace.troupe_lanes WHERE cluster = ? AND class = ?`, f.ring.Cluster, class).Iter()
 	for lane := 0; it.Scan(&lane); {
 		all = append(all, lane)
 	}

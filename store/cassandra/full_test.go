@@ -4,18 +4,41 @@ package cassandra_test
 
 import (
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/testing/inboxtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
-// allFeatures runs the tests of OpenFull. Those that pass over the keyspace come while it is small.
+// allFeatures runs the tests of OpenFull. They mostly wait, so four sequences run side by side. Each has
+// its own keyspace, because some tests truncate tables.
 func (s secureServer) allFeatures(t *testing.T) {
-	must(0, s.open(t).Session().Query("TRUNCATE test.troupe_records").Exec())
+	must(0, s.open(t).Session().Query("TRUNCATE $keyspace.troupe_records").Exec())
+	sequences := []func(*testing.T){
+		s.adoptionAndAccess, s.newKeyspace(t, "messages").messageTests, s.newKeyspace(t, "faults").faultTests, s.newKeyspace(t, "indexes").indexTests,
+	}
+	var running sync.WaitGroup
+	for _, sequence := range sequences {
+		running.Go(func() { sequence(t) })
+	}
+	running.Wait()
+	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(s.keyspace)); ExampleOpenFull() })
+}
+
+// newKeyspace creates another keyspace on the same server, with all tables.
+func (k keyspace) newKeyspace(t *testing.T, name string) keyspace {
+	other := keyspace(strings.Replace(string(k), "/test?", "/"+name+"?", 1))
+	must(0, must(cassandra.OpenFull(t.Context(), cassandra.Config{URL: string(other)})).Close())
+	return other
+}
+
+// adoptionAndAccess has the tests that need the keyspace "test". Those that pass over it come while it is small.
+func (s secureServer) adoptionAndAccess(t *testing.T) {
 	t.Run("IndexBesideABusyEntity", s.indexBesideABusyEntity)
 	t.Run("SwitchOver", s.switchOver)
 	t.Run("LostHints", s.lostHints)
@@ -23,66 +46,74 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("IndexAfterViews", s.indexAfterViews)
 	t.Run("Suite", s.fullSuite)
 	t.Run("ExpiredResults", s.expiredResults)
-	t.Run("DelayedRepeat", s.delayedRepeat)
-	t.Run("TrimmedTraces", s.trimmedTraces)
 	t.Run("PasswordAndTLS", s.passwordAndTLS)
 	t.Run("LoginForEachConnection", s.loginForEachConnection)
 	t.Run("NodeOnAnotherKeyspace", s.nodeOnAnotherKeyspace)
-	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, s.openFull(t)) })
 	t.Run("Overlap", s.overlap)
-	t.Run("Crashes", s.crashes)
-	t.Run("Reaction", s.reaction)
-	t.Run("LateRelay", s.lateRelay)
-	t.Run("LateSender", s.lateSender)
-	t.Run("RepeatedEnqueue", s.repeatedEnqueue)
-	t.Run("RepeatedReplacement", s.repeatedReplacement)
-	t.Run("FormerOwner", s.formerOwner)
-	t.Run("CancelledReminder", s.cancelledReminder)
-	t.Run("DeletionDuringARollback", s.deletionDuringARollback)
-	t.Run("BusyOwner", s.busyOwner)
-	t.Run("BusySender", s.busySender)
-	t.Run("AbandonedReservation", s.abandonedReservation)
-	t.Run("MailAsInMemory", s.mailAsInMemory)
-	t.Run("DeletedMessages", s.deletedMessages)
-	t.Run("ManyReminders", s.manyReminders)
-	t.Run("ReminderAmongTimers", s.reminderAmongTimers)
-	t.Run("NamesAsInMemory", s.namesAsInMemory)
 	t.Run("CancelDuringARollback", s.cancelDuringARollback)
-	t.Run("ViewsExpire", s.viewsExpire)
-	t.Run("ExpiredClaim", s.expiredClaim)
 	t.Run("WrongSettings", s.wrongSettings)
-	t.Run("ManyRecipients", s.manyRecipients)
-	t.Run("GrowingIndex", s.growingIndex)
-	t.Run("Erasure", s.erasure)
-	t.Run("LongPrunedRange", s.longPrunedRange)
-	t.Run("ReturningOwner", s.returningOwner)
-	t.Run("CrashWithoutAScan", s.crashWithoutAScan)
-	t.Run("UnderFaults", s.underFaults)
-	t.Run("RingRenewals", s.ringRenewals)
-	t.Run("RingUnderFaults", s.ringUnderFaults)
-	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(s.keyspace)); ExampleOpenFull() })
-	t.Run("AbandonedWrite", s.abandonedWrite)
-	t.Run("LargeWrite", s.largeWrite)
-	t.Run("RewrittenRun", s.rewrittenRun)
-	t.Run("RemovedWorkflow", s.removedWorkflow)
-	t.Run("Expiry", s.expiry)
-	t.Run("Burst", s.burst)
-	t.Run("KnownFaults", s.knownFaults)
-	t.Run("SlowKnownFaults", s.slowKnownFaults)
-	t.Run("Indexes", s.indexes)
-	t.Run("Transactions", s.transactions)
-	t.Run("Upkeep", s.upkeep)
+}
+
+func (k keyspace) messageTests(t *testing.T) {
+	t.Run("DelayedRepeat", k.delayedRepeat)
+	t.Run("TrimmedTraces", k.trimmedTraces)
+	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, k.openFull(t)) })
+	t.Run("Crashes", k.crashes)
+	t.Run("Reaction", k.reaction)
+	t.Run("LateRelay", k.lateRelay)
+	t.Run("LateSender", k.lateSender)
+	t.Run("RepeatedEnqueue", k.repeatedEnqueue)
+	t.Run("RepeatedReplacement", k.repeatedReplacement)
+	t.Run("FormerOwner", k.formerOwner)
+	t.Run("CancelledReminder", k.cancelledReminder)
+	t.Run("DeletionDuringARollback", k.deletionDuringARollback)
+	t.Run("BusyOwner", k.busyOwner)
+	t.Run("BusySender", k.busySender)
+	t.Run("AbandonedReservation", k.abandonedReservation)
+	t.Run("MailAsInMemory", k.mailAsInMemory)
+	t.Run("DeletedMessages", k.deletedMessages)
+	t.Run("ManyReminders", k.manyReminders)
+	t.Run("ReminderAmongTimers", k.reminderAmongTimers)
+	t.Run("NamesAsInMemory", k.namesAsInMemory)
+	t.Run("ViewsExpire", k.viewsExpire)
+	t.Run("ExpiredClaim", k.expiredClaim)
+	t.Run("ManyRecipients", k.manyRecipients)
+	t.Run("GrowingIndex", k.growingIndex)
+	t.Run("Erasure", k.erasure)
+	t.Run("LongPrunedRange", k.longPrunedRange)
+}
+
+func (k keyspace) faultTests(t *testing.T) {
+	t.Run("ReturningOwner", k.returningOwner)
+	t.Run("CrashWithoutAScan", k.crashWithoutAScan)
+	t.Run("UnderFaults", k.underFaults)
+	t.Run("RingRenewals", k.ringRenewals)
+	t.Run("RingUnderFaults", k.ringUnderFaults)
+	t.Run("AbandonedWrite", k.abandonedWrite)
+	t.Run("LargeWrite", k.largeWrite)
+	t.Run("RewrittenRun", k.rewrittenRun)
+	t.Run("RemovedWorkflow", k.removedWorkflow)
+	t.Run("Expiry", k.expiry)
+	t.Run("Burst", k.burst)
+	t.Run("KnownFaults", k.knownFaults)
+	t.Run("SlowKnownFaults", k.slowKnownFaults)
+}
+
+func (k keyspace) indexTests(t *testing.T) {
+	t.Run("Indexes", k.indexes)
+	t.Run("Transactions", k.transactions)
+	t.Run("Upkeep", k.upkeep)
 }
 
 func (k keyspace) fullSuite(t *testing.T) {
 	admin := k.openFull(t).Session()
 	storetest.RunRealTime(t, func(testing.TB) storetest.Harness {
 		tables := "records"
-		if admin.Query("SELECT lane FROM test.troupe_lanes LIMIT 1").Iter().NumRows() > 0 {
+		if admin.Query("SELECT lane FROM $keyspace.troupe_lanes LIMIT 1").Iter().NumRows() > 0 {
 			tables += " archive results ready index lanes receipts feed positions heads"
 		}
 		for table := range strings.FieldsSeq(tables) {
-			must(0, admin.Query("TRUNCATE test.troupe_"+table).Exec())
+			must(0, admin.Query("TRUNCATE $keyspace.troupe_"+table).Exec())
 		}
 		var shift atomic.Int64
 		began := time.Now()

@@ -110,7 +110,7 @@ func (k keyspace) slowPage(t *testing.T) {
 	}
 	f.commit(writes...)
 	// A hint without its row makes the scan go on after its first read of an entity.
-	must(0, f.db.Session().Query(`DELETE FROM test.troupe_records WHERE kind = 'entity' AND cluster = ? AND type = 't' AND id = 'gone'`, f.ring.Cluster).Exec())
+	must(0, f.db.Session().Query(`DELETE FROM $keyspace.troupe_records WHERE kind = 'entity' AND cluster = ? AND type = 't' AND id = 'gone'`, f.ring.Cluster).Exec())
 	move := sync.OnceFunc(func() {
 		f.commit(f.ranked("mover", 1, "0"))
 		time.Sleep(7 * time.Second)

@@ -352,9 +352,9 @@ func (k keyspace) lostIndexHints(t *testing.T) {
 	f.commit(f.keyed("ann", 0, "a"))
 	session := f.db.Session()
 	var id string
-	must(0, session.Query(`SELECT id FROM test.troupe_records WHERE kind = 'unique' AND cluster = ? AND type = 't' ALLOW FILTERING`, f.ring.Cluster).Scan(&id))
-	must(0, session.Query(`DELETE FROM test.troupe_records WHERE kind = 'unique' AND cluster = ? AND type = 't' AND id = ?`, f.ring.Cluster, id).Exec())
-	must(0, session.Query("TRUNCATE test.troupe_index").Exec())
+	must(0, session.Query(`SELECT id FROM $keyspace.troupe_records WHERE kind = 'unique' AND cluster = ? AND type = 't' ALLOW FILTERING`, f.ring.Cluster).Scan(&id))
+	must(0, session.Query(`DELETE FROM $keyspace.troupe_records WHERE kind = 'unique' AND cluster = ? AND type = 't' AND id = ?`, f.ring.Cluster, id).Exec())
+	must(0, session.Query("TRUNCATE $keyspace.troupe_index").Exec())
 	f.equal("before", []any{f.entries(), f.keyOwner("a")}, "[[] ]")
 	must(f.db.Index(t.Context()))
 	f.equal("after", []any{f.entries(), f.keyOwner("a")}, "[[a=ann] ann]")

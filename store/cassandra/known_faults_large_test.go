@@ -126,18 +126,18 @@ func (k keyspace) resurrectedRows(t *testing.T) {
 	s := f.db.Session()
 	f.send(slices.Repeat([]store.Message{text("a", "handled")}, 10)...)
 	f.send(delayed("a", "fired", 1))
-	hints := must(s.Query(`SELECT * FROM test.troupe_ready WHERE cluster = ? AND class = 'ready' AND lane IN ?`, f.ring.Cluster, f.lanes("ready")).Iter().SliceMap())
-	rows := must(s.Query(`SELECT part, key, seq, name, data, checksum FROM test.troupe_records`+ofEntity+` AND part IN ('message', 'timer')`, f.ring.Cluster, "a").Iter().SliceMap())
+	hints := must(s.Query(`SELECT * FROM $keyspace.troupe_ready WHERE cluster = ? AND class = 'ready' AND lane IN ?`, f.ring.Cluster, f.lanes("ready")).Iter().SliceMap())
+	rows := must(s.Query(`SELECT part, key, seq, name, data, checksum FROM $keyspace.troupe_records`+ofEntity+` AND part IN ('message', 'timer')`, f.ring.Cluster, "a").Iter().SliceMap())
 	f.equal("hints and rows", []int{len(hints), len(rows)}, "[11 11]")
 	f.commit(f.mail("a", store.Mail{Acks: acks(f.receive("a"))}))
 
 	for _, h := range hints {
-		must(0, s.Query(`INSERT INTO test.troupe_ready (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,'ready',?,?,?,?,?,?)`,
+		must(0, s.Query(`INSERT INTO $keyspace.troupe_ready (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,'ready',?,?,?,?,?,?)`,
 			f.ring.Cluster, h["lane"], h["due"], h["id"], h["entity"], h["nonce"], h["value"]).Exec())
 	}
 	eventually(t, "pending after the hints have returned", 0, f.pending)
 	for _, r := range rows {
-		must(0, s.Query(`INSERT INTO test.troupe_records (kind, cluster, type, id, part, key, seq, name, data, checksum) VALUES ('entity',?,'t','a',?,?,?,?,?,?)`,
+		must(0, s.Query(`INSERT INTO $keyspace.troupe_records (kind, cluster, type, id, part, key, seq, name, data, checksum) VALUES ('entity',?,'t','a',?,?,?,?,?,?)`,
 			f.ring.Cluster, r["part"], r["key"], r["seq"], r["name"], r["data"], r["checksum"]).Exec())
 	}
 	f.send(text("a", "new"))

@@ -103,9 +103,9 @@ func clockGoesBack(f *fixture) {
 	f.send(text("a", "first"))
 	f.commit(write(f.owner, "a", 0, 1))
 	var version, tail int64
-	must(0, f.db.Session().Query(`SELECT DISTINCT version, tail FROM test.troupe_records`+ofEntity, f.ring.Cluster, "a").Scan(&version, &tail))
+	must(0, f.db.Session().Query(`SELECT DISTINCT version, tail FROM $keyspace.troupe_records`+ofEntity, f.ring.Cluster, "a").Scan(&version, &tail))
 	hour := time.Hour.Microseconds()
-	must(0, f.db.Session().Query(`UPDATE test.troupe_records SET version = ?, tail = ?`+ofEntity+` IF version = ?`,
+	must(0, f.db.Session().Query(`UPDATE $keyspace.troupe_records SET version = ?, tail = ?`+ofEntity+` IF version = ?`,
 		version+hour, tail+hour<<12, f.ring.Cluster, "a", version).Exec())
 	f.send(text("a", "second"))
 	f.send(text("a", "third"))

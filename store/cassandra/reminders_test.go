@@ -69,10 +69,10 @@ func (k keyspace) reminderAmongTimers(t *testing.T) {
 func (f *fixture) dropNames(id string) {
 	var mail string
 	s := f.db.Session()
-	must(0, s.Query(`SELECT DISTINCT mail FROM test.troupe_records`+ofEntity, f.ring.Cluster, id).Scan(&mail))
+	must(0, s.Query(`SELECT DISTINCT mail FROM $keyspace.troupe_records`+ofEntity, f.ring.Cluster, id).Scan(&mail))
 	must(0, s.Batch(gocql.UnloggedBatch).
-		Query(`UPDATE test.troupe_records SET mail = ?`+ofEntity+` IF mail = ?`, strings.Replace(mail, `"named":"g",`, "", 1), f.ring.Cluster, id, mail).
-		Query(`DELETE FROM test.troupe_records`+ofEntity+` AND part = 'outbox' AND key > ''`, f.ring.Cluster, id).Exec())
+		Query(s.Expand(`UPDATE $keyspace.troupe_records SET mail = ?`)+ofEntity+` IF mail = ?`, strings.Replace(mail, `"named":"g",`, "", 1), f.ring.Cluster, id, mail).
+		Query(s.Expand(`DELETE FROM $keyspace.troupe_records`)+ofEntity+` AND part = 'outbox' AND key > ''`, f.ring.Cluster, id).Exec())
 }
 
 // namesAsInMemory compares random changes to the reminders among many timers, by two processes, with store.Memory.

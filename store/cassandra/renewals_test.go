@@ -72,9 +72,9 @@ func (r *leasedRing) left() (all []time.Duration) {
 func (r *leasedRing) rewriteAsRelease040() {
 	const where = ` WHERE kind = 'ring' AND cluster = ? AND type = 't' AND id = ''`
 	var header []byte
-	must(0, r.db.Session().Query(`SELECT header FROM test.troupe_records`+where, r.ring.Cluster).Scan(&header))
+	must(0, r.db.Session().Query(`SELECT header FROM $keyspace.troupe_records`+where, r.ring.Cluster).Scan(&header))
 	header = regexp.MustCompile(`,"expires":"[^"]*"`).ReplaceAll(header, nil)
-	must(0, r.db.Session().Query(`UPDATE test.troupe_records SET header = ?`+where+` IF version > 0`, header, r.ring.Cluster).Exec())
+	must(0, r.db.Session().Query(`UPDATE $keyspace.troupe_records SET header = ?`+where+` IF version > 0`, header, r.ring.Cluster).Exec())
 }
 
 func (k keyspace) ringRenewals(t *testing.T) {

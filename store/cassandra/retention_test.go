@@ -66,13 +66,13 @@ func (k keyspace) stuckProjection(t *testing.T) {
 	}
 	var lane int
 	var value string
-	from := `FROM test.troupe_index WHERE cluster = ? AND class = 'pruned t' AND lane IN ? AND entity = ? ALLOW FILTERING`
+	from := `FROM $keyspace.troupe_index WHERE cluster = ? AND class = 'pruned t' AND lane IN ? AND entity = ? ALLOW FILTERING`
 	must(0, f.db.Session().Query(`SELECT lane `+from, f.ring.Cluster, f.lanes("pruned t"), "erased").Scan(&lane))
 	must(0, f.db.Session().Query(`SELECT value `+from, f.ring.Cluster, f.lanes("pruned t"), "unread").Scan(&value))
 	for page := range size(11, 60) {
 		b := f.db.Session().Batch(gocql.UnloggedBatch)
 		for i := range 1000 {
-			b.Query(`INSERT INTO test.troupe_index (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,'pruned t',?,0,?,'unread',0,?)`,
+			b.Query(f.db.Session().Expand(`INSERT INTO $keyspace.troupe_index (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,'pruned t',?,0,?,'unread',0,?)`),
 				f.ring.Cluster, lane, 1+1000*page+i, value)
 		}
 		must(0, b.Exec())
@@ -96,7 +96,7 @@ func (k keyspace) returningOwner(t *testing.T) {
 	f.equal("released", must(other.ReleaseEvents(t.Context(), f.ring, 10)), 1)
 
 	// After gc_grace_seconds, compaction drops the tombstone.
-	must(0, f.db.Session().Query("TRUNCATE test.troupe_feed").Exec())
+	must(0, f.db.Session().Query("TRUNCATE $keyspace.troupe_feed").Exec())
 	f.db.ExpireFeedHeaders()
 	f.commit(write(f.owner, "new", 0, 1))
 	f.equal("first event", f.feed()[0].Entity, "new")

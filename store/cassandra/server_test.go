@@ -57,7 +57,7 @@ func TestCassandra(t *testing.T) {
 	k := server.keyspace
 	admin := k.open(t).Session()
 	storetest.RunRealTime(t, func(testing.TB) storetest.Harness {
-		must(0, admin.Query("TRUNCATE test.troupe_records").Exec())
+		must(0, admin.Query("TRUNCATE $keyspace.troupe_records").Exec())
 		var shift atomic.Int64
 		return storetest.Harness{
 			Open:    func(t testing.TB) store.Store { s := k.open(t); s.ShiftClock(&shift); return s },
@@ -100,7 +100,7 @@ func (k keyspace) joinLeases(t *testing.T) {
 	for name, expires := range map[string]bool{"troupe.joining/c/node": true, "own": false} {
 		held := must(db.Acquire(t.Context(), name, "a", time.Second))
 		var ttl int
-		const query = `SELECT TTL(header) FROM test.troupe_records WHERE kind = 'lease' AND cluster = '' AND type = '' AND id = ?`
+		const query = `SELECT TTL(header) FROM $keyspace.troupe_records WHERE kind = 'lease' AND cluster = '' AND type = '' AND id = ?`
 		must(0, db.Session().Query(query, name).Scan(&ttl))
 		if found := must(db.Holder(t.Context(), name)); found.Token != held.Token || (ttl > 0) != expires {
 			t.Errorf("lease %q has token %d and TTL %d; want %d, and a TTL: %v", name, found.Token, ttl, held.Token, expires)
@@ -152,8 +152,8 @@ func (k keyspace) longJournal(t *testing.T) {
 	}
 	var recent, archived int64
 	const events = ` WHERE id = 'long' AND part = 'event' ALLOW FILTERING`
-	must(0, stores[0].Session().Query(`SELECT count(*) FROM test.troupe_records`+events).Scan(&recent))
-	must(0, stores[0].Session().Query(`SELECT count(*) FROM test.troupe_archive`+events).Scan(&archived))
+	must(0, stores[0].Session().Query(`SELECT count(*) FROM $keyspace.troupe_records`+events).Scan(&recent))
+	must(0, stores[0].Session().Query(`SELECT count(*) FROM $keyspace.troupe_archive`+events).Scan(&archived))
 	if recent > 512+150 || archived == 0 || recent+archived != head-pruned {
 		t.Errorf("%d recent and %d archived events; want a bounded partition and %d in all", recent, archived, head-pruned)
 	}
@@ -207,7 +207,7 @@ func (k keyspace) deletedEntries(t *testing.T) {
 func (s secureServer) expiredResults(t *testing.T) {
 	f := newFixture(t, s.openFull(t))
 	setGrace := func(seconds int) {
-		must(0, f.db.Session().Query(fmt.Sprint(`ALTER TABLE test.troupe_results WITH gc_grace_seconds = `, seconds)).Exec())
+		must(0, f.db.Session().Query(fmt.Sprint(`ALTER TABLE $keyspace.troupe_results WITH gc_grace_seconds = `, seconds)).Exec())
 	}
 	archive := func(after int64, n int, ttl time.Duration) {
 		w := write(f.owner, "a", after, 1)
@@ -232,7 +232,7 @@ func (s secureServer) expiredResults(t *testing.T) {
 	archive(2, 600, time.Hour)
 	eventually(t, "keys that have not expired", "600 <nil>", keys)
 	var oldest int64
-	must(0, f.db.Session().Query(`SELECT min(WRITETIME(checksum)) FROM test.troupe_results
+	must(0, f.db.Session().Query(`SELECT min(WRITETIME(checksum)) FROM $keyspace.troupe_results
 		WHERE cluster = ? AND type = 't' AND id = 'a' AND part = 'result' AND bucket = 0`, f.ring.Cluster).Scan(&oldest))
 	f.equal("timestamps are current", oldest >= began.UnixMicro(), true)
 	if *large {

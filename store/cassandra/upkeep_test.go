@@ -228,20 +228,20 @@ func (k keyspace) pausedWriter(t *testing.T) {
 // toFixedLane moves the hints of a class to lane 0, as release 0.4.0 writes them if its clock is a day ahead.
 // Call it after the store that has written them is closed.
 func (f *fixture) toFixedLane(class string) {
-	s, table, stamp := f.db.Session(), "test.troupe_"+tableOf(class), time.Now().Add(24*time.Hour).UnixMicro()
+	s, table, stamp := f.db.Session(), "$keyspace.troupe_"+tableOf(class), time.Now().Add(24*time.Hour).UnixMicro()
 	for _, h := range must(s.Query(`SELECT * FROM `+table+` WHERE cluster = ? AND class = ? AND lane IN ?`, f.ring.Cluster, class, f.lanes(class)).Iter().SliceMap()) {
 		must(0, s.Query(`INSERT INTO `+table+` (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,?,0,?,?,?,?,?) USING TIMESTAMP ?`,
 			f.ring.Cluster, class, h["due"], h["id"], h["entity"], h["nonce"], h["value"], stamp).Exec())
 		must(0, s.Query(`DELETE FROM `+table+` WHERE cluster = ? AND class = ? AND lane = ?`, f.ring.Cluster, class, h["lane"]).Exec())
 		fix := strings.NewReplacer(fmt.Sprintf(`%q,"lane":%d`, class, h["lane"]), fmt.Sprintf(`%q,"lane":0`, class))
-		for _, r := range must(s.Query(`SELECT part, key, seq, name, mail FROM test.troupe_records`+ofEntity, f.ring.Cluster, h["entity"]).Iter().SliceMap()) {
-			must(0, s.Query(`UPDATE test.troupe_records SET name = ?, mail = ?`+ofEntity+` AND part = ? AND key = ? AND seq = ? IF EXISTS`,
+		for _, r := range must(s.Query(`SELECT part, key, seq, name, mail FROM $keyspace.troupe_records`+ofEntity, f.ring.Cluster, h["entity"]).Iter().SliceMap()) {
+			must(0, s.Query(`UPDATE $keyspace.troupe_records SET name = ?, mail = ?`+ofEntity+` AND part = ? AND key = ? AND seq = ? IF EXISTS`,
 				fix.Replace(r["name"].(string)), fix.Replace(r["mail"].(string)), f.ring.Cluster, h["entity"], r["part"], r["key"], r["seq"]).Exec())
 		}
 	}
-	must(0, s.Query(`UPDATE test.troupe_records SET header = ? WHERE kind = 'lanes' AND cluster = ? AND type = '' AND id = ? IF version > 0`,
+	must(0, s.Query(`UPDATE $keyspace.troupe_records SET header = ? WHERE kind = 'lanes' AND cluster = ? AND type = '' AND id = ? IF version > 0`,
 		`{"generations":[{"first":2000000,"lanes":4}]}`, f.ring.Cluster, class).Exec())
-	must(0, s.Query(`INSERT INTO test.troupe_lanes (cluster, class, lane) VALUES (?,?,0)`, f.ring.Cluster, class).Exec())
+	must(0, s.Query(`INSERT INTO $keyspace.troupe_lanes (cluster, class, lane) VALUES (?,?,0)`, f.ring.Cluster, class).Exec())
 }
 
 // asReleased returns a fixture whose hints are all in fixed lanes.
@@ -275,7 +275,7 @@ func (k keyspace) fixedLanes(t *testing.T) {
 		dead := must(f.db.CountDeadLetters(t.Context(), f.ring.Cluster))
 		f.equal("meanwhile", []any{f.pending(), f.keys(), dead, must(f.db.ReleaseEvents(t.Context(), f.ring, 10))}, "[2 [a] map[t:1] 0]")
 		erased := 0
-		it := f.db.Session().Query(`SELECT WRITETIME(closed) FROM test.troupe_lanes WHERE cluster = ? AND class IN ? AND lane = 0`, f.ring.Cluster, classes).Iter()
+		it := f.db.Session().Query(`SELECT WRITETIME(closed) FROM $keyspace.troupe_lanes WHERE cluster = ? AND class IN ? AND lane = 0`, f.ring.Cluster, classes).Iter()
 		for stamp := int64(0); it.Scan(&stamp); {
 			if stamp == cassandra.ErasedStamp {
 				erased++
@@ -296,7 +296,7 @@ func (k keyspace) skewedClocks(t *testing.T) {
 	released, f := k.asReleased(t, send, "ready"), newFixture(t, k.openFull(t))
 	send(f)
 	var stamp int64
-	must(0, f.db.Session().Query(`SELECT max(WRITETIME(value)) FROM test.troupe_ready WHERE cluster = ? AND class = 'ready' AND lane IN ?`,
+	must(0, f.db.Session().Query(`SELECT max(WRITETIME(value)) FROM $keyspace.troupe_ready WHERE cluster = ? AND class = 'ready' AND lane IN ?`,
 		f.ring.Cluster, f.lanes("ready")).Scan(&stamp))
 	f.equal("timestamp, which any clock exceeds", stamp, 1)
 	for _, f := range []*fixture{released, f} {

@@ -219,7 +219,7 @@ func (k keyspace) lostHints(t *testing.T) {
 	w.Mail = outbox(text("b", "1"), reminder("a", "r", time.Now().Add(time.Hour).UnixMicro()))
 	f.commit(w)
 	for _, table := range []string{"ready", "index", "lanes"} {
-		must(0, f.db.Session().Query("TRUNCATE test.troupe_"+table).Exec())
+		must(0, f.db.Session().Query("TRUNCATE $keyspace.troupe_"+table).Exec())
 	}
 	f.equal("before", []any{f.pending(), f.keys()}, "[0 []]")
 	for range 2 {
