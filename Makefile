@@ -57,7 +57,7 @@ acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the rel
 	.ci/run stored-data 'upgrade*'
 
 apidiff: bin/staticcheck ## fail if the exported API is incompatible with a release
-	.ci/apidiff
+	test/tools/apidiff
 
 bench: #bench# benchmark beside plain Go and Pekko (needs Maven); rewrites docs/benchmarks/data/performance.csv
 	@rm -f bin/peers/protoactor && mkdir -p bin/peers

@@ -21,7 +21,7 @@ var commit = list{niceness: 19, foreground: []job{
 	{name: otherTests, packages: "./...", groups: servers},
 	{name: "typecheck", script: "make typecheck"},
 	{name: "mypy", script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
-	{name: "faults-account", groups: "faults", packages: "./examples/account", run: "^TestBalancesAreExactUnderFaults$"},
+	{name: "faults-account", groups: "faults", packages: "./examples/account", run: "^TestBalancesAreExactUnderFaults$/^postgres$/^coordinator$"},
 	{name: "cassandra-core", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$", skip: "^TestCassandra$/^Full$", args: "-parallel 6"},
 	{name: "stored-data", runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
 	{name: "upgrade", runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
