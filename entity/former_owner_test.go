@@ -4,11 +4,13 @@ package entity_test
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -22,16 +24,21 @@ type takeover struct {
 	*troupetest.Cluster[tillAndVault]
 	stores  []*storetest.Faulty
 	deposit entity.Op[int, int, int]
+	add     entity.Op[int, int, int]
+	tap     routeTap
+	sum     entity.ViewOp[int, entity.None, int]
 }
 
 // newTakeover gives node 2 the roles, which decide whether it is a member of the vaults' ring.
-func newTakeover(t *testing.T, roles ...string) *takeover {
+// The old nodes publish the previous release.
+func newTakeover(t *testing.T, old []int, roles ...string) *takeover {
 	tills, vaults := entity.Stored[int]("till"), entity.Stored[int]("vault")
 	add := entity.Method(vaults, "add", func(sum *int, _ entity.Ctx, n int) (int, error) {
 		*sum += n
 		return *sum, nil
 	})
-	a, db := new(takeover), store.NewMemory()
+	a, db := &takeover{add: add, tap: newRouteTap()}, store.NewMemory()
+	a.sum = entity.View(vaults, "sum", func(sum *int, _ entity.None) (int, error) { return *sum, nil })
 	a.deposit = entity.Transaction(tills, "deposit", func(_ *int, c entity.Ctx, n int) (int, error) { return add(c, vaults.On(c), "a", n) })
 	a.stores = []*storetest.Faulty{storetest.NewFaulty(db), storetest.NewFaulty(db), storetest.NewFaulty(db)}
 	a.Cluster = troupetest.New(t, 3, func(n *troupe.Node) (tillAndVault, error) {
@@ -44,7 +51,7 @@ func newTakeover(t *testing.T, roles ...string) *takeover {
 		return tillAndVault{till, vault}, errors.Join(tillErr, vaultErr)
 	}, func(i int, c *troupe.Config) {
 		c.Store, c.Roles = a.stores[i], [][]string{{"vault"}, {"vault"}, roles}[i]
-	})
+	}, a.tap.install, releasetest.OldNodes(old...))
 	time.Sleep(time.Minute)
 	equal(t, ok(a.deposit(t.Context(), a.App(2).tills, "a", 1)), 1)
 	return a
@@ -68,20 +75,53 @@ func (a *takeover) missAnnouncement(t *testing.T) (next int) {
 	return next
 }
 
+// withEachRelease runs a test in which node 2 is outside the ring, whose members have this release or the previous one.
+func withEachRelease(t *testing.T, test func(*testing.T, *takeover)) {
+	bubble(t, "current", func(t *testing.T) { test(t, newTakeover(t, nil, "till")) })
+	bubble(t, "previous", func(t *testing.T) { test(t, newTakeover(t, []int{0, 1}, "till")) })
+}
+
 func TestATransactionFindsAnOwnerWhoseAnnouncementWasLost(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		a := newTakeover(t, "till")
-		next := a.missAnnouncement(t)
-		equal(t, a.ownerSeenBy(2), 1-next)
+	withEachRelease(t, func(t *testing.T, a *takeover) {
+		a.missAnnouncement(t)
 		sum, err := a.deposit(t.Context(), a.App(2).tills, "a", 10)
 		equal(t, err, nil)
 		equal(t, sum, 11)
 	})
 }
 
+func TestDurableCallsArePromptAfterALostAnnouncement(t *testing.T) {
+	withEachRelease(t, func(t *testing.T, a *takeover) {
+		next := a.missAnnouncement(t)
+		a.Network().Delay(a.Address(next), a.Address(2), 0)
+		began := time.Now()
+		for range 20 {
+			ok(a.add.CallDurable(t.Context(), a.App(2).vaults, "a", 1))
+		}
+		if took := time.Since(began); took > 3*time.Second {
+			t.Errorf("20 durable calls took %v, want at most 3 s", took)
+		}
+	})
+}
+
+func TestAWatchIsPromptAfterALostAnnouncement(t *testing.T) {
+	withEachRelease(t, func(t *testing.T, a *takeover) {
+		var seen atomic.Int64
+		go func() {
+			for u := range a.sum.Watch(t.Context(), a.App(2).vaults, "a", entity.None{}, 0) {
+				seen.Store(int64(u.Value))
+			}
+		}()
+		next := a.missAnnouncement(t)
+		ok(a.add(t.Context(), a.App(next).vaults, "a", 10))
+		time.Sleep(time.Second)
+		equal(t, seen.Load(), 11)
+	})
+}
+
 func TestARingMemberFindsAnOwnerWhoseAnnouncementWasLost(t *testing.T) {
 	bubble(t, "", func(t *testing.T) {
-		a := newTakeover(t, "till", "vault")
+		a := newTakeover(t, nil, "till", "vault")
 		next := a.missAnnouncement(t)
 		equal(t, a.ownerSeenBy(2), next)
 	})

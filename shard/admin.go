@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,7 +156,7 @@ type adminKey struct{}
 // openAdmin opens the admin actor of a node, if it is not open yet.
 func openAdmin(n *troupe.Node) (*admin, error) {
 	o := n.Component(adminKey{}, func() any { return &admin{node: n} }).(*admin)
-	o.open.Do(func() { o.err = o.serve() })
+	o.open.Do(func() { o.err = cmp.Or(o.serve(), joinedOn(n).routes.start(n)) })
 	return o, o.err
 }
 

@@ -276,6 +276,7 @@ func (h *host) close() []cell {
 		s.requestHomeLocked()
 	}
 	h.ending = true
+	s.r.routes.revoke()
 	h.held = queue{items: append(h.unordered(), h.held.take()...)}
 	cells := make([]cell, 0, len(h.entities))
 	for _, e := range slices.Backward(h.entities) { // the gap of one that is removed is filled from the end
@@ -289,6 +290,11 @@ func (h *host) close() []cell {
 	}
 	h.finish()
 	return cells
+}
+
+// serves reports whether h, which may be nil, takes the frames of an epoch. It still does during a handoff.
+func (h *host) serves(e protocol.Epoch) bool {
+	return h != nil && (!h.ending || h.graceful) && h.epoch == e
 }
 
 // finish releases the shard when its last entity has ended.

@@ -110,7 +110,7 @@ func (in *intake) forgetStaleLocked(hostedElsewhere bool) {
 
 // hostOfLocked returns the host if it has epoch e. Otherwise it reports the stale route to from.
 func (in *intake) hostOfLocked(from troupe.ID, e protocol.Epoch) *host {
-	if h := in.s.host; h != nil && (!h.ending || h.graceful) && h.epoch == e {
+	if h := in.s.host; h.serves(e) {
 		return h
 	}
 	in.s.r.control.Note(region.StaleRoute{From: from, Shard: in.s.shard, Epoch: e})

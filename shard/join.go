@@ -221,6 +221,7 @@ func (r *router) init(n node, t config) (err error) {
 		log:      n.Log().With(slog.String("type", t.Name)),
 		slots:    slotTable{r: r, byIndex: make([]atomic.Pointer[slot], 2*t.Shards)},
 		storeUse: storeuse.Of(n),
+		routes:   &joinedOn(n).routes,
 		receiver: receiver{r: r, ready: make(chan struct{})},
 		budget:   budget.New(int64(t.Buffer), t.BufferBytes),
 
@@ -309,6 +310,8 @@ func ringGroup(n node) *authority.RingGroup {
 
 // joined are the types of one node.
 type joined struct {
+	routes routeChecker
+
 	mu      sync.Mutex
 	names   map[string]bool // of those that have joined, or are about to
 	parts   []*monitor      // of those that have, by name

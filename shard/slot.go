@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/transport"
@@ -40,7 +41,7 @@ type slot struct {
 
 	lastSign time.Time // when this node last had a sign of life of the shard; see liveness.go
 
-	observed troupe.ID // the home that was last reported to Type.Observe; owned by the control loop
+	observed destination // the home that was last reported to Type.Observe; owned by the control loop
 	meter    meter
 	slowHost slowHost
 }
@@ -101,7 +102,7 @@ func (s *slot) setBuffer(a region.Buffer) {
 
 // setRoute applies region.Route.
 func (s *slot) setRoute(a region.Route, now time.Time) {
-	defer s.observeHome(a.Home)
+	defer s.observeHome(a.Home, a.Epoch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	to := &destination{home: a.Home, epoch: a.Epoch}
@@ -109,6 +110,7 @@ func (s *slot) setRoute(a region.Route, now time.Time) {
 		to.host = s.host
 	}
 	s.retargetLocked(to, a.Mark)
+	s.r.routes.requestRound()
 	if a.Home == s.r.self && !s.host.running() {
 		s.r.log.Error("route to a shard that is not hosted here", "shard", s.shard)
 		s.clearRouteLocked()
@@ -126,12 +128,11 @@ func (s *slot) retargetLocked(to *destination, awaitsBacklog bool) {
 
 // setHost applies region.Host.
 func (s *slot) setHost(a region.Host, now time.Time) {
-	defer s.observeHome(s.r.self)
+	defer s.observeHome(s.r.self, a.Epoch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.host == nil {
 		s.in.forgetStaleLocked(!a.Await.IsZero())
-		s.observed = troupe.ID{} // this node may have missed another owner, whose work observers must look for
 		s.host = newHost(s, a.Epoch)
 		s.host.populate()
 	} else if s.host.ending {
@@ -302,10 +303,11 @@ func (s *slot) stage(recorded actor.Stage) actor.Stage {
 	return recorded
 }
 
-// observeHome reports a new home to Type.Observe. The caller must not hold the lock.
-func (s *slot) observeHome(home troupe.ID) {
-	if s.observed != home {
-		s.observed = home
+// observeHome reports a new home to Type.Observe, and each new epoch of a shard that is hosted here: another
+// owner may have stored work in between, which observers must look for. The caller must not hold the lock.
+func (s *slot) observeHome(home troupe.ID, epoch protocol.Epoch) {
+	if s.observed.home != home || home == s.r.self && s.observed.epoch != epoch {
+		s.observed = destination{home: home, epoch: epoch}
 		s.r.emit(Event{Kind: HomeLearned, Shard: s.shard, Node: home})
 	}
 }

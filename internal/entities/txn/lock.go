@@ -99,7 +99,7 @@ func (l *Lock) request() locks.Request {
 }
 
 func (l *Lock) perform(c *Call, run Runner) *reply {
-	scope := newScope(l.manager, l.id.key, l.deadline, l.Isolated, l.Overlaps, l)
+	scope := newScope(l.id.key, l.deadline, l.Isolated, l.Overlaps, l)
 	l.scope.Store(scope)
 	done, err := run(*c, scope)
 	if failed := scope.close(); failed != nil {

@@ -21,7 +21,6 @@ const (
 	blockedReason   = "its method waits for a call to another entity"
 	seniorReason    = "an older transaction, or one with another order of locks, needs it"
 	busyReason      = "it is starting, or busy with a method or a commit"
-	movingReason    = "its shard is moving" // other nodes compare it; see Manager.checkRoute
 )
 
 // A Host has the entities of one type on one node.
@@ -29,8 +28,6 @@ type Host struct {
 	Locate Locator
 	// Wake has an entity look for its requests. It is shard.Local.Offer.
 	Wake func(id string, receipt shard.LocalReceipt) bool
-	// Reach sends an entity a wake-up as an ordinary message, wherever it is. It does not block.
-	Reach func(id string)
 	// Borrow returns nil unless an entity is idle.
 	Borrow func(id string) Loan
 	Meter  *observe.Meter
@@ -62,7 +59,6 @@ type Manager struct {
 	arbitrates bool // see store.Arbiter
 	ordering   *ordering
 	contention contention
-	reached    obstacles // the entities whose routes were checked recently
 	workers    workers
 	running    func(execution string) *Execution // see Service.running
 
@@ -113,22 +109,6 @@ func (m *Manager) receive(asker address, r *request) {
 	} else if r.Lock != nil {
 		m.wake(r.Key)
 		m.limitWait(l)
-	}
-}
-
-// checkRoute follows a call of this node to an entity, whose setback may be nil. If this node has missed a change of
-// owner, the former one would refuse its requests for ever: only ordinary messages reveal a stale route.
-func (m *Manager) checkRoute(k Key, s *setback) {
-	missedOwner := s != nil && s.About == k && s.Reason == movingReason
-	if !missedOwner || m.reached.has(k) {
-		return
-	}
-	m.reached.note(k, "", s)
-	m.mu.Lock()
-	host := m.hosts[k.Type]
-	m.mu.Unlock()
-	if host != nil {
-		host.Reach(k.ID)
 	}
 }
 

@@ -17,7 +17,6 @@ import (
 type Scope struct {
 	Deadline time.Time
 
-	manager   *Manager
 	own       Key
 	isolated  bool // see Transaction.isolated
 	overlaps  bool // otherwise a call begins only when the last one has returned
@@ -43,8 +42,8 @@ type coordinator interface {
 	entries(ctx context.Context, typ, index string) *reply
 }
 
-func newScope(m *Manager, own Key, deadline time.Time, isolated, overlaps bool, execution coordinator) *Scope {
-	s := &Scope{Deadline: deadline, manager: m, own: own, isolated: isolated, overlaps: overlaps, execution: execution, turn: make(chan struct{}, 1)}
+func newScope(own Key, deadline time.Time, isolated, overlaps bool, execution coordinator) *Scope {
+	s := &Scope{Deadline: deadline, own: own, isolated: isolated, overlaps: overlaps, execution: execution, turn: make(chan struct{}, 1)}
 	s.changed.L = &s.mu
 	return s
 }
@@ -130,7 +129,6 @@ func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call, from Call
 	await := s.execution.call(ctx, &outgoing{c, k, locate(ctx, find, k.ID), progress{from.Sent, from.Entries != nil}})
 	s.pass()
 	r := await()
-	s.manager.checkRoute(k, r.Setback)
 	if err := s.leave(r); err != nil {
 		return nil, err
 	}

@@ -48,6 +48,7 @@ type shard struct {
 	opensBy      time.Time // when the next host stops waiting for the backlog
 
 	wanted   bool      // messages wait for a home
+	stale    bool      // its route has proved stale, so a home is asked for even without messages
 	flushing bool      // a home is known, and the shell still works off what had waited
 	askDue   time.Time // when the home is asked for again
 
@@ -195,7 +196,7 @@ func (c *Core) pending() bool {
 		return true
 	}
 	for _, s := range c.shards { // any order: only whether there is one
-		if s.wanted || s.flushing || s.owed || s.tenancy.waits() {
+		if s.wanted || s.stale || s.flushing || s.owed || s.tenancy.waits() {
 			return true
 		}
 	}

@@ -72,7 +72,7 @@ func (c *Core) host(now time.Time, a protocol.Assignment) {
 	s.hear(a.Epoch)
 	s.home, s.sent = c.self, protocol.Home{Tenure: a.Tenure, Node: c.self}
 	s.flushing = s.flushing || s.wanted || s.owed
-	s.wanted, s.owed = false, false
+	s.wanted, s.stale, s.owed = false, false, false
 	c.do(Host{Shard: s.name, Epoch: a.Epoch, Await: t.await})
 	c.say(c.link.obeyed, protocol.ShardsStarted{Shards: []protocol.Tenure{a.Tenure}})
 }

@@ -248,7 +248,7 @@ func (c *Core) reportAgain(now time.Time) {
 func (c *Core) disagree() {
 	c.link.disagrees, c.link.refused = true, true
 	for _, s := range c.shards { // any order: nothing is put out
-		s.wanted = false
+		s.wanted, s.stale = false, false
 	}
 }
 

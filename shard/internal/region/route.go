@@ -37,7 +37,7 @@ func (c *Core) want(now time.Time, s *shard) {
 }
 
 func (c *Core) ask(now time.Time, s *shard) {
-	if s.wanted && c.Registered() && !now.Before(s.askDue) {
+	if (s.wanted || s.stale) && c.Registered() && !now.Before(s.askDue) {
 		s.askDue = now.Add(c.set.Retry)
 		c.say(c.link.obeyed, protocol.GetShardHomes{Shards: []string{s.name}})
 	}
@@ -66,7 +66,7 @@ func (c *Core) learn(now time.Time, h protocol.Home) {
 	}
 	s.home, s.sent = h.Node, h
 	s.flushing = s.flushing || s.wanted || s.owed
-	s.wanted = false
+	s.wanted, s.stale = false, false
 	c.do(Route{Shard: s.name, Home: h.Node, Epoch: h.Epoch, Mark: s.owed})
 }
 
@@ -146,6 +146,7 @@ func (c *Core) staleAt(now time.Time, from member.ID, m protocol.StaleRoute) {
 	s, ok := c.shards[m.Shard]
 	if ok && s.home == from && !m.Epoch.Less(s.sent.Epoch) {
 		c.unroute(now, s, member.ID{}, protocol.Epoch{})
+		s.stale = !c.link.disagrees
 	}
 }
 

@@ -1,0 +1,183 @@
+package shard
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/transport"
+)
+
+const checkRoutesEvery = 500 * time.Millisecond
+
+// A routeChecker has each route of its node confirmed by the route's home, because the announcement
+// of a new owner can be lost. A confirmation holds until the home's version rises. In each round,
+// a peer gets one frame if a route to it is unconfirmed, or if it has not acknowledged this node's
+// version. Lost frames are thus repeated, and a settled cluster exchanges none.
+type routeChecker struct {
+	node     *troupe.Node
+	port     atomic.Pointer[troupe.Port]
+	warnings *drops.Log
+	version  atomic.Uint64 // starts at 1, and rises whenever this node stops hosting a shard
+	changed  chan struct{} // requests a round
+
+	mu    sync.Mutex
+	peers map[troupe.ID]peerVersions // of the members that have sent a frame
+}
+
+// peerVersions has a peer's version, and the version of this node that the peer has acknowledged.
+type peerVersions struct{ theirs, acknowledged uint64 }
+
+// start runs the checker until the node ends.
+func (c *routeChecker) start(n *troupe.Node) error {
+	c.node, c.warnings, c.changed, c.peers = n, drops.NewLog(n.Log()), make(chan struct{}, 1), map[troupe.ID]peerVersions{}
+	c.version.Store(1)
+	port, err := n.Open("troupe.routes", c)
+	if err != nil {
+		return err
+	}
+	c.port.Store(port)
+	go func() {
+		for ctx := wake.Context(n.Done()); wake.Await(ctx, c.changed) && wake.Sleep(ctx, checkRoutesEvery); {
+			c.round()
+		}
+	}()
+	return nil
+}
+
+func (c *routeChecker) requestRound() { wake.Signal(c.changed) }
+
+// revoke ends the confirmations that this node has given.
+func (c *routeChecker) revoke() {
+	c.version.Add(1)
+	c.requestRound()
+}
+
+func (c *routeChecker) round() {
+	view, peers := c.members()
+	version := c.version.Load()
+	unconfirmed := c.unconfirmed(view, peers)
+	for _, m := range view.Members {
+		peer, known := peers[m.ID]
+		if len(unconfirmed[m.ID]) == 0 && (!known || peer.acknowledged == version) {
+			continue
+		}
+		c.requestRound()
+		if release.Has(m, release.V09) && view.Reachable(m.ID) {
+			c.send(m.ID, envelope.RouteCheck{Version: version, Seen: peer.theirs, Routes: unconfirmed[m.ID]})
+		}
+	}
+}
+
+// members forgets the peers that are no longer members. It returns the view, and a copy of the other peers.
+func (c *routeChecker) members() (*troupe.View, map[troupe.ID]peerVersions) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	view := c.node.View()
+	maps.DeleteFunc(c.peers, func(id troupe.ID, _ peerVersions) bool {
+		_, isMember := view.Member(id)
+		return !isMember
+	})
+	return view, maps.Clone(c.peers)
+}
+
+// unconfirmed returns the routes that need a confirmation, by home. Release 0.8.0 gives none, so a
+// route to such a node is probed instead while it is in use.
+func (c *routeChecker) unconfirmed(view *troupe.View, peers map[troupe.ID]peerVersions) map[troupe.ID][]envelope.Route {
+	routes, isOld := map[troupe.ID][]envelope.Route{}, map[troupe.ID]bool{}
+	for _, m := range view.Members {
+		isOld[m.ID] = !release.Has(m, release.V09)
+	}
+	for _, typ := range joinedOn(c.node).list() {
+		for s := range typ.(*monitor).r.slots.locked {
+			to := s.route.target
+			if to == nil || to.local() || s.route.confirmed >= max(peers[to.home].theirs, 1) {
+				continue
+			}
+			routes[to.home] = append(routes[to.home], envelope.Route{Type: s.r.typ.Name, Shard: s.number, Epoch: to.epoch})
+			s.route.probeDue.Store(isOld[to.home])
+			if s.out.Len() > 0 {
+				s.probeIfDue(to)
+			}
+		}
+	}
+	return routes
+}
+
+// probeIfDue asks a question whose answer has no effect, but to which a former owner reports a stale route.
+func (s *slot) probeIfDue(to *destination) {
+	if s.route.probeDue.Load() {
+		s.route.probeDue.Store(false)
+		s.sendOrCount(to.home, window.AppendQuestion(s.header(envelope.ProxyQuestion, to.epoch, s.r.self), window.Question{First: 1, Last: 1}), DropQuestion)
+	}
+}
+
+// send splits a check that does not fit into one frame.
+func (c *routeChecker) send(to troupe.ID, check envelope.RouteCheck) {
+	frame, routes := check.Append(nil), check.Routes
+	if len(frame) > c.node.MaxPayload()/2 && len(routes) > 1 {
+		for check.Routes = range slices.Chunk(routes, len(routes)/2) {
+			c.send(to, check)
+		}
+	} else if port := c.port.Load(); port != nil {
+		_ = port.Send(to, port.Lane(0), frame) // the next round repeats it
+	}
+}
+
+// Receive implements troupe.PortHandler.
+func (c *routeChecker) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
+	check, err := envelope.ParseRouteCheck(frame)
+	if err != nil {
+		c.warnings.Warn("control message dropped", string(DropControl), slog.Any("from", from), slog.Any("error", err))
+		return
+	}
+	if _, isMember := c.node.View().Member(from); !isMember {
+		return // a round would forget it, so it must ask again
+	}
+	c.mu.Lock()
+	c.peers[from] = peerVersions{max(c.peers[from].theirs, check.Version), max(c.peers[from].acknowledged, check.Seen)}
+	c.mu.Unlock()
+	c.requestRound()
+
+	// The version is read first, so that it is outdated if a shard stops after its check.
+	answer, types := envelope.RouteCheck{IsAnswer: true, Version: c.version.Load(), Seen: check.Version}, joinedOn(c.node)
+	for _, r := range check.Routes {
+		s, found := types.slotOf(r)
+		if !found {
+			continue
+		}
+		s.mu.Lock()
+		switch to, h := s.route.target, s.host; {
+		case check.IsAnswer:
+			if to != nil && to.home == from && to.epoch == r.Epoch {
+				s.route.confirmed = check.Version
+			}
+		case !h.serves(r.Epoch):
+			s.r.control.Note(region.StaleRoute{From: from, Shard: s.shard, Epoch: r.Epoch})
+		case h.running():
+			answer.Routes = append(answer.Routes, r)
+		}
+		s.mu.Unlock()
+	}
+	if !check.IsAnswer {
+		c.send(from, answer)
+	}
+}
+
+func (j *joined) slotOf(r envelope.Route) (_ *slot, found bool) {
+	typ, err := j.named(r.Type)
+	if err != nil {
+		return nil, false
+	}
+	return typ.r.slots.numbered(r.Shard)
+}
