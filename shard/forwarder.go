@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 )
 
 // searchEvery is the pause between two searches for a member that has the type.
@@ -102,6 +103,14 @@ func (f *forwarder) route(to *troupe.ID) {
 			s.retargetLocked(&destination{home: *to}, false)
 			s.flushLocked(time.Now())
 		}
+	}
+}
+
+// reportQueued informs a node that only calls that its ask has reached the entity's host, if the ask has no deadline.
+// It is then handled even if that node stops waiting.
+func (r *router) reportQueued(p *message) {
+	if o := p.origin; o != nil && p.deadline.IsZero() && !r.member(o.asker) {
+		remote.ReportQueued(r.node.Replier(o.asker, o.correlation))
 	}
 }
 

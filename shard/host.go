@@ -171,6 +171,7 @@ func (h *host) deliver(p *message) *pending {
 		h.s.r.dropUnread(p)
 		return nil
 	}
+	h.s.r.reportQueued(p)
 	if h.inOrder(p) {
 		return nil
 	}

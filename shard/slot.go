@@ -295,6 +295,9 @@ func (s *slot) stage(recorded actor.Stage) actor.Stage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch to, view := s.route.target, s.r.control.View(); {
+	case s.r.forwarder != nil && recorded == actor.StageUnknown && s.route.len() > 0:
+		return actor.StageUnreachable
+	case s.r.forwarder != nil: // only the entity's node can report a message as queued
 	case to == nil || to.local():
 		return max(recorded, actor.StageQueued)
 	case view != nil && !view.Reachable(to.home), s.out.unanswered(s.r.typ.Retry / beats):

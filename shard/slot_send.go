@@ -277,7 +277,9 @@ func (s *slot) sendOnceLocked(to *destination, p *message) error {
 	err := s.send(to.home, *b, p.tag)
 	if err == nil && p.receipt != nil {
 		p.receipt.from.carried++
-	} else if err == nil && p.origin != nil {
+	}
+	// An asker that keeps the message follows it by itself. Any other would take it for lost with this node.
+	if err == nil && p.origin != nil && (p.receipt == nil || p.receipt.from.sender != p.origin.asker) {
 		s.redirect(*p.origin, to.home)
 	}
 	return err
