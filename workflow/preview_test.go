@@ -279,3 +279,87 @@ func TestAPreviewNamesABegunStepThatTheRestartGoesBackFrom(t *testing.T) {
 		equal(t, l.preview(workflow.From("ship")), "[]")
 	})
 }
+
+func TestAPreviewNamesAStepInItsFirstAttempt(t *testing.T) {
+	order := func(l *lab, w workflow.Ctx) (string, error) {
+		check(cmp.Or(l.do(w, "reserve"), workflow.Sleep(w, "pause", time.Minute)))
+		return workflow.Step(w, "charge", func(context.Context) (string, error) {
+			time.Sleep(20 * time.Second)
+			return "", nil
+		})
+	}
+	inLab(t, func(t *testing.T, l *lab) {
+		defer time.Sleep(time.Hour)
+		l.start(func(w workflow.Ctx) (string, error) { return order(l, w) })
+		time.Sleep(2 * time.Second)
+		equal(t, l.preview(workflow.From("reserve")), "[{reserve } {charge unfinished}]")
+		equal(t, l.preview(workflow.FromBeginning()), "[{reserve } {charge unfinished}]")
+		equal(t, l.preview(), "[]")
+		equal(t, len(ok(l.Restart(t.Context(), "a", workflow.From("reserve")))), 2)
+		time.Sleep(500 * time.Millisecond) // the run is not back at the charge yet
+		equal(t, l.preview(workflow.From("reserve")), "[{reserve } {charge unfinished}]")
+	})
+	inLab(t, func(t *testing.T, l *lab) {
+		defer time.Sleep(time.Minute)
+		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+			_, err := order(l, w)
+			return 0, err
+		})
+		l.start(func(w workflow.Ctx) (string, error) {
+			_, err := workflow.Child(w, "order", child, "c", 0)
+			return "", err
+		})
+		time.Sleep(2 * time.Second)
+		check(l.Terminate(t.Context(), "a", "a test"))
+		time.Sleep(time.Second)
+		equal(t, l.preview(workflow.FromBeginning()), "[{order } {order/charge unfinished}]")
+	})
+}
+
+func TestAPreviewNamesACallThatIsUnderWay(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		accounts := entity.Stored[int]("account")
+		debit := entity.Method(accounts, "debit", func(*int, entity.Ctx, int) (int, error) { return 0, entity.ErrTemporary })
+		ok(accounts.In(l.sandbox))
+		l.start(func(w workflow.Ctx) (string, error) {
+			check(l.do(w, "reserve"))
+			_, err := workflow.Call(w, "charge", debit, "ann", 1)
+			return "", err
+		})
+		equal(t, l.preview(workflow.From("reserve")), "[{reserve } {charge unfinished}]")
+	})
+}
+
+func TestAnEqualCallCanBeAddedAheadOfAStoredOne(t *testing.T) {
+	for names, want := range map[string]string{
+		"dues rent": "succeeded 8", "dues fine rent": "succeeded 12", "dues tax step sleep rent": "succeeded 11",
+		"dues": "stalled 4", "dues tax step sleep": "stalled 4", "dues poll": "stalled 4",
+	} {
+		inLab(t, func(t *testing.T, l *lab) {
+			stocks := ok(Stocks.In(l.sandbox))
+			bill := func(names string) function {
+				return func(w workflow.Ctx) (string, error) {
+					for name := range strings.FieldsSeq(names) {
+						switch name {
+						case "step":
+							check(l.do(w, name))
+						case "sleep":
+							check(workflow.Sleep(w, name, time.Minute))
+						case "poll":
+							for i, done := 0, false; !done; i++ {
+								done, _ = workflow.Step(w, fmt.Sprint(name, i), func(context.Context) (bool, error) { return true, nil })
+							}
+						default:
+							ok(workflow.Call(w, name, Reserve, "bolt", len(name)))
+						}
+					}
+					return "", workflow.Sleep(w, "wait", time.Hour)
+				}
+			}
+			l.start(bill("rent"))
+			l.deploy(bill(names))
+			time.Sleep(2 * time.Hour)
+			equal(t, fmt.Sprint(names, ": ", ok(l.Status(t.Context(), "a")).Status, " ", ok(Reserve(t.Context(), stocks, "bolt", 0))), names+": "+want)
+		})
+	}
+}

@@ -44,6 +44,11 @@ func NewExecutor(host *runentity.Host, c *function.Code, idle time.Duration) *Ex
 	return e
 }
 
+// NextSteps implements runentity.Executor.
+func (e *Executor) NextSteps(ctx context.Context, id string, h *runlog.History) ([]runlog.StepInfo, error) {
+	return function.NextSteps(ctx, e.Code.Load(), e.host.Node, id, h)
+}
+
 // Execute executes a run. o is nil unless the run is being created.
 func (e *Executor) Execute(run work.Run, o *runentity.Opening) {
 	host := e.host

@@ -8,6 +8,7 @@ import (
 	"math"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 )
@@ -18,7 +19,7 @@ import (
 // searchSeconds is how long the function or its codec may block after a dropped result.
 const searchSeconds = 20
 
-// zeroResult lets a call or a child succeed in a trial with the zero value. It is never changed.
+// zeroResult lets a step succeed in a trial with the zero value. It is never changed.
 var zeroResult = &runlog.Step{End: new(runlog.Ended)}
 
 // try replays the function until all its branches wait for steps to which answer returns no result. It
@@ -28,8 +29,12 @@ func (f *Function) try(ctx context.Context, h *runlog.History, slow scheduler.Wa
 	trial.passed = math.MaxInt
 	err := trial.Run(ctx, slow)
 	for i := 0; err == nil && i < len(trial.Changed); i++ {
-		if b := trial.Changed[i]; b.Waiting != nil && answer(b).Done() {
-			b.Waiting.Unstored = answer(b)
+		b := trial.Changed[i]
+		if b.Waiting == nil {
+			continue
+		}
+		if result := answer(b); result.Done() {
+			b.Waiting.Unstored = result
 			trial.Wake(b)
 			err = trial.Run(ctx, slow)
 		}
@@ -66,14 +71,30 @@ func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (prob
 	}
 	err := f.try(ctx, h, limited, earlier, func(trial *Function) {
 		problem = trial.Problem
-		for _, b := range trial.Active {
-			if o := b.Waiting; o != nil && o.Kind == runlog.KindStep && !b.Compensating {
-				f.Store(&runlog.Dropped{Step: o.Name, Kind: o.Kind})
-			}
+		for _, s := range trial.awaitedSteps() {
+			f.Store(&runlog.Dropped{Step: s.Step, Kind: s.Kind})
 		}
 	})
 	f.Store(new(runlog.Searched))
 	return cmp.Or(err, problem)
+}
+
+// awaitedSteps returns the steps outside compensations at which the function is blocked.
+func (f *Function) awaitedSteps() (steps []runlog.StepInfo) {
+	for _, b := range f.Active {
+		if o := b.Waiting; o != nil && o.Kind == runlog.KindStep && !b.Compensating {
+			steps = append(steps, b.Info())
+		}
+	}
+	return steps
+}
+
+// NextSteps returns the steps at which a function blocks with the results in a history. It gives up when ctx ends.
+func NextSteps(ctx context.Context, def *Code, node work.Node, id string, h *runlog.History) (steps []runlog.StepInfo, err error) {
+	f := &Function{Def: def, Node: node, ID: id}
+	patient, noAnswer := func(*scheduler.Branch, int) error { return nil }, func(*scheduler.Branch) *runlog.Step { return nil }
+	err = f.try(ctx, h, patient, noAnswer, func(trial *Function) { steps = trial.awaitedSteps() })
+	return steps, err
 }
 
 // Abandoned returns the steps and calls that were under way at a restart, if the function has ended without reaching them.
