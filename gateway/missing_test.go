@@ -1,13 +1,18 @@
 package gateway_test
 
 import (
+	"errors"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -57,5 +62,46 @@ func TestMissingEntityIs404(t *testing.T) {
 		wantResponse(t, api, "POST /gifts/1", `"bob"`, 422, "run-failed")
 		wantResponse(t, api, "POST /gifts/2", `"eve"`, 422, "an entity that the run needs was not found")
 		wantResponse(t, api, "POST /gifts/nested", `"eve"`, 422, "an entity that the run needs was not found")
+	})
+}
+
+func TestAnInvalidIDInANestedCallIs400(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		players := entity.Stored[int]("player")
+		earn := entity.Method(players, "earn", func(score *int, _ entity.Ctx, n int) (int, error) { *score += n; return *score, nil })
+		give := func(_ *int, c entity.Ctx, to string) (int, error) { return earn(c, players.On(c), to, 1) }
+		ops := map[string]entity.Op[int, string, int]{
+			"call": entity.Method(players, "call", give),
+			"long": entity.Method(players, "long", func(_ *int, c entity.Ctx, _ string) (int, error) {
+				return give(nil, c, strings.Repeat("x", shard.MaxID+1))
+			}),
+			"unwrapped": entity.Method(players, "unwrapped", func(_ *int, c entity.Ctx, to string) (int, error) {
+				_, err := give(nil, c, to)
+				return 0, errors.New(err.Error())
+			}),
+			"send": entity.Method(players, "send", func(_ *int, c entity.Ctx, to string) (int, error) { return 0, earn.Send(c, players.On(c), to, 1) }),
+		}
+		relay := entity.Method(players, "relay", func(_ *int, c entity.Ctx, to string) (int, error) { return ops["call"](c, players.On(c), "bob", to) })
+		ops["relay"] = relay
+		uncertain := entity.Method(players, "uncertain", func(_ *int, c entity.Ctx, to string) (int, error) {
+			_, err := give(nil, c, to)
+			return 0, errors.Join(err, store.ErrUnknown)
+		})
+		transaction := entity.Transaction(players, "transaction", give)
+		db := store.NewMemory()
+		c := troupetest.New(t, 2, func(n *troupe.Node) (*entity.Client[int], error) { return players.Join(n) }, func(_ int, c *troupe.Config) { c.Store = db })
+		for node := range 2 {
+			api := gateway.New(gateway.AllowAll)
+			gateway.Post(api, "/uncertain/{id}", c.App(node), uncertain)
+			gateway.Post(api, "/transaction/{id}", c.App(node), transaction)
+			for name, op := range ops {
+				gateway.Post(api, "/"+name+"/{id}", c.App(node), op)
+			}
+			for name := range ops {
+				wantResponse(t, api, "POST /"+name+"/ann", `""`, 400, "invalid")
+			}
+			wantResponse(t, api, "POST /transaction/ann", `""`, 422, "rejected")
+			wantResponse(t, api, "POST /uncertain/ann", `""`, 504, "outcome-unknown")
+		}
 	})
 }

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,7 +10,9 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/persist"
@@ -132,12 +135,21 @@ func (x *exchange) problemOf(err error) *problem {
 		return overloaded("the request had no effect; repeat it later")
 	case outcome == entity.NotHandled:
 		return x.hide(err, http.StatusServiceUnavailable, "not-handled", "the request had no effect; repeat it")
+	case outcome != entity.Rejected && hasCalledInvalidID(err):
+		return x.hide(err, http.StatusBadRequest, "invalid", "the request leads to an ID that is empty or too long")
 	case outcome != entity.Rejected:
 		return x.hide(err, http.StatusGatewayTimeout, "outcome-unknown", "the request may have taken effect; repeat it only if it had an Idempotency-Key, and with the same key")
 	case declared:
 		return &problem{Status: http.StatusUnprocessableEntity, Code: "rejected", Detail: string(constant)}
 	}
 	return x.hide(err, http.StatusUnprocessableEntity, "rejected", "the request was rejected; the server has logged the cause")
+}
+
+// hasCalledInvalidID reports whether a method has failed because of a nested call's ID, and nothing else is uncertain.
+// A repeat would fail in the same way.
+func hasCalledInvalidID(err error) bool {
+	return errtree.IsAny(err, shard.ErrNoID, shard.ErrLongID) &&
+		!errtree.IsAny(err, context.DeadlineExceeded, context.Canceled, store.ErrUnknown, deliver.ErrPending, deliver.ErrDeadLetter)
 }
 
 // hide logs an error, unless the client has gone, and returns a problem without its text.
