@@ -178,6 +178,24 @@ func (r *repairer) hasReached(ctx context.Context, id, stage string) (bool, erro
 	return err == nil && found[0].Key != "", withOutcome(err, Unknown)
 }
 
+// hasReturnedSinceOldErasure reports whether release 0.6.0 has erased the entity with the context's key, and the entity
+// exists again. That release stored an empty reply under the plain key. Releases up to 0.8.0 did the same for a
+// replacement of the state, so there must also have been a deletion, unless the type keeps no trace of one.
+func (r *repairer) hasReturnedSinceOldErasure(ctx context.Context, id string) (bool, error) {
+	var m Message
+	m.stamp(ctx)
+	if m.Key == "" {
+		return false, nil
+	}
+	db := r.db.(store.Journal)
+	found, err := db.Results(ctx, r.ring, []store.CommandID{engine.CommandID(id, m.Key)})
+	if err != nil || !(engine.Command{Key: m.Key, Name: repairMethod}).SucceededWithoutReply(found[0]) {
+		return false, withOutcome(err, Unknown)
+	}
+	h, err := db.Load(ctx, r.ring, []store.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
+	return err == nil && (h[0].Snapshot.Origin > 0 || r.purges) && h[0].Head > h[0].Snapshot.Origin, withOutcome(err, Unknown)
+}
+
 // MarkErased sends a request that no entity accepts, so its owner stores the key and changes nothing.
 func (r *repairer) MarkErased(ctx context.Context, id string) error {
 	if key, _ := ctx.Value(idempotencyKey{}).(string); key == "" {
@@ -192,6 +210,9 @@ func (r *repairer) MarkErased(ctx context.Context, id string) error {
 
 func (r *repairer) Erase(ctx context.Context, id string, expect int64) (console.Erased, error) {
 	complete, err := r.hasReached(ctx, id, stageComplete)
+	if !complete && err == nil {
+		complete, err = r.hasReturnedSinceOldErasure(ctx, id)
+	}
 	if complete && expect != console.AnySeq {
 		err = r.checkGone(ctx, id)
 	}

@@ -4,6 +4,9 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"hash/crc32"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -154,4 +157,60 @@ func TestATableIsNotTakenForUnusedIDs(t *testing.T) {
 		d.equal("a warning", strings.Contains(d.want(erase, 0, `"auth0|7": erased`), warning), false)
 		d.want("state get customer ann", 0)
 	})
+}
+
+func TestAValidLineDoesNotExcuseARow(t *testing.T) {
+	withRepairCluster(t, func(d *repairCluster) {
+		const erase = "state erase -y customer --ignore-not-found --ids -"
+		d.deploy(1, newCustomers(false).Type)
+		for _, id := range []string{"user:17", "user:18", "bob", "ann:cart"} {
+			d.want("call customer "+id+" deposit 1", 0)
+		}
+		for _, row := range []string{"user:18 Bob", "user:18:Bob", "Bob|user:18", "bob:Bob", "'user:18'"} {
+			d.input = "user:17\n" + row
+			d.want(erase, exitUsage, "several columns")
+		}
+		d.input = "user:17\nuser:19\nann:cart\nbob:cart"
+		d.want(erase, 0, `"user:17": erased`)
+		d.want("state get customer bob", 0)
+	})
+}
+
+// An oldRepair is a store in which release 0.6.0 has made a repair or an erasure of each entity with the key "k".
+type oldRepair struct{ *store.Memory }
+
+func (s oldRepair) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	found, err := s.Memory.Results(ctx, r, commands)
+	sum := sha256.Sum256([]byte("troupe.repair:\x00"))
+	success := append(sum[:16], 0)
+	checksum := binary.BigEndian.AppendUint32(nil, crc32.Checksum(success, crc32.MakeTable(crc32.Castagnoli)))
+	for i := range found {
+		if commands[i].Key == "key:k" {
+			found[i] = store.Result{Key: "key:k", Data: append(checksum, success...)}
+		}
+	}
+	return found, err
+}
+
+func TestAnErasureHonorsAKeyOfRelease060(t *testing.T) {
+	for _, options := range [][]entity.Option{nil, {entity.Purge()}} {
+		withRepairCluster(t, func(d *repairCluster) {
+			k := newNewsletter(options...)
+			d.store = oldRepair{store.NewMemory()}
+			k.deploy(d, 1)
+			erase := func(id, key string) { d.check(k.From(d.ctx).Erase(entity.WithKey(d.ctx, key), id)) }
+			if options == nil {
+				d.want(`call subscriber bob move "Elm"`, 0)
+				erase("bob", "k") // he was never deleted, so that key belongs to a replacement of his state
+				d.want("state get subscriber bob", exitFailure, noState)
+			}
+			registerAnn(d, k)
+			erase("ann", "")
+			time.Sleep(time.Hour)
+			registerAnn(d, k)
+			erase("ann", "k")
+			d.equal("the status", d.request("DELETE", keyedErasure, ""), 200)
+			wantAnnRegistered(d)
+		})
+	}
 }

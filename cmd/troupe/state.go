@@ -159,8 +159,8 @@ func notIDs(file, cause string) error {
 // columnSeparator matches what may stand between the columns of a row, but also within an ID such as "auth0|17".
 var columnSeparator = regexp.MustCompile(`[|│:,;'‘’“”\pZ]+`)
 
-// refuseRows returns an error if no line with a separator is an ID in use, but a column of one is, and
-// would be left out.
+// refuseRows returns an error if a line is no ID in use, but one of its columns is, and would be left out.
+// A line of the same form as a listed ID in use is no row, such as "bob:cart" beside "ann:cart".
 func refuseRows(ctx context.Context, a *app, typ, file string, lines []string) error {
 	const maxColumns = 16
 	var failure error
@@ -171,23 +171,43 @@ func refuseRows(ctx context.Context, a *app, typ, file string, lines []string) e
 		}
 		return failure == nil && *doc.Seq > 0
 	}
-	rows := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !columnSeparator.MatchString(line) })
-	if slices.ContainsFunc(rows, inUse) {
-		return nil
+	var rows []string
+	usedForms := map[string]bool{}
+	for _, line := range lines {
+		switch {
+		case !columnSeparator.MatchString(line):
+		case !inUse(line):
+			rows = append(rows, line)
+		case !strings.Contains(line, " "):
+			prefix, suffix := formsOf(line)
+			usedForms[prefix], usedForms[suffix] = true, true
+		}
 	}
 	for _, line := range rows {
-		columns := columnSeparator.Split(line, maxColumns)
-		for _, at := range columnSeparator.FindAllStringIndex(line, maxColumns) { // the ID may contain a separator
-			columns = append(columns, line[:at[0]], line[at[1]:])
+		if prefix, suffix := formsOf(line); usedForms[prefix] || usedForms[suffix] {
+			continue
+		}
+		var columns []string
+		gaps := slices.Concat([][]int{{0, 0}}, columnSeparator.FindAllStringIndex(line, maxColumns), [][]int{{len(line)}})
+		for i, after := range gaps {
+			for _, before := range gaps[:i] { // the ID may contain separators
+				columns = append(columns, line[before[1]:after[0]])
+			}
 		}
 		sorting.Ascending(columns)
 		for _, id := range slices.Compact(columns) {
-			if id != "" && inUse(id) && !slices.Contains(lines, id) {
+			if id != "" && id != line && inUse(id) && !slices.Contains(lines, id) {
 				return notIDs(file, fmt.Sprintf("the line %.80q has several columns, or other text beside the ID %.80q", line, id))
 			}
 		}
 	}
 	return failure
+}
+
+// formsOf returns a line of several columns without its last column, and without its first.
+func formsOf(line string) (prefix, suffix string) {
+	at := columnSeparator.FindAllStringIndex(line, -1)
+	return line[:at[len(at)-1][1]], line[at[0][0]:]
 }
 
 // otherFormat describes a text that is a table or a JSON document, or returns "".
