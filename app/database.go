@@ -56,7 +56,7 @@ func (d Database) String() string {
 }
 
 // Open connects. The program must import the store's package. Open refuses to create a file or schema
-// whose name has the quotes or the comment of a line in an env file.
+// unless its name is plain, without the parameters of a URL or the quotes of an env file.
 func (d Database) Open(ctx context.Context) (store.Store, error) {
 	if err := d.linked(); err != nil {
 		return nil, err
@@ -75,21 +75,21 @@ func (d Database) Open(ctx context.Context) (store.Store, error) {
 	return s, nil
 }
 
-// envSyntax matches what remains in a value if a program reads an env file literally: a quote or a space at
-// either end, a final separator, a comment, or a reference to a variable.
-var envSyntax = regexp.MustCompile(`^["'\x60“‘\s\pZ]|["'\x60”’\s\pZ;,]$|\s(#|;|//|--)|#[^.]*$|\.(db|sqlite3?)#|\$[{(A-Z]|(^|/)\$`)
+// plainName matches the names that a new file or schema may have: words with single spaces between them. A few more
+// characters may separate the words before a file's first dot, where they cannot begin a comment or a parameter.
+var plainName = regexp.MustCompile(strings.ReplaceAll(`^(?:W+(?:(?:[ '#&~]|, ?)W+)*\.)?(?:W|[./]|W [\pL\pN(])*$`, "W", `(?:[\pL\pM\pN_+@()\[\]-]|\d(?::\d+)+)`))
 
 func (d Database) checkNewName(ctx context.Context) error {
 	newName := d.opener().NewName
 	if newName == nil {
 		return nil
 	}
-	name, err := newName(ctx, *d.url, envSyntax.MatchString)
+	name, err := newName(ctx, *d.url, func(name string) bool { return !plainName.MatchString(name) })
 	if name == "" {
 		return err
 	}
-	return fmt.Errorf(`the file or schema %q has no store, and its name seems to include a quote, comment, space or variable from an env file: `+
-		`remove that, or create the store with "troupe migrate" if the name is right%.0w`, dsn.Mask(name), store.ErrBadArgument)
+	return fmt.Errorf(`the file or schema %q has no store, and the name of a new one may have letters, digits, ._-+@()[] and spaces between words: `+
+		`remove any parameter, and any quote, comment or variable from an env file, or create the store with "troupe migrate" if the name is right%.0w`, dsn.Mask(name), store.ErrBadArgument)
 }
 
 // setSchema adds the schema to a PostgreSQL URL.

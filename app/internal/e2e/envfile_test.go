@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store/postgres"
 )
@@ -30,6 +31,28 @@ func TestTheSyntaxOfAnEnvFileCreatesNoStore(t *testing.T) {
 	succeed(t, e.stop())
 	succeed(t, os.Rename("shop #1/ann's shop.db", "shop.db # live"))
 	embed(t, "-store=sqlite:shop.db # live").pay(1, 6)
+}
+
+func TestANewStoreNeedsAPlainName(t *testing.T) {
+	tier.Need(t, tier.Full)
+	t.Chdir(t.TempDir())
+	for name, plain := range map[string]bool{
+		"live.db?_busy_timeout=5000": false, "live.db?mode=ro": false, "live.db&cache=shared": false, "live.db;Version=3": false, "file:live.db": false,
+		":memory:": false, "%NAME%.db": false, "{{name}}.db": false, "<name>.db": false, "live.db\u200b": false, "live.db -- old": false, "Data Source=live.db": false,
+		"live": true, ".live.v1.2.sqlite3": true, "café_店.db": true, "shop - copy (2).db": true, "test#01.db": true, "R&D.db": true, "a@2027-01-01T10:30:00+01:00.db": true,
+	} {
+		d, err := app.ParseDatabase("sqlite:" + name)
+		succeed(t, err)
+		db, err := d.Open(t.Context())
+		if err == nil {
+			succeed(t, db.Close())
+		} else {
+			mentions(t, err, "letters, digits")
+		}
+		if _, missing := os.Stat(name); (missing == nil) != plain {
+			t.Errorf("%q: got %v; want the file to be created: %t", name, err, plain)
+		}
+	}
 }
 
 func quotedSchema(t *testing.T, d ownDatabase) {
