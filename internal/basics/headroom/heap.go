@@ -42,7 +42,8 @@ func Heap() (_ overload.Heap, collections uint64) {
 // usableHeap returns the largest live heap that fits. The collector keeps to GOMEMLIMIT, but knows nothing of the
 // container's limit. That must also hold the garbage that GOGC allows, and a tenth for memory outside the heap.
 func usableHeap(goLimit, container, gogc uint64) uint64 {
-	if collectorIsOff := gogc > math.MaxInt32; goLimit <= container || collectorIsOff {
+	inPages := goLimit - goLimit%uint64(os.Getpagesize()) // Linux rounds a container's limit down in this way
+	if collectorIsOff := gogc > math.MaxInt32; goLimit <= container || inPages == container || collectorIsOff {
 		return min(goLimit, container)
 	}
 	return container / (100 + gogc) * 90

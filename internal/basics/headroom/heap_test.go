@@ -2,13 +2,18 @@ package headroom
 
 import (
 	"math"
+	"os"
 	"testing"
 )
 
 func TestTheUsableHeapFollowsTheContainerWithoutGOMEMLIMIT(t *testing.T) {
 	const unset, none = math.MaxInt64, math.MaxUint64
+	page := uint64(os.Getpagesize())
+	rounded := 1e9 / page * page
 	for _, c := range []struct{ goLimit, container, gogc, want uint64 }{
 		{800, 1000, 100, 800},
+		{1e9, rounded, 100, rounded},
+		{1 << 30, rounded, 100, rounded / 200 * 90},
 		{800, none, 100, 800},
 		{unset, none, 100, unset},
 		{unset, 1000, 100, 450},
