@@ -75,6 +75,9 @@ func openTable(ctx context.Context, n work.Node, pool *sql.DB) (table, error) {
 	ctx, cancel := context.WithTimeout(ctx, appsql.Timeout)
 	defer cancel()
 	db, err := appsql.Open(ctx, n, pool, Schema, `SELECT 1 FROM troupe_outbox, troupe_outbox_cluster LIMIT 0`)
+	if err == nil && db.Postgres {
+		_, err = db.Write(ctx, pgtables.Do(pgtables.CheckSequences(`SELECT 'troupe_outbox', 'SELECT max(id) FROM troupe_outbox'`)))
+	}
 	if err != nil {
 		return table{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/store"
 )
 
 // proxyWithOwnIDs returns the URL of a proxy that gives each client its own session, but invents its process ID.
@@ -111,5 +113,60 @@ func TestIdleConnectionsMakeRoomForADeployment(t *testing.T) {
 	}
 	for range 2 {
 		opened(t, Config{URL: a.url})
+	}
+}
+
+func TestALeaseIsRenewedAfterTheServerHasClosedIdleSessions(t *testing.T) {
+	t.Parallel()
+	a := newTenant(t, pgtest.New(t))
+	s := opened(t, Config{URL: a.url})
+	held, err := s.Acquire(t.Context(), "lease", "ann", time.Minute)
+	must(t, err)
+	time.Sleep(2500 * time.Millisecond)
+	a.exec(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'NAME'`)
+	a.await(0)
+	_, err = s.Renew(t.Context(), "lease", "ann", held.Token, time.Minute)
+	must(t, err)
+}
+
+// Logical replication copies the rows of the tables, and leaves the sequences as a new schema has them.
+func TestSequencesBehindTheirTablesAreRefused(t *testing.T) {
+	t.Parallel()
+	server := pgtest.New(t)
+	for _, due := range []int64{0, 1} {
+		c, ring := Config{URL: server.URL(), Schema: fmt.Sprint("Ann's copy ", schemas.Add(1))}, store.Ring{Cluster: "shop", Type: "cart"}
+		send := func(r store.Ring, text string) {
+			m := store.Message{Type: r.Type, Entity: "ann", Position: store.Position{Due: due}, Data: []byte(text)}
+			must(t, opened(t, c).Enqueue(t.Context(), store.MessageBatch{Ring: r, Writer: text, Number: 1, Limit: store.Backlog{Messages: 9, Bytes: 999}, Messages: []store.Message{m}}))
+		}
+		send(store.Ring{Cluster: "bank", Type: "cart"}, "0")
+		send(ring, "1")
+		send(ring, "2")
+		exec := func(sql string) {
+			_, err := session(t, c).Exec(t.Context(), sql)
+			must(t, err)
+		}
+		exec(`ALTER SEQUENCE inbox_messages_id_seq RESTART 3; ALTER SEQUENCE migrations_id_seq RESTART`)
+		s, err := Open(t.Context(), c)
+		if err == nil {
+			must(t, s.Close())
+			t.Fatal("the store has opened with sequences that are behind")
+		}
+		statements := regexp.MustCompile(`SELECT setval.*;`).FindString(err.Error())
+		if !strings.Contains(statements, "inbox_messages_id_seq") {
+			t.Fatalf("got %v, want the statements that advance the sequences", err)
+		}
+		exec(statements)
+		send(ring, "3")
+		exec(`ALTER SEQUENCE inbox_messages_id_seq RESTART 5`) // it is not behind, although it counts as unused
+		pages, err := opened(t, c).Receive(t.Context(), ring, []string{"ann"}, 2)
+		must(t, err)
+		var order []byte
+		for _, m := range pages[0].Messages {
+			order = append(order, m.Data...)
+		}
+		if string(order) != "123" {
+			t.Errorf("the messages arrive as %s, want 123", order)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,7 +11,23 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
-const firstSeen = "troupe.firstSeen" // a key of a connection's CustomData
+const firstSeen, lastUsed = "troupe.firstSeen", "troupe.lastUsed" // keys of a connection's CustomData
+
+// pingWhenUnused makes a pool count a connection's idle time from its last request. The pool's own count starts
+// again whenever renewReserved inspects the connection, so it would never notice that the server has closed that.
+func pingWhenUnused(c *pgxpool.Config) {
+	custom := c.ShouldPing
+	c.ShouldPing = func(ctx context.Context, p pgxpool.ShouldPingParams) bool {
+		data := p.Conn.PgConn().CustomData()
+		if since, known := cmp.Or(data[lastUsed], data[firstSeen]).(time.Time); known {
+			p.IdleDuration = time.Since(since)
+		}
+		if custom != nil {
+			return custom(ctx, p)
+		}
+		return p.IdleDuration > time.Second // the pool's default
+	}
+}
 
 // renewReserved replaces the reserved connections after their lifetime, until ctx ends. The pool would close both at
 // once, and a node that cannot open a new one within a few seconds would then lose its leases.

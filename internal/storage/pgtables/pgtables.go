@@ -97,3 +97,27 @@ END`, Literal(storeSchema), tables, Closing(tables, ddl))
 
 // Do makes a block one statement, so that a node that freezes keeps no lock.
 func Do(block string) string { return "DO $troupe$\n" + block + "\n$troupe$" }
+
+// CheckSequences returns a block that fails if the sequence of a table's column id is behind its rows, with the
+// statements that advance the sequences of all the tables. Each row of the query tables has a table's name, and a
+// query for its highest ID. Only a sequence that the role may read is compared.
+func CheckSequences(tables string) string {
+	return `DECLARE
+	t record;
+	behind boolean := false;
+	repair text[];
+BEGIN
+	FOR t IN SELECT format('%s.%I', relnamespace::regnamespace, relname) AS name, pg_get_serial_sequence(name, 'id') AS sequence, last_id
+		FROM (` + tables + `) x(name, last_id) JOIN pg_class ON oid = to_regclass(name)
+	LOOP
+		repair := repair || format('SELECT setval(%L, greatest(max(id), nextval(%1$L))) FROM %s;', t.sequence, t.name);
+		IF NOT behind AND has_sequence_privilege(t.sequence, 'SELECT') THEN
+			EXECUTE format('SELECT ((%s) >= last_value + is_called::int) IS TRUE FROM %s', t.last_id, t.sequence) INTO behind;
+		END IF;
+	END LOOP;
+	IF behind THEN
+		RAISE 'sequences are behind their tables, as after logical replication, so messages would lose their order: stop all nodes, and execute as the owner of the tables: %',
+			(SELECT string_agg(DISTINCT statement, ' ') FROM unnest(repair) statement);
+	END IF;
+END`
+}

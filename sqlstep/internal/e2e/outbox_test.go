@@ -323,3 +323,19 @@ func TestMessagesWaitForTheDeploymentThatAddsTheOutbox(t *testing.T) {
 		equal(t, "text", c.App(1).text("a"), "1")
 	})
 }
+
+func TestOutboxRefusesASequenceBehindItsTable(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		if !db.postgres {
+			return // SQLite takes the next ID from the table
+		}
+		must(db.ExecContext(t.Context(), outbox.Schema))
+		db.send("a", "1", "2")
+		must(db.ExecContext(t.Context(), `ALTER SEQUENCE troupe_outbox_id_seq RESTART`))
+		troupetest.New(t, 1, func(n *troupe.Node) (int, error) {
+			_, err := outbox.Join(t.Context(), n, db.DB)
+			contains(t, err, "troupe_outbox_id_seq")
+			return 0, nil
+		}, withStore(store.NewMemory()))
+	})
+}
