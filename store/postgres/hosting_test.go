@@ -152,6 +152,9 @@ func TestSequencesBehindTheirTablesAreRefused(t *testing.T) {
 			must(t, s.Close())
 			t.Fatal("the store has opened with sequences that are behind")
 		}
+		if err := Migrate(t.Context(), c); err == nil {
+			t.Error("Migrate has accepted sequences that are behind")
+		}
 		statements := regexp.MustCompile(`SELECT setval.*;`).FindString(err.Error())
 		if !strings.Contains(statements, "inbox_messages_id_seq") {
 			t.Fatalf("got %v, want the statements that advance the sequences", err)

@@ -29,6 +29,7 @@ func Migrate(ctx context.Context, c Config) error {
 	if err == nil && version < len(steps()) {
 		err = m.apply(ctx)
 	}
+	err = errors.Join(err, s.checkSequences(ctx))
 	if err == nil {
 		err = s.indexBuilder().buildAll(ctx)
 	}
