@@ -75,9 +75,11 @@ func (d Database) Open(ctx context.Context) (store.Store, error) {
 	return s, nil
 }
 
-// plainName matches the names that a new file or schema may have: words with single spaces between them. A few more
-// characters may separate the words before a file's first dot, where they cannot begin a comment or a parameter.
-var plainName = regexp.MustCompile(strings.ReplaceAll(`^(?:W+(?:(?:[ '#&~]|, ?)W+)*\.)?(?:W|[./]|W [\pL\pN(])*$`, "W", `(?:[\pL\pM\pN_+@()\[\]-]|\d(?::\d+)+)`))
+// plainName matches the names that a new file or schema may have: words with a space, an apostrophe or a dollar sign
+// between them. A few more characters may separate the words before a file's first dot, where
+// they cannot begin a comment or a parameter.
+var plainName = regexp.MustCompile(strings.ReplaceAll(`^(?:W+(?:(?:[ '#&~]|, ?)W+)*\.)?(?:(?:W|[./])(?:[ '][\pL\pN(]| ?\$ ?\p{Ll})*)*$`,
+	"W", `(?:[\pL\pM\pN_+@()\[\]-]|\d(?::\d+)+)`))
 
 func (d Database) checkNewName(ctx context.Context) error {
 	newName := d.opener().NewName
