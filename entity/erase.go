@@ -179,8 +179,7 @@ func (r *repairer) hasReached(ctx context.Context, id, stage string) (bool, erro
 }
 
 // hasReturnedSinceOldErasure reports whether release 0.6.0 has erased the entity with the context's key, and the entity
-// exists again. That release stored an empty reply under the plain key. Releases up to 0.8.0 did the same for a
-// replacement of the state, so there must also have been a deletion, unless the type keeps no trace of one.
+// exists again. That release stored an empty reply under the plain key, which a method's call may also have.
 func (r *repairer) hasReturnedSinceOldErasure(ctx context.Context, id string) (bool, error) {
 	var m Message
 	m.stamp(ctx)
@@ -193,7 +192,7 @@ func (r *repairer) hasReturnedSinceOldErasure(ctx context.Context, id string) (b
 		return false, withOutcome(err, Unknown)
 	}
 	h, err := db.Load(ctx, r.ring, []store.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
-	return err == nil && (h[0].Snapshot.Origin > 0 || r.purges) && h[0].Head > h[0].Snapshot.Origin, withOutcome(err, Unknown)
+	return err == nil && h[0].Head > h[0].Snapshot.Origin, withOutcome(err, Unknown)
 }
 
 // MarkErased sends a request that no entity accepts, so its owner stores the key and changes nothing.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"strings"
 	"sync/atomic"
@@ -176,17 +177,18 @@ func TestAValidLineDoesNotExcuseARow(t *testing.T) {
 	})
 }
 
-// An oldRepair is a store in which release 0.6.0 has made a repair or an erasure of each entity with the key "k".
-type oldRepair struct{ *store.Memory }
+// An oldErasure is a store in which release 0.6.0 has erased each entity with the key "k", in Go and over HTTP.
+type oldErasure struct{ *store.Memory }
 
-func (s oldRepair) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+func (s oldErasure) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
 	found, err := s.Memory.Results(ctx, r, commands)
 	sum := sha256.Sum256([]byte("troupe.repair:\x00"))
 	success := append(sum[:16], 0)
 	checksum := binary.BigEndian.AppendUint32(nil, crc32.Checksum(success, crc32.MakeTable(crc32.Castagnoli)))
+	overHTTP := fmt.Sprintf("key:%x", sha256.Sum256([]byte(`"k" -1 `)))
 	for i := range found {
-		if commands[i].Key == "key:k" {
-			found[i] = store.Result{Key: "key:k", Data: append(checksum, success...)}
+		if key := commands[i].Key; key == "key:k" || key == overHTTP {
+			found[i] = store.Result{Key: key, Data: append(checksum, success...)}
 		}
 	}
 	return found, err
@@ -196,19 +198,14 @@ func TestAnErasureHonorsAKeyOfRelease060(t *testing.T) {
 	for _, options := range [][]entity.Option{nil, {entity.Purge()}} {
 		withRepairCluster(t, func(d *repairCluster) {
 			k := newNewsletter(options...)
-			d.store = oldRepair{store.NewMemory()}
+			d.store = oldErasure{store.NewMemory()}
 			k.deploy(d, 1)
-			erase := func(id, key string) { d.check(k.From(d.ctx).Erase(entity.WithKey(d.ctx, key), id)) }
-			if options == nil {
-				d.want(`call subscriber bob move "Elm"`, 0)
-				erase("bob", "k") // he was never deleted, so that key belongs to a replacement of his state
-				d.want("state get subscriber bob", exitFailure, noState)
-			}
+			erase := func(key string) { d.check(k.From(d.ctx).Erase(entity.WithKey(d.ctx, key), "ann")) }
 			registerAnn(d, k)
-			erase("ann", "")
+			erase("")
 			time.Sleep(time.Hour)
 			registerAnn(d, k)
-			erase("ann", "k")
+			erase("k")
 			d.equal("the status", d.request("DELETE", keyedErasure, ""), 200)
 			wantAnnRegistered(d)
 		})
