@@ -157,7 +157,8 @@ func (c *routeChecker) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 			continue
 		}
 		s.mu.Lock()
-		switch to, h := s.route.target, s.host; {
+		to, h := s.route.target, s.host
+		switch {
 		case check.IsAnswer:
 			if to != nil && to.home == from && to.epoch == r.Epoch {
 				s.route.confirmed = check.Version
