@@ -253,6 +253,18 @@ swarm: #soak# all features together under random faults, over SEEDS (500) seeds 
 lifetime: #soak# deployments, long pauses and repairs under random faults, over SEEDS (500) seeds from FIRST (0)
 	$(GO) run ./test/replay $(REPLAY) ./test/swarm -test.run TestLifetime
 
+# The cover tool reads no overlay, so the sizes of the covered packages do not shrink.
+.PHONY: swarm-cover
+swarm-cover: SEEDS = 200
+swarm-cover: COVERED = $(addprefix github.com/troupe-go/troupe/,shard internal/entities/engine internal/entities/inbox internal/entities/txn)
+swarm-cover: #other# list in bin/swarm-unreached.txt the code of sharding and commits that SEEDS (200) seeds never run
+	rm -rf bin/swarm-cover && mkdir -p bin/swarm-cover
+	GOFLAGS="$$GOFLAGS -coverpkg=$$(echo $(COVERED) | tr ' ' ,)" \
+		$(GO) run -cover=false ./test/replay -seeds $(SEEDS) ./test/swarm -test.run 'TestSwarm|TestLifetime' -test.gocoverdir $(CURDIR)/bin/swarm-cover
+	$(GO) tool covdata percent -i bin/swarm-cover
+	$(GO) tool covdata textfmt -i bin/swarm-cover -o bin/swarm-cover/profile
+	awk '$$3 == "0" { print $$1 }' bin/swarm-cover/profile >bin/swarm-unreached.txt
+
 .PHONY: mixed
 mixed: SEEDS = 12
 mixed: FROM = $(shell .ci/released | sed -n 1p)

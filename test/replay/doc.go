@@ -9,6 +9,9 @@
 // prints a trace: a hash of all goroutine switches. With -times, the traces of a seed must be equal.
 // A failure prints the end of its log and the command that repeats it, which prints the whole log.
 //
+// If the package has a file testdata/sizes.txt, the seed also shrinks the constants that it lists, and
+// the log begins with their values. That too is an overlay, so the library keeps its constants.
+//
 // The tests are built with an overlay of Go's runtime, so the first build compiles everything again.
 // The edits fit Go 1.26 on linux/amd64, unless the go command has downloaded that toolchain into the
 // module cache. Elsewhere the tool says so, and runs the tests with the ordinary runtime.

@@ -165,6 +165,7 @@ func (a *app) perform(s *Account, c entity.Ctx, kind int, arg Arg) (Reply, error
 		a.change(s, c, kind, Change{Entry: arg.Effect})
 		return Reply{Pos: len(s.Log)}, nil
 	}
+	a.checkDue(arg.Effect, arg.Due)
 	x, was := a.effects[arg.Effect], s.Name
 	mayRepeat := x.group.txn || x.repeats || x.fail || x.contended || a.on["nested"]
 	if a.faultless() && !mayRepeat && !a.firstTime("run "+x.id) {
@@ -186,10 +187,11 @@ func (a *app) perform(s *Account, c entity.Ctx, kind int, arg Arg) (Reply, error
 			return reply, err
 		}
 	}
-	for _, e := range x.next {
-		if err := a.follow(s, c, kind, e); err != nil {
-			return reply, err
-		}
+	if err := a.findCaller(c, x, a.effects[arg.Caller]); err != nil {
+		return reply, err
+	}
+	if err := a.followAll(s, c, kind, x); err != nil {
+		return reply, err
 	}
 	time.Sleep(x.slow)
 	switch {
@@ -215,11 +217,12 @@ func (a *app) cancel(s *Account, c entity.Ctx, kind int, e *edge) {
 }
 
 // follow uses the feature of an edge to cause its effect.
-func (a *app) follow(s *Account, c entity.Ctx, kind int, e *edge) (err error) {
+func (a *app) follow(s *Account, c entity.Ctx, kind int, from *effect, e *edge) (err error) {
 	if e.via == "run" {
 		return a.flow.On(c).Start(c, e.flow.id, RunInput{Flow: e.flow.id})
 	}
 	method, to, id, arg := a.method(e.to), a.kinds[e.to.at%2].typ.On(c), idOf(e.to.at), Arg{Effect: e.to.id}
+	delayed := Arg{Effect: e.to.id, Due: time.Now().Add(e.delay).UnixMicro()}
 	var task entity.TaskID
 	done := a.kinds[kind].done[e.to.txn]
 	switch e.via {
@@ -227,6 +230,9 @@ func (a *app) follow(s *Account, c entity.Ctx, kind int, e *edge) (err error) {
 		var r Reply
 		if e.to.swap {
 			arg.Give = s.Name
+		}
+		if from.name != "" && !slices.ContainsFunc(from.next, (*edge).swaps) {
+			arg.Caller = from.id
 		}
 		ctx := context.Context(c)
 		if e.keyed {
@@ -243,13 +249,13 @@ func (a *app) follow(s *Account, c entity.Ctx, kind int, e *edge) (err error) {
 	case "send":
 		err = method.Send(c, to, id, arg)
 	case "later":
-		err = method.SendAt(c, to, id, time.Now().Add(e.delay), arg)
+		err = method.SendAt(c, to, id, time.Now().Add(e.delay), delayed)
 	case "signal":
 		err = a.signal.SendOrStart(c, a.collector.On(c), fmt.Sprint("collector", e.to.at%2), 0, arg.Effect)
 	case "remind":
-		method.Remind(c, arg.Effect, deliver.After(e.delay), arg)
+		method.Remind(c, arg.Effect, deliver.After(e.delay), delayed)
 	case "timer":
-		method.After(c, arg.Effect, e.delay, arg)
+		method.After(c, arg.Effect, e.delay, delayed)
 	case "task":
 		limited := a.task
 		if e.job.key != "" {

@@ -17,8 +17,10 @@ import (
 type app struct {
 	*simulation
 	*process
-	shop  *shop // only in a lifetime, which uses none of the fields below
-	kinds [2]accountType
+	lifetimeApp // a lifetime uses none of the fields below
+	kinds       [2]accountType
+	talliesAPI
+	tripRuns *workflow.Runs[RunInput, Reply]
 
 	limit     *entity.Limit
 	words     *entity.Stream[string]
@@ -96,6 +98,8 @@ func (a *app) join(n *troupe.Node) error {
 		a.kinds[i].client, err = a.kinds[i].typ.Join(n, limited)
 		errs = append(errs, err)
 	}
+	when(a.on["sequences"] || a.on["trips"], a.joinTallies)
+	when(a.on["trips"], a.joinTrips)
 	when(a.on["flows"], func() (err error) { a.runs, err = a.flow.Join(n, limited); return err })
 	when(a.on["signals"], func() error { _, err := a.collector.Join(n, limited); return err })
 	when(a.on["schedule"], func() error {
@@ -129,6 +133,8 @@ type (
 		Effect string
 		Give   string // the name that a swap offers
 		Mark   bool   // only log Effect
+		Caller string `cbor:",omitempty"` // the effect that calls it in a transaction, if that has taken a name
+		Due    int64  `cbor:",omitempty"` // in microseconds, if it is delayed
 	}
 	Reply struct {
 		Pos   int

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
@@ -51,10 +53,16 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 	} else if sim.on["freeze"] {
 		c.Transport = freezingTransport{c.Transport, &app{simulation: sim, process: p}}
 	}
-	if sim.on[atStep] && !sim.on[relayed] {
+	if (sim.on[atStep] || sim.on["sequences"]) && !sim.on[relayed] {
 		c.Transport = tappedTransport{c.Transport, sim, i}
 	}
 	c.Log = slog.New(nodeLog{simulation: sim, node: i})
+	c.DeadLetter = func(l actor.DeadLetter) {
+		if m, ok := l.Message.(entity.Message); ok {
+			sim.logf("node %d drops %q for %s: %s", i, m.Arg, l.To, l.Reason)
+			sim.locked(func() { sim.dropped = append(sim.dropped, slices.Clone(m.Arg)) })
+		}
+	}
 }
 
 func (sim *simulation) setup(n *troupe.Node) (*app, error) {
@@ -72,7 +80,7 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 			sim.count("nodes downed")
 		}
 	})
-	a := &app{simulation: sim, process: p}
+	a := &app{simulation: sim, process: p, lifetimeApp: lifetimeApp{}}
 	return a, sim.program(a, n)
 }
 

@@ -2,14 +2,15 @@
 // three or four nodes on a memory store in virtual time. TestSwarm plays a busy half minute with all
 // features, and TestLifetime plays hours or days of a shop with its deployments and operators.
 //
-//	go test -tags full ./test/swarm -seeds 50 -first 100
+//	go run ./test/replay -seeds 200 ./test/swarm -test.run TestSwarm
 //
-// A failure prints its seed and a short history at once. A seed does not fix the order of goroutines, so
-// the command that repeats it makes ten attempts. Add -log to see everything, and -off or -on to
-// narrow down the cause.
+// Under test/replay a seed also decides the order of goroutines, and shrinks some of the library's sizes
+// in testdata/sizes.txt. A failure prints a short history and the command that repeats it exactly, with
+// its whole log. Add -off or -on to narrow down the cause. With go test, the flags -seeds, -first and -log
+// run the same plans at the usual sizes, and the order of goroutines varies.
 //
-// Faults strike at random times, at a write to the store, or just after a control message of a move, a
-// downing or a change of coordinator.
+// Faults strike at random times, just before or after a kind of commit, or just after a control message
+// of a move, a downing or a change of coordinator.
 //
 // # TestSwarm
 //
@@ -34,6 +35,26 @@
 //   - No lock, permit, message, reminder, task, stream, wait, uncalled cleanup or goroutine is left.
 //   - Nothing waits for a mutex that is held across a call of the store, since every call takes time.
 //
+// Beside those requests, every node sends sequences of numbered messages, most densely when a fault
+// begins or a shard moves. Trips are runs that log each of their steps. The numbers below are those of
+// docs/reference/guarantees.md:
+//
+//   - 2: The database accepts no write of a former owner once a new one has read the entity.
+//   - 5 to 8: A plain message is first handled in the order sent, also after a sent transaction. It is
+//     lost only if that is reported or its sender fails, and a graceful move never repeats it.
+//   - 18, 40: At the moment of a reply, a message or an after-commit effect, the database has the change.
+//   - 19, 37: Duplicates take effect once and get the first reply, whether they race it or come late. An
+//     HTTP key is the same in quotes, and belongs to its caller.
+//   - 21, 22: Durable messages keep their order across nodes, temporary errors and a bulk retry. Nothing
+//     runs before it is due, and a reminder follows the messages that were stored before then.
+//   - 43, 44: A step has one key and one result, and is not executed once that is stored. Signals keep
+//     their order, and one that precedes a timeout wins.
+//   - 47: Compensations run once, to their end and in reverse order, also across a stall. A success runs
+//     only those of Finally, and a termination none.
+//   - 65: Exactly those attempts of SQL steps have committed whose results the run has got.
+//   - 78: A transaction's messages and overlapping calls keep their order, and a participant finds its
+//     caller's changes in an index.
+//
 // # TestLifetime
 //
 // Each seed turns on a random subset of the lists in lifetime_test.go, and plays a few episodes. Callers
@@ -50,16 +71,19 @@
 //   - A change that CheckSchema accepts keeps the data. Indexes and read models equal the states.
 //   - OutcomeOf agrees with what has happened, and a call-only node's messages keep their order.
 //
-// To test the simulation itself, this command puts known faults back into the library, one at a time:
+// # Testing the simulations
+//
+// "make swarm-cover" lists the blocks of code that no seed reaches. This command plants known faults in
+// the library, one at a time:
 //
 //	go test -tags full ./test/swarm -run TestMutants -mutants -v -timeout 60m
 //
 // # What they do not check
 //
-// They have no clock skew, real store, SQL steps, outbox, gateway, second data center or other release
+// They have no clock skew, real store, outbox, WebSockets, second data center or other release
 // of Troupe, and say nothing about fairness or scale. Hours pass only while all nodes are down.
 //
 // A freeze stops a node's links, membership loop, store calls
 // and methods, but not its timers. A failover loses the answers in flight, but no commit. A missing
-// reset of a connection is noticed only if pushes were lost.
+// reset of a connection is noticed only if pushes were lost. The database of SQL steps never fails.
 package swarm

@@ -41,6 +41,15 @@ func (t *stepTrap) kindOf(frame []byte) string {
 	return ""
 }
 
+func portOf(typ string) uint32 {
+	port := fnv.New32a()
+	fmt.Fprint(port, "troupe.shard/", typ)
+	return port.Sum32()
+}
+
+// sequenceSteps recognizes the control messages of the types to which sequences send.
+var sequenceSteps = stepTrap{shardPorts: map[uint32]bool{portOf(tallyType): true, portOf(probeType): true}}
+
 func (sim *simulation) interruptProtocol(s fault) {
 	random := rand.New(rand.NewPCG(sim.seed, uint64(s.at)))
 	cause := pick(random, "drain", "drain", "drain", "move", "leave", "crash", "partition")
@@ -49,9 +58,7 @@ func (sim *simulation) interruptProtocol(s fault) {
 		trap.membership, trap.step = true, 1+random.IntN(16)
 	}
 	for _, region := range shard.Regions(sim.cluster.Node(s.node)) {
-		port := fnv.New32a()
-		fmt.Fprint(port, "troupe.shard/", region.TypeName())
-		trap.shardPorts[port.Sum32()] = true
+		trap.shardPorts[portOf(region.TypeName())] = true
 	}
 	sim.trap.Store(trap)
 	defer sim.trap.CompareAndSwap(trap, nil)
@@ -130,6 +137,10 @@ func (t tappedTransport) Listen(ctx context.Context, c transport.Config, h trans
 func (h tappedHandler) Receive(from troupe.ID, lane transport.Lane, frame []byte) {
 	h.nodeHandler.Receive(from, lane, frame)
 	sim := h.of.sim
+	if lane == transport.Control && sequenceSteps.kindOf(frame) != "" {
+		sim.count("steps with traffic")
+		sim.hurrySequences()
+	}
 	trap := sim.trap.Load()
 	if trap == nil || lane != transport.Control {
 		return

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/transport"
@@ -20,7 +21,10 @@ func (sim *simulation) injectAll() {
 	var running sync.WaitGroup
 	for _, s := range sim.faults {
 		running.Go(func() {
-			time.Sleep(s.at)
+			lead := time.Duration(s.n%40) * 100 * time.Microsecond // up to a few latencies
+			time.Sleep(s.at - lead)
+			sim.hurrySequences()
+			time.Sleep(lead)
 			end := time.Now().Add(s.lasts)
 			sim.inject(s, end)
 			time.Sleep(time.Until(end))
@@ -51,6 +55,12 @@ func (sim *simulation) inject(s fault, end time.Time) {
 		if err == nil {
 			sim.count("moves")
 		}
+		if sim.on["sequences"] && a.tallies != nil && a.probes != nil {
+			busy := []*entity.Client[Tally]{a.tallies, a.probes}[s.n/2%2].Region()
+			_ = busy.Move(sim.ctx, busy.ShardOf("n0"), sim.peerOf(s)) // it may be refused
+		}
+	case atCommit:
+		sim.interruptCommit(s)
 	case atStep:
 		sim.interruptProtocol(s)
 	case "freeze":

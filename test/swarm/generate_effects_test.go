@@ -52,6 +52,10 @@ func (p *plan) effect(at int, in scope) *effect {
 	for i := 0; i < 2 && p.random.IntN(3+2*in.depth*in.depth) < 2 && in.depth < 3; i++ {
 		p.addEdge(a, in)
 	}
+	if a.group.txn && p.oneIn(3) { // its own messages then come between those of its participants
+		p.random.Shuffle(len(a.next), func(i, j int) { a.next[i], a.next[j] = a.next[j], a.next[i] })
+	}
+	a.overlaps, a.finds = p.oneIn(3), p.on["unique"] && p.oneIn(8)
 	return a
 }
 
@@ -79,6 +83,12 @@ func (p *plan) join(a *effect, in scope) {
 		e.to.swap = p.on["unique"] && at%2 == a.at%2 && len(e.to.next) == 0 && e.to.name == "" && !in.repeats && p.oneIn(2)
 	}
 	a.next = append(a.next, e)
+	if p.on["messages"] && in.depth == 1 && p.oneIn(4) { // both send to one account
+		last, to := scope{depth: 3, sure: true, leaf: true, repeats: in.repeats}, p.random.IntN(accounts)
+		for _, sender := range []*effect{a, e.to} {
+			sender.next = append(sender.next, &edge{via: "send", to: p.effect(to, last)})
+		}
+	}
 }
 
 func balanceBelow(a *effect) (sum int) {

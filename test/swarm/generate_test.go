@@ -21,6 +21,7 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 	for _, f := range allFaults {
 		p.on[f] = p.random.IntN(100) < faults && !graceful || graceful && slices.Contains(gracefulFaults, f) && !p.oneIn(3)
 	}
+	p.on["sequences"], p.on[atCommit] = graceful || !p.oneIn(3), !graceful && p.oneIn(3)
 	p.on[relayed] = seed%5 == 1
 	for name, on := range force {
 		p.on[name] = on
@@ -31,6 +32,13 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 	p.addOps()
 	p.addFinalChecks()
 	p.options = typeOptions{changes: p.oneIn(2), snapshotEvery: pick(p.random, 1, 7, 20), keepEvents: pick(p.random, 0, 1, 3, 17)}
+	p.options.sourcedTallies, p.options.atMostOnce = p.oneIn(2), p.oneIn(5)
+	if p.on["sequences"] {
+		p.addSequences()
+	}
+	if p.on["trips"] {
+		p.addTrips()
+	}
 	return p
 }
 

@@ -23,13 +23,15 @@ type history struct {
 	seats        [tickets]time.Time // the latest change that any client has seen
 	said         [2]struct{ sure, unsure int }
 	projected    map[string]*projectionState
-	owners       map[string]int // incarnations between OnActivate and cleanup
+	owners       map[string]int      // incarnations between OnActivate and cleanup
+	noticed      map[string][]string // the log of each probe
+	dropped      [][]byte            // the arguments of the plain messages that nodes have reported as dropped
 }
 
 func newHistory() history {
 	return history{
 		outcomes: map[*op]*outcome{}, operated: map[*flow]string{}, streamed: map[*flow]map[string]string{},
-		projected: map[string]*projectionState{}, owners: map[string]int{},
+		projected: map[string]*projectionState{}, owners: map[string]int{}, noticed: map[string][]string{},
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package swarm
 
 import (
@@ -16,8 +18,6 @@ import (
 )
 
 const (
-	renames = "renames"
-
 	episodeLength = 4 * time.Second // requests and faults begin within this time
 	keyTTL        = time.Hour       // also the time of Expire and Retention
 	longDelay     = 2 * time.Hour   // of a message that outlasts its key
@@ -29,6 +29,14 @@ var (
 	shopEvents   = strings.Fields(`deployments pauses restores atStep`)
 	shopFaults   = strings.Fields(`crash crashAtWrite crashAll leave partition oneWay reset outage nodeOutage failover lostReply lostRequest lateWrite slowStore`)
 )
+
+func TestLifetime(t *testing.T) {
+	force := forced(t, slices.Concat(shopFeatures, shopOptions, shopEvents, shopFaults))
+	runSeeds(t, func(t *testing.T, seed uint64) (*simulation, func()) {
+		l := newLifetime(t, seed, force)
+		return l.simulation, l.run
+	})
+}
 
 // A lifetime simulates days of a shop as a series of episodes. Each has requests, faults and perhaps a deployment or a
 // pause, and ends with all checks.
@@ -107,8 +115,7 @@ func (l *lifetime) run() {
 	defer stop()
 	l.ctx = ctx
 	if l.on["payments"] && l.on["readModel"] {
-		l.openReadModel()
-		defer l.readModel.Close()
+		l.readModel = openSQL(l.t, `CREATE TABLE sales (id text)`)
 	}
 	if err := l.startCluster(); err != nil {
 		l.failf("start: %v", err)

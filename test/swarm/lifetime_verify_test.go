@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package swarm
 
 import (
@@ -72,14 +74,10 @@ func (l *lifetime) waits() (text string) {
 	return text
 }
 
-func (l *lifetime) messages() []store.Message {
-	all, _ := l.db.Messages(l.ctx, "troupe", store.Position{}, store.MaxPage) // a memory store without faults
-	return all
-}
-
 func (l *lifetime) deadLetters() []store.Message {
-	all, _ := l.db.DeadLetters(l.ctx, "troupe", 0, store.MaxPage)
-	return all
+	return allPages(func(last store.Message) ([]store.Message, error) {
+		return l.db.DeadLetters(l.ctx, "troupe", last.ID, store.MaxPage)
+	})
 }
 
 // openWork lists the work that is due or soon will be, and the alarms that have not rung since a time. It activates no entity.

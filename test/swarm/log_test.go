@@ -60,6 +60,9 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "member evicted") {
 		j.evicted.Store(time.Now().UnixNano())
 	}
+	if strings.HasPrefix(r.Message, "a message has overtaken a sent transaction") {
+		j.overtaken.Store(true)
+	}
 	diverges := !j.on[renames] && strings.HasPrefix(r.Message, "run diverged")
 	restarts := r.Message == "actor failed"
 	violates := strings.HasPrefix(r.Message, "invariant violated")

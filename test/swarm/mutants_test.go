@@ -2,25 +2,12 @@
 
 package swarm
 
-import (
-	"encoding/json"
-	"flag"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
-	"strings"
-	"testing"
-)
-
-var runMutants = flag.Bool("mutants", false, "build the library with known faults, and check that TestLifetime finds each within 200 seeds")
-
 // A mutant puts a fault back into the library. In its new text, $0 is the old text, and ON says whether the fault is selected.
 // symptom matches the kinds of problem that it can cause.
 type mutant struct{ name, symptom, file, old, new string }
 
-var mutants = []mutant{
+// lifetimeMutants are faults that the library has had.
+var lifetimeMutants = []mutant{
 	{"stalled-shard", "stuck|why", "shard/slot_table.go", "if !t.r.control.Disagrees() {\n\t\ts.route.requestHome", "if ON && s.host != nil { return }; $0"},
 	{"erasure-cancels-its-task", "erasure", "entity/erase_work.go", "id != except", "(ON || $0)"},
 	{"erasure-ignores-its-key", "registration", "entity/erase.go", "complete, err := r.hasReached(", `if ON { ctx = WithKey(ctx, "") }; $0`},
@@ -38,76 +25,52 @@ var mutants = []mutant{
 	{"encryption-loses-a-tagged-field", "", "wire/codec.go", "err := c.decodeExact(data, into)", "if marked, ok := into.([1]any); ok { return c.decodeExact(data, marked[0]) }; $0"},
 	{"schema-ignores-encrypted-fields", "stock", "internal/basics/structure/declaration.go", "schema.Inner != nil && s.Detailed {", "schema.Inner != nil && ON { inner = &Schema{Root: new(Type)} } else if $0"},
 	{"schema-ignores-pointers", "stock", "internal/basics/structure/declaration.go", "case !exists ||", "$0 ON ||"},
+	{"call-only-sends-overtake", "order", "entity/client.go", "c.outside != nil {\n\t\treturn tellFromOutside", "!ON && $0"},
+	{"projection-ignores-a-restore", "projection", "projection/worker.go", "err = w.sink.matchJournal(opening)", "if !ON { $0 }"},
+	{"find-waits-without-unique", "index", "internal/entities/index/guard.go", "case s.built:", "case s.built && !ON:"},
 }
 
 const keptKey = "plain := extension.Unquote(m.Key)"
 
-// Without -mutants, this checks only that each fault can still be planted. All are in one binary, and the environment selects one.
-func TestMutantsAreFound(t *testing.T) {
-	sources := mutatedSources(t)
-	if !*runMutants {
-		return
-	}
-	binary := buildWith(t, sources)
-	for _, m := range mutants {
-		if m.symptom == "" { // a further change for the same fault
-			continue
-		}
-		t.Run(m.name, func(t *testing.T) {
-			t.Parallel()
-			run := exec.CommandContext(t.Context(), binary, "-test.run=TestLifetime", "-test.failfast", "-seeds=200", fmt.Sprint("-first=", *firstSeed))
-			run.Env = append(os.Environ(), "SWARM_MUTANT="+m.name)
-			out, err := run.CombinedOutput()
-			found := regexp.MustCompile(`seed \d+ fails: (` + m.symptom + `): .*`).Find(out)
-			if found == nil {
-				t.Fatalf("got %v, want a problem of the kind %s:\n%.4000s", err, m.symptom, out)
-			}
-			t.Logf("%.200s", found)
-		})
-	}
+const (
+	anySymptom = `[a-z ]+`
+	engineDir  = "internal/entities/engine/"
+	inboxDir   = "internal/entities/inbox/"
+)
+
+// swarmMutants each break a clause of a guarantee.
+var swarmMutants = []mutant{
+	{"gap-is-accepted", anySymptom, "internal/cluster/window/in.go", "case after > in.upto", "$0 && !ON"},
+	{"handoff-forgets-what-was-handled", anySymptom, "internal/cluster/window/in.go", "if in.ahead.Len() != carried", "$0 || ON"},
+	{"handoff-trusts-a-partial-backlog", anySymptom, "internal/cluster/window/in.go", "if in.ahead.Len()", "if !ON && in.ahead.Len()"},
+	{"queued-message-is-acknowledged", anySymptom, "internal/cluster/window/in.go", "return in.open.Without(Range{first, last})", "if ON && first <= last { return []Range{{first, last}}, again }; $0"},
+	{"redelivery-is-not-marked", anySymptom, "shard/redelivery.go", "if k.Before > 0", "$0 && !ON"},
+	{"local-redelivery-is-not-marked", anySymptom, "shard/slot_send.go", "k.Before > 0", "$0 && !ON"},
+	{"requeued-message-is-not-marked", anySymptom, "shard/inbound.go", "t.repeat = true", "t.repeat = t.repeat || !ON"},
+	{"message-overtakes-the-backlog", anySymptom, "shard/intake.go", "h.await.IsZero() || h.await == from", "$0 || ON"},
+	{"move-loses-the-local-backlog", anySymptom, "shard/slot_send.go", "case p.receipt != nil, p.isMove()", "case ON && p.receipt == nil && !p.isAsk() && s.route.backlog.len() > 0:\n$0"},
+	{"former-owner-may-write", anySymptom, "store/journal.go", "case t.Epoch.Compare(claimed) < 0:", "case ON && t.Epoch.Compare(claimed) < 0 && w.After == head:\n$0"},
+	{"effects-precede-the-commit", anySymptom, engineDir + "gate.go", "o.ctx = g.actor.MessageContext()", "$0; for ON && failure == nil && len(o.effects) > 0 { o.effects[0](o.ctx); o.effects = o.effects[1:] }"},
+	{"duplicate-replies-before-the-commit", anySymptom, engineDir + "gate.go", "case g.flying == nil && w.Empty()", "case (g.flying == nil || ON) && w.Empty()"},
+	{"queued-result-is-overlooked", anySymptom, engineDir + "gate.go", "held = resultIn(&r.write, key)", "$0; if ON { break }"},
+	{"doubtful-commit-is-repeated", anySymptom, engineDir + "gate.go", "!notApplied(err) && !o.identified", "$0 && !ON"},
+	{"incomplete-filter-is-trusted", anySymptom, engineDir + "result.go", "len(keys) < limit", "($0 || ON)"},
+	{"recovery-reads-one-page", anySymptom, engineDir + "recovery.go", "r.checkpoint.add(nil, page.Events)", "$0; if ON { break }"},
+	{"doubtful-transaction-is-committed", anySymptom, engineDir + "transaction.go", "case says(found, allApplied)", "$0, ON && err == nil"},
+	{"rejected-transaction-keeps-a-part", anySymptom, engineDir + "transaction.go", "d := allApplied", "$0; keep = keep || ON"},
+	{"nested-messages-come-first", anySymptom, "internal/entities/txn/calls.go", "func (m *method) messages(own []store.Message) (all []sentMessage) {", "$0 for i := range m.nested { if ON { m.nested[i].after = 0 } }"},
+	{"overlapping-calls-change-places", anySymptom, "internal/entities/txn/calls.go", "func (q *callQueue) overtaken(m *method) bool {", "$0 if ON { return false }"},
+	{"reminder-overtakes-a-full-page", anySymptom, inboxDir + "order.go", "if page.Next != 1", "$0 || ON"},
+	{"call-overtakes-a-sent-transaction", anySymptom, inboxDir + "send_order.go", "if sent == 0", "$0 || ON"},
+	{"bulk-retry-reorders", anySymptom, inboxDir + "bulk.go", "crc32.ChecksumIEEE([]byte(m.Entity))", "map[bool]uint32{false: $0, true: uint32(m.ID)}[ON]"},
+	{"quoted-key-is-another", anySymptom, "entity/http.go", "cmd.Alias = extension.Unquote(cmd.Key)", "if !ON { $0 }"},
+	{"callers-share-their-keys", anySymptom, "entity/caller.go", "ok && owner.encoded != nil {\n\t\tm.Key", "!ON && $0"},
+	{"compensations-run-forwards", anySymptom, "internal/workflows/function/compensation.go", "for _, c := range slices.Backward(f.orderedCompensations())", "all := slices.Clone(f.orderedCompensations()); if ON { slices.Reverse(all) }; for _, c := range slices.Backward(all)"},
+	{"success-skips-finally", anySymptom, "internal/workflows/function/compensation.go", "!failed && !c.always", "$0 || ON && !failed"},
+	{"attempt-gets-a-new-key", anySymptom, "internal/workflows/execution/attempts.go", "a.run.ID, h, o.Name)", `$0 + map[bool]string{true: "2"}[ON && e.Attempt > 1]`},
+	{"sql-step-commits-again", anySymptom, "sqlstep/internal/steps/transaction.go", "return false, t.firstResult(", "if ON && t.f != nil { return true, nil }; $0"},
 }
 
-// mutatedSources returns the changed and added files by their paths.
-func mutatedSources(t *testing.T) map[string]string {
-	sources := map[string]string{}
-	for _, m := range mutants {
-		path := filepath.Join("../..", m.file)
-		if sources[path] == "" {
-			text, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			sources[path] = string(text)
-		}
-		if n := strings.Count(sources[path], m.old); n != 1 {
-			t.Fatalf("%s: %s has %q %d times, want once", m.name, m.file, m.old, n)
-		}
-		planted := strings.NewReplacer("$0", m.old, "ON", fmt.Sprintf("(mutant == %q)", m.name)).Replace(m.new)
-		sources[path] = strings.Replace(sources[path], m.old, planted, 1)
-		dir := filepath.Dir(path)
-		sources[filepath.Join(dir, "mutant.go")] = fmt.Sprintf(`package %s; import "os"; var mutant = os.Getenv("SWARM_MUTANT")`, filepath.Base(dir))
-	}
-	return sources
-}
-
-// buildWith builds this package's tests with other sources, and returns the binary's path.
-func buildWith(t *testing.T, sources map[string]string) string {
-	dir, replace := t.TempDir(), map[string]string{}
-	write := func(name string, data []byte) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for path, text := range sources {
-		replace[path] = write(fmt.Sprint(len(replace), ".go"), []byte(text))
-	}
-	overlay, _ := json.Marshal(map[string]any{"Replace": replace})
-	binary := filepath.Join(dir, "mutants.test")
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=full", "-vet=off", "-overlay", write("overlay.json", overlay), "-o", binary).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return binary
-}
+// missed lists the mutants that the simulation has not found within its seeds, each with what it lacks.
+// Such a mutant stays in its table.
+var missed = map[string]string{}

@@ -26,16 +26,21 @@ const (
 
 var (
 	allFeatures = strings.Fields(`txn unique messages reminders timers tasks requests nested limits streams flows control signals
-		sweeps schedule projection watch cache live room tickets flaky passivate ring tight hot cipher`)
+		sweeps schedule projection watch cache live room tickets flaky passivate ring tight hot cipher sequences trips sql`)
 	allFaults = strings.Fields(`crash crashAtWrite crashAll leave deploy move partition oneWay freeze reset slowNet
-		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload atStep`)
+		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload atStep atCommit`)
 	gracefulFaults = []string{"leave", "deploy", "move"}
 )
 
 // relayed is the mode in which links pass through the database. A network's faults then hit a node's connection to it.
 const relayed = "relay"
 
-// A plan is all that a seed decides. It does not change during the simulation.
+const (
+	renames = "renames" // the option of a lifetime whose releases rename steps
+	token   = "the-token-of-the-operator"
+)
+
+// A plan is all that a seed decides. Sequences and trips also record what their clients have seen.
 type plan struct {
 	seed          uint64
 	on            map[string]bool // features and faults
@@ -44,16 +49,18 @@ type plan struct {
 	options       typeOptions
 	ops           []*op
 	faults        []fault
+	sequences     []*sequence
+	trips         []*trip
 	effects       map[string]*effect
 	jobs          map[string]*job
 	flows         map[string]*flow
 	random        *rand.Rand
 }
 
-// typeOptions are the options of the accounts' types that vary with the seed.
+// typeOptions are the options of the types that vary with the seed.
 type typeOptions struct {
-	changes                   bool
-	snapshotEvery, keepEvents int
+	changes, sourcedTallies, atMostOnce bool
+	snapshotEvery, keepEvents           int
 }
 
 // An op is a client's request.
@@ -89,6 +96,8 @@ type effect struct {
 	name      string // a key of a unique index
 	contended bool   // other effects want its name or seat too
 	swap      bool   // it exchanges names with its caller in the transaction
+	overlaps  bool   // it makes the calls of its transaction from several goroutines
+	finds     bool   // as a participant, it looks for its caller in an index
 	cancels   *edge
 	ticket    *booking
 	next      []*edge

@@ -34,6 +34,7 @@ func (a *effect) String() string {
 		{a.flaky > 0, fmt.Sprint("flaky", a.flaky)},
 		{a.slow > 0, a.slow.String()},
 		{a.name != "", "name=" + a.name},
+		{a.overlaps && a.group.txn, "overlaps"},
 		{a.swap, "swap"},
 		{a.cancels != nil, "cancels"},
 		{a.ticket != nil, fmt.Sprint(a.ticket)},

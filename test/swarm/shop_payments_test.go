@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package swarm
 
 import (
@@ -7,12 +9,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-
-	_ "github.com/ncruces/go-sqlite3/driver"
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
@@ -169,18 +168,6 @@ func (l *lifetime) checkReadModel(s *shop) {
 	if !equal {
 		l.failf("projection: it differs from the wallets, with %d payments for %d; %s", strings.Count(got, "-"), strings.Count(want, "-"), l.waits())
 	}
-}
-
-func (l *lifetime) openReadModel() {
-	db, err := sql.Open("sqlite3", "file:"+filepath.ToSlash(l.dir)+"/sales?_pragma=synchronous(off)&_pragma=journal_mode(memory)")
-	if err == nil {
-		db.SetMaxOpenConns(1)
-		_, err = db.ExecContext(l.ctx, `CREATE TABLE sales (id text)`)
-	}
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	l.readModel = db
 }
 
 func addSales(ctx context.Context, tx *sql.Tx, events []projection.Event) error {

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package swarm
 
 import (
@@ -18,12 +20,11 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-const (
-	token    = "the-token-of-the-operator"
-	patience = 30 * time.Second // for which a client retries
-)
+const patience = 30 * time.Second // for which a client retries
 
 type none = entity.None
+
+type lifetimeApp struct{ shop *shop }
 
 // A shop is the program of one node in a lifetime. Each feature's file has its code, its clients and its check.
 type shop struct {

@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"iter"
 	"math/rand/v2"
@@ -19,6 +20,10 @@ type simulation struct {
 	*plan
 	program      func(*app, *troupe.Node) error
 	trap         atomic.Pointer[stepTrap]
+	commitTrap   atomic.Pointer[commitTrap]
+	bookings     *sql.DB       // of SQL steps
+	mended       atomic.Bool   // the planned causes of dead letters and stalls are gone
+	overtaken    atomic.Bool   // a node has warned that a message did not wait for a stuck transaction
 	answerWithin time.Duration // for a request to a recovered cluster
 	db           *faulty.Database
 	cluster      *troupetest.Cluster[*app]
@@ -41,13 +46,14 @@ type simulation struct {
 	leadUp      string // the events before the first problem
 	events      []event
 	history
+	journal
 }
 
 func newSimulation(p *plan) *simulation {
 	sim := &simulation{
 		plan: p, answerWithin: 10 * time.Second, program: (*app).join, db: faulty.New(p.seed), began: time.Now(),
 		faultRandom: rand.New(rand.NewPCG(p.seed, 2)), starting: make([]*process, p.nodes),
-		until: map[string]time.Time{}, counts: map[string]int{}, notes: map[string]string{}, history: newHistory(),
+		until: map[string]time.Time{}, counts: map[string]int{}, notes: map[string]string{}, history: newHistory(), journal: newJournal(),
 	}
 	sim.db.Persists = p.on["lateWrite"]
 	sim.db.Count = func(what string) {
@@ -65,7 +71,7 @@ func newSimulation(p *plan) *simulation {
 func (sim *simulation) run() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	sim.ctx = ctx
+	sim.ctx, sim.db.Observer = ctx, sim
 	if err := sim.startCluster(); err != nil {
 		sim.failf("start: %v", err)
 		return
@@ -81,6 +87,12 @@ func (sim *simulation) run() {
 			time.Sleep(o.at)
 			sim.perform(o, &clients)
 		})
+	}
+	for _, s := range sim.sequences {
+		clients.Go(func() { sim.runSequence(s, &clients) })
+	}
+	for i := range sim.trips {
+		clients.Go(func() { sim.runTrip(i, &clients) })
 	}
 	sim.injectAll()
 	if !sim.awaitRecovery() {

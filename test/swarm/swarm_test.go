@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/testing/replay"
+	"github.com/troupe-go/troupe/internal/testing/replay/seed"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // Under test/replay, a process runs one seed. It always writes its log, since that changes the schedule.
-var replaySeed, replayed = replay.Seed()
+var replaySeed, replayed = seed.Get()
 
 var (
 	seeds     = flag.Uint64("seeds", tier.Size[uint64](2, 6), "number of seeds")
@@ -31,18 +31,12 @@ const maxFailures = 5
 
 func TestSwarm(t *testing.T) {
 	force := forced(t, slices.Concat(allFeatures, allFaults, []string{relayed}))
-	runSeeds(t, func(_ *testing.T, seed uint64) (*simulation, func()) {
-		sim := newSimulation(newPlan(seed, force))
-		return sim, sim.run
-	})
-}
-
-func TestLifetime(t *testing.T) {
-	tier.Need(t, tier.Full)
-	force := forced(t, slices.Concat(shopFeatures, shopOptions, shopEvents, shopFaults))
 	runSeeds(t, func(t *testing.T, seed uint64) (*simulation, func()) {
-		l := newLifetime(t, seed, force)
-		return l.simulation, l.run
+		sim := newSimulation(newPlan(seed, force))
+		if sim.on["trips"] && sim.on["sql"] {
+			sim.bookings = openSQL(t, `CREATE TABLE bookings (trip text, number integer)`)
+		}
+		return sim, sim.run
 	})
 }
 

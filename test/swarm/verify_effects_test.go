@@ -100,6 +100,7 @@ func (v *verifier) follow(a *effect, e *edge, n int) {
 	}
 	switch e.via {
 	case "join":
+		v.joined = append(v.joined, e.to)
 		v.expect(e.to, n, n, why)
 		return
 	case "call": // it stays if its caller fails

@@ -13,18 +13,29 @@ func (v *verifier) serialized(effects ...*effect) bool {
 	return !slices.ContainsFunc(effects, func(a *effect) bool { return a == nil || a.repeats || v.applied(a.id) != 1 })
 }
 
-// checkMessageOrder checks that messages between two accounts were handled in the order sent.
+// checkMessageOrder checks that the messages of one account or transaction to another account were handled in the order sent.
 func (v *verifier) checkMessageOrder() {
 	for i, x := range v.sent {
 		for j, y := range v.sent {
-			samePair := x.from.at == y.from.at && x.to.at == y.to.at
+			samePair := (x.from.at == y.from.at || x.from.group == y.from.group) && x.to.at == y.to.at
 			if !samePair || !v.serialized(x.from, x.to, y.from, y.to) {
 				continue
 			}
 			earlierCommit := v.pos(x.from) < v.pos(y.from) && x.from.group != y.from.group
-			earlierInMethod := x.from == y.from && i < j
-			if (earlierCommit || earlierInMethod) && v.pos(x.to) > v.pos(y.to) {
+			earlierInCommit := x.from.group == y.from.group && i < j
+			if (earlierCommit || earlierInCommit) && v.pos(x.to) > v.pos(y.to) {
 				v.failf("order: a%d has sent %s before %s", x.from.at, x.to.id, y.to.id)
+			}
+		}
+	}
+}
+
+// checkCallOrder checks that a transaction's calls to one account ran in the order made, also if they overlapped.
+func (v *verifier) checkCallOrder() {
+	for i, x := range v.joined {
+		for _, y := range v.joined[i+1:] {
+			if x.group == y.group && x.at == y.at && v.serialized(x, y) && v.pos(x) > v.pos(y) {
+				v.failf("order: the call of %s has overtaken that of %s in %.300v", y.id, x.id, x.group)
 			}
 		}
 	}

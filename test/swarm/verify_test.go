@@ -25,6 +25,7 @@ type verifier struct {
 	dead      []deliver.DeadLetter
 	explained map[int64]bool // dead letters that the plan explains
 	sent      []sentMessage
+	joined    []*effect // the participants of each transaction, in the order of their calls
 	causes    [][2]*effect
 }
 
@@ -57,7 +58,7 @@ func (sim *simulation) verify() {
 	}
 	v.app = sim.cluster.App(int(sim.seed) % sim.nodes)
 	checks := []func(){
-		v.load, v.checkEffects, v.checkObservations, v.checkMessageOrder, v.checkSerialOrder, v.checkStates,
+		v.retryRejected, v.load, v.checkSequences, v.checkTrips, v.checkEffects, v.checkObservations, v.checkMessageOrder, v.checkCallOrder, v.checkSerialOrder, v.checkStates,
 		v.checkWatches, v.checkLive, v.checkLimit, v.checkSchedule, v.checkLeftovers,
 	}
 	for _, check := range checks {
@@ -70,8 +71,7 @@ func (sim *simulation) verify() {
 
 // rows describes the stored messages and reminders, except those of the schedule.
 func (v *verifier) rows(keep func(store.Message) bool) (all []string) {
-	rows, _ := v.db.Messages(v.ctx, "troupe", store.Position{}, store.MaxPage)
-	for _, m := range rows {
+	for _, m := range v.messages() {
 		if m.Type != "workflow.tick" && m.Entity != tickAccount && keep(m) {
 			all = append(all, fmt.Sprintf("%s/%s %q due %s %s", m.Type, m.Entity, m.Reminder, time.UnixMicro(m.Due).UTC().Format(time.DateTime), m.Error))
 		}
@@ -102,6 +102,9 @@ func (v *verifier) unsettled() []string {
 	})
 	for _, m := range workflow.Managers(a.node) {
 		for _, status := range []workflow.Status{workflow.Running, workflow.Waiting, workflow.Stalled} {
+			if m.Name() == "trip" && status == workflow.Stalled { // checkTrips knows which one may be
+				continue
+			}
 			runs, err := collect(m.List(ctx, status, 0))
 			runs = slices.DeleteFunc(runs, func(e workflow.Entry) bool { return m.Name() == "tick" && time.Since(e.Since) < time.Second })
 			if len(runs) > 0 || err != nil {
@@ -156,9 +159,14 @@ func (v *verifier) load() {
 		v.logf("a%d: %+v", at, v.states[at])
 		v.locked(func() { v.counts["effects"] += len(v.states[at].Log) })
 	}
-	v.mustAnswer("dead letters", func(ctx context.Context) (err error) {
-		v.dead, err = deliver.DeadLetters(ctx, v.app.node, 0, 1000)
-		return err
+	v.mustAnswer("dead letters", func(ctx context.Context) error {
+		for after := int64(0); ; after = v.dead[len(v.dead)-1].ID {
+			page, err := deliver.DeadLetters(ctx, v.app.node, after, 1000)
+			if len(page) == 0 {
+				return err
+			}
+			v.dead = append(v.dead, page...)
+		}
 	})
 	for _, l := range v.dead {
 		v.logf("dead letter of %s with the key %q, sent at %s: %s", l.Entity, l.Key, l.Sent.Format(time.StampMicro), l.Error)

@@ -159,12 +159,23 @@ func (c *Conn) send(ctx context.Context, a Access, b store.Batch, call func(cont
 		}
 	}
 	fault := c.nextFault(a)
+	loss, kills := c.db.Observer.Sending(b)
+	if loss != "" {
+		fault.loss, fault.kills = loss, kills
+	}
 	c.db.locked(func() {
 		if time.Now().Before(c.db.until[Full]) {
 			fault.before += time.Duration(len(b.Writes)) * PerWrite
 		}
 	})
-	err := fault.apply(ctx, func(ctx context.Context, _ bool) error { return call(ctx, b) })
+	err := fault.apply(ctx, func(ctx context.Context, _ bool) error {
+		accepted := c.db.Observer.Committing(b)
+		err := call(ctx, b)
+		if err == nil {
+			accepted()
+		}
+		return err
+	})
 	for theirs, ours := range receipts {
 		if id, first := ours.Stored(); err == nil && id != 0 {
 			theirs.Fill(id, first)

@@ -58,6 +58,7 @@ type Database struct {
 	Hangs         bool // an outage gives no answer, instead of an error
 	Persists      bool // a write whose context ends on the way is still carried out
 	Count         func(what string)
+	Observer      Observer
 
 	failovers atomic.Int64
 
@@ -70,7 +71,7 @@ type Database struct {
 
 // New returns an empty database.
 func New(seed uint64) *Database {
-	return &Database{Memory: store.NewMemory(), Hangs: seed%3 == 0, Count: func(string) {}, random: rand.New(rand.NewPCG(seed, 3)), until: map[Fault]time.Time{}}
+	return &Database{Memory: store.NewMemory(), Hangs: seed%3 == 0, Count: func(string) {}, Observer: noObserver{}, random: rand.New(rand.NewPCG(seed, 3)), until: map[Fault]time.Time{}}
 }
 
 func (d *Database) locked(f func()) {

@@ -26,7 +26,12 @@ type Program struct {
 // Build compiles the tests of a package into dir. The texts in sources take the place of the files
 // at their absolute paths. If the edits do not fit this release of Go, it leaves them out.
 func Build(ctx context.Context, dir, pkg string, sources map[string]string) (*Program, error) {
-	packageDir, err := runGo(ctx, "", "list", "-f", "{{.Dir}}", pkg)
+	dirs, err := runGo(ctx, "", "list", "-f", "{{.Module.Dir}}\n{{.Dir}}", pkg)
+	if err != nil {
+		return nil, err
+	}
+	moduleDir, packageDir, _ := strings.Cut(dirs, "\n")
+	sources, err = withSizes(sources, moduleDir, packageDir)
 	if err != nil {
 		return nil, err
 	}
@@ -50,8 +55,7 @@ func (p *Program) compileWithEdits(ctx context.Context, sources map[string]strin
 	if err != nil {
 		return err
 	}
-	all := map[string]string{}
-	maps.Copy(all, sources)
+	all := maps.Clone(sources)
 	for name, text := range edited {
 		all[filepath.Join(root, "src", name)] = text
 	}

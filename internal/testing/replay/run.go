@@ -7,20 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/replay/seed"
 )
-
-const seedVariable = "REPLAY_SEED"
-
-// Seed returns the seed of this process, and reports whether [Program.Run] has started it. A test
-// that draws its inputs from this seed needs no second number to be repeated.
-func Seed() (seed uint64, ok bool) {
-	seed, err := strconv.ParseUint(os.Getenv(seedVariable), 10, 64)
-	return seed, err == nil
-}
 
 // A Run describes one execution of a program.
 type Run struct {
@@ -79,7 +71,7 @@ func (r Run) environment(tempDir string) []string {
 	yieldEvery := []int{0, 16, 128}[r.Seed%3]
 	own := []string{
 		fmt.Sprintf("GODEBUG=replay=%d,replayyield=%d", schedule, yieldEvery),
-		fmt.Sprint(seedVariable, "=", r.Seed),
+		fmt.Sprint(seed.Variable, "=", r.Seed),
 		"TMPDIR=" + tempDir, "TMP=" + tempDir, "TZ=UTC",
 	}
 	return append(own, r.Env...)

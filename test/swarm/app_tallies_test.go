@@ -1,0 +1,120 @@
+package swarm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/shard"
+)
+
+// A tally is a durable log. A probe is an in-memory entity, whose log the simulation keeps.
+const tallyType, probeType = "tally", "probe"
+
+// A Tally is the state of both.
+type Tally struct{ Entries []string }
+
+// A Mark asks for an entry in a log.
+type Mark struct {
+	Entry string
+	Takes time.Duration `json:",omitempty"`
+	Kind  string        `json:",omitempty"` // of its sequence, if the method must do more
+	From  string        `json:",omitempty"` // the tally that has passed it on
+	Pos   int           `json:",omitempty"` // in the log of that tally
+}
+
+type talliesAPI struct {
+	tallyType, probeType            *entity.Type[Tally]
+	tallies, probes                 *entity.Client[Tally]
+	mark, markInTxn, notice, recall entity.Op[Tally, Mark, int]
+	marks                           entity.ViewOp[Tally, entity.None, []string]
+	anonymous, authenticated        *gateway.API
+}
+
+func (a *app) joinTallies() error {
+	a.probeType, a.tallyType = entity.InMemory[Tally](probeType), entity.Stored[Tally](tallyType)
+	if a.options.sourcedTallies {
+		apply := func(t *Tally, e any) { t.Entries = append(t.Entries, e.(Change).Entry) }
+		a.tallyType = entity.EventSourced(tallyType, apply, entity.Event[Change]("change"), entity.SnapshotEvery(50))
+	}
+	a.mark, a.markInTxn = entity.Method(a.tallyType, "mark", a.addMark), entity.Transaction(a.tallyType, "txn", a.addMark)
+	a.recall, a.notice = entity.Method(a.tallyType, "recall", a.checkEcho), entity.Method(a.probeType, "notice", a.noticeMark)
+	a.marks = entity.View(a.tallyType, "marks", func(t *Tally, _ entity.None) ([]string, error) { return t.Entries, nil })
+
+	_, durable := a.shardings()
+	inMemory := durable
+	if a.options.atMostOnce {
+		inMemory.Delivery = shard.AtMostOnce
+	}
+	var probeErr, tallyErr error
+	a.probes, probeErr = a.probeType.Join(a.node, inMemory)
+	a.tallies, tallyErr = a.tallyType.Join(a.node, durable)
+	if err := errors.Join(probeErr, tallyErr); err != nil {
+		return err
+	}
+	a.anonymous = gateway.New(gateway.AllowAll)
+	a.authenticated = gateway.Authenticated(func(r *http.Request, _ gateway.Call) (Guest, error) { return Guest(r.Header.Get("User")), nil })
+	gateway.Post(a.anonymous, "/tallies/{id}", a.tallies, a.mark)
+	gateway.Post(a.authenticated, "/tallies/{id}", a.tallies, a.mark)
+	return nil
+}
+
+// addMark returns the position of the new entry.
+func (a *app) addMark(t *Tally, c entity.Ctx, m Mark) (pos int, err error) {
+	a.waitWhileFrozen()
+	time.Sleep(m.Takes)
+	if a.options.sourcedTallies {
+		c.Emit(Change{Entry: m.Entry})
+	} else {
+		t.Entries = append(t.Entries, m.Entry)
+	}
+	a.checkCommitted("a durable message", m.From, m.Pos)
+	pos, id := len(t.Entries), c.ID()
+	passed := Mark{Entry: m.Entry + echo, From: id, Pos: pos}
+	switch m.Kind {
+	case "relayed":
+		c.AfterCommit(func(context.Context) { a.checkCommitted("an after-commit effect", id, pos) })
+		err = errors.Join(a.mark.Send(c, a.tallyType.On(c), sink, passed), a.notice.Send(c, a.probeType.On(c), sink, passed))
+	case "reminded":
+		err = a.mark.SendDurable(c, a.tallyType.On(c), id, passed)
+		a.recall.Remind(c, m.Entry, deliver.After(time.Millisecond), passed)
+	case "rejected":
+		if !a.mended.Load() {
+			err = errRefused
+		}
+	case "failsOnce":
+		if first := a.firstTime(m.Entry); first {
+			err = fmt.Errorf("%w: planned", entity.ErrTemporary)
+		}
+	}
+	return pos, err
+}
+
+// checkEcho is a reminder. It must run after the message that was stored before it was due.
+func (a *app) checkEcho(t *Tally, _ entity.Ctx, m Mark) (int, error) {
+	if !slices.Contains(t.Entries, m.Entry) && !a.outdated(m.From, len(t.Entries)) {
+		a.failf("order: a reminder has overtaken the message %s", m.Entry)
+	}
+	return 0, nil
+}
+
+// outdated reports whether the database has more entries of a tally, as it may while a former owner still runs.
+func (a *app) outdated(id string, entries int) (outdated bool) {
+	a.locked(func() { outdated = a.heads[[2]string{tallyType, id}] > int64(entries) })
+	return outdated
+}
+
+func (a *app) noticeMark(_ *Tally, c entity.Ctx, m Mark) (int, error) {
+	a.checkCommitted("a plain message", m.From, m.Pos)
+	a.logf("probe %s on node %d: %s", c.ID(), a.index, m.Entry)
+	a.locked(func() { a.noticed[c.ID()] = append(a.noticed[c.ID()], m.Entry) })
+	a.waitWhileFrozen()
+	time.Sleep(m.Takes)
+	return 0, nil
+}

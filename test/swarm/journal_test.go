@@ -1,0 +1,67 @@
+package swarm
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A journal is what the simulation has seen of the database's journal. The simulation's mutex guards it.
+type journal struct {
+	readers map[[2]string]store.Epoch // the newest owner that has read each entity, by its type and key
+	heads   map[[2]string]int64       // each entity's committed sequence number
+}
+
+func newJournal() journal {
+	return journal{map[[2]string]store.Epoch{}, map[[2]string]int64{}}
+}
+
+// Loaded implements faulty.Observer.
+func (sim *simulation) Loaded(r store.Ring, queries []store.Query) {
+	sim.locked(func() {
+		for _, q := range queries {
+			if name := [2]string{r.Type, q.Entity}; q.Epoch.Compare(sim.readers[name]) > 0 {
+				sim.readers[name] = q.Epoch
+			}
+		}
+	})
+}
+
+// Committing checks that the database refuses a former owner's write once a new owner has read the entity.
+func (sim *simulation) Committing(b store.Batch) (accepted func()) {
+	last, _ := sim.db.LastBatch(context.Background(), b.Writer) // the memory store, without faults
+	if last >= b.Number {
+		return func() {} // a batch that was applied or abandoned succeeds without an effect
+	}
+	var stale []string
+	sim.locked(func() {
+		for _, w := range b.Writes {
+			reader := sim.readers[[2]string{w.Tenure.Shard.Type, w.Entity}]
+			if w.Tenure.Epoch.Compare(reader) < 0 {
+				sim.counts["writes of former owners"]++
+				stale = append(stale, fmt.Sprintf("%s under the epoch %v, after a read under %v", w.Entity, w.Tenure.Epoch, reader))
+			}
+		}
+	})
+	return func() {
+		if len(stale) > 0 {
+			sim.failf("fencing: the database has accepted a write of %v", stale)
+		}
+		sim.locked(func() {
+			for _, w := range b.Writes {
+				name := [2]string{w.Tenure.Shard.Type, w.Entity}
+				sim.heads[name] = max(sim.heads[name], w.Head())
+			}
+		})
+	}
+}
+
+// checkCommitted checks that the database has a tally's entry at the moment when something shows it.
+func (sim *simulation) checkCommitted(what, id string, pos int) {
+	var head int64
+	sim.locked(func() { head = sim.heads[[2]string{tallyType, id}] })
+	if head < int64(pos) {
+		sim.failf("uncommitted: %s shows entry %d of %s, and the database has %d", what, pos, id, head)
+	}
+}

@@ -1,0 +1,193 @@
+package swarm
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/store"
+)
+
+// positions has the places of each entry in a log, counted from 1.
+type positions map[string][]int
+
+func positionsIn(log []string) positions {
+	all := positions{}
+	for i, entry := range log {
+		all[entry] = append(all[entry], i+1)
+	}
+	return all
+}
+
+func (v *verifier) logOf(typ, id string) (log []string) {
+	if typ == probeType {
+		v.locked(func() { log = slices.Clone(v.noticed[id]) })
+		return log
+	}
+	v.mustAnswer(id, func(ctx context.Context) (err error) {
+		log, err = v.app.marks(ctx, v.app.tallies, id, entity.None{})
+		return err
+	})
+	return log
+}
+
+// retryRejected removes the cause of the tallies' dead letters, and has an operator retry them in bulk.
+func (v *verifier) retryRejected() {
+	v.mended.Store(true)
+	if !slices.ContainsFunc(v.sequences, func(s *sequence) bool { return s.kind == "rejected" }) {
+		return
+	}
+	time.Sleep(time.Until(v.db.Disarm()))
+	api, err := manage.Handler(v.app.node, manage.Options{Token: token})
+	if err != nil {
+		v.failf("operator: %v", err)
+		return
+	}
+	r := httptest.NewRequestWithContext(v.ctx, http.MethodPut, "http://localhost/dead-letters?error=refused&type="+tallyType, strings.NewReader("operation=Retry"))
+	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/x-www-form-urlencoded"}}
+	w := httptest.NewRecorder()
+	api.ServeHTTP(w, r)
+	handled := v.await(settleTimeout, time.Second, func() bool {
+		return len(v.rows(func(m store.Message) bool { return m.Type == tallyType })) == 0
+	})
+	if w.Code != http.StatusOK || !handled {
+		v.failf("stuck: after a bulk retry with the answer %d %s; %s", w.Code, w.Body, v.why())
+	}
+}
+
+// checkSequences gives plain messages time to arrive, since the store does not show that they are on their way.
+func (v *verifier) checkSequences() {
+	for _, s := range v.sequences {
+		var problem string
+		v.await(settleTimeout, time.Second, func() bool {
+			problem = v.problemOf(s)
+			return !strings.HasPrefix(problem, "lost")
+		})
+		if problem != "" {
+			v.failf("%s, in a %s sequence to %s", problem, s.kind, s.to)
+			return
+		}
+		v.locked(func() { v.counts["numbered messages"] += len(s.sent) })
+	}
+}
+
+func (v *verifier) problemOf(s *sequence) (problem string) {
+	typ := tallyType
+	if s.kind == "probe" {
+		typ = probeType
+	}
+	log := v.logOf(typ, s.to)
+	at := positionsIn(log)
+	for _, m := range s.sent {
+		problem = cmp.Or(problem, v.problemOfMessage(s, m, at[m.Entry]))
+	}
+	own := slices.DeleteFunc(slices.Clone(log), func(e string) bool { return !s.has(e) || strings.HasSuffix(e, echo) })
+	switch s.kind {
+	case "relayed":
+		problem = cmp.Or(problem, problemOfEchoes(own, s.echoesIn(v.logOf(tallyType, sink))), v.problemOfPlainEchoes(own, s.echoesIn(v.logOf(probeType, sink))))
+	case "reminded":
+		problem = cmp.Or(problem, problemOfEchoes(own, s.echoesIn(log)))
+	}
+	return cmp.Or(problem, v.problemOfOrder(s, at))
+}
+
+// problemOfMessage checks how often a message was handled, and its replies.
+func (v *verifier) problemOfMessage(s *sequence, m *numbered, at []int) string {
+	var kind string
+	mayRepeat := s.kind == "probe" && !v.graceful() && !v.options.atMostOnce
+	switch {
+	case len(at) > 1 && !mayRepeat:
+		kind = "twice"
+	case len(at) > 0 && m.outcome == entity.NotHandled:
+		kind = "outcome"
+	case len(at) == 0 && m.outcome == entity.Succeeded && !v.mayBeLost(s, m):
+		kind = "lost"
+	case slices.ContainsFunc(m.replies, func(pos int) bool { return !slices.Contains(at, pos) }):
+		kind = "reply"
+	default:
+		return ""
+	}
+	return fmt.Sprintf("%s: the %s of %s through node %d is at %v, with the outcome %v and the replies %v", kind, m.form, m.Entry, m.through.index, at, m.outcome, m.replies)
+}
+
+// mayBeLost reports whether an accepted message falls under an exception of at-least-once delivery.
+func (v *verifier) mayBeLost(s *sequence, m *numbered) bool {
+	if m.form != "send" || v.faultless() {
+		return false
+	}
+	var reported bool
+	v.locked(func() {
+		reported = slices.ContainsFunc(v.dropped, func(arg []byte) bool { return bytes.Contains(arg, []byte(m.Entry)) })
+	})
+	notRedelivered := m.through.conn.Dead.Load() || s.kind == "probe" && v.options.atMostOnce
+	return reported || notRedelivered && !v.graceful()
+}
+
+// problemOfOrder checks that accepted messages were first handled in the order sent. Plain messages
+// keep it only within one process.
+func (v *verifier) problemOfOrder(s *sequence, at positions) string {
+	if s.kind == "probe" && v.options.atMostOnce && !v.graceful() || s.kind == "txn" && v.overtaken.Load() {
+		return ""
+	}
+	plain, latest := slices.Contains(formsOf[s.kind], "send"), map[*process]*numbered{}
+	for _, m := range s.sent {
+		if m.outcome != entity.Succeeded || len(at[m.Entry]) == 0 || plain && m.rerouted {
+			continue
+		}
+		var sender *process
+		if plain {
+			sender = m.through
+		}
+		// A transaction is stored, so nothing holds it behind a plain message.
+		before := latest[sender]
+		if before != nil && at[before.Entry][0] > at[m.Entry][0] && (m.form != "transaction" || before.form != "send") {
+			return fmt.Sprintf("order: the %s of %s has overtaken the %s of %s", m.form, m.Entry, before.form, before.Entry)
+		}
+		latest[sender] = m
+	}
+	return ""
+}
+
+func (s *sequence) has(entry string) bool { return strings.HasPrefix(entry, s.name+"#") }
+
+// echoesIn returns the messages of the sequence that a tally has passed on to a log.
+func (s *sequence) echoesIn(log []string) (all []string) {
+	for _, entry := range log {
+		if original, ok := strings.CutSuffix(entry, echo); ok && s.has(entry) {
+			all = append(all, original)
+		}
+	}
+	return all
+}
+
+// problemOfEchoes checks that an entity's durable messages arrive once, in the order of its commits.
+func problemOfEchoes(sent, got []string) string {
+	switch {
+	case slices.Equal(sent, got):
+		return ""
+	case len(got) < len(sent):
+		return fmt.Sprintf("lost: a tally has sent %v, of which %v have arrived", sent, got)
+	}
+	return fmt.Sprintf("order: a tally has sent %v, and %v have arrived", sent, got)
+}
+
+// problemOfPlainEchoes checks that only committed methods have sent plain messages, and that none is lost without a failure.
+func (v *verifier) problemOfPlainEchoes(sent, got []string) string {
+	for _, entry := range got {
+		if !slices.Contains(sent, entry) {
+			return fmt.Sprintf("uncommitted: a probe has got %s from a method that has not committed", entry)
+		}
+	}
+	if !v.faultless() {
+		return ""
+	}
+	return problemOfEchoes(slices.Sorted(slices.Values(sent)), slices.Sorted(slices.Values(got)))
+}
