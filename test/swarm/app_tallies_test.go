@@ -38,16 +38,20 @@ type talliesAPI struct {
 }
 
 func (a *app) joinTallies() error {
-	a.probeType, a.tallyType = entity.InMemory[Tally](probeType), entity.Stored[Tally](tallyType)
+	var options []entity.Option
+	_, durable := a.shardings()
+	if a.on["tight"] {
+		options, durable.Buffer = append(options, entity.Backlog(4)), 16
+	}
+	a.probeType, a.tallyType = entity.InMemory[Tally](probeType), entity.Stored[Tally](tallyType, options...)
 	if a.options.sourcedTallies {
 		apply := func(t *Tally, e any) { t.Entries = append(t.Entries, e.(Change).Entry) }
-		a.tallyType = entity.EventSourced(tallyType, apply, entity.Event[Change]("change"), entity.SnapshotEvery(50))
+		a.tallyType = entity.EventSourced(tallyType, apply, append(options, entity.Event[Change]("change"), entity.SnapshotEvery(50))...)
 	}
 	a.mark, a.markInTxn = entity.Method(a.tallyType, "mark", a.addMark), entity.Transaction(a.tallyType, "txn", a.addMark)
 	a.recall, a.notice = entity.Method(a.tallyType, "recall", a.checkEcho), entity.Method(a.probeType, "notice", a.noticeMark)
 	a.marks = entity.View(a.tallyType, "marks", func(t *Tally, _ entity.None) ([]string, error) { return t.Entries, nil })
 
-	_, durable := a.shardings()
 	inMemory := durable
 	if a.options.atMostOnce {
 		inMemory.Delivery = shard.AtMostOnce
@@ -65,10 +69,17 @@ func (a *app) joinTallies() error {
 	return nil
 }
 
+func (a *app) takeTime(m Mark) {
+	a.waitWhileFrozen()
+	if a.surging() {
+		m.Takes += 150 * time.Millisecond
+	}
+	time.Sleep(m.Takes)
+}
+
 // addMark returns the position of the new entry.
 func (a *app) addMark(t *Tally, c entity.Ctx, m Mark) (pos int, err error) {
-	a.waitWhileFrozen()
-	time.Sleep(m.Takes)
+	a.takeTime(m)
 	if a.options.sourcedTallies {
 		c.Emit(Change{Entry: m.Entry})
 	} else {
@@ -78,12 +89,14 @@ func (a *app) addMark(t *Tally, c entity.Ctx, m Mark) (pos int, err error) {
 	pos, id := len(t.Entries), c.ID()
 	passed := Mark{Entry: m.Entry + echo, From: id, Pos: pos}
 	switch m.Kind {
-	case "relayed":
+	case "relayed", "forwarded":
 		c.AfterCommit(func(context.Context) { a.checkCommitted("an after-commit effect", id, pos) })
 		err = errors.Join(a.mark.Send(c, a.tallyType.On(c), sink, passed), a.notice.Send(c, a.probeType.On(c), sink, passed))
 	case "reminded":
 		err = a.mark.SendDurable(c, a.tallyType.On(c), id, passed)
-		a.recall.Remind(c, m.Entry, deliver.After(time.Millisecond), passed)
+		if pos%3 == 0 { // fewer than messages, so that a page can have the reminder without its message
+			a.recall.Remind(c, m.Entry, deliver.After(time.Millisecond), passed)
+		}
 	case "rejected":
 		if !a.mended.Load() {
 			err = errRefused
@@ -114,7 +127,6 @@ func (a *app) noticeMark(_ *Tally, c entity.Ctx, m Mark) (int, error) {
 	a.checkCommitted("a plain message", m.From, m.Pos)
 	a.logf("probe %s on node %d: %s", c.ID(), a.index, m.Entry)
 	a.locked(func() { a.noticed[c.ID()] = append(a.noticed[c.ID()], m.Entry) })
-	a.waitWhileFrozen()
-	time.Sleep(m.Takes)
+	a.takeTime(m)
 	return 0, nil
 }

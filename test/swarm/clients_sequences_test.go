@@ -22,17 +22,18 @@ const (
 	echo = "'"    // follows the entry of such a message
 )
 
-// formsOf lists the ways in which each kind of sequence sends. A keyed form is retried through all nodes.
+// formsOf lists the ways in which each kind of sequence sends; a surge prefers the first. A keyed form is retried through all nodes.
 var formsOf = map[string][]string{
-	"probe":    {"send", "send", "send", "call"},
-	"plain":    {"send", "send", "send", "send", "call", "keyed call"},
-	"txn":      {"send", "call", "transaction"},
-	"keyed":    {"keyed call", "keyed call", "keyed durable call"},
-	"durable":  {"durable send", "keyed durable send"},
-	"http":     {"keyed request", "keyed request of a caller"},
-	"relayed":  {"send", "send", "call"},
-	"reminded": {"send", "send", "call"},
-	"rejected": {"durable send"},
+	"probe":     {"send", "send", "send", "call"},
+	"plain":     {"send", "send", "send", "send", "call", "keyed call"},
+	"txn":       {"send", "call", "transaction"},
+	"keyed":     {"keyed call", "keyed call", "keyed durable call"},
+	"durable":   {"durable send", "keyed durable send"},
+	"http":      {"keyed request", "keyed request of a caller"},
+	"relayed":   {"send", "send", "call"},
+	"reminded":  {"send", "send", "call"},
+	"forwarded": {"durable send"},
+	"rejected":  {"durable send"},
 }
 
 // A sequence is one client's numbered messages to one entity. It sends one at a time.
@@ -61,6 +62,9 @@ type numbered struct {
 // addSequences gives every node plain traffic to both types, and adds some sequences of the other kinds.
 func (p *plan) addSequences() {
 	add := func(kind string, node int) {
+		if kind == "relayed" && p.on["tight"] { // only a durable message waits for room in the next inbox
+			kind = "forwarded"
+		}
 		name := fmt.Sprint("s", len(p.sequences))
 		p.sequences = append(p.sequences, &sequence{
 			name: name, kind: kind, to: pick(p.random, "n0", "n0", "n1"), node: node, hurry: make(chan struct{}, 1),
@@ -84,6 +88,17 @@ func (sim *simulation) hurrySequences() {
 	}
 }
 
+// beginSurge makes sequences send without waiting for replies, and their methods slow. Their backlog then
+// outlasts the time that a moving shard gets to work it off.
+func (sim *simulation) beginSurge() {
+	sim.locked(func() { sim.until["surge"] = time.Now().Add(3 * time.Second) })
+}
+
+func (sim *simulation) surging() (surging bool) {
+	sim.locked(func() { surging = time.Now().Before(sim.until["surge"]) })
+	return surging
+}
+
 func (sim *simulation) runSequence(s *sequence, clients *sync.WaitGroup) {
 	for time.Since(sim.began) < loadDuration+2*time.Second {
 		for range 1 + s.random.IntN(4) {
@@ -102,6 +117,9 @@ func (sim *simulation) runSequence(s *sequence, clients *sync.WaitGroup) {
 
 func (sim *simulation) sendNext(s *sequence, clients *sync.WaitGroup) {
 	m, node := &numbered{number: len(s.sent), form: pick(s.random, formsOf[s.kind]...)}, s.node
+	if sim.surging() && s.random.IntN(4) > 0 {
+		m.form = formsOf[s.kind][0]
+	}
 	m.Mark = Mark{Entry: fmt.Sprintf("%s#%d;", s.name, m.number), Takes: s.takes, Kind: s.kind}
 	if s.kind == "durable" { // its order holds across nodes, and through a method's outage
 		node = s.random.IntN(sim.nodes)

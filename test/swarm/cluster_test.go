@@ -37,6 +37,10 @@ func (sim *simulation) startCluster() error {
 		sim.others(i, func(a, b troupe.Address) { cluster.Network().Delay(a, b, latency) })
 		sim.background.Go(func() { sim.supervise(i) })
 	}
+	if sim.on["slowLink"] { // a detour through a third node is then faster
+		from := int(sim.seed) % sim.nodes
+		cluster.Network().Delay(cluster.Address(from), cluster.Address((from+1)%sim.nodes), 15*time.Millisecond)
+	}
 	return nil
 }
 

@@ -60,6 +60,9 @@ func (sim *simulation) interruptProtocol(s fault) {
 	for _, region := range shard.Regions(sim.cluster.Node(s.node)) {
 		trap.shardPorts[portOf(region.TypeName())] = true
 	}
+	if sim.on["sequences"] && !trap.membership && random.IntN(3) > 0 { // their shards have a backlog
+		trap.shardPorts = sequenceSteps.shardPorts
+	}
 	sim.trap.Store(trap)
 	defer sim.trap.CompareAndSwap(trap, nil)
 	within, end := sim.startProtocol(cause, s)

@@ -23,6 +23,9 @@ func (sim *simulation) injectAll() {
 		running.Go(func() {
 			lead := time.Duration(s.n%40) * 100 * time.Microsecond // up to a few latencies
 			time.Sleep(s.at - lead)
+			if s.n%5 < 3 {
+				sim.beginSurge()
+			}
 			sim.hurrySequences()
 			time.Sleep(lead)
 			end := time.Now().Add(s.lasts)
@@ -129,7 +132,13 @@ func (sim *simulation) disturbNetwork(s fault) {
 		net.Heal(self, other)
 	case "reset":
 		for range 3 {
+			sim.hurrySequences()
+			time.Sleep(100 * time.Microsecond)
 			net.Reset(self, other)
+			if s.n%4 > 0 {
+				sim.others(s.node, net.Reset)
+			}
+			sim.hurrySequences()
 			time.Sleep(s.lasts / 8)
 		}
 	case "slowNet":

@@ -22,7 +22,7 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 		p.on[f] = p.random.IntN(100) < faults && !graceful || graceful && slices.Contains(gracefulFaults, f) && !p.oneIn(3)
 	}
 	p.on["sequences"], p.on[atCommit] = graceful || !p.oneIn(3), !graceful && p.oneIn(3)
-	p.on[relayed] = seed%5 == 1
+	p.on[relayed], p.on["slowLink"] = seed%5 == 1, seed%5 > 2
 	for name, on := range force {
 		p.on[name] = on
 	}

@@ -11,10 +11,12 @@ import (
 type journal struct {
 	readers map[[2]string]store.Epoch // the newest owner that has read each entity, by its type and key
 	heads   map[[2]string]int64       // each entity's committed sequence number
+
+	stragglers []store.Batch // see deliverStragglers
 }
 
 func newJournal() journal {
-	return journal{map[[2]string]store.Epoch{}, map[[2]string]int64{}}
+	return journal{readers: map[[2]string]store.Epoch{}, heads: map[[2]string]int64{}}
 }
 
 // Loaded implements faulty.Observer.
@@ -26,6 +28,12 @@ func (sim *simulation) Loaded(r store.Ring, queries []store.Query) {
 			}
 		}
 	})
+	sim.deliverStragglers()
+}
+
+// superseded reports whether a newer owner than that of a write has read its entity.
+func (j *journal) superseded(w store.Write) bool {
+	return w.Tenure.Epoch.Compare(j.readers[[2]string{w.Tenure.Shard.Type, w.Entity}]) < 0
 }
 
 // Committing checks that the database refuses a former owner's write once a new owner has read the entity.
@@ -37,10 +45,9 @@ func (sim *simulation) Committing(b store.Batch) (accepted func()) {
 	var stale []string
 	sim.locked(func() {
 		for _, w := range b.Writes {
-			reader := sim.readers[[2]string{w.Tenure.Shard.Type, w.Entity}]
-			if w.Tenure.Epoch.Compare(reader) < 0 {
+			if sim.superseded(w) {
 				sim.counts["writes of former owners"]++
-				stale = append(stale, fmt.Sprintf("%s under the epoch %v, after a read under %v", w.Entity, w.Tenure.Epoch, reader))
+				stale = append(stale, fmt.Sprintf("%s under the epoch %v, after a newer owner's read", w.Entity, w.Tenure.Epoch))
 			}
 		}
 	})

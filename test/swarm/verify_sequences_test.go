@@ -91,7 +91,7 @@ func (v *verifier) problemOf(s *sequence) (problem string) {
 	}
 	own := slices.DeleteFunc(slices.Clone(log), func(e string) bool { return !s.has(e) || strings.HasSuffix(e, echo) })
 	switch s.kind {
-	case "relayed":
+	case "relayed", "forwarded":
 		problem = cmp.Or(problem, problemOfEchoes(own, s.echoesIn(v.logOf(tallyType, sink))), v.problemOfPlainEchoes(own, s.echoesIn(v.logOf(probeType, sink))))
 	case "reminded":
 		problem = cmp.Or(problem, problemOfEchoes(own, s.echoesIn(log)))

@@ -159,7 +159,7 @@ func (c *Conn) send(ctx context.Context, a Access, b store.Batch, call func(cont
 		}
 	}
 	fault := c.nextFault(a)
-	loss, kills := c.db.Observer.Sending(b)
+	loss, kills := c.db.Observer.Sending(c, b)
 	if loss != "" {
 		fault.loss, fault.kills = loss, kills
 	}

@@ -9,7 +9,7 @@ import (
 // An Observer sees the journal's reads and commits, and can choose a commit's fault by its content.
 type Observer interface {
 	// Sending is called when a process sends a batch. Its results are as in a [Trap]; loss may be empty.
-	Sending(store.Batch) (loss Fault, kills bool)
+	Sending(*Conn, store.Batch) (loss Fault, kills bool)
 	// Committing is called when a batch reaches the database. accepted follows unless that refuses it.
 	Committing(store.Batch) (accepted func())
 	// Loaded follows a read that has returned to its process.
@@ -18,9 +18,9 @@ type Observer interface {
 
 type noObserver struct{}
 
-func (noObserver) Sending(store.Batch) (Fault, bool) { return "", false }
-func (noObserver) Committing(store.Batch) func()     { return func() {} }
-func (noObserver) Loaded(store.Ring, []store.Query)  {}
+func (noObserver) Sending(*Conn, store.Batch) (Fault, bool) { return "", false }
+func (noObserver) Committing(store.Batch) func()            { return func() {} }
+func (noObserver) Loaded(store.Ring, []store.Query)         {}
 
 func (l calls) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
 	found, err := l.Store.Load(ctx, r, queries)
