@@ -18,7 +18,7 @@ const atCommit = "atCommit"
 // A commitTrap waits for a number of different kinds of commit, and strikes the last. A rare kind is
 // thus about as likely as a frequent one. The simulation's mutex guards seen.
 type commitTrap struct {
-	prefix string // of the kinds that count
+	focus  string // only kinds with this text count
 	kinds  int
 	seen   map[string]bool
 	struck string
@@ -59,7 +59,7 @@ func (sim *simulation) Sending(from *faulty.Conn, b store.Batch) (loss faulty.Fa
 	trap := sim.commitTrap.Load()
 	for i := 0; trap != nil && i < len(b.Writes); i++ {
 		kind := kindOfCommit(&b.Writes[i])
-		if !strings.HasPrefix(kind, trap.prefix) {
+		if !strings.Contains(kind, trap.focus) {
 			continue
 		}
 		sim.locked(func() {
@@ -85,7 +85,7 @@ func (sim *simulation) interruptCommit(s fault) {
 		cutOff: pick(random, 0, 3*time.Second, 20*time.Second, 40*time.Second),
 	}
 	if sim.on["sequences"] && random.IntN(2) == 0 {
-		trap.prefix, trap.kinds = tallyType, 1+random.IntN(2)
+		trap.focus, trap.kinds = pick(random, tallyType, "result del"), 1
 	}
 	sim.commitTrap.Store(trap)
 	defer sim.commitTrap.CompareAndSwap(trap, nil)

@@ -39,6 +39,9 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 	if p.on["trips"] {
 		p.addTrips()
 	}
+	for i := 0; p.on[atCommit] && i < 3; i++ { // it has many more variants than the other faults
+		p.faults = append(p.faults, fault{at: p.upTo(loadDuration), kind: atCommit, n: p.random.IntN(1000)})
+	}
 	return p
 }
 
