@@ -42,7 +42,7 @@ func (sim *simulation) inject(s fault, end time.Time) {
 	sim.eventf("", "FAULT %v", s)
 	switch s.kind {
 	case "crash":
-		sim.kill(a.process)
+		sim.crash(a, s)
 	case "crashAll":
 		for i := range sim.nodes {
 			sim.kill(sim.cluster.App(i).process)
@@ -90,6 +90,22 @@ func (sim *simulation) inject(s fault, end time.Time) {
 	default:
 		sim.db.Begin(faulty.Fault(s.kind), end)
 	}
+}
+
+// crash kills a node. It may first mute it briefly, so that the node handles messages whose acknowledgements are lost.
+func (sim *simulation) crash(a *app, s fault) {
+	if s.n%3 == 0 || !sim.on["sequences"] || sim.on[relayed] {
+		sim.kill(a.process)
+		return
+	}
+	net := sim.cluster.Network()
+	sim.others(s.node, net.Cut)
+	sim.hurrySequences()
+	time.Sleep(500 * time.Millisecond)
+	sim.kill(a.process)
+	sim.others(s.node, net.Reset)
+	time.Sleep(time.Millisecond)
+	sim.others(s.node, net.Heal)
 }
 
 // peerOf returns the second node of a fault that involves two.
