@@ -62,6 +62,7 @@ var swarmMutants = []mutant{
 	{"overlapping-calls-change-places", anySymptom, "internal/entities/txn/calls.go", "func (q *callQueue) overtaken(m *method) bool {", "$0 if ON { return false }"},
 	{"reminder-overtakes-a-full-page", anySymptom, inboxDir + "order.go", "if page.Next != 1", "$0 || ON"},
 	{"call-overtakes-a-sent-transaction", anySymptom, inboxDir + "send_order.go", "if sent == 0", "$0 || ON"},
+	{"refused-send-arrives-late", anySymptom, inboxDir + "queue.go", "b.Limit = unlimited", "if !ON { $0 }"},
 	{"bulk-retry-reorders", anySymptom, inboxDir + "bulk.go", "crc32.ChecksumIEEE([]byte(m.Entity))", "map[bool]uint32{false: $0, true: uint32(m.ID)}[ON]"},
 	{"quoted-key-is-another", anySymptom, "entity/http.go", "cmd.Alias = extension.Unquote(cmd.Key)", "if !ON { $0 }"},
 	{"callers-share-their-keys", anySymptom, "entity/caller.go", "ok && owner.encoded != nil {\n\t\tm.Key", "!ON && $0"},

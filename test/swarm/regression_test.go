@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,6 +87,44 @@ func TestAJoiningNodeChangesARunOnlyAsItWasPreviewed(t *testing.T) {
 		time.Sleep(time.Minute)
 		if charges := l.balance("a", "charge").made; first != http.StatusOK || late != http.StatusPreconditionFailed || charges != 2 {
 			t.Errorf("got the statuses %d and %d and %d charges, want 200, 412 and 2", first, late, charges)
+		}
+	})
+}
+
+// A lateEnqueuer fails its second batch of messages, and carries it out a minute later.
+type lateEnqueuer struct {
+	*store.Memory
+	calls atomic.Int64
+}
+
+func (s *lateEnqueuer) Enqueue(ctx context.Context, b store.MessageBatch) error {
+	call := s.calls.Add(1)
+	if call != 2 {
+		return s.Memory.Enqueue(ctx, b)
+	}
+	time.AfterFunc(time.Minute, func() { _ = s.Memory.Enqueue(context.Background(), b) })
+	return store.ErrUnknown
+}
+
+// The repeat of a send meets a full inbox, and the first attempt arrives when there is room again.
+func TestASendThatMayArriveLateIsNotRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, typ := &lateEnqueuer{Memory: store.NewMemory()}, entity.Stored[Record]("record", entity.Backlog(1))
+		var handled atomic.Int64
+		pay := entity.Method(typ, "pay", func(*Record, entity.Ctx, string) (none, error) {
+			time.Sleep(time.Second)
+			handled.Add(1)
+			return none{}, nil
+		})
+		join := func(n *troupe.Node) (*entity.Client[Record], error) { return typ.Join(n) }
+		client := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) { c.Store = db }).App(0)
+		var got []entity.Outcome
+		for range 3 {
+			got = append(got, entity.OutcomeOf(pay.SendDurable(t.Context(), client, "a", "")))
+		}
+		time.Sleep(2 * time.Minute)
+		if want := []entity.Outcome{entity.Succeeded, entity.Succeeded, entity.NotHandled}; !slices.Equal(got, want) || handled.Load() != 2 {
+			t.Errorf("got %v and %d payments, want %v and 2", got, handled.Load(), want)
 		}
 	})
 }

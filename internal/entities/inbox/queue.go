@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -164,6 +165,9 @@ func (q *Queue) store(sends []*send) {
 	}
 }
 
+// unlimited is the limit of a batch that no backlog may refuse.
+var unlimited = store.Backlog{Messages: math.MaxInt32, Bytes: math.MaxInt32}
+
 // enqueue repeats one batch until its outcome is known or the node ends.
 func (q *Queue) enqueue(sends []*send) error {
 	s := q.service
@@ -184,6 +188,8 @@ func (q *Queue) enqueue(sends []*send) error {
 		if err == nil || store.Refused(err) || !s.sleep(timing.Backoff(tries-1, 10*time.Millisecond, time.Second)) {
 			return err
 		}
+		// The failed attempt may still arrive, and find room. A refusal of its repeat would then be untrue.
+		b.Limit = unlimited
 	}
 }
 
