@@ -26,6 +26,7 @@ const (
 var formsOf = map[string][]string{
 	"probe":     {"send", "send", "send", "call"},
 	"plain":     {"send", "send", "send", "send", "call", "keyed call"},
+	"calls":     {"call"},
 	"txn":       {"send", "call", "transaction"},
 	"keyed":     {"keyed call", "keyed call", "keyed durable call"},
 	"durable":   {"durable send", "keyed durable send"},
@@ -75,6 +76,9 @@ func (p *plan) addSequences() {
 		add("probe", node)
 		add("plain", node)
 		add(pick(p.random, "txn", "keyed", "durable", "durable", "http", "relayed", "reminded", "rejected"), node)
+	}
+	for node := 0; node < p.nodes && !p.graceful(); node++ { // only these have no key, since Send makes one up
+		add("calls", node)
 	}
 }
 
