@@ -400,7 +400,7 @@ func TestCopyUsesConstantMemory(t *testing.T) {
 	c := newCopying(t, pgtest.New(t))
 	c.check(c.source().Close())
 	const small, large = 20_000, 64 // of 1 MiB
-	c.inFile(fmt.Sprintf(`INSERT INTO journal_results SELECT 'c', 't', value, 'k', 0, zeroblob(iif(value > %d, 1 << 20, 0)) FROM generate_series(1, %d)`,
+	c.inFile(fmt.Sprintf(`INSERT INTO journal_results (cluster, type, entity, key, expires, data) SELECT 'c', 't', value, 'k', 0, zeroblob(iif(value > %d, 1 << 20, 0)) FROM generate_series(1, %d)`,
 		small, small+large), "")
 	heap := func() int64 {
 		var m runtime.MemStats

@@ -111,7 +111,7 @@ func (c *letterChange) describe(r inbox.BulkResult) string {
 		text += fmt.Sprintf("; discard: %d of cancelled reminders", r.Cancelled)
 	}
 	if r.Kept > 0 {
-		text += fmt.Sprintf("; keep: %d of reminders that may have been cancelled (check each, and retry it by its ID)", r.Kept)
+		text += fmt.Sprintf("; keep: %d of reminders that may have been cancelled, or of messages that may be repeats (check each, and retry it by its ID)", r.Kept)
 	}
 	return text
 }

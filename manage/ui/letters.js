@@ -33,7 +33,7 @@ async function pass({ show, signal }, filter, form, until) {
     [done, cancelled, kept, until, after] = [done + part.done, cancelled + part.cancelled, kept + part.kept, part.until, part.next ?? 0];
     show(h("b", {}, form.dryRun ? `Matching: ${done + cancelled + kept}. Nothing has been changed yet.` : `${done} done.`, after > 0 && " Working…"),
       cancelled > 0 && h("p", {}, `Cancelled reminders, which a retry discards: ${cancelled}.`),
-      kept > 0 && h("p", {}, `Reminders that may have been cancelled, to check and retry singly: ${kept}.`));
+      kept > 0 && h("p", {}, `Reminders that may have been cancelled and messages that may be repeats, to check and retry singly: ${kept}.`));
   } while (after > 0);
   return { affected: done + cancelled, until };
 }

@@ -84,7 +84,7 @@ func (h *entityHeader) apply(p partition, w *store.Write, writer, digest string)
 			add(eventPart, row{Record: e})
 		}
 	}
-	for _, r := range w.Results { // a read takes the earliest commit's row
+	for _, r := range w.Results { // a read chooses among the rows of one key by their commits
 		add(resultPart, row{store.Record{Seq: h.Commits, Data: r.Data}, r.Key, seconds(r.TTL)})
 	}
 	if s := w.Snapshot; s != nil {

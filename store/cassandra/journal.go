@@ -68,19 +68,26 @@ func (j *journal) Results(ctx context.Context, r store.Ring, commands []store.Co
 		if strings.HasPrefix(c.Key, marker.TracePrefix) {
 			return j.stream(r, c.Entity).trace(ctx, c.Key)
 		}
-		found, err := j.stream(r, c.Entity).find(ctx, resultPart, c.Key, 0)
+		var found row
+		err := j.stream(r, c.Entity).eachRow(ctx, resultPart, c.Key, 0, func(r row) bool {
+			renewable := isOfKey(c.Key) // the latest result counts, and otherwise the earliest
+			if !renewable || r.Seq >= found.Seq {
+				found = r
+			}
+			return renewable
+		})
 		return store.Result{Key: found.key, Data: found.Data}, err
 	})
 }
 
-// find returns the first row of a key from a seq on, or the zero row. Rows move to the archive, so that is read last.
-func (s stream) find(ctx context.Context, part, key string, from int64) (found row, _ error) {
-	keep := func(r row) bool { found = r; return false }
-	err := scan(ctx, s.rows(`part = ? AND key = ? AND seq >= ? LIMIT 1`, part, key, from), keep)
-	if err == nil {
-		err = scan(ctx, s.archive().rows(part, resultBucket(key), `key = ? AND seq >= ? LIMIT 1`, key, from), keep)
+// eachRow visits the rows of a key from a seq on, in the partition and then in the archive, to which rows move.
+// If visit returns false, it gets no further row from the same table.
+func (s stream) eachRow(ctx context.Context, part, key string, from int64, visit func(row) bool) error {
+	err := scan(ctx, s.rows(`part = ? AND key = ? AND seq >= ?`, part, key, from), visit)
+	if err != nil {
+		return err
 	}
-	return found, err
+	return scan(ctx, s.archive().rows(part, resultBucket(key), `key = ? AND seq >= ?`, key, from), visit)
 }
 
 // ResultKeys implements [store.Journal].

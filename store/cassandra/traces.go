@@ -15,8 +15,14 @@ import (
 // result of an idempotency key also stores a trace of it, which does not expire. Traces move to the archive
 // with the results, and are deleted there once no stored message is old enough to need them.
 
-// tracePart has the traces. The key of one is a hash of its result's, and its seq is when that expires.
+// tracePart has the traces. The key of one is a hash of its result's, and its seq is when that expires. Its name,
+// which release 0.8.0 leaves empty, is the answer to [marker.ExpiryPrefix].
 const tracePart = "trace"
+
+// isOfKey reports whether a result belongs to an idempotency key.
+func isOfKey(resultKey string) bool {
+	return strings.HasPrefix(resultKey, "key:") || strings.HasPrefix(resultKey, "fingerprint:")
+}
 
 func (t *txn) addTraces(results []store.Result) {
 	for _, r := range results {
@@ -26,18 +32,31 @@ func (t *txn) addTraces(results []store.Result) {
 		}
 		if needed := isReply || strings.HasPrefix(r.Key, "fingerprint:"); needed && seconds(r.TTL) > 0 {
 			trace := row{Record: store.Record{Seq: t.now.Add(r.TTL).UnixMicro(), Data: r.Data}, key: shortHash(r.Key)}
+			trace.Name = string(marker.Expiry(t.now.Add((r.TTL + marker.KeyGrace) / 2).UnixMicro())) // the TTL has two lifetimes and one grace
 			t.changes = append(t.changes, t.insert(tracePart, trace))
 			t.mail.Trimmed = cmp.Or(t.mail.Trimmed, t.now.UnixMicro())
 		}
 	}
 }
 
-// trace answers a [marker.TraceKey].
+// trace answers a [marker.TraceKey] with the key's latest use.
 func (s stream) trace(ctx context.Context, request string) (store.Result, error) {
 	number, key, _ := strings.Cut(strings.TrimPrefix(request, marker.TracePrefix), ":")
 	at, invalid := strconv.ParseInt(number, 10, 64)
-	found, err := s.find(ctx, tracePart, shortHash(key), at)
-	return store.Result{Key: request, Data: found.Data}, cmp.Or(invalid, err)
+	key, asksExpiry := strings.CutPrefix(key, marker.ExpiryPrefix)
+	found, latest := store.Result{Key: request}, int64(0)
+	err := s.eachRow(ctx, tracePart, shortHash(key), at, func(r row) bool {
+		expiry, _ := marker.ParseExpiry([]byte(r.Name))
+		expiry = cmp.Or(expiry, r.Seq)
+		if expiry > latest {
+			found.Data, latest = r.Data, expiry
+		}
+		return true
+	})
+	if asksExpiry && latest != 0 {
+		found.Data = marker.Expiry(latest)
+	}
+	return found, cmp.Or(invalid, err)
 }
 
 // trimTraces starts a deletion in the archive, if one is due. That goes only up to the time of the previous one, because

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
@@ -36,7 +38,12 @@ func (s hastyStore) Receive(ctx context.Context, r store.Ring, ids []string, now
 	pages, err := s.Full.Receive(ctx, r, ids, now)
 	for _, page := range pages {
 		for i := range page.Messages {
-			page.Messages[i].Sent -= (72 * time.Hour).Microseconds()
+			m := &page.Messages[i]
+			m.Sent -= (72 * time.Hour).Microseconds()
+			aged := *m // its Due must stay, since it identifies the message
+			aged.Due -= (72 * time.Hour).Microseconds()
+			inbox.StampKeyTimes(&aged, 0)
+			m.Metadata = aged.Metadata
 		}
 	}
 	return pages, err
@@ -77,6 +84,38 @@ func (k keyspace) delayedRepeat(t *testing.T) {
 		later("new", 1000)
 		eventually(t, "total", 1011, func() any { return must(pay(t.Context(), client, "ann", 0)) })
 		eventually(t, "dead letters", 1, func() any { return len(must(deliver.DeadLetters(t.Context(), node, 0, 10))) })
+	}
+}
+
+// A futureStore makes each message look as if it had been sent some time from now.
+type futureStore struct {
+	*cassandra.Full
+	ahead atomic.Int64 // a time.Duration
+}
+
+func (s *futureStore) Enqueue(ctx context.Context, b store.MessageBatch) error {
+	for i := range b.Messages {
+		b.Messages[i].Sent += time.Duration(s.ahead.Load()).Microseconds()
+		inbox.StampKeyTimes(&b.Messages[i], 0)
+	}
+	return s.Full.Enqueue(ctx, b)
+}
+
+// reusedKey uses a key again after its lifetime, while its result is stored for twice as long.
+func (k keyspace) reusedKey(t *testing.T) {
+	db, wallets := &futureStore{Full: k.openFull(t)}, entity.Stored[int]("wallet", entity.Codec(saltedCodec{wire.CBOR}), entity.KeyTTL(time.Hour))
+	pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
+	node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: db, Log: slog.New(slog.DiscardHandler)}))
+	t.Cleanup(node.Kill)
+	client, keyed := must(wallets.Join(node, entity.Sharding{Shards: 1})).WithTimeout(time.Minute), entity.WithKey(t.Context(), "rent")
+	must(pay(keyed, client, "ann", 1))
+	db.ahead.Store(int64(55 * time.Minute))
+	must(0, pay.SendDurable(keyed, client, "ann", 1))
+	db.ahead.Store(int64(70 * time.Minute))
+	must(0, pay.SendDurable(keyed, client, "ann", 10))
+	eventually(t, "total", 11, func() any { return must(pay(t.Context(), client, "ann", 0)) })
+	if total, err := pay(keyed, client, "ann", 10); total != 11 || err != nil {
+		t.Errorf("a retry of the second payment returns %d, %v; want 11", total, err)
 	}
 }
 

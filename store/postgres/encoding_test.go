@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/troupe-go/troupe/internal/testing/inboxtest"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -93,6 +94,17 @@ func checkText(t *testing.T, s *Store, r store.Ring) {
 		if m := pages[i].Messages; len(m) != 1 || m[0].Entity != id || m[0].Type != r.Type {
 			t.Errorf("%q received %+v; want its one message", id, m)
 		}
+	}
+}
+
+func TestKeysAreKeptInEveryEncoding(t *testing.T) {
+	for _, encoding := range []string{"UTF8", "LATIN1", "WIN1252", "SQL_ASCII"} {
+		t.Run(encoding, func(t *testing.T) {
+			_, url := encoded(t, encoding)
+			s := connect(t, Config{URL: url})
+			defer s.Close()
+			inboxtest.RunKeptKeys(t, s)
+		})
 	}
 }
 

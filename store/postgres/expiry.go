@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -54,12 +56,13 @@ DELETE FROM journal_fences WHERE writer = ANY (ARRAY(SELECT writer FROM idle))`,
 	}
 	var reached int64
 	q.add(`
-WITH gone AS (
+WITH ready AS (`+keysAreIndexed+`), gone AS (
 	DELETE FROM journal_results WHERE ctid = ANY (ARRAY(
 		SELECT ctid FROM journal_results WHERE expires >= (SELECT timestamptz 'epoch' + $2 * interval '1 microsecond') AND expires < (SELECT clock())
+			AND (TABLE ready)
 		ORDER BY expires LIMIT $1 FOR UPDATE SKIP LOCKED))
 	RETURNING expires
-) SELECT count(*), coalesce(extract(epoch FROM greatest(max(expires), CASE WHEN count(*) < $1 THEN clock() - interval '10 s' END)) * 1000000, 0)::bigint
+) SELECT count(*), coalesce(extract(epoch FROM greatest(max(expires), CASE WHEN count(*) < $1 AND (TABLE ready) THEN clock() - interval '10 s' END)) * 1000000, 0)::bigint
 FROM gone`, max(limit, 0), c.expires).into(&deleted, &reached)
 	err = s.query(ctx, "expire results in", s.schema, q)
 	if err == nil {
@@ -70,6 +73,39 @@ FROM gone`, max(limit, 0), c.expires).into(&deleted, &reached)
 	c.inPass = err == nil && deleted >= limit
 	s.cleanups.byRing.Store(store.Ring{}, c)
 	return deleted, err
+}
+
+// keysAreIndexed must hold before results are deleted. Otherwise the trigger journal_keep_keys would read all messages
+// of an entity for each of its results.
+const keysAreIndexed = `SELECT count(*) = 2 FROM pg_index
+	WHERE indexrelid IN (to_regclass('inbox_messages_key'), to_regclass('inbox_dead_letters_key')) AND indisvalid`
+
+// addExpiries has q answer the commands with [marker.ExpiryPrefix]. If the server's clock is behind this node's, the
+// difference is added, so that it shortens no key's lifetime.
+func addExpiries(q *script, r store.Ring, commands []store.CommandID, found []store.Result) {
+	var entities, keys column
+	var asking []int
+	for i, c := range commands {
+		if key, asks := strings.CutPrefix(c.Key, marker.ExpiryPrefix); asks {
+			entities.text(c.Entity)
+			keys.text(key)
+			asking = append(asking, i)
+		}
+	}
+	if len(asking) == 0 {
+		return
+	}
+	var row int
+	var expiry, serverTime int64
+	nodeTime := time.Now().UnixMicro()
+	q.add(`
+SELECT i, (extract(epoch FROM coalesce(expiry, clock())) * 1000000)::bigint, (extract(epoch FROM clock()) * 1000000)::bigint
+FROM unnest($3::text[], $4::text[]) WITH ORDINALITY q(entity, key, i) LEFT JOIN LATERAL (
+	SELECT expires - kept_s * interval '1 s' FROM journal_results WHERE cluster = $1 AND type = $2 AND entity = q.entity AND key = q.key LIMIT 1
+) r(expiry) ON true`, r.Cluster, r.Type, entities, keys).into(&row, &expiry, &serverTime).each(func() {
+		i := asking[row-1]
+		found[i] = store.Result{Key: commands[i].Key, Data: marker.Expiry(expiry + max(0, nodeTime-serverTime))}
+	})
 }
 
 // ReleaseEvents implements [store.Projections].

@@ -110,11 +110,11 @@ func (s *copySource) Read(ctx context.Context, t storecopy.Table, each func(stor
 
 // copyExpression returns the SQL for a column of PostgreSQL's schema.
 func copyExpression(c storecopy.Column, version int, now time.Time) string {
-	const positionsSince = 4
+	const positionsSince, keptSince = 4, 13
 	switch {
 	case c.Kind == storecopy.Expiry:
 		return fmt.Sprintf(`iif(%[1]s > 0, %[2]d + %[1]s, 0)`, left, now.UnixMicro())
-	case c.Name == "position_floor" && version < positionsSince:
+	case c.Name == "position_floor" && version < positionsSince, c.Name == "kept_s" && version < keptSince:
 		return "0"
 	case c.Name == "position_floor": // PostgreSQL takes the greater of this and its last event's position
 		return "position"

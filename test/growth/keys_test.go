@@ -15,7 +15,7 @@ import (
 // keysBesideMessages gives one entity 5,000 expired keys and as many messages and dead letters, of which 1,000 have those keys.
 const keysBesideMessages = `
 CREATE TEMPORARY TABLE numbers AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000) SELECT i FROM n;
-INSERT INTO journal_results SELECT 'c', 't', 'e', 'key:order-' || i, EXPIRED, CAST('' AS BLOB) FROM numbers;
+INSERT INTO journal_results (cluster, type, entity, key, expires, data) SELECT 'c', 't', 'e', 'key:order-' || i, EXPIRED, CAST('' AS BLOB) FROM numbers;
 INSERT INTO inbox_messages (cluster, type, entity, recipient, due, sent, key, metadata, data)
 SELECT 'c', 't', 'e', CAST('e' AS BLOB), 0, 1, CAST('order-' || (i * 10) AS BLOB), '', CAST('' AS BLOB) FROM numbers;
 INSERT INTO inbox_dead_letters (cluster, type, entity, recipient, due, sent, key, metadata, data, reply_to, reminder, repeat, attempts, error)
@@ -57,4 +57,20 @@ func TestCleanupKeepsOnlyTheKeysOfMessagesAndPassesThemOnce(t *testing.T) {
 			t.Errorf("5,000 keys cost %d buffers, want at most 15 each", c.buffers)
 		}
 	})
+}
+
+// Without the index, the trigger would read all messages of an entity for each of its keys.
+func TestCleanupWaitsForTheIndexesOfKeys(t *testing.T) {
+	d := newDatabase(t)
+	db := d.open(t)
+	d.exec(t, `SET search_path = troupe;`+strings.NewReplacer("EXPIRED", "now()", "BLOB", "bytea").Replace(keysBesideMessages))
+	for _, index := range []string{"inbox_messages_key", "inbox_dead_letters_key"} {
+		toggle := `UPDATE pg_index SET indisvalid = NOT indisvalid WHERE indexrelid = 'troupe.` + index + `'::regclass`
+		d.exec(t, toggle)
+		if n, err := db.ExpireResults(t.Context(), 10); n != 0 || err != nil {
+			t.Errorf("while %s is being built, the cleanup passes %d keys (%v)", index, n, err)
+		}
+		d.exec(t, toggle)
+	}
+	expireBesideMessages(t, db)
 }

@@ -16,6 +16,8 @@ type outbox struct {
 	service   *inbox.Service          // nil if the store has no inbox
 	canceller store.ReminderCanceller // nil unless such a store may still hold reminders
 	typ, id   string                  // of the entity; id is empty if it cannot receive messages
+	key       string                  // the command's idempotency key, or empty
+	keyExpiry int64                   // of that key, in Unix microseconds
 	mail      store.Mail              // a cancelled reminder leaves a zero Message in its Outbox
 	reminders map[string]int          // each name in mail.Cancels, with its index in mail.Outbox or -1
 	sent      int                     // messages, without reminders
@@ -51,10 +53,13 @@ func (o *outbox) add(m store.Message) error {
 	} else {
 		o.sent++
 	}
+	toSelf := m.Type == o.typ && m.Entity == o.id
+	if toSelf && m.Key != "" && m.Key == o.key {
+		inbox.StampKeyTimes(&m, o.keyExpiry)
+	}
 	o.bytes += inbox.Size(&m)
 	o.mail.Outbox = append(o.mail.Outbox, m)
-	toSelf := m.Type == o.typ && m.Entity == o.id // waiting for its own backlog would never end
-	return cmp.Or(o.service.Admit(&m, !toSelf), checkSize("outbox", o.bytes, o.limit()))
+	return cmp.Or(o.service.Admit(&m, !toSelf), checkSize("outbox", o.bytes, o.limit())) // waiting for its own backlog would never end
 }
 
 func (o *outbox) cancel(name string) {

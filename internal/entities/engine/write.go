@@ -3,8 +3,10 @@ package engine
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -54,6 +56,7 @@ func WriteSize(w *store.Write) int {
 // resultIn returns the zero Result if w has none with the key.
 func resultIn(w *store.Write, key string) store.Result {
 	for _, r := range w.Results {
+		r.Key = strings.TrimPrefix(r.Key, marker.RenewPrefix)
 		if r.Key == key {
 			return r
 		}

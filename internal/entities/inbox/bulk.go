@@ -32,7 +32,7 @@ type Bulk struct {
 type BulkResult struct {
 	Done      int   `json:"done"`
 	Cancelled int   `json:"cancelled"`      // reminders that a retry has discarded
-	Kept      int   `json:"kept"`           // reminders of which it is not known whether they were cancelled
+	Kept      int   `json:"kept"`           // reminders that may have been cancelled, and messages that may be repeats
 	Until     int64 `json:"until"`          // keeps a message that fails again from being retried twice
 	Next      int64 `json:"next,omitempty"` // the After of the next call; 0 at the end
 }
@@ -117,7 +117,7 @@ func (s *Service) removeCounted(ctx context.Context, b *Bulk, dead store.Message
 	l, err := s.examine(ctx, dead)
 	switch {
 	case err != nil:
-	case b.Retry && l.Reminder != "" && !l.tracked() && !l.cancelled():
+	case b.Retry && l.Reminder != "" && !l.tracked() && !l.cancelled(), b.Retry && hasAmbiguousKey(&dead):
 		r.Kept++
 		return nil
 	case !b.DryRun:

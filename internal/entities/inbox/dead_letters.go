@@ -110,6 +110,12 @@ func (s *Service) remove(ctx context.Context, l letter, retry bool) error {
 			return err
 		}
 	}
+	if retry && hasAmbiguousKey(&l.Message) {
+		if err := s.resend(ctx, &l.Message); err != nil {
+			return err
+		}
+		retry = false
+	}
 	sent, err := s.sentOnRetry(ctx, &l.Message)
 	if err != nil {
 		return err

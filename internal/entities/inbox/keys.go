@@ -3,11 +3,14 @@ package inbox
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	results "github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -19,8 +22,9 @@ import (
 const ErrOutlivedKey = actor.Error("deliver: the message has waited for longer than KeyTTL, so it may repeat one that has succeeded; " +
 	"a retry applies it in either case")
 
-// keyGrace lets a repeat that is sent at the last moment reach the store before its key expires.
-const keyGrace = 30 * time.Second
+// ErrAmbiguousKey makes a dead letter of an [AmbiguousUse]. Its text is stored.
+const ErrAmbiguousKey = actor.Error("deliver: the message was sent before its idempotency key expired and was due after that, " +
+	"so it may be a repeat or a further occurrence; to apply it, retry it by its ID, and otherwise discard it")
 
 // Loaded learns from an entity's first page whether the store keeps keys. s may be nil.
 func (s *Service) Loaded(h *store.History) {
@@ -34,11 +38,19 @@ func (s *Service) KeepsKeys() bool { return s != nil && s.keepsKeys.Load() }
 
 // StoredTTL returns the lifetime in the store of a key that senders may repeat for ttl. s may be nil.
 func (s *Service) StoredTTL(ttl time.Duration) time.Duration {
-	wait := keyGrace
+	wait := results.KeyGrace
 	if s != nil && !s.KeepsKeys() {
 		wait += ttl
 	}
 	return max(ttl, ttl+wait) // the sum may overflow
+}
+
+// ExpiryQuestion returns the key with which Results finds the expiry of a result; see marker.ExpiryPrefix.
+func (s *Service) ExpiryQuestion(resultKey string, of KeyTimes) string {
+	if s.KeepsKeys() {
+		return results.ExpiryPrefix + resultKey
+	}
+	return results.TraceKey(of.Sent-results.KeyGrace.Microseconds(), results.ExpiryPrefix+resultKey) // a result can outlast its trace's time a little
 }
 
 // MayOutliveKey reports whether the result of the message's key may have expired since it was sent.
@@ -76,6 +88,20 @@ func (s *Service) sentOnRetry(ctx context.Context, dead *store.Message) (int64, 
 	}
 	s.Loaded(&found[0])
 	return now(), nil
+}
+
+func hasAmbiguousKey(dead *store.Message) bool { return LastError(dead) == ErrAmbiguousKey.Error() }
+
+// resend stores a dead letter with an ambiguous key as a new message, because an operator has decided that it is no
+// repeat. Its key and its batch are named after the letter, so it applies once even if an interrupted retry is repeated.
+func (s *Service) resend(ctx context.Context, dead *store.Message) error {
+	name := fmt.Sprintf("troupe.retry:%d-%d", dead.ID, dead.Sent)
+	m := store.Message{Key: name, Type: dead.Type, Entity: dead.Entity, Sent: now(), Metadata: dead.Metadata, Data: dead.Data}
+	StampKeyTimes(&m, 0)
+	return s.db.Enqueue(ctx, store.MessageBatch{
+		Ring: store.Ring{Cluster: s.cluster, Type: m.Type}, Writer: name, Number: 1,
+		Limit: store.Backlog{Messages: math.MaxInt32 / 2, Bytes: math.MaxInt32 / 2}, Messages: []store.Message{m},
+	})
 }
 
 // SavedResult returns the copy of a result that release 0.7.0 has stored in the message, or the zero Result.

@@ -59,7 +59,7 @@ var Tables = []Table{
 	{"journal_index_entries", 10, false, 5, columns(ofEntity + "name:text key:blob is_unique:bool value:blob")},
 	{"journal_floors", 8, false, 2, columns("cluster:text type:text seq")},
 	{"journal_snapshots", 4, false, 3, columns(ofEntity + "seq origin" + record)},
-	{"journal_results", 4, false, 4, columns(ofEntity + "key:text expires:time data:blob")},
+	{"journal_results", 4, false, 4, columns(ofEntity + "key:text expires:time data:blob kept_s")},
 	{"journal_retained", 5, false, 2, columns("shard position entity:text seq written:time" + record)},
 	{"journal_events", 4, false, 4, columns(ofEntity + "seq shard position written:time" + record)},
 }

@@ -1,0 +1,81 @@
+package inbox
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	results "github.com/troupe-go/troupe/internal/storage/marker"
+	"github.com/troupe-go/troupe/store"
+)
+
+// KeyTimes are the times of a call or a message that decide whether its idempotency key makes it a duplicate.
+// They are in Unix microseconds.
+type KeyTimes struct {
+	Sent int64 // when it was first sent, or 0 if that is unknown
+	Due  int64 // 0 unless it was delayed
+	// SendersExpiry is set if a command has sent the message to its own entity with its own key. It is when that key
+	// expires, counted from the start of the command.
+	SendersExpiry int64
+}
+
+// A KeyUse says how a command relates to the earlier one whose result is stored under its key.
+type KeyUse uint8
+
+// The uses of a key.
+const (
+	Duplicate KeyUse = iota
+	NewUse
+	AmbiguousUse // it may be a retry or a further occurrence
+)
+
+// sameUse is how much later than its command has assumed a key may expire, because the store counts from the commit.
+// It is half of the shortest lifetime, so the expiry of the key's next use is always further away.
+const sameUse = 30 * time.Minute
+
+// Classify decides on a command whose key has a result. expiry is the end of that result's original lifetime.
+// A command that is sent within the grace after it may still be a timely retry, which was delayed or has another clock.
+func (t KeyTimes) Classify(expiry int64) KeyUse {
+	sentByKeysUser := t.SendersExpiry != 0
+	if sentByKeysUser && expiry < t.SendersExpiry+sameUse.Microseconds() {
+		expiry = t.SendersExpiry
+	}
+	switch {
+	case t.Sent >= expiry+results.KeyGrace.Microseconds():
+		return NewUse
+	case t.Due < expiry:
+		return Duplicate
+	case sentByKeysUser:
+		return NewUse
+	}
+	return AmbiguousUse
+}
+
+// A message with a key has its KeyTimes at the end of its metadata, because the retry of a dead letter resets Sent and
+// Due. Every release skips a pair with a semicolon there, so interceptors do not see it. The format is stored.
+const (
+	timesPrefix = "&key;"
+	timesFormat = "%x;%x;%x"
+)
+
+// StampKeyTimes records the times of a message that is being sent. See [KeyTimes] for sendersExpiry.
+func StampKeyTimes(m *store.Message, sendersExpiry int64) {
+	others, _, _ := strings.Cut(m.Metadata, timesPrefix)
+	m.Metadata = others + fmt.Sprintf(timesPrefix+timesFormat, m.Sent, m.Due, sendersExpiry)
+}
+
+// KeyTimesOf returns the times with which a message was first sent.
+func KeyTimesOf(m *store.Message) (t KeyTimes) {
+	_, stamp, _ := strings.Cut(m.Metadata, timesPrefix)
+	_, unstamped := fmt.Sscanf(stamp, timesFormat, &t.Sent, &t.Due, &t.SendersExpiry)
+	switch {
+	case m.Reminder != "": // each occurrence is sent when it is due
+		return KeyTimes{Sent: Scheduled(m)}
+	case unstamped == nil:
+		t.Sent = min(t.Sent, m.Sent)
+		return t
+	case m.Due == 0 && m.ReplyTo == "": // it may be a retried dead letter of any age
+		return KeyTimes{}
+	}
+	return KeyTimes{Sent: m.Sent, Due: m.Due}
+}

@@ -1,0 +1,32 @@
+package marker
+
+import (
+	"strconv"
+	"time"
+)
+
+// A store may keep the result of an idempotency key for longer than its TTL, because a message still needs it. The
+// engine then asks when the result was due to expire, and replaces it if the key is used again after that.
+
+const (
+	// ExpiryPrefix, before the key of a result, asks Results when that result's TTL has ended or will end. The answer's
+	// data is an [Expiry], with the current time if the result is gone. A store that keeps traces gets the question
+	// inside a [TraceKey].
+	ExpiryPrefix = "expiry:"
+	// RenewPrefix, before the key of a written result, has it replace the stored one. The prefix is not stored.
+	// A store that keeps traces does not get it, and reads the latest result of a key instead.
+	RenewPrefix = "renew:"
+
+	// KeyGrace is the part of a result's TTL that follows the lifetime of its key. It lets a repeat that is sent at
+	// the last moment reach the store before the result expires.
+	KeyGrace = 30 * time.Second
+)
+
+// Expiry encodes a time in Unix microseconds.
+func Expiry(at int64) []byte { return strconv.AppendInt(nil, at, 10) }
+
+// ParseExpiry is the inverse of [Expiry].
+func ParseExpiry(data []byte) (at int64, ok bool) {
+	at, err := strconv.ParseInt(string(data), 10, 64)
+	return at, err == nil
+}

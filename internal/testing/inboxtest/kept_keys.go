@@ -1,0 +1,84 @@
+package inboxtest
+
+import (
+	"crypto/rand"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/marker"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A keyHolder is one entity of a store that keeps keys.
+type keyHolder struct {
+	t      *testing.T
+	db     Store
+	tenure store.Tenure
+	entity string
+}
+
+func (h keyHolder) check(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h keyHolder) commit(mail store.Mail, results ...store.Result) {
+	h.t.Helper()
+	w := store.Write{Tenure: h.tenure, Entity: h.entity, Results: results, Mail: mail}
+	h.check(h.db.Commit(h.t.Context(), store.Batch{Writer: rand.Text(), Number: 1, Writes: []store.Write{w}}))
+}
+
+func (h keyHolder) read(key string) []byte {
+	h.t.Helper()
+	found, err := h.db.Results(h.t.Context(), store.Ring{Cluster: "c", Type: "t"}, []store.CommandID{{Entity: h.entity, Key: key}})
+	h.check(err)
+	return found[0].Data
+}
+
+// expect checks a result, and that its reported expiry is ttl after a time between from and now.
+func (h keyHolder) expect(key, data string, from time.Time, ttl time.Duration) {
+	h.t.Helper()
+	if got := h.read(key); string(got) != data {
+		h.t.Errorf("the result %.60q is %q, want %q", key, got, data)
+	}
+	micros, _ := marker.ParseExpiry(h.read(marker.ExpiryPrefix + key))
+	written := time.UnixMicro(micros).Add(-ttl)
+	if written.Before(from.Truncate(time.Second)) || written.After(time.Now()) {
+		h.t.Errorf("the result %.60q expires %v after %v, but was written after %v", key, ttl, written, from)
+	}
+}
+
+// RunKeptKeys checks, for keys in many scripts, that a waiting message keeps its key's result and no other, that the
+// result's original expiry stays known, and that it can be replaced. The store must be empty.
+func RunKeptKeys(t *testing.T, db Store) {
+	h := keyHolder{t: t, db: db, tenure: store.Tenure{Shard: store.Shard{Cluster: "c", Type: "t", ID: "0"}, Epoch: store.Epoch{Term: 1, N: 1}}}
+	h.check(db.Claim(t.Context(), h.tenure))
+	keys := []string{
+		"k", "even", "loyer-février", "invoice-Álvarez", "請求書-😀", `"é"`, `{"ü":"a\b"}`, "é\x1f", "k\xff", "a\x00b", "run 1/é",
+		strings.Repeat("é", 255), strings.Repeat("請", 200), strings.Repeat("x", 300), strings.Repeat("long", 512),
+	}
+	for i, key := range keys {
+		h.entity = strconv.Itoa(i)
+		began, plain, scoped := time.Now(), "key:"+store.EntityKey(key), "key:"+store.EntityKey("run 7/"+key)
+		first := func(key string) store.Result {
+			return store.Result{Key: key, Data: []byte("first"), TTL: time.Millisecond}
+		}
+		waiting := store.Message{Type: "t", Entity: h.entity, Key: key, Sent: began.UnixMicro()}
+		h.commit(store.Mail{Outbox: []store.Message{waiting}}, first(plain), first(scoped), first("key:Á other"))
+		time.Sleep(5 * time.Millisecond)
+		_, err := db.ExpireResults(t.Context(), store.MaxPage)
+		h.check(err)
+		h.expect(plain, "first", began, time.Millisecond)
+		h.expect(scoped, "first", began, time.Millisecond)
+		h.expect("key:Á other", "", began, 0)
+
+		for _, renewed := range []string{plain, "key:Á other"} {
+			h.commit(store.Mail{}, store.Result{Key: marker.RenewPrefix + renewed, Data: []byte("second"), TTL: time.Hour})
+			h.expect(renewed, "second", began, time.Hour)
+		}
+	}
+}
