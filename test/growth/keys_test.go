@@ -65,12 +65,11 @@ func TestCleanupWaitsForTheIndexesOfKeys(t *testing.T) {
 	db := d.open(t)
 	d.exec(t, `SET search_path = troupe;`+strings.NewReplacer("EXPIRED", "now()", "BLOB", "bytea").Replace(keysBesideMessages))
 	for _, index := range []string{"inbox_messages_key", "inbox_dead_letters_key"} {
-		toggle := `UPDATE pg_index SET indisvalid = NOT indisvalid WHERE indexrelid = 'troupe.` + index + `'::regclass`
-		d.exec(t, toggle)
+		d.exec(t, `UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'troupe.`+index+`'::regclass`)
 		if n, err := db.ExpireResults(t.Context(), 10); n != 0 || err != nil {
 			t.Errorf("while %s is being built, the cleanup passes %d keys (%v)", index, n, err)
 		}
-		d.exec(t, toggle)
+		d.exec(t, `REINDEX INDEX troupe.`+index)
 	}
 	expireBesideMessages(t, db)
 }
