@@ -32,7 +32,7 @@ func TestPortNames(t *testing.T) {
 		check(t, errors.Join(err, replica.Start(node)))
 		for _, name := range []string{
 			"troupe.membership", "troupe.reply", "troupe.alive", "troupe.actor", "troupe.admission",
-			"troupe.shard/account", "troupe.singleton/audit", "troupe.replica", "troupe.topic",
+			"troupe.shard/account", "troupe.singleton/audit", "troupe.replica", "troupe.topic", "troupe.routes",
 		} {
 			if _, err := node.Open(name, discard{}); !errors.Is(err, troupe.ErrPortTaken) {
 				t.Errorf("Open(%q) = %v; want the port to be open already", name, err)

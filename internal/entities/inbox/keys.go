@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"math"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -100,7 +99,7 @@ func (s *Service) resend(ctx context.Context, dead *store.Message) error {
 	StampKeyTimes(&m, 0)
 	return s.db.Enqueue(ctx, store.MessageBatch{
 		Ring: store.Ring{Cluster: s.cluster, Type: m.Type}, Writer: name, Number: 1,
-		Limit: store.Backlog{Messages: math.MaxInt32 / 2, Bytes: math.MaxInt32 / 2}, Messages: []store.Message{m},
+		Limit: unlimited, Messages: []store.Message{m},
 	})
 }
 
