@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -26,24 +27,27 @@ type Program struct {
 // Build compiles the tests of a package into dir. The texts in sources take the place of the files
 // at their absolute paths. If the edits do not fit this release of Go, it leaves them out.
 func Build(ctx context.Context, dir, pkg string, sources map[string]string) (*Program, error) {
-	dirs, err := runGo(ctx, "", "list", "-f", "{{.Module.Dir}}\n{{.Dir}}", pkg)
+	library, err := runGo(ctx, "", "list", "-m", "-f", "{{.Dir}}", "github.com/troupe-go/troupe")
 	if err != nil {
 		return nil, err
 	}
-	moduleDir, packageDir, _ := strings.Cut(dirs, "\n")
-	sources, err = withSizes(sources, moduleDir, packageDir)
+	packageDir, err := runGo(ctx, "", "list", "-f", "{{.Dir}}", pkg)
+	if err != nil {
+		return nil, err
+	}
+	sources, err = withSizes(sources, library, packageDir)
 	if err != nil {
 		return nil, err
 	}
 	p := &Program{binary: filepath.Join(dir, "test.exe"), packageDir: packageDir}
-	p.Inexact = p.compileWithEdits(ctx, sources)
+	p.Inexact = p.compileWithEdits(ctx, library, sources)
 	if p.Inexact == nil {
 		return p, nil
 	}
 	return p, p.compile(ctx, sources)
 }
 
-func (p *Program) compileWithEdits(ctx context.Context, sources map[string]string) error {
+func (p *Program) compileWithEdits(ctx context.Context, library string, sources map[string]string) error {
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		return fmt.Errorf("they are for linux/amd64, and this is %s/%s", runtime.GOOS, runtime.GOARCH)
 	}
@@ -51,13 +55,11 @@ func (p *Program) compileWithEdits(ctx context.Context, sources map[string]strin
 	if err != nil {
 		return err
 	}
-	edited, err := applyEdits(os.DirFS(filepath.Join(root, "src")))
+	all := maps.Clone(sources)
+	all[filepath.Join(root, "src/runtime/replay.go")] = addedSource
+	err = errors.Join(applyEdits(all, filepath.Join(root, "src"), edits), applyEdits(all, library, libraryEdits))
 	if err != nil {
 		return err
-	}
-	all := maps.Clone(sources)
-	for name, text := range edited {
-		all[filepath.Join(root, "src", name)] = text
 	}
 	return p.compile(ctx, all)
 }

@@ -3,7 +3,8 @@ package replay
 import (
 	_ "embed"
 	"fmt"
-	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 )
 
@@ -12,7 +13,7 @@ import (
 //go:embed runtime.go.txt
 var addedSource string
 
-// An edit replaces a text that occurs once in a file of Go's source. In the new text, $0 is the old
+// An edit replaces a text that occurs once in a source file. In the new text, $0 is the old
 // one, and ON is true if the process has a seed.
 type edit struct{ file, old, new string }
 
@@ -52,22 +53,34 @@ var edits = []edit{
 	{"runtime/synctest.go", "\tif total != 1 {", "replayPrint(); $0"},
 }
 
-// applyEdits returns the changed and added files of Go's source, by their paths within it.
-func applyEdits(source fs.FS) (map[string]string, error) {
-	files := map[string]string{"runtime/replay.go": addedSource}
+// libraryEdits remove what depends on addresses in Troupe itself. This cache draws a random number
+// after a miss, so two addresses that collide in it would change the rest of the run.
+var libraryEdits = []edit{
+	{"shard/directory.go", "uintptr(unsafe.Pointer(unsafe.StringData(id)))", "uintptr(maphash.String(d.seed, id))"},
+}
+
+// applyEdits edits files below root. It reads those that sources lacks, and stores the results there.
+func applyEdits(sources map[string]string, root string, edits []edit) error {
 	for _, e := range edits {
-		if files[e.file] == "" {
-			text, err := fs.ReadFile(source, e.file)
-			if err != nil {
-				return nil, err
-			}
-			files[e.file] = string(text)
+		path := filepath.Join(root, e.file)
+		text, err := read(sources, path)
+		if err != nil {
+			return err
 		}
-		if n := strings.Count(files[e.file], e.old); n != 1 {
-			return nil, fmt.Errorf("%s has %q %d times instead of once", e.file, e.old, n)
+		if n := strings.Count(text, e.old); n != 1 {
+			return fmt.Errorf("%s has %q %d times instead of once", e.file, e.old, n)
 		}
-		text := strings.NewReplacer("$0", e.old, "ON", "(replay.seed != 0)").Replace(e.new)
-		files[e.file] = strings.Replace(files[e.file], e.old, text, 1)
+		replacement := strings.NewReplacer("$0", e.old, "ON", "(replay.seed != 0)").Replace(e.new)
+		sources[path] = strings.Replace(text, e.old, replacement, 1)
 	}
-	return files, nil
+	return nil
+}
+
+// read returns a file's text from sources, or else from the disk.
+func read(sources map[string]string, path string) (string, error) {
+	if text, edited := sources[path]; edited {
+		return text, nil
+	}
+	data, err := os.ReadFile(path)
+	return string(data), err
 }

@@ -5,14 +5,13 @@ package replay
 import (
 	"strings"
 	"testing"
-	"testing/fstest"
 	"time"
 )
 
 func TestAnEditMustFitExactlyOnce(t *testing.T) {
 	first := edits[0]
 	for _, text := range []string{"package runtime", first.old + first.old} {
-		_, err := applyEdits(fstest.MapFS{first.file: {Data: []byte(text)}})
+		err := applyEdits(map[string]string{first.file: text}, "", edits[:1])
 		if err == nil || !strings.Contains(err.Error(), first.file) {
 			t.Errorf("with the source %q: got %v, want an error that names %s", text, err, first.file)
 		}

@@ -42,13 +42,9 @@ func withSizes(sources map[string]string, moduleDir, packageDir string) (map[str
 func shrinkIn(sources map[string]string, dir, name string, small []string) error {
 	files, _ := filepath.Glob(filepath.Join(dir, "*.go")) // a bad pattern finds no constant
 	for _, file := range files {
-		text, edited := sources[file]
-		if !edited {
-			data, err := os.ReadFile(file)
-			if err != nil {
-				return err
-			}
-			text = string(data)
+		text, err := read(sources, file)
+		if err != nil {
+			return err
 		}
 		if strings.HasSuffix(file, "_test.go") || !strings.Contains(text, name) {
 			continue
