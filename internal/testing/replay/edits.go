@@ -37,10 +37,12 @@ var edits = []edit{
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "$0 if ON { return 1 }"},
 
 	// Allocations vary with paths and with the files that a process reads, so nothing may depend on
-	// them. A pointer is hashed by its first use, and no garbage is collected below 2 GiB.
+	// them. Pointers are hashed by their first use. So are the channels of a select sorted, since that
+	// is the order in which its timers start. No garbage is collected below 2 GiB.
 	{"runtime/malloc.go", "randomizeHeapBase = goexperiment", "randomizeHeapBase = false && goexperiment"},
 	{"runtime/alg.go", "cpu.X86.HasAES &&", "!ON && $0"},
 	{"runtime/hash64.go", "uintptr(readUnaligned64(p))", "uintptr(replayWord(readUnaligned64(p)))"},
+	{"runtime/select.go", "func (c *hchan) sortkey() uintptr {", "$0 if a := uint64(uintptr(unsafe.Pointer(c))); ON { return uintptr(replayWord(a) | a) }"},
 	{"runtime/mgc.go", "trigger, _ := gcController.trigger()\n\t\treturn", "if ON { return gcController.heapLive.Load() >= 2*gcController.heapMarked+2<<30 }; $0"},
 	{"runtime/mgcscavenge.go", "func (s *scavengerState) wake() {", "$0 if ON { return }"},
 
