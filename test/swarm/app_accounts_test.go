@@ -231,7 +231,7 @@ func (a *app) follow(s *Account, c entity.Ctx, kind int, from *effect, e *edge) 
 		if e.to.swap {
 			arg.Give = s.Name
 		}
-		if from.name != "" && !slices.ContainsFunc(from.next, (*edge).swaps) {
+		if from.name != "" && s.Name == from.name { // not after a swap, or if the codec has refused the event
 			arg.Caller = from.id
 		}
 		ctx := context.Context(c)

@@ -95,7 +95,7 @@ func (a *app) addMark(t *Tally, c entity.Ctx, m Mark) (pos int, err error) {
 	case "reminded":
 		err = a.mark.SendDurable(c, a.tallyType.On(c), id, passed)
 		if pos%3 == 0 { // fewer than messages, so that a page can have the reminder without its message
-			a.recall.Remind(c, m.Entry, deliver.After(time.Millisecond), passed)
+			a.remindOfEcho(c, passed)
 		}
 	case "rejected":
 		if !a.mended.Load() {
@@ -109,9 +109,22 @@ func (a *app) addMark(t *Tally, c entity.Ctx, m Mark) (pos int, err error) {
 	return pos, err
 }
 
+// remindOfEcho sets a reminder, and notes whether the method's message is stored before that is due.
+func (a *app) remindOfEcho(c entity.Ctx, m Mark) {
+	due := time.Now().Add(4 * time.Millisecond)
+	a.recall.Remind(c, m.Entry, deliver.At(due), m)
+	c.AfterCommit(func(context.Context) {
+		if time.Now().Before(due) {
+			a.note(m.Entry, "stored in time")
+		}
+	})
+}
+
 // checkEcho is a reminder. It must run after the message that was stored before it was due.
 func (a *app) checkEcho(t *Tally, _ entity.Ctx, m Mark) (int, error) {
-	if !slices.Contains(t.Entries, m.Entry) && !a.outdated(m.From, len(t.Entries)) {
+	var inTime bool
+	a.locked(func() { inTime = a.notes[m.Entry] != "" })
+	if inTime && !slices.Contains(t.Entries, m.Entry) && !a.outdated(m.From, len(t.Entries)) {
 		a.failf("order: a reminder has overtaken the message %s", m.Entry)
 	}
 	return 0, nil
