@@ -72,6 +72,15 @@ var swarmMutants = []mutant{
 	{"sql-step-commits-again", anySymptom, "sqlstep/internal/steps/transaction.go", "return false, t.firstResult(", "if ON && t.f != nil { return true, nil }; $0"},
 }
 
-// missed lists the mutants that the simulation has not found within its seeds, each with what it lacks.
-// Such a mutant stays in its table.
-var missed = map[string]string{}
+// missed lists the mutants that the simulations are not known to find within their seeds, each with the
+// coincidence that it needs. Such a mutant stays in its table, and the search for it still runs.
+var missed = map[string]string{
+	"handoff-forgets-what-was-handled": "an acknowledgement that takes longer than a graceful move",
+	"handoff-trusts-a-partial-backlog": "a link that loses a part of a backlog, but not its end",
+	"requeued-message-is-not-marked":   "a remote call without a key, whose entity stops while its commit is in doubt",
+	"doubtful-commit-is-repeated":      "a local call without a key, whose entity stops while its commit is in doubt",
+	"refused-send-arrives-late":        "a late write to a full inbox, with no further send before it arrives",
+	"call-only-sends-overtake":         "a move while a call-only node's messages are on a slow link",
+	"projection-ignores-a-restore":     "a restore after which the journal overtakes the read model",
+	"find-waits-without-unique":        "a search while a deployment changes whether an index is unique",
+}
