@@ -16,6 +16,9 @@ type delivery struct{ *inbox.Delivery }
 // command fills in what the handler's Command leaves out. The store redelivers the message.
 func (d delivery) command(c Command) Command {
 	c.Key, c.Transient = cmp.Or(c.Key, d.Key), true
+	if d.IsResent() { // a key that the handler takes from the message's data must not overrule the operator
+		c.Key, c.Alias = d.Key, ""
+	}
 	if c.Name == "" && c.Payload == nil {
 		c.Payload = d.Data
 	}

@@ -17,6 +17,7 @@ type outbox struct {
 	canceller store.ReminderCanceller // nil unless such a store may still hold reminders
 	typ, id   string                  // of the entity; id is empty if it cannot receive messages
 	key       string                  // the command's idempotency key, or empty
+	alias     string                  // another spelling of that key, or empty
 	keyExpiry int64                   // of that key, in Unix microseconds
 	mail      store.Mail              // a cancelled reminder leaves a zero Message in its Outbox
 	reminders map[string]int          // each name in mail.Cancels, with its index in mail.Outbox or -1
@@ -54,7 +55,7 @@ func (o *outbox) add(m store.Message) error {
 		o.sent++
 	}
 	toSelf := m.Type == o.typ && m.Entity == o.id
-	if toSelf && m.Key != "" && m.Key == o.key {
+	if toSelf && m.Key != "" && (m.Key == o.key || m.Key == o.alias) {
 		inbox.StampKeyTimes(&m, o.keyExpiry)
 	}
 	o.bytes += inbox.Size(&m)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -91,10 +92,16 @@ func (s *Service) sentOnRetry(ctx context.Context, dead *store.Message) (int64, 
 
 func hasAmbiguousKey(dead *store.Message) bool { return LastError(dead) == ErrAmbiguousKey.Error() }
 
+// resentPrefix begins the key of a message that [Service.resend] has stored.
+const resentPrefix = "troupe.retry:"
+
+// IsResent reports whether an operator has decided that the message is no repeat, which has given it a key of its own.
+func (d *Delivery) IsResent() bool { return strings.HasPrefix(d.Key, resentPrefix) }
+
 // resend stores a dead letter with an ambiguous key as a new message, because an operator has decided that it is no
 // repeat. Its key and its batch are named after the letter, so it applies once even if an interrupted retry is repeated.
 func (s *Service) resend(ctx context.Context, dead *store.Message) error {
-	name := fmt.Sprintf("troupe.retry:%d-%d", dead.ID, dead.Sent)
+	name := fmt.Sprintf(resentPrefix+"%d-%d", dead.ID, dead.Sent)
 	m := store.Message{Key: name, Type: dead.Type, Entity: dead.Entity, Sent: now(), Metadata: dead.Metadata, Data: dead.Data}
 	StampKeyTimes(&m, 0)
 	return s.db.Enqueue(ctx, store.MessageBatch{
