@@ -227,6 +227,7 @@ func (l *lifetime) finish() {
 			return
 		}
 		l.retryDeadLetters(l.fork())
+		l.discardLateRepeats()
 		for _, o := range l.orders {
 			if slices.ContainsFunc(left, func(w openWork) bool { return w.id == o.id }) {
 				l.restartOrder(l.fork(), o, "")

@@ -98,7 +98,7 @@ func (l *lifetime) openWork(since time.Time) (open []openWork) {
 	for _, m := range l.deadLetters() {
 		if m.Type != "person" { // checkPeople counts those
 			state := fmt.Sprintf("%s %.20q %.200s", deliver.WaitDeadLetter, m.Key, m.Error)
-			open = append(open, openWork{m.Type, m.Entity, state, m.Type == "wallet" && hadBug})
+			open = append(open, openWork{m.Type, m.Entity, state, m.Type == "wallet" && hadBug || l.isLateRepeat(m)})
 		}
 	}
 	l.locked(func() {

@@ -71,6 +71,7 @@ type payment struct {
 	id, wallet, key    string
 	first              time.Time
 	accepted, possible bool
+	outlastsKey        bool // an attempt is due after its key may have expired
 }
 
 func (l *lifetime) pay(random *rand.Rand) {
@@ -94,6 +95,7 @@ func (l *lifetime) repeatPayments(random *rand.Rand) {
 
 func (l *lifetime) sendPayment(random *rand.Rand, p *payment) {
 	form, delay, dead := pick(random, "Call", "CallDurable", "SendDurable", "SendDurable", "SendAt"), pick(random, 3*time.Second, longDelay), false
+	l.locked(func() { p.outlastsKey = p.outlastsKey || p.key != "" && form == "SendAt" && delay > keyTTL })
 	outcome := l.request(random, p.id, form, p.key, func(ctx context.Context, s *shop) (err error) {
 		switch form {
 		case "Call":
@@ -125,9 +127,28 @@ func (l *lifetime) retryDeadLetters(random *rand.Rand) {
 	l.member(random).operate("pay-", http.MethodPut, "/dead-letters?type=wallet", "operation=Retry", nil)
 }
 
+// isLateRepeat reports whether a dead letter is that of a repeat which was sent before its key expired, and was
+// due afterwards. Its payment must have been made, and a bulk retry must leave it out.
+func (l *lifetime) isLateRepeat(m store.Message) (late bool) {
+	l.locked(func() {
+		late = slices.ContainsFunc(l.payments, func(p *payment) bool { return p.outlastsKey && strings.Contains(m.Key, p.id) })
+	})
+	return late && strings.Contains(m.Error, "was due after that")
+}
+
+// discardLateRepeats does what an operator must decide: the shop never uses a key for a second payment.
+func (l *lifetime) discardLateRepeats() {
+	for _, m := range l.deadLetters() {
+		if l.isLateRepeat(m) {
+			l.count("late repeats")
+			l.mustAnswer("a dead letter", func(ctx context.Context) error { return deliver.Discard(ctx, l.cluster.Node(0), m.ID) })
+		}
+	}
+}
+
 // checkPayments checks that no payment is lost, invented or repeated, in the wallets and at the bank.
 func (l *lifetime) checkPayments(s *shop) {
-	stored := slices.Concat(l.messages(), l.deadLetters())
+	stored := slices.Concat(l.messages(), slices.DeleteFunc(l.deadLetters(), l.isLateRepeat))
 	paid := l.paid(s)
 	for _, p := range l.payments {
 		waits := slices.ContainsFunc(stored, func(m store.Message) bool { return m.Entity == p.wallet })
