@@ -19,12 +19,12 @@ const patience = 2 * time.Second
 
 // A target is a running service.
 type target struct {
-	address string
-	client  http.Client
+	addresses []string // of its processes
+	client    http.Client
 }
 
 func newTarget(address string) *target {
-	return &target{address, http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: 1000}}}
+	return &target{[]string{address}, http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: 1000}}}
 }
 
 // deposit makes a keyed call to one of a million wallets.
@@ -33,7 +33,7 @@ func (t *target) deposit() error {
 }
 
 func (t *target) post(path string) error {
-	r, err := http.NewRequestWithContext(context.Background(), http.MethodPost, "http://"+t.address+path, strings.NewReader("1"))
+	r, err := http.NewRequestWithContext(context.Background(), http.MethodPost, "http://"+t.addresses[rand.N(len(t.addresses))]+path, strings.NewReader("1"))
 	if err != nil {
 		return err
 	}

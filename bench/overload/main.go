@@ -42,9 +42,13 @@ func main() {
 	length := flag.Duration("for", 16*time.Second, "length of each load, whose second half is measured")
 	chart := flag.String("chart", "", "file for the chart")
 	mixed := flag.Duration("mixed", 0, "measure deposits and starts of runs instead, with an overload of this length")
+	var setup mixedSetup
+	flag.IntVar(&setup.nodes, "nodes", 1, "with -mixed, the number of processes")
+	flag.DurationVar(&setup.perRow, "row", perRow, "with -mixed, the time that the database takes to write a row")
+	flag.StringVar(&setup.service, "orders", "shop", "with -mixed: shop, whose orders make three calls, or saga, whose orders have a child")
 	flag.Parse()
 	if *mixed > 0 {
-		if err := measureMixed(context.Background(), *mixed); err != nil {
+		if err := measureMixed(context.Background(), setup, *mixed); err != nil {
 			exit(fmt.Errorf("mixed load: %w", err))
 		}
 		return
@@ -86,7 +90,7 @@ func measure(ctx context.Context, name string, length time.Duration) (curve, err
 	}
 	defer stop()
 	capacityFor(to.deposit, 2*time.Second) // places the shards, and opens connections
-	if err := limitDatabase(ctx, db.URL(), services[name].keyTable); err != nil {
+	if err := limitDatabase(ctx, db.URL(), perRow, services[name].keyTable); err != nil {
 		return c, err
 	}
 	capacity := capacityFor(to.deposit, 4*time.Second)

@@ -21,8 +21,19 @@ func (t *target) startOrder() error { return t.post(fmt.Sprint("/orders/", rand.
 
 func (t *target) completeOrder() error { return t.post(fmt.Sprint("/complete/", rand.Uint64())) }
 
-func (t *target) countOrders(ctx context.Context) (c orderCounts, _ error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+t.address+"/counts", http.NoBody)
+func (t *target) countOrders(ctx context.Context) (sum orderCounts, _ error) {
+	for _, address := range t.addresses {
+		c, err := countOrdersAt(ctx, address)
+		if err != nil {
+			return sum, err
+		}
+		sum = orderCounts{sum.Started + c.Started, sum.Finished + c.Finished}
+	}
+	return sum, nil
+}
+
+func countOrdersAt(ctx context.Context, address string) (c orderCounts, _ error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/counts", http.NoBody)
 	if err != nil {
 		return c, err
 	}
@@ -73,24 +84,39 @@ func (m *mixedLoad) offer(ctx context.Context, factor float64, length time.Durat
 	return (after - before) / time.Since(began).Seconds(), err
 }
 
+// A mixedSetup is the service and the database that get a [mixedLoad].
+type mixedSetup struct {
+	service string
+	nodes   int
+	perRow  time.Duration
+}
+
 // measureMixed overloads Troupe with deposits and orders for some time, and checks the targets.
-func measureMixed(ctx context.Context, length time.Duration) error {
+func measureMixed(ctx context.Context, setup mixedSetup, length time.Duration) error {
 	db, err := postgrestest.Start()
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	to, stop, err := start(ctx, "shop", db.URL())
+	to, stop, err := start(ctx, setup.service, db.URL())
 	if err != nil {
 		return err
 	}
 	defer stop()
+	for range setup.nodes - 1 {
+		further, stop, err := start(ctx, setup.service, db.URL())
+		if err != nil {
+			return err
+		}
+		defer stop()
+		to.addresses = append(to.addresses, further.addresses...)
+	}
+	to.client.Timeout = time.Minute              // on a slow database, even these few callers wait long
 	capacityFor(to.completeOrder, 3*time.Second) // places the shards, and opens connections
-	if err := limitDatabase(ctx, db.URL(), "troupe.journal_results", "troupe.journal_events", "troupe.journal_snapshots"); err != nil {
+	if err := limitDatabase(ctx, db.URL(), setup.perRow, "troupe.journal_results", "troupe.journal_events", "troupe.journal_snapshots"); err != nil {
 		return err
 	}
 	m := &mixedLoad{to: to, maxDeposits: capacityFor(to.deposit, 4*time.Second)}
-	to.client.Timeout = time.Minute // a whole run takes longer than a call
 	m.maxOrders = capacityFor(to.completeOrder, 8*time.Second)
 	to.client.Timeout = patience
 	if m.maxDeposits == 0 || m.maxOrders == 0 {
@@ -106,7 +132,7 @@ func measureMixed(ctx context.Context, length time.Duration) error {
 	}
 	during, after, backlog := useful[1], useful[3], m.unfinished/m.maxOrders
 	fmt.Printf("\n| Database | Capacity | Useful at three times that | Most unfinished runs | Useful from %v afterwards, of 0.7 offered |\n|---|--:|--:|--:|--:|\n", length/2)
-	fmt.Printf("| PostgreSQL | %.0f deposits or %.0f orders a second | %.2f | %.0f s of work | %.2f |\n", m.maxDeposits, m.maxOrders, during, backlog, after)
+	fmt.Printf("| PostgreSQL | %.0f deposits or %.1f orders a second | %.2f | %.0f s of work | %.2f |\n", m.maxDeposits, m.maxOrders, during, backlog, after)
 	if during < 0.55 || backlog > 30 || after < 0.65 {
 		return errors.New("want at least 0.55, at most 30 s, and at least 0.65")
 	}

@@ -26,8 +26,9 @@ var services = map[string]struct {
 	serve    func()
 	keyTable string
 }{
-	"troupe": {func() { serveTroupe(false) }, "troupe.journal_results"},
-	"shop":   {func() { serveTroupe(true) }, "troupe.journal_results"},
+	"troupe": {func() { serveTroupe(nil) }, "troupe.journal_results"},
+	"shop":   {func() { serveTroupe(order) }, "troupe.journal_results"},
+	"saga":   {func() { serveTroupe(saga) }, "troupe.journal_results"},
 	"pgx":    {func() { exit(servePgx(context.Background())) }, "deposits"},
 }
 
@@ -45,9 +46,22 @@ var (
 		}
 		return cents, nil
 	})
+	shipment = workflow.New("shipment", func(w workflow.Ctx, cents int64) (int64, error) {
+		return workflow.Call(w, "carrier", credit, "carrier of "+w.ID(), cents)
+	})
+	saga = workflow.New("saga", func(w workflow.Ctx, cents int64) (int64, error) {
+		if _, err := workflow.Call(w, "buyer", credit, "buyer of "+w.ID(), cents); err != nil {
+			return 0, err
+		}
+		if _, err := workflow.Child(w, "ship", shipment, w.ID(), cents); err != nil {
+			return 0, err
+		}
+		return workflow.Call(w, "seller", credit, "seller of "+w.ID(), cents)
+	})
 )
 
-func serveTroupe(withOrders bool) {
+// serveTroupe takes the workflow of orders, or nil.
+func serveTroupe(orders *workflow.Workflow[int64, int64]) {
 	app.Main(app.Service{Name: "wallet", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
 		client, err := wallets.Join(n.Node, n.Sharding)
 		if err != nil {
@@ -55,16 +69,19 @@ func serveTroupe(withOrders bool) {
 		}
 		api := gateway.New(gateway.AllowAll)
 		gateway.Post(api, "/wallets/{id}/deposit", client, credit)
-		if withOrders {
-			return addOrders(n, api)
+		if orders != nil {
+			return addOrders(n, api, orders)
 		}
 		return api, nil
 	}})
 }
 
 // addOrders adds the route that starts an order, and two for the measurement.
-func addOrders(n *app.Node, api *gateway.API) (http.Handler, error) {
-	runs, err := order.Join(n.Node, n.Sharding)
+func addOrders(n *app.Node, api *gateway.API, orders *workflow.Workflow[int64, int64]) (http.Handler, error) {
+	runs, err := orders.Join(n.Node, n.Sharding)
+	if err == nil && orders == saga {
+		_, err = shipment.Join(n.Node, n.Sharding)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -145,9 +162,11 @@ func start(ctx context.Context, name, database string) (_ *target, stop func(), 
 	return nil, nil, fmt.Errorf("the service does not answer: %w", err)
 }
 
-// limitDatabase gives each new row a millisecond or two on one shared resource, as a slow disk would. Both services then
-// have about the same capacity, and five times that leaves processor time for the callers.
-func limitDatabase(ctx context.Context, url string, tables ...string) error {
+// With perRow, both services have about the same capacity, and five times that leaves processor time for the callers.
+const perRow = 1500 * time.Microsecond
+
+// limitDatabase gives each new row some time on one shared resource, as a slow disk would.
+func limitDatabase(ctx context.Context, url string, rowTime time.Duration, tables ...string) error {
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {
 		return err
@@ -156,7 +175,7 @@ func limitDatabase(ctx context.Context, url string, tables ...string) error {
 	statements := []string{`
 		CREATE FUNCTION public.slow_disk() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 			PERFORM pg_advisory_xact_lock(1);
-			PERFORM pg_sleep(0.0015);
+			PERFORM pg_sleep(` + fmt.Sprint(rowTime.Seconds()) + `);
 			RAISE no_data_found; -- undoes this block, which releases the lock
 		EXCEPTION WHEN no_data_found THEN RETURN NEW; END $$`}
 	for _, table := range tables {

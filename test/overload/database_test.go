@@ -28,6 +28,7 @@ type database struct {
 	latency   atomic.Int64 // nanoseconds that each request takes besides, without the processor
 	down      atomic.Bool
 	loads     atomic.Int64
+	timeouts  atomic.Int64 // of statements
 }
 
 // A pool is one node's four connections for data. Leases have their own, as on PostgreSQL.
@@ -55,6 +56,7 @@ func (p *pool) spend(ctx context.Context, cost, timeout time.Duration) error {
 	time.Sleep(roundTrip + time.Duration(p.latency.Load()))
 	for began := time.Now(); cost > 0; cost -= timeSlice {
 		if ctx.Err() != nil || timeout > 0 && time.Since(began) > timeout {
+			p.timeouts.Add(1)
 			return fmt.Errorf("%w: statement timeout", store.ErrUnknown)
 		}
 		p.processor <- struct{}{}

@@ -19,6 +19,8 @@ type plan string
 const (
 	threeCalls  plan = "calls"
 	threeSteps  plan = "steps"
+	withChild   plan = "saga"
+	subscribe   plan = "subscription"
 	nothing     plan = ""
 	awaitTimer  plan = "timer"
 	awaitSignal plan = "signal"
@@ -29,6 +31,7 @@ const (
 type shop struct {
 	*service
 	order    *workflow.Workflow[plan, int]
+	shipment *workflow.Workflow[int, int]
 	approved *workflow.Signal[int]
 	carrier  *entity.Limit
 
@@ -38,12 +41,19 @@ type shop struct {
 func newShop(s *service, options ...workflow.Option) *shop {
 	p := &shop{service: s, approved: workflow.NewSignal[int]("approved"), carrier: entity.NewLimit("carrier")}
 	p.order = workflow.New("order", p.execute, options...)
+	p.shipment = workflow.New("shipment", func(w workflow.Ctx, cents int) (int, error) {
+		_, err := workflow.Call(w, "carrier", p.deposit, "carrier of "+w.ID(), cents)
+		return 1, err
+	})
 	s.more = p.joinOrders
 	return p
 }
 
 func (p *shop) joinOrders(n *troupe.Node, in *instance) (err error) {
 	if err := p.carrier.Join(n); err != nil {
+		return err
+	}
+	if _, err := p.shipment.Join(n); err != nil {
 		return err
 	}
 	in.orders, err = p.order.Join(n)
@@ -64,13 +74,18 @@ func (p *shop) execute(w workflow.Ctx, what plan) (_ int, err error) {
 		return p.approved.Wait(w, "approval", time.Hour)
 	case awaitPermit:
 		return workflow.Step(w, "ship", ship, p.carrier.For("all"))
-	case threeCalls, threeSteps:
+	case subscribe:
+		return 0, p.renew(w)
+	case threeCalls, threeSteps, withChild:
 	}
 	for _, name := range []string{"buyer", "seller", "carrier"} {
-		if what == threeCalls {
-			_, err = workflow.Call(w, name, p.deposit, name+" of "+w.ID(), 1)
-		} else {
+		switch {
+		case what == threeSteps:
 			_, err = workflow.Step(w, name, ship)
+		case what == withChild && name == "seller":
+			_, err = workflow.Child(w, name, p.shipment, w.ID(), 1)
+		default:
+			_, err = workflow.Call(w, name, p.deposit, name+" of "+w.ID(), 1)
 		}
 		if err != nil {
 			return 0, err
@@ -78,6 +93,17 @@ func (p *shop) execute(w workflow.Ctx, what plan) (_ int, err error) {
 	}
 	p.finished.Add(1)
 	return 1, nil
+}
+
+// renew sleeps, charges, and sleeps again.
+func (p *shop) renew(w workflow.Ctx) error {
+	if err := workflow.Sleep(w, "first month", 2*time.Minute); err != nil {
+		return err
+	}
+	if _, err := workflow.Call(w, "charge", p.deposit, w.ID(), 1); err != nil {
+		return err
+	}
+	return workflow.Sleep(w, "second month", 30*24*time.Hour)
 }
 
 func (p *shop) anyNode() *instance { return p.App(rand.N(p.Size())) }

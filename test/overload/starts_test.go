@@ -31,12 +31,14 @@ type mixedLoad struct {
 
 func TestCallsAndStartsAtThreeTimesTheCapacity(t *testing.T) {
 	for name, load := range map[string]mixedLoad{
-		"one node":        {nodes: 1, slowdown: 8, plan: threeCalls, ordersShare: 0.5},
-		"three nodes":     {nodes: 3, slowdown: 8, plan: threeCalls, ordersShare: 0.5},
-		"only starts":     {nodes: 1, slowdown: 8, plan: threeCalls, ordersShare: 1},
-		"only steps":      {nodes: 1, slowdown: 8, plan: threeSteps, ordersShare: 1},
-		"larger database": {nodes: 1, slowdown: 2, plan: threeCalls, ordersShare: 0.5},
-		"full slots":      {nodes: 1, slowdown: 2, plan: threeSteps, ordersShare: 1, parallel: 130},
+		"one node":                   {nodes: 1, slowdown: 8, plan: threeCalls, ordersShare: 0.5},
+		"three nodes":                {nodes: 3, slowdown: 8, plan: threeCalls, ordersShare: 0.5},
+		"tiny database":              {nodes: 1, slowdown: 40, plan: withChild, ordersShare: 0.5},
+		"tiny database, three nodes": {nodes: 3, slowdown: 40, plan: withChild, ordersShare: 0.5},
+		"only starts":                {nodes: 1, slowdown: 8, plan: threeCalls, ordersShare: 1},
+		"only steps":                 {nodes: 1, slowdown: 8, plan: threeSteps, ordersShare: 1},
+		"larger database":            {nodes: 1, slowdown: 2, plan: threeCalls, ordersShare: 0.5},
+		"full slots":                 {nodes: 1, slowdown: 2, plan: threeSteps, ordersShare: 1, parallel: 130},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "one node" {
@@ -71,6 +73,7 @@ func (l mixedLoad) check(t *testing.T, s *service) {
 	}
 	offer(0.7, 10)
 	s.wantWhy("")
+	s.db.timeouts.Store(0)
 	during := offer(3, 60)
 	s.wantWhy(`starts of workflow "order" are delayed or refused`)
 	s.wantMetrics(`calls_refused_total{queue="starts",type="workflow.order"}`)
@@ -78,9 +81,15 @@ func (l mixedLoad) check(t *testing.T, s *service) {
 	after := offer(0.7, 20)
 	s.wantWhy("")
 	t.Logf("capacity: %.0f deposits or %.1f orders a second; useful: %.2f, afterwards %.2f; backlog: %.0f s", maxDeposits, maxOrders, during, after, backlog)
+	if n := s.db.timeouts.Load(); n > 20 {
+		t.Errorf("%d statements have timed out, want at most 20", n)
+	}
 	least := 0.55
 	if l.ordersShare == 1 {
 		least = 0.45 // the reads for so many refusals take about a fifth of the capacity
+	}
+	if l.nodes > 1 && l.plan == withChild {
+		least = 0.45 // a node gets less than one start a second, so it needs a quarter of the minute to notice the overload
 	}
 	if during < least || after < 0.65 || backlog > 30 {
 		t.Errorf("want at least %v and 0.65, and at most 30 s", least)
@@ -317,6 +326,30 @@ func TestWaitingRunsAreNoBacklog(t *testing.T) {
 	})
 }
 
+func TestCustomersSignUpWhileAllSubscriptionsRenew(t *testing.T) {
+	for _, nodes := range []int{1, 3}[:tier.Size(1, 2)] {
+		run(t, func(t *testing.T, s *service) {
+			p := newShop(s)
+			s.start(nodes)
+			s.each(3000, 100, func(int) error { return p.orders(subscribe)(t.Context()) })
+			time.Sleep(2*time.Minute - 5*sec)
+			s.open()
+			s.db.slowdown.Store(3)
+			s.crowd(1, 10*sec, p.orders(subscribe)).wantServed(0, 70, 100, 10*sec)
+		})
+	}
+}
+
+func TestCustomersOrderWhileAnotherTypeFillsTheDatabase(t *testing.T) {
+	tier.Need(t, tier.Long)
+	run(t, func(_ *testing.T, s *service) {
+		p := newShop(s)
+		s.start(1).midnight(8000)
+		s.db.slowdown.Store(3)
+		s.crowd(1, 10*sec, p.orders(threeCalls)).wantServed(0, 40, 100, 10*sec)
+	})
+}
+
 func TestADistantDatabaseRefusesNoStart(t *testing.T) {
 	run(t, func(_ *testing.T, s *service) {
 		p := newShop(s)
@@ -324,6 +357,21 @@ func TestADistantDatabaseRefusesNoStart(t *testing.T) {
 		s.open()
 		s.db.latency.Store(int64(200 * ms))
 		s.crowd(15, 10*sec, p.orders(threeCalls)).wantServed(0, 30, 100, 3*sec)
+	})
+}
+
+func TestADistantDatabaseRecoversFromTooManyStarts(t *testing.T) {
+	tier.Need(t, tier.Long)
+	run(t, func(_ *testing.T, s *service) {
+		p := newShop(s)
+		s.start(1).capacityFor(100, p.complete(nothing))
+		s.open()
+		s.db.latency.Store(int64(200 * ms))
+		k := s.crowd(200, 10*sec, p.orders(threeCalls))
+		s.at(15)
+		s.wantWhy(`starts of workflow "order"`)
+		k.rate.Store(15)
+		k.wantServed(75, 95, 100, 3*sec)
 	})
 }
 

@@ -5,6 +5,11 @@ import "time"
 const (
 	// MinLimit is the lowest limit. A batch beside so little work shows the latency that no limit can save.
 	MinLimit = 8
+	// fullLimit replaces MinLimit while the store is known to be full. Each type on each node has a limit of its own. If
+	// the sum of the lowest limits fills the store, the types take their own queue for its latency, and raise their limits.
+	fullLimit = 2
+	// FullFor is how long the refusal of a start shows that the store is full.
+	FullFor  = 10 * time.Second
 	maxLimit = 1 << 14 // a limit that grows beyond it is lifted
 	// queueTime is how much longer than that latency a batch may take.
 	queueTime = 200 * time.Millisecond
@@ -25,6 +30,15 @@ type Batch struct {
 	// Oldest is the age of the oldest write that the type's other writers still hold. A quick batch beside a slow one
 	// must not raise the limit.
 	Oldest time.Duration
+	// StoreIsFull means that the node has refused a start within FullFor.
+	StoreIsFull bool
+}
+
+func (b Batch) lowestLimit() int {
+	if b.StoreIsFull {
+		return fullLimit
+	}
+	return MinLimit
 }
 
 // showsDistance reports whether much less work than at the peak was hardly quicker. The store is then distant, and not full.
@@ -38,12 +52,13 @@ func (b Batch) showsDistance(peak Batch) bool {
 // A Limit is the number of loads and writes that a type may have in progress. A commit cannot be withdrawn, so work
 // beyond the store's capacity must wait before it begins. The zero Limit limits nothing.
 type Limit struct {
-	limit   int
-	latency time.Duration // of a small batch
-	changed time.Time
-	cut     time.Time     // when a slow batch has last reached its timeout
-	slowest time.Duration // of the batches since then
-	peak    Batch         // with the most work in an unbroken series of slow batches; otherwise zero
+	limit    int
+	latency  time.Duration // of a small batch
+	distance time.Duration // of a batch that had the type to itself; unlike latency, it includes no queue of its own
+	changed  time.Time
+	cut      time.Time     // when a slow batch has last reached its timeout
+	slowest  time.Duration // of the batches since then
+	peak     Batch         // with the most work in an unbroken series of slow batches; otherwise zero
 }
 
 // Current returns the limit, or 0 if there is none.
@@ -51,9 +66,7 @@ func (l *Limit) Current() int { return l.limit }
 
 // Observe takes a batch that has just ended.
 func (l *Limit) Observe(now time.Time, b Batch) {
-	if b.Work <= MinLimit || b.Took < l.latency {
-		l.latency = b.Took
-	}
+	l.learn(b)
 	target := queueTime + l.latency*3/2
 	// With a distant store, a batch may wait a few round trips for a connection. A limit would not free one, and would make runs late.
 	mayAwaitConnection := l.limit == 0 && b.Uncut && b.Took < min(poolRoundTrips*l.latency, maxPoolWait)
@@ -71,18 +84,33 @@ func (l *Limit) Observe(now time.Time, b Batch) {
 	switch {
 	case b.showsDistance(l.peak): // a limit would only cost throughput
 		l.set(now, 2*l.peak.Work)
-		l.latency, l.peak = b.Took, Batch{}
+		l.latency, l.distance, l.peak = b.Took, b.Took, Batch{}
 	case slow:
-		fits := max(MinLimit, scale(b.Work, target, b.Took, 0.25, 1))
+		fits := max(b.lowestLimit(), scale(b.Work, target, b.Took, 0.25, 1))
 		l.set(now, min(fits, l.orHighest()))
 	case b.Took > queueTime && now.Sub(l.cut) < holdAfterCut: // more work would time out again, and be repeated
 	case l.limit > 0 && showsLastChange:
 		l.set(now, scale(l.limit, target, l.slowest, 1, 1.5))
 	}
+	if l.limit > 0 {
+		l.limit = max(l.limit, b.lowestLimit())
+	}
+}
+
+// learn updates the latency and the distance. Any batch can lower them.
+func (l *Limit) learn(b Batch) {
+	alone := b.Work <= 1
+	small := b.Work <= MinLimit && !b.StoreIsFull
+	if alone || small || b.Took < l.latency {
+		l.latency = b.Took
+	}
+	if alone || b.Took < l.distance {
+		l.distance = b.Took
+	}
 }
 
 // IsLate reports whether a batch has taken so long that its runs are late. The distance to the store does not count.
-func (l *Limit) IsLate(b Batch) bool { return b.Took > LateAfter+l.latency }
+func (l *Limit) IsLate(b Batch) bool { return b.Took > LateAfter+min(l.latency, 2*l.distance) }
 
 // Expire lifts a limit that no batch has confirmed lately. Call it only while the store has none of the type's work.
 func (l *Limit) Expire(now time.Time) {

@@ -14,16 +14,17 @@ const (
 	// Runs count as late for lateFor after each report. A further lateFor without one ends the series of reports.
 	lateFor = 800 * time.Millisecond
 	// Pacing begins once a series has minLate reports, and has lasted for behindFor.
-	minLate   = 8
+	minLate   = 4
 	behindFor = 1500 * time.Millisecond
 	// Pacing ends when no start has been refused for paceFor. Patient callers repeat their starts sooner than that.
-	paceFor = 3 * time.Second
+	paceFor = 6 * time.Second
 
 	minCommitting = 128 // see SlotsAwaitStore
 
 	averageOver = 5.0  // seconds, for the moving averages
 	replaced    = 0.5  // the runs that may start for each one that finishes, while runs are late
 	slowDown    = 0.2  // the fraction by which the rate falls each second meanwhile
+	lightShare  = 0.05 // of a node's requests to the store; see isLight
 	speedUp     = 0.02 // the fraction by which it rises each second, for each second since runs were late
 )
 
@@ -37,6 +38,8 @@ type Starts struct {
 	finishing float64    // runs a second; a moving average
 	credit    [2]float64 // the starts that may begin now, of impatient and of patient callers
 	updated   time.Time
+
+	newWork, allWork float64 // moving sums: of starts and the events of new runs, and of the node's requests to the store
 
 	since, lastRefused time.Time // of the current pacing
 }
@@ -57,6 +60,30 @@ func (s *Starts) Finished(now time.Time) {
 	s.finishing += 1 / averageOver
 }
 
+// Stored records an event of a run that has begun at some time. The run is new if it is at most a few seconds older than
+// the current delays.
+func (s *Starts) Stored(now, begun time.Time) {
+	s.advance(now)
+	delayedFrom := now
+	if now.Sub(s.lateTo) <= lateFor {
+		delayedFrom = s.lateFrom
+	}
+	if delayedFrom.Sub(begun).Seconds() < averageOver {
+		s.newWork++
+	}
+}
+
+// NodeWorked records the loads and writes that all types of the node have made since its last call.
+func (s *Starts) NodeWorked(now time.Time, requests int64) {
+	passed := now.Sub(s.updated).Seconds()
+	s.advance(now)
+	s.allWork += float64(requests) * averageOver / max(passed, averageOver)
+}
+
+// isLight reports whether starts and new runs are so small a part of the node's work that refusals would relieve nothing.
+// That is so when many old runs wake together, or when another type keeps the store busy.
+func (s *Starts) isLight() bool { return s.newWork < lightShare*s.allWork }
+
 // PacedSince returns when the current pacing began, or the zero time.
 func (s *Starts) PacedSince(now time.Time) time.Time {
 	if now.Sub(s.lastRefused) >= paceFor {
@@ -69,6 +96,7 @@ func (s *Starts) PacedSince(now time.Time) time.Time {
 // admitted, so a burst is never refused for the delays that it causes itself.
 func (s *Starts) Admit(now, arrived time.Time, limit time.Duration) (admitted bool) {
 	s.advance(now)
+	s.newWork++
 	if s.PacedSince(now).IsZero() {
 		behind := now.Before(s.lateTo) && s.late >= minLate && arrived.Sub(s.lateFrom) >= behindFor
 		if !behind {
@@ -82,7 +110,7 @@ func (s *Starts) Admit(now, arrived time.Time, limit time.Duration) (admitted bo
 		credit = &s.credit[1]
 	}
 	switch {
-	case arrived.Before(s.since):
+	case arrived.Before(s.since), s.isLight():
 	case *credit >= 1:
 		*credit--
 	default:
@@ -96,10 +124,11 @@ func (s *Starts) Admit(now, arrived time.Time, limit time.Duration) (admitted bo
 func (s *Starts) advance(now time.Time) {
 	passed, calm := now.Sub(s.updated).Seconds(), now.Sub(s.lateTo).Seconds()
 	s.updated = now
-	s.finishing *= math.Exp(-passed / averageOver)
+	decay := math.Exp(-passed / averageOver)
+	s.finishing, s.newWork, s.allWork = s.finishing*decay, s.newWork*decay, s.allWork*decay
 	switch {
 	case s.PacedSince(now).IsZero():
-		s.rate *= math.Exp(-passed / averageOver)
+		s.rate *= decay
 	case calm < 0:
 		least := s.finishing * replaced
 		s.rate = max(least, s.rate*math.Exp(-passed*slowDown))

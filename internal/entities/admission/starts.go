@@ -3,6 +3,7 @@ package admission
 import (
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/overload"
@@ -18,42 +19,78 @@ type StartKey struct{}
 // Starts shares the [overload.Starts] of one workflow among the entities of a node. The types that its runs call report
 // to it too.
 type Starts struct {
-	mu   sync.Mutex
-	core overload.Starts
+	node *nodeLoad
+
+	mu      sync.Mutex
+	core    overload.Starts
+	counted int64 // the part of node.work that the core knows
 }
 
-type startsKey string
+type (
+	startsKey   string
+	nodeLoadKey struct{}
+)
+
+// component returns the value that all types of a node share under a key.
+func component(n Node, key any, create func() any) any {
+	if node, shares := n.(interface{ Component(any, func() any) any }); shares {
+		return node.Component(key, create)
+	}
+	return create()
+}
+
+// A nodeLoad is what all types of a node know about the store together.
+type nodeLoad struct {
+	work    atomic.Int64              // the loads and writes that have ended
+	refused atomic.Pointer[time.Time] // when a start was last refused, or nil
+}
+
+func nodeLoadOf(n Node) *nodeLoad {
+	return component(n, nodeLoadKey{}, func() any { return new(nodeLoad) }).(*nodeLoad)
+}
+
+func (l *nodeLoad) storeIsFull() bool {
+	refused := l.refused.Load()
+	return refused != nil && time.Since(*refused) < overload.FullFor
+}
 
 // StartsOf returns nil unless typ is that of a workflow's runs.
 func StartsOf(n Node, typ string) *Starts {
-	node, shares := n.(interface{ Component(any, func() any) any })
-	if !shares || !strings.HasPrefix(typ, RunPrefix) {
+	if !strings.HasPrefix(typ, RunPrefix) {
 		return nil
 	}
-	return node.Component(startsKey(typ), func() any { return new(Starts) }).(*Starts)
+	load := nodeLoadOf(n)
+	return component(n, startsKey(typ), func() any { return &Starts{node: load} }).(*Starts)
+}
+
+// update tells the core of the node's work, and then calls f under the lock.
+func (s *Starts) update(f func(now time.Time)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, work := time.Now(), s.node.work.Load()
+	s.core.NodeWorked(now, work-s.counted)
+	s.counted = work
+	f(now)
 }
 
 // Late is [overload.Starts.Late]. It accepts nil.
 func (s *Starts) Late() {
-	if s == nil {
-		return
+	if s != nil {
+		s.update(s.core.Late)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.core.Late(time.Now())
 }
 
 // Finished is [overload.Starts.Finished].
-func (s *Starts) Finished() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.core.Finished(time.Now())
+func (s *Starts) Finished() { s.update(s.core.Finished) }
+
+// Stored is [overload.Starts.Stored].
+func (s *Starts) Stored(begun time.Time) {
+	s.update(func(now time.Time) { s.core.Stored(now, begun) })
 }
 
 func (s *Starts) admit(m *message) (admitted bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.core.Admit(time.Now(), m.arrived, m.Limit)
+	s.update(func(now time.Time) { admitted = s.core.Admit(now, m.arrived, m.Limit) })
+	return admitted
 }
 
 func (s *Starts) pacedSince() time.Time {
@@ -84,6 +121,7 @@ func (c *Controller) AdmitStart(a Actor, isNew func() bool) (admitted bool) {
 	refused := isNew()
 	if refused {
 		c.meter.RefusedStarts.Add(1)
+		c.Store.node.refused.Store(new(time.Now()))
 		m.Ask.Refuse(ErrOverloaded)
 	}
 	return !refused

@@ -21,6 +21,7 @@ const holdFor = 100 * time.Millisecond
 type StoreQueue struct {
 	meter   *observe.Admission
 	starts  *Starts // nil unless the type is that of a workflow's runs
+	node    *nodeLoad
 	busiest observe.Sampler
 	work    atomic.Int64
 	current atomic.Int64 // a copy of limit.Current()
@@ -41,7 +42,11 @@ func (q *StoreQueue) Work() int { return int(q.work.Load()) }
 // Add counts requests that are sent to the store or, if n is negative, that have ended.
 func (q *StoreQueue) Add(n int) {
 	q.work.Add(int64(n))
-	if n < 0 && q.Limited() {
+	if n >= 0 {
+		return
+	}
+	q.node.work.Add(int64(-n))
+	if q.Limited() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.admitLocked(0)
@@ -55,6 +60,7 @@ func (q *StoreQueue) Committed(b overload.Batch, single bool) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	b.StoreIsFull = q.node.storeIsFull()
 	q.limit.Observe(time.Now(), b)
 	if q.limit.IsLate(b) {
 		q.starts.Late()
@@ -153,6 +159,7 @@ func (p *place) stopWaiting() {
 
 // loaded lets the next entity load. Under a limit, this one keeps its place for its method.
 func (p *place) loaded() {
+	p.queue.node.work.Add(1)
 	keep := p.queue.Limited()
 	p.giveBack(keep)
 	if keep {

@@ -49,7 +49,7 @@ type committer struct {
 	joint    *writer    // of transactions
 	pool     *jointPool // runs joint; nil if the store's batches are not atomic
 	solo     soloWriters
-	patience atomic.Int64 // the timeout of a shared batch
+	patience patience
 	intake   intake
 	queue    *admission.StoreQueue
 
@@ -70,7 +70,6 @@ type suspect struct {
 
 func newCommitter(j *Journal) *committer {
 	c, group := &committer{queue: &j.Admission.Store, suspects: map[entityName]suspect{}, orphans: map[string]int{}}, rand.Text()
-	c.patience.Store(int64(minPatience))
 	_, splits := j.db.(store.Splitter)
 	_, numbers := j.db.(store.Witness)
 	least, processors := 1, runtime.GOMAXPROCS(0)
@@ -318,7 +317,7 @@ func (c *committer) judge(one *commit, took time.Duration) {
 	if one.cause == nil {
 		return
 	}
-	quick := !one.failed && took < time.Duration(c.patience.Load())/partOfPatience
+	quick := !one.failed && took < c.patience.get()/partOfPatience
 	for w := range one.writes {
 		if quick {
 			delete(c.suspects, nameOf(w))

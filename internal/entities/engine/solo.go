@@ -58,6 +58,6 @@ func (w *writer) commitSolo(group []*commit) {
 	began := time.Now()
 	w.send(group, timeout)
 	if one.err == nil && !one.large && !one.isTransaction() {
-		w.committer.patience.Store(int64(min(max(partOfPatience*time.Since(began), minPatience), storeTimeout)))
+		w.committer.patience.observe(time.Now(), partOfPatience*time.Since(began))
 	}
 }

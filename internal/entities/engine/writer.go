@@ -114,7 +114,7 @@ func (w *writer) search(group []*commit) {
 		}
 	}
 	if failures == 0 && !w.committer.solo.always { // no write is to blame, so the next batch of this size must get the time that it needs
-		w.committer.patience.Store(int64(min(max(3*time.Since(began), w.patience()), storeTimeout)))
+		w.committer.patience.observe(time.Now(), max(3*time.Since(began), w.patience()))
 	}
 	for _, failed := range suspects {
 		w.search(failed)
@@ -236,8 +236,8 @@ func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
 	cause := w.request(b, w.journal.db.Commit)
 	took := time.Since(began)
 	if cause == nil || store.Refused(cause) {
-		if took < minPatience/partOfPatience {
-			w.committer.patience.Store(int64(minPatience))
+		if took < minPatience/partOfPatience || w.isShared() { // an isolated write may be slow by itself
+			w.committer.patience.observe(time.Now(), partOfPatience*took)
 		}
 		return cause
 	}
@@ -250,7 +250,7 @@ func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
 		return err
 	}, w.failing)
 	if err == nil && !w.solo && !w.committer.solo.always { // Abandon changes no entity, so it shows whether every commit is slow
-		w.committer.patience.Store(int64(min(max(2*partOfPatience*time.Since(began), minPatience), storeTimeout)))
+		w.committer.patience.observe(time.Now(), 2*partOfPatience*time.Since(began))
 	}
 	switch {
 	case err != nil:
@@ -266,7 +266,7 @@ func (w *writer) patience() time.Duration {
 	if w.committer.solo.always && !w.impatient {
 		return storeTimeout
 	}
-	return time.Duration(w.committer.patience.Load())
+	return w.committer.patience.get()
 }
 
 // failing publishes the error of the batch in flight.
