@@ -22,6 +22,13 @@ func (p *patience) get() time.Duration {
 	return max(p.timeout, minPatience)
 }
 
+// set applies a timeout at once. It is for single writes, whose durations are comparable.
+func (p *patience) set(now time.Time, timeout time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.timeout, p.raised = min(timeout, storeTimeout), now
+}
+
 // observe takes the timeout that a request has shown to be sufficient. A longer one applies at once. A shorter one applies
 // only after patienceFor, because even a busy store answers some requests quickly.
 func (p *patience) observe(now time.Time, sufficient time.Duration) {

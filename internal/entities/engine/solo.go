@@ -58,6 +58,6 @@ func (w *writer) commitSolo(group []*commit) {
 	began := time.Now()
 	w.send(group, timeout)
 	if one.err == nil && !one.large && !one.isTransaction() {
-		w.committer.patience.observe(time.Now(), partOfPatience*time.Since(began))
+		w.committer.patience.set(time.Now(), partOfPatience*time.Since(began))
 	}
 }
