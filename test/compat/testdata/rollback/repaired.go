@@ -39,7 +39,11 @@ func findAndRestart(r run) {
 
 func verifyAudit(r run) {
 	if minorOf(*generation) >= 8 {
-		r.awaitResponse("/actions", "restart a run of workflow audited")
+		action := "restart a run of workflow audited"
+		if fromRecording := r.from == 1 && *generation > 1; fromRecording {
+			action = `"actions":[` // an action is listed for 30 days, but the stored list must still be readable
+		}
+		r.awaitResponse("/actions", action)
 		r.awaitResponse("/workflows/audited/run?id="+r.id, `"status":"failed","step":"label","error":"print: no template"`)
 	}
 }
