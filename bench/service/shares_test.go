@@ -96,7 +96,8 @@ func TestAGrossExcessMovesAtOnce(t *testing.T) {
 // Old nodes may leave faster than new ones become ready, and one of them may crash or restart during the upgrade.
 func TestAnUpgradeReturnsNoShardToOlderCode(t *testing.T) {
 	for name, proceed := range map[string]func(w *cluster){
-		"an old node crashes": func(w *cluster) { w.kill(w.serving()[1]) },
+		"an old node crashes":                  func(w *cluster) { w.kill(w.serving()[1]) },
+		"the coordinator and a new node crash": func(w *cluster) { w.kill(w.serving()[0], w.serving()[6]) },
 		"an old node restarts and a new one crashes": func(w *cluster) {
 			w.start(1, "1", 0)
 			time.Sleep(5 * time.Second)
@@ -107,31 +108,57 @@ func TestAnUpgradeReturnsNoShardToOlderCode(t *testing.T) {
 			withEachAuthority(t, 10, "1", func(t *testing.T, w *cluster) {
 				w.start(2, "2", 0)
 				newer := slices.Clone(w.serving()[10:])
-				onNewerCode := func() (shards []string) {
-					w.touch(placedEntities, w.view)
-					for _, n := range w.serving() {
-						for _, s := range n.entities[0].Region().Hosted() {
-							if slices.Contains(newer, n) {
-								shards = append(shards, s.Shard)
-							}
-						}
-					}
-					return shards
-				}
 				for range 4 {
 					time.Sleep(5 * time.Second)
 					w.leave(w.serving()[1])
 				}
-				upgraded := onNewerCode()
-				proceed(w)
-				time.Sleep(20 * time.Second)
-				kept := onNewerCode()
-				t.Logf("version 2 had %d shards, and has %d", len(upgraded), len(kept))
-				returned := slices.DeleteFunc(slices.Clone(upgraded), func(s string) bool { return slices.Contains(kept, s) })
-				if len(returned) > 0 || len(upgraded) == 0 {
-					t.Errorf("%d of the %d shards that version 2 has hosted are on version 1 again", len(returned), len(upgraded))
-				}
+				wantKeptBy(t, w, newer, func() { proceed(w) })
 			})
 		})
+	}
+}
+
+// The preference for the newest version yields after the loss of a zone, and must hold again at the next change.
+func TestNewerCodeKeepsItsShardsAfterALostZone(t *testing.T) {
+	for name, proceed := range map[string]func(w *cluster, newer *node){
+		"a new node crashes": func(w *cluster, newer *node) { w.kill(newer) },
+		"a new node leaves":  func(w *cluster, newer *node) { w.leave(newer) },
+		"the zone returns":   func(w *cluster, _ *node) { w.start(5, "1", 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEachAuthority(t, 10, "1", func(t *testing.T, w *cluster) {
+				w.start(2, "2", 0)
+				newer := slices.Clone(w.serving()[10:])
+				time.Sleep(5 * time.Second)
+				w.kill(w.serving()[1:6]...)
+				time.Sleep(20 * time.Second)
+				wantKeptBy(t, w, newer, func() { proceed(w, newer[0]) })
+			})
+		})
+	}
+}
+
+// wantKeptBy checks that the shards of the newer nodes are still on such nodes after a change.
+func wantKeptBy(t *testing.T, w *cluster, newer []*node, change func()) {
+	t.Helper()
+	onNewerCode := func() (shards []string) {
+		w.touch(placedEntities, w.view)
+		for _, n := range w.serving() {
+			for _, s := range n.entities[0].Region().Hosted() {
+				if slices.Contains(newer, n) {
+					shards = append(shards, s.Shard)
+				}
+			}
+		}
+		return shards
+	}
+	upgraded := onNewerCode()
+	change()
+	time.Sleep(20 * time.Second)
+	kept := onNewerCode()
+	t.Logf("version 2 had %d shards, and has %d", len(upgraded), len(kept))
+	returned := slices.DeleteFunc(slices.Clone(upgraded), func(s string) bool { return slices.Contains(kept, s) })
+	if len(returned) > 0 || len(upgraded) == 0 {
+		t.Errorf("%d of the %d shards that version 2 has hosted are on version 1 again", len(returned), len(upgraded))
 	}
 }

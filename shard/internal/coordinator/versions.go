@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/margin"
 	"github.com/troupe-go/troupe/placement"
 )
 
@@ -24,19 +25,43 @@ func (c *Core) choose(s *shard, candidates []placement.Region) (member.ID, bool)
 	return c.strategy(state).Allocate(state, s.name)
 }
 
-// isDowngrade reports whether a node has a lower version than the shard's last host, and is no part of
-// a rollback. A lower version is taken for a rollback if all its members have joined after that host.
+// isDowngrade reports whether a node has older code than the shard's last host. If this term knows of
+// no host, any departed member may have been it.
 func (c *Core) isDowngrade(s *shard, to member.ID) bool {
 	m, _ := c.view.Member(to)
-	predatesHost := func(other member.Member) bool {
-		return other.AppVersion == m.AppVersion && other.CompareAge(s.lastHost) < 0
+	if !s.lastHost.ID.IsZero() {
+		return upgrades(s.lastHost, m.AppVersion, c.view)
 	}
-	if m.AppVersion == s.lastHost.AppVersion || !slices.ContainsFunc(c.view.Members, predatesHost) {
+	return slices.ContainsFunc(c.departed, func(host member.Member) bool { return upgrades(host, m.AppVersion, c.view) })
+}
+
+// upgrades reports whether a host has joined as an upgrade from a version. A lower version is instead
+// taken for a rollback if all its members have joined after that host.
+func upgrades(host member.Member, from string, v *member.View) bool {
+	predatesHost := func(m member.Member) bool { return m.AppVersion == from && m.CompareAge(host) < 0 }
+	if from == host.AppVersion || !slices.ContainsFunc(v.Members, predatesHost) {
 		return false
 	}
-	next, _ := placement.ParseVersion(m.AppVersion) // a node does not start with an invalid one
-	last, _ := placement.ParseVersion(s.lastHost.AppVersion)
-	return next.Compare(last) < 0
+	before, _ := placement.ParseVersion(from) // a node does not start with an invalid one
+	after, _ := placement.ParseVersion(host.AppVersion)
+	return before.Compare(after) < 0
+}
+
+// withDepartures keeps the youngest departed member of each version, while older code is still present.
+func withDepartures(departed []member.Member, gone []margin.Departure, v *member.View) []member.Member {
+	for _, d := range gone {
+		i := slices.IndexFunc(departed, func(m member.Member) bool { return m.AppVersion == d.AppVersion })
+		switch {
+		case d.UpNumber == member.NeverUp: // it has hosted nothing
+		case i < 0:
+			departed = append(departed, d.Member)
+		case departed[i].CompareAge(d.Member) < 0:
+			departed[i] = d.Member
+		}
+	}
+	return slices.DeleteFunc(departed, func(host member.Member) bool {
+		return !slices.ContainsFunc(v.Members, func(m member.Member) bool { return upgrades(host, m.AppVersion, v) })
+	})
 }
 
 func prefersNewest(s placement.Strategy) bool {

@@ -27,62 +27,45 @@ func (c *Core) runs(version string) {
 	}
 }
 
-// timeRollOut sees how long the table has had several versions. When that is too
-// long this node says so on its seat and does not act on it alone: two that assign
-// differently for long would each leave a free shard to the other.
+// timeRollOut notes since when the table has had several versions.
 func (c *Core) timeRollOut(now time.Time) {
 	seats := c.table.seats
 	mixed := slices.ContainsFunc(seats, func(s taken) bool { return s.Version != seats[0].Version })
 	switch {
 	case !mixed:
-		c.table.mixed, c.table.crowded = time.Time{}, false
+		c.table.mixed, c.table.preference = time.Time{}, preference{}
 	case c.table.mixed.IsZero():
-		c.table.mixed, c.table.peak = now, map[string]int{}
+		c.table.mixed = now
 	}
-	if impatient := c.table.crowded || mixed && now.Sub(c.table.mixed) >= c.set.RollOut; impatient != c.note.Impatient {
+}
+
+// withdrawalPolls is how many polls a node may need to withdraw its flag, or a crashed one to lose its lease.
+const withdrawalPolls = 30
+
+// assignByVersion assigns the shards, and says in this node's lease whether versions should be
+// ignored. The runners are ordered from the youngest to the oldest.
+func (c *Core) assignByVersion(runners []placement.Runner, holders []member.Address, hosts []lastHost) []member.Address {
+	t, group := &c.table, placement.Group{Name: c.set.Group, Shards: c.set.Shards}
+	homes := c.set.Assign.Assign(group, runners, holders)
+	isOverdue := !t.mixed.IsZero() && t.at.Sub(t.mixed) >= c.set.RollOut
+	if !t.mixed.IsZero() {
+		versionless := slices.Clone(runners)
+		for i := range versionless {
+			versionless[i].Version = ""
+		}
+		between := choice{runners, holders, hosts, homes, c.set.Assign.Assign(group, versionless, holders)}
+		isFlagged := slices.ContainsFunc(t.seats, func(s taken) bool { return s.Impatient })
+		withdrawal := withdrawalPolls * c.set.Poll
+		if isOverdue {
+			withdrawal = 0
+		}
+		t.preference, homes = t.preference.next(t.at, between, isFlagged, withdrawal)
+	}
+	if impatient := isOverdue || t.preference.crowded; impatient != c.note.Impatient {
 		c.note.Impatient = impatient
 		c.write()
 	}
-}
-
-// assignBounded assigns the shards. If mixed versions would crowd a runner, it ignores the versions
-// for the rest of the deployment, and says so in its lease as if the time were up. The runners are
-// ordered from the youngest to the oldest.
-func (c *Core) assignBounded(runners []placement.Runner, holders []member.Address) []member.Address {
-	group := placement.Group{Name: c.set.Group, Shards: c.set.Shards}
-	homes := c.set.Assign.Assign(group, runners, holders)
-	if c.table.mixed.IsZero() {
-		return homes
-	}
-	versionless, present := slices.Clone(runners), map[string]int{}
-	for i, r := range runners {
-		versionless[i].Version = ""
-		present[r.Version]++
-		c.table.peak[r.Version] = max(c.table.peak[r.Version], present[r.Version])
-	}
-	even := c.set.Assign.Assign(group, versionless, holders)
-	gets, has, share := countByAddress(homes), countByAddress(holders), countByAddress(even)
-	for _, r := range runners {
-		isCrowded := gets[r.Address] > max(has[r.Address], 2+3*share[r.Address]/2)
-		// The shards that a version has hosted stay with it, unless another version is replacing it.
-		hasExcess := func(o placement.Runner) bool { return o.Version == r.Version && has[o.Address] > share[o.Address] }
-		wouldLose := present[r.Version] < c.table.peak[r.Version] || slices.ContainsFunc(runners, hasExcess)
-		isReplaced := r.Version == runners[len(runners)-1].Version
-		if isCrowded && (isReplaced || !wouldLose) {
-			c.table.crowded, c.note.Impatient = true, true
-			c.write()
-			return even
-		}
-	}
 	return homes
-}
-
-func countByAddress(shards []member.Address) map[member.Address]int {
-	counts := map[member.Address]int{}
-	for _, a := range shards {
-		counts[a]++
-	}
-	return counts
 }
 
 // upgradeTarget returns the target that was chosen when a handoff began, unless the shard has since
