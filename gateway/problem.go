@@ -169,13 +169,22 @@ func (x *exchange) denial(err error) *problem {
 	case isLarge:
 		return &problem{Status: http.StatusRequestEntityTooLarge, Code: "too-large", Detail: fmt.Sprintf("the body exceeds %d bytes", large.Limit)}
 	case errors.Is(err, ErrUnauthenticated):
-		return &problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Detail: "the credentials are missing or invalid", cause: err}
+		return &problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Detail: "the credentials are missing or invalid", cause: declaredPart(err)}
 	case errors.Is(err, entity.ErrTemporary):
 		return x.hide(err, http.StatusServiceUnavailable, "not-handled", "the request had no effect; repeat it")
 	}
 	p := x.hide(err, http.StatusForbidden, "forbidden", "the request is not allowed")
 	p.provisional = !isExplicitRefusal(err)
 	return p
+}
+
+// declaredPart returns the constant that an error wraps, or nil. The rest of an authentication error
+// may quote a token or the expected signature, and is neither logged nor shown.
+func declaredPart(err error) error {
+	if constant, declared := errors.AsType[entity.Error](err); declared {
+		return constant
+	}
+	return nil
 }
 
 // isExplicitRefusal is false for the runtime's own constants that report an outage.

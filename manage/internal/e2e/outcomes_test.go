@@ -24,7 +24,7 @@ import (
 const activityPath = "/cluster/activity"
 
 var (
-	errRotated  = fmt.Errorf("the signature does not match: %w", gateway.ErrUnauthenticated)
+	errRotated  = fmt.Errorf("%w: %w", entity.Error("the signature does not match"), gateway.ErrUnauthenticated)
 	errNoTariff = fmt.Errorf("no tariff for zone EU: %w", entity.ErrTemporary)
 )
 
@@ -85,6 +85,19 @@ func TestWorkThatKeepsFailingIsAProblemUntilItIsFixed(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheCauseOfA401QuotesNoCredentials(t *testing.T) {
+	withParcels(t, func(s *parcels) {
+		for cause, err := range map[string]error{"the signature does not match": errRotated, "the credentials are": gateway.ErrUnauthenticated} {
+			s.faults.Store("authorize scan", failWith(fmt.Errorf("want hunter2: %w", err)))
+			s.traffic(2*time.Minute, time.Second)
+			s.want(overviewPath, `"what":"refusing"[^}]*401 Unauthorized: `+cause, 1)
+			for _, path := range []string{overviewPath, activityPath, "/why"} {
+				s.want(path, "hunter2", 0)
+			}
+		}
+	})
 }
 
 func TestOrdinaryErrorsAndBriefFaultsAreNoProblem(t *testing.T) {
