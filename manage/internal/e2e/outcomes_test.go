@@ -92,7 +92,7 @@ func TestTheCauseOfA401QuotesNoCredentials(t *testing.T) {
 		for cause, err := range map[string]error{"the signature does not match": errRotated, "the credentials are": gateway.ErrUnauthenticated} {
 			s.faults.Store("authorize scan", failWith(fmt.Errorf("want hunter2: %w", err)))
 			s.traffic(2*time.Minute, time.Second)
-			s.want(overviewPath, `"what":"refusing"[^}]*401 Unauthorized: `+cause, 1)
+			s.want(overviewPath, `"what":"refusing","why":"[^"]*401 Unauthorized: `+cause, 1)
 			for _, path := range []string{overviewPath, activityPath, "/why"} {
 				s.want(path, "hunter2", 0)
 			}
