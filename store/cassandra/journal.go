@@ -69,25 +69,29 @@ func (j *journal) Results(ctx context.Context, r store.Ring, commands []store.Co
 			return j.stream(r, c.Entity).trace(ctx, c.Key)
 		}
 		var found row
-		err := j.stream(r, c.Entity).eachRow(ctx, resultPart, c.Key, 0, func(r row) bool {
-			renewable := isOfKey(c.Key) // the latest result counts, and otherwise the earliest
+		renewable := isOfKey(c.Key) // the latest result counts, and otherwise the earliest
+		err := j.stream(r, c.Entity).eachRow(ctx, resultPart, c.Key, 0, !renewable, func(r row) bool {
 			if !renewable || r.Seq >= found.Seq {
 				found = r
 			}
-			return renewable
+			return true
 		})
 		return store.Result{Key: found.key, Data: found.Data}, err
 	})
 }
 
 // eachRow visits the rows of a key from a seq on, in the partition and then in the archive, to which rows move.
-// If visit returns false, it gets no further row from the same table.
-func (s stream) eachRow(ctx context.Context, part, key string, from int64, visit func(row) bool) error {
-	err := scan(ctx, s.rows(`part = ? AND key = ? AND seq >= ?`, part, key, from), visit)
+// With firstOnly, it reads one row of each table.
+func (s stream) eachRow(ctx context.Context, part, key string, from int64, firstOnly bool, visit func(row) bool) error {
+	ofKey := `key = ? AND seq >= ?`
+	if firstOnly {
+		ofKey += ` LIMIT 1`
+	}
+	err := scan(ctx, s.rows(`part = ? AND `+ofKey, part, key, from), visit)
 	if err != nil {
 		return err
 	}
-	return scan(ctx, s.archive().rows(part, resultBucket(key), `key = ? AND seq >= ?`, key, from), visit)
+	return scan(ctx, s.archive().rows(part, resultBucket(key), ofKey, key, from), visit)
 }
 
 // ResultKeys implements [store.Journal].

@@ -82,7 +82,7 @@ func (k keyspace) overlap(t *testing.T) {
 			operation       func(context.Context, string) error
 		}{
 			{"Load", "SELECT DISTINCT version, header, TTL", call},
-			{"Result", "key = ? AND seq >= ? LIMIT 1", call},
+			{"Result", "key = ? AND seq >= ?", call},
 			{"Hint", `INSERT INTO "test".troupe_ready`, call},
 			{"Commit", "IF version = ? AND mail = ?", call},
 			{"Send", "IF tail = ?", send},

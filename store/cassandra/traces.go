@@ -45,7 +45,7 @@ func (s stream) trace(ctx context.Context, request string) (store.Result, error)
 	at, invalid := strconv.ParseInt(number, 10, 64)
 	key, asksExpiry := strings.CutPrefix(key, marker.ExpiryPrefix)
 	found, latest := store.Result{Key: request}, int64(0)
-	err := s.eachRow(ctx, tracePart, shortHash(key), at, func(r row) bool {
+	err := s.eachRow(ctx, tracePart, shortHash(key), at, false, func(r row) bool {
 		expiry, _ := marker.ParseExpiry([]byte(r.Name))
 		expiry = cmp.Or(expiry, r.Seq)
 		if expiry > latest {
