@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/index"
 )
 
 func (sim *simulation) view(ctx context.Context, a *app, o *op) error {
@@ -42,10 +43,23 @@ func (sim *simulation) find(ctx context.Context, a *app, kind int) error {
 	entries, err := collect(a.kinds[kind].byBalance.Find(ctx, a.kinds[kind].client, entity.IndexQuery{}))
 	for at := kind; err == nil && at < accounts; at += 2 {
 		own := slices.DeleteFunc(slices.Clone(entries), func(e entity.IndexEntry[Summary]) bool { return e.ID != idOf(at) })
-		if len(own) != 1 || own[0].Value.Len < least[at] {
-			sim.failf("stale index: a%d has had %d entries, and the index shows %v", at, least[at], own)
-		} else {
-			sim.observe(at, own[0].Value.Len, own[0].Value.Last, "an index")
+		// An entry that changes between two pages may appear again with a later value, or not at all.
+		next := least[at]
+		for _, e := range own {
+			if e.Value.Len < next {
+				sim.failf("stale index: a%d has had %d entries, and the index shows %v", at, least[at], own)
+			}
+			sim.observe(at, e.Value.Len, e.Value.Last, "an index")
+			next = e.Value.Len + 1
+		}
+		if len(own) == 1 {
+			continue
+		}
+		var now Summary
+		now, err = a.kinds[kind].summary(ctx, a.kinds[kind].client, idOf(at), entity.None{})
+		isOnePage := len(entries) < index.FirstPage
+		if isOnePage || err == nil && now.Len == least[at] {
+			sim.failf("stale index: a%d has not changed between pages, and the index shows %v", at, own)
 		}
 	}
 	return err
