@@ -46,8 +46,9 @@ type own[M any] struct {
 	stash    []slot[M]
 	loop     *loop[M]
 	log      *slog.Logger
-	failure  error // recorded, not yet acted upon
-	cause    error // the last one acted upon
+	failure  error            // recorded, not yet acted upon
+	cause    error            // the last one acted upon
+	failedIn *context.Context // an Observer's values for the last message that had an error
 	restarts []time.Time
 	again    bool // unwinding to start again, after delay
 	delay    time.Duration

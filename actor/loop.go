@@ -97,7 +97,7 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 		in.ask.Advance(StageNoReply)
 	}
 	in.ask = Tracker{}
-	in.loop.observed.end(c.sys, nil)
+	in.loop.observed.end(c, nil)
 	c.done()
 	for {
 		switch {
@@ -157,9 +157,9 @@ func (c *Cell[M]) loopOn(l *loop[M]) {
 	}()
 	defer c.catch()
 	c.busy = true
-	defer l.observed.end(c.sys, errPanicked)
+	defer l.observed.end(c, errPanicked)
 	err := l.run()
-	l.observed.end(c.sys, err)
+	l.observed.end(c, err)
 	c.busy = false
 	switch {
 	case c.failed():

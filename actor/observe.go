@@ -58,15 +58,18 @@ func (o *observation[M]) begin(c *Cell[M]) {
 	o.began = c.sys.now()
 }
 
-func (o *observation[M]) end(sys *System, err error) {
+func (o *observation[M]) end(c *Cell[M], err error) {
 	if o.by == nil {
 		return
 	}
 	ended := *o
 	*o = observation[M]{}
-	ended.by.Handled(ended.key, sys.now()-ended.began, err)
+	ended.by.Handled(ended.key, c.sys.now()-ended.began, err)
 	if ended.scope != nil {
-		ended.scope.values.Store(nil)
+		values := ended.scope.values.Swap(nil)
+		if err != nil {
+			c.owned().failedIn = values
+		}
 	}
 	if ended.done != nil {
 		ended.done(err)
@@ -78,7 +81,7 @@ func (c *Cell[M]) behaveObserved() (err error) {
 	var o observation[M]
 	o.begin(c)
 	err = errPanicked
-	defer func() { o.end(c.sys, err) }()
+	defer func() { o.end(c, err) }()
 	return c.behavior(c.ctx, c.at.m)
 }
 

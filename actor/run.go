@@ -308,8 +308,13 @@ func (c *Cell[M]) fail() {
 		message = fmt.Sprintf("%T", c.at.m)
 	}
 	if !launching { // whoever spawns is told by Spawn
-		c.logger().With("message", message, "restart", o.again).Error("actor failed", attributes(err)...)
+		ctx := context.Background()
+		if c.at != nil && o.failedIn != nil {
+			ctx = *o.failedIn
+		}
+		c.logger().With("message", message, "restart", o.again).ErrorContext(ctx, "actor failed", attributes(err)...)
 	}
+	o.failedIn = nil
 	c.giveUp(ReasonFailed, err)
 	c.leave(Failed)
 }
