@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
@@ -26,6 +27,7 @@ const (
 type incident struct {
 	ended       string // the text for its end
 	cause       string // for the log; empty if the problem has its own warnings
+	diagnosis   string // the store's latest, which follows the text for its end
 	since, seen time.Time
 	grace       time.Duration
 }
@@ -37,7 +39,8 @@ func currentIncidents(n *troupe.Node) map[string]incident {
 		outages = append(outages, troupe.Wait{Since: o.Since})
 	}
 	if len(outages) > 0 { // it explains the others
-		return map[string]incident{"has lost the database": {ended: "has the database again", since: outages[0].Since}}
+		_, diagnosis, _ := strings.Cut(outages[0].Why, ": ")
+		return map[string]incident{"has lost the database": {ended: "has the database again", diagnosis: diagnosis, since: outages[0].Since}}
 	}
 	found := map[string]incident{}
 	if blocked, _ := observe.Of(n).Blocked(); len(blocked) > 0 && time.Since(blocked[0].Since) > blockedAfter {
@@ -70,12 +73,16 @@ func (t *timeline) watchIncidents(n *troupe.Node) {
 			if !known && one.cause != "" {
 				n.Log().Warn("a problem has begun", slog.String("problem", one.cause))
 			}
-			one.seen = now
+			one.seen, one.diagnosis = now, cmp.Or(found[text].diagnosis, one.diagnosis)
 			open[text] = one
 		}
 		for _, text := range sorting.Keys(open) {
 			if one, end := open[text], now.Add(-open[text].grace); end.After(one.seen) {
-				t.addIncident(TimelineEntry{At: end, Text: fmt.Sprintf("%s %s, after %v", self, one.ended, end.Sub(one.since).Round(time.Second))})
+				ended := fmt.Sprintf("%s %s, after %v", self, one.ended, end.Sub(one.since).Round(time.Second))
+				if one.diagnosis != "" {
+					ended += "; the cause was: " + one.diagnosis
+				}
+				t.addIncident(TimelineEntry{At: end, Text: ended})
 				delete(open, text)
 			}
 		}

@@ -313,3 +313,19 @@ func TestARequestLeadsToItsRunInChromium(t *testing.T) {
 	p.Goto("/dead-letters")
 	p.Await(`text("#letters pre") == '{"signal":"signed","value":{"By":"Ann"}}'`)
 }
+
+func TestAStepOfThreeMinutesInChromium(t *testing.T) {
+	t.Parallel()
+	p, do := browseParcelsFrom(t, 12*time.Minute)
+	do(func(s *parcels) {
+		for i := range 11 {
+			s.start(fmt.Sprint("slow", i), 1, parcel{Merchant: "Acme", Booking: 3 * time.Minute})
+			s.traffic(time.Minute, 2*time.Second)
+		}
+	})
+	p.Click("#ranking", "Slowest")
+	p.Await(`all("#ranking tbody tr").slice(0, 2).some(row => /^step ship.book\s[^]*\s3(\.0)? ?m/.test(row.innerText))`)
+	p.InBothLayouts("parcels-slowest")
+	p.Click("#ranking", "step ship/book")
+	onScreen(p, "slow-step", "#activity", `Latency\s+3(\.0)? ?m`)
+}
