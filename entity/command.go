@@ -47,6 +47,7 @@ type command struct {
 	live         *liveEntity // may be nil
 	invoke       invoker
 	deferred     actor.Deferred[Message]
+	stored       *inbox.Delivery  // nil unless it comes from the inbox
 	transaction  *txn.Transaction // nil unless it initiates one
 	bare         bool             // it is no method, so the features do not add to its write
 	repliesLater bool
@@ -56,7 +57,7 @@ type command struct {
 	before    int64 // the entity's sequence number
 	entries   indexBaseline
 	execution *txn.Execution
-	err       error // of Run
+	answered  error // in the answer to a request
 }
 
 func (c *command) handle(invoke invoker) error {
@@ -66,13 +67,10 @@ func (c *command) handle(invoke invoker) error {
 func (c *command) handleAs(cmd engine.Command, invoke invoker) error {
 	c.invoke = invoke
 	c.before, _ = c.of.entity.Seq() // a refused call makes no attempt
-	isStored := storedMessageOf(c.call) != nil
+	c.stored = storedMessageOf(c.call)
 	err := c.of.entity.Handle(cmd, c)
 	if errors.Is(err, errTimerEnded) {
 		return nil
-	}
-	if isStored { // it gets no Reply
-		endMeasuring(c.call, c.err)
 	}
 	announce(c.of, c.call.actor, c.before)
 	return err
@@ -165,7 +163,6 @@ func (c *command) Run(tx *engine.Tx) (data []byte, err error) {
 	if c.call.deleted || len(c.call.onSuccess) > 0 {
 		tx.OnSuccess(c.call.succeeded)
 	}
-	c.err = err
 	return data, err
 }
 
@@ -179,6 +176,9 @@ func (c *command) End() {
 
 func (c *command) Defer() (_ engine.Message, err error) {
 	c.deferred, err = c.call.actor.Defer()
+	if c.call.measured.series != nil && c.call.message.reply == (actor.Reply[[]byte]{}) {
+		return measuredMessage{c}, err
+	}
 	return &c.deferred, err
 }
 

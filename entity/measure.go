@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/entities/admission"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 )
 
@@ -89,6 +91,25 @@ func endMeasuring(c *call, err error) {
 	m.series.Count(methodOutcome(err).OfAttempt(int(m.failures)+1), c.actor.Name(), err)
 }
 
+// A measuredMessage is the [engine.Message] of a command without a caller. It records the outcomes that reach no Reply:
+// that of a stored message, and a commit that the store has refused.
+type measuredMessage struct{ of *command }
+
+func (m measuredMessage) IsAsk() bool { return m.of.deferred.IsAsk() }
+func (m measuredMessage) Requeue()    { m.of.deferred.Requeue() }
+
+func (m measuredMessage) Fail(err error) {
+	endMeasuring(m.of.call, fmt.Errorf("commit: %w%.0w", err, ErrTemporary))
+	m.of.deferred.Fail(err)
+}
+
+func (m measuredMessage) Handled() {
+	if settled, err := m.of.stored.Result(); settled {
+		endMeasuring(m.of.call, cmp.Or(err, m.of.answered))
+	}
+	m.of.deferred.Handled()
+}
+
 // measurePanic, when deferred, records a panic and lets it continue.
 func measurePanic(c *call) {
 	if c.measured.series == nil {
@@ -106,7 +127,7 @@ func methodOutcome(err error) outcomes.Outcome {
 		return outcomes.Succeeded
 	case unresolved(err) || isFault(err):
 		return outcomes.Failed
-	case hasSentinel(err):
+	case hasSentinel(err) && !engine.IsDefect(err):
 		return outcomes.Rejected
 	}
 	return outcomes.Refused
@@ -138,7 +159,7 @@ func countUnanswered(ctx context.Context, series *outcomes.Series, id string, er
 func callTraced(ctx context.Context, to *client, t *definition, id string, m Message) ([]byte, error) {
 	waiting := &observe.Call{Context: ctx}
 	result, err := to.call(waiting, t, id, m)
-	if OutcomeOf(err) == Rejected && !isFault(err) {
+	if OutcomeOf(err) == Rejected && !isFault(err) && !engine.IsDefect(err) {
 		waiting.End(nil)
 	} else {
 		waiting.End(err)

@@ -19,7 +19,15 @@ import (
 // measure records a request when its status is known, so a stream or a socket counts once, as it opens. p is nil
 // after a success. A request without a route is not recorded.
 func measure(x *exchange, p *problem) {
-	if x.route == nil || !x.route.series.Active() || x.began.IsZero() {
+	if x.route != nil && !x.began.IsZero() {
+		measureIn(x.route.series, x, x.began, p)
+		x.began = time.Time{}
+	}
+}
+
+// measureIn records a request or a socket's call. series may be nil.
+func measureIn(series *outcomes.Series, x *exchange, began time.Time, p *problem) {
+	if !series.Active() {
 		return
 	}
 	outcome, cause := outcomes.Succeeded, error(nil)
@@ -29,15 +37,16 @@ func measure(x *exchange, p *problem) {
 	if p != nil && errors.Is(x.r.Context().Err(), context.Canceled) { // the client has gone
 		outcome = outcomes.Rejected
 	}
-	x.route.series.Add(outcome, x.id, cause, time.Since(x.began), 0)
-	x.began = time.Time{}
+	series.Add(outcome, x.id, cause, time.Since(began), 0)
 }
 
 func outcomeOf(p *problem) outcomes.Outcome {
 	switch {
 	case p.Status >= http.StatusInternalServerError:
 		return outcomes.Failed
-	case p.cause != nil, p.Code == "unauthenticated", p.Code == "forbidden", p.Code == "invalid", p.Code == "too-large", p.Code == "upgrade-required":
+	case p.Status == http.StatusUnauthorized, p.Status == http.StatusForbidden, p.Status == http.StatusTooManyRequests:
+		return outcomes.Refused
+	case p.cause != nil, p.Code == "invalid", p.Code == "too-large", p.Code == "upgrade-required":
 		return outcomes.Refused
 	}
 	return outcomes.Rejected
@@ -63,10 +72,17 @@ func mountOf(r *http.Request, segments int) string {
 	if err != nil {
 		return ""
 	}
-	stripped := len(segmentsOf(sent)) - segments
+	all := segmentsOf(sent)
+	stripped := len(all) - segments
 	outer := strings.Split(strings.TrimSuffix(r.Pattern, "/"), "/")[1:]
 	if stripped <= 0 || stripped > len(outer) {
 		return ""
+	}
+	for i, part := range outer[:stripped] {
+		isOneWildcard := strings.HasPrefix(part, "{") && !strings.HasSuffix(part, "...}")
+		if part != all[i] && !isOneWildcard { // the pattern is that of an inner router, or a catch-all
+			return ""
+		}
 	}
 	return "/" + strings.Join(outer[:stripped], "/")
 }

@@ -109,7 +109,8 @@ func (s *socket) answer(data []byte) {
 			return
 		}
 	}
-	allowed := s.rate.take(time.Now(), s.route.socket.rate)
+	began := time.Now()
+	allowed := s.rate.take(began, s.route.socket.rate)
 	if !allowed {
 		err = tooMany("this socket makes too many calls; this one had no effect")
 	}
@@ -121,16 +122,18 @@ func (s *socket) answer(data []byte) {
 	if s.isClosing() && entity.OutcomeOf(err) == entity.NotHandled {
 		return
 	}
+	var p *problem
 	if err != nil {
-		s.answerFailure(f, err)
+		p = s.problemOf(err)
+		s.answerFailure(f, p, err)
 	} else if f.id != nil {
 		s.write(answerFrame(f.id, "result", result))
 	}
+	measureIn(s.route.socket.series[f.call], &s.exchange, began, p)
 }
 
 // answerFailure also names the route's views if the call may be retried, because those need not wait for it.
-func (s *socket) answerFailure(f callFrame, err error) {
-	p := s.problemOf(err)
+func (s *socket) answerFailure(f callFrame, p *problem, err error) {
 	if !f.unordered {
 		s.panics = s.panics.after(f.key, err)
 		if s.panics.count >= maxPanics {

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -89,5 +90,33 @@ func (a *activityReader) keepIfLeaving(e troupe.Event) {
 	staying := slices.DeleteFunc(slices.Clone(a.node.View().Members), func(m troupe.Member) bool { return m.Status != troupe.Up })
 	if slices.ContainsFunc(last(staying, keepers), func(m troupe.Member) bool { return m.ID == a.node.ID() }) {
 		go a.gather(wake.Context(a.node.Done()))
+	}
+}
+
+// addSpreadProblems adds the work whose failures are a problem only if those of all members are counted together.
+func (a *activityReader) addSpreadProblems(ctx context.Context, view *troupe.View, reports []report, o *Overview) {
+	var suspects []outcomes.Suspect
+	for _, r := range reports {
+		if r.err != nil && !errors.Is(r.err, errNoReporter) { // the overview must not wait for a silent member twice
+			return
+		}
+		suspects = append(suspects, r.Suspects...)
+	}
+	keys := outcomes.Shared(suspects)
+	if len(keys) == 0 {
+		return
+	}
+	parts, nodes := map[string][]outcomes.Recent{}, map[string][]string{}
+	for i, r := range askMembers(ctx, a.node, view, reportRequest{Recent: keys}) {
+		for label, part := range r.Recent {
+			parts[label] = append(parts[label], part)
+			nodes[label] = append(nodes[label], view.Members[i].Address.String())
+		}
+	}
+	for _, key := range keys {
+		w, found := outcomes.Judge(key, parts[key.String()], time.Now())
+		if found && !slices.ContainsFunc(o.Problems, func(p Problem) bool { return explains(p.Why, p.About, w) }) {
+			o.Problems = append(o.Problems, Problem{waitsOf(a.node, []troupe.Wait{w})[0], nodes[key.String()]})
+		}
 	}
 }

@@ -180,6 +180,7 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 			stored = slices.DeleteFunc(stored, func(a action) bool { return a.Node == m.UID })
 		}
 	}
+	g.activity.addSpreadProblems(ctx, view, reports, &doc.Overview)
 	doc.Timeline = append(doc.Timeline, entriesOf(stored)...)
 	doc.BusyKeys = busiestKeys(doc.Limits, reports)
 	addOverrides(context.WithoutCancel(ctx), g.node, doc.Limits) // a silent member may have used up ctx

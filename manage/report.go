@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
@@ -51,9 +52,11 @@ type report struct {
 	Decisions   []TimelineEntry
 	Inbox       []deliver.Backlog
 	Projections []Projection
-	BusyKeys    map[string][]work.BusyKey // by limit
-	Ended       *int                      // the result of EndHanging
-	Activity    *activityReport           `json:",omitempty"`
+	BusyKeys    map[string][]work.BusyKey  // by limit
+	Ended       *int                       // the result of EndHanging
+	Activity    *activityReport            `json:",omitempty"`
+	Suspects    []outcomes.Suspect         `json:",omitempty"`
+	Recent      map[string]outcomes.Recent `json:",omitempty"`
 
 	Retired     []string // the workflows among Types that it has joined only for their stored runs
 	RetireError string
@@ -63,11 +66,12 @@ type report struct {
 
 type reportRequest struct {
 	Measure      bool
-	Entity       []byte      // an ID to list if it is slow, even beyond maxEntities
-	Type         string      `cbor:",omitempty"` // of Entity
-	Retire       *retirement `cbor:",omitempty"` // a workflow to join first
-	EndHanging   string      `cbor:",omitempty"` // the type of a workflow or a task
-	ActivityFrom int64       `cbor:",omitempty"` // a Unix time; the report then has only the activity since
+	Entity       []byte         // an ID to list if it is slow, even beyond maxEntities
+	Type         string         `cbor:",omitempty"` // of Entity
+	Retire       *retirement    `cbor:",omitempty"` // a workflow to join first
+	EndHanging   string         `cbor:",omitempty"` // the type of a workflow or a task
+	ActivityFrom int64          `cbor:",omitempty"` // a Unix time; the report then has only the activity since
+	Recent       []outcomes.Key `cbor:",omitempty"` // the report then has only the latest intervals of this work
 	Reply        actor.Reply[[]byte]
 }
 
@@ -111,6 +115,9 @@ func serveReports(n *troupe.Node, g *gatherer) error {
 		return func(c *actor.Ctx[reportRequest], q reportRequest) error {
 			if q.ActivityFrom != 0 {
 				return sendReport(c, q, report{Activity: g.activity.report(time.Unix(q.ActivityFrom, 0))})
+			}
+			if len(q.Recent) > 0 {
+				return sendReport(c, q, report{Recent: outcomes.Of(n.Component).Recent(q.Recent)})
 			}
 			if q.Measure {
 				if expiry != nil && expiry.Stop() {
@@ -196,6 +203,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 		}
 		r.Types = append(r.Types, t)
 	}
+	r.Suspects = outcomes.Of(n.Component).Suspects()
 	r.Retired = retiredOf(n).list()
 	return r
 }

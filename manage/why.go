@@ -93,18 +93,22 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	return why
 }
 
-// withOutcomes adds the work that keeps failing or is slow, unless an outage explains that or its retries are listed.
+// withOutcomes adds the work that keeps failing or is slow, unless another entry explains that.
 func withOutcomes(waits []troupe.Wait, n *troupe.Node) []troupe.Wait {
 	for _, w := range outcomes.Of(n.Component).Waits() {
-		isAttempt := strings.HasPrefix(w.About.Group, outcomes.Step) || strings.HasPrefix(w.About.Group, outcomes.Task)
-		explains := func(o troupe.Wait) bool {
-			return outage.Is(o.Why) || isAttempt && o.About.Type == w.About.Type && o.About.Status == string(w.What)
-		}
-		if !slices.ContainsFunc(waits, explains) {
+		if !slices.ContainsFunc(waits, func(o troupe.Wait) bool { return explains(o.Why, o.About, w) }) {
 			waits = append(waits, w)
 		}
 	}
 	return waits
+}
+
+// explains reports whether an entry makes a problem from the record of outcomes redundant. It does if it is an outage,
+// is about the same work, or lists the retries of that work.
+func explains(why string, about member.About, w troupe.Wait) bool {
+	isAttempt := strings.HasPrefix(w.About.Group, outcomes.Step) || strings.HasPrefix(w.About.Group, outcomes.Task)
+	listsRetries := isAttempt && about.Type == w.About.Type && about.Status == string(w.What)
+	return outage.Is(why) || sameGroup(about, w.About) || listsRetries
 }
 
 // queues has further methods of a shard.Region, which that package documents.

@@ -133,6 +133,15 @@ func routes(ctx context.Context) http.Handler {
 	mux.Handle("/v1/", http.StripPrefix("/v1", api))
 	mux.Handle("POST /of/{tenant}/", http.StripPrefix("/of/acme", api))
 	mux.HandleFunc("POST /own/{id}", func(http.ResponseWriter, *http.Request) {})
+	inner := http.NewServeMux()
+	inner.Handle("/rooms/", api)
+	mux.Handle("/nested/", http.StripPrefix("/nested", inner))
+	mux.Handle("/rest/{path...}", http.StripPrefix("/rest/v2", api))
+	mux.HandleFunc("/other/", func(w http.ResponseWriter, r *http.Request) { // a router that sets no pattern
+		r = r.Clone(r.Context())
+		r.Pattern = ""
+		http.StripPrefix("/other", api).ServeHTTP(w, r)
+	})
 	return mux
 }
 
@@ -237,6 +246,15 @@ func TestTheRouteIsSetHoweverTheGatewayIsMounted(t *testing.T) {
 	for _, want := range []string{"/rooms/{id}", "/v1/rooms/{id}", "/of/{tenant}/rooms/{id}", "/own/{id}"} {
 		if got, _ := attributeOf(r.named(t, "POST "+want, 1)[0], "http.route"); got != want {
 			t.Errorf("http.route is %q, want %q", got, want)
+		}
+	}
+}
+
+func TestTheRouteOmitsAPrefixThatNoPatternDescribes(t *testing.T) {
+	r := serve(t, http.StatusOK, "/nested/rooms/a 0", "/rest/v2/rooms/a 0", "/other/rooms/a 0")
+	for _, s := range r.named(t, "POST /rooms/{id}", 3) {
+		if got, _ := attributeOf(s, "http.route"); got != "/rooms/{id}" {
+			t.Errorf("http.route is %q", got)
 		}
 	}
 }

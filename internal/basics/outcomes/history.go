@@ -98,14 +98,14 @@ func (s *Series) row(node string, from time.Time, charts Charts) *Row {
 	s.flush(time.Now())
 	row := &Row{Key: s.Key, Label: s.String()}
 	for _, p := range s.minutes {
-		if i := int(p.start.Sub(from) / time.Minute); i >= 0 && i < historyMinutes {
+		if i := int(p.Start.Sub(from) / time.Minute); i >= 0 && i < historyMinutes {
 			row.Counts[i], row.Errors[i], row.Timed[i], row.Seconds[i] = p.Count(), p.errors(), p.Timed(), float32(p.Seconds)
 			row.Total.Add(&p.Tally)
-			charts.at(s.Kind, p.start.Unix()).Add(&p.Tally)
+			charts.at(s.Kind, p.Start.Unix()).Add(&p.Tally)
 		}
 	}
 	row.Nodes = []NodeRow{{Node: node, Total: row.Total}}
-	if latest := slices.MaxFunc(s.causes[:], func(a, b Cause) int { return a.At.Compare(b.At) }); latest.At.After(from) {
+	if latest := s.latestCause(); latest.At.After(from) {
 		row.Nodes[0].Latest = latest
 	}
 	return row

@@ -55,6 +55,44 @@ func TestRandomTrafficGetsASteadyVerdict(t *testing.T) {
 	}
 }
 
+func TestAShareNearTheThresholdDoesNotFlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, s := start(t)
+		random := rand.New(rand.NewPCG(1, 2))
+		shownIn := func(calls int, share float64) (shown int) {
+			for range calls {
+				outcome := outcomes.Succeeded
+				if random.Float64() < share {
+					outcome = outcomes.Failed
+				}
+				s.Count(outcome, "a", errors.ErrUnsupported)
+				time.Sleep(3*time.Second + time.Microsecond) // never at the instant of an advance
+				shown += len(r.Waits())
+			}
+			return shown
+		}
+		if shown := shownIn(2000, 0.3); shown < 1600 {
+			t.Errorf("30 %% of failures are a problem after only %d of 2000 calls", shown)
+		}
+		if shown := shownIn(2000, 0.03); shown > 40 {
+			t.Errorf("the problem has outlasted its fix by %d calls", shown)
+		}
+	})
+}
+
+func TestEarlierSuccessesDoNotEndANewProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, s := start(t)
+		for i := range 200 {
+			s.Count([]outcomes.Outcome{outcomes.Succeeded, outcomes.Refused}[i/100], "a", errors.ErrUnsupported)
+			time.Sleep(3 * time.Second)
+			if i > 120 && len(r.Waits()) == 0 {
+				t.Fatalf("no problem after %d refusals", i-99)
+			}
+		}
+	})
+}
+
 func TestABusyMethodHasExactCountsAndSampledDurations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, s := start(t)

@@ -14,7 +14,8 @@ const (
 	interval        = 10 * time.Second
 	minIntervals    = 6
 	maxIntervals    = 20
-	minBadIntervals = 4 // a burst, or the failover of a node, spoils fewer
+	minBadIntervals = 4   // a burst, or the failover of a node, spoils fewer
+	hysteresis      = 0.1 // a problem lasts until its share is this far below that of its rule
 )
 
 // A rule says when one outcome is frequent enough to be a problem.
@@ -61,22 +62,24 @@ func (r *rule) examine(intervals []period, now time.Time) (e evidence) {
 	for i, p := range slices.Backward(intervals) {
 		seen := len(intervals) - 1 - i
 		hasEnough := seen >= minIntervals && e.all >= r.samples
-		if hasEnough || now.Sub(p.start) > time.Hour {
+		if hasEnough || now.Sub(p.Start) > time.Hour {
 			break
 		}
 		bad, all := r.count(&p.Tally)
 		e.bad, e.all = e.bad+bad, e.all+all
 		if bad > 0 && float64(bad) >= r.share*float64(all) {
 			e.badIntervals++
-			e.since, e.unrelieved = p.start, e.unrelieved || seen == 0 && bad == all
+			e.since, e.unrelieved = p.Start, e.unrelieved || seen == 0 && bad == all
 		}
 	}
 	return e
 }
 
 // isProblem takes the time of the latest bad outcome. A problem ends after five times the usual pause between those.
-func (r *rule) isProblem(e evidence, latest, now time.Time) bool {
-	if e.badIntervals < minBadIntervals || float64(e.bad) < r.share*float64(e.all)+r.margin {
+func (r *rule) isProblem(e evidence, latest, now time.Time, wasProblem bool) bool {
+	begins := e.badIntervals >= minBadIntervals && float64(e.bad) >= r.share*float64(e.all)+r.margin
+	continues := wasProblem && e.badIntervals > 1 && float64(e.bad) >= (r.share-hysteresis)*float64(e.all)
+	if !begins && !continues {
 		return false
 	}
 	span := latest.Sub(e.since)
@@ -100,10 +103,16 @@ func (s *Series) problem(now time.Time) (_ member.Wait, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range rules {
+		wasProblem := s.problemOf == r.outcome
 		e, cause := r.examine(s.intervals, now), s.causes[r.outcome]
-		if !r.isProblem(e, cause.At, now) {
+		if wasProblem && !r.isProblem(e, cause.At, now, wasProblem) { // a larger sample must confirm its end
+			r.samples *= 3
+			e = r.examine(s.intervals, now)
+		}
+		if !r.isProblem(e, cause.At, now, wasProblem) {
 			continue
 		}
+		s.problemOf = r.outcome
 		if s.problemSince.IsZero() {
 			s.problemSince = e.since
 		}
@@ -113,6 +122,6 @@ func (s *Series) problem(now time.Time) (_ member.Wait, found bool) {
 			Why: fmt.Sprintf("%s: %d of the last %d %s %s; the latest: %s", s.Key, e.bad, e.all, nouns[s.Kind], r.verb, cause.Text),
 		}, true
 	}
-	s.problemSince = time.Time{}
+	s.problemSince, s.problemOf = time.Time{}, Succeeded
 	return member.Wait{}, false
 }

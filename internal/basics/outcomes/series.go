@@ -35,6 +35,7 @@ type Series struct {
 	causes    [len(Names)]Cause // the latest of each outcome
 
 	problemSince time.Time // zero while it has no problem
+	problemOf    Outcome   // Succeeded while it has no problem
 }
 
 // A Cause describes one piece of work that went wrong.
@@ -50,6 +51,11 @@ func newCause(id, text string) Cause {
 		id = ""
 	}
 	return Cause{time.Now(), printable.Text(text), url.QueryEscape(id)}
+}
+
+// latestCause returns the latest cause of any outcome. The caller holds the lock.
+func (s *Series) latestCause() Cause {
+	return slices.MaxFunc(s.causes[:], func(a, b Cause) int { return a.At.Compare(b.At) })
 }
 
 // Active reports whether s, which may be nil, records anything.

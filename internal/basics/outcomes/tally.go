@@ -72,14 +72,14 @@ func addEach[N uint64 | float32](to, from []N) {
 
 // A period is the tally of the time from its start.
 type period struct {
-	start time.Time
+	Start time.Time
 	Tally
 }
 
 // addTo adds a tally to the last period, or to a new one, and keeps at most limit periods.
 func addTo(periods []period, start time.Time, t *Tally, limit int) []period {
-	if len(periods) == 0 || !periods[len(periods)-1].start.Equal(start) {
-		periods = append(periods[max(0, len(periods)+1-limit):], period{start: start})
+	if len(periods) == 0 || !periods[len(periods)-1].Start.Equal(start) {
+		periods = append(periods[max(0, len(periods)+1-limit):], period{Start: start})
 	}
 	periods[len(periods)-1].Add(t)
 	return periods
