@@ -271,7 +271,14 @@ func (g *gate) guard(f func()) {
 func (g *gate) discard(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if IsInvalidWrite(err) {
+		g.unmerged.add(g.entity)
+	}
 	for i, o := range g.flying.outputs {
+		if IsInvalidWrite(err) && len(g.flying.outputs) > 1 { // each runs again, with a write of its own
+			g.drop(o, errWithdrawn, false)
+			continue
+		}
 		g.drop(o, err, i == 0)
 	}
 	g.flying.ended.Done()
