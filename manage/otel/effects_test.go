@@ -161,6 +161,7 @@ func TestEffectsAndLogLinesLeadToTheirRequestsAfterACrash(t *testing.T) {
 		}
 		check(nudge.SendOrStart(requestFor("signal"), listeners, "a", "", "signal"), nudge.Send(t.Context(), listeners, "a", "signal that is left"))
 		want["signal that is left"] = want["signal"]
+		want["durable message failed; retrying"], want["durable message became a dead letter"] = want["actor failed"], want["actor failed"]
 		check(runs.Start(requestFor("first parent"), "first parent", "first parent"))
 		time.Sleep(5 * time.Second)
 		check(runs.Cancel(t.Context(), "cancellation"), runs.Cancel(t.Context(), "first parent"), runs.Terminate(t.Context(), "restart", ""))

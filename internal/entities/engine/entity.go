@@ -158,6 +158,7 @@ func (e *Entity) Handle(cmd Command, h Handler) error {
 	defer c.permit.Release()
 	if c.isStored() {
 		c.Command = c.delivery.command(cmd)
+		c.delivery.Trace = e.gate.actor.Values()
 		defer c.delivery.countPanic()
 	}
 	for {

@@ -46,7 +46,7 @@ func (s *Service) SetAside(ctx context.Context, typ, entity string) error {
 	if err != nil {
 		return err
 	}
-	o, _ := s.bury(m, Refused, "set aside by an operator: "+LastError(&m), 0)
+	o, _ := s.bury(ctx, m, Refused, "set aside by an operator: "+LastError(&m), 0)
 	return o.problem
 }
 

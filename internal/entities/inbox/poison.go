@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -54,7 +55,7 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	}
 	if n.starts > min(max(r.queue.limits.Attempts-1, 1), maxIsolatedCrashes) {
 		m.Attempts += n.starts
-		o, _ := s.bury(m, Unresolved, fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts), 0)
+		o, _ := s.bury(context.Background(), m, Unresolved, fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts), 0)
 		return o
 	}
 	defer s.isolation.enter(n.starts > 0)()
