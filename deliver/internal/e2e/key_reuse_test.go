@@ -25,8 +25,10 @@ import (
 func withHourlyKeys(t *testing.T, f func(ctx context.Context, a *app)) {
 	for name, codec := range map[string]wire.Codec{"memory": wire.JSON, "encrypted": saltedCodec{wire.JSON}, "sqlite": wire.JSON} {
 		t.Run(name, func(t *testing.T) {
+			awaitFounding := func() {}
 			if name == "sqlite" {
 				tier.Need(t, tier.Long)
+				awaitFounding = realPause(t, 500*time.Millisecond)
 			}
 			inBubble(t, func(a *app) {
 				var db store.Store = a.db
@@ -37,10 +39,25 @@ func withHourlyKeys(t *testing.T, f func(ctx context.Context, a *app)) {
 					db = file
 				}
 				a.startOn(db)
+				awaitFounding() // for 400 ms on SQLite's own clock, no other node may found the cluster
 				f(entity.WithKey(a.t.Context(), "rent"), a)
 			}, entity.KeyTTL(time.Hour), entity.Codec(codec))
 		})
 	}
+}
+
+// realPause returns a function with which a bubble can wait once in real time. Call it outside the bubble.
+func realPause(t *testing.T, d time.Duration) func() {
+	begin, end := make(chan struct{}), make(chan struct{})
+	go func() {
+		select {
+		case <-begin:
+			time.Sleep(d)
+			close(end)
+		case <-t.Context().Done():
+		}
+	}()
+	return func() { close(begin); <-end }
 }
 
 // skip lets time pass cheaply. The node runs at both ends, long enough for a cleanup.
