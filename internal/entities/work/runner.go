@@ -127,6 +127,7 @@ const offerID = ""
 // An entry is the state of an entity that has a run or waits for one.
 type entry struct {
 	running bool
+	found   bool          // by a scan, during its run
 	lane    lane          // of its next run, or 0
 	queued  *list.Element // nil while it is running
 }
@@ -151,8 +152,24 @@ func (r *Runner) found(id string) (more bool) {
 	if r.Permits.Has(id) {
 		return true
 	}
+	postponed := r.postponeFinding(id)
+	if postponed {
+		return true
+	}
 	_, accepted := r.add(id, ordinary)
 	return accepted
+}
+
+// postponeFinding has an entity that is running found again after its run. By then it may wait for a permit, and need no other.
+func (r *Runner) postponeFinding(id string) (isRunning bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.known[id]
+	if e.running {
+		e.found = true
+		r.known[id] = e
+	}
+	return e.running
 }
 
 // isKnown reports whether an entity has a run, or waits for a permit or a slot.
@@ -386,7 +403,12 @@ func (r *Runner) work(run Run, do func(Run)) {
 	for more := true; more; do = r.doUnlessMoved {
 		do(run)
 		r.Survived(run.ID)
-		run, more = r.next(run, r.Permits.Has(run.ID))
+		id := run.ID
+		var found bool
+		run, more, found = r.next(run, r.Permits.Has(id))
+		if found && !r.moved(id) {
+			r.found(id)
+		}
 	}
 }
 
@@ -406,8 +428,9 @@ func (r *Runner) doUnlessMoved(run Run) {
 	}
 }
 
-// next ends a run and begins the next queued one, if any. limited means that the first waits for a permit.
-func (r *Runner) next(ended Run, limited bool) (next Run, more bool) {
+// next ends a run and begins the next queued one, if any. limited means that the first waits for a permit, and
+// found that only a scan has asked for its repetition.
+func (r *Runner) next(ended Run, limited bool) (next Run, more, found bool) {
 	r.mu.Lock()
 	if end, awaited := r.ends[ended.ID]; awaited {
 		defer close(end) // after the unlock, since waking a goroutine may take a system call
@@ -418,6 +441,7 @@ func (r *Runner) next(ended Run, limited bool) (next Run, more bool) {
 	if again := r.known[ended.ID].lane; again != 0 {
 		r.enqueueLocked(ended.ID, again)
 	} else {
+		found = r.known[ended.ID].found
 		delete(r.known, ended.ID)
 	}
 	if q := &r.lanes[ordinary]; r.overflow && q.ids.Len() < maxQueued/2 && q.bytes < maxQueuedBytes/2 {
@@ -429,7 +453,7 @@ func (r *Runner) next(ended Run, limited bool) (next Run, more bool) {
 	}
 	next, more = r.beginNextLocked(limited)
 	r.dispatchLocked()
-	return next, more
+	return next, more, found
 }
 
 // dispatchLocked starts all the runs that can begin.
