@@ -35,12 +35,12 @@ func (c saltedCodec) Decode(data []byte, into any) error {
 
 // payAfterABadRelease leaves a dead letter of a payment that has succeeded since.
 func (a *app) payAfterABadRelease() {
-	mended := time.Now().Add(2 * time.Minute)
-	a.on = func(entity.Ctx, string) error {
+	mended, next := time.Now().Add(2*time.Minute), a.on
+	a.on = func(c entity.Ctx, text string) error {
 		if time.Now().Before(mended) {
 			panic("bug")
 		}
-		return nil
+		return next(c, text)
 	}
 	a.pay()
 	time.Sleep(time.Until(mended))
@@ -74,13 +74,13 @@ func TestADeadLetterKeepsItsKeyAndNoOther(t *testing.T) {
 func TestAPlainSendIsARepeatIfItIsSentBeforeItsKeyExpires(t *testing.T) {
 	inBubble(t, func(a *app) {
 		a.start(2)
-		a.payAfterABadRelease()
 		a.on = func(_ entity.Ctx, text string) error {
 			if text == "slow" {
 				time.Sleep(4 * time.Second)
 			}
 			return nil
 		}
+		a.payAfterABadRelease()
 		send := func(node int, key, text string) {
 			a.is(a.add.Send(entity.WithKey(a.t.Context(), key), a.App(node), "a", text), nil)
 		}
