@@ -64,7 +64,9 @@ var release = list{niceness: 5, foreground: []job{
 	{name: "replay-seeds", script: "make -k swarm lifetime REPLAY='-seeds 10 -times 3'"},
 	{name: "sim", script: "make sim"},
 	{name: longTests, packages: "./...", groups: "long"},
-	{name: "race-all", runner: ".ci/race", packages: "./... ./bench/internal/report ./test/chaos/... ./test/linear"},
+	{name: "race-features", runner: ".ci/race", packages: commitPath, run: besideCommits}, // CI's race has their other tests
+	{name: "race-load", runner: ".ci/race", groups: "postgres", packages: "./store/postgres ./test/overload", run: "Share(ARequest|d)|RefusedCall|HangOrPanic|OnlyPlain|Patient"},
+	{name: "race-rest", runner: "EXCEPT='" + commitPath + " ./test/overload' .ci/race", packages: "./... ./bench/internal/report ./test/chaos/... ./test/linear"},
 	{name: "previous-tests", script: ".ci/previous-tests"},
 	{name: "fuzz", packages: "./... ./bench/... ./test/...", run: "^Fuzz", script: ".ci/fuzz 60"},
 	{name: "vet-cross", script: "make vet-cross"},
