@@ -14,7 +14,7 @@ type job struct {
 	name, script string
 
 	// The selection. With a script, it states which tests that script runs. The groups are those of package tier.
-	packages, tag, run, skip, groups string
+	packages, except, tag, run, skip, groups string // only .ci/race reads except
 
 	runner string // replaces "go test"
 	args   string // follow the packages

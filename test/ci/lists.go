@@ -66,7 +66,7 @@ var release = list{niceness: 5, foreground: []job{
 	{name: longTests, packages: "./...", groups: "long"},
 	{name: "race-features", runner: ".ci/race", packages: commitPath, run: besideCommits}, // CI's race has their other tests
 	{name: "race-load", runner: ".ci/race", groups: "postgres", packages: "./store/postgres ./test/overload", run: "Share(ARequest|d)|RefusedCall|HangOrPanic|OnlyPlain|Patient"},
-	{name: "race-rest", runner: "EXCEPT='" + commitPath + " ./test/overload' .ci/race", packages: "./... ./bench/internal/report ./test/chaos/... ./test/linear"},
+	{name: "race-rest", runner: ".ci/race", except: commitPath + " ./test/overload", packages: "./... ./bench/internal/report ./test/chaos/... ./test/linear"},
 	{name: "previous-tests", script: ".ci/previous-tests"},
 	{name: "fuzz", packages: "./... ./bench/... ./test/...", run: "^Fuzz", script: ".ci/fuzz 60"},
 	{name: "vet-cross", script: "make vet-cross"},

@@ -63,7 +63,7 @@ func (r *runner) run(ctx context.Context, j job, niceness int, out io.Writer) er
 	got := newResults(out)
 	cmd := exec.CommandContext(ctx, "nice", "-n", fmt.Sprint(niceness), "bash", "-euo", "pipefail", "-c", j.command())
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = got, got, 10*time.Second
-	cmd.Env = slices.DeleteFunc(append(os.Environ(), "CI=true"), func(v string) bool { return strings.HasPrefix(v, tier.Variable+"=") })
+	cmd.Env = slices.DeleteFunc(append(os.Environ(), "CI=true", "EXCEPT="+j.except), func(v string) bool { return strings.HasPrefix(v, tier.Variable+"=") })
 	if j.groups != "" { // programs of the previous release refuse the variable, even if it is empty
 		cmd.Env = append(cmd.Env, tier.Variable+"="+j.groups)
 	}

@@ -16,14 +16,16 @@ var soaks = []job{
 	{name: "cassandra-paxos-v1", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra"},
 	{name: "cassandra-replicas", tag: acceptance, packages: "./store/cassandra", run: "^TestReplicas"},
 	{name: "cassandra-scaling", tag: acceptance, packages: "./store/cassandra/internal/costs", run: "^TestScaling"},
+	{name: "race-long", runner: ".ci/race", packages: "./test/overload"},
 }
 
 // selects reports whether a job runs the test, or some of its subtests.
 func (j job) selects(t inventory.Test) bool {
-	inPackages := slices.ContainsFunc(strings.Fields(j.packages), func(pattern string) bool {
+	hasPackage := func(pattern string) bool {
 		parent, recursive := strings.CutSuffix(pattern, "/...")
 		return t.Package == parent || recursive && strings.HasPrefix(t.Package, parent+"/") && (parent != "." || !t.OtherModule)
-	})
+	}
+	inPackages := slices.ContainsFunc(strings.Fields(j.packages), hasPackage) && !slices.ContainsFunc(strings.Fields(j.except), hasPackage)
 	run, _, _ := strings.Cut(j.run, "/")
 	matches := func(pattern string) bool { return regexp.MustCompile(pattern).MatchString(t.Name) }
 	return inPackages && j.tag == t.Tag && matches(run) && (j.skip == "" || !matches(j.skip))
