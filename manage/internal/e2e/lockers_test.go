@@ -196,7 +196,7 @@ func TestSocketCallsThatNeverReachTheirMethodAreAProblem(t *testing.T) {
 		noPong := func(context.Context, []byte) bool { return false } // a pipe has no buffer, so a pong and an answer would block each other
 		socket, _, err := websocket.Dial(ctx, "ws://localhost/live/a", &websocket.DialOptions{HTTPClient: client, OnPingReceived: noPong})
 		succeed(s.t, err)
-		defer socket.CloseNow()
+		defer func() { _ = socket.CloseNow() }()
 		go func() {
 			for ended := error(nil); ended == nil; {
 				_, _, ended = socket.Read(ctx)
