@@ -51,7 +51,8 @@ func (v *verifier) retryRejected() {
 		v.failf("operator: %v", err)
 		return
 	}
-	r := httptest.NewRequestWithContext(v.ctx, http.MethodPut, "http://localhost/dead-letters?error=refused&type="+tallyType, strings.NewReader("operation=Retry"))
+	v.checkCausesOfRejected()
+	r := httptest.NewRequestWithContext(v.ctx, http.MethodPut, "http://localhost/dead-letters?type="+tallyType, strings.NewReader("operation=Retry"))
 	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/x-www-form-urlencoded"}}
 	w := httptest.NewRecorder()
 	api.ServeHTTP(w, r)
@@ -60,6 +61,19 @@ func (v *verifier) retryRejected() {
 	})
 	if w.Code != http.StatusOK || !handled {
 		v.failf("stuck: after a bulk retry with the answer %d %s; %s", w.Code, w.Body, v.why())
+	}
+}
+
+// checkCausesOfRejected allows one cause besides the rejection: a message is taken for poison if its node has failed
+// during three of its deliveries.
+func (v *verifier) checkCausesOfRejected() {
+	var crashes int
+	v.locked(func() { crashes = v.counts["crashes"] })
+	for _, l := range v.deadLetters() {
+		isSuspect := crashes >= 3 && strings.HasPrefix(l.Error, "the process crashed")
+		if l.Type == tallyType && l.Error != errRefused.Error() && !isSuspect {
+			v.failf("lost: a message to %s is a dead letter: %s", l.Entity, l.Error)
+		}
 	}
 }
 

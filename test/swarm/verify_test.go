@@ -159,18 +159,24 @@ func (v *verifier) load() {
 		v.logf("a%d: %+v", at, v.states[at])
 		v.locked(func() { v.counts["effects"] += len(v.states[at].Log) })
 	}
+	v.dead = v.deadLetters()
+	for _, l := range v.dead {
+		v.logf("dead letter of %s with the key %q, sent at %s: %s", l.Entity, l.Key, l.Sent.Format(time.StampMicro), l.Error)
+	}
+}
+
+func (v *verifier) deadLetters() (all []deliver.DeadLetter) {
 	v.mustAnswer("dead letters", func(ctx context.Context) error {
-		for after := int64(0); ; after = v.dead[len(v.dead)-1].ID {
+		all = nil
+		for after := int64(0); ; after = all[len(all)-1].ID {
 			page, err := deliver.DeadLetters(ctx, v.app.node, after, 1000)
 			if len(page) == 0 {
 				return err
 			}
-			v.dead = append(v.dead, page...)
+			all = append(all, page...)
 		}
 	})
-	for _, l := range v.dead {
-		v.logf("dead letter of %s with the key %q, sent at %s: %s", l.Entity, l.Key, l.Sent.Format(time.StampMicro), l.Error)
-	}
+	return all
 }
 
 // applied returns how often an entry is in the logs.
