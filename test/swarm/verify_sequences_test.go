@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -52,16 +53,26 @@ func (v *verifier) retryRejected() {
 		return
 	}
 	v.checkCausesOfRejected()
-	r := httptest.NewRequestWithContext(v.ctx, http.MethodPut, "http://localhost/dead-letters?type="+tallyType, strings.NewReader("operation=Retry"))
-	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/x-www-form-urlencoded"}}
-	w := httptest.NewRecorder()
-	api.ServeHTTP(w, r)
+	w := v.retryInBulk(api, "")
 	handled := v.await(settleTimeout, time.Second, func() bool {
 		return len(v.rows(func(m store.Message) bool { return m.Type == tallyType })) == 0
 	})
 	if w.Code != http.StatusOK || !handled {
 		v.failf("stuck: after a bulk retry with the answer %d %s; %s", w.Code, w.Body, v.why())
 	}
+}
+
+// retryInBulk follows the cursor of each response, and returns the last one.
+func (v *verifier) retryInBulk(api http.Handler, cursor string) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(v.ctx, http.MethodPut, "http://localhost/dead-letters?type="+tallyType+cursor, strings.NewReader("operation=Retry"))
+	r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/x-www-form-urlencoded"}}
+	w := httptest.NewRecorder()
+	api.ServeHTTP(w, r)
+	var progress struct{ Next, Until int64 }
+	if err := json.Unmarshal(w.Body.Bytes(), &progress); err != nil || progress.Next == 0 {
+		return w
+	}
+	return v.retryInBulk(api, fmt.Sprintf("&after=%d&until=%d", progress.Next, progress.Until))
 }
 
 // checkCausesOfRejected allows one cause besides the rejection: a message is taken for poison if its node has failed
