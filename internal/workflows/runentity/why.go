@@ -18,7 +18,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
@@ -60,10 +59,9 @@ func measureRun(c command, e *runlog.Finished) {
 		return
 	}
 	outcome, err := outcomes.Rejected, runlog.ErrorOf(e.Error)
-	isOrdinary := runlog.IsRejection(e.Error) && !engine.IsDefect(err)
 	if e.Status == runlog.StatusSucceeded {
 		outcome = outcomes.Succeeded
-	} else if e.Status == runlog.StatusFailed && !isOrdinary || errors.Is(err, runlog.ErrDeadline) {
+	} else if e.Status == runlog.StatusFailed && !runlog.IsRejection(e.Error) || errors.Is(err, runlog.ErrDeadline) {
 		outcome = outcomes.Failed
 	}
 	var took time.Duration

@@ -16,7 +16,6 @@ package runlog
 import (
 	"cmp"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -25,6 +24,8 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -165,10 +166,12 @@ func Final(err error) error {
 }
 
 // IsRejection reports whether a stored error has an entity.Error that ends a step at once, such as a declined card.
-// That is an ordinary outcome, unlike a missed deadline. The mark of entity.Permanent is not stored, and so does not count.
+// That is an ordinary outcome, unlike a missed deadline or a mistake in the code. The mark of entity.Permanent is not stored,
+// and so does not count.
 func IsRejection(data []byte) bool {
 	err := ErrorOf(data)
-	return entity.IsPermanent(err) && !errors.Is(err, ErrDeadline) && !errors.Is(err, ErrInterrupted) && !errors.Is(err, ErrFull)
+	outcome := extension.Open((*entity.Sandbox)(nil)).AttemptOutcome(err)
+	return outcome == outcomes.Rejected && !errtree.IsAny(err, ErrDeadline, ErrInterrupted, ErrFull)
 }
 
 // RootOf returns the text of the first error in err's tree that wraps no other. That identifies a failure, whatever

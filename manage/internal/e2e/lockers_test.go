@@ -40,6 +40,20 @@ var (
 	dropOff     = workflow.New("drop", func(w workflow.Ctx, item string) (int, error) {
 		return workflow.Call(w, "fill", fillLocker, w.ID(), item)
 	})
+	// inspect ends with an error of the application, or with one of Troupe's for a mistake in the code.
+	inspect = workflow.New("inspect", func(w workflow.Ctx, item string) (int, error) {
+		return workflow.Step(w, "open", func(ctx context.Context) (int, error) {
+			switch item {
+			case "heavy":
+				return weighLocker(ctx, lockerType.From(ctx), w.ID(), item)
+			case "metered":
+				return tick(ctx, meters.From(ctx), w.ID(), 1)
+			case "nameless":
+				return fillLocker(ctx, lockerType.From(ctx), "", item)
+			}
+			return fillLocker(ctx, lockerType.From(ctx), w.ID(), item)
+		}, entity.Attempts(1))
+	})
 )
 
 // A constrainedStore refuses to commit a locker with fireworks.
@@ -65,7 +79,7 @@ func withLockers(t *testing.T, nodes int, f func(lockers)) {
 	synctest.Test(t, func(t *testing.T) {
 		db := constrainedStore{store.NewMemory()}
 		c := troupetest.New(t, nodes, func(n *troupe.Node) (a parcelNode, err error) {
-			if a.ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 3 * nodes}, lockerType, dropOff); err != nil {
+			if a.ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 3 * nodes}, lockerType, dropOff, inspect); err != nil {
 				return a, err
 			}
 			api := gateway.New(gateway.AllowAll)
@@ -131,6 +145,25 @@ func TestAFailureCountsHoweverTheMethodIsReached(t *testing.T) {
 				}
 				s.want(overviewPath, tt.problem, true)
 				s.want(activityPath, `"outcomes":\[[1-9]`, false)
+			})
+		})
+	}
+}
+
+func TestARunThatFailsThroughAMistakeIsNotRejected(t *testing.T) {
+	t.Parallel()
+	for _, item := range []string{"unpaid", "piano", "fireworks", "heavy", "metered", "nameless"} {
+		t.Run(item, func(t *testing.T) {
+			withLockers(t, 1, func(s lockers) {
+				ctx := s.App(0).ctx
+				for i := range 14 {
+					succeed(s.t, inspect.From(ctx).Start(ctx, fmt.Sprint(i), item))
+					time.Sleep(4 * time.Second)
+				}
+				time.Sleep(5 * time.Second) // a call waits that long for its type to join
+				s.want("/failures", `"runs":14`, true)
+				s.want("/failures", `"rejected":true`, item == "unpaid")
+				s.want(overviewPath, "run inspect: ", item != "unpaid")
 			})
 		})
 	}
