@@ -151,6 +151,7 @@ func (e *Entity) Read(read func() ([]byte, error), h Handler) error {
 // Handle takes the actor's current message through its [command]. Nothing else repeats a handler.
 func (e *Entity) Handle(cmd Command, h Handler) error {
 	c := command{Command: cmd, entity: e, handler: h, sender: e.gate.actor, delivery: delivery{inbox.Current(e.gate.actor)}}
+	c.unmerged = e.gate.unmerged.has(e.gate.entity)
 	admitted := c.awaitAdmission()
 	if !admitted {
 		return nil
