@@ -18,6 +18,7 @@ import (
 type trial struct {
 	opened   bool
 	suspects []int64 // IDs
+	survived int64   // the ID of a message whose start may still be stored, although its delivery here has ended
 }
 
 // maxIsolatedCrashes is how often a message may crash a node on its own, if Attempts allows.
@@ -64,13 +65,44 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	n.starts, n.node = n.starts+1, self
 	m.Error = n.String()
 	if err := s.recordFailure(m, false, 0); err != nil {
+		r.trial.survived = m.ID
 		return outcome{due: 1, stalled: true, problem: err}
 	}
 	o := r.handle(store.MessagePage{Messages: []store.Message{m}, Next: 1}, true)
 	if o.undelivered {
-		_ = s.recordFailure(unmarked, false, 0) // logged; this node recognizes its own mark
+		_ = s.recordFailure(unmarked, false, 0) // logged; clearStarts tries again
+	}
+	if o.stalled {
+		r.trial.survived = m.ID
 	}
 	return o
+}
+
+// clearStarts records that this node has survived a delivery. The entity may have moved during an outage
+// of the store, and its next host would take the stored start for a crash.
+func (r *round) clearStarts() error {
+	if r.trial.survived == 0 {
+		return nil
+	}
+	s := r.queue.service
+	err := s.writeFailure("record the end of a delivery", func(ctx context.Context) error {
+		pages, err := s.db.Receive(ctx, r.queue.ring, []string{r.entity}, now()) // another host may have changed the note
+		if err != nil {
+			return err
+		}
+		for _, m := range pages[0].Messages {
+			if n := noteOf(&m); m.ID == r.trial.survived && n.starts > 0 {
+				n.starts, n.node = 0, 0
+				m.Error = n.String()
+				return s.db.RecordFailure(ctx, s.cluster, m, false, 0)
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		r.trial.survived = 0
+	}
+	return err
 }
 
 // An isolation lets late rounds run together or alone, in the order of their arrival.
