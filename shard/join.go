@@ -295,7 +295,7 @@ func (r *router) ring(ours agreement) *ring.Core {
 	t := r.typ
 	return ring.New(r.self, ring.Settings{
 		Role: t.Role, Agree: ours.text, Shards: t.Shards, Exists: ours.exists, Always: r.always.shards(),
-		Group: t.Ring.Group, Groups: []string{t.Ring.Group}, Assign: t.Ring.Assign, Weight: t.Ring.Weight, Lazy: t.Ring.Lazy,
+		Group: t.Ring.Group, Groups: []string{t.Ring.Group}, Assign: t.Ring.Assign, Weight: t.Ring.Weight, Lazy: t.Ring.Lazy, Lease: t.Ring.Lease,
 		Poll: t.Ring.Poll, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout, RollOut: t.RollOut,
 		Origin: ringGroup(r.node).Origin,
 	})

@@ -11,7 +11,8 @@ import (
 // A choice has the two assignments between which a ring chooses while its versions differ. All slices
 // but the runners are indexed by shard.
 type choice struct {
-	runners   []placement.Runner // from the youngest to the oldest
+	runners   []placement.Runner
+	oldest    string // the version of the runner that has been a member the longest
 	holders   []member.Address
 	hosts     []lastHost
 	preferred []member.Address // with the preference for the newest version
@@ -27,7 +28,7 @@ type lastHost struct {
 // isRollback reports whether the oldest runner has the highest version.
 func (c choice) isRollback() bool {
 	return !slices.ContainsFunc(c.runners, func(r placement.Runner) bool {
-		return isLower(c.runners[len(c.runners)-1].Version, r.Version)
+		return isLower(c.oldest, r.Version)
 	})
 }
 

@@ -47,6 +47,7 @@ type Settings struct {
 	Lazy   bool               // a shard is locked when somebody asks for it, not as soon as it is assigned
 
 	Moves          int           // 100: how many shards this node gives away at a time, unless it leaves
+	Lease          time.Duration // how long a lease lasts; see minRecovery
 	Poll           time.Duration // 1 s: how often the table is read when nothing gives reason to
 	Retry          time.Duration // 2 s: what is not answered is asked again; an eighth of it is the finest step
 	AckTimeout     time.Duration // 5 s, at most HandOffTimeout: how long a hand-over waits for all nodes to acknowledge

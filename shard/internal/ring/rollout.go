@@ -42,8 +42,7 @@ func (c *Core) timeRollOut(now time.Time) {
 // withdrawalPolls is how many polls a node may need to withdraw its flag, or a crashed one to lose its lease.
 const withdrawalPolls = 30
 
-// assignByVersion assigns the shards, and says in this node's lease whether versions should be
-// ignored. The runners are ordered from the youngest to the oldest.
+// assignByVersion assigns the shards, and says in this node's lease whether versions should be ignored.
 func (c *Core) assignByVersion(runners []placement.Runner, holders []member.Address, hosts []lastHost) []member.Address {
 	t, group := &c.table, placement.Group{Name: c.set.Group, Shards: c.set.Shards}
 	homes := c.set.Assign.Assign(group, runners, holders)
@@ -53,7 +52,7 @@ func (c *Core) assignByVersion(runners []placement.Runner, holders []member.Addr
 		for i := range versionless {
 			versionless[i].Version = ""
 		}
-		between := choice{runners, holders, hosts, homes, c.set.Assign.Assign(group, versionless, holders)}
+		between := choice{runners, c.oldestVersion(runners), holders, hosts, homes, c.set.Assign.Assign(group, versionless, holders)}
 		isFlagged := slices.ContainsFunc(t.seats, func(s taken) bool { return s.Impatient })
 		withdrawal := withdrawalPolls * c.set.Poll
 		if isOverdue {
@@ -66,6 +65,52 @@ func (c *Core) assignByVersion(runners []placement.Runner, holders []member.Addr
 		c.write()
 	}
 	return homes
+}
+
+// oldestVersion goes by the age of the members, because an outage of the store reorders their leases.
+func (c *Core) oldestVersion(runners []placement.Runner) string {
+	if c.view == nil {
+		return ""
+	}
+	var oldest member.Member
+	for _, m := range c.view.Members {
+		isOlder := oldest.ID.IsZero() || m.CompareAge(oldest) < 0
+		if isOlder && slices.ContainsFunc(runners, func(r placement.Runner) bool { return r.Address == m.Address }) {
+			oldest = m
+		}
+	}
+	return c.versionOf(oldest.ID)
+}
+
+// A node that has regained its lease waits for the others for one lease, but at least for minRecovery.
+const minRecovery = 5 * time.Second
+
+// isRecovering reports whether this node has just regained its lease, and the hosts' versions differ.
+func (c *Core) isRecovering() bool {
+	isRecent := c.table.at.Before(c.seat.regained.Add(max(c.set.Lease, minRecovery)))
+	if !isRecent || c.view == nil || c.leaving || c.table.misfit != nil {
+		return false
+	}
+	self, _ := c.view.SelfMember()
+	return slices.ContainsFunc(c.view.Members, func(m member.Member) bool {
+		return m.DataCenter == self.DataCenter && m.HasRole(c.set.Role) && m.AppVersion != self.AppVersion
+	})
+}
+
+// restoreHomes assigns each shard to its last host, if that can be expected back. After an outage of
+// the store, the first node to return would otherwise take all shards, whatever its version.
+func (c *Core) restoreHomes() {
+	for n := range min(len(c.names), len(c.table.homes)) {
+		s, ok := c.shards[c.names[n]]
+		if !ok || s.latest.state == given {
+			continue
+		}
+		host := s.latest.node
+		isLeaving := slices.ContainsFunc(c.table.seats, func(s taken) bool { return s.Node == host && s.Leaving })
+		if member.StatusIn(c.view, host) == member.Up && c.view.Reachable(host) && !isLeaving {
+			c.table.homes[n] = host
+		}
+	}
 }
 
 // upgradeTarget returns the target that was chosen when a handoff began, unless the shard has since

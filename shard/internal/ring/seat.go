@@ -12,6 +12,8 @@ type seat struct {
 	token uint64    // zero for none
 	until time.Time // how long it may be trusted; zero for none
 	spent uint64    // seats up to this one are over
+
+	regained time.Time // when this lease replaced a lost one; zero for the first
 }
 
 // Seated tells whether this node has a seat, and by which token.
@@ -27,6 +29,9 @@ func (c *Core) seated(now time.Time, in Seated) {
 	}
 	c.lose(now, "the store has granted this node another ring lease")
 	c.seat.token, c.seat.until = in.Token, in.Until
+	if c.seat.spent != 0 {
+		c.seat.regained = now
+	}
 	c.desk.retryAt = time.Time{} // the store answers
 	c.tell(Sat{Token: in.Token})
 	c.lookAround(now)
