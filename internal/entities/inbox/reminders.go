@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"fmt"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -90,8 +91,11 @@ func (s *Service) listReminders(ctx context.Context, typ, entity, from string, l
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	page, err := s.optional.Reminders.Reminders(ctx, store.Ring{Cluster: s.cluster, Type: typ}, entity, from, limit)
-	if err != nil {
+	if store.Refused(err) {
 		return nil, err
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w%.0w", err, errUnread)
 	}
 	return page, nil
 }
