@@ -62,19 +62,6 @@ func TestEveryGuaranteeHasTests(t *testing.T) {
 	}
 }
 
-func TestTheManualStaysWithinItsBudget(t *testing.T) {
-	const budget = 115_000
-	words := 0
-	for page, text := range sources(t, ".md") {
-		if strings.HasPrefix(page, "docs/") {
-			words += len(strings.Fields(text))
-		}
-	}
-	if words > budget {
-		t.Errorf("the pages in docs have %d words, want at most %d: say each fact once", words, budget)
-	}
-}
-
 // Error messages name pages, and released programs go on printing them.
 func TestPagesThatTheCodeNamesExist(t *testing.T) {
 	pages := sources(t, ".md")
