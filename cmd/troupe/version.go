@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/manage"
 )
@@ -36,7 +36,7 @@ func versionCommand(a *app) *cobra.Command {
 			return a.printJSON(v)
 		}
 		a.line("troupe %s", v.CLI)
-		for _, label := range sorting.Keys(v.Members) {
+		for _, label := range slices.SortedFunc(maps.Keys(v.Members), release.Compare) {
 			a.line("members of %s: %d", label, v.Members[label])
 		}
 		return nil

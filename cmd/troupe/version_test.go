@@ -15,7 +15,7 @@ func TestReleasesAreShown(t *testing.T) {
 	const current, previous = release.Current, releasetest.Previous
 	withCluster(t, 3, func(c *cluster) {
 		c.want("version", 0, "troupe "+current+" members of "+previous+": 1 members of "+current+": 2")
-		c.want("version --json", 0, `{"cli":"`+current+`","members":{"`+previous+`":1,"`+current+`":2}}`)
+		c.want("version --json", 0, `{"cli":"`+current+`","members":{`, `"`+previous+`":1`, `"`+current+`":2`)
 		c.want("version --addr nowhere", 0, "troupe "+current, "not shown")
 		c.want("members", 0, "RELEASE", current+" leader", previous)
 		c.want("members --json", 0, `"release":"`+current+`"`)

@@ -12,7 +12,7 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.9.0"
+const Current = "0.10.0"
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
@@ -20,6 +20,8 @@ type Number struct{ major, minor int }
 var (
 	// V09 is release 0.9.0.
 	V09 = Number{0, 9}
+	// V010 is release 0.10.0.
+	V010 = Number{0, 10}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}
@@ -77,3 +79,6 @@ func Resolve(t transport.Transport) (string, transport.Transport) {
 	}
 	return Current, t
 }
+
+// Compare orders releases from the oldest to the newest. Compared as text, 0.10.0 would precede 0.9.0.
+func Compare(a, b string) int { return cmp.Or(parse(a).compare(parse(b)), cmp.Compare(a, b)) }
