@@ -23,6 +23,8 @@ func (s *Store) loadSmall(ctx context.Context, r store.Ring, query store.Query) 
 	q, args := shortScript(s.timeout), []any{r.Cluster, r.Type, query.Entity, query.After, limit, share}
 	q.add(`SET LOCAL client_encoding = 'SQL_ASCII'`) // no conversion
 	q.add(`SELECT journal_plan()`)
+	// COPY takes its snapshot before it waits for a lock, so it would miss the rows of a table that is rewritten meanwhile.
+	q.add(`LOCK journal_events, journal_snapshots IN ACCESS SHARE MODE`)
 	q.add(`COPY (SELECT seq, checksum, name, CASE WHEN octet_length(data) <= $6 THEN data END
 FROM journal_events`+ofEntity+` AND seq > $4 ORDER BY seq LIMIT $5) TO STDOUT (FORMAT binary)`, args...)
 	q.add(`COPY (SELECT greatest(0, (SELECT seq FROM journal_events`+ofEntity+` ORDER BY seq DESC LIMIT 1),
