@@ -16,6 +16,7 @@ import (
 type Handler struct {
 	newSink func(p *Projection, worker int) sink
 	resets  bool
+	direct  funcSink // the same functions without stored offsets, for a Sandbox
 }
 
 // A sink is one worker's connection to a read model.
@@ -42,7 +43,7 @@ func AtLeastOnce(handle func(context.Context, []Event) error, reset func(context
 	if handle == nil {
 		return Handler{}
 	}
-	return Handler{func(*Projection, int) sink { return funcSink{handle, reset} }, reset != nil}
+	return Handler{func(*Projection, int) sink { return funcSink{handle, reset} }, reset != nil, funcSink{handle, reset}}
 }
 
 type funcSink struct {

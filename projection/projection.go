@@ -2,7 +2,7 @@
 //
 // Call [Join] on every node. Workers spread over the cluster then pass all events of the type to a
 // handler, each entity's in order: [AtLeastOnce] to any destination, or [ExactlyOnce] in a SQL
-// transaction. [Events] reads the history of a single entity.
+// transaction. [Events] reads the history of a single entity. In a unit test, use [In].
 package projection
 
 import (
@@ -79,6 +79,7 @@ type Projection struct {
 	feed    *persist.Feed
 	workers *pool
 	roster  roster
+	sandbox *sandboxWorker // set by In, which leaves node, workers and roster empty
 }
 
 // Join registers a projection in the node's store and lets the node run some of its workers. From
@@ -142,6 +143,9 @@ func List(ctx context.Context, n *troupe.Node) ([]Status, error) {
 
 // Status reads the progress from the store, where workers save it up to four times a second.
 func (p *Projection) Status(ctx context.Context) (Status, error) {
+	if p.sandbox != nil {
+		return p.sandbox.read(ctx)
+	}
 	all, err := List(ctx, p.node)
 	i := slices.IndexFunc(all, func(s Status) bool { return s.ProjectionID == p.id })
 	if err != nil || i < 0 {
@@ -153,6 +157,9 @@ func (p *Projection) Status(ctx context.Context) (Status, error) {
 // Pause stops the projection until Resume, even across restarts, and waits for running handlers.
 // If ctx ends during that wait, the pause still takes effect.
 func (p *Projection) Pause(ctx context.Context) error {
+	if p.sandbox != nil {
+		return p.sandbox.change(context.WithoutCancel(ctx), func() { p.sandbox.status.Mode = store.ProjectionPaused })
+	}
 	defer monitorOf(p.node).active.Store(true)
 	if err := p.db.SetProjectionMode(ctx, p.id, store.ProjectionPaused); err != nil {
 		return err
@@ -165,6 +172,9 @@ func (p *Projection) Pause(ctx context.Context) error {
 
 // Resume continues a paused or retired projection from its offsets.
 func (p *Projection) Resume(ctx context.Context) error {
+	if p.sandbox != nil {
+		return p.sandbox.change(ctx, func() { p.sandbox.status.Mode = store.ProjectionRunning })
+	}
 	defer monitorOf(p.node).active.Store(true)
 	defer p.workers.notify()
 	return p.db.SetProjectionMode(ctx, p.id, store.ProjectionRunning)
@@ -174,13 +184,15 @@ func (p *Projection) Resume(ctx context.Context) error {
 // the stored events are handled again. A paused projection does so when it is resumed. Rebuild
 // returns [ErrNoRebuild] if there is no reset function or the source deletes its old events.
 func (p *Projection) Rebuild(ctx context.Context) error {
-	defer monitorOf(p.node).active.Store(true)
 	switch {
 	case !p.config.Handler.resets:
 		return fmt.Errorf("%w: its handler has no reset function", ErrNoRebuild)
 	case p.feed.Prunes():
 		return fmt.Errorf("%w: KeepEvents deletes the old events of %s", ErrNoRebuild, p.feed.Ring().Type)
+	case p.sandbox != nil:
+		return p.sandbox.change(ctx, p.sandbox.rewind)
 	}
+	defer monitorOf(p.node).active.Store(true)
 	defer p.workers.notify()
 	return p.db.RewindProjection(ctx, p.id)
 }
@@ -188,6 +200,9 @@ func (p *Projection) Rebuild(ctx context.Context) error {
 // CatchUp waits until all events committed before the call have been handled. It polls the store,
 // so use it in tests and deployments rather than for every request.
 func (p *Projection) CatchUp(ctx context.Context) error {
+	if p.sandbox != nil {
+		return p.sandbox.catchUp(ctx)
+	}
 	offsets, err := p.db.Offsets(ctx, p.id)
 	heads := make(map[string]int64, len(offsets))
 	for _, o := range offsets {

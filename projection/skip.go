@@ -22,6 +22,9 @@ type skip struct {
 // the event, unless the projection is rebuilt. If no shard of a running projection is failing at that event, the error
 // is [ErrNotFound].
 func (p *Projection) Skip(ctx context.Context, entity string, seq int64) error {
+	if p.sandbox != nil {
+		return p.sandbox.skip(ctx, entity, seq)
+	}
 	ctx, cancel := context.WithTimeout(ctx, 2*p.config.Timeout+storeTimeout)
 	defer cancel()
 	s, err := p.findFailing(ctx, entity, seq)

@@ -38,7 +38,7 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 			node: p.node, db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status, readTimes: p.readTimes,
 			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
 		}
-	}, reset != nil}
+	}, reset != nil, inTransactions(db, handle, reset)}
 }
 
 // A sqlSink keeps a worker's offsets in one row. Every change to the row increments its batches
