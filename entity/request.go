@@ -56,6 +56,8 @@ func bindResult[S, R, X any](c Ctx, done Op[S, Result[R], X]) *boundCall {
 // resultMethod returns the name of done, which takes a result, or fails the call.
 func resultMethod(c *call, done *boundCall, sender wire.Codec) string {
 	switch {
+	case done == unawaited:
+		return unawaitedMethod
 	case done == nil:
 		c.fail(fmt.Errorf("%w: the method for the result is nil", ErrUnknownMethod))
 		return ""

@@ -88,7 +88,7 @@ func (t *Task[A, R]) Declaration() (structure.Declaration, error) { return t.kin
 // the task still runs, and its result is dropped.
 //
 // If done fails, it is retried like any durable message and then kept as a dead letter. A task that
-// cannot be started fails the current method.
+// cannot be started fails the current method. If no method needs the result, use [Task.Start].
 func Start[S, A, R, X any](c Ctx, task *Task[A, R], arg A, done Op[S, Result[R], X]) TaskID {
 	return task.kind.request(c.call, &arg, bindResult(c, done))
 }

@@ -268,7 +268,7 @@ func (t taskCall) abort(None) (None, error) {
 		return None{}, console.ErrNoTask
 	}
 	t.stopWork(t.Request)
-	return None{}, t.conclude(nil, Error("the task was cancelled by an operator"))
+	return None{}, t.conclude(nil, errTaskAborted)
 }
 
 func (t taskCall) stopWork(r request) {
