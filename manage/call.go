@@ -69,7 +69,7 @@ func (c callRoute) serve(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, status, CallResult{Outcome: entity.NotHandled.String(), Message: text})
 	}
 	if !c.allowed {
-		refuse(http.StatusForbidden, "calls are disabled on this node: the application enables them with manage.Options.AllowCalls")
+		refuse(http.StatusForbidden, "calls are disabled on this node: start it with -manage-allow-calls or TROUPE_MANAGE_ALLOW_CALLS=true (without package app, set manage.Options.AllowCalls)")
 		return
 	}
 	call, err := c.parse(r)

@@ -62,7 +62,7 @@ func (rr repairRoutes) serve(do func(repair, context.Context) (any, error)) func
 			return
 		}
 		if !reads && !rr.allowed {
-			writeMessage(w, http.StatusForbidden, "repairs are disabled on this node: the application enables them with manage.Options.AllowRepairs")
+			writeMessage(w, http.StatusForbidden, "repairs are disabled on this node: start it with -manage-allow-repairs or TROUPE_MANAGE_ALLOW_REPAIRS=true (without package app, set manage.Options.AllowRepairs)")
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), repairWithin)

@@ -24,7 +24,7 @@ import (
 const callHelp = `Call a method or a view of an entity, and print its result as JSON.
 
 JSON is the argument; "-" reads it from standard input. The call needs the token,
-and the application must allow it with manage.Options.AllowCalls.`
+and the node must run with -manage-allow-calls (or manage.Options.AllowCalls).`
 
 // numberMark precedes a negative number, so that it is not parsed as a flag. No real argument has it.
 const numberMark = "\x00"

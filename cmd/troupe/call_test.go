@@ -148,7 +148,7 @@ func TestCallIsRefused(t *testing.T) {
 		} {
 			c.want("call "+line, exitUsage, text)
 		}
-		c.want("call wallet a deposit 1 --addr 1/ops", exitDenied, "calls are disabled")
+		c.want("call wallet a deposit 1 --addr 1/ops", exitDenied, "calls are disabled on this node: start it with -manage-allow-calls")
 		c.want("call wallet a deposit 1 --addr 2/ops", exitDenied, "read-only")
 		c.want("call wallet a deposit 1 --token-file /dev/null", exitDenied, "token is missing")
 		c.want("journal wallet a", exitFailure, "Nothing is stored")

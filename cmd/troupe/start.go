@@ -13,7 +13,7 @@ import (
 const startHelp = `Start a run, and return once that is stored. A repeat with the same input does nothing.
 
 JSON is the input; "-" reads it from standard input. The command needs the token,
-and the application must allow it with manage.Options.AllowCalls.`
+and the node must run with -manage-allow-calls (or manage.Options.AllowCalls).`
 
 func startRunCommand(a *app) *cobra.Command {
 	cmd := command("start NAME ID [JSON]", "Start a run", cobra.RangeArgs(2, 3), func(ctx context.Context, args []string) error {

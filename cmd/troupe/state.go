@@ -27,7 +27,7 @@ func stateCommand(a *app) *cobra.Command {
 	cmd := command("state", "Read, repair or erase the state of entities", cobra.NoArgs, func(context.Context, []string) error {
 		return fail(exitUsage, "name a command: show, get, set, patch, restore or erase")
 	})
-	cmd.Long = cmd.Short + ".\n\nAll need the token. The application must allow changes with manage.Options.AllowRepairs."
+	cmd.Long = cmd.Short + ".\n\nAll need the token. Changes need a node with -manage-allow-repairs (or manage.Options.AllowRepairs)."
 	cmd.AddCommand(showStateCommand(a), patchStateCommand(a), getStateCommand(a), setStateCommand(a), restoreCommand(a), eraseCommand(a))
 	return cmd
 }
@@ -98,7 +98,7 @@ func eraseCommand(a *app) *cobra.Command {
 	cmd := commandForIDs(a, "erase", "Delete entities with their tasks, messages and dead letters, even if they are unreadable", func(ctx context.Context, typ string, ids []string) error {
 		return repairs{app: a, typ: typ, ignoreNotFound: ignoreNotFound}.run(ctx, ids)
 	})
-	cmd.Flags().BoolVar(&ignoreNotFound, "ignore-not-found", false, "succeed for an ID under which nothing is stored, as a repeated erasure needs")
+	cmd.Flags().BoolVar(&ignoreNotFound, "ignore-not-found", false, "succeed for an ID under which nothing is stored, even a mistyped one")
 	return cmd
 }
 

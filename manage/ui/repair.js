@@ -78,6 +78,6 @@ export const earlierState = (of) => ({
 
 /** @param {EntityId} of */
 export function repairButtons(of) {
-  const refusal = access.read()?.allowRepairs === false ? "Repairs are disabled on this node; see manage.Options.AllowRepairs." : "";
+  const refusal = access.read()?.allowRepairs === false ? "Repairs are disabled on this node; start it with -manage-allow-repairs." : "";
   return [actionButton(edit(of), refusal), actionButton(erase(of), refusal)];
 }
