@@ -65,8 +65,8 @@ func withStatements(ctx context.Context, api http.Handler, node *app.Node, clien
 	} else if err != nil {
 		return nil, err
 	}
-	if _, err := db.ExecContext(ctx, statementTable); err != nil { // payments work without it
-		node.Log().Warn("cannot create the statement table; another node may have just done so", "error", err)
+	if err := app.CreateTables(ctx, db, statementTable); err != nil { // payments work without it
+		node.Log().Warn("cannot create the statement table", "error", err)
 	}
 	_, err = projection.Join(node.Node, client, projection.Config{
 		Name: "statement", Handler: projection.ExactlyOnce(db, addEntries, deleteEntries),

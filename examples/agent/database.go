@@ -61,12 +61,8 @@ func joinDatabase(ctx context.Context, n *app.Node, url string) error {
 	if err != nil {
 		return fmt.Errorf("set -sql to a PostgreSQL URL: %w", err)
 	}
-	_, err = db.ExecContext(ctx, schema)
-	if err != nil { // PostgreSQL refuses all but one of the nodes that create a table at the same time
-		_, err = db.ExecContext(ctx, schema)
-	}
-	if err != nil {
-		return fmt.Errorf("create the agent's tables: %w", err)
+	if err := app.CreateTables(ctx, db, schema); err != nil {
+		return err
 	}
 	return sqlstep.Join(ctx, n.Node, db)
 }

@@ -77,12 +77,16 @@ func (db DB) create(ctx context.Context, schema, storeSchema string) error {
 		return err
 	}
 	schema = strings.NewReplacer("bigint GENERATED ALWAYS AS IDENTITY", "integer", "bytea", "blob").Replace(schema)
+	return db.transact(ctx, strings.Split(schema, ";")...)
+}
+
+func (db DB) transact(ctx context.Context, statements ...string) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after a commit
-	for statement := range strings.SplitSeq(schema, ";") {
+	for _, statement := range statements {
 		if _, err := tx.ExecContext(ctx, statement); err != nil {
 			return err
 		}
