@@ -3,6 +3,25 @@
 // management API, and shuts down in order on a signal. With no settings it runs on the loopback
 // interface with a SQLite file. Run the program with -help to list the settings.
 //
+// With the first import below, this service answers "curl localhost:8080/counters/visits -d 5":
+//
+//	func main() {
+//		counters := entity.Stored[int]("counter")
+//		add := entity.Method(counters, "add", func(sum *int, _ entity.Ctx, n int) (int, error) {
+//			*sum += n
+//			return *sum, nil
+//		})
+//		app.Main(app.Service{Name: "counter", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
+//			client, err := counters.Join(n.Node, n.Sharding)
+//			if err != nil {
+//				return nil, err
+//			}
+//			api := gateway.New(gateway.AllowAll)
+//			gateway.Post(api, "/counters/{id}", client, add)
+//			return api, nil
+//		}})
+//	}
+//
 // As with database/sql, a program links only what it imports:
 //
 //	_ "github.com/troupe-go/troupe/store/sqlite"      // -store sqlite:FILE, the default

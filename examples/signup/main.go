@@ -41,11 +41,7 @@ func start(ctx context.Context, n *app.Node) (http.Handler, error) {
 		return nil, err
 	}
 	const schema = `CREATE TABLE IF NOT EXISTS users (name text PRIMARY KEY, cents bigint)`
-	_, err = db.ExecContext(ctx, schema)
-	if err != nil { // another node may have created it at the same time
-		_, err = db.ExecContext(ctx, schema)
-	}
-	if err != nil {
+	if err := app.CreateTables(ctx, db, schema); err != nil {
 		return nil, err
 	}
 	if err := sqlstep.Join(ctx, n.Node, db); err != nil {

@@ -78,6 +78,39 @@ func TestPagesThatTheCodeNamesExist(t *testing.T) {
 	}
 }
 
+var indentation = regexp.MustCompile(`(?m)^\t+`)
+
+// unindented lets a page show the inside of a function without its indentation.
+func unindented(code string) string { return indentation.ReplaceAllString(code, "") }
+
+// Only the part before "Details" has a limit, and code does not count, so the remedy never loses a fact.
+func TestGuidesKeepRareCasesOutOfTheirFirstPart(t *testing.T) {
+	const limit = 1250
+	word := regexp.MustCompile(`\S*\w\S*`)
+	for page, text := range sources(t, ".md") {
+		if path.Dir(page) != "docs/guides" {
+			continue
+		}
+		first, _, _ := strings.Cut(text, "\n## Details\n")
+		words := len(word.FindAllString(codeBlock.ReplaceAllString(first, ""), -1))
+		if words > limit {
+			t.Errorf(`%s has %d words of prose before "Details", want at most %d: move rare cases there`, page, words, limit)
+		}
+	}
+}
+
+func TestPackageOverviewsShowCompiledCode(t *testing.T) {
+	code := sources(t, ".go")
+	shownMain := regexp.MustCompile(`(?s)//\tfunc main\(\) \{\n(.*?)//\t\}\n`)
+	commentMark := regexp.MustCompile(`(?m)^//`)
+	for file, example := range map[string]string{"workflow/workflow.go": "workflow/example_guide_test.go", "app/app.go": "app/example_counter_test.go"} {
+		m := shownMain.FindStringSubmatch(code[file])
+		if m == nil || !strings.Contains(unindented(code[example]), unindented(commentMark.ReplaceAllString(m[1], ""))) {
+			t.Errorf("the program in the comment of %s is missing, or differs from %s", file, example)
+		}
+	}
+}
+
 func TestTheManualMatchesTheCode(t *testing.T) {
 	code := sources(t, ".go")
 	tests := testNames(code)
@@ -97,7 +130,7 @@ func TestTheManualMatchesTheCode(t *testing.T) {
 				return true // see TestTheManualsProgramsCompileAndMatchTheirSources
 			}
 			for part := range strings.SplitSeq(m[2], "\n\n") {
-				if !strings.Contains(code[m[1]], part) {
+				if !strings.Contains(unindented(code[m[1]]), unindented(part)) {
 					return false
 				}
 			}
