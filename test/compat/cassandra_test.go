@@ -35,7 +35,7 @@ func resolveTransactions(t *testing.T, b backend) {
 			t.Errorf("%s %s: got %q, want %q", version, flags, got, want)
 		}
 	}
-	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted"} {
+	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted"} {
 		wantHeads(b.restore(t, name), current, "-heads")
 		wantHeads(b.restore(t, name), current, "-index -heads")
 	}

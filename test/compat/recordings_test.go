@@ -62,6 +62,10 @@ var recordings = map[string]recording{
 	"0.8.0/interrupted": {"interrupt", "cassandra", runs("0.8.0")},
 	"0.8.0/lanes":       {"rollback", "cassandra", erasedLanes("0.8.0")},
 	"0.8.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.8.0 -letters -generation 2")},
+	"0.9.0/first":       {"rollback", allStores, runs("0.9.0")},
+	"0.9.0/interrupted": {"interrupt", "cassandra", runs("0.9.0")},
+	"0.9.0/lanes":       {"rollback", "cassandra", erasedLanes("0.9.0")},
+	"0.9.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.9.0 -letters -generation 2")},
 }
 
 // erasedLanes handles messages until the release has replaced and erased lanes.

@@ -30,6 +30,7 @@ func finishOpenWork(t *testing.T, b backend) {
 	for name, flags := range map[string]string{
 		"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last",
 		"0.5.0/first": "-generation 2 -last", "0.6.0/first": "-generation 2 -last", "0.7.0/first": "-generation 2 -last",
+		"0.8.0/first": "-generation 2 -last",
 	} {
 		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
