@@ -52,9 +52,11 @@ func shardsOf(regions []candidate) (total int) {
 	return total
 }
 
-// Rebalance takes, from each region that has more than its share, its oldest
-// shards; when no region has too many but some have too few, one each from
-// regions that can spare it.
+// Rebalance takes the excess of each region that has more than its share. When no region has too many
+// but some have too few, it takes one shard each from regions that can spare it.
+//
+// It takes a pseudo-random sample, so that a new node gets its share of the busy shards. If both limits
+// are set, it takes the oldest shards instead, as Pekko does with those limits.
 func (l LeastShards) Rebalance(s State, inProgress []string) []string {
 	isHeld := s.Hold() != ""
 	s.Impatient = true // only mixed versions yield to a gross excess
@@ -73,15 +75,15 @@ func (l LeastShards) Rebalance(s State, inProgress []string) []string {
 	}
 	var gross []string
 	if l == (LeastShards{}) {
-		gross = above(regions, tolerated, total)
+		gross = l.above(regions, tolerated, total)
 	}
 	if isHeld || len(gross) > limit {
 		return gross
 	}
-	if excess := above(regions, share, limit); len(excess) > 0 {
+	if excess := l.above(regions, share, limit); len(excess) > 0 {
 		return excess
 	}
-	return fillUp(regions, share, limit)
+	return l.fillUp(regions, share, limit)
 }
 
 func (l LeastShards) limit(total int) int {
@@ -90,13 +92,21 @@ func (l LeastShards) limit(total int) int {
 	return max(1, min(int(relative*float64(total)), absolute))
 }
 
+// pick returns n shards of a region. The oldest are no fair sample, because busy shards are allocated first.
+func (l LeastShards) pick(r candidate, n int) []string {
+	if l.AbsoluteLimit != 0 && l.RelativeLimit != 0 {
+		return r.Shards[:n]
+	}
+	return sorting.Collect(slices.Values(r.Shards), func(a, b string) int { return cmp.Compare(r.affinity(a), r.affinity(b)) })[:n]
+}
+
 // above is what regions have beyond their share.
-func above(regions []candidate, share, limit int) []string {
+func (l LeastShards) above(regions []candidate, share, limit int) []string {
 	var moves []string
 	for _, r := range regions {
 		n := min(len(r.Shards)-share, limit-len(moves))
 		if n > 0 {
-			moves = append(moves, r.Shards[:n]...)
+			moves = append(moves, l.pick(r, n)...)
 		}
 	}
 	return moves
@@ -104,7 +114,7 @@ func above(regions []candidate, share, limit int) []string {
 
 // fillUp is one shard of each region with a full share, as many as regions
 // with less than a share minus one lack.
-func fillUp(regions []candidate, share, limit int) []string {
+func (l LeastShards) fillUp(regions []candidate, share, limit int) []string {
 	lack := 0
 	for _, r := range regions {
 		lack += max(0, share-1-len(r.Shards))
@@ -112,7 +122,7 @@ func fillUp(regions []candidate, share, limit int) []string {
 	var moves []string
 	for _, r := range regions {
 		if len(r.Shards) >= share && len(moves) < min(lack, limit) {
-			moves = append(moves, r.Shards[0])
+			moves = append(moves, l.pick(r, 1)...)
 		}
 	}
 	return moves

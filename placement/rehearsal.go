@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -62,6 +63,7 @@ func newRehearsal(strategy Strategy, s State) *rehearsal {
 
 func (r *rehearsal) join(m member.Member) {
 	m.Status = member.Up
+	m.UpNumber = cmp.Or(m.UpNumber, member.NeverUp) // a new member is younger than all others
 	if i, ok := slices.BinarySearchFunc(r.state.Members, m.ID, func(m member.Member, id member.ID) int { return m.ID.Compare(id) }); ok {
 		r.state.Members[i] = m
 	} else {
@@ -170,7 +172,7 @@ func (r *rehearsal) warnings(s State, c Change, pace Pace) []string {
 	held := r.held()
 	warnings := said(held, r.homeless(), p.restless(), p.slow(r.strategy, s, c, pace), p.repeated(), p.idle())
 	switch r.strategy.(type) {
-	case External, LeastLoad: // do not go by number
+	case External, LeastLoad, Together: // do not go by number
 		return warnings
 	}
 	if held != "" || !p.Settled {

@@ -56,6 +56,11 @@ func (c candidate) compare(o candidate) int {
 	return cmp.Or(o.version.Compare(c.version), cmp.Compare(len(c.Shards), len(o.Shards)))
 }
 
+// affinity is a hash of a region's address and a shard. It is the same for all types and on all nodes.
+func (c candidate) affinity(shard string) uint64 {
+	return mix(mix(textHash(c.ID.Host)+uint64(c.ID.Port)) ^ textHash(shard))
+}
+
 func (c candidate) going() bool { return going(c.status) }
 
 func going(s member.Status) bool {

@@ -28,7 +28,7 @@ const (
 // measuredBy reports whether a strategy may read loads: the user's own may.
 func measuredBy(s placement.Strategy) bool {
 	switch s := s.(type) {
-	case nil, placement.LeastShards, placement.LeastShardsLegacy, placement.ConsistentHashing:
+	case nil, placement.LeastShards, placement.LeastShardsLegacy, placement.ConsistentHashing, placement.Together:
 		return false
 	case placement.External:
 		return measuredBy(s.Otherwise)

@@ -56,7 +56,8 @@ type Type[M any] struct {
 	// is a proxy: it routes and hosts nothing. Default: every node hosts.
 	Role string
 	// Strategy is the coordinator's allocation strategy; a Ring uses Assign instead. Join warns if
-	// it would take minutes to rebalance. Default [placement.LeastShards].
+	// it would take minutes to rebalance. For types that share transactions, see [placement.Together].
+	// Default [placement.LeastShards].
 	Strategy placement.Strategy
 	// Replicated makes the coordinator write each allocation to a majority of the members, so that
 	// its successor can allocate the remaining shards while a member is unreachable. Without a
@@ -219,13 +220,18 @@ func (t config) withDefaults() (config, error) {
 	}
 	t.Overdue = cmp.Or(t.Overdue, defaultOverdue)
 	t.RollOut = cmp.Or(t.RollOut, defaultRollOut)
+	var found problems.List
+	if byGroup := shardlayout.GroupFunc(t.Strategy); byGroup != nil {
+		found.Check(t.ShardOf == nil, "ShardOf and the Group of placement.Together are both set: each decides an ID's shard; use one of them")
+		t.ShardOf = byGroup
+	}
 	if t.ShardOf == nil {
 		t.ShardOf = placement.JavaHash
 	}
 	if t.Strategy == nil && t.Ring == nil {
 		t.Strategy = placement.LeastShards{}
 	}
-	return t, t.validate()
+	return t, errors.Join(append(found, t.validate())...)
 }
 
 func (t config) limited() bool { return t.Limit > 0 || t.LimitBytes > 0 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/bench/internal/versus"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -46,6 +47,7 @@ type (
 		Concurrent bool // a method makes its calls for all lines or sellers at once
 		Sending    bool // sellers get durable messages instead of calls
 		Messages   bool // all services do, and the checkout is a workflow
+		Together   bool // all entities are on one node
 	}
 	// A Bank stands for the payment provider.
 	Bank interface {
@@ -110,7 +112,7 @@ var (
 )
 
 func styleOf(name string) Style {
-	return Style{name == "concurrent" || name == "tuned", name == "sending" || name == "tuned", name == "workflow"}
+	return Style{name == "concurrent" || name == "tuned", name == "sending" || name == "tuned", name == "workflow", name == "together"}
 }
 
 // forAll calls f for 0 to n-1, in turn or at once.
@@ -363,7 +365,11 @@ type onTroupe struct {
 func join(to entity.Host, style Style, bank Bank) (*onTroupe, error) {
 	entity.Provide(to, style)
 	entity.Provide(to, bank)
-	joined, err := entity.Join(context.Background(), to, entity.Sharding{}, Products, Stocks, Carts, Orders, Payments, Customers, Shipments, Carriers, Sellers, Saga)
+	var sharding entity.Sharding
+	if style.Together {
+		sharding.Strategy = placement.Together{}
+	}
+	joined, err := entity.Join(context.Background(), to, sharding, Products, Stocks, Carts, Orders, Payments, Customers, Shipments, Carriers, Sellers, Saga)
 	return &onTroupe{joined, style}, err
 }
 

@@ -2,7 +2,7 @@
 // derived from the Online Marketplace benchmark (Laigner and others, 2025), and its results cannot be compared with
 // published ones. Run it on Linux with make bench-market.
 //
-// A style is plain, concurrent, sending, tuned (which is both of those) or workflow.
+// A style is plain, together, concurrent, sending, tuned (which is both of those) or workflow.
 package main
 
 import (

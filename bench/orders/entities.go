@@ -25,19 +25,21 @@ type (
 // A style says which of the reference manual's hints the application takes. Without any, it follows the specification's
 // steps with what the guides teach.
 type style struct {
-	ordered  bool // calls are in the order of the locks, and the hot entity is last
-	cached   bool // prices and the warehouse's tax, which never change, are read before the transaction from cached views
-	noFind   bool // names are looked up before the transaction, and a carrier remembers the next order of each district
-	together bool // a warehouse's entities are on one node
+	ordered bool // calls are in the order of the locks, and the hot entity is last
+	cached  bool // prices and the warehouse's tax, which never change, are read before the transaction from cached views
+	noFind  bool // names are looked up before the transaction, and a carrier remembers the next order of each district
+	grouped bool // a warehouse's entities are on one node
 
-	locked  bool // no view is optimistic
-	renamed bool // the type of warehouses is named "depot", which sorts before most others
+	together bool // all entities are on one node
+	locked   bool // no view is optimistic
+	renamed  bool // the type of warehouses is named "depot", which sorts before most others
 }
 
 // styleOf takes "plain", "tuned", or hints such as "ordered_cached".
 func styleOf(name string) style {
 	has := func(hint string) bool { return name == "tuned" || strings.Contains(name, hint) }
-	return style{has("ordered"), has("cached"), has("nofind"), has("together"), strings.Contains(name, "locked"), strings.Contains(name, "renamed")}
+	names := func(option string) bool { return strings.Contains(name, option) }
+	return style{has("ordered"), has("cached"), has("nofind"), has("grouped"), names("together"), names("locked"), names("renamed")}
 }
 
 // A table is a type whose whole state can be set and read.
@@ -117,8 +119,10 @@ func join(n *troupe.Node, how style) (s *onTroupe, err error) {
 		warehouseName = "depot"
 	}
 	if how.together {
-		sharding.Strategy = placement.ConsistentHashing{}
-		sharding.ShardOf = func(id string, shards int) int { return placement.JavaHash(id[:min(5, len(id))], shards) }
+		sharding.Strategy = placement.Together{}
+	}
+	if how.grouped {
+		sharding.Strategy = placement.Together{Group: func(id string) string { return id[:min(5, len(id))] }}
 	}
 	s = &onTroupe{
 		style: how, warehouses: newTable[Warehouse](warehouseName), districts: newTable[District]("district"), customers: newTable[Customer]("customer"),

@@ -2,7 +2,7 @@
 // of both. The workload is derived from TPC-C. It is no TPC benchmark, and its results cannot be
 // compared with published ones. Run it on Linux with make bench-orders.
 //
-// A style is plain, tuned, or some of ordered, cached, nofind, together, locked and renamed, joined by _.
+// A style is plain, tuned, or some of ordered, cached, nofind, grouped, together, locked and renamed, joined by _.
 package main
 
 import (

@@ -3,6 +3,7 @@
 package service
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -160,5 +161,36 @@ func wantKeptBy(t *testing.T, w *cluster, newer []*node, change func()) {
 	returned := slices.DeleteFunc(slices.Clone(upgraded), func(s string) bool { return slices.Contains(kept, s) })
 	if len(returned) > 0 || len(upgraded) == 0 {
 		t.Errorf("%d of the %d shards that version 2 has hosted are on version 1 again", len(returned), len(upgraded))
+	}
+}
+
+// Six of eight nodes are upgraded and then put back one by one, with or without a spare node.
+func TestUndoingAHalfFinishedUpgradeDoesNotPileUpShards(t *testing.T) {
+	for name, replace := range map[string]func(w *cluster, n *node, version string){
+		"start first": func(w *cluster, n *node, version string) { w.start(1, version, 0); w.leave(n) },
+		"leave first": func(w *cluster, n *node, version string) { w.leave(n); w.start(1, version, 0) },
+	} {
+		for _, ring := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/ring=", ring), func(t *testing.T) {
+				run(t, shape{types: 1, shards: 60, ring: ring}, func(t *testing.T, w *cluster) {
+					w.start(1, "1", 0)
+					w.start(7, "1", time.Second)
+					time.Sleep(10 * time.Second)
+					w.touch(placedEntities, w.view)
+					worst := 0.0
+					o := w.offer(20, placedEntities, w.command, func() {
+						for _, version := range []string{"2", "1"} {
+							for _, n := range w.serving()[2:] {
+								replace(w, n, version)
+								time.Sleep(3 * time.Second)
+								worst = max(worst, w.skew())
+							}
+						}
+					})
+					must(t, o.failure)
+					atMost(t, "shares of the fullest node", worst, 2)
+				})
+			})
+		}
 	}
 }

@@ -26,7 +26,7 @@ import (
 var (
 	serverURL = flag.String("url", "", "of a PostgreSQL server on this machine that has loaded pg_stat_statements; each side creates a database")
 	port      = flag.Int("port", 28201, "the first of the nodes' ports on 127.0.0.1")
-	styles    = flag.String("styles", "plain,tuned", "the sides on Troupe; the command's documentation lists them")
+	styles    = flag.String("styles", "plain,together,tuned", "the sides on Troupe; the command's documentation lists them")
 	sizes     = flag.String("nodes", "1,3", "the sizes of the clusters, up to 5")
 	rounds    = flag.Int("rounds", 3, "for each size")
 	warmUp    = flag.Int("warm", 2000, "the checkouts or transactions that each side completes before its first round")

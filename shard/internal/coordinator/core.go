@@ -28,8 +28,8 @@ type Core struct {
 	saving  saving
 	retired nodes // leaving members that have ended their part, for a later reign too
 
-	recording *Record         // in flight
-	departed  []member.Member // who may have hosted the shards of which a new term knows no host
+	recording *Record       // in flight
+	crashed   member.Member // stands for the last host of the shards of which a term knows none; may be zero
 
 	box    protocol.Outbox
 	events []Event
@@ -95,7 +95,7 @@ func (c *Core) Step(now time.Time, in Input) Output {
 func (c *Core) viewChanged(now time.Time, v *member.View) {
 	c.gone.See(now, c.view, v) // for a later reign too: the next coordinator may be made by the same removal
 	c.view = v
-	c.departed = withDepartures(c.departed, c.gone.Gone(), v)
+	c.crashed = newestCrashed(c.crashed, c.gone.Gone(), v)
 	c.retired = slices.DeleteFunc(c.retired, func(id member.ID) bool { return !c.lives(id) })
 	oldest, ok := v.Oldest(c.set.Role, member.Up)
 	switch reigns := ok && oldest.ID == c.self; {

@@ -34,7 +34,8 @@ func (c *Core) rebalance(now time.Time) {
 		}
 	}
 	state := c.placementState(candidates)
-	state.Impatient = c.impatient(now, candidates)
+	r.isOverdue = c.impatient(now, candidates)
+	state.Impatient = r.isOverdue
 	for _, name := range c.strategy(state).Rebalance(state, busy) {
 		s := r.shard(name)
 		if !c.wouldReturn(s, candidates) {
@@ -51,6 +52,8 @@ type unrest struct {
 	changed time.Time   // when those were others
 	since   time.Time   // since when rebalances have waited; zero when they do not
 	mixed   time.Time   // since when versions are mixed; zero when they are not
+
+	isOverdue bool // at the last rebalance, versions had been mixed for longer than RollOut
 }
 
 // notice sees members that can host come and go.

@@ -33,53 +33,58 @@ func (c *Core) timeRollOut(now time.Time) {
 	mixed := slices.ContainsFunc(seats, func(s taken) bool { return s.Version != seats[0].Version })
 	switch {
 	case !mixed:
-		c.table.mixed, c.table.preference = time.Time{}, preference{}
+		c.table.mixed = time.Time{}
 	case c.table.mixed.IsZero():
 		c.table.mixed = now
 	}
 }
 
-// withdrawalPolls is how many polls a node may need to withdraw its flag, or a crashed one to lose its lease.
-const withdrawalPolls = 30
-
-// assignByVersion assigns the shards, and says in this node's lease whether versions should be ignored.
-func (c *Core) assignByVersion(runners []placement.Runner, holders []member.Address, hosts []lastHost) []member.Address {
+// assignByVersion assigns the shards, and says in this node's lease whether RollOut is over. All nodes
+// ignore versions while any lease says so.
+func (c *Core) assignByVersion(runners []placement.Runner, between choice) []member.Address {
 	t, group := &c.table, placement.Group{Name: c.set.Group, Shards: c.set.Shards}
-	homes := c.set.Assign.Assign(group, runners, holders)
 	isOverdue := !t.mixed.IsZero() && t.at.Sub(t.mixed) >= c.set.RollOut
-	if !t.mixed.IsZero() {
-		versionless := slices.Clone(runners)
-		for i := range versionless {
-			versionless[i].Version = ""
-		}
-		between := choice{runners, c.oldestVersion(runners), holders, hosts, homes, c.set.Assign.Assign(group, versionless, holders)}
-		isFlagged := slices.ContainsFunc(t.seats, func(s taken) bool { return s.Impatient })
-		withdrawal := withdrawalPolls * c.set.Poll
-		if isOverdue {
-			withdrawal = 0
-		}
-		t.preference, homes = t.preference.next(t.at, between, isFlagged, withdrawal)
-	}
-	if impatient := isOverdue || t.preference.crowded; impatient != c.note.Impatient {
-		c.note.Impatient = impatient
+	if isOverdue != c.note.Impatient {
+		c.note.Impatient = isOverdue
 		c.write()
 	}
-	return homes
+	between.preferred = c.set.Assign.Assign(group, runners, between.holders)
+	if t.mixed.IsZero() {
+		return between.preferred
+	}
+	versionless := slices.Clone(runners)
+	for i := range versionless {
+		versionless[i].Version = ""
+	}
+	between.even = c.set.Assign.Assign(group, versionless, between.holders)
+	if slices.ContainsFunc(t.seats, func(s taken) bool { return s.Impatient }) {
+		return between.even
+	}
+	return between.homes()
 }
 
-// oldestVersion goes by the age of the members, because an outage of the store reorders their leases.
-func (c *Core) oldestVersion(runners []placement.Runner) string {
-	if c.view == nil {
-		return ""
+// hostOf describes the node of a lease. Its age is that of the member, because an outage of the store
+// reorders the leases.
+func (c *Core) hostOf(s taken) lastHost {
+	host := lastHost{isLeaving: s.Leaving || s.Node == c.self && c.leaving}
+	if c.view != nil {
+		host.Member, _ = c.view.Member(s.Node)
 	}
-	var oldest member.Member
-	for _, m := range c.view.Members {
-		isOlder := oldest.ID.IsZero() || m.CompareAge(oldest) < 0
-		if isOlder && slices.ContainsFunc(runners, func(r placement.Runner) bool { return r.Address == m.Address }) {
-			oldest = m
-		}
+	host.ID, host.AppVersion = s.Node, s.Version
+	return host
+}
+
+// timeVacancy returns how long ago a free shard was first needed. The recovery from an outage does not count.
+func (c *Core) timeVacancy(s *shard, isRecovering bool) time.Duration {
+	switch {
+	case !s.free() || isRecovering:
+		s.vacant = time.Time{}
+	case !s.vacant.IsZero():
+		return c.table.at.Sub(s.vacant)
+	case c.needed(s):
+		s.vacant = c.table.at
 	}
-	return c.versionOf(oldest.ID)
+	return 0
 }
 
 // A node that has regained its lease waits for the others for one lease, but at least for minRecovery.
