@@ -54,7 +54,7 @@ func (x *Execution) await(ctx context.Context, c *outgoing) *reply {
 	q, r := x.prepare(c.method, c)
 	if r == nil {
 		q.done, q.ended = ctx.Done(), x.ctx.Done()
-		r = x.of.service.ask(q)
+		r = x.ask(q)
 	}
 	if !r.endsCall() {
 		r = refusal(failTemporarily, c.to, lateReason)

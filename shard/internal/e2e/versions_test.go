@@ -1,0 +1,91 @@
+//go:build full || acceptance
+
+package e2e_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+type (
+	oldProfile struct{ Visits int }
+	newProfile struct{ Visits, Points int }
+)
+
+// A visit returns the profile's points. The old code returns 0, and erases them.
+var (
+	oldProfiles = entity.Stored[oldProfile]("profile")
+	newProfiles = entity.Stored[newProfile]("profile")
+
+	_ = entity.Method(oldProfiles, "visit", func(p *oldProfile, _ entity.Ctx, _ int) (int, error) {
+		p.Visits++
+		return 0, nil
+	})
+	visit = entity.Method(newProfiles, "visit", func(p *newProfile, _ entity.Ctx, points int) (int, error) {
+		p.Visits++
+		p.Points += points
+		return p.Points, nil
+	})
+)
+
+// Two of three nodes are upgraded. The old one then restarts, which makes it the youngest member, as in a rollback.
+func TestACrashGivesNoNewFieldToRestartedOldCode(t *testing.T) {
+	for name, sharding := range map[string]entity.Sharding{
+		"coordinator": {},
+		"least load":  {Strategy: placement.LeastLoad{}},
+		"together":    {Strategy: placement.Together{}},
+		"groups":      {Strategy: byTenant},
+		"ring":        {Ring: &shard.Ring{}},
+		"lazy ring":   {Ring: &shard.Ring{Lazy: true}},
+	} {
+		sharding.Shards = 60
+		for _, victim := range []int{1, 2} { // node 1 is the coordinator by then
+			t.Run(fmt.Sprint(name, "/", victim), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { crashBesideOldCode(t, sharding, victim) })
+			})
+		}
+	}
+}
+
+func crashBesideOldCode(t *testing.T, sharding entity.Sharding, victim int) {
+	db, version := store.NewMemory(), "1"
+	c := troupetest.New(t, 3, func(n *troupe.Node) (context.Context, error) {
+		if version == "1" {
+			return entity.Join(t.Context(), n, sharding, oldProfiles)
+		}
+		return entity.Join(t.Context(), n, sharding, newProfiles)
+	}, func(_ int, c *troupe.Config) { c.Store, c.AppVersion = db, version })
+	restart := func(i int, with string) {
+		version = with
+		must(t, c.Restart(i))
+		time.Sleep(3 * time.Second)
+	}
+	visitAll := func(points int) (sum int) {
+		for i := range 60 {
+			n, err := visit(t.Context(), newProfiles.From(c.App(3-victim)), fmt.Sprint(i), points)
+			must(t, err)
+			sum += n
+		}
+		return sum
+	}
+	restart(1, "2")
+	restart(2, "2")
+	visitAll(0)
+	restart(0, "1")
+	before := visitAll(1)
+	c.Kill(victim)
+	time.Sleep(time.Minute)
+	if after := visitAll(0); before != 60 || after != 60 {
+		t.Errorf("%d profiles had the new field before the crash, and %d after it; want 60", before, after)
+	}
+}
