@@ -96,7 +96,7 @@ func (m migrator) version(ctx context.Context) (version int, err error) {
 }
 
 // prepare makes sure that the schema is usable. A newer one is, since a migration keeps what the previous release uses.
-func (m migrator) prepare(ctx context.Context, migrate bool) error {
+func (m migrator) prepare(ctx context.Context, migrate bool) (created bool, err error) {
 	version, err := m.version(ctx)
 	latest := len(steps())
 	if err == nil && version == 0 {
@@ -104,11 +104,11 @@ func (m migrator) prepare(ctx context.Context, migrate bool) error {
 	}
 	switch {
 	case err != nil || version >= latest:
-		return err
+		return false, err
 	case !migrate:
-		return fmt.Errorf("%w (version %d, need %d)", ErrNotMigrated, version, latest)
+		return false, fmt.Errorf("%w (version %d, need %d)", ErrNotMigrated, version, latest)
 	}
-	return m.apply(ctx)
+	return version == 0, m.apply(ctx)
 }
 
 // checkMisplaced recognizes what an earlier release left behind a pooler that ignored its

@@ -53,6 +53,7 @@ func openSnapshot(ctx context.Context, path string) (*snapshot, error) {
 		s.stamps, err = stampsOf(s.path)
 	}
 	if err == nil {
+		ensureTempDir(s.path)
 		s.db, err = driver.Open(fileURL(s.path, s.stamps.readOptions()), clock.register)
 	}
 	if err != nil {

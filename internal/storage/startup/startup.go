@@ -24,6 +24,8 @@ var ErrUnchecked = errors.New("the database's settings cannot be checked yet")
 type Database struct {
 	// Schema is the PostgreSQL schema of the store's tables.
 	Schema string
+	// Created names the file, schema or keyspace if opening the store has created its tables.
+	Created string
 	// Admit returns an error if the node must not use the database for the cluster, and logs warnings.
 	Admit func(ctx context.Context, cluster string, log *slog.Logger) error
 	// Clusters lists the database's clusters. If that is costly, it lists none once the given one exists.
@@ -52,6 +54,9 @@ func Check(ctx context.Context, s store.Store, cluster string, log *slog.Logger)
 		if err := db.Admit(ctx, cluster, log); err != nil {
 			return err
 		}
+	}
+	if db.Created != "" {
+		log.Info("created a new, empty store", slog.String("store", db.Created))
 	}
 	if db.Clusters != nil {
 		names, _ := db.Clusters(ctx, cluster) // discovery reports a store that fails
