@@ -61,8 +61,10 @@ type settings struct {
 
 	flags           *flag.FlagSet
 	fromEnvironment map[string]bool // by variable
-	replaced        []string        // the standard flags whose names the application uses for its own
-	embedded        bool            // the node opens no HTTP port
+	fromFlag        map[string]bool // by name
+	standard        []*flag.Flag
+	replaced        []string // the standard flags whose names the application uses for its own
+	embedded        bool     // the node opens no HTTP port
 	problems        problems.List
 }
 
@@ -162,6 +164,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.VisitAll(func(standard *flag.Flag) {
 		if !slices.Contains(replaced, standard.Name) {
 			v.flags.Var(standard.Value, standard.Name, standard.Usage)
+			v.standard = append(v.standard, v.flags.Lookup(standard.Name))
 		}
 	})
 	return v
@@ -235,9 +238,37 @@ func cutNumber(args []string) (number int, rest []string, err error) {
 	return number, args[2:], nil
 }
 
+// An optionalValue ignores an empty value, which a script passes for a shell variable that is not set.
+type optionalValue struct {
+	flag.Value
+	name string
+	of   *settings
+}
+
+func (v optionalValue) IsBoolFlag() bool {
+	_, isToggle := v.Value.(*toggle)
+	return isToggle
+}
+
+func (v optionalValue) Set(text string) error {
+	// By itself, -cluster "" selects the default name of troupe.Config, under which a program may have stored its data.
+	mayBeEmpty := v.name == "cluster" && !v.of.given(v.name)
+	if strings.TrimSpace(text) == "" && !mayBeEmpty {
+		return nil
+	}
+	v.of.fromFlag[v.name] = true
+	return v.Value.Set(text)
+}
+
 // readFlags continues after each mistake. It quotes no stray argument and no value of an unknown
 // flag, since either may be a secret.
 func (s *settings) readFlags(args []string) (help bool) {
+	s.fromFlag = map[string]bool{}
+	s.flags.Visit(func(f *flag.Flag) { s.fromFlag[f.Name] = true }) // the application has set these
+	for _, f := range s.standard {
+		defer func(own flag.Value) { f.Value = own }(f.Value)
+		f.Value = optionalValue{f.Value, f.Name, s}
+	}
 	for stray := false; len(args) > 0; {
 		err := s.flags.Parse(args)
 		rest := s.flags.Args()
@@ -279,9 +310,7 @@ func (s *settings) unknownFlag(name string) {
 
 // label returns the name under which a setting was given.
 func (s *settings) label(name string) string {
-	fromEnvironment := s.fromEnvironment[variableOf(name)]
-	s.flags.Visit(func(f *flag.Flag) { fromEnvironment = fromEnvironment && f.Name != name })
-	if fromEnvironment {
+	if s.fromEnvironment[variableOf(name)] && !s.fromFlag[name] {
 		return variableOf(name)
 	}
 	return "-" + name
@@ -289,9 +318,7 @@ func (s *settings) label(name string) string {
 
 // given reports whether a flag or a variable has set a setting.
 func (s *settings) given(name string) bool {
-	given := s.fromEnvironment[variableOf(name)]
-	s.flags.Visit(func(f *flag.Flag) { given = given || f.Name == name })
-	return given
+	return s.fromEnvironment[variableOf(name)] || s.fromFlag[name]
 }
 
 // check records err, if any, as a problem of the named setting.

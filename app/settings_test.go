@@ -347,3 +347,20 @@ func TestPhiThresholdSetting(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEmptyFlagCountsAsNotGiven(t *testing.T) {
+	const url = "postgres://ann@db/shop"
+	for line, holds := range map[string]func(Config) bool{
+		"TROUPE_STORE=" + url + " -store=":                    func(c Config) bool { return *c.Database.url == url },
+		"TROUPE_STORE_FILE=" + file(t, url) + " -store-file=": func(c Config) bool { return *c.Database.url == url },
+		"-store=" + url + " -store=":                          func(c Config) bool { return *c.Database.url == url },
+		"TROUPE_CLUSTER=live -cluster=":                       func(c Config) bool { return c.Node.Name == "live" },
+		"TROUPE_CALL_ONLY=true -call-only=":                   func(c Config) bool { return c.Node.CallOnly },
+		"-http= -log=":                                        func(c Config) bool { return c.HTTP == "127.0.0.1:8080" },
+		"-cluster=":                                           func(c Config) bool { return c.Node.Name == "" }, // as released
+	} {
+		if c, err := load(inMemory, line); err != nil || !holds(c) {
+			t.Errorf("%s: got the store %v and the cluster %q, %v", line, c.Database, c.Node.Name, err)
+		}
+	}
+}
