@@ -14,6 +14,7 @@ type memoryEntity struct {
 	seq     int64
 	deleted int64 // the sequence number of the last deletion, or 0
 	timers  keptTimers
+	watched bool
 }
 
 // newMemoryEntity counts from the time in microseconds, so that the cursors of other incarnations do not match.
@@ -48,6 +49,7 @@ func (e *memoryEntity) run(c *call, invoke func(any, *call) ([]byte, error)) {
 	if succeeded && c.deleted {
 		e.deleted = e.seq
 		clear(e.timers)
+		forgetInMemory(e, c.actor)
 	}
 }
 
@@ -59,6 +61,7 @@ func (e *memoryEntity) change(id string) int64 {
 }
 
 func (e *memoryEntity) watch(c *call) {
+	e.watched = true
 	r, err := e.host.watchRequestOf(c)
 	var data []byte
 	switch {

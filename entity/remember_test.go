@@ -1,0 +1,88 @@
+//go:build full || acceptance
+
+package entity_test
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+func TestDeletedEntitiesAreNotRemembered(t *testing.T) {
+	for _, how := range []string{"call", "in memory", "durable send", "transaction", "erasure"} {
+		t.Run(how, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { deleteRemembered(t, how) }) })
+	}
+}
+
+// deleteRemembered deletes 16 of 20 entities, and creates one of those again.
+func deleteRemembered(t *testing.T, how string) {
+	check := func(_ int, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	typ := entity.Stored[int]("poller")
+	if how == "in memory" {
+		typ = entity.InMemory[int]("poller")
+	}
+	var started sync.Map
+	entity.OnActivate(typ, func(_ *int, c entity.Ctx) (func(), error) { started.Store(c.ID(), true); return func() {}, nil })
+	begin := entity.Method(typ, "begin", func(n *int, _ entity.Ctx, _ int) (int, error) { *n++; return *n, nil })
+	end := entity.Method(typ, "end", func(_ *int, c entity.Ctx, _ int) (int, error) { c.Delete(); return 0, nil })
+	value := entity.View(typ, "value", func(n *int, _ int) (int, error) { return *n, nil })
+	var endOther entity.Op[int, string, int]
+	if how == "transaction" {
+		endOther = entity.Transaction(typ, "endOther", func(_ *int, c entity.Ctx, id string) (int, error) { return end(c, typ.On(c), id, 0) })
+	}
+	db, ctx := store.NewMemory(), t.Context()
+	c := troupetest.New(t, 2, func(n *troupe.Node) (*entity.Client[int], error) {
+		return typ.Join(n, entity.Sharding{Shards: 4, Remember: true})
+	}, func(_ int, c *troupe.Config) { c.Store = db })
+	for i := range 20 {
+		check(begin(ctx, c.App(0), fmt.Sprint(i), 0))
+	}
+	sawDeletion := make(chan bool, 1)
+	go func() {
+		for u := range value.Watch(ctx, c.App(0), "4", 0, 0) {
+			if u.Deleted {
+				sawDeletion <- true
+				return
+			}
+		}
+	}()
+	time.Sleep(time.Second)
+	for i := 4; i < 20; i++ {
+		switch id := fmt.Sprint(i); how {
+		case "durable send":
+			check(0, end.SendDurable(ctx, c.App(0), id, 0))
+		case "transaction":
+			check(endOther(ctx, c.App(0), "0", id))
+		case "erasure":
+			check(0, c.App(0).Erase(ctx, id))
+		default:
+			check(end(ctx, c.App(0), id, 0))
+		}
+	}
+	time.Sleep(time.Second)
+	if len(sawDeletion) == 0 {
+		t.Error("a watch has missed the deletion")
+	}
+	check(begin(ctx, c.App(0), "4", 0))
+	started.Clear()
+	check(0, errors.Join(c.Leave(0), c.Restart(0), c.Leave(1), c.Restart(1)))
+	time.Sleep(time.Minute)
+	for i := range 20 {
+		if _, got := started.Load(fmt.Sprint(i)); got != (i < 5) {
+			t.Errorf("entity %d has started again: %v", i, got)
+		}
+	}
+}
