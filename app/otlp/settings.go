@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.opentelemetry.io/contrib/propagators/b3"
@@ -44,6 +45,13 @@ func readSettings(getenv func(string) string) settings {
 	s.endpoint, s.certificate = otlp("ENDPOINT"), otlp("CERTIFICATE")+otlp("CLIENT_CERTIFICATE") != ""
 	known := []string{"http/protobuf", "grpc", "http/json"}
 	s.protocol = slices.Concat(choices(traces+"PROTOCOL", known...), choices(general+"PROTOCOL", known...), known)[0]
+
+	// The SDK reads the sampler itself, but would print a mistake without a level.
+	choices("OTEL_TRACES_SAMPLER", "always_on", "always_off", "traceidratio", "parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio")
+	arg := cmp.Or(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER_ARG")), "1")
+	if ratio, err := strconv.ParseFloat(arg, 64); err != nil || ratio < 0 || ratio > 1 {
+		s.ignored = append(s.ignored, fmt.Errorf("OTEL_TRACES_SAMPLER_ARG has %.40q: use a number from 0 to 1", arg))
+	}
 
 	s.exporters = choices("OTEL_TRACES_EXPORTER", "otlp", "console", "none")
 	if s.exporters == nil && s.endpoint+otlp("PROTOCOL") != "" {

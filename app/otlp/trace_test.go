@@ -45,6 +45,7 @@ var (
 	})
 	night = workflow.New("night", func(w workflow.Ctx, _ int) (int, error) { return workflow.Call(w, "reserve", reserve, w.ID(), 0) })
 	trip  = workflow.New("trip", func(w workflow.Ctx, guests int) (int, error) {
+		w.Log().Info("planning")
 		_, called := workflow.Call(w, "first", reserve, "a", 0)
 		_, child := workflow.Child(w, "second", night, "b", 0)
 		_, mailed := workflow.Each(w, "guests", make([]int, guests), 5, func(w workflow.Ctx, _ int) (int, error) {
@@ -180,7 +181,7 @@ func serve(t *testing.T, status int, requests ...string) *receiver {
 func post(t *testing.T, request string) {
 	url, body, _ := strings.Cut(request, " ")
 	r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body)) // the URL is valid
-	r.Header = http.Header{"Traceparent": {"00-" + traceID + "-b7ad6b7169203331-01"}, "Baggage": {"tenant=acme"}}
+	r.Header = http.Header{"Traceparent": {"00-" + traceID + "-b7ad6b7169203331-01"}, "Tracestate": {"vendor=first"}, "Baggage": {"tenant=acme"}}
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Error(err)
@@ -201,6 +202,7 @@ func TestARunIsOneTraceWithFewNames(t *testing.T) {
 	for _, s := range r.named(t, "process room/reserve", 2) {
 		r.wantLog(t, fmt.Sprintf(`reserving trace_id=%s span_id=%x .*room.tenant=acme`, traceID, s.GetSpanId()), 1)
 	}
+	r.wantLog(t, "planning trace_id="+traceID, 1)
 	items := map[int64]bool{}
 	for _, s := range r.named(t, "process workflow.trip/guests/*/mail", 50) {
 		_, item := attributeOf(s, "troupe.step.item")
@@ -221,6 +223,9 @@ func TestEachTurnBeginsALinkedTrace(t *testing.T) {
 	}
 	for _, s := range r.spans["process room/reserve"] {
 		calls[traceOf(s)]++
+		if hasState := s.GetTraceState() != ""; hasState != (traceOf(s) == traceID) {
+			t.Fatalf("the trace %s has the state %q", traceOf(s), s.GetTraceState())
+		}
 	}
 	for turn, trace := 0, traceID; turn <= turns; turn, trace = turn+1, next[trace] {
 		if calls[trace] != 1 {
@@ -261,4 +266,12 @@ func TestTheRouteOmitsAPrefixThatNoPatternDescribes(t *testing.T) {
 
 func TestARefusedExportIsAWarning(t *testing.T) {
 	serve(t, http.StatusUnauthorized, "/own/a 0").wantLog(t, `level=WARN msg="spans were not exported.*401`, 1)
+}
+
+func TestAnUnknownSamplerIsAWarning(t *testing.T) {
+	t.Setenv("OTEL_TRACES_SAMPLER", "sometimes")
+	t.Setenv("OTEL_TRACES_SAMPLER_ARG", "10%")
+	r := serve(t, http.StatusOK, "/rooms/a 0")
+	r.wantLog(t, `level=WARN .*OTEL_TRACES_SAMPLER has`, 1)
+	r.wantLog(t, `level=WARN .*OTEL_TRACES_SAMPLER_ARG has`, 1)
 }

@@ -43,6 +43,9 @@ var propagator = propagation.NewCompositeTextMapPropagator(propagation.TraceCont
 // maxBaggage keeps a client's baggage from making a send fail. URL encoding may triple it.
 const maxBaggage = intercept.MaxMetadata / 4
 
+// resumedKey marks a run's restored context. Its messages carry the trace of the run's start, without spans of their own.
+type resumedKey struct{}
+
 type tracing struct{ tracer trace.Tracer }
 
 func (t tracing) send(ctx context.Context, m intercept.Message) func(error) {
@@ -70,6 +73,9 @@ func (t tracing) send(ctx context.Context, m intercept.Message) func(error) {
 
 func (t tracing) handle(ctx context.Context, m intercept.Message) (context.Context, func(error)) {
 	ctx = propagator.Extract(ctx, propagation.MapCarrier(m.Metadata))
+	if m.Name == observe.Resume {
+		return context.WithValue(ctx, resumedKey{}, true), nil
+	}
 	options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer)}
 	if m.Durable && m.Metadata[observe.SameTrace] == "" {
 		options = append(options, trace.WithNewRoot(), trace.WithLinks(trace.LinkFromContext(ctx)))
@@ -83,7 +89,7 @@ func (t tracing) commit(ctx context.Context, m intercept.Message) func(error) {
 }
 
 func (t tracing) start(ctx context.Context, operation string, m intercept.Message, options ...trace.SpanStartOption) (context.Context, func(error)) {
-	if !trace.SpanContextFromContext(ctx).IsValid() {
+	if !trace.SpanContextFromContext(ctx).IsValid() || ctx.Value(resumedKey{}) != nil {
 		return ctx, nil
 	}
 	if operation != "commit" { // which is not a messaging operation type

@@ -66,6 +66,10 @@ func (c Chain) Send(ctx context.Context, m intercept.Message, send func(Metadata
 		return send("")
 	}
 	var done callbacks
+	from, origin := originOf(ctx)
+	if origin != nil {
+		ctx = Overlay{ctx, c.Restore(from.Type, from.ID, *origin)}
+	}
 	m.Metadata = intercept.Metadata{}
 	for _, i := range c {
 		if i.Send != nil {
@@ -73,8 +77,8 @@ func (c Chain) Send(ctx context.Context, m intercept.Message, send func(Metadata
 		}
 	}
 	defer func() { done.call(err) }()
-	if origin := originOf(ctx); origin != nil {
-		return send(origin.over(m.Metadata))
+	if origin != nil {
+		return send(origin.with(m.Metadata))
 	}
 	if encoded := encode(m.Metadata); len(encoded) <= intercept.MaxMetadata {
 		return send(encoded)

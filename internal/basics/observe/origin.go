@@ -12,6 +12,9 @@ import (
 // SameTrace is a key of metadata. It marks a durable message that continues its sender's trace instead of starting one.
 const SameTrace = "troupe.same-trace"
 
+// Resume is the name under which interceptors handle the metadata of [Chain.Restore].
+const Resume = "troupe.resume"
+
 // Carried implements [Carrier] for metadata that was stored.
 func (m Metadata) Carried() (_ Metadata, durable bool) { return m, true }
 
@@ -28,10 +31,14 @@ func (m Metadata) InSameTrace(same bool) Metadata {
 	return encodeOr(decoded, m)
 }
 
-// over adds the keys of base that m lacks.
-func (m Metadata) over(base intercept.Metadata) Metadata {
-	maps.Copy(base, m.decode())
-	return encodeOr(base, m)
+// with returns m with the values that interceptors have set again. A tracestate belongs to the traceparent beside it.
+func (m Metadata) with(fresh intercept.Metadata) Metadata {
+	all := m.decode()
+	if fresh["traceparent"] != "" {
+		delete(all, "tracestate")
+	}
+	maps.Copy(all, fresh)
+	return encodeOr(all, m)
 }
 
 // encodeOr returns fallback if m is too large.
@@ -51,7 +58,9 @@ func (h *handling) Value(key any) any {
 	return h.Context.Value(key)
 }
 
-// SendAs adds origin to the metadata of the messages that a handler sends until it calls restore.
+// SendAs has a handler send its messages on behalf of origin until it calls restore. For each message, the interceptors
+// first handle origin under the name [Resume]. A value that they pass on is then that of origin, while one that they
+// compute, such as a time, is new. The keys that they do not set again are kept.
 func SendAs(handler context.Context, origin Metadata) (restore func()) {
 	if origin == "" {
 		return func() {}
@@ -64,12 +73,33 @@ func SendAs(handler context.Context, origin Metadata) (restore func()) {
 	return func() { h.origin.Store(before) }
 }
 
-// originOf returns nil outside [SendAs].
-func originOf(ctx context.Context) *Metadata {
+// originOf returns the message that is being handled, and the origin, which is nil outside [SendAs].
+func originOf(ctx context.Context) (*intercept.Message, *Metadata) {
 	if h, intercepted := ctx.Value(handlingKey{}).(*handling); intercepted {
-		return h.origin.Load()
+		return &h.message, h.origin.Load()
 	}
-	return nil
+	return nil, nil
+}
+
+// Restore returns the values that the interceptors derive from the stored metadata of some work.
+func (c Chain) Restore(typ, id string, stored Metadata) context.Context {
+	values, done := c.Handle(intercept.Message{Type: typ, ID: id, Name: Resume}, stored)
+	done(nil)
+	return values
+}
+
+// An Overlay is a context in which the values of another take precedence.
+type Overlay struct {
+	context.Context
+	Values context.Context
+}
+
+// Value implements [context.Context].
+func (o Overlay) Value(key any) any {
+	if v := o.Values.Value(key); v != nil {
+		return v
+	}
+	return o.Context.Value(key)
 }
 
 // Renew passes stored metadata through the interceptors, as if a durable message m were handled and sent again. A
@@ -81,7 +111,7 @@ func (c Chain) Renew(m intercept.Message, stored Metadata) Metadata {
 	stored = stored.InSameTrace(false)
 	values, done := c.Handle(m, stored)
 	done(c.Send(values, m, func(renewed Metadata) error {
-		stored = renewed.over(stored.decode())
+		stored = stored.with(renewed.decode())
 		return nil
 	}))
 	return stored

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/callsite"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -275,7 +276,7 @@ func (w Ctx) scope(undo bool, body func(Ctx) error) (last []string, err error) {
 	return b.LastFailed, err
 }
 
-// A replayFilter drops the records of code that an earlier execution has passed.
+// A replayFilter drops the records of code that an earlier execution has passed, and gives the others the run's trace.
 type replayFilter struct {
 	slog.Handler
 	f *Function
@@ -283,6 +284,10 @@ type replayFilter struct {
 
 func (r replayFilter) Enabled(ctx context.Context, level slog.Level) bool {
 	return r.Handler.Enabled(ctx, level) && !r.f.Silent(r.f.passed)
+}
+
+func (r replayFilter) Handle(ctx context.Context, record slog.Record) error {
+	return r.Handler.Handle(observe.Overlay{Context: r.f.values(), Values: ctx}, record)
 }
 
 func (r replayFilter) WithAttrs(attrs []slog.Attr) slog.Handler {
