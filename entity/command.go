@@ -97,6 +97,7 @@ func (c *command) identify(stored *inbox.Delivery) engine.Command {
 	cmd.Variants = func(match func(string, []byte) bool) error { return e.host.variants(*m, match) }
 	if stored != nil {
 		cmd.Key = cmp.Or(cmd.Key, stored.Key)
+		m.Sent = max(stored.Sent, inbox.Scheduled(stored.Message)) // for the method's own calls; see extension.BeganKey
 	}
 	if m.HTTP {
 		adaptToHTTP(&cmd, stored)

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // This file records the outcomes of methods. The entity's node records what it runs, so that one faulty node stands
@@ -42,10 +43,10 @@ func (all methodSeries) of(m *method) *outcomes.Series {
 
 // A measurement follows one call from its arrival on the node to its reply.
 type measurement struct {
-	series   *outcomes.Series // nil if nothing is left to record
-	limit    time.Duration    // from its arrival to its deadline
-	weight   uint32           // 0 unless it is timed
-	failures int32            // of the earlier attempts of a stored message
+	series  *outcomes.Series // nil if nothing is left to record
+	limit   time.Duration    // from its arrival to its deadline
+	weight  uint32           // 0 unless it is timed
+	attempt int32            // of a stored message, from 1; 0 for any other call
 }
 
 func beginMeasuring(c *call, series *outcomes.Series) {
@@ -54,7 +55,7 @@ func beginMeasuring(c *call, series *outcomes.Series) {
 	}
 	c.measured = measurement{series: series, weight: series.Sample()}
 	if stored := storedMessageOf(c); stored != nil {
-		c.measured.failures = int32(stored.Attempts)
+		c.measured.attempt = int32(stored.Attempts) + 1
 	}
 	if c.measured.weight == 0 {
 		return
@@ -88,7 +89,11 @@ func endMeasuring(c *call, err error) {
 			return
 		}
 	}
-	m.series.Count(methodOutcome(err).OfAttempt(int(m.failures)+1), c.actor.Name(), err)
+	outcome := methodOutcome(err)
+	if m.attempt > 0 {
+		outcome = outcome.OfAttempt(int(m.attempt))
+	}
+	m.series.Count(outcome, c.actor.Name(), err)
 }
 
 // A measuredMessage is the [engine.Message] of a command without a caller. It records the outcomes that reach no Reply:
@@ -133,8 +138,12 @@ func methodOutcome(err error) outcomes.Outcome {
 	return outcomes.Refused
 }
 
-// AttemptOutcome classifies the result of a task's or a step's function. Only a declared error is an ordinary outcome.
+// AttemptOutcome classifies the result of a task's or a step's function. Only a declared error is an ordinary outcome,
+// also if RetryAfter asks for another attempt.
 func (internals) AttemptOutcome(err error) outcomes.Outcome {
+	if delayed, ok := errors.AsType[work.Delayed](err); ok {
+		return internals{}.AttemptOutcome(delayed.Err)
+	}
 	if o := methodOutcome(err); o == outcomes.Succeeded || o == outcomes.Rejected && IsPermanent(err) {
 		return o
 	}

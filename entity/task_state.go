@@ -51,6 +51,7 @@ type attempt struct {
 	Request  request
 	Metadata string
 	Streams  []string `cbor:",omitempty"` // that earlier attempts have written
+	Began    int64    `cbor:",omitempty"` // the first attempt; 0 if this is known to be that one
 }
 
 // A report ends an attempt.
@@ -187,7 +188,7 @@ func (t taskCall) claimPermitted(claim work.Claim) (attempt, error) {
 	default:
 		return attempt{}, t.lostAgain()
 	}
-	return attempt{t.Failures + 1, t.Request, t.Metadata, taskStreams(t).names()}, nil
+	return attempt{t.Failures + 1, t.Request, t.Metadata, taskStreams(t).names(), t.Began}, nil
 }
 
 // lostAgain backs off from a task that may be crashing its process. The jitter parts it from the

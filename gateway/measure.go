@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 )
 
@@ -33,6 +34,9 @@ func measureIn(series *outcomes.Series, x *exchange, began time.Time, p *problem
 	outcome, cause := outcomes.Succeeded, error(nil)
 	if p != nil {
 		outcome, cause = outcomeOf(p), fmt.Errorf("%d %s: %w", p.Status, http.StatusText(p.Status), cmp.Or[error](p.cause, p))
+		if _, isConstant := p.cause.(entity.Error); isConstant || p.declared { //nolint:errorlint // a wrapper may add any text
+			cause = fmt.Errorf("%w%s", cause, outcomes.Declared)
+		}
 	}
 	if p != nil && errors.Is(x.r.Context().Err(), context.Canceled) { // the client has gone
 		outcome = outcomes.Rejected

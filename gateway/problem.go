@@ -61,6 +61,7 @@ type problem struct {
 	Index  string   `json:"index,omitempty" jsonschema:"The unique index in which a value is already in use."`
 
 	provisional bool  // the authorization function has failed without an explicit refusal
+	declared    bool  // Detail is a constant of the program
 	cause       error // that the client does not see; may be nil
 }
 
@@ -83,7 +84,7 @@ type mapping struct {
 }
 
 func (m mapping) problem(err error) *problem {
-	p := &problem{Status: m.status, Code: m.code, Detail: m.detail}
+	p := &problem{Status: m.status, Code: m.code, Detail: m.detail, declared: true}
 	if errors.Is(m.err, entity.ErrDuplicate) {
 		p.Index = index.NameIn(err)
 	}

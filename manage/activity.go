@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net/http"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -21,16 +20,16 @@ const keepers = 3
 type clusterHistory struct {
 	Charts outcomes.Charts  `json:"charts"`
 	Starts map[int64]string `json:"starts"` // the version of each member's program, by the Unix time of its start
+	From   time.Time        `json:"from"`
+	Rows   []*outcomes.Row  `json:"rows"`
 }
 
 // An activity is the response to GET /cluster/activity: the work of the last hour.
 type activity struct {
 	clusterHistory
-	From    time.Time       `json:"from"`
-	At      time.Time       `json:"at"`
-	Buckets []float64       `json:"bucketSeconds"`
-	Rows    []*outcomes.Row `json:"rows"`
-	Missing []string        `json:"missing,omitempty"` // the members that have not reported
+	At      time.Time `json:"at"`
+	Buckets []float64 `json:"bucketSeconds"`
+	Missing []string  `json:"missing,omitempty"` // the members that have not reported
 }
 
 // An activityReport is one node's part of an activity.
@@ -53,12 +52,10 @@ func (a *activityReader) report(from time.Time) *activityReport {
 	return &activityReport{a.started, charts, rows, a.kept.Load()}
 }
 
-func (a *activityReader) serve(r *http.Request) (any, error) { return a.gather(r.Context()), nil }
-
 func (a *activityReader) gather(ctx context.Context) activity {
 	view, now := a.node.View(), time.Now()
-	all := clusterHistory{outcomes.Charts{}, map[int64]string{}}
-	doc := activity{clusterHistory: all, From: outcomes.HistoryStart(now), At: now, Buckets: outcomes.Bounds[:]}
+	all := clusterHistory{Charts: outcomes.Charts{}, Starts: map[int64]string{}, From: outcomes.HistoryStart(now)}
+	doc := activity{clusterHistory: all, At: now, Buckets: outcomes.Bounds[:]}
 	earlier := []*clusterHistory{a.kept.Load()}
 	for i, r := range askMembers(ctx, a.node, view, reportRequest{ActivityFrom: doc.From.Unix()}) {
 		if r.Activity == nil {
@@ -69,14 +66,16 @@ func (a *activityReader) gather(ctx context.Context) activity {
 		all.Starts[r.Activity.Started.Unix()] = view.Members[i].AppVersion
 		doc.Rows, earlier = append(doc.Rows, r.Activity.Rows...), append(earlier, r.Activity.Kept)
 	}
+	doc.Rows = outcomes.MergeRows(doc.Rows)
 	for _, kept := range earlier {
 		if kept != nil {
 			all.Charts.Merge(kept.Charts, doc.From, outcomes.KeepLarger)
+			doc.Rows = outcomes.KeepRows(doc.Rows, kept.Rows, doc.From.Sub(kept.From))
 			maps.Copy(all.Starts, kept.Starts)
 		}
 	}
 	maps.DeleteFunc(all.Starts, func(at int64, _ string) bool { return at < doc.From.Unix() })
-	doc.Rows = outcomes.MergeRows(doc.Rows)
+	all.Rows = outcomes.RowsToKeep(doc.Rows)
 	a.kept.Store(&all)
 	return doc
 }

@@ -20,9 +20,11 @@ var assetTypes = map[string]string{".html": "text/html", ".css": "text/css", ".j
 func routeDashboard(node *troupe.Node, g guard, route string) target {
 	switch {
 	case route == "/cluster/overview":
-		return target{read: gathererOf(node).serve}
+		return target{read: func(w http.ResponseWriter, r *http.Request) { gathererOf(node).serve(w, r, g.audienceOf(r)) }}
 	case route == "/cluster/activity":
-		return reading(gathererOf(node).activity.serve)
+		return reading(func(r *http.Request) (any, error) {
+			return g.audienceOf(r).activity(gathererOf(node).activity.gather(r.Context())), nil
+		})
 	case route == "/journal":
 		return reading(journalRoute{node}.serve).behind(g.admitsToData)
 	case route == "/entities":

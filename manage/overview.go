@@ -44,7 +44,8 @@ type shownOverview struct {
 	Overview
 	Lost     []Wait            `json:"lost,omitempty"` // members that were removed without leaving, and have not been replaced
 	BusyKeys []console.BusyKey `json:"busyKeys,omitempty"`
-	Versions map[string]string `json:"versions,omitempty"` // of the members' programs, by address
+	Versions map[string]string `json:"versions,omitempty"`      // of the members' programs, by address
+	Uptimes  map[string]int64  `json:"uptimeSeconds,omitempty"` // of the members that have reported one
 }
 
 // NodeOverview describes one member.
@@ -79,6 +80,7 @@ type gatherer struct {
 	node     *troupe.Node
 	start    sync.Once
 	timeline timeline
+	crashes  crashLog
 	actions  auditLog
 	failures failureCount
 	activity activityReader
@@ -101,6 +103,8 @@ func gathererOf(n *troupe.Node) *gatherer {
 		outcomes.Of(n.Component).Start(n.Done())
 		n.Events(g.activity.keepIfLeaving)
 		n.Events(func(e troupe.Event) { g.timeline.record(n.View(), e) })
+		n.Events(g.crashes.record)
+		go g.crashes.recall(n)
 		go g.timeline.watchIncidents(n)
 		if err := serveReports(n, g); err != nil {
 			n.Log().Warn("this node cannot report to dashboards", "error", err)
@@ -109,7 +113,7 @@ func gathererOf(n *troupe.Node) *gatherer {
 	return g
 }
 
-func (g *gatherer) serve(w http.ResponseWriter, r *http.Request) {
+func (g *gatherer) serve(w http.ResponseWriter, r *http.Request, to audience) {
 	if wake.IsClosed(g.node.Done()) {
 		writeStopped(w, g.node.Err())
 		return
@@ -127,6 +131,10 @@ func (g *gatherer) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	doc := g.last
 	<-g.lock
+	doc.Problems = slices.Clone(doc.Problems) // other requests share them
+	for i, p := range doc.Problems {
+		doc.Problems[i].Why = to.why(p.About.Group, p.Why)
+	}
 	writeJSON(w, http.StatusOK, doc)
 }
 
@@ -167,7 +175,7 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 	stored := g.actions.stored(ctx)
 	wg.Wait()
 	g.addShardStats(ctx, members, reports)
-	doc := shownOverview{Lost: waitsOf(g.node, g.timeline.lostMembers()), Versions: map[string]string{}}
+	doc := shownOverview{Lost: waitsOf(g.node, g.timeline.lostMembers()), Versions: map[string]string{}, Uptimes: map[string]int64{}}
 	doc.Overview = Overview{Cluster: g.node.Name(), Self: view.Self.Address.String(), At: time.Now()}
 	doc.Timeline, _ = g.timeline.read()
 	for _, bound := range observe.Bounds {
@@ -176,6 +184,9 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 	for i, m := range members {
 		doc.add(view, m, reports[i])
 		doc.Versions[m.Address.String()] = m.AppVersion
+		if r := reports[i]; !r.Started.IsZero() {
+			doc.Uptimes[m.Address.String()] = int64(r.At.Sub(r.Started).Seconds())
+		}
 		if reports[i].Decisions != nil { // the report has its actions
 			stored = slices.DeleteFunc(stored, func(a action) bool { return a.Node == m.UID })
 		}
@@ -289,7 +300,7 @@ func (o *Overview) addProblem(node string, w Wait) {
 // saysMore chooses between two nodes' descriptions of one problem. Only the node of a failing worker has its error, and a
 // node of release 0.7.0 sends no subject.
 func saysMore(w, other Wait) bool {
-	if w.What == string(observe.WaitHanging) { // it names the oldest attempt
+	if w.What == string(observe.WaitHanging) || w.What == waitCrashes { // it names the oldest attempt, or has seen the most
 		return strings.TrimSuffix(w.Since, "Z") < strings.TrimSuffix(other.Since, "Z")
 	}
 	return len(w.Why) > len(other.Why) || other.About.Type == "" && w.About.Type != ""

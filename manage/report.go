@@ -42,6 +42,7 @@ type HotEntity struct {
 // A report is one node's part of an Overview. It is sent as JSON, so versions may add fields.
 type report struct {
 	At          time.Time
+	Started     time.Time `json:",omitzero"`
 	Drained     bool
 	Types       []TypeOverview
 	Tasks       []TaskOverview
@@ -131,6 +132,7 @@ func serveReports(n *troupe.Node, g *gatherer) error {
 				retireErr = retiredOf(n).joinHere(*q.Retire)
 			}
 			r := reportOf(n, scanner.latest(shard.Regions(n)), string(q.Entity))
+			r.Started, r.Waits = g.activity.started, append(r.Waits, waitsOf(n, g.crashes.waits())...)
 			if retireErr != nil {
 				r.RetireError = retireErr.Error()
 			}

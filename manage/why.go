@@ -149,9 +149,13 @@ func (h *handler) why(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	why := whyOf(h.node, h.types.regions())
+	to := h.guard.audienceOf(r)
+	for i, one := range why.Waits {
+		why.Waits[i].Why = to.why(one.About.Group, one.Why)
+	}
 	var lost []troupe.Wait // apart from the waits, because scripts take an empty list for the end of a failover
 	if n, ok := h.node.(*troupe.Node); ok {
-		lost = gathererOf(n).timeline.lostMembers()
+		lost = append(gathererOf(n).timeline.lostMembers(), gathererOf(n).crashes.waits()...)
 	}
 	if prefersText(r.Header.Get("Accept")) {
 		parts := []string{why.String()}

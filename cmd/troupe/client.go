@@ -86,8 +86,9 @@ var errUnauthorized = fail(exitDenied, "the token is missing or wrong: set TROUP
 // A wholeOverview has the fields of the response that manage.Overview lacks.
 type wholeOverview struct {
 	manage.Overview
-	Lost     []manage.Wait
-	BusyKeys []console.BusyKey
+	Lost          []manage.Wait
+	BusyKeys      []console.BusyKey
+	UptimeSeconds map[string]int64
 }
 
 func (c *client) overview(ctx context.Context) (manage.Overview, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -60,7 +61,7 @@ func placements(nodes ...manage.NodeOverview) (all []placedShard) {
 
 func membersCommand(a *app) *cobra.Command {
 	return command("members", "List the members, their reachability, load and release", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		o, err := a.overview(ctx)
+		o, err := a.wholeOverview(ctx)
 		if err != nil {
 			return err
 		}
@@ -77,11 +78,14 @@ func membersCommand(a *app) *cobra.Command {
 			if n.Error != "" {
 				notes = append(notes, "no report: "+n.Error)
 			}
+			if seconds, known := o.UptimeSeconds[n.Address]; known {
+				notes = append(notes, "uptime "+(time.Duration(seconds)*time.Second).String())
+			}
 			var shards, entities any = "?", "?"
 			if shardsKnown(n) {
 				shards, entities = totals(n.Types...)
 			}
-			return []any{n.Address, n.Status, n.Reachable, shards, entities, strings.Join(n.Roles, ","), releaseOf(o, n), strings.Join(notes, ", ")}
+			return []any{n.Address, n.Status, n.Reachable, shards, entities, strings.Join(n.Roles, ","), releaseOf(o.Overview, n), strings.Join(notes, ", ")}
 		})
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -39,6 +41,12 @@ func explainCluster(ctx context.Context, a *app) error {
 	o, err := a.wholeOverview(ctx)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(o.Problems, func(p manage.Problem) bool { return strings.HasSuffix(p.Why, console.NeedsToken) }) {
+		var unlocked wholeOverview
+		if err := a.authorized(ctx, http.MethodGet, "/cluster/overview", nil, &unlocked); err == nil { // the token is optional
+			o = unlocked
+		}
 	}
 	warnings, unchecked := []manage.TimelineEntry{}, []string{}
 	for _, e := range o.Timeline {

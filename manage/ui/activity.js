@@ -74,17 +74,17 @@ function kindCharts(a, kind) {
   return charts(a, tallies.map(countOf), tallies.map(errorsOf), { p95: tallies.map((t) => quantile(a, t, 0.95)), median: tallies.map((t) => quantile(a, t, 0.5)) });
 }
 
-/** The orders of the table. The highest rank is first. @type {Record<string, (tally: Tally) => number>} */
-const orders = { busiest: countOf, slowest: (t) => meanOf(t) || 0, "most failing": (t) => errorsOf(t) / (countOf(t) + 1) };
+/** The orders of the table. The highest rank is first. @type {Record<string, (row: WorkRow) => number>} */
+const orders = { busiest: (r) => sum(r.counts), slowest: (r) => sum(r.seconds) / sum(r.timed) || 0, "most failing": (r) => sum(r.errors) / (sum(r.counts) + 1) };
 
 /** @param {Activity} a @param {WorkRow} row */
-function rankedRow(a, { label, total, counts, errors, timed, seconds, nodes }) {
+function rankedRow(a, { label, counts, errors, timed, seconds, nodes }) {
   const latest = nodes.flatMap((n) => n.latest ?? []).sort((x, y) => Date.parse(x.at) - Date.parse(y.at)).at(-1);
   return [
     h("div", {}, link(label, url("activity", { name: label })), errorText(latest?.text)),
-    trend(count(countOf(total)), sinceFirst(rates(a, counts)), "running"),
-    trend(percent(errorsOf(total) / countOf(total)), ratios(errors, counts), errorsOf(total) > 0 ? "bad" : "muted", minErrorScale),
-    trend(time(meanOf(total)), ratios(seconds, timed), "good"),
+    trend(count(sum(counts)), sinceFirst(rates(a, counts)), "running"),
+    trend(percent(sum(errors) / sum(counts)), ratios(errors, counts), sum(errors) > 0 ? "bad" : "muted", minErrorScale),
+    trend(time(sum(seconds) / sum(timed)), ratios(seconds, timed), "good"),
   ];
 }
 
@@ -95,8 +95,8 @@ const choice = (fields, field, values, chosen, suffix = "") =>
 /** @param {Activity} a @param {Fields} fields */
 function ranking(a, fields) {
   const order = Object.keys(orders).find((name) => name === fields.order) ?? "busiest";
-  const rows = [...a.rows].sort((x, y) => orders[order](y.total) - orders[order](x.total));
-  return card({ id: "ranking", title: "Work", note: "of the current members, in the last hour", tools: [choice(fields, "order", Object.keys(orders), order)] },
+  const rows = [...a.rows].sort((x, y) => orders[order](y) - orders[order](x));
+  return card({ id: "ranking", title: "Work", note: "in the last hour", tools: [choice(fields, "order", Object.keys(orders), order)] },
     table(["Name", "Count", "Errors", "Mean duration"], rows.slice(0, fields.rows ? undefined : maxRows).map((row) => rankedRow(a, row))),
     !fields.rows && rows.length > maxRows && h("p", { class: "pager" }, link(`${rows.length - maxRows} more`, url("overview", { ...fields, rows: "all" }))));
 }
@@ -128,9 +128,9 @@ function details(a, { kind, type, counts, errors, timed, seconds, nodes }) {
     errorText(latest.text), latest.queryId && (kind === "task" ? unescapeId(latest.queryId) : link(unescapeId(latest.queryId), subjectUrl(type, latest.queryId))), node, age(latest.at),
   ]] : []));
   return [
-    card({ id: "activity", title: "The last hour", note: missingNote(a) ?? "on the current members" }, charts(a, counts, errors, { mean: ratios(seconds, timed) })),
+    card({ id: "activity", title: "The last hour", note: missingNote(a) }, charts(a, counts, errors, { mean: ratios(seconds, timed) })),
     causes.length > 0 && card({ id: "causes", title: "Latest errors" }, table(["Error", "ID", "Node", "Time"], causes)),
-    card({ id: "by-node", title: "By node", tools: [link(`Go to ${type}`, subjectOf({ what: "", why: "", on: [], about: { type } }))] },
+    card({ id: "by-node", title: "By node", note: "of the current members", tools: [link(`Go to ${type}`, subjectOf({ what: "", why: "", on: [], about: { type } }))] },
       table(["Node", ...outcomes, "Mean", "p95"], nodes.map(({ node, total }) =>
         [node, ...outcomes.map((_, i) => count(total.outcomes?.[i] ?? 0)), time(meanOf(total)), time(quantile(a, total, 0.95))]))),
   ];

@@ -4,7 +4,7 @@
 import { put } from "./api.js";
 import { actionButton, ask } from "./dialog.js";
 import { h } from "./dom.js";
-import { plural, sum } from "./format.js";
+import { duration, plural, sum } from "./format.js";
 import { homes, keyOf } from "./moves.js";
 import { waitItem } from "./problems.js";
 import { badge, button, card, heading, row, select } from "./widgets.js";
@@ -59,7 +59,8 @@ const member = (o, node, fullest) => h("article", { class: node.error && !node.t
   h("div", { class: "padded stack" },
     row(badge(node.status, { Up: "good", Down: "bad" }[node.status] ?? "warn"), !node.reachable && badge("Unreachable", "bad"), node.drained && badge("Drained", "warn"),
       node.leader && badge("Leader", "running"), o.versions?.[node.address] && badge(`Version ${o.versions[node.address]}`, ""),
-      node.release && badge(`Troupe ${node.release}`, ""), h("small", {}, node.roles?.join(", "))),
+      node.release && badge(`Troupe ${node.release}`, ""),
+      o.uptimeSeconds?.[node.address] !== undefined && badge(`Uptime ${duration(Math.max(1, o.uptimeSeconds[node.address]))}`, ""), h("small", {}, node.roles?.join(", "))),
     node.error && h("p", { class: "warn" }, `No report: ${node.error}`),
     ...(node.types ?? []).filter((type) => type.shards.length > 0).map((type) => shardGroup(o, node, type, fullest))));
 

@@ -23,7 +23,8 @@
  * @typedef {{name: string, numbers: string[], held: number, waiting: number, overrides?: string}} Limit
  * @typedef {{cluster: string, self: string, at: string, nodes: Member[], problems?: Wait[],
  *   timeline?: Entry[], inbox?: {pending: number, oldest?: string, deadLetters: number}[],
- *   projections?: Projection[], limits?: Limit[], lost?: Wait[], busyKeys?: BusyKey[], versions?: Record<string, string>}} Overview
+ *   projections?: Projection[], limits?: Limit[], lost?: Wait[], busyKeys?: BusyKey[], versions?: Record<string, string>,
+ *   uptimeSeconds?: Record<string, number>}} Overview
  * @typedef {{id: number, type: string, entity: string, queryId: string, method?: string, argument?: Excerpt,
  *   sent: string, failed: string, attempts: number, error: string}} DeadLetter
  * @typedef {{type: string, method: string, cause: string, count: number, first: string, last: string}} LetterGroup

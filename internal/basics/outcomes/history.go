@@ -130,3 +130,35 @@ func MergeRows(rows []*Row) []*Row {
 	}
 	return merged
 }
+
+// KeepRows adds the minutes of an earlier reading, which may have members that have left since, as [KeepLarger] does. The
+// hour of that reading begins earlier by age. Total and Nodes remain those of the current members.
+func KeepRows(rows, earlier []*Row, age time.Duration) []*Row {
+	shift := int(age / time.Minute)
+	for _, old := range earlier {
+		row := &Row{Key: old.Key, Label: old.Label, Nodes: []NodeRow{}}
+		at := slices.IndexFunc(rows, func(r *Row) bool { return r.Key == old.Key })
+		if at >= 0 {
+			row = rows[at]
+		}
+		for from := max(shift, 0); from < min(historyMinutes, historyMinutes+shift); from++ {
+			if to := from - shift; old.Counts[from] > row.Counts[to] {
+				row.Counts[to], row.Errors[to], row.Timed[to], row.Seconds[to] = old.Counts[from], old.Errors[from], old.Timed[from], old.Seconds[from]
+			}
+		}
+		isMissing := at < 0 && sum(row.Counts[:]) > 0
+		if isMissing && !slices.ContainsFunc(rows, func(r *Row) bool { return r.covers(old.Key) }) {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// RowsToKeep returns copies of the busiest rows, with only what [KeepRows] needs.
+func RowsToKeep(rows []*Row) (kept []*Row) {
+	for _, r := range rows {
+		kept = append(kept, &Row{Key: r.Key, Label: r.Label, Counts: r.Counts, Errors: r.Errors, Timed: r.Timed, Seconds: r.Seconds})
+	}
+	sorting.Stable(kept, func(a, b *Row) int { return cmp.Compare(sum(b.Counts[:]), sum(a.Counts[:])) })
+	return kept[:min(len(kept), 3*maxRows)]
+}

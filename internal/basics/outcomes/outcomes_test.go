@@ -23,8 +23,9 @@ func TestRandomTrafficGetsASteadyVerdict(t *testing.T) {
 		share   float64
 		problem bool
 	}{
-		{outcomes.Failed, 0.05, false},
-		{outcomes.TimedOut, 0.05, false},
+		{outcomes.Failed.OfAttempt(1), 0.05, false},
+		{outcomes.Failed, 0.005, false},
+		{outcomes.TimedOut, 0.005, false},
 		{outcomes.Refused, 0.4, false},
 		{outcomes.Rejected, 1, false},
 		{outcomes.Failed, 0.7, true},
@@ -63,7 +64,7 @@ func TestAShareNearTheThresholdDoesNotFlap(t *testing.T) {
 			for range calls {
 				outcome := outcomes.Succeeded
 				if random.Float64() < share {
-					outcome = outcomes.Failed
+					outcome = outcomes.Failed.OfAttempt(1)
 				}
 				s.Count(outcome, "a", errors.ErrUnsupported)
 				time.Sleep(3*time.Second + time.Microsecond) // never at the instant of an advance
@@ -118,6 +119,7 @@ func TestStepName(t *testing.T) {
 	for name, want := range map[string]string{
 		"s3 upload": "s3 upload", "pack/12/weigh/0/x": "pack/*/weigh/*/x", "poll-7": "poll-*", "charge ord_8f31a92": "charge *",
 		"mail 3f2b8c1e-aaaa-4bcd-8e21-0123456789ab": "mail *", "bad \xff": "bad ?",
+		"mail ann.o'neil+7@example.co.uk again": "mail * again", "deploy@prod": "deploy@prod",
 	} {
 		if got := outcomes.StepName(name); got != want {
 			t.Errorf("StepName(%q) = %q, want %q", name, got, want)

@@ -15,12 +15,13 @@ const (
 	minIntervals    = 6
 	maxIntervals    = 20
 	minBadIntervals = 4   // a burst, or the failover of a node, spoils fewer
-	hysteresis      = 0.1 // a problem lasts until its share is this far below that of its rule
+	hysteresis      = 0.1 // a problem lasts until its share is this far below that of its rule, or half of that
 )
 
 // A rule says when one outcome is frequent enough to be a problem.
 type rule struct {
 	outcome Outcome
+	final   bool          // only the outcomes that have reached a caller are bad
 	samples uint64        // how many outcomes are judged at least, if the last hour has them
 	share   float64       // of those that must be bad
 	margin  float64       // further bad ones, so that chance does not make a problem of rare work
@@ -30,21 +31,33 @@ type rule struct {
 	verb, act string
 }
 
-// rules are in the order of their precedence.
+const (
+	failingAdvice = "remove the cause of the error, or roll back the deployment that has brought it"
+	slowAdvice    = "check what the work waits for, or give it more time"
+)
+
+// BeforeCause precedes the text of the latest cause, with which the description of a problem ends.
+const BeforeCause = "; the latest: "
+
+// rules are in the order of their precedence. A small share needs a large sample, so the last two take longer to apply.
 var rules = []rule{
-	{Failed, 20, 0.2, 4, 5 * time.Minute, "failing", "have failed", "remove the cause of the error, or roll back the deployment that has brought it"},
-	{TimedOut, 20, 0.2, 4, 0, "slow", "have timed out or come close to that", "check what the work waits for, or give it more time"},
-	{Refused, 12, 0.9, 1, 5 * time.Minute, "refusing", "were refused", "check the callers' credentials and requests; if a method's error is an ordinary outcome, make it an entity.Error"},
+	{Failed, false, 20, 0.2, 4, 5 * time.Minute, "failing", "have failed", failingAdvice},
+	{TimedOut, false, 20, 0.2, 4, 0, "slow", "have timed out or come close to that", slowAdvice},
+	{Refused, false, 12, 0.9, 1, 5 * time.Minute, "refusing", "were refused", "check the callers' credentials and requests; if a method's error is an ordinary outcome, make it an entity.Error"},
+	{Failed, true, 1000, 0.02, 4, 0, "failing", "have failed", failingAdvice},
+	{TimedOut, true, 1000, 0.02, 4, 0, "slow", "have timed out", slowAdvice},
 }
 
 var nouns = map[string]string{Route: "requests", Method: "calls", Step: "steps", Task: "tasks", Run: "runs"}
 
 func (r *rule) count(t *Tally) (bad, all uint64) {
 	bad = t.Outcomes[r.outcome]
-	if r.outcome == Failed {
+	switch {
+	case r.outcome == Failed && r.final:
+		bad = t.Final
+	case r.outcome == Failed:
 		bad -= t.Repeats
-	}
-	if r.outcome == TimedOut {
+	case r.outcome == TimedOut && !r.final:
 		bad = max(bad, t.Late) // the same call can be both
 	}
 	return bad, max(bad, t.Count()-t.Repeats)
@@ -78,7 +91,7 @@ func (r *rule) examine(intervals []period, now time.Time) (e evidence) {
 // isProblem takes the time of the latest bad outcome. A problem ends after five times the usual pause between those.
 func (r *rule) isProblem(e evidence, latest, now time.Time, wasProblem bool) bool {
 	begins := e.badIntervals >= minBadIntervals && float64(e.bad) >= r.share*float64(e.all)+r.margin
-	continues := wasProblem && e.badIntervals > 1 && float64(e.bad) >= (r.share-hysteresis)*float64(e.all)
+	continues := wasProblem && e.badIntervals > 1 && float64(e.bad) >= max(r.share-hysteresis, r.share/2)*float64(e.all)
 	if !begins && !continues {
 		return false
 	}
@@ -119,7 +132,7 @@ func (s *Series) problem(now time.Time) (_ member.Wait, found bool) {
 		id, _ := url.QueryUnescape(cause.QueryID) // newCause has escaped it
 		return member.Wait{
 			What: r.kind, Since: s.problemSince, Act: r.act, About: member.About{Type: s.Type, ID: id, Group: s.String()},
-			Why: fmt.Sprintf("%s: %d of the last %d %s %s; the latest: %s", s.Key, e.bad, e.all, nouns[s.Kind], r.verb, cause.Text),
+			Why: fmt.Sprintf("%s: %d of the last %d %s %s", s.Key, e.bad, e.all, nouns[s.Kind], r.verb) + BeforeCause + cause.Text,
 		}, true
 	}
 	s.problemSince, s.problemOf = time.Time{}, Succeeded

@@ -5,13 +5,11 @@
 package outcomes
 
 import (
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
@@ -24,12 +22,7 @@ const (
 	Run    = "run"
 )
 
-const (
-	advanceEvery = 2 * time.Second
-	// maxSteps bounds the names of one workflow's steps. All other names are declared, so the program bounds them.
-	maxSteps   = 50
-	otherSteps = "(other)"
-)
+const advanceEvery = 2 * time.Second
 
 // A Key names some work.
 type Key struct {
@@ -54,16 +47,16 @@ type Record struct {
 	started atomic.Bool
 	byKey   syncmap.Map
 
-	mu    sync.Mutex
-	all   []*Series
-	steps map[string]int // the number of names, by type
+	mu     sync.Mutex
+	all    []*Series
+	folded map[string][]string // by type: the prefixes whose steps share a name
 }
 
 type recordKey struct{}
 
 // Of returns the record of the node with this method Component.
 func Of(component func(key any, create func() any) any) *Record {
-	return component(recordKey{}, func() any { return &Record{steps: map[string]int{}} }).(*Record)
+	return component(recordKey{}, func() any { return &Record{folded: map[string][]string{}} }).(*Record)
 }
 
 // Start records until done is closed. Each reader of the record calls it.
@@ -101,28 +94,19 @@ func (r *Record) Series(kind, typ, name string) *Series {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if kind == Step && r.steps[typ] >= maxSteps {
-		key.Name = otherSteps
+	if kind == Step {
+		return r.step(key)
 	}
+	return r.ensure(key)
+}
+
+// ensure returns the series with exactly this key. The caller holds the lock.
+func (r *Record) ensure(key Key) *Series {
 	if s, known := r.byKey.Load(key); known {
 		return s.(*Series)
-	}
-	if kind == Step {
-		r.steps[typ]++
 	}
 	s := &Series{Key: key, started: &r.started}
 	r.all = append(r.all, s)
 	r.byKey.Store(key, s)
 	return s
-}
-
-// values matches a UUID, a number, and a word with at least four digits.
-var values = regexp.MustCompile(`\b([[:xdigit:]]{8}(-[[:xdigit:]]{4,12}){4}|\d+|(\w*\d){4}\w*)\b`)
-
-// StepName returns the name under which a step is counted and traced. It has "*" in place of indexes and IDs.
-func StepName(name string) string {
-	if strings.ContainsAny(name, "0123456789") {
-		name = values.ReplaceAllLiteralString(name, "*")
-	}
-	return printable.Line(strings.ToValidUTF8(name[:min(len(name), 100)], "?"))
 }

@@ -45,6 +45,9 @@ type Cause struct {
 	QueryID string    `json:"queryId,omitempty"` // of its entity, run or task, escaped for ?id=
 }
 
+// Declared ends the text of a cause that is a constant of the program, and so quotes nothing of a request.
+const Declared = " (declared)"
+
 func newCause(id, text string) Cause {
 	const maxID = 1 << 10 // a client can send a longer one, which names no entity
 	if len(id) > maxID {
@@ -81,12 +84,27 @@ func (s *Series) Count(o Outcome, id string, cause error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o == failedAgain {
+	switch o {
+	case Failed:
+		s.pending.Final++
+	case failedFirst:
+		o = Failed
+	case failedAgain:
 		o = Failed
 		s.pending.Repeats++
+	default:
 	}
 	s.pending.Outcomes[o]++
 	s.causes[o] = latest
+}
+
+// GiveUp records that the failure of an attempt, which is counted already, has reached its caller.
+func (s *Series) GiveUp() {
+	if s.Active() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.pending.Final++
+	}
 }
 
 // Sample returns how many calls the next one stands for, or 0 if it need not be timed.

@@ -77,9 +77,6 @@ func Judge(key Key, parts []Recent, now time.Time) (_ member.Wait, found bool) {
 			}
 		}
 	}
-	sorting.Stable(all, func(a, b period) int { return a.Start.Compare(b.Start) })
-	for _, p := range all {
-		whole.intervals = addTo(whole.intervals, p.Start, &p.Tally, maxIntervals)
-	}
+	whole.intervals = merged(all, maxIntervals)
 	return whole.problem(now)
 }

@@ -1,6 +1,10 @@
 package outcomes
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+)
 
 // An Outcome is how one piece of work has ended.
 type Outcome uint8
@@ -10,17 +14,22 @@ const (
 	Succeeded Outcome = iota
 	Rejected          // an answer that the application has declared, such as a declined card
 	Refused           // bad credentials, a malformed request or an undeclared error; only their share shows whose fault they are
-	Failed
-	TimedOut // a call has got no answer in time, or was shed by overload control
+	Failed            // the failure has reached a caller
+	TimedOut          // a call has got no answer in time, or was shed by overload control
 
+	failedFirst // counted as Failed, but not in Tally.Final
 	failedAgain // counted as Failed and in Tally.Repeats
 )
 
-// OfAttempt returns the outcome to record for an attempt, counted from 1. The failure of a retry does not count towards a
-// problem, or one bad item would outweigh much good work. Pending retries have their own entries in /why.
+// OfAttempt returns the outcome to record for an attempt that Troupe may retry, counted from 1. The failure of a retry
+// does not count towards a problem, or one bad item would outweigh much good work.
+// Pending retries have their own entries in /why.
 func (o Outcome) OfAttempt(number int) Outcome {
 	if number > 1 && (o == Failed || o == Refused) {
 		return failedAgain
+	}
+	if o == Failed {
+		return failedFirst
 	}
 	return o
 }
@@ -38,6 +47,7 @@ type Tally struct {
 	Seconds   float64                 `json:"seconds,omitzero"`   // the sum of the durations
 	Late      uint64                  `json:"late,omitzero"`      // work that has used most of its time limit
 	Repeats   uint64                  `json:"repeats,omitzero"`   // failures of retries
+	Final     uint64                  `json:"final,omitzero"`     // failures that have reached a caller
 }
 
 // Add adds another tally to t.
@@ -47,6 +57,7 @@ func (t *Tally) Add(other *Tally) {
 	t.Seconds += other.Seconds
 	t.Late += other.Late
 	t.Repeats += other.Repeats
+	t.Final += other.Final
 }
 
 // Count returns the number of all outcomes.
@@ -83,4 +94,13 @@ func addTo(periods []period, start time.Time, t *Tally, limit int) []period {
 	}
 	periods[len(periods)-1].Add(t)
 	return periods
+}
+
+// merged adds up the periods that have the same start, and returns the last ones.
+func merged(all []period, limit int) (sums []period) {
+	sorting.Stable(all, func(a, b period) int { return a.Start.Compare(b.Start) })
+	for _, p := range all {
+		sums = addTo(sums, p.Start, &p.Tally, limit)
+	}
+	return sums
 }

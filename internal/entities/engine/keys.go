@@ -2,11 +2,12 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"hash/maphash"
 	"reflect"
 	"slices"
-	"strings"
 
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
@@ -61,11 +62,15 @@ func newKeyRead(j *Journal, idempotencyKey string) *keyRead {
 // keysToList returns Query.ListKeys for a store. A wrapper may change keys, and translate them back only in ResultKeys. So any
 // store but Troupe's own is only asked whether an entity has a key at all.
 func keysToList(db store.Journal) int {
-	driver, own := reflect.Indirect(reflect.ValueOf(db)).Type().PkgPath(), reflect.TypeFor[store.Memory]().PkgPath()
-	if driver == own || driver == own+"/postgres" || driver == own+"/sqlite" {
+	if isOwnStore(db) {
 		return listedKeys
 	}
 	return 1
+}
+
+func isOwnStore(db store.Journal) bool {
+	driver, own := reflect.Indirect(reflect.ValueOf(db)).Type().PkgPath(), reflect.TypeFor[store.Memory]().PkgPath()
+	return driver == own || driver == own+"/postgres" || driver == own+"/sqlite"
 }
 
 // learn takes what was read with the entity's state.
@@ -182,24 +187,15 @@ func (f *keyFilter) add(seed maphash.Seed, key string) bool {
 	return true
 }
 
-// resultsWithExpiry is Results, and puts the expiry of each idempotency key's result into its List if the store keeps keys.
-// A duplicate then needs no second request.
-func (j *Journal) resultsWithExpiry(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
-	var keyed []int
-	all := slices.Clip(ids)
-	for i, id := range ids {
-		if strings.HasPrefix(id.Key, keyPrefix) && j.inbox.KeepsKeys() {
-			keyed, all = append(keyed, i), append(all, store.CommandID{Entity: id.Entity, Key: marker.ExpiryPrefix + id.Key})
+// readExpiries is Results for questions about expiry. A wrapper that decodes results may fail or panic on the answers,
+// because it has not written them. They then count as missing, and the keys last for as long as they are stored.
+func (j *Journal) readExpiries(ctx context.Context, r store.Ring, questions []store.CommandID) (answers []store.Result, err error) {
+	defer func() {
+		isOutage := errors.Is(err, store.ErrUnknown) || ctx.Err() != nil
+		if err != nil && !isOutage {
+			answers, err = make([]store.Result, len(questions)), nil
 		}
-	}
-	found, err := j.db.Results(ctx, r, all)
-	if err != nil {
-		return nil, err
-	}
-	for n, i := range keyed {
-		if expiry, known := marker.ParseExpiry(found[len(ids)+n].Data); known && found[i].Key != "" {
-			found[i].List = &store.KeyList{Expiry: expiry}
-		}
-	}
-	return found, nil
+	}()
+	defer errtree.Catch(&err)
+	return j.db.Results(ctx, r, questions)
 }

@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	slowAttempt = time.Second      // from which a running attempt is in /why
-	maxFailing  = 10_000           // subjects whose last failure is kept
-	retrySlack  = 10 * time.Second // for which a failure is kept after its retry was due
+	slowAttempt  = time.Second      // from which a running attempt is in /why
+	maxFailing   = 10_000           // subjects whose last failure is kept
+	retrySlack   = 10 * time.Second // for which a failure is kept after its retry was due
+	failurePause = time.Minute      // without a failure, after which the next one begins a new problem
 )
 
 // The results of attempts, as the metrics name them.
@@ -49,6 +50,8 @@ type Monitor struct {
 	failing map[Subject]tracked
 	stuck   map[string]tracked // by entity ID
 	givenUp uint64
+	// These times span the latest failures that had no failurePause between them.
+	firstFailure, lastFailure time.Time
 }
 
 type tracked struct {
@@ -109,11 +112,19 @@ func (m *Monitor) Count(s Subject, result string) {
 	m.Forget(s)
 }
 
-// Retry records a failed attempt that is repeated after a delay.
-func (m *Monitor) Retry(s Subject, number int, delay time.Duration, err error) {
+// Retry records an attempt that is repeated after a delay. One that only polls has not failed.
+func (m *Monitor) Retry(s Subject, number int, delay time.Duration, err error, polls bool) {
+	if polls {
+		m.Forget(s)
+		return
+	}
 	t := track(s, number, delay, err)
 	m.locked(func() {
 		m.attempts[Failed].Add(1)
+		if time.Since(m.lastFailure) > failurePause {
+			m.firstFailure = t.Since
+		}
+		m.lastFailure = t.Since
 		if earlier, ok := m.failing[s]; ok {
 			t.Since = earlier.Since
 		}
@@ -273,8 +284,12 @@ func (m *Monitor) waits() (waits []troupe.Wait) {
 		waits = append(waits, w)
 	}
 	if s.Failing > 0 {
+		since := m.firstFailure // the work that failed first may have ended
+		if t := oldest(m.failing); len(m.failing) > 0 && t.Since.Before(since) {
+			since = t.Since
+		}
 		waits = append(waits, troupe.Wait{
-			What: m.kind, Since: s.Failure.Since, Act: retriedAdvice, About: member.About{Type: typ, Status: "failing", Held: s.Failing},
+			What: m.kind, Since: since, Act: retriedAdvice, About: member.About{Type: typ, Status: "failing", Held: s.Failing},
 			Why: fmt.Sprintf("%s are failing (%d now); the latest is %s: %s", m.noun, s.Failing, describe(s.Failure), s.Failure.Error),
 		})
 	}

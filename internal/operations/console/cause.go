@@ -59,3 +59,6 @@ func maskValue(match string) string {
 	}
 	return values.ReplaceAllString(match, "$1$3*$2")
 }
+
+// NeedsToken replaces the text of an error in a response to a request without the management token.
+const NeedsToken = "[the text needs the token]"

@@ -32,20 +32,23 @@ func (h keyHolder) commit(mail store.Mail, results ...store.Result) {
 	h.check(h.db.Commit(h.t.Context(), store.Batch{Writer: rand.Text(), Number: 1, Writes: []store.Write{w}}))
 }
 
-func (h keyHolder) read(key string) []byte {
+func (h keyHolder) read(key string) store.Result {
 	h.t.Helper()
 	found, err := h.db.Results(h.t.Context(), store.Ring{Cluster: "c", Type: "t"}, []store.CommandID{{Entity: h.entity, Key: key}})
 	h.check(err)
-	return found[0].Data
+	return found[0]
 }
 
 // expect checks a result, and that its reported expiry is ttl after a time between from and now.
 func (h keyHolder) expect(key, data string, from time.Time, ttl time.Duration) {
 	h.t.Helper()
-	if got := h.read(key); string(got) != data {
+	if got := h.read(key).Data; string(got) != data {
 		h.t.Errorf("the result %.60q is %q, want %q", key, got, data)
 	}
-	micros, _ := marker.ParseExpiry(h.read(marker.ExpiryPrefix + key))
+	micros, _ := marker.ParseExpiry(h.read(marker.ExpiryPrefix + key).Data)
+	if list := h.read(key).List; data != "" && (list == nil || time.UnixMicro(list.Expiry).Sub(time.UnixMicro(micros)).Abs() > time.Second) {
+		h.t.Errorf("the result %.60q has the list %+v, want the expiry %d", key, list, micros)
+	}
 	written := time.UnixMicro(micros).Add(-ttl)
 	if written.Before(from.Truncate(time.Second)) || written.After(time.Now()) {
 		h.t.Errorf("the result %.60q expires %v after %v, but was written after %v", key, ttl, written, from)

@@ -70,6 +70,7 @@ func (a *attempts) start(f *function.Function, b *scheduler.Branch) {
 		Key: runlog.StepKey(host.Node.Name(), typ, a.run.ID, h, o.Name), Number: e.Attempt, Timeout: o.Policy.Timeout, Components: host.Node.Component,
 		Chain: host.Chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.Name}, Metadata: h.Start.Metadata, Need: o.Policy.Need,
 		Caller: h.Start.Caller, Stuck: func(err error) { host.Monitor.Stuck(a.run.ID, err) }, Release: release, Stopping: o.Settling.BeginAttempt(),
+		Began: max(h.Start.At, b.Rank.Clock.At), // a step's start is not stored, but it follows all that its branch has waited for
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
 	o.Interrupt = interrupt
@@ -138,8 +139,9 @@ func (a *attempts) judge(ctx context.Context, o *scheduler.Op, subject work.Subj
 	}
 	delay, retry := planner.RetryDelay(o.Policy, e.Attempt, time.Since(time.UnixMicro(e.Began)), rand.Float64(), err)
 	var result runlog.Event = e
+	polls := retry && runentity.IsPoll(err)
 	if retry {
-		monitor.Retry(subject, e.Attempt, delay, err)
+		monitor.Retry(subject, e.Attempt, delay, err, polls)
 		err = fmt.Errorf("%.300v", err.Error())
 		failed := failedAttempt(e, err)
 		failed.Due, result = e.At+delay.Microseconds(), failed
@@ -148,7 +150,7 @@ func (a *attempts) judge(ctx context.Context, o *scheduler.Op, subject work.Subj
 		monitor.Count(subject, work.Failed)
 		monitor.GaveUp()
 	}
-	if !runlog.IsRejection(e.Error) {
+	if !polls && !runlog.IsRejection(e.Error) {
 		a.host.Warnings.WarnContext(ctx, "step failed", "failed", slog.String("run", subject.Caller), slog.String("step", o.Name),
 			slog.Int("attempt", e.Attempt), slog.Bool("retry", retry), slog.Any("error", err))
 	}

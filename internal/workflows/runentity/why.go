@@ -80,6 +80,11 @@ func (host *Host) MeasureStep(ctx context.Context, id, step string, began time.T
 	}
 }
 
+// IsPoll reports whether the error of an attempt that is retried is an ordinary outcome, such as "not ready".
+func IsPoll(err error) bool {
+	return extension.Open((*entity.Sandbox)(nil)).AttemptOutcome(err) == outcomes.Rejected
+}
+
 // publish adds the workflow to its node's /why.
 func (host *Host) publish() {
 	listing.Undeclared(host.Node) // starts the search

@@ -1,0 +1,96 @@
+//go:build full || acceptance
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A sealingStore binds the data of each result to its key, as authenticated encryption does.
+type sealingStore struct {
+	uncleanedStore
+	rebuilds bool // it returns only the fields of a result that it knows
+	panics   bool
+	unsealed atomic.Int64 // results that it has not written
+}
+
+func (s *sealingStore) Commit(ctx context.Context, b store.Batch) error {
+	b.Writes = slices.Clone(b.Writes)
+	for i := range b.Writes {
+		w := &b.Writes[i]
+		w.Results = slices.Clone(w.Results)
+		for j, r := range w.Results {
+			w.Results[j].Data = append([]byte(r.Key), r.Data...)
+		}
+	}
+	return s.Memory.Commit(ctx, b)
+}
+
+func (s *sealingStore) open(r *store.Result) error {
+	if r == nil {
+		return nil
+	}
+	data, sealed := bytes.CutPrefix(r.Data, []byte(r.Key))
+	if !sealed {
+		s.unsealed.Add(1)
+		if s.panics {
+			panic("slice bounds out of range")
+		}
+		return errors.New("message authentication failed")
+	}
+	r.Data = data
+	if s.rebuilds {
+		*r = store.Result{Key: r.Key, Data: data}
+	}
+	return nil
+}
+
+func (s *sealingStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	found, err := s.Memory.Load(ctx, r, queries)
+	for _, h := range found {
+		err = errors.Join(err, s.open(h.Result))
+	}
+	return found, err
+}
+
+func (s *sealingStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+	found, err := s.Memory.Results(ctx, r, ids)
+	for i := range found {
+		err = errors.Join(err, s.open(&found[i]))
+	}
+	return found, err
+}
+
+func TestAWrapperThatEncryptsResultsRecognizesKeys(t *testing.T) {
+	for name, db := range map[string]*sealingStore{"in place": {}, "rebuilds": {rebuilds: true}, "panics": {panics: true}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(a *app) {
+				db.Memory = store.NewMemory()
+				a.startOn(db)
+				payAll := func() {
+					for i, key := range []string{"May", "June", "May", "June"} {
+						paid, err := a.add(entity.WithKey(a.t.Context(), key), a.App(0), "a", key)
+						a.equal([]any{key, paid, err}, []any{key, i%2 + 1, nil})
+					}
+				}
+				payAll()
+				a.skip(10 * time.Minute)
+				payAll()
+				if n := db.unsealed.Load(); n > 0 && !db.rebuilds {
+					a.t.Errorf("the wrapper has got %d results that it has not written", n)
+				}
+				a.skip(2 * time.Hour) // this wrapper cannot replace a result, so the keys last until their cleanup
+				payAll()
+			}, entity.KeyTTL(time.Hour))
+		})
+	}
+}
