@@ -199,6 +199,11 @@ bench-compile: #bench# archive size and compiler CPU of an application's package
 bench-workflows: #bench# workflows on PostgreSQL beside DBOS Transact, and their recovery (Linux, 7 minutes)
 	$(GO) run ./bench/speed -with ./bench/workflows
 
+.PHONY: bench-everyday
+bench-everyday: #bench# deposits at moderate rates on three nodes, with a read model and among a million entities, beside one SQL statement (Linux, 6 minutes)
+	$(GO) run ./bench/speed -with ./bench/everyday
+	$(GO) run ./bench/speed -with ./bench/everyday -- -sides sql,events -accounts 1000000 -cold -rates 1000 -for 30s
+
 bench-lag: #other# projection lag on the PostgreSQL database at URL
 	$(GO) run ./bench/lag -url '$(URL)'
 

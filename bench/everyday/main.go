@@ -1,0 +1,80 @@
+// Command everyday measures keyed deposits that arrive at random times, far below saturation, for many accounts. It compares
+// one hand-written statement with Troupe, without and with read models. See docs/benchmarks/everyday.md.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/troupe-go/troupe/bench/internal/pgmeter"
+)
+
+var (
+	serverURL   = flag.String("url", "", "of a PostgreSQL server on this Linux machine, where each side creates a database")
+	sides       = flag.String("sides", "sql,events,projected", "any of sql, stored, events and projected, which adds read models to events")
+	nodes       = flag.Int("nodes", 3, "the number of nodes, which share this process")
+	accounts    = flag.Int("accounts", 30_000, "the number of accounts")
+	projections = flag.Int("projections", 1, "the number of read models")
+	cold        = flag.Bool("cold", false, "keep only 1,000 accounts in each node's memory, so that nearly every deposit loads one")
+	rates       = flag.String("rates", "0,200,1000", "deposits a second; 0 measures the cost of an idle second")
+	length      = flag.Duration("for", 10*time.Second, "the length of each measurement")
+	profile     = flag.String("profile", "", "a prefix for the files of CPU profiles")
+)
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func main() {
+	flag.Parse()
+	ctx := context.Background()
+	headroom := make([]byte, 32<<20) // as package app gives the collector
+	defer runtime.KeepAlive(headroom)
+	admin := must(pgx.Connect(ctx, *serverURL))
+	db := server{admin, must(pgmeter.Postmaster(ctx, admin))}
+	fmt.Println("| Side | Rate | Median | p99 | PostgreSQL's CPU | Go's CPU | WAL | Median lag |\n|---|--:|--:|--:|--:|--:|--:|--:|")
+	for side := range strings.SplitSeq(*sides, ",") {
+		measureSide(ctx, db, side)
+		runtime.GC()
+	}
+}
+
+func measureSide(ctx context.Context, db server, side string) {
+	url := db.create(ctx, "everyday_"+side)
+	s := open(ctx, side, url)
+	defer s.close()
+	l := newLoad(s)
+	l.fill(ctx)
+	s.verify(ctx, l.total.Load())
+	settle(ctx, url)
+	for text := range strings.SplitSeq(*rates, ",") {
+		rate := must(strconv.ParseFloat(text, 64))
+		l.offer(ctx, rate, *length/4) // opens connections, and lets the adaptive settings follow the rate
+		s.lags.take()
+		stopProfile := startProfile(side + text)
+		before := db.usage(ctx)
+		waits := l.offer(ctx, rate, *length)
+		after, per := db.usage(ctx), max(rate, 1)*length.Seconds()
+		stopProfile()
+		fmt.Printf("| %s | %s/s | %.2f ms | %.1f ms | %.2f ms | %.2f ms | %.1f kB | %.0f ms |\n", side, text, quantile(waits, 0.5), quantile(waits, 0.99),
+			milliseconds(after.server-before.server)/per, milliseconds(after.own-before.own)/per, (after.wal-before.wal)/per/1000, quantile(s.lags.take(), 0.5))
+	}
+	l.verify(ctx)
+	s.verify(ctx, l.total.Load())
+}
