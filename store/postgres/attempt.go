@@ -74,16 +74,12 @@ func newAttempt(w *writerState, b *store.Batch, hints *inboxHints, m mode) *atte
 	return a
 }
 
-// aloneFor is how long a writer stays out of shared requests after a failure. One that keeps failing then costs the others
-// at most one repeated request in that time.
-const aloneFor = time.Second
-
 // isShareable reports whether the attempt is expected to succeed quickly. A writer's first batch must create its row, and one
-// whose last failure is after the given time may fail again.
+// whose last failure is after the given time may fail again. One that checks a read of an index waits for that index's lock.
 func (a *attempt) isShareable(failedAfter time.Time) bool {
 	timeout := a.batch.Timeout
 	usualTimeout := timeout <= 0 || timeout >= 2*sharedTimeout && timeout < batch.IsolatedTimeout
-	return usualTimeout && a.previous > 0 && !a.mayExist && !a.writer.failed.After(failedAfter)
+	return usualTimeout && a.previous > 0 && !a.mayExist && len(a.batch.Reads) == 0 && !a.writer.failed.After(failedAfter)
 }
 
 // useShards finds the bindings of the batch's shards, and the position that each write's events follow.

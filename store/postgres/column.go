@@ -45,7 +45,7 @@ type functionCall struct {
 // A boolean is written as true or false.
 type boolean bool
 
-// A number is written without a cast, which is cheaper to parse. It is for a function's argument.
+// A number is written as an untyped literal, which needs neither a cast nor a conversion. It is for a function's argument.
 type number int64
 
 // A null is written as NULL.

@@ -96,22 +96,36 @@ func overtaken(err error) bool { return hasCode(err, codeOutdated, codeBusy, cod
 
 // send gives an attempt its outcome.
 func (s *Store) send(ctx context.Context, a *attempt, mayShare bool) error {
-	alone := func() error {
-		r, q := newRequest(a), s.limited(a.batch.Timeout)
-		defer q.release()
-		o := r.addTo(q)
-		err := s.data.run(ctx, q)
-		r.divide(o)
-		return err
-	}
+	alone := func() error { return s.sendAlone(ctx, a) }
 	if !mayShare {
 		return alone()
 	}
-	call := &batch.Call{Item: a, Rows: len(a.plans), Bytes: a.bytes, Stream: a.writer.ring.Type}
+	call := &batch.Call{Item: a, Rows: len(a.plans), Bytes: a.bytes, Stream: a.writer.ring.Type, Kind: batch.Kind{Type: a.batch.Ring().Type}}
 	if a.transacts { // their requests have more statements, and wait for each other's shards
-		call.Rows = (call.Rows + 3) / 4
+		call.Rows, call.Kind.Work = (call.Rows+3)/4, "transaction"
 	}
 	return s.shared.do(ctx, &s.shared.commits, call, alone)
+}
+
+func (s *Store) sendAlone(ctx context.Context, a *attempt) error {
+	if one := asSingleWrite(a); one != nil {
+		q := s.limited(a.batch.Timeout)
+		defer q.release()
+		one.addTo(q)
+		if err := s.data.run(ctx, q); err != nil {
+			return err
+		}
+		if one.written.Valid {
+			one.markApplied()
+			return nil
+		}
+	}
+	r, q := newRequest(a), s.limited(a.batch.Timeout)
+	defer q.release()
+	o := r.addTo(q)
+	err := s.data.run(ctx, q)
+	r.divide(o)
+	return err
 }
 
 // limited starts a short script that gives up after timeout, if that is positive.

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 
+	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/internal/indexrows"
 )
@@ -20,7 +21,7 @@ func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange
 	var page []store.IndexRow
 	var entry store.Entry
 	withKey := in.With != nil && in.With.Shard.Cluster == r.Cluster && store.CheckRead(in.With.Shard, in.With.Key) == nil
-	err := s.shared.read(ctx, r.Cluster, 1+in.Limit/indexRowsPerLoad, func(all *questions) {
+	err := s.shared.read(ctx, r.Cluster, batch.Kind{Work: "index", Type: r.Type, Name: in.Index}, 1+in.Limit/indexRowsPerLoad, func(all *questions) {
 		all.indexRows(r.Type, in, &page)
 		if withKey {
 			all.shardKey(in.With.Shard, in.With.Key, &entry)

@@ -1,11 +1,5 @@
 package postgres
 
-import (
-	"slices"
-
-	"github.com/troupe-go/troupe/store"
-)
-
 // independent finds the attempts that can share a request. The server checks them all against the state before the request,
 // so none may depend on what an earlier one changes.
 type independent struct {
@@ -13,7 +7,7 @@ type independent struct {
 	users   map[resource]user
 }
 
-// A resource is a writer, a transaction, or an entity, shard or index of a type.
+// A resource is a writer, a transaction, or an entity or shard of a type.
 type resource struct {
 	kind      resourceKind
 	typ, name string
@@ -26,7 +20,6 @@ const (
 	aTransaction
 	anEntity
 	aShard
-	anIndex
 )
 
 type user struct {
@@ -37,8 +30,7 @@ type user struct {
 // add reports whether an attempt is independent of all earlier ones.
 func (all *independent) add(a *attempt) bool {
 	b := a.batch
-	outdated := slices.ContainsFunc(b.Reads, func(r store.IndexRead) bool { return all.users[resource{anIndex, r.Type, r.Range.Index}].changes })
-	fits := !outdated && b.Ring().Cluster == all.cluster
+	fits := b.Ring().Cluster == all.cluster
 	use := func(r resource, changes bool) {
 		earlier := all.users[r]
 		if earlier.attempt != nil && earlier.attempt != a && (earlier.changes || changes) {
@@ -55,9 +47,6 @@ func (all *independent) add(a *attempt) bool {
 		use(resource{anEntity, w.Tenure.Shard.Type, w.Entity}, !w.Empty())
 		if a.transacts {
 			use(resource{kind: aTransaction, name: w.Transaction}, true)
-		}
-		for _, e := range w.Entries {
-			all.users[resource{anIndex, w.Tenure.Shard.Type, e.Index}] = user{a, true}
 		}
 	}
 	return fits

@@ -29,21 +29,25 @@ type questions struct {
 
 	asked   []question
 	current *reading
+	// ifLarge, if the current reading sets it, is called for its next questions if their answers exceed their share. The reading
+	// then still counts as complete.
+	ifLarge func()
 }
 
 type question struct {
-	of   *reading
-	take func(*textRow)
+	of      *reading
+	take    func(*textRow)
+	ifLarge func()
 }
 
 func (all *questions) add(r *reading) {
-	all.current = r
+	all.current, all.ifLarge = r, nil
 	r.ask(all)
 }
 
 // ask begins the row of a question.
 func (all *questions) ask(list *rows, take func(*textRow)) *rows {
-	all.asked = append(all.asked, question{all.current, take})
+	all.asked = append(all.asked, question{all.current, take, all.ifLarge})
 	return list.row().index(len(all.asked) - 1)
 }
 
@@ -55,10 +59,13 @@ func (all *questions) addTo(q *script, share int) {
 	q.add(`SELECT * FROM journal_read_all($1)`, args).raw = func(values [][]byte) error {
 		row.values = values
 		one := all.asked[row.int(questionColumn)]
-		if string(values[kindColumn]) == "large" {
-			one.of.incomplete = true
-		} else {
+		switch {
+		case string(values[kindColumn]) != "large":
 			one.take(&row)
+		case one.ifLarge != nil:
+			one.ifLarge()
+		default:
+			one.of.incomplete = true
 		}
 		return row.err
 	}

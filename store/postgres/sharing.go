@@ -32,7 +32,7 @@ type sharedRequests struct {
 }
 
 func newSharedRequests(p *pool, timeout time.Duration) *sharedRequests {
-	s := &sharedRequests{pool: p, timeout: timeout, aloneFor: aloneFor}
+	s := &sharedRequests{pool: p, timeout: timeout, aloneFor: batch.AloneFor}
 	s.commits.Prepare, s.reads.Prepare, s.claims.Prepare = s.prepareCommits, s.prepareReads, s.prepareClaims
 	return s
 }
@@ -63,6 +63,15 @@ func (s *sharedRequests) send(ctx context.Context, q *script, calls []*batch.Cal
 		}
 	}
 	return err
+}
+
+// sendRepeatable runs a script whose calls can safely be made again. It gives up soon after the server would have, so a
+// connection that freezes delays them only briefly.
+func (s *sharedRequests) sendRepeatable(ctx context.Context, q *script) error {
+	defer q.release()
+	ctx, cancel := context.WithTimeout(ctx, 3*sharedTimeout)
+	defer cancel()
+	return s.pool.run(ctx, q)
 }
 
 func (s *sharedRequests) prepareCommits(calls []*batch.Call) func(context.Context) {
@@ -104,13 +113,17 @@ type reading struct {
 
 // read has n questions answered. If a shared request fails, ask is called again and must discard the earlier answers. After an
 // error, answers may still arrive.
-func (s *sharedRequests) read(ctx context.Context, cluster string, n int, ask func(*questions)) error {
+func (s *sharedRequests) read(ctx context.Context, cluster string, kind batch.Kind, n int, ask func(*questions)) error {
 	one := &reading{cluster: cluster, ask: ask}
-	return s.do(ctx, &s.reads, &batch.Call{Item: one, Rows: n}, func() error {
+	return s.do(ctx, &s.reads, &batch.Call{Item: one, Rows: n, Kind: kind}, func() error {
 		all, q := &questions{cluster: cluster}, shortScript(s.timeout)
 		defer q.release()
 		all.add(one)
-		all.addTo(q, math.MaxInt32)
+		share := math.MaxInt32
+		if all.ifLarge != nil {
+			share = sharedAnswers / n
+		}
+		all.addTo(q, share)
 		return s.pool.run(ctx, q)
 	})
 }
@@ -126,7 +139,7 @@ func (s *sharedRequests) prepareReads(calls []*batch.Call) func(context.Context)
 	}
 	all.addTo(q, sharedAnswers/max(len(all.asked), 1))
 	return func(ctx context.Context) {
-		err := s.send(ctx, q, included)
+		err := s.sendRepeatable(ctx, q)
 		for _, c := range included {
 			if err == nil && !c.Item.(*reading).incomplete {
 				c.Answer(nil)
@@ -160,7 +173,7 @@ func (s *sharedRequests) prepareClaims(calls []*batch.Call) func(context.Context
 		claimed = append(claimed, included[place-1])
 	})
 	return func(ctx context.Context) {
-		if err := s.send(ctx, q, included); err != nil {
+		if err := s.sendRepeatable(ctx, q); err != nil {
 			return
 		}
 		for _, c := range claimed {

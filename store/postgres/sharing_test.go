@@ -20,6 +20,7 @@ import (
 
 // together runs calls at once, until they have met in shared requests. Requests that never end make them wait for each other.
 func together(t *testing.T, c *batch.Combiner, n int, call func(i int)) {
+	*c = batch.Combiner{Prepare: c.Prepare} // one that has seen no quick request waits longest
 	var blockers, calls sync.WaitGroup
 	ctx, unblock := context.WithCancel(t.Context())
 	for range 4 {

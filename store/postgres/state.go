@@ -164,7 +164,7 @@ func (s *Store) Get(ctx context.Context, shard store.Shard, key string) (store.E
 		return store.Entry{}, err
 	}
 	var e store.Entry
-	err := s.shared.read(ctx, shard.Cluster, 1, func(all *questions) { all.shardKey(shard, key, &e) })
+	err := s.shared.read(ctx, shard.Cluster, batch.Kind{Work: "value", Type: shard.Type}, 1, func(all *questions) { all.shardKey(shard, key, &e) })
 	if err != nil {
 		return store.Entry{}, unknown("get from", shard.String(), err)
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
@@ -18,6 +19,10 @@ type Combiner struct {
 	// Prepare builds the request for two or more calls. It must copy what it needs of their items, because their callers may
 	// give up as soon as it returns. The context of send ends when all of them have.
 	Prepare func([]*Call) (send func(context.Context))
+	// MaxSlow, if positive, bounds the concurrent calls of a kind that has proved slow, so that it leaves connections for others.
+	MaxSlow int
+
+	slowSlots syncmap.Map // a semaphore for each Kind
 
 	mu       sync.Mutex
 	traffic  traffic
@@ -31,6 +36,7 @@ type Call struct {
 	Rows, Bytes int
 	// Stream, if set, names a source that batches its own calls. While it is the only source, they wait for nothing.
 	Stream string
+	Kind   Kind
 
 	request  *request      // nil while it waits; the mutex guards it
 	ready    chan struct{} // closed when its shared request has ended, or its own may begin
@@ -38,12 +44,17 @@ type Call struct {
 	err      error
 }
 
+// A Kind names calls that tend to take equally long, such as the reads of one index. Its fields must have few values.
+// Calls of the zero Kind always share.
+type Kind struct{ Work, Type, Name string }
+
 // Answer gives a call its outcome. Only the send function of its request may call it.
 func (c *Call) Answer(err error) { c.answered, c.err = true, err }
 
 // A request is on its way to the database and back.
 type request struct {
 	calls    []*Call
+	rows     int
 	began    time.Time
 	prepared sync.WaitGroup
 	left     int // callers that have given up
@@ -55,7 +66,10 @@ func (c *Combiner) Do(ctx context.Context, call *Call, alone func() error) error
 	if call.Rows > maxSharedRows || call.Bytes > maxSharedBytes || ctx.Err() != nil {
 		return alone()
 	}
-	c.add(call)
+	shares := c.add(call)
+	if !shares {
+		return c.doSlow(ctx, call, alone)
+	}
 	if woken := wake.Await(ctx, call.ready); !woken {
 		c.leave(call)
 		return ctx.Err()
@@ -69,12 +83,36 @@ func (c *Combiner) Do(ctx context.Context, call *Call, alone func() error) error
 	return alone()
 }
 
-func (c *Combiner) add(call *Call) {
+// add queues a call, unless its kind has proved slow. No other kind waits for such a call.
+func (c *Combiner) add(call *Call) (shares bool) {
 	call.ready = make(chan struct{})
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.traffic.costs.isSlow(call) {
+		return false
+	}
 	c.traffic.add(call, time.Now())
 	c.dispatchLocked()
+	return true
+}
+
+func (c *Combiner) doSlow(ctx context.Context, call *Call, alone func() error) error {
+	if c.MaxSlow > 0 {
+		stored, _ := c.slowSlots.LoadOrStore(call.Kind, make(chan struct{}, c.MaxSlow))
+		slots := stored.(chan struct{})
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	r := &request{calls: []*Call{call}, rows: call.Rows, began: time.Now()}
+	err := alone()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.traffic.costs.observe(r, time.Now())
+	return err
 }
 
 // leave withdraws a call whose caller has given up.

@@ -110,3 +110,33 @@ func TestACallerThatGivesUpAffectsNoOther(t *testing.T) {
 		}
 	})
 }
+
+func TestAKindGoesAloneWhileItIsSlow(t *testing.T) {
+	var c costs
+	now, load, find := time.Now(), &Call{Kind: Kind{Work: "load"}}, &Call{Kind: Kind{Work: "find"}}
+	for i, step := range []struct {
+		calls                []*Call
+		pause, took          time.Duration
+		loadAlone, findAlone bool
+	}{
+		{[]*Call{load}, 0, time.Millisecond, false, false},
+		{[]*Call{load, find}, 0, 5 * Slow, true, true},
+		{[]*Call{load}, 0, time.Millisecond, false, true},
+		{[]*Call{find}, 0, 5 * Slow, false, true},
+		{[]*Call{find}, 0, time.Millisecond, false, true},
+		{[]*Call{find}, AloneFor, time.Millisecond, false, false},
+	} {
+		now = now.Add(step.pause + step.took)
+		c.observe(&request{calls: step.calls, rows: len(step.calls), began: now.Add(-step.took)}, now)
+		if c.isSlow(load) != step.loadAlone || c.isSlow(find) != step.findAlone {
+			t.Errorf("after step %d, these kinds go alone: %v", i, c.alone)
+		}
+	}
+	for range 100 {
+		now = now.Add(10 * Slow)
+		c.observe(&request{calls: []*Call{load}, rows: 1, began: now.Add(-10 * Slow)}, now)
+	}
+	if c.isSlow(load) {
+		t.Error("calls go alone although the database is merely distant")
+	}
+}

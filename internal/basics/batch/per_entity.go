@@ -20,3 +20,17 @@ func OverlapFor(db any) time.Duration {
 	}
 	return 0
 }
+
+// Combining is embedded by a store that has a [Combiner] for its reads.
+type Combining struct{}
+
+func (Combining) combinesReads() {}
+
+// ReadOverlapFor is OverlapFor for loads. A store that embeds [Combining] decides itself how many requests they need, so a
+// queue before it must not keep them waiting behind a cold read.
+func ReadOverlapFor(db any) time.Duration {
+	if _, ok := db.(interface{ combinesReads() }); ok {
+		return 2 * maxGather
+	}
+	return OverlapFor(db)
+}

@@ -26,6 +26,7 @@ type traffic struct {
 	underWay     []*request // the oldest first
 	calls        int        // waiting or under way
 	crowdedUntil time.Time
+	costs        costs
 
 	// The callers that a request has answered often call again at once. Until gatherUntil, the next request waits for as
 	// many calls as are expected. They would otherwise split into small groups that take turns.
@@ -69,11 +70,11 @@ func (t *traffic) isUrgent(now time.Time) bool {
 }
 
 // departure returns when the waiting calls are sent, unless a call arrives or a request ends before that. They overtake a
-// slow request, and wait longer for each further one.
+// request that takes longer than sharing is worth, and wait longer for each further one.
 func (t *traffic) departure() time.Time {
 	switch n := len(t.underWay); {
 	case n > 0:
-		return t.underWay[n-1].began.Add(Slow << min(n-1, 3))
+		return t.underWay[n-1].began.Add(t.costs.worthWaiting() << min(n-1, 3))
 	case len(t.waiting) < t.expected:
 		return t.gatherUntil
 	}
@@ -97,6 +98,7 @@ func (t *traffic) take(now time.Time) *request {
 	r := &request{calls: t.remove(0, n), began: now}
 	for _, c := range r.calls {
 		c.request = r
+		r.rows += c.Rows
 	}
 	t.underWay = append(t.underWay, r)
 	return r
@@ -107,4 +109,5 @@ func (t *traffic) end(r *request, now time.Time) {
 	t.underWay = slices.Delete(t.underWay, i, i+1)
 	t.expected, t.gatherUntil = len(t.waiting)+len(r.calls), now.Add(min(now.Sub(r.began)/2, maxGather))
 	t.calls -= len(r.calls)
+	t.costs.observe(r, now)
 }
