@@ -2,8 +2,10 @@ package projection
 
 import (
 	"context"
+	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -59,7 +61,7 @@ func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset, _
 	if len(events) == 0 {
 		return false, nil
 	}
-	return false, guard(func() error { return s.handle(ctx, events) })
+	return false, guard(func() error { return s.handle(sinceFirstOf(ctx, events), events) })
 }
 
 func (funcSink) positions(context.Context, int64) (none map[string]int64, err error) {
@@ -72,6 +74,12 @@ func (funcSink) verify(context.Context) error { return nil }
 
 func (s funcSink) reset(ctx context.Context, _ int64) error {
 	return guard(func() error { return s.onReset(ctx) })
+}
+
+// sinceFirstOf lets a handler's keyed calls count as sent at the earliest of its events; see [extension.BeganKey].
+func sinceFirstOf(ctx context.Context, events []Event) context.Context {
+	first := slices.MinFunc(events, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	return context.WithValue(ctx, extension.BeganKey{}, max(first.Time.UnixMicro(), 1))
 }
 
 // guard turns a panic in application code into an error.

@@ -20,14 +20,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-const (
-	pollEvery = time.Second
-	overdue   = 30 * time.Second
-
-	// A poll reads every shard that has events. Idle projections are polled less often, as long as all commits signal their workers.
-	idleAfter   = 3 * time.Second
-	maxIdlePoll = time.Minute
-)
+const overdue = 30 * time.Second
 
 // WaitProjection is the kind of the waits that [Waits] returns.
 const WaitProjection troupe.WaitKind = "projection"
@@ -35,12 +28,11 @@ const WaitProjection troupe.WaitKind = "projection"
 // A monitor polls the status of all projections with one query, for a node's workers and for Waits.
 type monitor struct {
 	context func() context.Context // ends with the node
-	active  atomic.Bool            // since the last poll there was a commit, a signal or an operator's command
+	active  atomic.Bool            // there has been a commit or a signal since the last pass of run
 
 	mu       sync.Mutex
 	joined   map[string]*Projection
-	statuses []Status
-	at       time.Time // when statuses were requested
+	polls    polls
 	failures map[workerID]failure
 }
 
@@ -67,85 +59,98 @@ func monitorOf(n *troupe.Node) *monitor {
 func (m *monitor) add(p *Projection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.active.Store(true)
+	m.polls.doubted, m.polls.wanted = time.Now(), time.Now()
 	if m.joined[p.id.Name] = p; len(m.joined) == 1 {
 		go m.run(p.node)
 	}
 }
 
+// expectChange makes this node poll soon and repeatedly, because something is under way that no signal reports.
+func (m *monitor) expectChange() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.polls.doubted, m.polls.wanted = time.Now(), time.Now()
+}
+
 func (m *monitor) run(n *troupe.Node) {
-	var all []Status
 	var members []troupe.Member
-	var polled, lastActive time.Time
 	jobs.Job{Name: "projections", Every: pollEvery}.Run(n, func(p *jobs.Pass) {
-		active, view := m.active.Swap(false), n.View()
-		signalled := m.updateRosters(view)
+		view, began := n.View(), time.Now()
 		sameMembers := slices.EqualFunc(members, view.Members, func(a, b troupe.Member) bool { return a.ID == b.ID })
-		if active || !signalled || !sameMembers {
-			members, lastActive = view.Members, time.Now()
-		}
-		if time.Since(lastActive) > idleAfter && time.Since(polled) < idlePoll(all) {
+		members = view.Members
+		due := m.beginPass(began, view, sameMembers)
+		if !due {
 			return
 		}
-		polled = time.Now()
-		before := all
+		var all []Status
 		err := p.Query(func(ctx context.Context) (_ int, err error) {
 			all, err = List(ctx, n)
 			return len(all), err
 		})
 		m.setFailure(workerID{}, err)
-		if err != nil || !slices.EqualFunc(before, all, isIdle) {
-			lastActive = time.Now()
+		if err != nil {
+			return
 		}
-		if err == nil {
-			m.mu.Lock()
-			m.statuses, m.at = all, polled
-			m.mu.Unlock()
-		}
+		m.take(all, began)
+		m.share(sharedPoll{all, time.Since(began)})
 	})
 }
 
-// updateRosters reports whether every member can signal its commits to the workers of all joined projections.
-func (m *monitor) updateRosters(view *troupe.View) (signalled bool) {
+// beginPass updates the rosters, and reports whether this node must poll now.
+func (m *monitor) beginPass(now time.Time, view *troupe.View, sameMembers bool) (due bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	signalled = len(view.Unreachable) == 0
+	signalled := sameMembers && len(view.Unreachable) == 0 // a member that has gone may have lost its last signals
 	for _, p := range m.joined {
 		complete := p.roster.update(view)
 		signalled = signalled && complete
 	}
-	return signalled
-}
-
-// isIdle reports whether a projection has nothing to do, and has not changed between two polls.
-func isIdle(before, now Status) bool {
-	before.Lag = now.Lag
-	return before == now && (now.Mode != store.ProjectionRunning || now.Position == now.Head && !now.Resetting)
-}
-
-// idlePoll returns the time between two polls of idle projections. Their events bound the number of shards to read.
-func idlePoll(all []Status) time.Duration {
-	shards := 0
-	for _, s := range all {
-		shards += int(min(s.Head, store.MaxPage))
+	if !signalled {
+		m.polls.doubted = now
 	}
-	return jobs.Interval(shards, 0, maxIdlePoll)
+	active := m.active.Swap(false)
+	if active {
+		m.polls.active = now
+	}
+	_, hasFailed := m.failures[workerID{}]
+	due = hasFailed || m.polls.isDue(now)
+	if due {
+		m.polls.own = now
+	}
+	return due
 }
 
-// Latest returns the result of this node's last poll of [List], without a query. It is empty on a
-// node that has joined no projection.
+func (m *monitor) take(statuses []Status, at time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.polls.take(statuses, at)
+}
+
+// share sends a result once to each member that has joined one of this node's projections.
+func (m *monitor) share(result sharedPoll) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	informed := map[troupe.ID]bool{}
+	for _, p := range m.joined {
+		p.roster.share(result, informed)
+	}
+}
+
+// Latest returns the latest result of [List] that this node knows, without a query. While events are written, it is up to
+// 10 s old, and a call has it renewed within a second. It is empty on a node that has joined no projection.
 func Latest(n *troupe.Node) []Status {
 	m := monitorOf(n)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Clone(m.statuses)
+	m.polls.wanted = time.Now()
+	return slices.Clone(m.polls.statuses)
 }
 
 func (m *monitor) latest(name string) (Status, time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if i := slices.IndexFunc(m.statuses, func(s Status) bool { return s.Name == name }); i >= 0 {
-		return m.statuses[i], m.at
+	if i := slices.IndexFunc(m.polls.statuses, func(s Status) bool { return s.Name == name }); i >= 0 {
+		return m.polls.statuses[i], m.polls.at
 	}
 	return Status{}, time.Time{}
 }
@@ -185,7 +190,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 	for name := range m.joined {
 		statuses[name] = Status{}
 	}
-	for _, s := range m.statuses {
+	for _, s := range m.polls.statuses {
 		statuses[s.Name] = s
 	}
 	for _, name := range sorting.Keys(statuses) {
@@ -199,7 +204,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 // waitOf takes the zero Status if that has not been read.
 func (m *monitor) waitOf(name string, s Status) (_ troupe.Wait, waiting bool) {
 	why, act := explain(s)
-	since := m.at.Add(-s.Lag)
+	since := m.polls.at.Add(-s.Lag)
 	workers := m.failingWorkers(name)
 	if why == "" && len(workers) == 0 {
 		return troupe.Wait{}, false

@@ -160,7 +160,7 @@ func (p *Projection) Pause(ctx context.Context) error {
 	if p.sandbox != nil {
 		return p.sandbox.change(context.WithoutCancel(ctx), func() { p.sandbox.status.Mode = store.ProjectionPaused })
 	}
-	defer monitorOf(p.node).active.Store(true)
+	defer monitorOf(p.node).expectChange()
 	if err := p.db.SetProjectionMode(ctx, p.id, store.ProjectionPaused); err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (p *Projection) Resume(ctx context.Context) error {
 	if p.sandbox != nil {
 		return p.sandbox.change(ctx, func() { p.sandbox.status.Mode = store.ProjectionRunning })
 	}
-	defer monitorOf(p.node).active.Store(true)
+	defer monitorOf(p.node).expectChange()
 	defer p.workers.notify()
 	return p.db.SetProjectionMode(ctx, p.id, store.ProjectionRunning)
 }
@@ -192,7 +192,7 @@ func (p *Projection) Rebuild(ctx context.Context) error {
 	case p.sandbox != nil:
 		return p.sandbox.change(ctx, p.sandbox.rewind)
 	}
-	defer monitorOf(p.node).active.Store(true)
+	defer monitorOf(p.node).expectChange()
 	defer p.workers.notify()
 	return p.db.RewindProjection(ctx, p.id)
 }
@@ -209,6 +209,7 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 		heads[o.Shard] = o.Head
 	}
 	for err == nil && slices.ContainsFunc(offsets, func(o store.Offset) bool { return o.Position < heads[o.Shard] }) {
+		monitorOf(p.node).expectChange() // a signal may have been lost
 		if !wake.Sleep(ctx, checkpointEvery/2) {
 			return ctx.Err()
 		}
@@ -220,7 +221,7 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 // Retire stops a projection and stops retaining events for it. It need not be joined on any node.
 // [Join] and [Projection.Resume] continue it, without the events deleted in between.
 func Retire(ctx context.Context, n *troupe.Node, name string) error {
-	defer monitorOf(n).active.Store(true)
+	defer monitorOf(n).expectChange()
 	db, err := storeOf(n)
 	if err == nil {
 		err = db.SetProjectionMode(ctx, store.ProjectionID{Cluster: n.Name(), Name: name}, store.ProjectionRetired)

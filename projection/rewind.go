@@ -83,9 +83,29 @@ func (c *cursor) lostError() error {
 	return fmt.Errorf("%w: it has lost the event at position %d of shard %.80q", store.ErrRewound, c.Position, c.Shard)
 }
 
-// verifyRead also confirms that the positions which a read passes over are those of deleted events.
+// verifyCheckpoint is verify for those offsets that the store will not check as it saves them.
+func (w *worker) verifyCheckpoint(ctx context.Context, offsets []store.Offset) error {
+	times := w.progress.timesAt(offsets)
+	return w.verify(ctx, slices.DeleteFunc(slices.Clone(offsets), func(o store.Offset) bool { return w.storeChecks && times[o.Shard] != 0 }))
+}
+
+// verifyRead confirms the offsets of a read, with a query only where its pages lack the evidence. It also confirms that
+// the positions which the read passes over are those of deleted events.
 func (w *worker) verifyRead(ctx context.Context, r read, pages [][]store.ShardEvent) error {
-	if err := w.verify(ctx, r.after); err != nil {
+	var unconfirmed []store.Offset
+	for i, o := range r.after {
+		if o.Position == 0 || len(pages[i]) == 0 || pages[i][0].Previous == 0 {
+			unconfirmed = append(unconfirmed, o)
+			continue
+		}
+		w.storeChecks = true
+		c := w.progress.cursors[o.Shard]
+		same := c.confirm(pages[i][0].Previous)
+		if !same {
+			return c.lostError()
+		}
+	}
+	if err := w.verify(ctx, unconfirmed); err != nil {
 		return err
 	}
 	times, err := w.eventTimes(ctx, r.passedOver(pages))

@@ -1,6 +1,7 @@
 package projection
 
 import (
+	"encoding/json"
 	"maps"
 	"sync"
 	"time"
@@ -15,12 +16,20 @@ const (
 	answer   = "!"
 )
 
+// A sharedPoll is the third kind of frame, in JSON. Release 0.9.0 takes it for an answer.
+type sharedPoll struct {
+	Statuses []Status
+	Age      time.Duration // since the poll began
+}
+
 // greetEvery repeats a greeting that may have been lost. A member that joins the projection later sends its own.
 const greetEvery = time.Minute
 
 // A roster knows which members signal their commits to a projection's workers, and repeat a lost signal. The commits
 // of the other members are only certain to be found by polling.
 type roster struct {
+	monitor *monitor
+
 	mu      sync.Mutex
 	port    *troupe.Port
 	members map[troupe.ID]rosterEntry
@@ -35,18 +44,35 @@ type rosterEntry struct {
 func (r *roster) open(n *troupe.Node, projection string) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.members = map[troupe.ID]rosterEntry{}
+	r.monitor, r.members = monitorOf(n), map[troupe.ID]rosterEntry{}
 	r.port, err = n.Open("troupe.projection/"+projection, r)
 	return err
 }
 
 // Receive implements troupe.PortHandler.
 func (r *roster) Receive(from troupe.ID, lane transport.Lane, payload []byte) {
+	var result sharedPoll
+	if err := json.Unmarshal(payload, &result); err == nil {
+		r.monitor.take(result.Statuses, time.Now().Add(-max(result.Age, 0)))
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.members[from] = rosterEntry{signals: true}
 	if string(payload) == greeting {
 		_ = r.port.Send(from, lane, []byte(answer)) // the greeting is repeated
+	}
+}
+
+// share sends a result to the members that have joined the projection and are not yet informed, and adds them to that set.
+func (r *roster) share(result sharedPoll, informed map[troupe.ID]bool) {
+	frame, err := json.Marshal(result)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, e := range r.members {
+		if err == nil && e.signals && !informed[id] {
+			informed[id] = true
+			_ = r.port.Send(id, r.port.Lane(0), frame) // without it, that member polls
+		}
 	}
 }
 

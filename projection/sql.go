@@ -101,18 +101,21 @@ func (s *sqlSink) createTable(ctx context.Context, statement string) error {
 	return nil
 }
 
+// idleLimit returns a condition that is always true. On PostgreSQL it makes the server end the transaction of a frozen worker,
+// which would keep its locks. It must be part of each transaction's first statement, where it needs no round trip.
+func (s *sqlSink) idleLimit() string {
+	if !strings.HasPrefix(s.version, "PostgreSQL") {
+		return "true"
+	}
+	return fmt.Sprintf("(SELECT set_config('idle_in_transaction_session_timeout', '%d', true) <> '')", min(s.timeout.Milliseconds(), math.MaxInt32))
+}
+
 func (s *sqlSink) transact(ctx context.Context, f func(*sql.Tx) error) error {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }()            // does nothing after a commit
-	if strings.HasPrefix(s.version, "PostgreSQL") { // a frozen worker must not keep its locks
-		limit := fmt.Sprint("SET LOCAL idle_in_transaction_session_timeout = ", min(s.timeout.Milliseconds(), math.MaxInt32))
-		if _, err := tx.ExecContext(ctx, limit); err != nil {
-			return err
-		}
-	}
+	defer func() { _ = tx.Rollback() }() // does nothing after a commit
 	if err := f(tx); err != nil {
 		return err
 	}
@@ -126,7 +129,7 @@ func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch)
 	var text []byte
 	var batches int64
 	err := s.transact(ctx, func(tx *sql.Tx) error { // the update waits for a commit that is in flight
-		return tx.QueryRowContext(ctx, `INSERT INTO troupe_offsets AS o VALUES ($1, $2, $3, $4, $5, 0, '{}')
+		return tx.QueryRowContext(ctx, `INSERT INTO troupe_offsets AS o SELECT $1, $2, $3, $4, $5, 0, '{}' WHERE `+s.idleLimit()+`
 			ON CONFLICT (projection, worker) DO UPDATE SET term = excluded.term, n = excluded.n, batches = o.batches + 1
 			WHERE o.generation = excluded.generation AND (o.term, o.n) <= (excluded.term, excluded.n)
 			RETURNING batches, offsets`, s.name, s.worker, generation, int64(epoch.Term), int64(epoch.N)).Scan(&batches, &text)
@@ -174,16 +177,13 @@ func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Off
 	for i, o := range untimed {
 		next.times[placeOf(o)] = stored[i]
 	}
-	text, err := next.encode()
-	if err != nil {
-		return false, err
-	}
+	text := next.encode()
 	var rejected error
 	err = s.transact(ctx, func(tx *sql.Tx) error {
 		err := changeRow(ctx, tx, `UPDATE troupe_offsets SET offsets = $1, batches = batches + 1
-			WHERE projection = $2 AND worker = $3 AND batches = $4`, string(text), s.name, s.worker, s.batches)
+			WHERE projection = $2 AND worker = $3 AND batches = $4 AND `+s.idleLimit(), string(text), s.name, s.worker, s.batches)
 		if err == nil && len(events) > 0 {
-			rejected = guard(func() error { return s.handle(ctx, tx, events) })
+			rejected = guard(func() error { return s.handle(sinceFirstOf(ctx, events), tx, events) })
 		}
 		return cmp.Or(err, rejected)
 	})
@@ -243,7 +243,7 @@ func (s *sqlSink) reset(ctx context.Context, generation int64) error {
 	}
 	return s.transact(ctx, func(tx *sql.Tx) error {
 		for worker := range s.workers {
-			if err := changeRow(ctx, tx, `INSERT INTO troupe_offsets AS o VALUES ($1, $2, $3, 0, 0, 0, '{}')
+			if err := changeRow(ctx, tx, `INSERT INTO troupe_offsets AS o SELECT $1, $2, $3, 0, 0, 0, '{}' WHERE `+s.idleLimit()+`
 				ON CONFLICT (projection, worker) DO UPDATE
 				SET generation = excluded.generation, term = 0, n = 0, batches = o.batches + 1, offsets = '{}'
 				WHERE o.worker > 0 OR o.batches = $4`, s.name, worker, generation, batches); err != nil {

@@ -43,7 +43,7 @@ var keyedSends = map[string]func(context.Context, intOp, intClient) error{
 
 // Each kind of work pays, and is then interrupted for two days. New work that uses the same key afterwards must pay again.
 func TestResumedWorkRenewsNoStoredKey(t *testing.T) {
-	for _, work := range []string{"step", "task", "stored message", "method of a step"} {
+	for _, work := range []string{"step", "task", "projection", "stored message", "method of a step"} {
 		for how, send := range keyedSends {
 			if inMethod := work == "stored message" || work == "method of a step"; inMethod && how != "call" {
 				continue // a method's sends commit with it

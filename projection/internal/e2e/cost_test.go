@@ -1,0 +1,152 @@
+//go:build full || acceptance
+
+package e2e
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A meteredStore counts polls and reads apart.
+type meteredStore struct {
+	*store.Memory
+	polls, reads atomic.Int64
+}
+
+func (s *meteredStore) ListProjections(ctx context.Context, cluster string) ([]store.ProjectionState, error) {
+	s.polls.Add(1)
+	return s.Memory.ListProjections(ctx, cluster)
+}
+
+func (s *meteredStore) ReadEvents(ctx context.Context, r store.Ring, after []store.Offset, limit int) ([][]store.ShardEvent, error) {
+	s.reads.Add(1)
+	return s.Memory.ReadEvents(ctx, r, after, limit)
+}
+
+// sellFor makes 200 sales a second.
+func (a app) sellFor(t testing.TB, d time.Duration) {
+	const every = 5 * time.Millisecond
+	for i := range int(d / every) {
+		must(sellEach(t.Context(), a.client, fmt.Sprint(i%1000), 1))
+		time.Sleep(every + time.Microsecond) // no event has the same virtual instant as a poll
+	}
+}
+
+func TestBusyProjectionsMakeFewRequestsAndStayPrompt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var lags []time.Duration
+		takeLags := func() []time.Duration {
+			mu.Lock()
+			defer mu.Unlock()
+			defer func() { lags = nil }()
+			return slices.Sorted(slices.Values(lags))
+		}
+		timed := projection.AtLeastOnce(func(_ context.Context, events []projection.Event) error {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, e := range events {
+				lags = append(lags, time.Since(e.Time))
+			}
+			return nil
+		}, nil)
+		m, db := newTally(t), &meteredStore{Memory: store.NewMemory()}
+		c := start(t, 3, db, projection.Config{Handler: m.handler()})
+		for i := range 3 {
+			must(projection.Join(c.Node(i), c.App(i).client, projection.Config{Name: "timed", Handler: timed}))
+			time.Sleep(100 * time.Millisecond)
+		}
+		a := c.App(0)
+		a.sellFor(t, 10*time.Second)
+		takeLags()
+		db.polls.Store(0)
+		db.reads.Store(0)
+		a.sellFor(t, 10*time.Second)
+		all := takeLags()
+		if median := all[len(all)/2]; db.polls.Load() > 3 || db.reads.Load() > 600 || median >= 50*time.Millisecond {
+			t.Errorf("2,000 events cost %d polls and %d reads, with a median lag of %v; want at most 3, 600 and 50 ms", db.polls.Load(), db.reads.Load(), median)
+		}
+		began := time.Now()
+		a.catchUp(t)
+		if took := time.Since(began); took > 375*time.Millisecond {
+			t.Errorf("CatchUp took %v", took)
+		}
+		equal(t, m.events.Load(), 4000)
+		equal(t, m.repeats.Load(), 0)
+		takeLags()
+		a.sellIn(t, 1, 1)
+		time.Sleep(time.Millisecond)
+		equal(t, len(takeLags()), 1)
+	})
+}
+
+func TestEveryNodeSoonReportsWhatHappensToABusyProjection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var broken atomic.Bool
+		m := newTally(t)
+		c := start(t, 3, store.NewMemory(), projection.Config{Handler: projection.AtLeastOnce(func(ctx context.Context, events []projection.Event) error {
+			if broken.Load() && slices.ContainsFunc(events, func(e projection.Event) bool { return e.Entity == "0" }) {
+				return errors.New("broken")
+			}
+			return m.handle(ctx, events)
+		}, nil)})
+		a := c.App(0)
+		wantWaits := func(n int, within time.Duration) {
+			t.Helper()
+			a.sellFor(t, within)
+			for i := range 3 {
+				equal(t, len(projection.Waits(c.Node(i))), n)
+			}
+		}
+		wantWaits(0, 8*time.Second)
+		broken.Store(true)
+		wantWaits(1, 1500*time.Millisecond)
+		broken.Store(false)
+		wantWaits(0, 8*time.Second)
+		check(a.Pause(t.Context()))
+		wantWaits(1, 1100*time.Millisecond)
+		check(a.Resume(t.Context()))
+		wantWaits(0, 1100*time.Millisecond)
+		wantWaits(0, 5*time.Second)
+		check(projection.Retire(t.Context(), c.Node(1), "sales"))
+		a.sellFor(t, 1500*time.Millisecond)
+		handled := m.events.Load()
+		a.sellFor(t, time.Second)
+		equal(t, m.events.Load(), handled)
+	})
+}
+
+func TestAReadModelKeepsTheOffsetsOfShardsWithAnyName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := must(sql.Open("sqlite3", filepath.Join(t.TempDir(), "db")))
+		t.Cleanup(func() { db.Close() })
+		must(db.ExecContext(t.Context(), salesTable))
+		journal := store.NewMemory()
+		c := start(t, 1, journal, projection.Config{Handler: projection.ExactlyOnce(db, addSales, nil)})
+		c.App(0).sellIn(t, 1, 1)
+		ring := c.App(0).client.Feed().Ring()
+		sale := must(journal.Load(t.Context(), ring, []store.Query{{Entity: "0", Limit: 1}}))[0].Events
+		for _, name := range []string{`a"b`, `a\`, "tab\tand space", "zürich"} {
+			w := store.Write{Tenure: store.Tenure{Shard: ring.Shard(name), Epoch: store.Epoch{Term: 1}}, Entity: name, Events: sale}
+			check(journal.Claim(t.Context(), w.Tenure))
+			check(journal.Commit(t.Context(), store.Batch{Writer: name, Number: 1, Writes: []store.Write{w}}))
+		}
+		c.App(0).catchUp(t)
+		check(c.Restart(0))
+		c.App(0).sellIn(t, 20, 1)
+		c.App(0).catchUp(t)
+		equal(t, total(t, db), 25)
+	})
+}

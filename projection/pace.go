@@ -1,0 +1,39 @@
+package projection
+
+import "time"
+
+const (
+	// gatherFor is the period in which a busy worker makes one batch. An event waits half of it on average.
+	gatherFor = checkpointEvery / 4
+	// promptBatches is how many batches an idle worker can make before it counts as busy.
+	promptBatches = 4
+	// readEvery is the least time between those, so that a burst of events shares a query.
+	readEvery = 5 * time.Millisecond
+)
+
+// A pace decides when a worker that has caught up reads again. A batch costs the database about as much as fifty of its
+// events, so a busy worker lets them gather, while a lone event is handled at once. It is a token bucket that gains one batch
+// in each period. The periods are the same for all workers, so that those of a node can share their reads.
+type pace struct {
+	used int       // tokens, as of the last batch
+	last time.Time // when that began
+}
+
+func (p *pace) usedAt(now time.Time) int {
+	periods := now.Truncate(gatherFor).Sub(p.last.Truncate(gatherFor)) / gatherFor
+	return p.used - int(min(max(periods, 0), time.Duration(p.used)))
+}
+
+// begin counts a batch.
+func (p *pace) begin(now time.Time) { p.used, p.last = min(p.usedAt(now)+1, promptBatches), now }
+
+// isBusy reports whether the next batch waits for the next period.
+func (p *pace) isBusy(now time.Time) bool { return p.usedAt(now) == promptBatches }
+
+// delay returns how long a new event waits for its batch.
+func (p *pace) delay(now time.Time) time.Duration {
+	if p.isBusy(now) {
+		return now.Truncate(gatherFor).Add(gatherFor).Sub(now)
+	}
+	return readEvery - now.Sub(p.last)
+}
