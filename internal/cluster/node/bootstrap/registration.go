@@ -110,7 +110,7 @@ func (e *registration) keep(ctx context.Context, v *member.View) (time.Duration,
 		e.refreshAt = time.Now().Add(e.n.rowTTL() / 4)
 		e.markWatched(ctx)
 	}
-	return min(watchInterval(len(v.Members)), time.Until(e.refreshAt)), nil
+	return min(watchInterval(v), time.Until(e.refreshAt)), nil
 }
 
 // A storeFailure is an ongoing failure to update the runner table.

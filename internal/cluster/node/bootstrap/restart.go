@@ -217,7 +217,12 @@ func (e *registration) markWatched(ctx context.Context) {
 	e.watched = err == nil
 }
 
-// watchInterval is the time between two calls of challenged on each of so many members.
-func watchInterval(members int) time.Duration {
-	return max(watchEvery, watchEvery*time.Duration(members)/watchers)
+// watchInterval is the time between two calls of challenged on each member. One answer ends a challenge, so three or more
+// members that all reach each other look half as often, which is still twice within challengeFor.
+func watchInterval(v *member.View) time.Duration {
+	least := watchEvery
+	if len(v.Members) > 2 && len(v.Unreachable) == 0 {
+		least = challengeFor / 2
+	}
+	return max(least, watchEvery*time.Duration(len(v.Members))/watchers)
 }
