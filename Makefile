@@ -165,9 +165,10 @@ bench-speed: #bench# durable commands and messages beside Pekko, River and relea
 	$(GO) run ./bench/speed
 
 .PHONY: bench-overload
-bench-overload: #bench# successful calls and their p99 at up to five times the database's capacity, beside net/http and pgx; then with starts of runs (7 minutes)
+bench-overload: #bench# successful calls and their p99 at up to five times the database's capacity, beside net/http and pgx; then with starts of runs (10 minutes)
 	$(GO) run ./bench/overload -chart docs/benchmarks/overload.svg
 	$(GO) run ./bench/overload -mixed 1m
+	$(GO) run ./bench/overload -disk -nodes 3
 
 .PHONY: bench-service
 bench-service: NODES = 1,3,10,30,60

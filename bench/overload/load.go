@@ -32,8 +32,10 @@ func (t *target) deposit() error {
 	return t.post(fmt.Sprintf("/wallets/%d/deposit", rand.N(1_000_000)))
 }
 
-func (t *target) post(path string) error {
-	r, err := http.NewRequestWithContext(context.Background(), http.MethodPost, "http://"+t.addresses[rand.N(len(t.addresses))]+path, strings.NewReader("1"))
+func (t *target) post(path string) error { return t.send(http.MethodPost, path, "1") }
+
+func (t *target) send(method, path, body string) error {
+	r, err := http.NewRequestWithContext(context.Background(), method, "http://"+t.addresses[rand.N(len(t.addresses))]+path, strings.NewReader(body))
 	if err != nil {
 		return err
 	}

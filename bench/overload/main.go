@@ -1,7 +1,7 @@
 // Overload offers a wallet service up to five times what its database can do, and measures the calls that succeed. It
 // compares Troupe with an ordinary service on net/http and pgx. Each is a process of its own, on a private PostgreSQL.
 //
-// With -mixed, it offers Troupe alone both calls and starts of runs.
+// With -mixed or -disk, it offers Troupe alone both calls and starts of runs.
 package main
 
 import (
@@ -43,10 +43,17 @@ func main() {
 	chart := flag.String("chart", "", "file for the chart")
 	mixed := flag.Duration("mixed", 0, "measure deposits and starts of runs instead, with an overload of this length")
 	var setup mixedSetup
-	flag.IntVar(&setup.nodes, "nodes", 1, "with -mixed, the number of processes")
+	flag.IntVar(&setup.nodes, "nodes", 1, "with -mixed or -disk, the number of processes")
 	flag.DurationVar(&setup.perRow, "row", perRow, "with -mixed, the time that the database takes to write a row")
 	flag.StringVar(&setup.service, "orders", "shop", "with -mixed: shop, whose orders make three calls, or saga, whose orders have a child")
+	disk := flag.Bool("disk", false, "measure calls, transactions and starts on a disk that writes 60 rows a second instead")
 	flag.Parse()
+	if *disk {
+		if err := measureDisk(context.Background(), setup.nodes); err != nil {
+			exit(fmt.Errorf("slow disk: %w", err))
+		}
+		return
+	}
 	if *mixed > 0 {
 		if err := measureMixed(context.Background(), setup, *mixed); err != nil {
 			exit(fmt.Errorf("mixed load: %w", err))

@@ -98,19 +98,11 @@ func measureMixed(ctx context.Context, setup mixedSetup, length time.Duration) e
 		return err
 	}
 	defer db.Close()
-	to, stop, err := start(ctx, setup.service, db.URL())
+	to, stop, err := startNodes(ctx, setup.service, db.URL(), setup.nodes)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	for range setup.nodes - 1 {
-		further, stop, err := start(ctx, setup.service, db.URL())
-		if err != nil {
-			return err
-		}
-		defer stop()
-		to.addresses = append(to.addresses, further.addresses...)
-	}
 	to.client.Timeout = time.Minute              // on a slow database, even these few callers wait long
 	capacityFor(to.completeOrder, 3*time.Second) // places the shards, and opens connections
 	if err := limitDatabase(ctx, db.URL(), setup.perRow, "troupe.journal_results", "troupe.journal_events", "troupe.journal_snapshots"); err != nil {

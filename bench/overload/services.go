@@ -29,6 +29,7 @@ var services = map[string]struct {
 	"troupe": {func() { serveTroupe(nil) }, "troupe.journal_results"},
 	"shop":   {func() { serveTroupe(order) }, "troupe.journal_results"},
 	"saga":   {func() { serveTroupe(saga) }, "troupe.journal_results"},
+	"trip":   {func() { serveTroupe(trip) }, "troupe.journal_results"},
 	"pgx":    {func() { exit(servePgx(context.Background())) }, "deposits"},
 }
 
@@ -38,7 +39,12 @@ var (
 		*cents += n
 		return *cents, nil
 	})
-	order = workflow.New("order", func(w workflow.Ctx, cents int64) (int64, error) {
+	transfer = entity.Transaction(wallets, "transfer", func(cents *int64, c entity.Ctx, n int64) (int64, error) {
+		*cents -= n
+		return credit(c, wallets.On(c), "savings of "+c.ID(), n)
+	})
+	balance = entity.View(wallets, "balance", func(cents *int64, _ entity.None) (int64, error) { return *cents, nil })
+	order   = workflow.New("order", func(w workflow.Ctx, cents int64) (int64, error) {
 		for _, name := range []string{"seller", "carrier", "platform"} {
 			if _, err := workflow.Call(w, name, credit, name+" of "+w.ID(), cents); err != nil {
 				return 0, err
@@ -58,6 +64,17 @@ var (
 		}
 		return workflow.Call(w, "seller", credit, "seller of "+w.ID(), cents)
 	})
+	trip = workflow.New("trip", func(w workflow.Ctx, cents int64) (int64, error) {
+		for _, name := range []string{"flight", "hotel", "car"} {
+			if _, err := workflow.Step(w, "book "+name, func(context.Context) (string, error) { return name, nil }); err != nil {
+				return 0, err
+			}
+			if _, err := workflow.Call(w, "pay "+name, credit, name+" of "+w.ID(), cents); err != nil {
+				return 0, err
+			}
+		}
+		return workflow.Child(w, "order", order, w.ID(), cents)
+	})
 )
 
 // serveTroupe takes the workflow of orders, or nil.
@@ -69,6 +86,8 @@ func serveTroupe(orders *workflow.Workflow[int64, int64]) {
 		}
 		api := gateway.New(gateway.AllowAll)
 		gateway.Post(api, "/wallets/{id}/deposit", client, credit)
+		gateway.Post(api, "/wallets/{id}/transfer", client, transfer)
+		gateway.Get(api, "/wallets/{id}", client, balance)
 		if orders != nil {
 			return addOrders(n, api, orders)
 		}
@@ -81,6 +100,9 @@ func addOrders(n *app.Node, api *gateway.API, orders *workflow.Workflow[int64, i
 	runs, err := orders.Join(n.Node, n.Sharding)
 	if err == nil && orders == saga {
 		_, err = shipment.Join(n.Node, n.Sharding)
+	}
+	if err == nil && orders == trip {
+		_, err = order.Join(n.Node, n.Sharding)
 	}
 	if err != nil {
 		return nil, err
@@ -160,6 +182,21 @@ func start(ctx context.Context, name, database string) (_ *target, stop func(), 
 	}
 	stop()
 	return nil, nil, fmt.Errorf("the service does not answer: %w", err)
+}
+
+// startNodes is start for a cluster.
+func startNodes(ctx context.Context, name, database string, nodes int) (_ *target, stop func(), _ error) {
+	to, stopFirst, err := start(ctx, name, database)
+	if err != nil || nodes <= 1 {
+		return to, stopFirst, err
+	}
+	others, stopOthers, err := startNodes(ctx, name, database, nodes-1)
+	if err != nil {
+		stopFirst()
+		return nil, nil, err
+	}
+	to.addresses = append(to.addresses, others.addresses...)
+	return to, func() { stopOthers(); stopFirst() }, nil
 }
 
 // With perRow, both services have about the same capacity, and five times that leaves processor time for the callers.

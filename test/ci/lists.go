@@ -19,7 +19,7 @@ var commit = list{niceness: 19, foreground: []job{
 	{name: plainTests, script: "go test -json ./...", packages: "./..."},
 	{name: "provision", script: ".ci/provision"},
 	{name: otherTests, packages: "./...", groups: servers},
-	{name: "service", packages: "./bench/service"},
+	{name: "service", groups: "postgres", packages: "./bench/service"},
 	{name: "typecheck", script: "make typecheck"},
 	{name: "mypy", script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
 	{name: "faults-account", groups: "faults", packages: "./examples/account", run: "^TestBalancesAreExactUnderFaults$/^postgres$/^coordinator$"},
@@ -55,6 +55,7 @@ var release = list{niceness: 5, foreground: []job{
 	onPostgreSQL("18"),
 	{name: "modules", groups: servers + ",long", packages: "./bench/... ./test/chaos/... ./test/linear/..."},
 	{name: "growth", groups: "postgres,long", packages: "./test/growth", run: "^Test(TenTimes|ARunTakes)"},
+	{name: "slow-disk", script: "go run ./bench/overload -disk -nodes 3"},
 	{name: "quic", packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
 	{name: "screenshots", groups: servers, packages: "./manage/internal/e2e", run: "^TestScreenshot", args: `-manual "$PWD/bin"`},
 }, background: []job{

@@ -104,8 +104,11 @@ func (l *Limit) learn(b Batch) {
 	if alone || small || b.Took < l.latency {
 		l.latency = b.Took
 	}
-	if alone || b.Took < l.distance {
+	switch {
+	case b.Took < l.distance, alone && l.distance == 0:
 		l.distance = b.Took
+	case alone: // it may have queued behind other nodes, so it takes many such batches to show a distance
+		l.distance += (b.Took - l.distance) / 16
 	}
 }
 

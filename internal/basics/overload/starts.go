@@ -11,7 +11,7 @@ const (
 	// Patience is the time limit beyond which a caller repeats a refused start. It is the default limit of a gateway.
 	Patience = 10 * time.Second
 
-	// Runs count as late for lateFor after each report. A further lateFor without one ends the series of reports.
+	// Runs count as late for at least lateFor after each report. A further lateFor without one ends the series of reports.
 	lateFor = 800 * time.Millisecond
 	// Pacing begins once a series has minLate reports, and has lasted for behindFor.
 	minLate   = 4
@@ -45,13 +45,19 @@ type Starts struct {
 }
 
 // Late records that the store keeps a run waiting.
-func (s *Starts) Late(now time.Time) {
+func (s *Starts) Late(now time.Time) { s.LateBatch(now, 0) }
+
+// LateBatch is Late for a batch that has just ended. The slower the store, the fewer batches report it. So a report covers
+// the time that its batch has taken, and lasts until an equally slow one can end.
+func (s *Starts) LateBatch(now time.Time, took time.Duration) {
 	s.advance(now)
-	if now.Sub(s.lateTo) > lateFor {
+	if now.Sub(s.lateTo) > lateFor+took {
 		s.late, s.lateFrom = 0, now
 	}
 	s.late++
-	s.lateTo = now.Add(lateFor)
+	if until := now.Add(max(lateFor, min(took, paceFor))); until.After(s.lateTo) {
+		s.lateTo = until
+	}
 }
 
 // Finished records the end of a run.

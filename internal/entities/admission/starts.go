@@ -80,6 +80,12 @@ func (s *Starts) Late() {
 	}
 }
 
+func (s *Starts) lateBatch(took time.Duration) {
+	if s != nil {
+		s.update(func(now time.Time) { s.core.LateBatch(now, took) })
+	}
+}
+
 // Finished is [overload.Starts.Finished].
 func (s *Starts) Finished() { s.update(s.core.Finished) }
 

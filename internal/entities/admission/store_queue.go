@@ -63,7 +63,7 @@ func (q *StoreQueue) Committed(b overload.Batch, single bool) {
 	b.StoreIsFull = q.node.storeIsFull()
 	q.limit.Observe(time.Now(), b)
 	if q.limit.IsLate(b) {
-		q.starts.Late()
+		q.starts.lateBatch(b.Took)
 	}
 	q.current.Store(int64(q.limit.Current()))
 	beyondLimit := 0

@@ -15,6 +15,7 @@ type commit struct {
 	pruneTo    int64 // deletions that follow the commit
 	bytes      int
 	large      bool     // expected to be slow
+	optional   bool     // it gets one attempt, because nothing depends on it
 	of         *Journal // of the entity that has sent it
 	generation uint32   // see rewinds
 	waiter     waiter

@@ -240,7 +240,7 @@ func (c *committer) take(w *writer, room []*commit) []*commit {
 	defer c.mu.Unlock()
 	w.gathering = false
 	wake.Clear(w.gathered) // sent just after the timer fired
-	limit := batch.MaxItems
+	limit := c.patience.batchSize()
 	if c.solo.always {
 		limit = maxPerEntityBatch
 	}
@@ -290,7 +290,7 @@ func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 		}
 		entity := one.write.Entity
 		c.judge(one, took)
-		if one.failed && !one.isTransaction() {
+		if one.failed && !one.isTransaction() && !one.optional {
 			one.failed = false
 			c.enqueue(c.after(w), one)
 			continue

@@ -93,7 +93,9 @@ func (w *writer) commit(group []*commit) {
 		w.send(group, storeTimeout)
 		return
 	}
+	began := time.Now()
 	if failed, _ := w.send(group, w.patience()); len(failed) > len(w.committer.slow) {
+		w.committer.patience.failedAfter(time.Now(), time.Since(began), len(failed))
 		w.search(failed)
 	}
 }
@@ -108,6 +110,7 @@ func (w *writer) search(group []*commit) {
 			slow++
 		}
 		if slow == slowParts && sent == slowParts {
+			w.committer.patience.raise(time.Now(), 2*w.committer.patience.get())
 			return
 		}
 		failures += len(failed)
@@ -252,7 +255,7 @@ func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
 		return err
 	}, w.failing)
 	if err == nil && !w.solo && !w.committer.solo.always { // Abandon changes no entity, so it shows whether every commit is slow
-		w.committer.patience.observe(time.Now(), 2*partOfPatience*time.Since(began))
+		w.committer.patience.raise(time.Now(), 2*partOfPatience*time.Since(began))
 	}
 	switch {
 	case err != nil:
