@@ -30,6 +30,7 @@ type cluster struct {
 	t       *testing.T
 	network *transport.Memory
 	connect func() (store.Store, error)
+	delay   atomic.Pointer[func(sql string) time.Duration] // that a request to PostgreSQL takes besides, as for a disk
 	ports   atomic.Int64
 	placed  int // the most shards that skew has counted, since some may be moving
 

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ import (
 type server struct {
 	*meter
 	cores chan struct{}
+	delay *atomic.Pointer[func(sql string) time.Duration]
 
 	mu         sync.Mutex
 	session    net.Conn
@@ -73,7 +75,7 @@ func onPostgres(t *testing.T, sh shape, f func(t *testing.T, w *cluster)) {
 	now := time.Now()
 	run(t, sh, func(t *testing.T, w *cluster) {
 		time.Sleep(time.Until(now.Round(0)))
-		s.meter, s.cores = &w.meter, make(chan struct{}, *cores)
+		s.meter, s.delay, s.cores = &w.meter, &w.delay, make(chan struct{}, *cores)
 		w.connect = func() (store.Store, error) {
 			return postgres.Open(bg, postgres.Config{Pool: template, NoMigrate: true, MaxConns: *conns})
 		}
@@ -137,6 +139,9 @@ func (s *server) query(sql string) []byte {
 	s.add("requests "+name, 1)
 	s.add("µs "+name, int(cost/time.Microsecond))
 	s.add("statements", statements)
+	if delay := s.delay.Load(); delay != nil {
+		wait += (*delay)(sql)
+	}
 	time.Sleep(wait)
 	return reply
 }

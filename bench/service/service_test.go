@@ -37,6 +37,7 @@ type shape struct {
 	types, workflows int
 	shards           int  // of an entity type; 0 is the default
 	ring             bool // a ring places the shards of the entity types
+	indexed          bool // the index alone
 	extras           bool // the index, the projection and the limit
 }
 
@@ -47,6 +48,8 @@ type service struct {
 	kinds    []*kind
 	flows    []*workflow.Workflow[time.Duration, none]
 	limit    *entity.Limit
+	wealth   *entity.Index[Account, none]
+	audit    entity.Op[Account, none, none] // a transaction that reads that index
 	deposits atomic.Int64
 	working  atomic.Int64 // first steps that are running
 	keys     atomic.Int64
@@ -59,9 +62,16 @@ func newService(sh shape) *service {
 	for i := range sh.types {
 		s.kinds = append(s.kinds, s.newKind(i))
 	}
-	if sh.extras {
-		entity.NewIndex(s.kinds[0].Type, "wealth", func(a *Account) ([]entity.IndexKey, none) {
+	if sh.extras || sh.indexed {
+		s.wealth = entity.NewIndex(s.kinds[0].Type, "wealth", func(a *Account) ([]entity.IndexKey, none) {
 			return []entity.IndexKey{{a.Cents / 10}}, none{}
+		})
+		s.audit = entity.Transaction(s.kinds[0].Type, "audit", func(a *Account, c entity.Ctx, _ none) (none, error) {
+			a.Cents ^= 1
+			for _, err := range s.wealth.Find(c, s.kinds[0].On(c), entity.IndexQuery{Prefix: entity.IndexKey{1000}}) {
+				return none{}, err
+			}
+			return none{}, nil
 		})
 	}
 	for i := range sh.workflows {

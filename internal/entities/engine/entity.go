@@ -80,18 +80,23 @@ func (e *Entity) Start(a Actor, j *Journal, owner store.Owner, id string, hint H
 	if permit != nil {
 		defer func() { weightOf(e).loadPermit = permit.Loaded() }()
 	}
-	return e.load(newKeyRead(j, hint.Key))
+	r, err := e.load(newKeyRead(j, hint.Key), permit)
+	if err == nil {
+		saveAfterReplay(e, &r)
+	}
+	return err
 }
 
-func (e *Entity) load(read *keyRead) error {
+// load takes the permit of the message that has started the entity. Both arguments may be nil.
+func (e *Entity) load(read *keyRead, permit *admission.Permit) (recovery, error) {
 	g := &e.gate
-	r, err := load(g.actor, &g.stream, read, nil)
+	r, err := load(g.actor, &g.stream, read, nil, permit)
 	e.image = r.image
 	resize(e, r.bytes)
 	if err == nil && read != nil {
 		e.keys.learn(g.Journal, read)
 	}
-	return err
+	return r, err
 }
 
 // admit asks admission control about the actor's current message.
@@ -108,7 +113,8 @@ func (e *Entity) Load() {
 	}
 	g.phase, g.pruned = loaded, 0
 	g.creations.missed()
-	g.abort(e.load(nil))
+	_, err := e.load(nil, nil)
+	g.abort(err)
 }
 
 // State returns a pointer to the state, which may have uncommitted changes.
@@ -240,7 +246,7 @@ func (e *Entity) restore() (r recovery, err error) {
 	e.ExpectUndo()
 	err = cmp.Or(g.sync(), g.outdated())
 	if err == nil {
-		r, err = load(g.actor, &g.stream, nil, &checkpoint{complete: true})
+		r, err = load(g.actor, &g.stream, nil, &checkpoint{complete: true}, nil)
 	}
 	if err == nil {
 		im.checkpoint = r.checkpoint

@@ -71,7 +71,7 @@ func TestPER04ReplayIsPagedAndStoppable(t *testing.T) {
 			stop()
 		}
 	})
-	im, err := load(ctx, &stream{Journal: j, owner: j.Singleton(1), entity: "1"}, nil, nil)
+	im, err := load(ctx, &stream{Journal: j, owner: j.Singleton(1), entity: "1"}, nil, nil, nil)
 	if !errors.Is(err, context.Canceled) || *im.state.(*int64) > stopAt+store.MaxPage {
 		t.Errorf("stopped after %d events: %v", *im.state.(*int64), err)
 	}
@@ -96,7 +96,7 @@ func TestPER05RecoverySlotsAreReturned(t *testing.T) {
 					// Stale claims, panics and undecodable events, with stops at every stage.
 					s := &stream{Journal: j, owner: j.Singleton(store.Token(min(i%7, 1))), entity: []string{"1", "0", "x"}[i%3]}
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%29)*50*time.Millisecond)
-					if _, err := load(ctx, s, nil, nil); err == nil {
+					if _, err := load(ctx, s, nil, nil, nil); err == nil {
 						recovered.Add(1)
 					}
 					cancel()

@@ -73,6 +73,9 @@ func (s *stream) conclude(ctx context.Context, c *commit, err error) error {
 	} else if w.Head() > w.After {
 		s.purgeable = false
 	}
+	if w.Snapshot != nil && s.model.Apply != nil {
+		s.unsaved.note(s, nil)
+	}
 	if len(w.Events) > 0 {
 		s.watchers.committed(s.optional.FeedLocator, w)
 	}

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"sync/atomic"
+
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/store"
 )
@@ -10,6 +12,8 @@ import (
 type weight struct {
 	footprint  admission.Footprint
 	loadPermit *admission.Permit // from the load until the first message; may be nil
+
+	holdsSnapshot atomic.Bool // see saveAfterCommit
 }
 
 func weightOf(e *Entity) *weight {
