@@ -91,7 +91,7 @@ func releasesOf(n *troupe.Node) (releases []string) {
 	for _, m := range n.View().Members {
 		releases = append(releases, m.Release)
 	}
-	slices.Sort(releases)
+	slices.SortFunc(releases, release.Compare)
 	return releases
 }
 
