@@ -112,8 +112,8 @@ func (c *committer) submit(one *commit) {
 	}
 	c.mu.Lock()
 	defer c.unlock()
-	c.width.shrink(one.since)
 	for one := range c.intake.drain {
+		c.width.count(one.since)
 		for w := range one.writes {
 			one.cause = cmp.Or(one.cause, c.suspects[nameOf(w)].cause)
 		}

@@ -16,6 +16,9 @@ const (
 	writesPerWriter = 64
 
 	wideFor = 10 * time.Second // a change moves half of the shards to another writer, which has a cost
+	// The first commit of a moved shard costs about three others, and writers that are rarely busy lose nothing by being apart.
+	// So a width also lasts for this many writes, which keeps the moves of 1,000 shards at a few percent of the work.
+	wideForWrites = 50_000
 )
 
 // A width is the number of shared writers that a type uses. It doubles and halves, so a writer hands shards to one
@@ -25,6 +28,7 @@ type width struct {
 	current     int
 	doubled     time.Time
 	needed      time.Time // when the load last called for the current width
+	writes      int       // since then, up to wideForWrites
 }
 
 func newWidth(least, processors int) width {
@@ -51,8 +55,17 @@ func (w *width) observe(now time.Time, d demand) {
 		w.current, w.doubled = 2*w.current, now
 	}
 	if d.needs(w.current) {
-		w.needed = now
+		w.needed, w.writes = now, 0
 	}
+}
+
+// count takes a new write.
+func (w *width) count(now time.Time) {
+	if w.writes < wideForWrites {
+		w.writes++
+		return
+	}
+	w.shrink(now)
 }
 
 // shrink halves the width for each wideFor in which it was not needed.

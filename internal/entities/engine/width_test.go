@@ -67,3 +67,20 @@ func TestShardsAreSpreadOverWriters(t *testing.T) {
 		}
 	}
 }
+
+func TestALightLoadMovesNoShardsAfterABurst(t *testing.T) {
+	w, now := newWidth(1, 2), time.Now()
+	for range 2 * wideForWrites {
+		w.count(now)
+		w.observe(now, demand{writes: wideWrites, oldest: now})
+	}
+	for i := range wideForWrites + 1 {
+		if w.current != 2 {
+			t.Fatalf("after %d writes, the width is %d; want 2", i, w.current)
+		}
+		w.count(now.Add(time.Hour))
+	}
+	if w.current != 1 {
+		t.Errorf("the width stays at %d", w.current)
+	}
+}
