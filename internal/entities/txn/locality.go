@@ -6,6 +6,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
@@ -59,7 +60,9 @@ func (l *locality) waits() (waits []troupe.Wait) {
 	for _, typ := range sorting.Keys(l.byType) {
 		if time.Since(l.byType[typ].confirmed) < localityPeriod {
 			why := fmt.Sprintf("transactions of type %q spend most of their time on locks and calls on other nodes", typ)
-			waits = append(waits, waitAt(Key{Type: typ}, time.Time{}, why, advice))
+			w := waitAt(Key{Type: typ}, time.Time{}, why, advice)
+			w.What = observe.WaitRunning // spreading is a valid choice, so this is no problem and raises no alert
+			waits = append(waits, w)
 		}
 	}
 	return waits[:min(len(waits), maxReported)]
