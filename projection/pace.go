@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// gatherFor is the period in which a busy worker makes one batch. An event waits half of it on average.
-	gatherFor = checkpointEvery / 4
+	gatherFor = 70 * time.Millisecond
 	// promptBatches is how many batches an idle worker can make before it counts as busy.
 	promptBatches = 4
 	// readEvery is the least time between those, so that a burst of events shares a query.
