@@ -269,7 +269,7 @@ lifetime: #soak# deployments, long pauses and repairs under random faults, over 
 # The cover tool reads no overlay, so the sizes of the covered packages do not shrink.
 .PHONY: swarm-cover
 swarm-cover: SEEDS = 200
-swarm-cover: COVERED = $(addprefix github.com/troupe-go/troupe/,shard internal/entities/engine internal/entities/inbox internal/entities/txn)
+swarm-cover: COVERED = $(addprefix github.com/troupe-go/troupe/,shard internal/entities/engine internal/entities/inbox internal/entities/inbox/inboxstate internal/entities/txn)
 swarm-cover: #other# list in bin/swarm-unreached.txt the code of sharding and commits that SEEDS (200) seeds never run
 	rm -rf bin/swarm-cover && mkdir -p bin/swarm-cover
 	GOFLAGS="$$GOFLAGS -coverpkg=$$(echo $(COVERED) | tr ' ' ,)" \

@@ -15,6 +15,8 @@ type rule struct {
 	pure bool   // see pure_test.go
 	may  string // the packages of this module that it may import, all of them above it
 	libs string // the modules that it may import in addition to libraries
+
+	pureCode bool // its own code is checked like that of a pure package, but it imports types from an impure one
 }
 
 // rules list the packages of the root module, except the examples. A package imports only
@@ -142,7 +144,9 @@ var rules = []rule{
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
 	{at: "shard", may: "internal/cluster/release internal/basics/problems internal/basics/fields internal/basics/timing internal/basics/wake internal/cluster/node/callonly internal/storage/storeuse internal/basics/extension internal/storage/ringleases internal/storage/shardlayout intercept internal/basics/printable internal/basics/observe . actor internal/basics/drops internal/basics/layout internal/basics/member internal/cluster/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/cluster/window store transport wire"},
 	{at: "internal/entities/schedule", may: "actor"},
-	{at: "internal/entities/inbox", may: "internal/basics/extension internal/storage/marker internal/cluster/release internal/basics/timing internal/basics/member internal/basics/wake internal/storage/jobs internal/basics/headroom internal/basics/overload internal/storage/outage internal/storage/storeuse internal/storage/ringleases internal/basics/codecwait internal/basics/pace internal/basics/printable intercept internal/basics/observe . actor internal/basics/batch internal/basics/drops internal/entities/schedule store transport wire internal/cluster/node/callonly"},
+	{at: "internal/entities/inbox/note", pure: true},
+	{at: "internal/entities/inbox/inboxstate", pureCode: true, may: "internal/basics/timing internal/entities/inbox/note store"},
+	{at: "internal/entities/inbox", may: "internal/entities/inbox/inboxstate internal/entities/inbox/note internal/basics/extension internal/storage/marker internal/cluster/release internal/basics/timing internal/basics/member internal/basics/wake internal/storage/jobs internal/basics/headroom internal/basics/overload internal/storage/outage internal/storage/storeuse internal/storage/ringleases internal/basics/codecwait internal/basics/pace internal/basics/printable intercept internal/basics/observe . actor internal/basics/batch internal/basics/drops internal/entities/schedule store transport wire internal/cluster/node/callonly"},
 	{at: "deliver", may: "internal/storage/outage internal/basics/observe . actor internal/entities/inbox internal/entities/schedule shard store wire internal/basics/member"},
 	{at: "deliver/cron", may: "internal/basics/timing actor deliver internal/entities/schedule", libs: "github.com/netresearch/go-cron"},
 	{at: "internal/entities/statecheck", may: "internal/basics/codecwait internal/basics/erased"},

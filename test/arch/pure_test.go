@@ -29,7 +29,7 @@ var seeded = []string{"ChaCha8", "New", "NewChaCha8", "NewPCG", "NewZipf", "PCG"
 
 func TestPurePackages(t *testing.T) {
 	for _, s := range load(t, root(t), "") {
-		if r, _ := ruleOf(s.at); r.pure {
+		if r, _ := ruleOf(s.at); r.pure || r.pureCode {
 			for _, problem := range impurities(s) {
 				t.Error(problem)
 			}

@@ -81,7 +81,7 @@ func (v *verifier) checkCausesOfRejected() {
 	var crashes int
 	v.locked(func() { crashes = v.counts["crashes"] })
 	for _, l := range v.deadLetters() {
-		isSuspect := crashes >= 3 && strings.HasPrefix(l.Error, "the process crashed")
+		isSuspect := crashes >= 3 && strings.HasPrefix(l.Error, "the entity's host was lost")
 		if l.Type == tallyType && l.Error != errRefused.Error() && !isSuspect {
 			v.failf("lost: a message to %s is a dead letter: %s", l.Entity, l.Error)
 		}

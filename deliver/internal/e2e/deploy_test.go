@@ -246,7 +246,7 @@ func TestMessageThatCrashesItsProcess(t *testing.T) {
 			}
 			letters := a.deadLetters()
 			a.equal([]any{crashes, len(letters), a.lines("a")}, "[5 1 [1 2 3]]")
-			a.equal([]any{letters[0].Entity, strings.Contains(letters[0].Error, "crashed")}, "[a true]")
+			a.equal([]any{letters[0].Entity, strings.Contains(letters[0].Error, "host was lost")}, "[a true]")
 			for i := range 8 {
 				a.equal(a.lines(fmt.Sprint("b", i)), "[0 1 2 3 4 5 6 7 8 9]")
 			}

@@ -148,7 +148,7 @@ func TestCrashesOfAPoisonMessageAreBounded(t *testing.T) {
 						return
 					}
 					letters := a.deadLetters()
-					a.equal([]any{len(letters), strings.Contains(fmt.Sprint(letters), "crashed")}, "[1 true]")
+					a.equal([]any{len(letters), strings.Contains(fmt.Sprint(letters), "host was lost")}, "[1 true]")
 				}, entity.Attempts(c.attempts))
 			})
 		}

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
 )
@@ -17,19 +18,14 @@ import (
 // A message whose handler sends to a full inbox waits for room. The messages in that inbox have deadlines of their
 // own, so the wait needs another only if inboxes wait for each other. To detect that, each waiting message stores
 // the inbox that it waits for. Together these notes are a wait-for graph that every node can read.
-const (
-	noteWaitAfter   = time.Minute // a shorter wait costs no write
-	maxBackpressure = time.Hour   // a shorter wait is never taken for a deadlock
-	maxWaitChain    = 64          // inboxes that one search reads
-)
 
-// A recipient identifies an inbox.
-type recipient struct{ typ, entity string }
+// maxWaitChain is the most inboxes that one search for a deadlock reads.
+const maxWaitChain = 64
 
 // A fullInboxError is a store.ErrBacklog that names its inbox. It loses the name on its way to another node.
 type fullInboxError struct {
 	error
-	inbox recipient
+	inbox note.Recipient
 }
 
 func (e fullInboxError) Unwrap() error { return e.error }
@@ -39,40 +35,37 @@ func refusalOf(m *store.Message, err error) error {
 	if !errors.Is(err, store.ErrBacklog) {
 		return err
 	}
-	return fullInboxError{err, recipient{m.Type, m.Entity}}
+	return fullInboxError{err, note.Recipient{Type: m.Type, Entity: m.Entity}}
 }
 
 // fullInbox returns the inbox that has caused an error, or the zero value.
-func fullInbox(err error) recipient {
+func fullInbox(err error) note.Recipient {
 	full, _ := errors.AsType[fullInboxError](err)
 	return full.inbox
 }
 
-// mayAwaitRoom reports whether a delivery that has failed with store.ErrBacklog keeps waiting. If a deadlock can be
-// neither found nor ruled out, it waits as long as in an outage.
-func (q *Queue) mayAwaitRoom(d *Delivery, age time.Duration) bool {
-	if age < maxBackpressure {
-		return true
-	}
-	next, visited := fullInbox(d.err), map[recipient]bool{}
-	for next != (recipient{}) && len(visited) < maxWaitChain {
+// findDeadlock follows the wait-for graph from a delivery that has failed with store.ErrBacklog. The
+// result is PossibleDeadlock if the error names no inbox, or the chain is too long.
+func (q *Queue) findDeadlock(d *Delivery) inboxstate.Obstacle {
+	next, visited := fullInbox(d.err), map[note.Recipient]bool{}
+	for next != (note.Recipient{}) && len(visited) < maxWaitChain {
 		first := q.service.firstMessage(next)
-		if first.ID == d.ID && next == (recipient{d.Type, d.Entity}) {
-			return false
+		if first.ID == d.ID && next == (note.Recipient{Type: d.Type, Entity: d.Entity}) {
+			return inboxstate.Deadlock
 		}
 		visited[next] = true
-		next = noteOf(&first).awaits
-		if next == (recipient{}) || visited[next] { // the members of another cycle end it themselves
-			return true
+		next = note.Parse(first.Error).Awaits
+		if next == (note.Recipient{}) || visited[next] { // the members of another cycle end it themselves
+			return inboxstate.FullInbox
 		}
 	}
-	return age < q.limits.outage
+	return inboxstate.PossibleDeadlock
 }
 
 // firstMessage returns the zero Message if an inbox has no immediate message, or cannot be read.
-func (s *Service) firstMessage(of recipient) (first store.Message) {
+func (s *Service) firstMessage(of note.Recipient) (first store.Message) {
 	_ = s.request("look for a deadlock", func(ctx context.Context) error { // logged; the next attempt looks again
-		page, _, err := s.Immediate(ctx, of.typ, of.entity)
+		page, _, err := s.Immediate(ctx, of.Type, of.Entity)
 		if len(page) > 0 {
 			first = page[0]
 		}

@@ -19,8 +19,13 @@ import (
 // if this node has not seen that. It is also how often a marker is renewed.
 const lateAfter = time.Second
 
-// A crashLog detects nodes that die while they deliver late messages. During such deliveries a node
-// keeps one marker in the store, so a marker without its node is evidence of a crash.
+// A crashLog detects nodes that are lost while they deliver late messages. During such deliveries a
+// node keeps one marker in the store, so a marker without its node suggests a crash. That costs about
+// one write a second for the whole node, and nothing while messages are delivered promptly.
+//
+// Each marker also has the time of the latest abandoned marker that its node had seen. If it is
+// abandoned in turn, the messages from before that time have outlived two nodes, and are suspects.
+// A partition leaves the same evidence, so it only starts the search in poison.go.
 type crashLog struct {
 	service *Service
 	started int64
@@ -30,12 +35,12 @@ type crashLog struct {
 	lock    chan struct{}
 
 	// The lock, which is held during requests, guards the rest.
-	marked   bool // there may be a marker
-	renewed  time.Time
-	lastLoss int64  // that was known at the renewal
-	suspects int64  // messages due before this time have outlived two crashes
-	ring     string // the latest type with ring placement that had late messages
-	closed   bool
+	hasMarker bool // there may be a marker
+	renewed   time.Time
+	lastLoss  int64  // that was known at the renewal
+	suspects  int64  // messages due before this time have outlived two crashes
+	ring      string // the latest type with ring placement that had late messages
+	closed    bool
 }
 
 // A marker is stored under its node's UID.
@@ -119,7 +124,7 @@ func (c *crashLog) enter(typ string) int64 {
 	}
 	if !c.closed && outdated {
 		_ = c.service.request("renew the crash marker", c.renew) // logged; messages must flow without it
-		c.renewed, c.lastLoss, c.marked = time.Now(), lastLoss, true
+		c.renewed, c.lastLoss, c.hasMarker = time.Now(), lastLoss, true
 	}
 	return c.suspects
 }
@@ -183,7 +188,7 @@ func (c *crashLog) tidy(ctx context.Context, last bool) error {
 	case <-ctx.Done():
 		return nil
 	}
-	if c.closed = c.closed || last; !c.marked || !last && c.rounds.Load() > 0 {
+	if c.closed = c.closed || last; !c.hasMarker || !last && c.rounds.Load() > 0 {
 		return nil
 	}
 	db, t, key := c.service.node.Store(), c.tenure(), markerKey(c.service.node.ID())
@@ -191,6 +196,6 @@ func (c *crashLog) tidy(ctx context.Context, last bool) error {
 	if err == nil {
 		_, err = db.Delete(ctx, t, key, e.Revision)
 	}
-	c.renewed, c.marked = time.Time{}, err != nil
+	c.renewed, c.hasMarker = time.Time{}, err != nil
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -46,8 +47,7 @@ func (s *Service) SetAside(ctx context.Context, typ, entity string) error {
 	if err != nil {
 		return err
 	}
-	o, _ := s.bury(ctx, m, Refused, "set aside by an operator: "+LastError(&m), 0)
-	return o.problem
+	return s.giveUp(ctx, m, Refused, "set aside by an operator: "+LastError(&m), 0)
 }
 
 // Remove retries or discards a dead letter. If its reminder was cancelled or replaced, a retry discards it and
@@ -87,7 +87,7 @@ func (s *Service) examine(ctx context.Context, dead store.Message) (letter, erro
 }
 
 // tracked reports whether the letter's reminder was kept for a retry. Release 0.5.0 keeps none.
-func (l *letter) tracked() bool { return noteOf(&l.Message).scheduled != 0 }
+func (l *letter) tracked() bool { return note.Parse(l.Error).Scheduled != 0 }
 
 // cancelled reports whether the letter is of a reminder that is known to be cancelled or replaced.
 func (l *letter) cancelled() bool {
@@ -138,7 +138,7 @@ func (s *Service) removeWithReminder(ctx context.Context, l letter, retry bool) 
 		due = max(now(), l.Due)
 	}
 	if l.Repeat != "" { // its next occurrence follows from that time
-		l.reminder.Error = note{scheduled: Scheduled(&l.Message)}.String()
+		l.reminder.Error = note.Note{Scheduled: Scheduled(&l.Message)}.String()
 	}
 	found, err := s.optional.ReminderRetrier.RetryReminder(ctx, s.cluster, l.ID, l.reminder, due)
 	if err != nil || found {

@@ -11,6 +11,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -43,13 +44,15 @@ type directAsk struct {
 	over  bool // ended is closed
 }
 
+// A directState says who is responsible for an ask. The entity and the caller race to move it out of
+// unclaimed, so it is never both committed without a row and stored. The last two states are final.
 type directState uint8
 
 const (
-	unclaimed directState = iota
-	claimed
-	committed
-	withdrawn
+	unclaimed directState = iota // the entity may claim it, and the caller may withdraw it
+	claimed                      // its commit is under way; if that certainly fails, it is unclaimed again
+	committed                    // it has taken effect
+	withdrawn                    // the caller stores it; a handler that is running must acknowledge that row
 )
 
 // move changes the state if it is from, and returns the state afterwards.
@@ -94,16 +97,17 @@ func endAll(asks []*directAsk) {
 	}
 }
 
-// endImpatient ends the asks that do not wait behind stored messages, and returns the others.
-func endImpatient(asks []*directAsk) (patient []*directAsk) {
+// keepRecalls returns the asks with a recall, which are costly enough to store that they wait behind
+// stored messages. It ends the others, so that their callers store them.
+func keepRecalls(asks []*directAsk) (kept []*directAsk) {
 	for _, a := range asks {
 		if a.recall == nil {
 			a.end()
 		} else {
-			patient = append(patient, a)
+			kept = append(kept, a)
 		}
 	}
-	return patient
+	return kept
 }
 
 // DeliverHere delivers a message that is not stored to an entity on this node, after those that are. The
@@ -229,7 +233,7 @@ func (d *Delivery) adopt(ctx context.Context) (found bool) {
 
 // handleDirect delivers asks. What the inbox had after they began is handled, so they overtake no
 // message. Any that does not succeed is stored by its caller, which wakes the next round.
-func (r *round) handleDirect(asks []*directAsk, next int64) outcome {
+func (r *round) handleDirect(asks []*directAsk, next int64) inboxstate.Outcome {
 	asks = slices.DeleteFunc(slices.Clone(asks), (*directAsk).isWithdrawn)
 	deliveries := make([]*Delivery, len(asks))
 	for i, a := range asks {
@@ -239,9 +243,16 @@ func (r *round) handleDirect(asks []*directAsk, next int64) outcome {
 	deliveries = r.deliver(deliveries)
 	endAll(asks)
 	at := slices.IndexFunc(deliveries, func(d *Delivery) bool { return d.state == failed })
-	if at >= 0 && (deliveries[at].ID != 0 || deliveries[at].adopt(r.queue.service.ctx)) {
-		o, _ := r.queue.fail(deliveries[at]) // counts the attempt and delays the next
-		return o
+	if at < 0 {
+		return advanced(next)
 	}
-	return outcome{due: next, local: true}
+	d := deliveries[at]
+	isStored := d.ID != 0
+	if !isStored {
+		isStored = d.adopt(r.queue.service.ctx)
+	}
+	if !isStored {
+		return advanced(next)
+	}
+	return r.fail(d) // counts the attempt and delays the next
 }

@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
 )
@@ -18,10 +19,9 @@ import (
 // failing for a while. A scan does not count it, because it is not due between its attempts.
 type failingReminder struct{ last atomic.Pointer[store.Message] }
 
-// note takes a reminder that is postponed until due.
-func (f *failingReminder) note(m store.Message, cause string, due int64) {
-	if now()-dueSince(&m) >= longestRetry.Microseconds() {
-		m.Error = note{scheduled: Scheduled(&m), text: cause}.String()
+// record takes a reminder, with its new note, that is postponed until due.
+func (f *failingReminder) record(m store.Message, due int64) {
+	if now()-inboxstate.DueSince(&m) >= inboxstate.LongestRetry.Microseconds() {
 		m.Due, m.Data = due, nil
 		f.last.Store(&m)
 	}
@@ -41,7 +41,7 @@ func (s *Service) ReminderWaits() (all []troupe.Wait) {
 		return nil
 	}
 	for _, q := range s.queues.Range {
-		if m := q.(*Queue).reminder.last.Load(); m != nil && now() < m.Due+longestRetry.Microseconds() {
+		if m := q.(*Queue).reminder.last.Load(); m != nil && now() < m.Due+inboxstate.LongestRetry.Microseconds() {
 			all = append(all, reminderWait(m))
 		}
 	}
@@ -56,7 +56,7 @@ func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all 
 		return nil
 	}
 	// /why reports an outage of the store.
-	page, _ := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, time.Now().Add(2*longestRetry).UnixMicro())
+	page, _ := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, time.Now().Add(2*inboxstate.LongestRetry).UnixMicro())
 	for _, m := range page.Messages {
 		if m.Reminder != "" && m.Attempts > 0 && len(all) < atMost {
 			all = append(all, reminderWait(&m))
@@ -68,7 +68,7 @@ func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all 
 func reminderWait(m *store.Message) troupe.Wait {
 	return troupe.Wait{
 		About: member.About{Type: m.Type, ID: m.Entity, Actions: []string{"Cancel"}},
-		What:  outage.WaitInbox, Since: time.UnixMicro(dueSince(m)),
+		What:  outage.WaitInbox, Since: time.UnixMicro(inboxstate.DueSince(m)),
 		Why: fmt.Sprintf("the reminder %.80q of %.80q, of type %q, has failed %d times and is being retried: %.300q", m.Reminder, m.Entity, m.Type, m.Attempts, LastError(m)),
 		Act: "mend the cause, or give it up with: troupe reminders cancel TYPE ID NAME",
 	}

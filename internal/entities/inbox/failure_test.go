@@ -7,6 +7,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -18,15 +19,16 @@ func TestWhichFailuresUseNoAttempt(t *testing.T) {
 		final, want bool
 	}{
 		"an ordinary error":         {err: errors.New("failure")},
-		"a full inbox":              {err: full, age: maxBackpressure - time.Minute, want: true},
-		"full for too long":         {err: full, age: maxBackpressure},
+		"a full inbox":              {err: full, age: inboxstate.DeadlockAfter - time.Minute, want: true},
+		"full for too long":         {err: full, age: inboxstate.DeadlockAfter},
 		"a final error":             {err: full, final: true},
 		"a method that no node has": {err: &UndeclaredError{Name: "new", Err: errors.New("unknown")}},
 	} {
-		q := &Queue{service: &Service{peers: peers{link: new(link)}}, limits: Limits{RollOut: time.Hour}}
+		q := &Queue{service: &Service{peers: peers{link: new(link)}}, limits: inboxstate.NewLimits(10, time.Hour, 0)}
 		d := &Delivery{Message: &store.Message{Sent: time.Now().Add(-c.age).UnixMicro()}, err: c.err, final: c.final}
-		if got := q.excused(d); got != c.want {
-			t.Errorf("%s: excused = %v, want %v", name, got, c.want)
+		decision := inboxstate.Decide(d.Message, inboxstate.Failure{Obstacle: q.findObstacle(d)}, q.limits, time.Now(), 0)
+		if got := decision.Action == inboxstate.Wait; got != c.want {
+			t.Errorf("%s: waits = %v, want %v", name, got, c.want)
 		}
 	}
 }
@@ -54,31 +56,6 @@ func TestInquiryAboutAMethod(t *testing.T) {
 		}
 		if may, ask := p.inquire(step.view, m, time.Unix(0, 0).Add(step.at)); may != step.may || ask != step.ask {
 			t.Errorf("%s: may %v, ask %v; want %v, %v", step.what, may, ask, step.may, step.ask)
-		}
-	}
-}
-
-func TestTrialDeliversItsSuspectsAlone(t *testing.T) {
-	started := immediateAt(5, 50)
-	started.Error = note{starts: 1}.String()
-	var tr trial
-	for _, step := range []struct {
-		what string
-		page []store.Message
-		want int64 // the ID; 0 for the whole page
-	}{
-		{"sent after the crashes", []store.Message{immediateAt(1, 10)}, 0},
-		{"one was sent before", []store.Message{immediateAt(2, 9), immediateAt(3, 20)}, 2},
-		{"its neighbour", []store.Message{immediateAt(3, 20), immediateAt(4, 9)}, 3},
-		{"only one page is suspect", []store.Message{immediateAt(4, 9)}, 0},
-		{"an unfinished start", []store.Message{started}, 5},
-	} {
-		var got int64
-		if m := tr.next(step.page, 10); m != nil {
-			got = m.ID
-		}
-		if got != step.want {
-			t.Errorf("%s: message %d is delivered alone, want %d", step.what, got, step.want)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 )
 
 const (
@@ -17,5 +18,5 @@ const (
 
 // RetryAfter returns a random pause for a transaction of this age that has given way.
 func RetryAfter(age time.Duration) time.Duration {
-	return time.Millisecond + rand.N(min(max(age/8, 10*time.Millisecond), 500*time.Millisecond))
+	return inboxstate.ConflictDelay(age, rand.Float64())
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -12,7 +13,7 @@ import (
 // node then hands the message to the recipient's, which delivers it without a read. It is stored all the
 // same, so a lost copy is found by the scan, and the commit that handles a stale one is refused.
 
-// A handedMessage is a stored message in a frame. Released nodes take that frame as a wake-up.
+// A handedMessage is a stored message in a frame.
 type handedMessage struct {
 	ID, Sent int64
 	Metadata string `cbor:",omitempty"`
@@ -20,7 +21,8 @@ type handedMessage struct {
 }
 
 // delivered has, for groups of entities, the highest ID of a message that a round has taken. A copy with
-// a higher ID has not been delivered on this node. Any other is left to a read.
+// a higher ID has not been delivered on this node. Any other is left to a read, because a scan may have
+// found it before the copy arrived. Entities share the slots, so a collision only costs that read.
 type delivered struct {
 	highest [4096]atomic.Int64
 }
@@ -82,20 +84,26 @@ func (q *Queue) receiveFirst(entity string, h *handedMessage) {
 func (d *dispatcher) hand(m *store.Message, forward bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if r := d.readerLocked(m.Entity); r != nil {
-		r.forward = r.forward || forward
-		d.handLocked(r, m)
+	in := d.activateLocked(m.Entity)
+	if in == nil {
+		d.queue.service.drops.Add("busy")
+		return
 	}
+	if forward {
+		in.machine.Forward()
+	}
+	d.handLocked(in, m)
 }
 
-func (d *dispatcher) handLocked(r *reader, m *store.Message) {
-	if r.handed == nil && d.held.Load() < d.maxHeld {
-		r.handed = m
-		d.held.Add(int64(Size(m)))
+// handLocked keeps at most one copy for an inbox. With two, only a read can tell their order.
+func (d *dispatcher) handLocked(in *activeInbox, m *store.Message) {
+	if in.handed == nil && d.pages.hasRoom() {
+		in.handed = m
+		d.pages.reserve(int64(Size(m)))
 	} else {
-		r.due = 1
+		in.machine.Wake(inboxstate.AtOnce)
 	}
-	d.scheduleLocked(r)
+	d.stepLocked(in)
 }
 
 // A Taker does the work of a new entity's first message on the sender's node, if it returns true. It must
@@ -105,10 +113,12 @@ type Taker func(m *store.Message, h *Hold) bool
 // Take has f offered this node's immediate messages of a type whose receipt does not ask for their order.
 func (s *Service) Take(typ string, f Taker) { s.queue(typ).taker.Store(&f) }
 
-// A Hold keeps a stored message from being delivered on this node.
+// A Hold keeps a stored message, and those behind it, from being delivered on this node while a
+// [Taker] does its work. It must end with exactly one call of Deliver or Recalled. It is only in
+// memory, so after a crash the message is delivered as usual.
 type Hold struct {
 	dispatcher *dispatcher
-	reader     *reader
+	inbox      *activeInbox
 	message    store.Message
 
 	// The dispatcher's mutex guards these.
@@ -146,15 +156,16 @@ func (q *Queue) take(m store.Message) bool {
 	return h != nil
 }
 
-// hold returns nil if a round may have read the message.
+// hold returns nil if a round may have read the message. Holds take at most half of the active inboxes.
 func (d *dispatcher) hold(m store.Message) *Hold {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.readers[m.Entity] != nil || len(d.readers) >= maxReaders/2 || d.queue.service.delivered.of(m.Entity).Load() >= m.ID {
+	if d.inboxes[m.Entity] != nil || len(d.inboxes) >= maxReaders/2 || d.queue.service.delivered.of(m.Entity).Load() >= m.ID {
 		return nil
 	}
-	h := &Hold{dispatcher: d, reader: d.readerLocked(m.Entity), message: m}
-	h.reader.hold = h
+	h := &Hold{dispatcher: d, inbox: d.activateLocked(m.Entity), message: m}
+	h.inbox.hold = h
+	h.inbox.machine.Hold()
 	return h
 }
 
@@ -165,18 +176,21 @@ func (h *Hold) Recall() store.Recall {
 
 // Deliver ends the hold, and has the message delivered.
 func (h *Hold) Deliver() {
-	d, r := h.dispatcher, h.reader
+	d, in := h.dispatcher, h.inbox
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r.hold, r.forward = nil, true
-	d.handLocked(r, &h.message)
+	in.hold = nil
+	in.machine.Release()
+	in.machine.Forward()
+	d.handLocked(in, &h.message)
 }
 
 // Recalled ends the hold of a message that is deleted.
 func (h *Hold) Recalled() {
-	d, r := h.dispatcher, h.reader
+	d, in := h.dispatcher, h.inbox
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r.hold = nil
-	d.scheduleLocked(r)
+	in.hold = nil
+	in.machine.Release()
+	d.stepLocked(in)
 }

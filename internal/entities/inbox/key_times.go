@@ -1,10 +1,9 @@
 package inbox
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	results "github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
@@ -51,29 +50,20 @@ func (t KeyTimes) Classify(expiry int64) KeyUse {
 	return AmbiguousUse
 }
 
-// A message with a key has its KeyTimes at the end of its metadata, because the retry of a dead letter resets Sent and
-// Due. Every release skips a pair with a semicolon there, so interceptors do not see it. The format is stored.
-const (
-	timesPrefix = "&key;"
-	timesFormat = "%x;%x;%x"
-)
-
 // StampKeyTimes records the times of a message that is being sent. See [KeyTimes] for sendersExpiry.
 func StampKeyTimes(m *store.Message, sendersExpiry int64) {
-	others, _, _ := strings.Cut(m.Metadata, timesPrefix)
-	m.Metadata = others + fmt.Sprintf(timesPrefix+timesFormat, m.Sent, m.Due, sendersExpiry)
+	m.Metadata = note.WithTimes(m.Metadata, note.Times{Sent: m.Sent, Due: m.Due, SendersExpiry: sendersExpiry})
 }
 
 // KeyTimesOf returns the times with which a message was first sent.
-func KeyTimesOf(m *store.Message) (t KeyTimes) {
-	_, stamp, _ := strings.Cut(m.Metadata, timesPrefix)
-	_, unstamped := fmt.Sscanf(stamp, timesFormat, &t.Sent, &t.Due, &t.SendersExpiry)
+func KeyTimesOf(m *store.Message) KeyTimes {
+	t, stamped := note.ParseTimes(m.Metadata)
 	switch {
 	case m.Reminder != "": // each occurrence is sent when it is due
 		return KeyTimes{Sent: Scheduled(m)}
-	case unstamped == nil:
+	case stamped:
 		t.Sent = min(t.Sent, m.Sent)
-		return t
+		return KeyTimes(t)
 	case m.Due == 0 && m.ReplyTo == "": // it may be a retried dead letter of any age
 		return KeyTimes{}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	results "github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
@@ -112,11 +113,11 @@ func (s *Service) resend(ctx context.Context, dead *store.Message) error {
 
 // SavedResult returns the copy of a result that release 0.7.0 has stored in the message, or the zero Result.
 func (d *Delivery) SavedResult(key string) store.Result {
-	if d.Error == "" { // noteOf allocates
+	if d.Error == "" { // decoding allocates
 		return store.Result{}
 	}
 	var all []store.Result
-	_ = json.Unmarshal([]byte(noteOf(d.Message).results), &all) // an unreadable copy counts as none
+	_ = json.Unmarshal([]byte(note.Parse(d.Error).Results), &all) // an unreadable copy counts as none
 	for _, r := range all {
 		if r.Key == key {
 			return r

@@ -2,110 +2,78 @@ package inbox
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A trial finds a message that kills its process, among those of one entity.
-//
-// A page that has outlived two crashes is delivered one message at a time, and each start is stored
-// first. A message with an unfinished start runs while no other late message does, and becomes a
-// dead letter if those runs do not finish either. Other messages cause no writes.
-type trial struct {
-	opened   bool
-	suspects []int64 // IDs
-	survived int64   // the ID of a message whose start may still be stored, although its delivery here has ended
-}
+// This file does the I/O of the search for a poison message, which is one that crashes its process.
+// [inboxstate.History.PlanLate] decides, from the evidence that the [crashLog] keeps.
 
-// maxIsolatedCrashes is how often a message may crash a node on its own, if Attempts allows.
-const maxIsolatedCrashes = 2
-
-// next returns the message of a page that must be delivered alone, or nil.
-func (t *trial) next(page []store.Message, suspectBefore int64) *store.Message {
-	if slices.ContainsFunc(page, func(m store.Message) bool {
-		return !t.opened && dueSince(&m) < suspectBefore || len(t.suspects) == 0 && noteOf(&m).starts > 0
-	}) {
-		t.opened = true
-		for _, m := range page {
-			t.suspects = append(t.suspects, m.ID)
-		}
-	}
-	if at := slices.IndexFunc(page, func(m store.Message) bool { return slices.Contains(t.suspects, m.ID) }); at >= 0 {
-		return &page[at]
-	}
-	t.suspects = nil
-	return nil
-}
-
-// runLate delivers a page that has late messages.
-func (r *round) runLate(page store.MessagePage) outcome {
-	s := r.queue.service
-	suspect := r.trial.next(page.Messages, s.crashes.enter(r.queue.ring.Type))
+// runLate delivers a page with messages that a lost node may have been delivering.
+func (r *round) runLate(page store.MessagePage) inboxstate.Outcome {
+	q, s := r.queue, r.queue.service
+	suspectBefore := s.crashes.enter(q.ring.Type)
 	defer s.crashes.leave()
-	if suspect == nil {
-		defer s.isolation.enter(false)()
-		return r.handle(page, false)
+	plan := r.history.PlanLate(page.Messages, suspectBefore, uint64(s.node.ID().UID), q.limits)
+	if plan.Step == inboxstate.GiveUpSuspect {
+		return afterDeadLetter(s.giveUp(context.Background(), plan.Suspect, Unresolved, plan.Cause, 0))
 	}
-	m, n, self := *suspect, noteOf(suspect), uint64(s.node.ID().UID)
-	if n.node == self { // this node is alive, so its last delivery ended
-		n.starts--
+	leave := s.isolation.enter(plan.Step == inboxstate.DeliverExclusively)
+	defer leave()
+	if plan.Step == inboxstate.DeliverPage {
+		return r.handle(page)
 	}
-	if n.starts > min(max(r.queue.limits.Attempts-1, 1), maxIsolatedCrashes) {
-		m.Attempts += n.starts
-		o, _ := s.bury(context.Background(), m, Unresolved, fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts), 0)
-		return o
-	}
-	defer s.isolation.enter(n.starts > 0)()
-	unmarked := m
-	unmarked.Error = note{scheduled: n.scheduled, earlier: n.earlier, spared: n.spared, awaits: n.awaits, results: n.results, text: n.text}.String()
-	n.starts, n.node = n.starts+1, self
-	m.Error = n.String()
+	o := r.handleSuspect(plan.Suspect)
+	r.history.Survived(plan.Suspect.ID, o)
+	return o
+}
+
+// handleSuspect stores a message's note, which has the start of this delivery, and then delivers it.
+// If the process ends in between, that start is what the next host finds.
+func (r *round) handleSuspect(m store.Message) inboxstate.Outcome {
+	s := r.queue.service
 	if err := s.recordFailure(m, false, 0); err != nil {
-		r.trial.survived = m.ID
-		return outcome{due: 1, stalled: true, problem: err}
+		return stalled(err)
 	}
-	o := r.handle(store.MessagePage{Messages: []store.Message{m}, Next: 1}, true)
-	if o.undelivered {
-		_ = s.recordFailure(unmarked, false, 0) // logged; clearStarts tries again
-	}
-	if o.stalled {
-		r.trial.survived = m.ID
+	d := &Delivery{Message: &m, round: r, startStored: true}
+	o := r.conclude(r.deliver([]*Delivery{d}), inboxstate.AtOnce)
+	if d.state != settled && d.state != failed { // nothing has replaced the note
+		restored, _ := inboxstate.WithoutStarts(m)
+		_ = s.recordFailure(restored, false, 0) // logged; removeStaleStart tries again
 	}
 	return o
 }
 
-// clearStarts records that this node has survived a delivery. The entity may have moved during an outage
-// of the store, and its next host would take the stored start for a crash.
-func (r *round) clearStarts() error {
-	if r.trial.survived == 0 {
+// removeStaleStart records that this node has survived a delivery, if an earlier round could not.
+func (r *round) removeStaleStart() error {
+	s, id := r.queue.service, r.history.StaleStart()
+	if id == 0 {
 		return nil
 	}
-	s := r.queue.service
 	err := s.writeFailure("record the end of a delivery", func(ctx context.Context) error {
-		pages, err := s.db.Receive(ctx, r.queue.ring, []string{r.entity}, now()) // another host may have changed the note
-		if err != nil {
+		page, err := receive(ctx, s.db, r.queue.ring, r.entity, now()) // another host may have changed the note
+		at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.ID == id })
+		if at < 0 {
 			return err
 		}
-		for _, m := range pages[0].Messages {
-			if n := noteOf(&m); m.ID == r.trial.survived && n.starts > 0 {
-				n.starts, n.node = 0, 0
-				m.Error = n.String()
-				return s.db.RecordFailure(ctx, s.cluster, m, false, 0)
-			}
+		m, changed := inboxstate.WithoutStarts(page.Messages[at])
+		if !changed {
+			return nil
 		}
-		return nil
+		return s.db.RecordFailure(ctx, s.cluster, m, false, 0)
 	})
 	if err == nil {
-		r.trial.survived = 0
+		r.history.StartRemoved()
 	}
 	return err
 }
 
-// An isolation lets late rounds run together or alone, in the order of their arrival.
+// An isolation is a fair readers-writer lock for a node's rounds with late messages. Most share it.
+// A suspect holds it alone, so that a crash is not counted against the messages of other entities.
 type isolation struct {
 	turn   chan struct{} // of capacity 1
 	shared sync.WaitGroup

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -35,15 +37,10 @@ type Host interface {
 type Limits struct {
 	Backlog, Attempts int
 	RollOut, RetryFor time.Duration
-
-	outage time.Duration // RetryFor for a handler that reports an outage
 }
 
 const (
 	defaultBacklog  = 10_000
-	defaultAttempts = 10
-	defaultRollOut  = 15 * time.Minute
-	defaultOutage   = 24 * time.Hour
 	maxBacklogBytes = 256 << 20 // of one entity
 	maxTypeBacklog  = 1_000_000
 	defaultTimeout  = 30 * time.Second
@@ -61,7 +58,8 @@ type Queue struct {
 	service    *Service
 	ring       store.Ring
 	host       Host
-	limits     Limits
+	backlog    int // the most immediate messages of one entity
+	limits     inboxstate.Limits
 	dispatcher dispatcher
 	reminder   failingReminder
 	taker      atomic.Pointer[Taker]
@@ -85,7 +83,7 @@ type poll struct {
 func newQueue(s *Service, typ string, host Host, l Limits) *Queue {
 	q := &Queue{
 		service: s, ring: store.Ring{Cluster: s.cluster, Type: typ}, host: host,
-		limits: l.withDefaults(),
+		backlog: cmp.Or(l.Backlog, defaultBacklog), limits: inboxstate.NewLimits(l.Attempts, l.RollOut, l.RetryFor),
 	}
 	q.sends.Run, q.polls.Run = q.store, q.readReplies
 	q.sends.Overlap = batch.OverlapFor(s.db)
@@ -178,7 +176,7 @@ func (q *Queue) enqueue(sends []*send) error {
 	defer q.writers.put(w)
 	b := store.MessageBatch{
 		Ring: q.ring, Writer: w.name, Number: w.batches, Messages: make([]store.Message, len(sends)),
-		Limit: store.Backlog{Messages: q.limits.Backlog, Bytes: maxBacklogBytes},
+		Limit: store.Backlog{Messages: q.backlog, Bytes: maxBacklogBytes},
 	}
 	for i, one := range sends {
 		b.Messages[i] = one.message
@@ -195,7 +193,7 @@ func (q *Queue) enqueue(sends []*send) error {
 
 // wake has an entity's inbox read at due. If another node owns it, forward passes that on.
 func (q *Queue) wake(entity string, due int64, forward bool) {
-	if due != 0 && !q.service.soon(due) {
+	if due != 0 && due > q.service.horizon(now()) {
 		return
 	}
 	if q.service.contacts != nil {
@@ -205,7 +203,7 @@ func (q *Queue) wake(entity string, due int64, forward bool) {
 		return
 	}
 	if owner, _ := q.host.Locate(entity); owner.IsZero() || owner == q.service.node.ID() {
-		q.dispatcher.wake(entity, max(due, 1), forward)
+		q.dispatcher.wake(entity, max(due, inboxstate.AtOnce), forward)
 	} else if forward {
 		q.service.link.send(owner, frame{Type: q.ring.Type, Entity: []byte(entity), Due: due})
 	}

@@ -7,18 +7,19 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A Verdict says why a request was given up, so that its sender can tell a decision from an accident.
-// The request's dead letter stores the number, and its answer wraps the matching error.
-type Verdict int
+// A Verdict says why a request was given up. The request's dead letter stores it, and its answer wraps
+// the matching error.
+type Verdict = note.Verdict
 
-// The verdicts. Release 0.6.0 stores none.
+// The verdicts; see [note.Verdict].
 const (
-	Refused    Verdict = iota + 1 // an operator has set it aside, or it can never be delivered
-	Exhausted                     // an outage has used up the Attempts that its type has chosen
-	Unresolved                    // a bug, a crash or a very long outage has stopped it, so it may succeed later
+	Refused    = note.Refused
+	Exhausted  = note.Exhausted
+	Unresolved = note.Unresolved
 )
 
 var verdictErrors = map[Verdict]actor.Error{
@@ -27,24 +28,12 @@ var verdictErrors = map[Verdict]actor.Error{
 	Unresolved: "deliver: the request could not be handled",
 }
 
-// verdictOn returns the verdict on a message whose last attempt has failed.
-func (q *Queue) verdictOn(d *Delivery) Verdict {
-	_, invalidID := q.host.Locate(d.Entity)
-	switch {
-	case d.final || invalidID != nil:
-		return Refused
-	case d.Outage && q.limits.outage == 0:
-		return Exhausted
-	}
-	return Unresolved
-}
-
 // CauseOf returns the error with which a request has become a dead letter. It carries the verdict.
 func CauseOf(dead *store.Message) error {
 	if dead.Error == ErrWithdrawn.Error() {
 		return ErrWithdrawn
 	}
-	if mark, known := verdictErrors[noteOf(dead).verdict]; known {
+	if mark, known := verdictErrors[note.Parse(dead.Error).Verdict]; known {
 		return fmt.Errorf("%s%.0w", LastError(dead), mark)
 	}
 	return errors.New(LastError(dead))

@@ -9,6 +9,8 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -30,7 +32,7 @@ func (s *Service) Immediate(ctx context.Context, typ, entity string) (_ []store.
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	page, err := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, 1)
-	return page.Messages, page.Next == 1, err
+	return page.Messages, page.Next == inboxstate.AtOnce, err
 }
 
 // Withdraw makes dead letters of an entity's immediate messages that match, unless they are handled
@@ -42,7 +44,7 @@ func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*
 			if m.Type != typ || m.Entity != entity || !match(&m) {
 				continue
 			}
-			m.Error = ErrWithdrawn.Error()
+			m.Error = note.Note{Text: ErrWithdrawn.Error()}.String()
 			err := s.recordFailure(m, true, 0)
 			s.scanner.letters.Invalidate()
 			if err != nil {

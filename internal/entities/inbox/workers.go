@@ -5,6 +5,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 )
 
 // A workerPool runs the rounds of a dispatcher, whose mutex guards it. [overload.Workers] decides on its size.
@@ -13,19 +14,19 @@ type workerPool struct {
 	meter      *observe.Admission
 	size       overload.Workers
 	running    int
-	ready      []*reader // waiting for a worker
+	ready      []*activeInbox // waiting for a worker
 	ticking    bool
 }
 
-// add runs a reader's round now or later. A round whose caller waits need not fit the pool. Nor need a retry, since
+// add runs an inbox's round now or later. A round whose caller waits need not fit the pool. Nor need a retry, since
 // handlers that hang would otherwise take the workers of all other entities.
-func (p *workerPool) add(r *reader) {
-	urgent := len(r.round.asks) > 0 || r.failing
+func (p *workerPool) add(in *activeInbox) {
+	urgent := len(in.round.asks) > 0 || in.machine.State() == inboxstate.Retrying
 	if p.running < p.limit() && len(p.ready) == 0 || urgent && p.running < maxWorkers {
-		p.start(r)
+		p.start(in)
 		return
 	}
-	p.ready = append(p.ready, r)
+	p.ready = append(p.ready, in)
 	if !p.ticking {
 		p.ticking, p.size = true, overload.Workers{}
 		time.AfterFunc(overload.TickEvery, p.tick)
@@ -37,27 +38,27 @@ func (p *workerPool) limit() int { return min(p.size.Limit()+p.dispatcher.retrie
 // wanted reports whether more workers could help.
 func (p *workerPool) wanted() bool { return len(p.ready) > 0 && p.meter.WaitingStored.Load() == 0 }
 
-func (p *workerPool) start(r *reader) {
+func (p *workerPool) start(in *activeInbox) {
 	p.running++
 	go func() {
-		for r != nil {
+		for in != nil {
 			began := time.Now()
-			o := r.round.run()
-			r = p.dispatcher.finish(r, o, time.Since(began))
+			o := in.round.run()
+			in = p.dispatcher.finish(in, o, time.Since(began))
 		}
 	}()
 }
 
-// next follows a round, and returns its worker's next reader or nil.
-func (p *workerPool) next(took time.Duration) (r *reader) {
+// next follows a round, and returns its worker's next inbox or nil.
+func (p *workerPool) next(took time.Duration) (in *activeInbox) {
 	p.size.Ended(took, p.wanted())
 	if len(p.ready) == 0 || p.running > p.limit() {
 		p.running--
 		return nil
 	}
-	r, p.ready = p.ready[0], p.ready[1:]
+	in, p.ready = p.ready[0], p.ready[1:]
 	p.fill()
-	return r
+	return in
 }
 
 func (p *workerPool) fill() {

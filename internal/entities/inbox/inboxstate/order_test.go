@@ -1,11 +1,11 @@
-package inbox
+package inboxstate
 
 import (
 	"fmt"
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -29,7 +29,7 @@ func idsOf(messages []store.Message) string {
 
 func TestInOrder(t *testing.T) {
 	setLate, postponed := reminderAt(3, 1), reminderAt(3, 90)
-	setLate.Sent, postponed.Error = 50, note{scheduled: 10}.String()
+	setLate.Sent, postponed.Error = 50, note.Note{Scheduled: 10}.String()
 	for name, c := range map[string]struct {
 		messages []store.Message
 		next     int64
@@ -67,7 +67,7 @@ func TestRetryTime(t *testing.T) {
 	}
 }
 
-// A failingInbox steps a lostTime through messages that were all sent at time 0.
+// A failingInbox steps a blockedTime through messages that were all sent at time 0.
 type failingInbox struct {
 	attempts int   // of the type
 	failures []int // of each message; below attempts, it then succeeds
@@ -77,22 +77,22 @@ type failingInbox struct {
 
 // release returns when a reminder that is due at a time may pass, or -1 if it waits for all.
 func (in failingInbox) release(due int64) int64 {
-	var lost lostTime
+	var lost blockedTime
 	var at int64
 	for i, failures := range in.failures {
 		m := immediateAt(int64(i+1), 0)
 		for ; m.Attempts < failures; m.Attempts++ {
-			delay := timing.Backoff(m.Attempts, firstRetry, longestRetry).Microseconds()
+			delay := retryDelay(m.Attempts + 1).Microseconds()
 			if m.Attempts+1 == in.attempts {
 				delay = 0
 			}
 			if in.moves && m.Attempts > 0 {
-				lost = lostTime{}
+				lost = blockedTime{}
 			}
 			lost = lost.add(&m, at, at+in.took+delay)
-			m.Error = note{earlier: lost.earlier}.String()
+			m.Error = note.Note{Blocked: lost.earlier}.String()
 			at += in.took
-			if len(lost.overdue([]store.Message{reminderAt(99, due)}, in.attempts, at)) > 0 {
+			if len((&History{blocked: lost}).Overdue([]store.Message{reminderAt(99, due)}, NewLimits(in.attempts, 0, 0), at)) > 0 {
 				return at
 			}
 			at += delay
@@ -130,51 +130,30 @@ func TestWhenAReminderPassesFailingMessages(t *testing.T) {
 	}
 }
 
-func TestLostTimeEndsWithItsBacklog(t *testing.T) {
-	lost := lostTime{id: 1, last: span{60 * second, 60 * second}}
+func TestBlockedTimeEndsWithItsBacklog(t *testing.T) {
+	lost := blockedTime{id: 1, last: note.Span{Length: 60 * second, End: 60 * second}}
 	for sent, want := range map[int64]bool{59 * second: true, 61 * second: false} {
 		m := immediateAt(2, sent)
-		if got := lost.add(&m, 62*second, 63*second).exceeds(0, 10); got != want {
+		if got := lost.add(&m, 62*second, 63*second).exceeds(0, retryTime(10)); got != want {
 			t.Errorf("after a failure of a message sent at %d µs: exceeds = %v, want %v", sent, got, want)
 		}
 	}
 }
 
 func TestOnlyDueRemindersAreOverdue(t *testing.T) {
-	lost := lostTime{id: 2, earlier: span{60 * second, 60 * second}, last: span{second, 61 * second}}
+	lost := blockedTime{id: 2, earlier: note.Span{Length: 60 * second, End: 60 * second}, last: note.Span{Length: second, End: 61 * second}}
 	delayed, postponed := reminderAt(3, 1), reminderAt(6, 70*second)
-	delayed.Reminder, postponed.Error = "", note{scheduled: 1}.String()
+	delayed.Reminder, postponed.Error = "", note.Note{Scheduled: 1}.String()
 	page := []store.Message{immediateAt(2, 0), delayed, reminderAt(4, 2), reminderAt(5, 30*second), postponed}
-	if got := idsOf(lost.overdue(page, 10, 60*second)); got != "[4]" {
+	if got := idsOf((&History{blocked: lost}).Overdue(page, NewLimits(10, 0, 0), 60*second)); got != "[4]" {
 		t.Errorf("overdue = %s, want [4]", got)
 	}
 	for next, want := range map[int64]bool{0: false, 1: true, 60 * second: true, 61 * second: false} {
-		if got := mayHideReminders(store.MessagePage{Messages: page, Next: next}, 60*second); got != want {
-			t.Errorf("mayHideReminders with next %d = %v, want %v", next, got, want)
+		if got := MayHideReminders(store.MessagePage{Messages: page, Next: next}, 60*second); got != want {
+			t.Errorf("MayHideReminders with next %d = %v, want %v", next, got, want)
 		}
 	}
-	if mayHideReminders(store.MessagePage{Messages: page[2:], Next: 1}, 60*second) {
+	if MayHideReminders(store.MessagePage{Messages: page[2:], Next: 1}, 60*second) {
 		t.Error("a page without delayed messages hides reminders")
-	}
-}
-
-func TestNoteKeepsItsFields(t *testing.T) {
-	for _, n := range []note{
-		{},
-		{text: "plain"},
-		{scheduled: 5, starts: 2, node: 0xabc, text: "a [bracket]"},
-		{earlier: span{7, 9}, text: "late"},
-		{scheduled: 1, earlier: span{7, 9}},
-		{text: "[troupe scheduled=1 starts=9 node=1]forged"},
-		{text: "[troupe lost=1 until=2]forged"},
-		{starts: 1, text: "[troupe lost=1 until=2]forged"},
-	} {
-		if got := noteOf(&store.Message{Error: n.String()}); got != n {
-			t.Errorf("%q is read as %#v, want %#v", n.String(), got, n)
-		}
-	}
-	const released = "[troupe scheduled=5 starts=1 node=ff][troupe lost=3 oops"
-	if got, want := noteOf(&store.Message{Error: released}), (note{scheduled: 5, starts: 1, node: 255, text: "[troupe lost=3 oops"}); got != want {
-		t.Errorf("%q is read as %#v, want %#v", released, got, want)
 	}
 }
