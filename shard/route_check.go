@@ -11,8 +11,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/internal/cluster/release"
-	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/transport"
@@ -96,7 +94,7 @@ func (c *routeChecker) round() {
 			continue
 		}
 		c.requestRound()
-		if release.Has(m, release.V09) && view.Reachable(m.ID) {
+		if view.Reachable(m.ID) {
 			c.send(m.ID, envelope.RouteCheck{Version: version, Seen: peer.theirs, Routes: unconfirmed[m.ID]})
 		}
 	}
@@ -122,21 +120,20 @@ func (c *routeChecker) unconfirmed(view *troupe.View, peers map[troupe.ID]peerVe
 	}
 	routes := map[troupe.ID][]envelope.Route{}
 	for id, home := range c.homes {
-		m, isMember := view.Member(id)
+		_, isMember := view.Member(id)
 		version := max(peers[id].theirs, 1)
 		if isMember && home.confirmed == version {
 			continue
 		}
-		routes[id] = home.review(version, isMember && !release.Has(m, release.V09))
+		routes[id] = home.review(version)
 		c.homes[id] = home
 	}
 	maps.DeleteFunc(c.homes, func(_ troupe.ID, home homeRoutes) bool { return len(home.routes) == 0 })
 	return routes
 }
 
-// review drops the outdated routes, and returns those that are not confirmed at a version. Release
-// 0.8.0 confirms none, so a route to such a node is probed instead while it is in use.
-func (h *homeRoutes) review(version uint64, isOld bool) (unconfirmed []envelope.Route) {
+// review drops the outdated routes, and returns those that are not confirmed at a version.
+func (h *homeRoutes) review(version uint64) (unconfirmed []envelope.Route) {
 	current := h.routes[:0]
 	for _, r := range h.routes {
 		s := r.slot
@@ -146,10 +143,6 @@ func (h *homeRoutes) review(version uint64, isOld bool) (unconfirmed []envelope.
 		}
 		if s.route.target == r.to && s.route.confirmed < version {
 			unconfirmed = append(unconfirmed, envelope.Route{Type: s.r.typ.Name, Shard: s.number, Epoch: r.to.epoch})
-			s.route.probeDue.Store(isOld)
-			if s.out.Len() > 0 {
-				s.probeIfDue(r.to)
-			}
 		}
 		s.mu.Unlock()
 	}
@@ -158,14 +151,6 @@ func (h *homeRoutes) review(version uint64, isOld bool) (unconfirmed []envelope.
 		h.confirmed = version
 	}
 	return unconfirmed
-}
-
-// probeIfDue asks a question whose answer has no effect, but to which a former owner reports a stale route.
-func (s *slot) probeIfDue(to *destination) {
-	if s.route.probeDue.Load() {
-		s.route.probeDue.Store(false)
-		s.sendOrCount(to.home, window.AppendQuestion(s.header(envelope.ProxyQuestion, to.epoch, s.r.self), window.Question{First: 1, Last: 1}), DropQuestion)
-	}
 }
 
 // send splits a check that does not fit into one frame.

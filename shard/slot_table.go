@@ -91,7 +91,6 @@ func (t *slotTable) locate(id string) (owner troupe.ID, err error) {
 		return owner, err
 	}
 	if rt := s.route.direct.Load(); rt != nil {
-		s.probeIfDue(rt)
 		return rt.home, nil
 	}
 	t.requestHome(s.number)

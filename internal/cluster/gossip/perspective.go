@@ -196,39 +196,11 @@ func (p Perspective) UnreachableDataCenters() []string {
 	return slices.Compact(names)
 }
 
-// Youngest is the member of the own data center that came up last; members
-// that never did count as the very first ones.
-func (p Perspective) Youngest() member.ID {
-	var youngest member.Member
-	age := -1
-	for _, m := range p.Members {
-		if m.DataCenter != p.DataCenter {
-			continue
-		}
-		if n := m.UpNumber % member.NeverUp; n > age {
-			youngest, age = m, n
-		}
-	}
-	return youngest.ID
-}
-
 // oldest lists the n oldest members of a data center, oldest first.
 func (p Perspective) oldest(dc string, n int) []member.Member {
 	all := member.Select(p.Members, func(m member.Member) bool { return m.DataCenter == dc })
 	sorting.Func(all, member.Member.CompareAge)
 	return all[:min(n, len(all))]
-}
-
-// OldestPerDataCenter lists the n oldest members of each data center, oldest
-// first.
-func (p Perspective) OldestPerDataCenter(n int) map[string][]member.ID {
-	all := map[string][]member.ID{}
-	for _, dc := range p.dataCenters() {
-		for _, m := range p.oldest(dc, n) {
-			all[dc] = append(all[dc], m.ID)
-		}
-	}
-	return all
 }
 
 // dataCenters lists the names of all, in order.

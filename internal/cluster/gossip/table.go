@@ -219,11 +219,6 @@ func (t Table) Remove(nodes ...member.ID) Table {
 	return t.Merge(Table{}, func(id member.ID) bool { return !slices.Contains(nodes, id) })
 }
 
-// RemoveObservers drops what is by any of the nodes.
-func (t Table) RemoveObservers(nodes ...member.ID) Table {
-	return Table{slices.DeleteFunc(slices.Clone(t.rows), func(r row) bool { return slices.Contains(nodes, r.observer) })}
-}
-
 func (t Table) equal(o Table) bool {
 	return shared(t.rows, o.rows) || slices.EqualFunc(t.rows, o.rows, sameRow)
 }

@@ -52,9 +52,6 @@ func (g *Gate) AllHave(n Number) bool {
 	return v.oldest.compare(n) >= 0
 }
 
-// Has reports whether a member has the release or a later one.
-func Has(m member.Member, n Number) bool { return parse(m.Release).compare(n) >= 0 }
-
 // oldest returns the oldest release among the members, or zero if this node is not one of them.
 func oldest(view *member.View) Number {
 	self, joined := view.SelfMember()

@@ -18,8 +18,6 @@ const Current = "0.10.0"
 type Number struct{ major, minor int }
 
 var (
-	// V09 is release 0.9.0.
-	V09 = Number{0, 9}
 	// V010 is release 0.10.0.
 	V010 = Number{0, 10}
 

@@ -6,7 +6,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -72,7 +71,7 @@ func followersOf(view *troupe.View) []troupe.ID {
 		return nil
 	}
 	return member.SelectIDs(view.Members, func(m troupe.Member) bool {
-		return m.DataCenter == self.DataCenter && self.CompareAge(m) < 0 && release.Has(m, release.V09) && view.Reachable(m.ID)
+		return m.DataCenter == self.DataCenter && self.CompareAge(m) < 0 && view.Reachable(m.ID)
 	})
 }
 

@@ -128,7 +128,7 @@ func (l *Lock) perform(c *Call, s *Session) *reply {
 	if err != nil {
 		return refusal(giveWay, l.id.key, err.Error())
 	}
-	r := &reply{Data: done.Data, Write: new(done.Write), Changed: done.Changed, Reads: scope.reads(), CedesMessages: true, Arbitrates: l.partition.manager.arbitrates}
+	r := &reply{Data: done.Data, Write: new(done.Write), Changed: done.Changed, Reads: scope.reads(), Arbitrates: l.partition.manager.arbitrates}
 	if done.Reading != nil && marker.IsShared(l.id.execution) && len(l.readings) < engine.MaxReadings {
 		l.readings = append(l.readings, done.Reading)
 	}

@@ -134,10 +134,5 @@ func (s *State) Regions() []placement.Region {
 	return regions
 }
 
-// Proxies, in order.
-func (s *State) Proxies() []member.ID {
-	return sorting.Collect(maps.Keys(s.proxies), member.ID.Compare)
-}
-
 // Orphans are the shards that lost their home, in order.
 func (s *State) Orphans() []string { return sorting.Keys(s.orphans) }

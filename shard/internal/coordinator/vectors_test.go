@@ -68,7 +68,7 @@ func checkState(t *testing.T, in stateInput, want stateWant) {
 	if !maps.EqualFunc(regions, want.Regions, slices.Equal) {
 		t.Errorf("regions %v, want %v", regions, want.Regions)
 	}
-	if got := hosts(s.Proxies()); !slices.Equal(got, want.Proxies) {
+	if got := hosts(slices.SortedFunc(maps.Keys(s.proxies), member.ID.Compare)); !slices.Equal(got, want.Proxies) {
 		t.Errorf("proxies %v, want %v", got, want.Proxies)
 	}
 	if got := s.Orphans(); !slices.Equal(got, want.Unallocated) {
