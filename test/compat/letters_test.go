@@ -28,6 +28,16 @@ func resolveFailingMessages(t *testing.T, b backend) {
 	}
 }
 
+// This version leaves open tasks of Task.Start, whose results block their entities' inboxes on release 0.9.0. Both
+// remedies of the rollback checklist end that.
+func TestAcceptanceTasksWithoutAResultMethodAfterARollback(t *testing.T) {
+	t.Parallel()
+	s := onSQLite.newSite(t, "rollback")
+	for i, version := range []string{current, previous, previous} {
+		s.run(version, fmt.Sprint("-unawaited -generation ", i+1))
+	}
+}
+
 func TestAcceptanceKeysAreChosenOnThePrevious(t *testing.T) {
 	t.Parallel()
 	s := onSQLite.newSite(t, "rollback")

@@ -89,6 +89,10 @@ func main() {
 		playLetters(ctx, node)
 		return
 	}
+	if *onlyUnawaited {
+		playUnawaited(ctx, node)
+		return
+	}
 	tables := joinTables(ctx, node)
 	subjects := append(joinRuns(node), joinTasks(node), joinQuota(node))
 	subjects = append(subjects, joinSince050(node)...)
