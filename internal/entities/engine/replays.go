@@ -19,7 +19,7 @@ const (
 	// yieldPerEvent is how long a replay lets later, shorter ones go first, for each of its events. So none waits for ever.
 	yieldPerEvent = time.Millisecond
 	// eventWeight is the least that an event counts for in a request, so that a page has about the same weight whatever limits it.
-	eventWeight = store.PageBytes / store.MaxPage
+	eventWeight = 1 << 10 // about store.PageBytes / store.MaxPage
 	// replaysShownAfter is the age from which a waiting replay is in /why.
 	replaysShownAfter = 5 * time.Second
 )
