@@ -94,7 +94,10 @@ func (a *app) declareAccounts(i int) {
 		if !a.on["watch"] { // a watch of events needs all of them
 			options = append(options, entity.KeepEvents(a.options.keepEvents))
 		}
-		k.typ = entity.EventSourced("sourced", func(s *Account, e any) { s.apply(e.(Change)) }, options...)
+		k.typ = entity.EventSourced("sourced", func(s *Account, e any) {
+			_ = a.misbehave(a.ctx, eventHandler) // it cannot fail
+			s.apply(e.(Change))
+		}, options...)
 	case a.on["projection"] || a.options.changes:
 		k.typ = entity.Stored[Account]("stored", append(options, entity.Changes(), entity.KeepEvents(a.options.keepEvents))...)
 	default:
@@ -105,7 +108,12 @@ func (a *app) declareAccounts(i int) {
 	k.do = map[variant]entity.Op[Account, Arg, Reply]{{}: entity.Method(k.typ, "do", do)}
 	k.done = map[bool]entity.Op[Account, entity.Result[Reply], Reply]{false: entity.Method(k.typ, "done", done)}
 	k.idle = entity.Method(k.typ, "idle", a.idle)
-	k.summary = entity.View(k.typ, "summary", (*Account).summary).Optimistic()
+	k.summary = entity.View(k.typ, "summary", func(s *Account, none entity.None) (Summary, error) {
+		if err := a.misbehave(a.ctx, accountView); err != nil {
+			return Summary{}, err
+		}
+		return s.summary(none)
+	}).Optimistic()
 	k.all = entity.View(k.typ, "all", func(s *Account, _ entity.None) (Account, error) { return *s, nil })
 	if a.on["txn"] {
 		k.do[variant{txn: true}] = entity.Transaction(k.typ, "txn", do)
@@ -118,6 +126,7 @@ func (a *app) declareAccounts(i int) {
 			k.do[variant{txn: true, v2: true}] = entity.Transaction(k.typ, "txn2", do)
 		}
 		k.byBalance = entity.NewIndex(k.typ, "balance", func(s *Account) ([]entity.IndexKey, Summary) {
+			_ = a.misbehave(a.ctx, indexFunction) // it cannot fail
 			p, _ := s.summary(entity.None{})
 			return []entity.IndexKey{{s.Balance}}, p
 		})
@@ -132,14 +141,25 @@ func (a *app) declareAccounts(i int) {
 		}).Unique()
 	}
 	if a.on["live"] {
-		k.push = entity.Push[Pushed](k.typ, "entry")
-		entity.OnPresence(k.typ, func(s *Account, c entity.Ctx, present []Guest) error {
-			if now := names(present); !slices.Equal(now, s.Online) {
-				a.change(s, c, i, Change{Online: &now})
-			}
-			return nil
-		})
-		entity.OnActivate(k.typ, func(_ *Account, c entity.Ctx) (func(), error) { return a.activate(c) })
+		a.declareConnections(i)
+	}
+}
+
+func (a *app) declareConnections(i int) {
+	k := &a.kinds[i]
+	k.push = entity.Push[Pushed](k.typ, "entry")
+	entity.OnPresence(k.typ, func(s *Account, c entity.Ctx, present []Guest) error {
+		if err := a.misbehave(c, presenceHandler); err != nil {
+			return err
+		}
+		if now := names(present); !slices.Equal(now, s.Online) {
+			a.change(s, c, i, Change{Online: &now})
+		}
+		return nil
+	})
+	entity.OnActivate(k.typ, func(_ *Account, c entity.Ctx) (func(), error) { return a.activate(c) })
+	if a.options.admits {
+		entity.OnConnect(k.typ, func(_ *Account, c entity.Ctx, _ Guest) error { return a.misbehave(c, admission) })
 	}
 }
 
@@ -194,6 +214,9 @@ func (a *app) perform(s *Account, c entity.Ctx, kind int, arg Arg) (Reply, error
 		return reply, err
 	}
 	time.Sleep(x.slow)
+	if err := a.misbehave(c, accountMethod); err != nil {
+		return reply, err
+	}
 	switch {
 	case x.flaky == 1 && a.firstTime(x.id):
 		panic("a planned panic")
@@ -220,6 +243,10 @@ func (a *app) cancel(s *Account, c entity.Ctx, kind int, e *edge) {
 func (a *app) follow(s *Account, c entity.Ctx, kind int, from *effect, e *edge) (err error) {
 	if e.via == "run" {
 		return a.flow.On(c).Start(c, e.flow.id, RunInput{Flow: e.flow.id})
+	}
+	if e.via == "unawaited" {
+		a.taskFor(e.job).Start(c, e.job.id)
+		return nil
 	}
 	method, to, id, arg := a.method(e.to), a.kinds[e.to.at%2].typ.On(c), idOf(e.to.at), Arg{Effect: e.to.id}
 	delayed := Arg{Effect: e.to.id, Due: time.Now().Add(e.delay).UnixMicro()}
@@ -257,11 +284,7 @@ func (a *app) follow(s *Account, c entity.Ctx, kind int, from *effect, e *edge) 
 	case "timer":
 		method.After(c, arg.Effect, e.delay, delayed)
 	case "task":
-		limited := a.task
-		if e.job.key != "" {
-			limited = limited.With(a.limit.For(e.job.key))
-		}
-		task = entity.Start(c, limited, e.job.id, done)
+		task = entity.Start(c, a.taskFor(e.job), e.job.id, done)
 	case "request":
 		task = entity.Request(c, a.method(e.callee), idOf(e.callee.at), Arg{Effect: e.callee.id}, done)
 	case "await":

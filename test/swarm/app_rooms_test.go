@@ -1,6 +1,8 @@
 package swarm
 
 import (
+	"time"
+
 	"github.com/troupe-go/troupe/entity"
 )
 
@@ -9,6 +11,7 @@ func (a *app) declareRooms() *entity.Type[Room] {
 	a.said = entity.Push[Pushed](rooms, "said")
 	a.say = entity.Method(rooms, "say", func(r *Room, c entity.Ctx, _ entity.None) (int, error) {
 		r.Said++
+		a.checkStateIsKept(c.ID(), r.Said)
 		a.said(c, Pushed{Pos: r.Said})
 		return r.Said, nil
 	})
@@ -19,4 +22,13 @@ func (a *app) declareRooms() *entity.Type[Room] {
 	})
 	entity.OnActivate(rooms, func(_ *Room, c entity.Ctx) (func(), error) { return a.activate(c) })
 	return rooms
+}
+
+// checkStateIsKept checks that a room counts on from its previous call, unless something has failed in between.
+func (a *app) checkStateIsKept(id string, count int) {
+	var last handling
+	a.locked(func() { last, a.lastSaid[id] = a.lastSaid[id], handling{a.index, time.Now(), count} })
+	if count != last.count+1 && !a.failedIn(since(last.at), anyLayer) {
+		a.failf("move: %s has counted %d on node %d, and then %d on node %d", id, last.count, last.node, count, a.index)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
@@ -34,6 +35,7 @@ type talliesAPI struct {
 	tallies, probes                 *entity.Client[Tally]
 	mark, markInTxn, notice, recall entity.Op[Tally, Mark, int]
 	marks                           entity.ViewOp[Tally, entity.None, []string]
+	answered                        entity.Op[Tally, entity.Result[int], int]
 	anonymous, authenticated        *gateway.API
 }
 
@@ -46,10 +48,13 @@ func (a *app) joinTallies() error {
 	a.probeType, a.tallyType = entity.InMemory[Tally](probeType), entity.Stored[Tally](tallyType, options...)
 	if a.options.sourcedTallies {
 		apply := func(t *Tally, e any) { t.Entries = append(t.Entries, e.(Change).Entry) }
-		a.tallyType = entity.EventSourced(tallyType, apply, append(options, entity.Event[Change]("change"), entity.SnapshotEvery(50))...)
+		// Neither version can read the other's snapshots, so a deployment causes whole replays, and snapshots after them.
+		options = append(options, entity.StateName(fmt.Sprint("tally", a.version)), entity.SnapshotEvery(20))
+		a.tallyType = entity.EventSourced(tallyType, apply, append(options, entity.Event[Change]("change"))...)
 	}
 	a.mark, a.markInTxn = entity.Method(a.tallyType, "mark", a.addMark), entity.Transaction(a.tallyType, "txn", a.addMark)
 	a.recall, a.notice = entity.Method(a.tallyType, "recall", a.checkEcho), entity.Method(a.probeType, "notice", a.noticeMark)
+	a.answered = entity.Method(a.tallyType, "answered", a.logAnswer)
 	a.marks = entity.View(a.tallyType, "marks", func(t *Tally, _ entity.None) ([]string, error) { return t.Entries, nil })
 
 	inMemory := durable
@@ -63,7 +68,9 @@ func (a *app) joinTallies() error {
 		return err
 	}
 	a.anonymous = gateway.New(gateway.AllowAll)
-	a.authenticated = gateway.Authenticated(func(r *http.Request, _ gateway.Call) (Guest, error) { return Guest(r.Header.Get("User")), nil })
+	a.authenticated = gateway.Authenticated(func(r *http.Request, _ gateway.Call) (Guest, error) {
+		return Guest(r.Header.Get("User")), a.misbehave(r.Context(), authenticator)
+	})
 	gateway.Post(a.anonymous, "/tallies/{id}", a.tallies, a.mark)
 	gateway.Post(a.authenticated, "/tallies/{id}", a.tallies, a.mark)
 	return nil
@@ -85,22 +92,34 @@ func (a *app) addMark(t *Tally, c entity.Ctx, m Mark) (pos int, err error) {
 	} else {
 		t.Entries = append(t.Entries, m.Entry)
 	}
+	if err := a.misbehave(c, tallyMethod); err != nil {
+		return 0, err
+	}
 	a.checkCommitted("a durable message", m.From, m.Pos)
 	pos, id := len(t.Entries), c.ID()
 	passed := Mark{Entry: m.Entry + echo, From: id, Pos: pos}
 	switch m.Kind {
 	case "relayed", "forwarded":
-		c.AfterCommit(func(context.Context) { a.checkCommitted("an after-commit effect", id, pos) })
+		c.AfterCommit(func(ctx context.Context) {
+			a.checkCommitted("an after-commit effect", id, pos)
+			_ = a.misbehave(ctx, afterCommit) // an effect has no result
+		})
 		err = errors.Join(a.mark.Send(c, a.tallyType.On(c), sink, passed), a.notice.Send(c, a.probeType.On(c), sink, passed))
 	case "reminded":
 		err = a.mark.SendDurable(c, a.tallyType.On(c), id, passed)
 		if pos%3 == 0 { // fewer than messages, so that a page can have the reminder without its message
 			a.remindOfEcho(c, passed)
 		}
+	case "requested":
+		entity.Request(c, a.mark, sink, passed, a.answered)
+	case "refused": // it would succeed if it ran again after a client has seen the rejection
+		a.locked(func() {
+			if a.notes["refused "+m.Entry] == "" {
+				err = errRefused
+			}
+		})
 	case "rejected":
-		if !a.mended.Load() {
-			err = errRefused
-		}
+		err = a.rejectUntilMended(id, m)
 	case "failsOnce":
 		if first := a.firstTime(m.Entry); first {
 			err = fmt.Errorf("%w: planned", entity.ErrTemporary)
@@ -108,6 +127,26 @@ func (a *app) addMark(t *Tally, c entity.Ctx, m Mark) (pos int, err error) {
 	}
 	return pos, err
 }
+
+func (a *app) rejectUntilMended(id string, m Mark) error {
+	if a.mended.Load() {
+		return nil
+	}
+	if id == broken && strings.HasSuffix(m.Entry, "#0;") {
+		panic("a planned panic")
+	}
+	return errRefused
+}
+
+// logAnswer logs the result of a request, which is the position of the request's entry in the sink.
+func (a *app) logAnswer(t *Tally, c entity.Ctx, r entity.Result[int]) (int, error) {
+	if r.Err != nil {
+		a.failf("result: a request of %s has failed: %v", c.ID(), r.Err)
+	}
+	return a.addMark(t, c, Mark{Entry: answerEntry(r.Value), From: sink, Pos: r.Value})
+}
+
+func answerEntry(pos int) string { return fmt.Sprint("answer ", pos) }
 
 // remindOfEcho sets a reminder, and notes whether the method's message is stored before that is due.
 func (a *app) remindOfEcho(c entity.Ctx, m Mark) {
@@ -139,7 +178,10 @@ func (a *app) outdated(id string, entries int) (outdated bool) {
 func (a *app) noticeMark(_ *Tally, c entity.Ctx, m Mark) (int, error) {
 	a.checkCommitted("a plain message", m.From, m.Pos)
 	a.logf("probe %s on node %d: %s", c.ID(), a.index, m.Entry)
-	a.locked(func() { a.noticed[c.ID()] = append(a.noticed[c.ID()], m.Entry) })
+	a.locked(func() {
+		a.noticed[c.ID()] = append(a.noticed[c.ID()], m.Entry)
+		a.handlings[m.Entry] = append(a.handlings[m.Entry], handling{node: a.index, at: time.Now()})
+	})
 	a.takeTime(m)
 	return 0, nil
 }

@@ -20,15 +20,17 @@ type app struct {
 	lifetimeApp // a lifetime uses none of the fields below
 	kinds       [2]accountType
 	talliesAPI
+	beaconsAPI
 	tripRuns *workflow.Runs[RunInput, Reply]
 
-	limit     *entity.Limit
-	words     *entity.Stream[string]
-	task      *entity.Task[string, Reply]
-	flow      *workflow.Workflow[RunInput, Reply]
-	collector *workflow.Workflow[int, entity.None]
-	signal    *workflow.Signal[string]
-	runs      *workflow.Runs[RunInput, Reply]
+	limit       *entity.Limit
+	words       *entity.Stream[string]
+	task        *entity.Task[string, Reply]
+	failingTask *entity.Task[string, Reply]
+	flow        *workflow.Workflow[RunInput, Reply]
+	collector   *workflow.Workflow[int, entity.None]
+	signal      *workflow.Signal[string]
+	runs        *workflow.Runs[RunInput, Reply]
 
 	tickets      *entity.Type[Ticket]
 	ticketClient *entity.Client[Ticket]
@@ -51,11 +53,16 @@ func (a *app) declare() {
 	}
 	codec, parallel := workflow.Codec(a.codec()), workflow.Parallel(slots)
 	backoff := entity.Backoff(100*time.Millisecond, 2*time.Second)
+	timeout := entity.Timeout(10 * time.Minute)
+	if a.options.shortTimeouts {
+		timeout = entity.Timeout(8 * time.Second)
+	}
 	a.limit = entity.NewLimit("api", entity.PerKey(permitsPerKey), entity.Total(totalPermits))
 	a.words = entity.NewStream[string]("words", entity.Expire(5*time.Second))
-	a.task = entity.NewTask[string, Reply]("task", backoff, entity.Parallel(slots), entity.Codec(a.codec()))
+	a.task = entity.NewTask[string, Reply]("task", backoff, timeout, entity.Parallel(slots), entity.Codec(a.codec()))
+	a.failingTask = entity.NewTask[string, Reply]("failing", backoff, timeout, entity.Attempts(fewAttempts), entity.Codec(a.codec()))
 	a.signal = workflow.NewSignal[string]("signal")
-	a.flow = workflow.New("flow", a.saga, workflow.StrictReplay(), workflow.StepDefaults(backoff), workflow.Version(a.version-1), codec, parallel)
+	a.flow = workflow.New("flow", a.saga, workflow.StrictReplay(), workflow.StepDefaults(backoff, timeout), workflow.Version(a.version-1), codec, parallel)
 	a.collector = workflow.New("collector", a.collect, workflow.StartOnSignal(), codec, parallel)
 	a.declareAccounts(0)
 	a.declareAccounts(1)
@@ -64,7 +71,7 @@ func (a *app) declare() {
 
 // shardings returns the plain settings, and those with the seed's passivation and small mailboxes.
 func (a *app) shardings() (plain, limited entity.Sharding) {
-	plain.Shards = a.shards
+	plain.Shards, plain.Strategy = a.shards, a.options.placement
 	if a.on["ring"] {
 		plain.Ring = new(shard.Ring)
 	}
@@ -82,7 +89,7 @@ func (a *app) shardings() (plain, limited entity.Sharding) {
 func (a *app) join(n *troupe.Node) error {
 	a.declare()
 	plain, limited := a.shardings()
-	var errs []error
+	errs := []error{a.joinBeacons()}
 	when := func(used bool, join func() error) {
 		if used {
 			errs = append(errs, join())
@@ -91,6 +98,7 @@ func (a *app) join(n *troupe.Node) error {
 	when(a.on["limits"], func() error { return a.limit.Join(n, entity.Sharding{Ring: plain.Ring}) })
 	when(a.on["streams"], func() error { return a.words.Join(n, plain) })
 	when(a.on["tasks"], func() error { return a.task.Join(n, a.runTask, plain) })
+	when(a.on["tasks"], func() error { return a.failingTask.Join(n, a.runTask, plain) })
 	when(a.on["tickets"], func() (err error) { a.ticketClient, err = a.tickets.Join(n, limited); return err })
 	when(a.on["room"], func() (err error) { a.rooms, err = a.declareRooms().Join(n, plain); return err })
 	for i := range a.kinds {
@@ -110,22 +118,12 @@ func (a *app) join(n *troupe.Node) error {
 	if err := errors.Join(errs...); err != nil || !a.on["projection"] {
 		return err
 	}
-	config := projection.Config{Name: "copy", Workers: 1, Handler: projection.AtLeastOnce(a.project, nil)}
+	config := projection.Config{Name: "copy", Workers: a.options.projectionWorkers, Handler: projection.AtLeastOnce(a.projectUnreliably, nil)}
+	if a.options.shortTimeouts {
+		config.Timeout = 2 * time.Second
+	}
 	_, err := projection.Join(n, a.kinds[a.seed%2].client, config)
 	return err
-}
-
-func (a *app) activate(c entity.Ctx) (cleanup func(), _ error) {
-	id, twice := c.ID(), false
-	a.active.Add(1)
-	a.locked(func() { a.owners[id]++; twice = a.owners[id] > 1 })
-	if twice && a.graceful() {
-		a.failf("owner: %s is active twice", id)
-	}
-	return func() {
-		a.active.Add(-1)
-		a.locked(func() { a.owners[id]-- })
-	}, nil
 }
 
 type (

@@ -41,7 +41,7 @@ type leg struct {
 
 func (a *app) joinTrips() (err error) {
 	// A node may start while the store is down, and SQL steps need it to join.
-	a.await(settleTimeout, time.Second, func() bool {
+	a.await(a.faultsEnd()+settleTimeout, time.Second, func() bool {
 		if a.on["sql"] {
 			err = sqlstep.Join(a.ctx, a.node, a.bookings)
 		}
@@ -95,6 +95,9 @@ func (a *app) bookLeg(w workflow.Ctx, t *trip, i int) (int, error) {
 	finish := func(ctx context.Context) error {
 		a.checkAttempt(t, i, entity.TaskKey(ctx))
 		time.Sleep(l.takes)
+		if err := a.misbehave(ctx, legFunction); err != nil {
+			return err
+		}
 		if entity.TaskAttempt(ctx) <= l.fails {
 			return errors.New("planned")
 		} else if l.kind == "refused sql" {
@@ -125,7 +128,7 @@ func (a *app) checkAttempt(t *trip, i int, key string) {
 	if earlierKey+earlierStep != "" && (earlierKey != key || earlierStep != step) {
 		a.failf("key: %s has %q after %q, and that was the key of %q", step, key, earlierKey, earlierStep)
 	}
-	if logged := a.outdated(t.id, i); logged && a.graceful() { // after a failure, a former owner may lag
+	if logged := a.outdated(t.id, i); logged && !a.mayBeReplaced() { // a former owner may lag
 		a.failf("twice: %s is executed after its result was stored", step)
 	}
 }
@@ -137,6 +140,9 @@ func (a *app) undoLeg(w workflow.Ctx, t *trip, i, number int) error {
 	_, err := workflow.Step(w, fmt.Sprint("refund ", i), func(ctx context.Context) (int, error) {
 		if t.end == workflow.Stalled && i == 1 && !a.mended.Load() {
 			return 0, errRefused
+		}
+		if err := a.misbehave(ctx, compensation); err != nil {
+			return 0, err
 		}
 		return 0, sleep(ctx, t.legs[i].takes)
 	})

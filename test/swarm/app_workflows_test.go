@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -15,7 +16,22 @@ func (a *app) runTask(ctx context.Context, id string) (Reply, error) {
 	if id == "" {
 		return Reply{}, sleep(ctx, 2*time.Second)
 	}
-	return a.work(ctx, a.jobs[id], a.jobs[id].effect)
+	j := a.jobs[id]
+	r, err := a.work(ctx, j, j.effect)
+	if !j.alwaysFails {
+		return r, err
+	}
+	if attempt := entity.TaskAttempt(ctx); attempt > fewAttempts {
+		a.failf("attempts: %s makes attempt %d of %d", id, attempt, fewAttempts)
+	}
+	return r, errors.New("planned for every attempt")
+}
+
+func (a *app) taskFor(j *job) *entity.Task[string, Reply] {
+	if j.alwaysFails {
+		return a.failingTask.With(a.optionsOf(j)...)
+	}
+	return a.task.With(a.optionsOf(j)...)
 }
 
 // work is the function of every task and step.
@@ -24,6 +40,9 @@ func (a *app) work(ctx context.Context, j *job, call *effect) (r Reply, err erro
 		defer a.hold(a.process, j.key)()
 	}
 	if err := sleep(ctx, j.takes); err != nil {
+		return r, err
+	}
+	if err := a.misbehave(ctx, jobFunction); err != nil {
 		return r, err
 	}
 	a.waitWhileFrozen()
@@ -50,6 +69,7 @@ func (a *app) optionsOf(j *job, more ...entity.Option) []entity.Option {
 
 // saga is the function of every planned run. After a failure, it undoes whatever has succeeded.
 func (a *app) saga(w workflow.Ctx, in RunInput) (Reply, error) {
+	_ = a.misbehave(a.ctx, workflowFunction) // it must be deterministic, so it only takes time
 	f, texts := a.flows[in.Flow], map[string]string{}
 	if a.version == 2 {
 		workflow.Now(w, "added in the second version")
@@ -103,7 +123,7 @@ func (a *app) runStep(w workflow.Ctx, name string, s *step, texts map[string]str
 	case "child":
 		_, err = workflow.Child(w, name, a.flow, s.flow.id, RunInput{Flow: s.flow.id})
 	case "sweep":
-		_, err = workflow.Sweep(w, name, a.kinds[0].typ.IDs("a"), 2, func(ctx context.Context, id string) error {
+		_, err = workflow.Sweep(w, name, a.storedAccounts, 2, func(ctx context.Context, id string) error {
 			_, err := a.work(ctx, s.jobs[0], s.effects[numberOf(id)/2])
 			return err
 		}, a.optionsOf(s.jobs[0])...)
@@ -111,6 +131,18 @@ func (a *app) runStep(w workflow.Ctx, name string, s *step, texts map[string]str
 		err = workflow.Sleep(w, name, s.delay)
 	}
 	return err
+}
+
+// storedAccounts is the source of a sweep. It may fail before any of its items.
+func (a *app) storedAccounts(ctx context.Context, after string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for id, err := range a.kinds[0].typ.IDs("a")(ctx, after) {
+			err = errors.Join(err, a.misbehave(ctx, sweepSource))
+			if !yield(id, err) || err != nil {
+				return
+			}
+		}
+	}
 }
 
 // methodOfRun chooses by the run's version and not by the program's, because a stored call must keep its method.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -20,6 +21,10 @@ import (
 const (
 	sink = "sink" // the tally and the probe to which a tally passes messages on
 	echo = "'"    // follows the entry of such a message
+
+	// broken is a tally whose first message panics in all its attempts, and holds up the others meanwhile.
+	broken          = "broken"
+	defaultAttempts = 10
 )
 
 // formsOf lists the ways in which each kind of sequence sends; a surge prefers the first. A keyed form is retried through all nodes.
@@ -35,6 +40,8 @@ var formsOf = map[string][]string{
 	"reminded":  {"send", "send", "call"},
 	"forwarded": {"durable send"},
 	"rejected":  {"durable send"},
+	"requested": {"durable send"},
+	"refused":   {"keyed call", "keyed call", "keyed durable call", "keyed request"},
 }
 
 // A sequence is one client's numbered messages to one entity. It sends one at a time.
@@ -51,6 +58,7 @@ type sequence struct {
 type numbered struct {
 	Mark
 	number  int
+	sentAt  time.Time
 	form    string
 	through *process // for the first attempt
 	outcome entity.Outcome
@@ -75,10 +83,14 @@ func (p *plan) addSequences() {
 	for node := range p.nodes {
 		add("probe", node)
 		add("plain", node)
-		add(pick(p.random, "txn", "keyed", "durable", "durable", "http", "relayed", "reminded", "rejected"), node)
+		add(pick(p.random, "txn", "keyed", "durable", "durable", "http", "relayed", "reminded", "rejected", "requested", "requested", "refused"), node)
 	}
 	for node := 0; node < p.nodes && !p.graceful(); node++ { // only these have no key, since Send makes one up
 		add("calls", node)
+	}
+	if p.on[long] && p.on["flaky"] {
+		add("rejected", 0)
+		p.sequences[len(p.sequences)-1].to = broken
 	}
 }
 
@@ -117,6 +129,12 @@ func (sim *simulation) runSequence(s *sequence, clients *sync.WaitGroup) {
 		case <-time.After(time.Duration(s.random.Int64N(int64(3 * time.Second)))):
 		}
 	}
+	// A few more messages meet the later stages of a long fault, and its end.
+	pause := max(10*time.Second, sim.faultsEnd()/8)
+	for time.Since(sim.began) < sim.faultsEnd() {
+		time.Sleep(min(pause, sim.faultsEnd()-time.Since(sim.began)))
+		sim.sendNext(s, clients)
+	}
 }
 
 func (sim *simulation) sendNext(s *sequence, clients *sync.WaitGroup) {
@@ -130,7 +148,7 @@ func (sim *simulation) sendNext(s *sequence, clients *sync.WaitGroup) {
 		m.Kind = pick(s.random, "", "", "", "", "", "", "", "failsOnce")
 	}
 	a, timeout := sim.runningNode(node, false), pick(s.random, 300*time.Millisecond, 2*time.Second, 20*time.Second)
-	m.through, s.sent = a.process, append(s.sent, m)
+	m.sentAt, m.through, s.sent = time.Now(), a.process, append(s.sent, m)
 	attempt := func(ctx context.Context, a *app) error { return a.attempt(ctx, s, m) }
 	if !m.keyed() {
 		ctx, cancel := context.WithTimeout(sim.ctx, timeout)
@@ -138,8 +156,8 @@ func (sim *simulation) sendNext(s *sequence, clients *sync.WaitGroup) {
 		m.outcome = entity.OutcomeOf(attempt(ctx, a))
 		return
 	}
-	if s.kind != "plain" { // a duplicate races the original, follows its commit closely, or comes much later
-		other, delay := s.random.IntN(sim.nodes), pick(s.random, 0, 0, 2*time.Millisecond, time.Second, 10*time.Second)
+	if s.kind != "plain" { // a duplicate races the original, follows its commit closely, or comes as late as after all faults
+		other, delay := s.random.IntN(sim.nodes), pick(s.random, 0, 0, 2*time.Millisecond, time.Second, 10*time.Second, sim.faultsEnd()-time.Since(sim.began))
 		clients.Go(func() {
 			time.Sleep(delay)
 			_ = sim.retry(other, timeout, false, attempt) // attempt reports a rejection
@@ -176,7 +194,12 @@ func (a *app) attempt(ctx context.Context, s *sequence, m *numbered) (err error)
 		pos, err = a.post(ctx, s, m)
 	}
 	a.logf("%s: %s to %s through %d: %d, %v", m.Entry, m.form, s.to, a.index, pos, err)
-	if entity.OutcomeOf(err) == entity.Rejected {
+	switch {
+	case s.kind == "refused" && errors.Is(err, errRefused):
+		a.note("refused "+m.Entry, "seen")
+	case s.kind == "refused" && err == nil:
+		a.failf("key: the %s of %s has succeeded after a rejection with the same key", m.form, m.Entry)
+	case entity.OutcomeOf(err) == entity.Rejected:
 		a.failf("rejected: the %s of %s: %v", m.form, m.Entry, err)
 	}
 	a.checkCommitted("a reply", s.to, pos)

@@ -15,14 +15,15 @@ import (
 
 // A listener is a connection to an account, a room or a ticket.
 type listener struct {
-	name, to string
-	on       *app
-	close    func()
-	ended    bool
-	heard    bool // a push
-	resets   int
-	pos      int  // of the last push
-	reset    bool // has followed that
+	name, to  string
+	on        *app
+	close     func()
+	ended     bool
+	heard     bool // a push
+	resets    int
+	lastChunk time.Time
+	pos       int  // of the last push
+	reset     bool // has followed that
 }
 
 func (sim *simulation) listen(a *app, o *op) {
@@ -63,7 +64,7 @@ func (sim *simulation) listen(a *app, o *op) {
 func (sim *simulation) checkPush(l *listener, at int, c entity.Chunk[Pushed]) {
 	var before listener
 	sim.locked(func() {
-		before, l.reset = *l, c.Reset
+		before, l.reset, l.lastChunk = *l, c.Reset, time.Now()
 		if c.Reset {
 			l.resets++
 		} else {
@@ -72,7 +73,7 @@ func (sim *simulation) checkPush(l *listener, at int, c entity.Chunk[Pushed]) {
 	})
 	sim.logf("listener %s of %s on %d: %v %v", l.name, l.to, l.on.index, c.Reset, c.Value)
 	switch pos := c.Value.Pos; {
-	case c.Reset && before.resets > 0 && sim.graceful() && !sim.on["flaky"] && !sim.on["passivate"]:
+	case c.Reset && before.resets > 0 && !sim.failedIn(since(before.lastChunk), anyLayer) && !sim.on["flaky"] && !sim.on["passivate"]:
 		sim.failf("reset: %s of %s has got one without a failure", l.name, l.to)
 	case c.Reset || l.to[0] == 't':
 	case !before.reset && pos != before.pos+1 || l.to[0] == 'a' && pos <= before.pos:
@@ -163,7 +164,27 @@ type projectionState struct {
 	pos int
 }
 
-func (sim *simulation) project(_ context.Context, events []projection.Event) error {
+// projectUnreliably handles only a part of one batch in ten, and then fails or panics, until the cluster has recovered.
+func (a *app) projectUnreliably(ctx context.Context, events []projection.Event) error {
+	if err := a.misbehave(ctx, projectionHandler); err != nil {
+		return err
+	}
+	var chance, part int
+	var hasRecovered bool
+	a.locked(func() { hasRecovered = !a.recovered.IsZero() })
+	a.locked(func() { chance, part = a.faultRandom.IntN(20), a.faultRandom.IntN(len(events)+1) })
+	if chance > 1 || hasRecovered {
+		a.project(events)
+		return nil
+	}
+	a.project(events[:part])
+	if chance == 0 {
+		panic("a planned panic")
+	}
+	return errDefect
+}
+
+func (sim *simulation) project(events []projection.Event) {
 	for _, e := range events {
 		var before projectionState
 		now, entry := projectionState{seq: e.Seq}, ""
@@ -188,5 +209,4 @@ func (sim *simulation) project(_ context.Context, events []projection.Event) err
 			sim.observe(numberOf(e.Entity), now.pos, entry, "a projection")
 		}
 	}
-	return nil
 }

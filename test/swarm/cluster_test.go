@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
+	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -23,7 +24,11 @@ type process struct {
 	frozen         time.Time // until then
 	keyless        time.Time // until then the key service is down
 	ended          time.Time
+	hasFailed      bool          // it has ended, and not by a graceful leave
 	cached         [accounts]int // the longest log that a cached view has shown here
+
+	lastSettled      time.Time               // when it last worked and reached all members
+	unreachableSince map[troupe.ID]time.Time // only the monitor uses it
 }
 
 func (sim *simulation) startCluster() error {
@@ -68,6 +73,7 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 	if (sim.on[atStep] || sim.on["sequences"]) && !sim.on[relayed] {
 		c.Transport = tappedTransport{c.Transport, sim, i}
 	}
+	c.Downing.Strategy = sim.options.downing
 	c.Log = slog.New(nodeLog{simulation: sim, node: i})
 	c.DeadLetter = func(l actor.DeadLetter) {
 		if m, ok := l.Message.(entity.Message); ok {
@@ -83,17 +89,34 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 		p = sim.starting[slices.IndexFunc(sim.starting, func(p *process) bool { return p.conn.Store() == n.Store() })]
 	})
 	p.node = n
+	n.Events(sim.countDecision)
 	sim.background.Go(func() {
 		<-n.Done()
 		p.conn.Dead.Store(true)
-		sim.locked(func() { p.ended = time.Now() })
+		sim.locked(func() { p.ended, p.hasFailed = time.Now(), n.Err() != nil })
 		sim.eventf("", "node %d has ended: %v", p.index, n.Err())
 		if errors.Is(n.Err(), troupe.ErrDowned) {
-			sim.count("nodes downed")
+			sim.checkDowned(p)
+		}
+		if n.Err() != nil {
+			sim.noteFailure(network, p.index, time.Now())
 		}
 	})
 	a := &app{simulation: sim, process: p, lifetimeApp: lifetimeApp{}}
 	return a, sim.program(a, n)
+}
+
+// countDecision counts the final decisions of the split brain resolvers, which show that faults last long enough.
+func (sim *simulation) countDecision(e troupe.Event) {
+	downing, _ := e.(troupe.Downing)
+	d, isDecision := downing.News.(sbr.Decision)
+	if !isDecision || d.Lease == sbr.LeaseAsked {
+		return
+	}
+	sim.count("downing decisions")
+	if d.Lease == sbr.LeaseDenied {
+		sim.count("leases denied")
+	}
 }
 
 // supervise starts a node again whenever it has stopped.
@@ -134,8 +157,12 @@ func (sim *simulation) kill(p *process) {
 		return
 	}
 	sim.count("crashes")
+	sim.noteFailure(network, p.index, time.Now().Add(max(sim.downFor(p.index), 0)))
 	sim.eventf("", "node %d is killed", p.index)
-	sim.background.Go(func() { sim.cluster.Kill(p.index) })
+	sim.background.Go(func() {
+		sim.cluster.App(p.index).noteHosting()
+		sim.cluster.Kill(p.index)
+	})
 }
 
 func (sim *simulation) up(i int) bool {
@@ -159,7 +186,9 @@ func (sim *simulation) replace(i int) {
 	old := sim.cluster.App(i)
 	sim.eventf("", "node %d leaves", i)
 	sim.count("leaves")
-	if err := old.node.Leave(sim.ctx); err != nil && sim.graceful() {
+	began := time.Now()
+	err := old.node.Leave(sim.ctx)
+	if err != nil && !sim.stopsAll && !sim.failedIn(since(began), anyLayer) {
 		sim.failf("leave: node %d: %v", i, err)
 	}
 	sim.await(time.Minute, 100*time.Millisecond, func() bool { return sim.cluster.App(i) != old && sim.up(i) })

@@ -14,6 +14,10 @@
 // Faults strike at random times, just before or after a kind of commit, or just after a control message
 // of a move, a downing or a change of coordinator.
 //
+// Two seeds in five of TestSwarm, or all with -on long, have faults of 35 seconds to 15 minutes. These
+// outlast the library's timeouts and limits of attempts, which generate_long_test.go lists. The fault
+// "callbacks" makes the application's functions slow, fail, panic, wait for their contexts or hang.
+//
 // # TestSwarm
 //
 // Each seed turns on a random subset of the features and faults in plan_test.go, and plans up to 200
@@ -41,14 +45,20 @@
 // begins or a shard moves. Trips are runs that log each of their steps. The numbers below are those of
 // docs/reference/guarantees.md:
 //
+//   - 1, 4, 12: An entity and the singleton have one instance, and one side of a partition survives. Every
+//     node keeps calling them during faults. Only a node that is dead, frozen or paused at that moment may
+//     still have an instance that was replaced, and a paused one must not give it new messages.
 //   - 2: The database accepts no write of a former owner once a new one has read the entity.
 //   - 5 to 8: A plain message is first handled in the order sent, also after a sent transaction. It is
 //     lost only if that is reported or its sender fails, and a graceful move never repeats it.
 //   - 18, 40: At the moment of a reply, a message or an after-commit effect, the database has the change.
 //   - 19, 37: Duplicates take effect once and get the first reply, whether they race it or come late. An
-//     HTTP key is the same in quotes, and belongs to its caller.
+//     HTTP key is the same in quotes, and belongs to its caller. A key that was rejected stays rejected.
 //   - 21, 22: Durable messages keep their order across nodes, temporary errors and a bulk retry. Nothing
 //     runs before it is due, and a reminder follows the messages that were stored before then.
+//     A message is taken for poison only if three hosts of its entity have failed while it waited.
+//   - 23: A projection skips no event, although its handler fails or panics in the middle of batches.
+//   - 31: Requests between entities are applied once and in order, and each is answered once.
 //   - 43, 44: A step has one key and one result, and is not executed once that is stored. Signals keep
 //     their order, and one that precedes a timeout wins.
 //   - 47: Compensations run once, to their end and in reverse order, also across a stall. A success runs
@@ -88,4 +98,5 @@
 // A freeze stops a node's links, membership loop, store calls
 // and methods, but not its timers. A failover loses the answers in flight, but no commit. A missing
 // reset of a connection is noticed only if pushes were lost. The database of SQL steps never fails.
+// Functions that must be pure, such as those of indexes, events and workflows, never hang.
 package swarm

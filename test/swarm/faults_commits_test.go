@@ -131,7 +131,7 @@ func (sim *simulation) deliverStragglers() {
 func (sim *simulation) drainInDoubt(conn *faulty.Conn, lasts time.Duration) {
 	for node := range sim.nodes {
 		if sim.cluster.App(node).conn == conn {
-			conn.CutOff(time.Now().Add(lasts))
+			sim.cluster.App(node).cutOff(time.Now().Add(lasts))
 			_, end := sim.startProtocol("drain", fault{node: node})
 			time.Sleep(lasts)
 			end()

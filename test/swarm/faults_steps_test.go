@@ -78,6 +78,7 @@ func (sim *simulation) interruptProtocol(s fault) {
 		case "leave":
 			sim.replace(victim)
 		default:
+			sim.noteFailure(network, victim, time.Now())
 			sim.others(victim, sim.cluster.Network().Reset)
 		}
 	case <-time.After(within):

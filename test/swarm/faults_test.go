@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/transport"
@@ -40,9 +40,15 @@ func (sim *simulation) injectAll() {
 func (sim *simulation) inject(s fault, end time.Time) {
 	a := sim.cluster.App(s.node)
 	sim.eventf("", "FAULT %v", s)
+	sim.noteSharedFault(s, end)
 	switch s.kind {
 	case "crash":
 		sim.crash(a, s)
+	case "absence": // a crash without a prompt restart, which would tell the others that the process has ended
+		sim.prolong(fmt.Sprint("down ", s.node), end)
+		sim.crash(a, s)
+	case "callbacks":
+		sim.breakCallbacks(s, end)
 	case "crashAll":
 		for i := range sim.nodes {
 			sim.kill(sim.cluster.App(i).process)
@@ -67,29 +73,66 @@ func (sim *simulation) inject(s fault, end time.Time) {
 	case atStep:
 		sim.interruptProtocol(s)
 	case "freeze":
-		sim.locked(func() { a.frozen = slices.MaxFunc([]time.Time{a.frozen, end}, time.Time.Compare) }) // freezes may overlap
-		a.conn.Freeze(end)
+		sim.locked(func() { a.frozen = timing.Later(a.frozen, end) }) // freezes may overlap
+		a.conn.Freeze(sim.prolong(fmt.Sprint("freeze ", a.node.ID()), end))
 		sim.disturbNetwork(s)
-	case "partition", "oneWay", "reset", "slowNet":
+	case "partition", "split", "oneWay", "reset", "slowNet":
 		sim.disturbNetwork(s)
 	case "nodeOutage":
-		a.conn.CutOff(end)
+		a.cutOff(end)
 	case "codecOutage":
 		for i := range sim.nodes {
 			p := sim.cluster.App(i)
 			if i == s.node || s.n%2 == 0 {
-				sim.locked(func() { p.keyless = end })
+				sim.locked(func() { p.keyless = timing.Later(p.keyless, end) })
 			}
 		}
 	case "overload":
 		sim.overload(s, end)
 	case "failover":
-		sim.db.Failover(time.Now().Add(s.lasts / 2))
+		sim.db.Failover(sim.prolong(string(faulty.Outage), time.Now().Add(s.lasts/2)))
 	case "codecBlips":
-		sim.locked(func() { sim.until[s.kind] = end })
+		sim.prolong(s.kind, end)
 	default:
-		sim.db.Begin(faulty.Fault(s.kind), end)
+		sim.db.Begin(faulty.Fault(s.kind), sim.prolong(s.kind, end))
 	}
+}
+
+// prolong returns the latest end of the faults with a name, so that a short fault does not end a long one.
+func (sim *simulation) prolong(name string, end time.Time) time.Time {
+	sim.locked(func() {
+		end = timing.Later(end, sim.until[name])
+		sim.until[name] = end
+	})
+	return end
+}
+
+// cutOff takes the database away from the process.
+func (a *app) cutOff(end time.Time) {
+	a.noteFailure(database, a.index, end)
+	a.conn.CutOff(a.prolong(fmt.Sprint("cut off ", a.node.ID()), end))
+}
+
+// partition separates one node from the others while the fault lasts, or half of the nodes for a split.
+// The cluster can heal only all partitions at once, so the others are set up again in the same instant.
+func (sim *simulation) partition(s fault) {
+	side := []int{s.node}
+	for s.kind == "split" && len(side) < sim.nodes/2 {
+		side = append(side, (s.node+len(side))%sim.nodes)
+	}
+	for _, node := range side {
+		sim.noteFailure(network, node, time.Now().Add(s.lasts))
+	}
+	sim.locked(func() { sim.partitions[s] = side })
+	sim.cluster.Partition(side...)
+	time.Sleep(s.lasts)
+	sim.locked(func() {
+		delete(sim.partitions, s)
+		sim.cluster.Heal()
+		for _, other := range sim.partitions {
+			sim.cluster.Partition(other...)
+		}
+	})
 }
 
 // crash kills a node. It may first mute it briefly, so that the node handles messages whose acknowledgements are lost.
@@ -99,6 +142,7 @@ func (sim *simulation) crash(a *app, s fault) {
 		return
 	}
 	net := sim.cluster.Network()
+	sim.noteFailure(network, s.node, time.Now())
 	sim.others(s.node, net.Cut)
 	sim.hurrySequences()
 	time.Sleep(500 * time.Millisecond)
@@ -133,15 +177,14 @@ func (sim *simulation) rollOut(s fault) {
 
 func (sim *simulation) disturbNetwork(s fault) {
 	if sim.on[relayed] {
-		sim.cluster.App(s.node).conn.CutOff(time.Now().Add(s.lasts))
+		sim.cluster.App(s.node).cutOff(time.Now().Add(s.lasts))
 		return
 	}
+	sim.noteFailure(network, s.node, time.Now().Add(s.lasts))
 	net, self, other := sim.cluster.Network(), sim.cluster.Address(s.node), sim.peerOf(s)
 	switch s.kind {
-	case "freeze", "partition":
-		sim.cluster.Partition(s.node)
-		time.Sleep(s.lasts)
-		sim.cluster.Heal()
+	case "freeze", "partition", "split":
+		sim.partition(s)
 	case "oneWay":
 		net.Cut(self, other)
 		time.Sleep(s.lasts)

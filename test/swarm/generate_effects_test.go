@@ -103,7 +103,7 @@ func balanceBelow(a *effect) (sum int) {
 func (p *plan) addEdge(a *effect, in scope) {
 	var kinds []string
 	for feature, more := range map[string]string{
-		"messages": "send send later", "reminders": "remind", "timers": "timer", "tasks": "task task", "requests": "request",
+		"messages": "send send later", "reminders": "remind", "timers": "timer", "tasks": "task task unawaited", "requests": "request",
 		"nested": "call", "flows": "run await", "signals": "signal",
 	} {
 		if p.on[feature] {
@@ -130,6 +130,10 @@ func (p *plan) addEdge(a *effect, in scope) {
 		e.to = p.effect(a.at, sure)
 	case "task":
 		e.job, e.to = p.job(keyed, p.oneIn(2)), p.effect(a.at, sure)
+		e.job.alwaysFails = e.job.effect == nil && p.oneIn(3)
+	case "unawaited":
+		e.job = p.job(keyed, !p.oneIn(3))
+		e.job.alwaysFails = e.job.effect == nil
 	case "request":
 		e.callee, e.to = p.effect(anywhere, next), p.effect(a.at, sure)
 	case "run":

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/sbr"
 )
 
 func newPlan(seed uint64, force map[string]bool) *plan {
@@ -24,6 +27,7 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 	p.on["sequences"], p.on[atCommit] = graceful || !p.oneIn(3), !graceful && p.oneIn(3)
 	p.on[relayed], p.on["slowLink"] = seed%5 == 1, seed%5 > 2
 	p.on[large] = seed%20 == 12
+	p.on[long] = !graceful && p.oneIn(2)
 	for name, on := range force {
 		p.on[name] = on
 	}
@@ -33,10 +37,12 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 		p.nodes, p.shards, p.on["deploy"] = 10+int(seed%3), 4*p.shards, true
 	}
 	p.addFaults()
+	if p.on[long] {
+		p.addLongFaults(force)
+	}
 	p.addOps()
 	p.addFinalChecks()
-	p.options = typeOptions{changes: p.oneIn(2), snapshotEvery: pick(p.random, 1, 7, 20), keepEvents: pick(p.random, 0, 1, 3, 17)}
-	p.options.sourcedTallies, p.options.atMostOnce = p.oneIn(2), p.oneIn(5)
+	p.chooseOptions()
 	if p.on["sequences"] {
 		p.addSequences()
 	}
@@ -47,6 +53,22 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 		p.faults = append(p.faults, fault{at: p.upTo(loadDuration), kind: atCommit, n: p.random.IntN(1000)})
 	}
 	return p
+}
+
+func (p *plan) chooseOptions() {
+	byLastByte := placement.Together{Group: func(id string) string { return id[max(len(id)-1, 0):] }}
+	p.options = typeOptions{
+		changes: p.oneIn(2), snapshotEvery: pick(p.random, 1, 7, 20), keepEvents: pick(p.random, 0, 1, 3, 17),
+		sourcedTallies: p.oneIn(2), atMostOnce: p.oneIn(5),
+		fastBeacons: p.oneIn(2), spreadSingleton: p.oneIn(2), leasedSingleton: p.oneIn(3),
+		projectionWorkers: pick(p.random, 1, 1, 4), admits: p.oneIn(2), shortTimeouts: p.oneIn(2),
+	}
+	if p.oneIn(4) && !p.on["ring"] {
+		p.options.placement = pick(p.random, placement.Together{}, byLastByte)
+	}
+	if p.oneIn(4) && !p.on[relayed] {
+		p.options.downing = pick[sbr.Strategy](p.random, sbr.KeepMajority{}, sbr.KeepMajority{}, sbr.KeepOldest{DownIfAlone: true})
+	}
 }
 
 func (p *plan) oneIn(in int) bool { return p.random.IntN(in) == 0 }
@@ -63,9 +85,6 @@ func (p *plan) addFaults() {
 		s := fault{
 			at: p.upTo(loadDuration), lasts: p.upTo(pick(p.random, time.Second, 4*time.Second, 12*time.Second)),
 			kind: pick(p.random, kinds...), node: p.random.IntN(p.nodes), n: p.random.IntN(1000),
-		}
-		if i == 0 && p.oneIn(8) && !p.graceful() {
-			s.lasts = 25*time.Second + p.upTo(time.Minute)
 		}
 		if s.kind == "overload" { // long enough for refusals, and short enough to stay cheap
 			s.lasts = min(6*time.Second+s.lasts, 12*time.Second)
@@ -85,6 +104,9 @@ func (p *plan) moment() time.Duration {
 		return p.ops[len(p.ops)-1].at + p.upTo(5*time.Millisecond)
 	case len(p.faults) > 0 && p.oneIn(2):
 		s := pick(p.random, p.faults...)
+		if p.oneIn(4) { // a request also meets the timeouts that the fault causes, and the recovery
+			s.at += pick(p.random, s.lasts, p.upTo(s.lasts+1))
+		}
 		return max(0, s.at+p.upTo(pick(p.random, 30*time.Millisecond, time.Second, 2*time.Second))-pick(p.random, 25*time.Millisecond, 500*time.Millisecond))
 	}
 	return p.upTo(loadDuration)

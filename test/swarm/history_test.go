@@ -23,16 +23,32 @@ type history struct {
 	seats        [tickets]time.Time // the latest change that any client has seen
 	said         [2]struct{ sure, unsure int }
 	projected    map[string]*projectionState
-	owners       map[string]int      // incarnations between OnActivate and cleanup
+	owners       map[string][]*instance
 	noticed      map[string][]string // the log of each probe
 	dropped      [][]byte            // the arguments of the plain messages that nodes have reported as dropped
+
+	failures       []failure
+	handlings      map[string][]handling // of each message to a probe
+	lastSaid       map[string]handling   // of each room
+	newestInstance map[string]int64      // of each beacon
+	hostings       map[hosting]period
+	deadSince      map[int64]time.Time // by the ID of the dead letter
 }
 
 func newHistory() history {
 	return history{
 		outcomes: map[*op]*outcome{}, operated: map[*flow]string{}, streamed: map[*flow]map[string]string{},
-		projected: map[string]*projectionState{}, owners: map[string]int{}, noticed: map[string][]string{},
+		projected: map[string]*projectionState{}, owners: map[string][]*instance{}, noticed: map[string][]string{},
+		handlings: map[string][]handling{}, lastSaid: map[string]handling{},
+		newestInstance: map[string]int64{}, hostings: map[hosting]period{}, deadSince: map[int64]time.Time{},
 	}
+}
+
+// A handling says where and when an in-memory entity has handled a message.
+type handling struct {
+	node  int
+	at    time.Time
+	count int // a room's state afterwards
 }
 
 type outcome struct {

@@ -195,6 +195,9 @@ func (l *lifetime) nextFaults() (all []fault) {
 	kinds := l.enabled(shopFaults)
 	for range min(len(kinds), l.random.IntN(3)) {
 		add(pick(l.random, kinds...), l.upTo(pick(l.random, time.Second, 4*time.Second, 12*time.Second)))
+		if l.oneIn(5) {
+			all[len(all)-1].lasts += pick(l.random, outlastsDowning, outlastsDowning, outlastsAttempts)
+		}
 		if last := all[len(all)-1]; last.kind == "outage" { // it ends later for one node
 			last.kind, last.lasts = "nodeOutage", 2*last.lasts
 			all = append(all, last)

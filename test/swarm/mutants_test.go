@@ -40,6 +40,13 @@ const (
 
 // swarmMutants each break a clause of a guarantee.
 var swarmMutants = []mutant{
+	{"both-sides-of-a-partition-survive", "split brain|owner", "sbr/resolver.go", "if acquired {", "if acquired || ON {"},
+	{"evicted-node-keeps-its-entities", "owner", "internal/cluster/node/pause/guard.go", "expiry != 0 &&", "$0 !ON &&"},
+	{"shard-skips-the-downing-margin", "owner", "shard/internal/coordinator/coordinator.go", "if s.Margin == nil", "$0 || ON"},
+	{"singleton-starts-without-consent", "owner", "singleton/internal/owner/claim.go", "!c.claim.granted[m.ID]", "$0 && !ON"},
+	{"projection-skips-a-failed-batch", "projection|stuck", "projection/handler.go", "return false, guard(", "if ON { _ = guard(func() error { return s.handle(ctx, events) }); return false, nil }; $0"},
+	{"outage-uses-up-the-attempts", anySymptom, engineDir + "delivery.go", "d.Outage = isOutage(err)", "$0 && !ON"},
+	{"rejection-is-forgotten", anySymptom, engineDir + "command.go", `if c.resultKey != "" && !c.duplicate`, "$0 && !(ON && o.err != nil)"},
 	{"gap-is-accepted", anySymptom, "internal/cluster/window/in.go", "case after > in.upto", "$0 && !ON"},
 	{"handoff-forgets-what-was-handled", anySymptom, "internal/cluster/window/in.go", "if in.ahead.Len() != carried", "$0 || ON"},
 	{"handoff-trusts-a-partial-backlog", anySymptom, "internal/cluster/window/in.go", "if in.ahead.Len()", "if !ON && in.ahead.Len()"},

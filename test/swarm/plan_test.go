@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/sbr"
 )
 
 const (
@@ -15,6 +18,7 @@ const (
 	maxAge        = 700 * time.Millisecond
 	permitsPerKey = 2
 	totalPermits  = 3
+	fewAttempts   = 3
 
 	probeTakes = 1500 * time.Millisecond
 )
@@ -28,7 +32,8 @@ var (
 	allFeatures = strings.Fields(`txn unique messages reminders timers tasks requests nested limits streams flows control signals
 		sweeps schedule projection watch cache live room tickets flaky passivate ring tight hot cipher sequences trips sql`)
 	allFaults = strings.Fields(`crash crashAtWrite crashAll leave deploy move partition oneWay freeze reset slowNet
-		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload atStep atCommit`)
+		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload atStep atCommit
+		split absence callbacks`)
 	gracefulFaults = []string{"leave", "deploy", "move"}
 )
 
@@ -64,6 +69,14 @@ type plan struct {
 type typeOptions struct {
 	changes, sourcedTallies, atMostOnce bool
 	snapshotEvery, keepEvents           int
+
+	fastBeacons, spreadSingleton, leasedSingleton bool
+
+	placement         placement.Strategy // nil for the default, as is downing
+	downing           sbr.Strategy
+	projectionWorkers int
+	admits            bool // accounts have a function for OnConnect
+	shortTimeouts     bool // of attempts and batches, so that more faults outlast them
 }
 
 // An op is a client's request.
@@ -134,6 +147,8 @@ type job struct {
 	key    string // of the limit
 	stream bool
 	effect *effect // called with the job's idempotency key
+
+	alwaysFails bool // its task ends with an error after fewAttempts
 }
 
 // A flow is the plan of one workflow run.

@@ -8,7 +8,7 @@ import (
 )
 
 func (p *plan) String() string {
-	return fmt.Sprintf("%d nodes, %d shards, %v", p.nodes, p.shards, p.enabled(slices.Sorted(maps.Keys(p.on))))
+	return fmt.Sprintf("%d nodes, %d shards, %v, %+v", p.nodes, p.shards, p.enabled(slices.Sorted(maps.Keys(p.on))), p.options)
 }
 
 func (o *op) String() string {

@@ -60,7 +60,7 @@ func (s *shop) joinPayments() error {
 	}
 	err := errors.Join(task.Join(s.node, charge, s.sharding), s.wallets.join(s, t))
 	if err == nil && l.readModel != nil && s.index < l.nodes {
-		config := projection.Config{Name: "sales", Workers: 1, Handler: projection.ExactlyOnce(l.readModel, addSales, clearSales)}
+		config := projection.Config{Name: "sales", Workers: 1, Handler: projection.ExactlyOnce(l.readModel, l.addSales, clearSales)}
 		_, err = projection.Join(s.node, s.wallets.Client, config)
 	}
 	return err
@@ -191,8 +191,16 @@ func (l *lifetime) checkReadModel(s *shop) {
 	}
 }
 
-func addSales(ctx context.Context, tx *sql.Tx, events []projection.Event) error {
+// addSales fails or panics at its first attempt with some payments, which may be in the middle of a batch.
+func (l *lifetime) addSales(ctx context.Context, tx *sql.Tx, events []projection.Event) error {
 	for _, e := range events {
+		isFirst := l.firstTime("sale " + e.Value.(Paid).Payment)
+		if isFirst && e.Seq%6 == 2 {
+			return errDefect
+		}
+		if isFirst && e.Seq%6 == 5 {
+			panic("a planned panic")
+		}
 		if _, err := tx.ExecContext(ctx, `INSERT INTO sales VALUES (?)`, e.Value.(Paid).Payment); err != nil {
 			return err
 		}

@@ -36,15 +36,17 @@ type simulation struct {
 	evicted      atomic.Int64 // when a member was last evicted, in Unix nanoseconds
 	background   sync.WaitGroup
 
-	mu          sync.Mutex
-	faultRandom *rand.Rand
-	starting    []*process
-	until       map[string]time.Time // of faults
-	counts      map[string]int
-	notes       map[string]string
-	problems    []string
-	leadUp      string // the events before the first problem
-	events      []event
+	mu             sync.Mutex
+	faultRandom    *rand.Rand
+	starting       []*process
+	until          map[string]time.Time // of faults
+	partitions     map[fault][]int      // one side of each that has not ended
+	callbackFaults []callbackFault
+	counts         map[string]int
+	notes          map[string]string
+	problems       []string
+	leadUp         string // the events before the first problem
+	events         []event
 	history
 	journal
 }
@@ -52,7 +54,7 @@ type simulation struct {
 func newSimulation(p *plan) *simulation {
 	sim := &simulation{
 		plan: p, answerWithin: 10 * time.Second, program: (*app).join, db: faulty.New(p.seed), began: time.Now(),
-		faultRandom: rand.New(rand.NewPCG(p.seed, 2)), starting: make([]*process, p.nodes),
+		faultRandom: rand.New(rand.NewPCG(p.seed, 2)), starting: make([]*process, p.nodes), partitions: map[fault][]int{},
 		until: map[string]time.Time{}, counts: map[string]int{}, notes: map[string]string{}, history: newHistory(), journal: newJournal(),
 	}
 	sim.db.Persists = p.on["lateWrite"]
@@ -94,13 +96,17 @@ func (sim *simulation) run() {
 	for i := range sim.trips {
 		clients.Go(func() { sim.runTrip(i, &clients) })
 	}
+	for i := range sim.nodes {
+		clients.Go(func() { sim.pingBeacons(i) })
+	}
+	sim.background.Go(sim.monitor)
 	sim.injectAll()
 	if !sim.awaitRecovery() {
 		sim.failf("cluster: it has not recovered: %s", sim.why())
 		return
 	}
 	sim.logf("RECOVERED")
-	sim.recovered = time.Now()
+	sim.locked(func() { sim.recovered = time.Now() })
 
 	var finished atomic.Bool
 	sim.background.Go(func() {

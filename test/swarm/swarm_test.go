@@ -30,7 +30,7 @@ var (
 const maxFailures = 5
 
 func TestSwarm(t *testing.T) {
-	force := forced(t, slices.Concat(allFeatures, allFaults, []string{relayed, large, "slowLink"}))
+	force := forced(t, slices.Concat(allFeatures, allFaults, []string{relayed, large, long, "slowLink"}))
 	runSeeds(t, func(t *testing.T, seed uint64) (*simulation, func()) {
 		sim := newSimulation(newPlan(seed, force))
 		if sim.on["trips"] && sim.on["sql"] {
@@ -38,6 +38,25 @@ func TestSwarm(t *testing.T) {
 		}
 		return sim, sim.run
 	})
+}
+
+// A change of the library's timeouts must not leave the long faults too short unnoticed.
+func TestALongSplitEndsWithADeniedLease(t *testing.T) {
+	force := map[string]bool{long: true}
+	for _, name := range slices.Concat(allFeatures, allFaults) {
+		force[name] = false
+	}
+	delete(force, "split")
+	counts := map[string]int{}
+	runSeed(t, 0, func(*testing.T, uint64) (*simulation, func()) {
+		p := newPlan(0, force)
+		p.options.downing, p.faults = nil, []fault{{kind: "split", lasts: outlastsDowning}}
+		sim := newSimulation(p)
+		return sim, sim.run
+	}, counts)
+	if counts["leases denied"] != 1 || counts["nodes downed"] != 2 {
+		t.Errorf("got %v, want one denied lease and two downed nodes", counts)
+	}
 }
 
 // A preparation returns the simulation of a seed, and the function that runs it.

@@ -30,7 +30,7 @@ func (v *verifier) checkEffects() {
 		case o.kind == "send" || o.kind == "tell" && o.effect.txn && out.is == entity.Succeeded:
 			v.delivered(o.effect, 1, why)
 		case o.kind == "tell" && out.is != entity.NotHandled:
-			if _, maybe := o.effect.rejected(); v.faultless() && !maybe && !o.effect.v2 && out.is == entity.Succeeded {
+			if _, maybe := o.effect.rejected(); !v.mayLoseSend(o.effect.id, out.through.process) && !maybe && !o.effect.v2 && out.is == entity.Succeeded {
 				v.expect(o.effect, 1, 1, why)
 			} else {
 				v.explainDeadLetters(o.effect)
@@ -46,6 +46,9 @@ func (v *verifier) checkEffects() {
 		default:
 			v.expect(o.effect, 0, 0, why)
 		}
+	}
+	for at := range accounts {
+		v.checkFailedTasks(idOf(at))
 	}
 	for _, l := range v.dead {
 		if !v.explained[l.ID] {
@@ -120,6 +123,12 @@ func (v *verifier) follow(a *effect, e *edge, n int) {
 		if e.job.effect != nil {
 			v.expect(e.job.effect, min(least, v.applied(e.to.id)), n, "the call in "+why)
 		}
+	case "unawaited":
+		if e.job.alwaysFails {
+			v.failedTasks[idOf(a.at)] += n
+		} else {
+			v.expect(e.job.effect, n, n, "the call in "+why)
+		}
 	case "request":
 		_, maybe := e.callee.rejected()
 		failed := v.applied(e.to.id + "!")
@@ -138,10 +147,35 @@ func (v *verifier) follow(a *effect, e *edge, n int) {
 	if e.to == nil {
 		return
 	}
-	if failed := v.applied(e.to.id+"!") > 0; failed && (e.via == "task" || e.via == "await" && e.flow.control == "") {
+	v.checkResult(e, why)
+	v.expect(e.to, least, most, why)
+}
+
+// checkResult checks that the result of a task or an awaited run is an error only as planned.
+func (v *verifier) checkResult(e *edge, why string) {
+	failures := v.applied(e.to.id + "!")
+	switch {
+	case e.via == "task" && e.job.alwaysFails:
+		if failures != v.applied(e.to.id) {
+			v.failf("result: %s has succeeded, although all its attempts fail", why)
+		}
+	case failures > 0 && (e.via == "task" || e.via == "await" && e.flow.control == ""):
 		v.failf("result: %s has failed: %s", why, v.notes[e.to.id+"!"])
 	}
-	v.expect(e.to, least, most, why)
+}
+
+// checkFailedTasks checks that an account has one dead letter for each of its unawaited tasks that has failed.
+func (v *verifier) checkFailedTasks(id string) {
+	found := 0
+	for _, l := range v.dead {
+		if l.Entity == id && bytes.Contains(l.Data, []byte("troupe.unawaited")) {
+			v.explained[l.ID] = true
+			found++
+		}
+	}
+	if found != v.failedTasks[id] {
+		v.failf("dead letter: %s has %d for its %d failed tasks", id, found, v.failedTasks[id])
+	}
 }
 
 // delivered checks a durable message, which takes effect or becomes a dead letter.

@@ -45,7 +45,7 @@ func (v *verifier) checkLeftovers() {
 
 func (v *verifier) leftovers() []string {
 	left := v.rows(func(store.Message) bool { return true })
-	for _, typ := range []string{"task.task", "stream.words", "workflow.flow", "workflow.collector"} {
+	for _, typ := range []string{"task.task", "task.failing", "stream.words", "workflow.flow", "workflow.collector"} {
 		if ids, _, _ := store.ListIDs(v.ctx, v.db, store.Ring{Cluster: "troupe", Type: typ}, "", store.MaxPage); len(ids) > 0 {
 			left = append(left, fmt.Sprint(typ, ids))
 		}

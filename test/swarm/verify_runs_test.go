@@ -134,7 +134,7 @@ func (v *verifier) checkSchedule() {
 		for _, entry := range s.Log {
 			due, _ := time.Parse(time.RFC3339Nano, entry)
 			gap := due.Sub(last)
-			if !last.IsZero() && (gap == 0 || gap%tickEvery != 0 || gap != tickEvery && v.graceful()) {
+			if !last.IsZero() && (gap == 0 || gap%tickEvery != 0 || gap != tickEvery && !v.failedIn(period{last, due}, anyLayer)) {
 				v.failf("schedule: %v", s.Log)
 			}
 			last = due

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -75,15 +76,16 @@ func (v *verifier) retryInBulk(api http.Handler, cursor string) *httptest.Respon
 	return v.retryInBulk(api, fmt.Sprintf("&after=%d&until=%d", progress.Next, progress.Until))
 }
 
-// checkCausesOfRejected allows one cause besides the rejection: a message is taken for poison if its node has failed
-// during three of its deliveries.
+var takenForPoison = regexp.MustCompile(`process crashed|hosts? .*lost|lost .*host`)
+
+// checkCausesOfRejected allows one cause besides the planned ones: a message is taken for poison if three hosts of
+// its own entity have failed while it waited.
 func (v *verifier) checkCausesOfRejected() {
-	var crashes int
-	v.locked(func() { crashes = v.counts["crashes"] })
 	for _, l := range v.deadLetters() {
-		isSuspect := crashes >= 3 && strings.HasPrefix(l.Error, "the entity's host was lost")
-		if l.Type == tallyType && l.Error != errRefused.Error() && !isSuspect {
-			v.failf("lost: a message to %s is a dead letter: %s", l.Entity, l.Error)
+		isSuspect := v.hostsLost(l) >= 3 && takenForPoison.MatchString(l.Error)
+		isExhausted := l.Entity == broken && l.Attempts >= defaultAttempts && strings.Contains(l.Error, "a planned panic")
+		if l.Type == tallyType && l.Error != errRefused.Error() && !isSuspect && !isExhausted {
+			v.failf("lost: a message to %s is a dead letter after %d attempts: %s", l.Entity, l.Attempts, l.Error)
 		}
 	}
 }
@@ -118,6 +120,9 @@ func (v *verifier) problemOf(s *sequence) (problem string) {
 	switch s.kind {
 	case "relayed", "forwarded":
 		problem = cmp.Or(problem, problemOfEchoes(own, s.echoesIn(v.logOf(tallyType, sink))), v.problemOfPlainEchoes(own, s.echoesIn(v.logOf(probeType, sink))))
+	case "requested":
+		callee := v.logOf(tallyType, sink)
+		problem = cmp.Or(problem, problemOfEchoes(own, s.echoesIn(callee)), s.problemOfAnswers(callee, at))
 	case "reminded":
 		problem = cmp.Or(problem, problemOfEchoes(own, s.echoesIn(log)))
 	}
@@ -127,11 +132,10 @@ func (v *verifier) problemOf(s *sequence) (problem string) {
 // problemOfMessage checks how often a message was handled, and its replies.
 func (v *verifier) problemOfMessage(s *sequence, m *numbered, at []int) string {
 	var kind string
-	mayRepeat := s.kind == "probe" && !v.graceful() && !v.options.atMostOnce
 	switch {
-	case len(at) > 1 && !mayRepeat:
+	case len(at) > 1 && !v.mayRepeat(s, m):
 		kind = "twice"
-	case len(at) > 0 && m.outcome == entity.NotHandled:
+	case len(at) > 0 && (m.outcome == entity.NotHandled || m.outcome == entity.Rejected):
 		kind = "outcome"
 	case len(at) == 0 && m.outcome == entity.Succeeded && !v.mayBeLost(s, m):
 		kind = "lost"
@@ -143,28 +147,57 @@ func (v *verifier) problemOfMessage(s *sequence, m *numbered, at []int) string {
 	return fmt.Sprintf("%s: the %s of %s through node %d is at %v, with the outcome %v and the replies %v", kind, m.form, m.Entry, m.through.index, at, m.outcome, m.replies)
 }
 
-// mayBeLost reports whether an accepted message falls under an exception of at-least-once delivery.
-func (v *verifier) mayBeLost(s *sequence, m *numbered) bool {
-	if m.form != "send" || v.faultless() {
+// mayRepeat reports whether a probe may have handled a message again. That needs a failure of its sender, or of
+// one of the two hosts, before the repeat.
+func (v *verifier) mayRepeat(s *sequence, m *numbered) bool {
+	if s.kind != "probe" || v.options.atMostOnce {
 		return false
 	}
+	var all []handling
+	v.locked(func() { all = v.handlings[m.Entry] })
+	for i, again := range all[1:] {
+		if !v.failedIn(period{m.sentAt, again.at}, network|database, m.through.index, all[i].node, again.node) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayBeLost reports whether an accepted message falls under an exception of at-least-once delivery.
+func (v *verifier) mayBeLost(s *sequence, m *numbered) bool {
+	if m.form != "send" {
+		return false
+	}
+	isAtMostOnce := s.kind == "probe" && v.options.atMostOnce
+	return v.mayLoseSend(m.Entry, m.through) || isAtMostOnce && v.failedIn(period{m.sentAt, m.sentAt.Add(aftermath)}, network|database)
+}
+
+// mayLoseSend reports whether a plain message was reported as dropped, or has lost its sender. A sender that
+// leaves gracefully passes its messages on, so their loss needs a failure from then on.
+func (v *verifier) mayLoseSend(text string, sender *process) bool {
 	var reported bool
+	var ended time.Time
 	v.locked(func() {
-		reported = slices.ContainsFunc(v.dropped, func(arg []byte) bool { return bytes.Contains(arg, []byte(m.Entry)) })
+		ended = sender.ended
+		reported = slices.ContainsFunc(v.dropped, func(arg []byte) bool {
+			return bytes.Contains(arg, []byte(text)) || bytes.Contains(arg, scrambled([]byte(text)))
+		})
 	})
-	notRedelivered := m.through.conn.Dead.Load() || s.kind == "probe" && v.options.atMostOnce
-	return reported || notRedelivered && !v.graceful()
+	return reported && !v.faultless() || !ended.IsZero() && v.failedIn(since(ended), anyLayer)
 }
 
 // problemOfOrder checks that accepted messages were first handled in the order sent. Plain messages
 // keep it only within one process.
 func (v *verifier) problemOfOrder(s *sequence, at positions) string {
-	if s.kind == "probe" && v.options.atMostOnce && !v.graceful() || s.kind == "txn" && v.overtaken.Load() {
+	if s.kind == "txn" && v.overtaken.Load() {
 		return ""
 	}
 	plain, latest := slices.Contains(formsOf[s.kind], "send"), map[*process]*numbered{}
 	for _, m := range s.sent {
 		if m.outcome != entity.Succeeded || len(at[m.Entry]) == 0 || plain && m.rerouted {
+			continue
+		}
+		if s.kind == "probe" && v.options.atMostOnce && v.failedIn(period{m.sentAt, m.sentAt.Add(aftermath)}, network|database) {
 			continue
 		}
 		var sender *process
@@ -202,6 +235,16 @@ func problemOfEchoes(sent, got []string) string {
 		return fmt.Sprintf("lost: a tally has sent %v, of which %v have arrived", sent, got)
 	}
 	return fmt.Sprintf("order: a tally has sent %v, and %v have arrived", sent, got)
+}
+
+// problemOfAnswers checks that the sender has got one answer to each request of the sequence in the callee's log.
+func (s *sequence) problemOfAnswers(callee []string, sender positions) string {
+	for i, entry := range callee {
+		if answers := len(sender[answerEntry(i+1)]); s.has(entry) && answers != 1 {
+			return fmt.Sprintf("result: the request %s has %d answers", entry, answers)
+		}
+	}
+	return ""
 }
 
 // problemOfPlainEchoes checks that only committed methods have sent plain messages, and that none is lost without a failure.

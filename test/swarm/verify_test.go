@@ -27,6 +27,8 @@ type verifier struct {
 	sent      []sentMessage
 	joined    []*effect // the participants of each transaction, in the order of their calls
 	causes    [][2]*effect
+
+	failedTasks map[string]int // that each account has started without a method for the result
 }
 
 type position struct{ at, pos int }
@@ -35,7 +37,7 @@ type sentMessage struct{ from, to *effect }
 
 // verify waits for all work to end, and runs the checks until one fails.
 func (sim *simulation) verify() {
-	v := &verifier{simulation: sim, where: map[string][]position{}, explained: map[int64]bool{}}
+	v := &verifier{simulation: sim, where: map[string][]position{}, explained: map[int64]bool{}, failedTasks: map[string]int{}}
 	// Until all has settled, only the store is read: work must go on without new traffic.
 	var open []string
 	settled := func() bool {
@@ -59,7 +61,7 @@ func (sim *simulation) verify() {
 	v.app = sim.cluster.App(int(sim.seed) % sim.nodes)
 	checks := []func(){
 		v.retryRejected, v.load, v.checkSequences, v.checkTrips, v.checkEffects, v.checkObservations, v.checkMessageOrder, v.checkCallOrder, v.checkSerialOrder, v.checkStates,
-		v.checkWatches, v.checkLive, v.checkLimit, v.checkSchedule, v.checkLeftovers,
+		v.checkWatches, v.checkLive, v.checkBeacons, v.checkLimit, v.checkSchedule, v.checkLeftovers,
 	}
 	for _, check := range checks {
 		check()
