@@ -24,6 +24,9 @@ func (a *app) runTask(ctx context.Context, id string) (Reply, error) {
 	if attempt := entity.TaskAttempt(ctx); attempt > fewAttempts {
 		a.failf("attempts: %s makes attempt %d of %d", id, attempt, fewAttempts)
 	}
+	if j.fails > 0 {
+		panic("a planned panic")
+	}
 	return r, errors.New("planned for every attempt")
 }
 
@@ -152,7 +155,10 @@ func (a *app) methodOfRun(w workflow.Ctx, of *effect) entity.Op[Account, Arg, Re
 
 // runJob runs a job as a step with a compensation.
 func (a *app) runJob(w workflow.Ctx, name string, j *job, more ...entity.Option) (Reply, error) {
-	work := func(ctx context.Context) (Reply, error) { return a.work(ctx, j, j.effect) }
+	work := func(ctx context.Context) (Reply, error) {
+		_ = a.misbehave(ctx, stepFunction) // it can only panic
+		return a.work(ctx, j, j.effect)
+	}
 	r, err := workflow.Step(w, name, work, a.optionsOf(j, more...)...)
 	if err == nil && j.effect != nil {
 		a.undoOnFailure(w, name, []*effect{j.effect})

@@ -195,7 +195,7 @@ func (a *app) attempt(ctx context.Context, s *sequence, m *numbered) (err error)
 	}
 	a.logf("%s: %s to %s through %d: %d, %v", m.Entry, m.form, s.to, a.index, pos, err)
 	switch {
-	case s.kind == "refused" && errors.Is(err, errRefused):
+	case s.kind == "refused" && errors.Is(err, errRefused) && entity.OutcomeOf(err) == entity.Rejected: // an error after the deadline is temporary
 		a.note("refused "+m.Entry, "seen")
 	case s.kind == "refused" && err == nil:
 		a.failf("key: the %s of %s has succeeded after a rejection with the same key", m.form, m.Entry)

@@ -73,7 +73,7 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 	if (sim.on[atStep] || sim.on["sequences"]) && !sim.on[relayed] {
 		c.Transport = tappedTransport{c.Transport, sim, i}
 	}
-	c.Downing.Strategy = sim.options.downing
+	c.Downing.Strategy, c.NoFastFailover = sim.options.downing, sim.options.noFastFailover
 	c.Log = slog.New(nodeLog{simulation: sim, node: i})
 	c.DeadLetter = func(l actor.DeadLetter) {
 		if m, ok := l.Message.(entity.Message); ok {

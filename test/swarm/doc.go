@@ -17,11 +17,17 @@
 // Two seeds in five of TestSwarm, or all with -on long, have faults of 35 seconds to 15 minutes. These
 // outlast the library's timeouts and limits of attempts, which generate_long_test.go lists. The fault
 // "callbacks" makes the application's functions slow, fail, panic, wait for their contexts or hang.
+// With -test.v, the totals show how many downing decisions were made and how many leases were denied.
+//
+// Where a guarantee has an exception for failures, a check grants it only for a failure of the right
+// kind, at that time, and on a node that was involved if that is known; see history_failures_test.go.
 //
 // # TestSwarm
 //
 // Each seed turns on a random subset of the features and faults in plan_test.go, and plans up to 200
-// requests. A request is a tree of effects. An effect is an entry in an account's log, and each edge is
+// requests. It also chooses the strategies for placement and downing, and options of the types.
+//
+// A request is a tree of effects. An effect is an entry in an account's log, and each edge is
 // the feature that causes the next one: a call in a transaction, a message, a reminder, a timer, a
 // task, a request, a run or a signal. At the end, the verifier compares the logs with the plan:
 //
@@ -51,13 +57,17 @@
 //   - 2: The database accepts no write of a former owner once a new one has read the entity.
 //   - 5 to 8: A plain message is first handled in the order sent, also after a sent transaction. It is
 //     lost only if that is reported or its sender fails, and a graceful move never repeats it.
+//   - 14: A node is downed only after a link or a process has failed. While the store answers, no member
+//     stays unreachable for more than a minute.
 //   - 18, 40: At the moment of a reply, a message or an after-commit effect, the database has the change.
 //   - 19, 37: Duplicates take effect once and get the first reply, whether they race it or come late. An
 //     HTTP key is the same in quotes, and belongs to its caller. A key that was rejected stays rejected.
 //   - 21, 22: Durable messages keep their order across nodes, temporary errors and a bulk retry. Nothing
 //     runs before it is due, and a reminder follows the messages that were stored before then.
 //     A message is taken for poison only if three hosts of its entity have failed while it waited.
+//     One that always panics gets its ten attempts, and one that meets an outage is never given up.
 //   - 23: A projection skips no event, although its handler fails or panics in the middle of batches.
+//   - 30: A task that uses up its attempts gives one error, or one dead letter if no method awaits it.
 //   - 31: Requests between entities are applied once and in order, and each is answered once.
 //   - 43, 44: A step has one key and one result, and is not executed once that is stored. Signals keep
 //     their order, and one that precedes a timeout wins.
@@ -93,10 +103,15 @@
 // # What they do not check
 //
 // They have no clock skew, real store, outbox, WebSockets, second data center or other release
-// of Troupe, and say nothing about fairness or speed. Hours pass only while all nodes are down.
+// of Troupe, and say nothing about fairness or speed. Hours pass only while all nodes are down, so no fault
+// outlasts the limits of an hour or a day, such as the time for which a message waits in an outage.
 //
 // A freeze stops a node's links, membership loop, store calls
 // and methods, but not its timers. A failover loses the answers in flight, but no commit. A missing
 // reset of a connection is noticed only if pushes were lost. The database of SQL steps never fails.
-// Functions that must be pure, such as those of indexes, events and workflows, never hang.
+// Functions that must be pure, such as those of indexes, events and workflows, can be slow or hang,
+// but never fail. A codec can fail, but is never slow.
+//
+// Timers, an entity's plain sends, needless restarts and the latency of calls are checked strictly only
+// in seeds without failures.
 package swarm

@@ -23,6 +23,7 @@ const (
 	presenceHandler   callback = "a presence handler"
 	afterCommit       callback = "an after-commit effect"
 	jobFunction       callback = "a task or a step"
+	stepFunction      callback = "a step"
 	compensation      callback = "a compensation"
 	projectionHandler callback = "a projection's handler"
 	admission         callback = "the admission of a connection"
@@ -46,7 +47,8 @@ const (
 )
 
 // defectsOf lists the defects after which all work must still complete. A durable method that keeps
-// panicking rightly makes dead letters, so the feature "flaky" plans single panics instead.
+// panicking rightly makes dead letters, so the feature "flaky" plans single panics instead. A run that
+// stalls is retried by an operator.
 var defectsOf = []struct {
 	callback callback
 	defects  []defect
@@ -59,7 +61,8 @@ var defectsOf = []struct {
 	{deactivation, []defect{isSlow, panics, hangs}},
 	{presenceHandler, []defect{isSlow, fails, waits, hangs}},
 	{afterCommit, []defect{isSlow, panics, waits, hangs}},
-	{jobFunction, []defect{isSlow, fails, panics, waits, hangs}},
+	{jobFunction, []defect{isSlow, fails, waits, hangs}},
+	{stepFunction, []defect{panics}},
 	{compensation, []defect{isSlow, fails, waits, hangs}},
 	{projectionHandler, []defect{isSlow, fails, panics, waits, hangs}},
 	{admission, []defect{isSlow, fails, waits, hangs}},

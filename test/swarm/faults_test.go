@@ -78,6 +78,9 @@ func (sim *simulation) inject(s fault, end time.Time) {
 		sim.disturbNetwork(s)
 	case "partition", "split", "oneWay", "reset", "slowNet":
 		sim.disturbNetwork(s)
+	case "isolation": // the node cannot even learn from the store that it was replaced
+		a.cutOff(end)
+		sim.disturbNetwork(s)
 	case "nodeOutage":
 		a.cutOff(end)
 	case "codecOutage":
@@ -183,7 +186,7 @@ func (sim *simulation) disturbNetwork(s fault) {
 	sim.noteFailure(network, s.node, time.Now().Add(s.lasts))
 	net, self, other := sim.cluster.Network(), sim.cluster.Address(s.node), sim.peerOf(s)
 	switch s.kind {
-	case "freeze", "partition", "split":
+	case "freeze", "partition", "split", "isolation":
 		sim.partition(s)
 	case "oneWay":
 		net.Cut(self, other)
@@ -235,9 +238,14 @@ func (s freezingTransport) Listen(ctx context.Context, c transport.Config, h tra
 func (e freezingEndpoint) Send(to troupe.ID, lane transport.Lane, payload []byte) error {
 	var frozen bool
 	e.of.locked(func() { frozen = time.Now().Before(e.of.frozen) })
-	// Send must not block components, which rely on that and may hold a mutex.
-	if frozen && lane.Base() == transport.Control && !bytes.Contains(debug.Stack(), []byte("troupe.(*Port).Send")) {
+	if frozen && lane.Base() == transport.Control && isMembershipLoop(debug.Stack()) {
 		e.of.waitWhileFrozen()
 	}
 	return e.Endpoint.Send(to, lane, payload)
+}
+
+// isMembershipLoop reports whether the node's loop sends for itself. Send must not block any other
+// caller, since components rely on that and may hold a mutex.
+func isMembershipLoop(stack []byte) bool {
+	return bytes.Contains(stack, []byte("troupe.(*Node).run(")) && !bytes.Contains(stack, []byte("troupe.(*Port).Send"))
 }

@@ -10,7 +10,7 @@ import (
 const long = "long"
 
 // longFaults lists the faults that can last. Those that have more variants appear more often.
-var longFaults = strings.Fields(`partition partition split split split split split freeze freeze oneWay absence outage nodeOutage
+var longFaults = strings.Fields(`partition partition isolation isolation isolation split split split split freeze freeze oneWay absence outage nodeOutage
 	codecOutage slowStore lostReply callbacks callbacks callbacks callbacks callbacks callbacks`)
 
 const (

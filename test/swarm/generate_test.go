@@ -63,6 +63,7 @@ func (p *plan) chooseOptions() {
 		fastBeacons: p.oneIn(2), spreadSingleton: p.oneIn(2), leasedSingleton: p.oneIn(3),
 		projectionWorkers: pick(p.random, 1, 1, 4), admits: p.oneIn(2), shortTimeouts: p.oneIn(2),
 	}
+	p.options.noFastFailover = p.oneIn(2) && !p.options.fastBeacons && !p.on[relayed]
 	if p.oneIn(4) && !p.on["ring"] {
 		p.options.placement = pick(p.random, placement.Together{}, byLastByte)
 	}

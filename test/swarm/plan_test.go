@@ -33,7 +33,7 @@ var (
 		sweeps schedule projection watch cache live room tickets flaky passivate ring tight hot cipher sequences trips sql`)
 	allFaults = strings.Fields(`crash crashAtWrite crashAll leave deploy move partition oneWay freeze reset slowNet
 		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload atStep atCommit
-		split absence callbacks`)
+		split isolation absence callbacks`)
 	gracefulFaults = []string{"leave", "deploy", "move"}
 )
 
@@ -74,6 +74,7 @@ type typeOptions struct {
 
 	placement         placement.Strategy // nil for the default, as is downing
 	downing           sbr.Strategy
+	noFastFailover    bool // the resolver then decides on a single silent node too
 	projectionWorkers int
 	admits            bool // accounts have a function for OnConnect
 	shortTimeouts     bool // of attempts and batches, so that more faults outlast them
@@ -148,7 +149,7 @@ type job struct {
 	stream bool
 	effect *effect // called with the job's idempotency key
 
-	alwaysFails bool // its task ends with an error after fewAttempts
+	alwaysFails bool // its task ends with an error after fewAttempts, or panics if fails is set
 }
 
 // A flow is the plan of one workflow run.

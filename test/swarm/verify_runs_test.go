@@ -13,6 +13,24 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
+// retryStalledRuns has an operator retry the runs that have stalled because a fault made their code hang or panic.
+func (v *verifier) retryStalledRuns() {
+	if !v.on["callbacks"] || !v.on["flows"] {
+		return
+	}
+	ctx, cancel := context.WithTimeout(v.ctx, time.Second)
+	defer cancel()
+	runs := v.runningNode(0, true).runs
+	stalled, _ := collect(runs.List(ctx, workflow.Stalled, 0)) // the caller repeats all this while a run is stalled
+	for _, e := range stalled {
+		run, err := runs.Status(ctx, e.ID)
+		byDefect := strings.Contains(run.Error, "(*app).misbehave") || strings.Contains(run.Error, "a planned panic")
+		if err == nil && byDefect {
+			v.eventf(e.ID, "retry: %v", runs.Retry(ctx, e.ID))
+		}
+	}
+}
+
 func (v *verifier) checkRun(f *flow, n int) {
 	var run workflow.Run
 	v.mustAnswer(f.id, func(ctx context.Context) (err error) {

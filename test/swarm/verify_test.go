@@ -41,6 +41,7 @@ func (sim *simulation) verify() {
 	// Until all has settled, only the store is read: work must go on without new traffic.
 	var open []string
 	settled := func() bool {
+		v.retryStalledRuns()
 		open = v.unsettled()
 		return len(open) == 0
 	}
