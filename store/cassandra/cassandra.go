@@ -67,6 +67,7 @@ func open(ctx context.Context, url string, set settings) (*Store, error) {
 		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(url), err))
 	}
 	db := newDatabase(session, set.keyspace, set.cluster.Consistency, set.cluster.SerialConsistency)
+	db.feedCounts = set.feedCounts
 	stopProbes := background(func(ctx context.Context) { watchdog.run(ctx, session) }, func(ctx context.Context) { routing.run(ctx, db, watchdog) })
 	guard, err := prepare(ctx, db, set)
 	if err != nil {

@@ -18,6 +18,8 @@ type commit struct {
 	writer, digest string
 	preparation    preparation // if set, the write is only prepared
 
+	feedsOff bool // the current step leaves the events unpublished
+
 	done    bool
 	applied *txn        // nil if an earlier call has applied the write
 	outbox  []outboxRow // left to relay
@@ -58,7 +60,7 @@ func (c *commit) firstRead(ctx context.Context, p partition) (entity, error) {
 
 // step does the next thing that the write needs, and returns the entity afterwards.
 func (c *commit) step(ctx context.Context, e entity) (entity, error) {
-	e, err := c.relay.catchUp(ctx, e, c.write.Tenure.Shard.ID)
+	e, err := c.catchUp(ctx, e)
 	if err != nil {
 		return e, err
 	}
@@ -88,6 +90,23 @@ func (c *commit) step(ctx context.Context, e entity) (entity, error) {
 		return c.archive(ctx, e)
 	}
 	return c.attempt(ctx, e)
+}
+
+// catchUp relays and publishes what must precede the write, and decides how the write's own events are published.
+//
+// A prepared write always publishes. Any node may apply it, and one that publishes its events marks all earlier
+// ones as published too.
+func (c *commit) catchUp(ctx context.Context, e entity) (_ entity, err error) {
+	if c.preparation.ID == 0 {
+		c.feedsOff, err = c.relay.modes.isOff(ctx, e.ring)
+		if err != nil {
+			return e, err
+		}
+	}
+	if c.feedsOff {
+		return e, c.relay.finish(ctx, &e)
+	}
+	return c.relay.catchUp(ctx, e, c.write.Tenure.Shard.ID)
 }
 
 // repeated reports whether the write was its writer's last. One with only mail is admitted again.
@@ -217,7 +236,11 @@ func (c *commit) plan(ctx context.Context, e *entity) (t *txn, outbox []outboxRo
 		return nil, nil, nil, err
 	}
 	applyJournal(t, c.write, c.writer, c.digest)
-	outbox = outboxRows(messages, t.publish(c.write.Tenure.Shard.ID, c.write.Events))
+	published := c.write.Events
+	if c.feedsOff {
+		published = nil // a feed that has earlier events must still learn which are pruned
+	}
+	outbox = outboxRows(messages, t.publish(c.write.Tenure.Shard.ID, published))
 	t.openOutbox(outbox)
 	pieces = piecesOf(c.write.Events, t.header.Pruned, outbox)
 	if len(pieces) == 0 {

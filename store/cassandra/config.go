@@ -20,6 +20,7 @@ type Config struct {
 	// URL is cassandra://[USER:PASSWORD@]HOST[:PORT]/KEYSPACE, with these optional parameters:
 	//
 	//	features=all      make package app and troupe migrate use [OpenFull]; [Open] refuses it
+	//	feeds=TYPE:0      do not copy that type's events for projections, unless it has one; may be repeated
 	//	host=HOST[:PORT]  a further contact point; may be repeated
 	//	replication=N     create the keyspace, with N replicas in each data center
 	//	dc=NAME           use LOCAL_QUORUM and LOCAL_SERIAL there; all nodes must name the same one
@@ -43,6 +44,7 @@ type settings struct {
 	anyCommitLog bool
 	allFeatures  bool
 	noMigrate    bool
+	feedCounts   map[string]int // by type
 }
 
 var keyspaceName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`)
@@ -89,6 +91,19 @@ func (cfg Config) parse() (s settings, err error) {
 	return s, nil
 }
 
+func parseFeedCounts(values []string) (map[string]int, error) {
+	counts := map[string]int{}
+	for _, value := range values {
+		colon := strings.LastIndex(value, ":")
+		count, err := strconv.Atoi(value[colon+1:])
+		if err != nil || colon < 1 || count < 0 || strings.Contains(value, ",") {
+			return nil, errors.New("the URL parameter feeds needs one entity type and a number, as in feeds=cart:0&feeds=order:8")
+		}
+		counts[value[:colon]] = count
+	}
+	return counts, nil
+}
+
 func (s *settings) apply(query string) error {
 	parameters, err := url.ParseQuery(query)
 	if err != nil {
@@ -100,6 +115,11 @@ func (s *settings) apply(query string) error {
 		switch number, _ := strconv.Atoi(value); {
 		case name == "host":
 			c.Hosts = append(c.Hosts, values...)
+		case name == "feeds":
+			s.feedCounts, err = parseFeedCounts(values)
+			if err != nil {
+				return err
+			}
 		case name == "replication" && number > 0:
 			s.replication = number
 		case name == "dc" && value != "":
@@ -117,7 +137,7 @@ func (s *settings) apply(query string) error {
 		case name == "commitlog" && value == "any":
 			s.anyCommitLog = true
 		default:
-			return fmt.Errorf("bad URL parameter %.40q: use features=all, host=HOST, replication=N, dc=NAME, tls=true, ca=FILE, cert=FILE, key=FILE or commitlog=any", name)
+			return fmt.Errorf("bad URL parameter %.40q: use features=all, feeds=TYPE:N, host=HOST, replication=N, dc=NAME, tls=true, ca=FILE, cert=FILE, key=FILE or commitlog=any", name)
 		}
 	}
 	switch {

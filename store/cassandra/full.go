@@ -73,7 +73,7 @@ func newFull(s *Store) *Full {
 	hints := newHints(s.db, lanes)
 	entities := &entities{db: s.db, journal: s.journal, hints: hints}
 	feeds := &feeds{db: s.db, headerLife: feedHeaderLife}
-	relay := &relay{entities: entities, feeds: feeds}
+	relay := &relay{entities: entities, feeds: feeds, modes: &feedModes{db: s.db}}
 	settler := &settler{entities: entities, relay: relay, fenceAfter: fenceAfter, timeout: settleTimeout}
 	projections := projections{s.db, feeds}
 	scanner := &scanner{entities: entities, settler: settler}

@@ -111,12 +111,17 @@ func (j fullJournal) finish(ctx context.Context, r store.Ring, key string) error
 	return j.relay.finish(ctx, &e)
 }
 
-// ShardEvents implements [store.Journal]. It returns no events of workflow runs.
+// ShardEvents implements [store.Journal]. It returns no events of workflow runs, and fails for a type whose feeds are off.
 func (j fullJournal) ShardEvents(ctx context.Context, s store.Shard, after int64, limit int) ([]store.ShardEvent, error) {
 	if err := store.CheckList(s, "", limit); err != nil {
 		return nil, err
 	}
 	r, room := store.Ring{Cluster: s.Cluster, Type: s.Type}, pageRoom{limit, store.PageBytes}
+	var mode feedMode
+	_, err := j.entities.db.modePartition(r).read(ctx, &mode)
+	if err != nil || mode.Off != 0 {
+		return nil, cmp.Or(err, feedsOffError(r))
+	}
 	var page []store.ShardEvent
 	for room.left() {
 		events, err := j.relay.feeds.read(ctx, j.relay.feeds.partition(r, s.ID), span{after + 1, math.MaxInt64}, room)

@@ -25,8 +25,18 @@ func (h heads) args(shard string, more ...any) []any {
 }
 
 func (h heads) raise(ctx context.Context, shard string, head int64) error {
+	return h.put(ctx, shard, head, head)
+}
+
+func (h heads) put(ctx context.Context, shard string, head, stamp int64) error {
 	return writePlain(ctx, h.db, plain(3, `INSERT INTO `+h.db.prefix+`heads (cluster, type, slot, shard, head) VALUES (?,?,?,?,?) USING TIMESTAMP ?`,
-		h.args(shard, head, head)...))
+		h.args(shard, head, stamp)...))
+}
+
+// remove is only for markerFeed, whose timestamps are the versions of its header.
+func (h heads) remove(ctx context.Context, shard string, stamp int64) error {
+	return unknown(h.db.session.Query(`DELETE FROM `+h.db.prefix+`heads WHERE cluster = ? AND type = ? AND slot = ? AND shard = ?`, h.args(shard)...).
+		WithTimestamp(stamp).ExecContext(ctx))
 }
 
 func (h heads) read(ctx context.Context, shard string) (head int64, err error) {

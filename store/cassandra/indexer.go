@@ -30,9 +30,16 @@ type indexer struct {
 // features have created, publishes their events for projections, and replaces the index entries that
 // are missing. Run it after the last such node has stopped, and after a restore. It is idempotent and
 // can run beside traffic.
+//
+// If nodes have used feeds=TYPE:0 and this store's URL does not, Index also publishes the stored events of that type,
+// after which it can have projections.
 func (x indexer) Index(ctx context.Context) (entities int, err error) {
 	var shardCounts cache[store.Ring, int]
 	var registered cache[class, bool]
+	restoring, err := x.relay.modes.beginRestore(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("turn the feeds on: %w", err)
+	}
 	for all := newTableScan(x.entities.db); !all.ended; {
 		var page []partition
 		err := retry(ctx, func() (err error) {
@@ -43,7 +50,7 @@ func (x indexer) Index(ctx context.Context) (entities int, err error) {
 			return entities, fmt.Errorf("list the partitions: %w", err)
 		}
 		err = forAll(page, func(p partition) error {
-			if err := retry(ctx, func() error { return x.index(ctx, p, &shardCounts, &registered) }); err != nil {
+			if err := retry(ctx, func() error { return x.index(ctx, p, restoring, &shardCounts, &registered) }); err != nil {
 				return fmt.Errorf("index %s %v %.80q: %w", p.kind, p.ring, p.id, err)
 			}
 			return nil
@@ -53,7 +60,7 @@ func (x indexer) Index(ctx context.Context) (entities int, err error) {
 		}
 		entities += len(page)
 	}
-	return entities, nil
+	return entities, retry(ctx, func() error { return x.relay.modes.endRestore(ctx, restoring) })
 }
 
 // retry rides out a replica's failure, which would otherwise end a pass of hours.
@@ -66,10 +73,19 @@ func retry(ctx context.Context, f func() error) error {
 	return err
 }
 
-func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[store.Ring, int], registered *cache[class, bool]) error {
+func (x indexer) index(ctx context.Context, p partition, restoring restorations, shardCounts *cache[store.Ring, int], registered *cache[class, bool]) error {
 	shard, err := x.shardOf(ctx, p, shardCounts)
 	if err != nil {
 		return err
+	}
+	if _, ok := restoring[p.ring]; ok { // see beginRestore
+		err := x.entities.change(ctx, p, func(t *txn) error {
+			t.fence()
+			return nil
+		})
+		if err != nil {
+			return err
+		}
 	}
 	first, err := x.entities.read(ctx, p, p.db.serial)
 	if err != nil {
@@ -92,6 +108,13 @@ func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[stor
 	e, err = x.entities.readWithoutOrphans(ctx, p)
 	if err != nil {
 		return err
+	}
+	feedsOff, err := x.relay.modes.isOff(ctx, p.ring)
+	if err != nil {
+		return err
+	}
+	if feedsOff && !e.feedKeepsPruned() {
+		return x.relay.finish(ctx, &e)
 	}
 	e, err = x.relay.catchUpWhile(ctx, e, shard, func(e *entity) bool { return shouldPublish(&first, e) })
 	x.entities.endReservation(ctx, e)

@@ -80,11 +80,15 @@ func (l listing) Purge(ctx context.Context, r store.Ring, after string, limit in
 
 // purge leaves an entity that changes meanwhile to the next pass.
 func (l listing) purge(ctx context.Context, e entity, now time.Time) (done bool, err error) {
-	if ok, err := l.purgeable(ctx, &e, now); !ok {
+	feedsOff, err := l.relay.modes.isOff(ctx, e.ring)
+	if err != nil {
+		return false, err
+	}
+	if ok, err := l.purgeable(ctx, &e, now, feedsOff); !ok {
 		return false, err
 	}
 	commits := e.header.Commits
-	e, err = l.pruneAll(ctx, e)
+	e, err = l.pruneAll(ctx, e, feedsOff)
 	if err != nil || e.header.Commits != commits || e.header.Last > e.header.Pruned || !unused(&e) {
 		return false, err
 	}
@@ -115,8 +119,8 @@ func unused(e *entity) bool {
 	return e.deleted() && e.count(immediate) == 0 && e.count(timed)+e.count(dead) == 0
 }
 
-func (l listing) purgeable(ctx context.Context, e *entity, now time.Time) (bool, error) {
-	awaitsIndex := e.feedLags() && e.mail.Feed == ""
+func (l listing) purgeable(ctx context.Context, e *entity, now time.Time, feedsOff bool) (bool, error) {
+	awaitsIndex := !feedsOff && e.feedLags() && e.mail.Feed == ""
 	if !unused(e) || awaitsIndex || e.header.Last-e.header.Pruned > store.MaxPurgedEvents {
 		return false, nil
 	}
@@ -129,9 +133,9 @@ func (l listing) purgeable(ctx context.Context, e *entity, now time.Time) (bool,
 }
 
 // pruneAll ends what a deleted entity has outside its partition: in the archive, its outbox and its feed.
-func (l listing) pruneAll(ctx context.Context, e entity) (_ entity, err error) {
+func (l listing) pruneAll(ctx context.Context, e entity, feedsOff bool) (_ entity, err error) {
 	for {
-		if e, err = l.relay.catchUp(ctx, e, e.mail.Feed); err != nil {
+		if e, err = l.relay.catchUpUnless(ctx, e, e.mail.Feed, feedsOff); err != nil {
 			return e, err
 		}
 		err = l.entities.sweep(ctx, &e)

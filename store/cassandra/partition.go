@@ -31,6 +31,7 @@ type database struct {
 	archive  map[string]string                        // table names by part
 	now      func(context.Context) (time.Time, error) // the server's clock
 
+	feedCounts    map[string]int                                      // by type, from the URL
 	trimEvery     time.Duration                                       // see trimTraces
 	awaitPrepared func(context.Context, partition, preparation) error // see resolver.await
 }

@@ -43,6 +43,9 @@ func (s projections) RegisterProjection(ctx context.Context, p store.Projection)
 	if !hasFeed(p.Type) {
 		return unsupported(`projections of types whose names begin with "workflow."`)
 	}
+	if err := s.db.keepFeeds(ctx, store.Ring{Cluster: p.Cluster, Type: p.Type}); err != nil {
+		return err
+	}
 	_, err := update(ctx, s.names(p.Cluster), func(names *[]string) ([]statement, error) {
 		at, found := slices.BinarySearch(*names, p.Name)
 		if found {

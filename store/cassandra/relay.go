@@ -15,6 +15,7 @@ import (
 type relay struct {
 	entities *entities
 	feeds    *feeds
+	modes    *feedModes
 	turns    turns // of outboxes
 	inboxes  appends[struct{}]
 	done     cache[partition, int64] // outbox rows up to this number are relayed
@@ -193,6 +194,14 @@ func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) e
 // shard names the feed if the entity has none yet.
 func (r *relay) catchUp(ctx context.Context, e entity, shard string) (entity, error) {
 	return r.catchUpWhile(ctx, e, shard, (*entity).feedLags)
+}
+
+// catchUpUnless is catchUp, unless the type's feeds are off. It then only releases the copies of pruned events.
+func (r *relay) catchUpUnless(ctx context.Context, e entity, shard string, off bool) (entity, error) {
+	if off {
+		return r.catchUpWhile(ctx, e, shard, (*entity).feedKeepsPruned)
+	}
+	return r.catchUp(ctx, e, shard)
 }
 
 func (r *relay) catchUpWhile(ctx context.Context, e entity, shard string, needed func(*entity) bool) (entity, error) {

@@ -1,0 +1,199 @@
+package cassandra
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	// markerFeed names the feed whose header is a type's feedMode. No entity publishes to it.
+	markerFeed = "unpublished"
+
+	// modeLease is how long a process relies on having read that a type's feeds are off.
+	modeLease = 3 * time.Second
+)
+
+// A feedMode is what all processes must know about the feeds of a type, whatever their own URLs say.
+//
+// Release 0.9.0 does not know this record, and reads it as the header of a feed. While the feeds are off, that feed is
+// listed in troupe_heads and has one event that cannot be decoded. A projection on that release therefore reports a
+// failure, and never counts as caught up.
+type feedMode struct {
+	feedHeader
+
+	// Off is not 0 while events may be missing from the feeds. Each such period has its own random number.
+	Off       int64 `json:"off,omitzero"`
+	Restoring bool  `json:"restoring,omitzero"` // Index has begun to end that period, so commits must publish again
+	Projected bool  `json:"projected,omitzero"` // a projection is registered, which excludes Off
+}
+
+// feedModes turns the feeds of types off and on.
+type feedModes struct {
+	db    *database
+	turns turns
+	known cache[store.Ring, knownMode]
+}
+
+type knownMode struct {
+	off    bool
+	readAt time.Time // when the read began
+}
+
+// isUsable reports whether the mode need not be read again. It is always safe to publish, so only off expires.
+func (k knownMode) isUsable() bool {
+	return !k.readAt.IsZero() && (!k.off || time.Since(k.readAt) < modeLease)
+}
+
+func (db *database) modePartition(r store.Ring) partition {
+	return partition{db, "feed", r, markerFeed}
+}
+
+// registry lists the types whose feeds may be off, so that Index knows them before it begins its pass.
+func (m *feedModes) registry() partition { return partition{db: m.db, kind: "feedless"} }
+
+func (m *feedModes) wantsOff(typ string) bool {
+	count, isSet := m.db.feedCounts[typ]
+	return isSet && count == 0
+}
+
+// isOff reports whether a transaction may leave events unpublished. The caller must already have read the version
+// on which that transaction is conditional; see beginRestore.
+func (m *feedModes) isOff(ctx context.Context, r store.Ring) (bool, error) {
+	if !m.wantsOff(r.Type) {
+		return false, nil
+	}
+	p := m.db.modePartition(r)
+	release, err := m.turns.take(ctx, p)
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	known := m.known.get(r)
+	if known.isUsable() {
+		return known.off, nil
+	}
+	if known.readAt.IsZero() {
+		if err := m.turnOff(ctx, r); err != nil {
+			return false, err
+		}
+	}
+	var mode feedMode
+	began := time.Now()
+	version, err := p.readAt(ctx, m.db.quorum, &mode)
+	off := mode.Off != 0 && !mode.Restoring
+	if err == nil && off { // the process that has turned them off may have crashed before this write
+		err = heads{m.db, r}.put(ctx, markerFeed, mode.Head, version)
+	}
+	if err != nil {
+		return false, err
+	}
+	m.known.put(r, knownMode{off, began})
+	return off, nil
+}
+
+// turnOff does nothing for a type with a projection. A retired one counts, because it can be resumed.
+func (m *feedModes) turnOff(ctx context.Context, r store.Ring) error {
+	all, err := projections{db: m.db}.registered(ctx, r.Cluster) // release 0.9.0 does not set Projected
+	if err != nil || slices.ContainsFunc(all, func(p store.ProjectionState) bool { return p.Type == r.Type }) {
+		return err
+	}
+	_, err = update(ctx, m.registry(), func(rings *[]store.Ring) ([]statement, error) {
+		if slices.Contains(*rings, r) {
+			return nil, errUnchanged
+		}
+		*rings = append(*rings, r)
+		return nil, nil
+	})
+	if err != nil {
+		return err
+	}
+	_, err = m.db.changeMode(ctx, r, func(mode *feedMode) bool {
+		if mode.Off != 0 || mode.Projected {
+			return false
+		}
+		marker := event{Entity: "events are missing: run troupe migrate of release 0.10.0 or later", Name: "troupe.unpublished", Time: time.Now().UnixMicro()}
+		mode.Off, mode.feedHeader = newNonce(), feedHeader{Head: 1, Events: []event{marker}}
+		return true
+	})
+	return err
+}
+
+// changeMode stores the edited mode if edit returns true.
+func (db *database) changeMode(ctx context.Context, r store.Ring, edit func(*feedMode) bool) (versioned[feedMode], error) {
+	return update(ctx, db.modePartition(r), func(mode *feedMode) ([]statement, error) {
+		if changed := edit(mode); !changed {
+			return nil, errUnchanged
+		}
+		return nil, nil
+	})
+}
+
+// keepFeeds keeps a type's feeds from being turned off, or fails if they are off.
+func (db *database) keepFeeds(ctx context.Context, r store.Ring) error {
+	v, err := db.changeMode(ctx, r, func(mode *feedMode) bool {
+		isFirst := mode.Off == 0 && !mode.Projected
+		mode.Projected = true
+		return isFirst
+	})
+	if err == nil && v.header.Off != 0 {
+		return feedsOffError(r)
+	}
+	return err
+}
+
+func feedsOffError(r store.Ring) error {
+	return unsupported(fmt.Sprintf("feed for type %q: remove feeds=%[1]s:0 from all URLs, and then run troupe migrate, or call Full.Index", r.Type))
+}
+
+// restorations are the types whose feeds one call of Index turns on again.
+type restorations map[store.Ring]versioned[feedMode]
+
+// beginRestore selects the types whose feeds are off although the URL does not ask for that, and waits until every
+// lease on their mode has ended. A transaction that leaves events unpublished is then conditional on a version that
+// already exists. So once Index has changed an entity's version, no such transaction can apply to it.
+func (m *feedModes) beginRestore(ctx context.Context) (restorations, error) {
+	var rings []store.Ring
+	if _, err := m.registry().read(ctx, &rings); err != nil {
+		return nil, err
+	}
+	begun := restorations{}
+	for _, r := range rings {
+		v, err := m.db.changeMode(ctx, r, func(mode *feedMode) bool {
+			mode.Restoring = mode.Restoring || mode.Off != 0 && !m.wantsOff(r.Type)
+			return mode.Restoring
+		})
+		if err != nil {
+			return nil, err
+		}
+		if v.header.Restoring {
+			begun[r] = v
+		}
+	}
+	if len(begun) > 0 {
+		wake.Sleep(ctx, modeLease+time.Second)
+	}
+	return begun, ctx.Err()
+}
+
+// endRestore follows a complete pass. It leaves a type whose feeds were turned on and off again meanwhile.
+func (m *feedModes) endRestore(ctx context.Context, begun restorations) error {
+	for r, v := range begun {
+		if err := (heads{m.db, r}).remove(ctx, markerFeed, v.version); err != nil {
+			return err
+		}
+		_, err := m.db.changeMode(ctx, r, func(mode *feedMode) bool {
+			isSamePeriod := mode.Off == v.header.Off
+			mode.Off, mode.Restoring, mode.feedHeader = 0, false, feedHeader{}
+			return isSamePeriod
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
