@@ -203,6 +203,11 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 	if p.sandbox != nil {
 		return p.sandbox.catchUp(ctx)
 	}
+	if feeds := optional.Of(p.node).DeferredFeeds; feeds != nil {
+		if err := feeds.Flush(ctx, p.feed.Ring()); err != nil {
+			return err
+		}
+	}
 	offsets, err := p.db.Offsets(ctx, p.id)
 	heads := make(map[string]int64, len(offsets))
 	for _, o := range offsets {

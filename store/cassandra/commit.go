@@ -18,7 +18,10 @@ type commit struct {
 	writer, digest string
 	preparation    preparation // if set, the write is only prepared
 
-	feedsOff bool // the current step leaves the events unpublished
+	// Each step decides these again.
+	feedsOff  bool // the events stay unpublished
+	deferred  bool // the outbox is left to the publisher
+	unrelayed span // the entity's outbox, if the write adds to it
 
 	done    bool
 	applied *txn        // nil if an earlier call has applied the write
@@ -97,14 +100,23 @@ func (c *commit) step(ctx context.Context, e entity) (entity, error) {
 // A prepared write always publishes. Any node may apply it, and one that publishes its events marks all earlier
 // ones as published too.
 func (c *commit) catchUp(ctx context.Context, e entity) (_ entity, err error) {
-	if c.preparation.ID == 0 {
-		c.feedsOff, err = c.relay.modes.isOff(ctx, e.ring)
-		if err != nil {
-			return e, err
-		}
+	if c.preparation.ID != 0 {
+		return c.relay.catchUp(ctx, e, c.write.Tenure.Shard.ID)
 	}
-	if c.feedsOff {
+	c.feedsOff, err = c.relay.modes.isOff(ctx, e.ring)
+	if err != nil {
+		return e, err
+	}
+	c.unrelayed = span{}
+	c.deferred, err = c.relay.publisher.accepts(ctx, c.write)
+	switch {
+	case err != nil:
+		return e, err
+	case c.feedsOff:
 		return e, c.relay.finish(ctx, &e)
+	case c.deferred && c.relay.publisher.mayExtend(&e):
+		c.unrelayed = e.mail.Outbox
+		return e, nil
 	}
 	return c.relay.catchUp(ctx, e, c.write.Tenure.Shard.ID)
 }
@@ -242,6 +254,7 @@ func (c *commit) plan(ctx context.Context, e *entity) (t *txn, outbox []outboxRo
 	}
 	outbox = outboxRows(messages, t.publish(c.write.Tenure.Shard.ID, published))
 	t.openOutbox(outbox)
+	t.mail.Outbox.First = cmp.Or(c.unrelayed.First, t.mail.Outbox.First)
 	pieces = piecesOf(c.write.Events, t.header.Pruned, outbox)
 	if len(pieces) == 0 {
 		piece{c.write.Events, outbox}.store(t)

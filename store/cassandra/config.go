@@ -21,6 +21,7 @@ type Config struct {
 	//
 	//	features=all      make package app and troupe migrate use [OpenFull]; [Open] refuses it
 	//	feeds=TYPE:0      do not copy that type's events for projections, unless it has one; may be repeated
+	//	feeds=TYPE:N      let its new entities share N feeds, and copy its events after the reply, in batches
 	//	host=HOST[:PORT]  a further contact point; may be repeated
 	//	replication=N     create the keyspace, with N replicas in each data center
 	//	dc=NAME           use LOCAL_QUORUM and LOCAL_SERIAL there; all nodes must name the same one

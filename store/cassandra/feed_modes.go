@@ -30,6 +30,7 @@ type feedMode struct {
 	Off       int64 `json:"off,omitzero"`
 	Restoring bool  `json:"restoring,omitzero"` // Index has begun to end that period, so commits must publish again
 	Projected bool  `json:"projected,omitzero"` // a projection is registered, which excludes Off
+	Deferred  bool  `json:"deferred,omitzero"`  // a commit may have returned before its events were published
 }
 
 // feedModes turns the feeds of types off and on.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -29,6 +30,7 @@ type Full struct {
 	retention
 	ringLocks
 	indexer
+	feedDeferrer
 	collector     *collector
 	stopCollector *func() // a pointer keeps Full comparable, as it was released
 }
@@ -74,6 +76,7 @@ func newFull(s *Store) *Full {
 	entities := &entities{db: s.db, journal: s.journal, hints: hints}
 	feeds := &feeds{db: s.db, headerLife: feedHeaderLife}
 	relay := &relay{entities: entities, feeds: feeds, modes: &feedModes{db: s.db}}
+	relay.publisher = newPublisher(relay)
 	settler := &settler{entities: entities, relay: relay, fenceAfter: fenceAfter, timeout: settleTimeout}
 	projections := projections{s.db, feeds}
 	scanner := &scanner{entities: entities, settler: settler}
@@ -94,6 +97,7 @@ func newFull(s *Store) *Full {
 		retention:     retention{hints, feeds, projections, scanner, new(cache[lane, int64])},
 		ringLocks:     ringLocks{s.db, s.state, &renewals{db: s.db}},
 		indexer:       indexer{entities, relay, s.state, mover},
+		feedDeferrer:  optional.NewFeedDeferrer(relay.publisher),
 		collector:     collector,
 		stopCollector: new(background(collector.run)),
 	}
@@ -101,6 +105,7 @@ func newFull(s *Store) *Full {
 
 // Close closes the connections.
 func (f *Full) Close() error {
+	f.fullJournal.relay.publisher.close()
 	(*f.stopCollector)()
 	return f.Store.Close()
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// fullJournal is a journal with mail and feeds. It shows no commit before its outbox has arrived:
+// fullJournal is a journal with mail and feeds. It shows no commit before its messages have arrived:
 // otherwise a caller's next send could overtake the messages of its last call.
 type fullJournal struct {
 	entities *entities
@@ -49,13 +49,20 @@ func (j fullJournal) conclude(ctx context.Context, commits []commit) error {
 	var firstRows []outboxRow
 	var obsolete, outboxes []hintKey
 	for _, c := range commits {
-		firstRows = append(firstRows, c.outbox[:min(1, len(c.outbox))]...)
 		obsolete = append(obsolete, c.applied.obsolete...)
-		outboxes = append(outboxes, c.applied.outboxHints()...)
+		if !c.deferred {
+			firstRows = append(firstRows, c.outbox[:min(1, len(c.outbox))]...)
+			outboxes = append(outboxes, c.applied.outboxHints()...)
+		}
 	}
 	err := j.relay.relayRows(ctx, firstRows)
 	if err == nil {
-		err = forAll(commits, func(c commit) error { return j.relay.finish(ctx, &c.applied.entity) })
+		err = forAll(commits, func(c commit) error {
+			if c.deferred {
+				return j.relay.publisher.take(ctx, c)
+			}
+			return j.relay.finish(ctx, &c.applied.entity)
+		})
 	}
 	if err == nil {
 		obsolete = append(obsolete, outboxes...)

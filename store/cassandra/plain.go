@@ -19,7 +19,7 @@ func plain(keyColumns int, cql string, args ...any) plainWrite {
 	return plainWrite{statement{cql, args}, keyColumns}
 }
 
-// writePlain sends a batch to each partition, because Cassandra refuses large batches that span several.
+// writePlain sends a batch to each partition, and combines the small ones.
 func writePlain(ctx context.Context, db *database, writes ...plainWrite) error {
 	byPartition := map[[2]string][]statement{}
 	for _, w := range writes {
@@ -30,7 +30,24 @@ func writePlain(ctx context.Context, db *database, writes ...plainWrite) error {
 	for _, statements := range byPartition {
 		batches = append(batches, chunks(statements, store.MaxPage, store.PageBytes, statementSize)...)
 	}
-	return unknown(forAll(batches, func(b []statement) error { return newBatch(db, b).ExecContext(ctx) }))
+	return unknown(forAll(combineSmall(batches), func(b []statement) error { return newBatch(db, b).ExecContext(ctx) }))
+}
+
+// combineSmall joins batches, because a request costs the server more than a small write in it. It stays below the
+// default sizes at which Cassandra warns of a batch that spans partitions.
+func combineSmall(batches [][]statement) (combined [][]statement) {
+	const maxPartitions, maxBytes = 10, 4 << 10
+	partitions, bytes := maxPartitions, 0
+	for _, b := range batches {
+		size := sum(b, statementSize)
+		if partitions == maxPartitions || bytes+size > maxBytes {
+			combined, partitions, bytes = append(combined, nil), 0, 0
+		}
+		last := len(combined) - 1
+		combined[last] = append(combined[last], b...)
+		partitions, bytes = partitions+1, bytes+size
+	}
+	return combined
 }
 
 func (db *database) transact(ctx context.Context, statements ...statement) (applied bool, err error) {

@@ -39,13 +39,23 @@ func receiptKey(p partition, t token) string { return shortHash(p.args(t.Name)..
 
 // missing returns the groups that were not appended.
 func (r *receipts) missing(ctx context.Context, p partition, groups []group) (rest []group, err error) {
-	return filterAll(groups, func(g group) (bool, error) {
-		if last := slices.Contains(r.Last, g.token); last || g.token.Born > r.Copied {
-			return !last, nil
+	const keysPerRead = 20
+	rest = slices.DeleteFunc(slices.Clone(groups), func(g group) bool { return slices.Contains(r.Last, g.token) })
+	var doubtful []string
+	for _, g := range rest {
+		if g.token.Born <= r.Copied {
+			doubtful = append(doubtful, receiptKey(p, g.token))
 		}
-		it := p.db.session.Query(`SELECT receipt FROM `+p.db.prefix+`receipts WHERE receipt = ?`, receiptKey(p, g.token)).IterContext(ctx)
-		return it.NumRows() == 0, unknown(it.Close())
+	}
+	pages, err := mapAll(slices.Collect(slices.Chunk(doubtful, keysPerRead)), func(keys []string) (found []string, _ error) {
+		it := p.db.session.Query(`SELECT receipt FROM `+p.db.prefix+`receipts WHERE receipt IN ?`, keys).PageSize(0).IterContext(ctx)
+		for key := ""; it.Scan(&key); {
+			found = append(found, key)
+		}
+		return found, unknown(it.Close())
 	})
+	copied := slices.Concat(pages...)
+	return slices.DeleteFunc(rest, func(g group) bool { return slices.Contains(copied, receiptKey(p, g.token)) }), err
 }
 
 // record notes an append, and returns the writes that must precede its transaction.

@@ -13,12 +13,13 @@ import (
 
 // A relay carries outboxes to inboxes and feeds.
 type relay struct {
-	entities *entities
-	feeds    *feeds
-	modes    *feedModes
-	turns    turns // of outboxes
-	inboxes  appends[struct{}]
-	done     cache[partition, int64] // outbox rows up to this number are relayed
+	entities  *entities
+	feeds     *feeds
+	modes     *feedModes
+	publisher *publisher
+	turns     turns // of outboxes
+	inboxes   appends[struct{}]
+	done      cache[partition, int64] // outbox rows up to this number are relayed
 }
 
 // finish relays what is left of an entity's last outbox, and of those of its transaction's participants.
@@ -68,17 +69,16 @@ func (r *relay) relayNext(ctx context.Context, p partition, outbox span, level g
 
 // relayRows relays the next row of several outboxes, with one append for each inbox and feed.
 func (r *relay) relayRows(ctx context.Context, rows []outboxRow) error {
-	inboxes, byFeed := map[partition][]group{}, map[partition][]outboxRow{}
+	byFeed := map[partition][]outboxRow{}
 	var deletions []plainWrite
 	for _, row := range rows {
-		r.address(inboxes, row.from.ring.Cluster, row.token(), row.barrier(), row.Messages)
 		if !row.empty() {
 			feed := r.feeds.partition(row.from.ring, row.Shard)
 			byFeed[feed] = append(byFeed[feed], row)
 		}
 		deletions = append(deletions, row.deletion(time.Now()))
 	}
-	err := forAll(slices.Collect(maps.Keys(inboxes)), func(p partition) error { return r.appendToInbox(ctx, p, inboxes[p]) })
+	err := r.deliverRows(ctx, rows)
 	if err != nil {
 		return err
 	}
@@ -93,6 +93,15 @@ func (r *relay) relayRows(ctx context.Context, rows []outboxRow) error {
 		r.done.put(row.from, row.number)
 	}
 	return nil
+}
+
+// deliverRows appends the messages of some rows to their inboxes.
+func (r *relay) deliverRows(ctx context.Context, rows []outboxRow) error {
+	inboxes := map[partition][]group{}
+	for _, row := range rows {
+		r.address(inboxes, row.from.ring.Cluster, row.token(), row.barrier(), row.Messages)
+	}
+	return forAll(slices.Collect(maps.Keys(inboxes)), func(p partition) error { return r.appendToInbox(ctx, p, inboxes[p]) })
 }
 
 // address adds one group for each recipient of the messages.

@@ -4,7 +4,7 @@ import "github.com/troupe-go/troupe/store"
 
 var _ store.FeedLocator = (*Full)(nil)
 
-// FeedOf implements [store.FeedLocator]. An entity keeps the feed of the shard that first wrote it.
+// FeedOf implements [store.FeedLocator]. An entity keeps its first feed.
 func (j fullJournal) FeedOf(r store.Ring, entity string) string {
 	return j.entities.cache.get(j.entities.partition(r, entity)).mail.Feed
 }

@@ -187,9 +187,9 @@ func (t *txn) publish(shard string, records []store.Record) (u feedUpdate) {
 	if !hasFeed(t.ring.Type) {
 		return u
 	}
-	m := &t.mail
+	m, feed := &t.mail, t.db.firstFeed(t.ring.Type, shard)
 	for _, r := range records {
-		m.Feed, m.Kept, m.Published = cmp.Or(m.Feed, shard), cmp.Or(m.Kept, r.Seq), r.Seq
+		m.Feed, m.Kept, m.Published = cmp.Or(m.Feed, feed), cmp.Or(m.Kept, r.Seq), r.Seq
 		u.Events = append(u.Events, event{Entity: t.id, Seq: r.Seq, Name: r.Name, Data: r.Data, Checksum: r.Checksum})
 	}
 	if t.feedKeepsPruned() {
@@ -202,7 +202,8 @@ func (t *txn) publish(shard string, records []store.Record) (u feedUpdate) {
 	return u
 }
 
-// openOutbox numbers the rows of a new outbox, which the caller stores. The previous one must be relayed.
+// openOutbox numbers the rows of a new outbox, which the caller stores. The previous one must be relayed,
+// unless the caller joins the two.
 func (t *txn) openOutbox(rows []outboxRow) {
 	if len(rows) == 0 {
 		return

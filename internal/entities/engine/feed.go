@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -151,16 +153,39 @@ func (j *Journal) watch(notify func(shards []string)) {
 }
 
 type watchers struct {
+	deferred optional.DeferredFeeds // may be nil
+
 	mu  sync.RWMutex
 	all []func(shards []string)
 }
 
+// committed reports a write, unless the store will call published for it. A worker would find nothing before that.
 func (w *watchers) committed(feeds store.FeedLocator, write *store.Write) {
+	if w.deferred == nil || !w.deferred.Holds(write.Ring(), write.Entity) {
+		w.published(feedOf(feeds, write.Ring(), write))
+	}
+}
+
+func (w *watchers) published(shard string) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	for _, notify := range w.all {
-		notify([]string{feedOf(feeds, write.Ring(), write)})
+		notify([]string{shard})
 	}
+}
+
+// subscribeToFeeds lets the store publish events after their commits, but not beside release 0.9.0, whose CatchUp would
+// not wait for them.
+func (j *Journal) subscribeToFeeds() {
+	host, isHost := j.node.(release.Host)
+	if !isHost || j.optional.DeferredFeeds == nil {
+		return
+	}
+	gate := release.GateOf(host)
+	j.watchers.deferred = j.optional.DeferredFeeds
+	j.watchers.deferred.Subscribe(j.ring, optional.FeedSubscriber{
+		Lifetime: j.ctx, MayDefer: func() bool { return gate.AllHave(release.V010) }, Published: j.watchers.published,
+	})
 }
 
 // feedOf returns the shard under which projections find the events of a committed write. feeds may be nil.

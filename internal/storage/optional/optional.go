@@ -29,6 +29,8 @@ type Interfaces struct {
 	Transactor        store.Transactor
 	Vacuumed          store.Vacuumed
 	Witness           store.Witness
+
+	DeferredFeeds DeferredFeeds // a part of the store, unlike the others
 }
 
 // A Node has a store, which may be nil.
@@ -80,5 +82,8 @@ func resolve(n Node) *Interfaces {
 	all.Transactor, _ = db.(store.Transactor)
 	all.Vacuumed, _ = db.(store.Vacuumed)
 	all.Witness, _ = db.(store.Witness)
+	if d, ok := db.(interface{ deferredFeeds() DeferredFeeds }); ok {
+		all.DeferredFeeds = d.deferredFeeds()
+	}
 	return all
 }
