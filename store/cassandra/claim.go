@@ -43,6 +43,22 @@ func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityH
 	}
 }
 
+// claimNew claims an entity only if it has no header. Such an entity has no events, results or mail either, so the
+// claim replaces all reads of a load.
+func (s *entities) claimNew(ctx context.Context, p partition, epoch store.Epoch) (applied bool, err error) {
+	v := versioned[entityHeader]{header: entityHeader{Epoch: epoch}}
+	applied, err = s.stream(p).writeClaim(ctx, &v, 0)
+	if !applied || err != nil {
+		return false, err
+	}
+	mail := mailHeader{Purged: true}
+	e := entity{partition: p, version: v.version, header: v.header, mail: mail, mailText: string(encode(mail))}
+	e.learn(timed, queue{})
+	e.learn(dead, queue{})
+	s.remember(e)
+	return true, nil
+}
+
 // readHeader also returns the seconds until the header expires, or 0.
 func (s stream) readHeader(ctx context.Context) (v versioned[entityHeader], ttl int, err error) {
 	if err := s.db.stopped(); err != nil {

@@ -24,6 +24,8 @@ type entities struct {
 	hints   *hints
 	cache   cache[partition, entity] // a stale entry only makes a condition fail
 
+	lastWasNew cache[store.Ring, bool] // see fullJournal.load
+
 	uncertain    cache[commitID, []hintKey]      // what a commit with an unknown outcome makes false
 	reservations cache[entityVersion, time.Time] // when this process first waited for each
 

@@ -73,18 +73,40 @@ func (j fullJournal) conclude(ctx context.Context, commits []commit) error {
 
 // Load implements [store.Journal]. A query with an Epoch first fences out earlier owners.
 func (j fullJournal) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
-	found, err := j.entities.journal.Load(ctx, r, queries)
-	if err != nil {
+	if err := store.CheckLoad(r, queries); err != nil {
 		return nil, err
 	}
+	found, err := mapAll(queries, func(q store.Query) (store.History, error) { return j.load(ctx, r, q) })
 	floor := sync.OnceValues(func() (int64, error) { return heads{j.entities.db, r}.read(ctx, purgeFloor) })
-	return found, cmp.Or(each(len(queries), func(i int) error {
-		err := j.finish(ctx, r, queries[i].Entity)
+	for i := range found { // after the loads, because a purge raises the floor before it erases the entity
 		if err == nil && found[i].Head == 0 && queries[i].Snapshot {
 			found[i].Floor, err = floor()
 		}
-		return err
-	})...)
+	}
+	return found, err
+}
+
+// load expects an entity to be new if the last one of its type was. A wrong guess costs one refused transaction.
+func (j fullJournal) load(ctx context.Context, r store.Ring, q store.Query) (found store.History, _ error) {
+	p, recovers := j.entities.partition(r, q.Entity), q.Epoch != store.Epoch{}
+	if recovers && j.entities.lastWasNew.get(r) && j.entities.cache.get(p).version == 0 {
+		isNew, err := j.entities.claimNew(ctx, p, q.Epoch)
+		if isNew && q.Key != "" {
+			found.Result = &store.Result{List: &store.KeyList{Asked: q.Key}}
+		}
+		if isNew || err != nil {
+			return found, err
+		}
+	}
+	found, err := j.entities.stream(p).load(ctx, q)
+	if err != nil {
+		return found, err
+	}
+	err = j.finish(ctx, r, q.Entity)
+	if recovers {
+		j.entities.lastWasNew.put(r, j.entities.cache.get(p).mail.Purged) // it has nothing but a claim
+	}
+	return found, err
 }
 
 // Results implements [store.Journal].
