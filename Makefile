@@ -97,9 +97,17 @@ bench-cassandra: #bench# durable commands on Cassandra beside plain conditional 
 	.ci/provision
 	$(GO) test -tags acceptance -v -run '^$$' -bench 'Append|BusyRecipient|SlowRequests' -benchtime 1x ./store/cassandra
 
-.PHONY: bench-cassandra-costs cassandra-large cassandra-scaling
-bench-cassandra-costs: #bench# transactions and server CPU of each operation, beside PostgreSQL (Linux, 3 minutes)
+.PHONY: bench-cassandra-append bench-cassandra-costs cassandra-large cassandra-scaling
+bench-cassandra-append: #other# only the part of bench-cassandra-costs that stores events beside Pekko and release 0.9.0
 	.ci/provision
+	.ci/build-release 0.9.0 bin/append/previous feeds
+	$(GO) build -o bin/append/current/ ./test/compat/testdata/feeds
+	cp store/cassandra/internal/costs/testdata/* bin/append
+	cd bin/append && mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=lib && javac -proc:none -cp 'lib/*' Peer.java
+	$(GO) test -tags acceptance -v -timeout 1h -run '^$$' -bench Events -benchtime 1x ./store/cassandra/internal/costs -programs $(CURDIR)/bin/append
+
+bench-cassandra-costs: #bench# transactions and server CPU of each operation, beside PostgreSQL and Pekko (Linux, a JDK, 15 minutes)
+	$(MAKE) bench-cassandra-append
 	$(GO) test -tags acceptance -v -run '^$$' -bench Costs -benchtime 1x ./store/cassandra/internal/costs
 
 cassandra-large: #soak# the tests of all features on Cassandra at full size, and reads after many deletions (Linux)

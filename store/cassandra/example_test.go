@@ -40,3 +40,15 @@ func ExampleOpenFull() {
 	// Join entity types, tasks, workflows and projections here.
 	fmt.Println(node.WhenUp(ctx), node.Leave(ctx))
 }
+
+// Carts have no projection, so their events need no copy. Orders share eight feeds, which are written in batches.
+func ExampleOpenFull_feeds() {
+	// For example, cassandra://127.0.0.1/shop?replication=1
+	url := os.Getenv("CASSANDRA_URL") + "&feeds=cart:0&feeds=order:8"
+	db, err := cassandra.OpenFull(context.Background(), cassandra.Config{URL: url})
+	if err != nil {
+		panic(err)
+	}
+	// Start a node with db here.
+	fmt.Println(db.Close())
+}

@@ -10,6 +10,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -95,4 +96,9 @@ func (f *Full) Claimed(ctx context.Context, r store.Ring, k store.UniqueKey) (bo
 func (f *Full) Expires(ctx context.Context, r store.Ring, key string) bool {
 	_, ttl, _ := f.inbox.entities.journal.stream(r, key).readHeader(ctx)
 	return ttl > 0
+}
+
+// DeferFeeds subscribes as a node does.
+func (f *Full) DeferFeeds(ctx context.Context, r store.Ring) {
+	f.fullJournal.relay.publisher.Subscribe(r, optional.FeedSubscriber{Lifetime: ctx, MayDefer: func() bool { return true }, Published: func(string) {}})
 }

@@ -15,19 +15,24 @@ import (
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
-// allFeatures runs the tests of OpenFull. They mostly wait, so four sequences run side by side. Each has
+// allFeatures runs the tests of OpenFull. They mostly wait, so five sequences run side by side. Each has
 // its own keyspace, because some tests truncate tables.
 func (s secureServer) allFeatures(t *testing.T) {
 	must(0, s.open(t).Session().Query("TRUNCATE $keyspace.troupe_records").Exec())
 	sequences := []func(*testing.T){
 		s.adoptionAndAccess, s.newKeyspace(t, "messages").messageTests, s.newKeyspace(t, "faults").faultTests, s.newKeyspace(t, "indexes").indexTests,
+		s.newKeyspace(t, "feeds").feedTests,
 	}
 	var running sync.WaitGroup
 	for _, sequence := range sequences {
 		running.Go(func() { sequence(t) })
 	}
 	running.Wait()
-	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(s.keyspace)); ExampleOpenFull() })
+	t.Run("Example", func(t *testing.T) {
+		t.Setenv("CASSANDRA_URL", string(s.keyspace))
+		ExampleOpenFull()
+		ExampleOpenFull_feeds()
+	})
 }
 
 // newKeyspace creates another keyspace on the same server, with all tables.

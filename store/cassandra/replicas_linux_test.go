@@ -178,6 +178,7 @@ func TestReplicasWithAllFeatures(t *testing.T) {
 	servers := servertest.StartCassandraCluster(t, 3)
 	k := keyspace("cassandra://" + servers[0].Address + "/test?replication=3")
 	k.openFull(t)
+	k += "&feeds=log:2" // the other type has a feed for each shard
 	k.runWorkload(t, entity.Sharding{Shards: 12}, func() {
 		for i, away := range []time.Duration{8 * time.Second, 8 * time.Second, time.Minute} {
 			servers[i].Signal(t, syscall.SIGSTOP)

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
@@ -19,6 +20,8 @@ func TestCassandraAcrossReleases(t *testing.T) {
 		"index":        keepIndex,
 		"transactions": resolveTransactions,
 		"lanes":        drainRecordedLanes,
+		"no feeds":     projectWithoutFeeds,
+		"deferred":     finishDeferredFeeds,
 		"rolling":      upgradeAndRollBack,
 	} {
 		inParallel(t, name, func(t *testing.T) { test(t, b) })
@@ -42,4 +45,27 @@ func resolveTransactions(t *testing.T, b backend) {
 	s := b.newSite(t, "interrupt")
 	s.run(current, "")
 	wantHeads(s, previous, "-heads")
+}
+
+// projectWithoutFeeds adds a projection after a rollback, to a type whose events were not published.
+func projectWithoutFeeds(t *testing.T, b backend) {
+	s := b.newSite(t, "feeds")
+	s.run(previous, "-events 1")
+	s.run(current, "-feeds 0 -events 2")
+	if got := s.run(previous, "-project 1"); !strings.Contains(got, "run troupe migrate") {
+		t.Errorf("the previous release reports %q, want a failure that names the command", got)
+	}
+	s.run(current, "-index")
+	if got, want := s.run(previous, "-project 3"), "1 2 3 "; got != want {
+		t.Errorf("projected %q, want %q", got, want)
+	}
+}
+
+// finishDeferredFeeds has the previous release continue after a process that has acknowledged events and not published them.
+func finishDeferredFeeds(t *testing.T, b backend) {
+	s := b.newSite(t, "feeds")
+	s.run(current, "-feeds 2 -lose -events 5")
+	if got, want := s.run(previous, "-events 1 -project 6"), "1 2 3 4 5 6 "; got != want {
+		t.Errorf("projected %q, want %q", got, want)
+	}
 }

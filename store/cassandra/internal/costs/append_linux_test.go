@@ -1,0 +1,119 @@
+//go:build acceptance
+
+package costs
+
+import (
+	"bufio"
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/servertest"
+)
+
+var programs = flag.String("programs", "", "the directory in which make bench-cassandra-append has built the clients")
+
+// A contender is a client process that stores events on request.
+type contender struct {
+	name    string
+	prefix  string // of each request
+	command []string
+
+	in      io.Writer
+	out     *bufio.Scanner
+	samples [6][]float64 // requests, transactions and CPU time, for a new entity and then for an active one
+}
+
+func (c *contender) start(b *testing.B) {
+	cmd := exec.CommandContext(b.Context(), c.command[0], c.command[1:]...)
+	c.in, c.out, cmd.Stderr = must(cmd.StdinPipe()), bufio.NewScanner(must(cmd.StdoutPipe())), os.Stderr
+	must(0, cmd.Start())
+	b.Cleanup(func() { _ = cmd.Wait() })
+}
+
+// store returns the requests and transactions that the client has counted. Pekko counts neither.
+func (c *contender) store(b *testing.B, ids string, entities int) (requests, transactions float64) {
+	must(fmt.Fprintln(c.in, c.prefix, ids, entities))
+	for c.out.Scan() {
+		if counts, done := strings.CutPrefix(c.out.Text(), "done"); done {
+			_, _ = fmt.Sscan(counts, &requests, &transactions)
+			return requests, transactions
+		}
+	}
+	b.Fatalf("%s has ended", c.name)
+	return 0, 0
+}
+
+// servingTime is the CPU time of a JVM without that of its compilers, which stay busy for many minutes.
+func servingTime(pid int) time.Duration {
+	total := cpuTime(pid)
+	for _, file := range must(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))) {
+		stat, _ := os.ReadFile(file) // the thread may have ended
+		if _, rest, compiles := strings.Cut(string(stat), "CompilerThre) "); compiles {
+			for _, ticks := range strings.Fields(rest)[11:13] {
+				total -= time.Duration(must(strconv.Atoi(ticks))) * 10 * time.Millisecond
+			}
+		}
+	}
+	return total
+}
+
+// BenchmarkEvents prints the table "Beside Pekko" of docs/benchmarks/cassandra.md.
+func BenchmarkEvents(b *testing.B) {
+	if *programs == "" {
+		b.Skip("run make bench-cassandra-append")
+	}
+	const entities, warmUp, rounds = 4000, 2, 3
+	server := servertest.CassandraOptions{Production: true}.Start(b)
+	troupe := func(version, feeds string) []string {
+		url := "cassandra://" + server.Address + "/test?replication=1"
+		return []string{filepath.Join(*programs, version, "feeds"), "-serve", "-store", url, "-cluster", rand.Text(), "-feeds", feeds}
+	}
+	pekko := []string{"java", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", *programs + ":" + *programs + "/lib/*", "Peer", server.Address}
+	all := []*contender{
+		{name: "Troupe 0.9.0", command: troupe("previous", "")},
+		{name: "Troupe, a feed for each shard", command: troupe("current", "")},
+		{name: "Troupe, `feeds=TYPE:4`", command: troupe("current", "4")},
+		{name: "Troupe, `feeds=TYPE:0`", command: troupe("current", "0")},
+		{name: "Pekko with a tag", prefix: "true", command: pekko},
+		{name: "Pekko", prefix: "false", command: pekko},
+	}
+	for _, c := range all {
+		c.start(b)
+		c.store(b, rand.Text(), 1) // creates the tables, one client at a time
+	}
+	for round := -warmUp; round < rounds; round++ {
+		for _, c := range all {
+			ids := rand.Text()
+			// The second pass is not reported, because an entity may list its idempotency keys then, once.
+			for pass := range 3 {
+				before := servingTime(server.PID())
+				requests, transactions := c.store(b, ids, entities)
+				costs := []float64{requests / entities, transactions / entities, (servingTime(server.PID()) - before).Seconds() * 1000 / entities}
+				fmt.Printf("round %d, pass %d, %s: %.2f\n", round, pass, c.name, costs)
+				for i := 0; i < len(costs) && round >= 0 && pass != 1; i++ {
+					column := pass/2*len(costs) + i
+					c.samples[column] = append(c.samples[column], costs[i])
+				}
+			}
+		}
+	}
+	fmt.Println("| | New entity: requests | Transactions | CPU, ms | Active entity: requests | Transactions | CPU, ms |\n|---|--:|--:|--:|--:|--:|--:|")
+	for _, c := range all {
+		fmt.Print("| ", c.name, " |")
+		for _, s := range c.samples {
+			slices.Sort(s)
+			fmt.Printf(" %.2f |", s[rounds/2])
+		}
+		fmt.Println()
+	}
+}
