@@ -72,7 +72,7 @@ func BenchmarkEvents(b *testing.B) {
 	if *programs == "" {
 		b.Skip("run make bench-cassandra-append")
 	}
-	const entities, warmUp, rounds = 4000, 2, 3
+	const entities, warmUp, rounds = 2000, 2, 3
 	server := servertest.CassandraOptions{Production: true}.Start(b)
 	troupe := func(version, feeds string) []string {
 		url := "cassandra://" + server.Address + "/test?replication=1"
@@ -94,14 +94,13 @@ func BenchmarkEvents(b *testing.B) {
 	for round := -warmUp; round < rounds; round++ {
 		for _, c := range all {
 			ids := rand.Text()
-			// The second pass is not reported, because an entity may list its idempotency keys then, once.
-			for pass := range 3 {
+			for pass := range 2 { // the first creates the entities
 				before := servingTime(server.PID())
 				requests, transactions := c.store(b, ids, entities)
 				costs := []float64{requests / entities, transactions / entities, (servingTime(server.PID()) - before).Seconds() * 1000 / entities}
 				fmt.Printf("round %d, pass %d, %s: %.2f\n", round, pass, c.name, costs)
-				for i := 0; i < len(costs) && round >= 0 && pass != 1; i++ {
-					column := pass/2*len(costs) + i
+				for i := 0; i < len(costs) && round >= 0; i++ {
+					column := pass*len(costs) + i
 					c.samples[column] = append(c.samples[column], costs[i])
 				}
 			}

@@ -2,7 +2,8 @@
 // the previous release too.
 //
 // With -serve, it reads lines "PREFIX N". For each, 64 callers store one event of 100 bytes in each of N entities whose
-// IDs have that prefix. It answers "done", with its numbers of requests and of lightweight transactions.
+// IDs have that prefix. It answers "done", with its numbers of requests and of lightweight transactions. Only the first
+// command of an entity has an idempotency key, because release 0.9.0 would look up each of the next few.
 package main
 
 import (
@@ -73,7 +74,7 @@ func main() {
 	node := must(troupe.Start(ctx, troupe.Config{Name: *cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
 	client := must(logs.Join(node, entity.Sharding{Shards: 1000}))
 	for range *events {
-		store(client, "a", 1)
+		store(client, "a", 1, true)
 	}
 	if *project > 0 {
 		printProjection(node, client)
@@ -92,27 +93,32 @@ func loseAppends(request []byte) servertest.Fault {
 }
 
 func serveCommands(client *entity.Client[int], count *counter) {
-	for {
+	for last := ""; ; {
 		var prefix string
 		var entities int
 		if _, err := fmt.Scan(&prefix, &entities); err != nil {
 			return
 		}
 		requests, transactions := count.requests.Load(), count.transactions.Load()
-		store(client, prefix, entities)
+		store(client, prefix, entities, prefix != last)
+		last = prefix
 		time.Sleep(500 * time.Millisecond) // for the writes that follow the replies
 		fmt.Println("done", count.requests.Load()-requests, count.transactions.Load()-transactions)
 	}
 }
 
-func store(client *entity.Client[int], prefix string, entities int) {
+func store(client *entity.Client[int], prefix string, entities int, keyed bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	var callers sync.WaitGroup
 	for caller := range 64 {
 		callers.Go(func() {
 			for i := caller; i < entities; i += 64 {
-				must(note(entity.WithKey(ctx, rand.Text()), client, fmt.Sprint(prefix, i), make([]byte, 100)))
+				ctx := ctx
+				if keyed {
+					ctx = entity.WithKey(ctx, rand.Text())
+				}
+				must(note(ctx, client, fmt.Sprint(prefix, i), make([]byte, 100)))
 			}
 		})
 	}
