@@ -81,7 +81,7 @@ func open(ctx context.Context, url string, set settings) (*Store, error) {
 		stopProbes()
 	}
 	s := &Store{leases: leases{db}, runners: runners{db}, state: newState(db), db: db, stopWatchdog: &stop}
-	s.describer = &startup.Database{Clusters: s.clustersUnless}
+	s.describer = &startup.Database{Created: db.created, Clusters: s.clustersUnless}
 	s.basicJournal = basicJournal{newJournal(db), newRollback(s)}
 	return s, nil
 }
@@ -185,6 +185,9 @@ func createSchema(ctx context.Context, db *database, set settings) error {
 		if err := db.session.Query(statement).ExecContext(ctx); err != nil {
 			return fmt.Errorf("create the tables, which needs the permission CREATE: %w", err)
 		}
+	}
+	if tables == 0 {
+		db.created = "keyspace " + set.keyspace
 	}
 	return nil
 }

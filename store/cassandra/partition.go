@@ -22,6 +22,7 @@ import (
 type database struct {
 	session  *gocql.Session
 	keyspace string
+	created  string                // see startup.Database.Created
 	refusal  atomic.Pointer[error] // set once this store must no longer decide anything
 	extended atomic.Bool           // the keyspace has the tables for all features
 	serial   gocql.Consistency

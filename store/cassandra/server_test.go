@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
@@ -64,6 +65,7 @@ func TestCassandra(t *testing.T) {
 			Advance: func(d time.Duration) { shift.Add(int64(d)) },
 		}
 	})
+	t.Run("Created", k.created)
 	t.Run("LongJournal", k.longJournal)
 	t.Run("Fencing", k.fencing)
 	t.Run("Entities", k.entities)
@@ -92,6 +94,16 @@ func TestCassandraPaxosV1(t *testing.T) {
 	t.Run("LateCommits", k.lateCommits)
 	t.Run("ContendedKeys", k.contendedKeys)
 	t.Run("UnderFaults", k.underFaults)
+}
+
+// created checks that only the store that has created the tables tells its node to log that.
+func (k keyspace) created(t *testing.T) {
+	fresh := keyspace(strings.Replace(string(k), "/test?", "/fresh?", 1))
+	for _, want := range []string{"keyspace fresh", ""} {
+		if got := startup.Of(fresh.open(t)).Created; got != want {
+			t.Errorf("Created is %q, want %q", got, want)
+		}
+	}
 }
 
 // joinLeases checks that only the lease of a join expires from the table.
