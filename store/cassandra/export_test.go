@@ -4,6 +4,7 @@ package cassandra
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -99,6 +100,8 @@ func (f *Full) Expires(ctx context.Context, r store.Ring, key string) bool {
 }
 
 // DeferFeeds subscribes as a node does.
-func (f *Full) DeferFeeds(ctx context.Context, r store.Ring) {
-	f.fullJournal.relay.publisher.Subscribe(r, optional.FeedSubscriber{Lifetime: ctx, MayDefer: func() bool { return true }, Published: func(string) {}})
+func (f *Full) DeferFeeds(ctx context.Context, r store.Ring, published func(feed string)) {
+	f.fullJournal.relay.publisher.Subscribe(r, optional.FeedSubscriber{
+		Lifetime: ctx, Log: slog.New(slog.DiscardHandler), MayDefer: func() bool { return true }, Published: published,
+	})
 }

@@ -12,7 +12,7 @@ import (
 
 const (
 	// markerFeed names the feed whose header is a type's feedMode. No entity publishes to it.
-	markerFeed = "unpublished"
+	markerFeed = "troupe.unpublished"
 
 	// modeLease is how long a process relies on having read that a type's feeds are off.
 	modeLease = 3 * time.Second

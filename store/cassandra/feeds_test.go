@@ -30,14 +30,17 @@ import (
 func (k keyspace) feedTests(t *testing.T) {
 	t.Run("FeedsOff", k.feedsOff)
 	t.Run("FeedsOffPausedCommit", k.feedsOffPausedCommit)
+	t.Run("FeedsOffPausedFirstCommit", k.feedsOffPausedFirstCommit)
 	t.Run("FeedsOffErasure", k.feedsOffErasure)
 	t.Run("FeedsOfAProjectionStayOn", k.feedsStayOn)
 	t.Run("FeedsDeferred", k.deferredFeeds)
 	t.Run("FeedsDeferredCrash", k.deferredCrash)
+	t.Run("FeedsSignalAfterTheAppend", k.signalAfterTheAppend)
 	t.Run("FeedsBesideAnOldNode", k.feedsBesideAnOldNode)
 	t.Run("FeedsUnderFaults", (k + sharedFeeds).underFaults)
 	t.Run("NewEntity", k.newEntity)
 	t.Run("SnapshotAlone", k.snapshotAlone)
+	t.Run("SnapshotOfALargeState", k.largeState)
 }
 
 const (
@@ -118,6 +121,17 @@ func (k keyspace) feedsOffPausedCommit(t *testing.T) {
 	f.equal("published", f.published(), "map[a:[1 2]]")
 }
 
+// feedsOffPausedFirstCommit has an entity that Index cannot find yet. Its claim must precede the decision not to publish.
+func (k keyspace) feedsOffPausedFirstCommit(t *testing.T) {
+	f := newFixture(t, k.openFull(t))
+	resume := (k + noFeeds).pause(t, "a", func(db *cassandra.Full) error {
+		return db.Commit(t.Context(), batch("paused", 1, write(f.owner, "a", 0, 1)))
+	})
+	must(f.db.Index(t.Context()))
+	f.equal("registration and commit", []error{f.register(), resume()}, []error{nil, nil})
+	f.equal("published", f.published(), "map[a:[1]]")
+}
+
 func (k keyspace) feedsOffErasure(t *testing.T) {
 	f := newFixture(t, k.openFull(t))
 	f.commit(write(f.owner, "copied", 0, 2))
@@ -187,7 +201,7 @@ func (k keyspace) deferredCrash(t *testing.T) {
 	var blocked atomic.Bool
 	blocked.Store(true)
 	f := newFixture(t, k.openBlocked(t, &blocked))
-	f.db.DeferFeeds(t.Context(), f.ring)
+	f.db.DeferFeeds(t.Context(), f.ring, func(string) {})
 	for i := range int64(3) {
 		w := write(f.owner, "a", i, 1)
 		w.Mail = outbox(text("recipient", fmt.Sprint(i)))
@@ -197,12 +211,33 @@ func (k keyspace) deferredCrash(t *testing.T) {
 	f.equal("before the crash", []any{f.inbox("recipient"), f.published()}, "[0 1 2 map[]]")
 	must(0, f.db.Close())
 	f.db = k.openFull(t)
+	var signalled atomic.Value
+	f.db.DeferFeeds(t.Context(), f.ring, func(feed string) { signalled.Store(feed) })
 	released := 0
 	eventually(t, "after scans", "3 map[a:[1 2 3]]", func() any {
 		released += must(f.db.ReleaseEvents(t.Context(), f.ring, 10))
 		return fmt.Sprint(released, f.published())
 	})
 	f.equal("messages and outbox rows", []any{f.inbox("recipient"), f.rows("erased", "outbox")}, "[0 1 2 0]")
+	f.equal("the feed that the scan has signalled", signalled.Load(), "1")
+}
+
+// signalAfterTheAppend reads a feed only when it is signalled, as a worker does between its rare polls.
+func (k keyspace) signalAfterTheAppend(t *testing.T) {
+	db, r := (k + "&feeds=log:1").openFull(t), store.Ring{Cluster: rand.Text(), Type: "log"}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	client := logCluster(t, r.Cluster, []*cassandra.Full{db}).App(0)
+	var sawAll atomic.Bool
+	client.Feed().Watch(func(feeds []string) {
+		if events, _ := db.ShardEvents(ctx, r.Shard(feeds[0]), 0, 100); len(events) == 20 {
+			sawAll.Store(true)
+		}
+	})
+	for i := range 20 {
+		must(note(ctx, client, fmt.Sprint(i%4), nil))
+	}
+	eventually(t, "a signal has followed the last append", true, func() any { return sawAll.Load() })
 }
 
 func (k keyspace) feedsBesideAnOldNode(t *testing.T) {
@@ -247,6 +282,38 @@ func (k keyspace) snapshotAlone(t *testing.T) {
 			got := f.load("a", 0)
 			f.equal("snapshot", []any{got.Head, got.Snapshot.Name, bytes.Equal(got.Snapshot.Data, w.Snapshot.Data)}, []any{5, w.Snapshot.Name, true})
 			f.equal("kept events", len(must(db.Load(t.Context(), f.ring, []store.Query{{Entity: "a", Limit: 9}}))[0].Events), 5-i)
+		}
+	}
+}
+
+// largeState has nodes store a snapshot of 7 MB after a command, and replace it after a replay under another name.
+func (k keyspace) largeState(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	for _, db := range []store.Store{k.open(t), (k + "&feeds=text:1").openFull(t)} {
+		cluster := rand.Text()
+		for i, start := range []struct {
+			stateName        string
+			emitted, applied int
+		}{{"v1", 1000, 1000}, {"v1", 0, 0}, {"v2", 0, 1000}, {"v2", 1, 1}} {
+			var applied atomic.Int64
+			texts := entity.EventSourced("text", func(s *[]byte, e any) {
+				applied.Add(1)
+				*s = append(*s, make([]byte, e.(int))...)
+			}, entity.Event[int]("grown"), entity.StateName(start.stateName))
+			grow := entity.Method(texts, "grow", func(s *[]byte, c entity.Ctx, events int) (int, error) {
+				for range events {
+					c.Emit(7000)
+				}
+				return len(*s), nil
+			})
+			node := must(troupe.Start(ctx, troupe.Config{Name: cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+			t.Cleanup(node.Kill)
+			size := must(grow(ctx, must(texts.Join(node, entity.Sharding{Shards: 1})), "a", start.emitted))
+			must(0, node.Leave(ctx))
+			if size < 7_000_000 || int(applied.Load()) != start.applied {
+				t.Errorf("%T, start %d: %d bytes after %d events; want 7 MB after %d", db, i, size, applied.Load(), start.applied)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package cassandra
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,6 +18,9 @@ const (
 	publishEvery   = 250 * time.Millisecond // for each busy feed; well below doubtAfter
 	publishTimeout = 10 * time.Second
 	publishOnClose = 2 * time.Second
+
+	// Flush relays up to this many rows at once. For more, it first waits for their publishers, which need far fewer requests.
+	flushAtOnce = 8
 
 	// A commit beyond one of these limits relays its outbox itself, which is the backpressure.
 	deferredWriteBytes = 64 << 10
@@ -181,15 +185,31 @@ func (p *publisher) enqueue(feed partition, row deferredRow) (queued bool) {
 func (p *publisher) run(feed partition) {
 	for rows := p.dequeue(feed); len(rows) > 0; rows = p.dequeue(feed) {
 		for some := range slices.Chunk(rows, appendGroups) {
-			_ = retry(p.ctx, func() error { return p.attempt(feed, some) }) // after an error, their hints lead a scan to them
-			p.release(some)
-			for _, s := range p.subscribersOf(feed.ring) {
-				s.Published(feed.id)
+			err := retry(p.ctx, func() error { return p.attempt(feed, some) })
+			if err != nil {
+				p.warn(feed, len(some), err)
 			}
+			p.release(some) // before the signal, on which a caller of Holds relies
+			p.signal(feed)
 		}
 		if len(rows) < appendGroups {
 			wake.Sleep(p.ctx, publishEvery)
 		}
+	}
+}
+
+// signal wakes the projections' workers that read a feed.
+func (p *publisher) signal(feed partition) {
+	for _, s := range p.subscribersOf(feed.ring) {
+		s.Published(feed.id)
+	}
+}
+
+// warn reports rows that the publisher has given up on. Their hints lead a scan to them.
+func (p *publisher) warn(feed partition, commits int, err error) {
+	for _, s := range p.subscribersOf(feed.ring) {
+		s.Log.Warn("events could not be copied for projections; a background scan will retry",
+			slog.String("feed", feed.id), slog.Int("commits", commits), slog.Any("error", err))
 	}
 }
 
@@ -260,7 +280,9 @@ func (p *publisher) Flush(ctx context.Context, r store.Ring) error {
 	if err := p.eachHint(ctx, r, func(h hint) { began[h.hintKey] = true }); err != nil || len(began) == 0 {
 		return err
 	}
-	wake.Sleep(ctx, 2*publishEvery) // live publishers need far fewer requests
+	if len(began) > flushAtOnce {
+		wake.Sleep(ctx, 2*publishEvery)
+	}
 	left := map[string]bool{}
 	err = p.eachHint(ctx, r, func(h hint) {
 		if began[h.hintKey] {

@@ -64,7 +64,11 @@ func (r *relay) relayNext(ctx context.Context, p partition, outbox span, level g
 	if err := decode(stored.Data, &row); err != nil {
 		return err
 	}
-	return r.relayRows(ctx, []outboxRow{row})
+	err = r.relayRows(ctx, []outboxRow{row})
+	if err == nil && len(row.Events) > 0 { // the row's writer may have crashed, and then sends no signal
+		r.publisher.signal(r.feeds.partition(p.ring, row.Shard))
+	}
+	return err
 }
 
 // relayRows relays the next row of several outboxes, with one append for each inbox and feed.

@@ -184,7 +184,7 @@ func (j *Journal) subscribeToFeeds() {
 	gate := release.GateOf(host)
 	j.watchers.deferred = j.optional.DeferredFeeds
 	j.watchers.deferred.Subscribe(j.ring, optional.FeedSubscriber{
-		Lifetime: j.ctx, MayDefer: func() bool { return gate.AllHave(release.V010) }, Published: j.watchers.published,
+		Lifetime: j.ctx, Log: j.log, MayDefer: func() bool { return gate.AllHave(release.V010) }, Published: j.watchers.published,
 	})
 }
 

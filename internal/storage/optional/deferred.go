@@ -2,6 +2,7 @@ package optional
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -20,6 +21,7 @@ type DeferredFeeds interface {
 // A FeedSubscriber connects a node to [DeferredFeeds]. Its functions must not block.
 type FeedSubscriber struct {
 	Lifetime  context.Context
+	Log       *slog.Logger
 	MayDefer  func() bool // reports whether every member calls Flush where it needs to
 	Published func(feed string)
 }
