@@ -184,8 +184,8 @@ func (k keyspace) deferredFeeds(t *testing.T) {
 	var signals atomic.Int32
 	cluster.App(1).Feed().Watch(func([]string) { signals.Add(1) })
 	blocked.Store(true)
-	for i := range 36 {
-		must(note(ctx, cluster.App(0), fmt.Sprint(i%12), nil))
+	for i := range 36 { // one each: once the publisher has given up on a row, its entity waits for the feed
+		must(note(ctx, cluster.App(0), fmt.Sprint(i), nil))
 	}
 	must(0, p.CatchUp(ctx))
 	f.equal("projected", check.count(), 36)
