@@ -22,7 +22,7 @@ func TestDeletedEntitiesAreNotRemembered(t *testing.T) {
 	}
 }
 
-// deleteRemembered deletes 16 of 20 entities, and creates one of those again.
+// deleteRemembered deletes 16 of 20 entities, and creates two of those again.
 func deleteRemembered(t *testing.T, how string) {
 	check := func(_ int, err error) {
 		t.Helper()
@@ -39,8 +39,9 @@ func deleteRemembered(t *testing.T, how string) {
 	begin := entity.Method(typ, "begin", func(n *int, _ entity.Ctx, _ int) (int, error) { *n++; return *n, nil })
 	end := entity.Method(typ, "end", func(_ *int, c entity.Ctx, _ int) (int, error) { c.Delete(); return 0, nil })
 	value := entity.View(typ, "value", func(n *int, _ int) (int, error) { return *n, nil })
-	var endOther entity.Op[int, string, int]
+	var beginOther, endOther entity.Op[int, string, int]
 	if how == "transaction" {
+		beginOther = entity.Transaction(typ, "beginOther", func(_ *int, c entity.Ctx, id string) (int, error) { return begin(c, typ.On(c), id, 0) })
 		endOther = entity.Transaction(typ, "endOther", func(_ *int, c entity.Ctx, id string) (int, error) { return end(c, typ.On(c), id, 0) })
 	}
 	db, ctx := store.NewMemory(), t.Context()
@@ -76,12 +77,20 @@ func deleteRemembered(t *testing.T, how string) {
 	if len(sawDeletion) == 0 {
 		t.Error("a watch has missed the deletion")
 	}
+	switch how { // no watch has kept entity 5 running
+	case "durable send":
+		check(begin.CallDurable(ctx, c.App(0), "5", 0))
+	case "transaction":
+		check(beginOther(ctx, c.App(0), "0", "5"))
+	default:
+		check(begin(ctx, c.App(0), "5", 0))
+	}
 	check(begin(ctx, c.App(0), "4", 0))
 	started.Clear()
 	check(0, errors.Join(c.Leave(0), c.Restart(0), c.Leave(1), c.Restart(1)))
 	time.Sleep(time.Minute)
 	for i := range 20 {
-		if _, got := started.Load(fmt.Sprint(i)); got != (i < 5) {
+		if _, got := started.Load(fmt.Sprint(i)); got != (i < 6) {
 			t.Errorf("entity %d has started again: %v", i, got)
 		}
 	}
