@@ -235,6 +235,36 @@ func TestAReadKeepsTheFieldsOfANewerSnapshot(t *testing.T) {
 	})
 }
 
+// After a rollback, old code reads events that have a new field. The next upgrade must still count that field.
+func TestAReadKeepsTheFieldsOfNewerEvents(t *testing.T) {
+	type oldEntry struct{ Words int }
+	type newEntry struct{ Words, Mood int }
+	synctest.Test(t, func(t *testing.T) {
+		older := entity.EventSourced("diary", func(*Diary, any) {}, entity.Event[oldEntry]("written"), entity.SnapshotEvery(1))
+		newer := entity.EventSourced("diary", func(d *Diary, e any) { d.Mood += e.(newEntry).Mood }, entity.Event[newEntry]("written"))
+		read := entity.Method(older, "read", func(*Diary, entity.Ctx, none) (int, error) { return 0, nil })
+		write := entity.Method(newer, "write", func(d *Diary, c entity.Ctx, _ none) (int, error) { c.Emit(newEntry{1, 1}); return d.Mood, nil })
+		db := store.NewMemory()
+		deployAndCall := func(typ *entity.Type[Diary], op entity.Op[Diary, none, int]) int {
+			join := func(n *troupe.Node) (*entity.Client[Diary], error) { return typ.Join(n) }
+			c := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) { c.Store = db })
+			mood, err := op(t.Context(), c.App(0), "ann", none{})
+			if err == nil {
+				err = c.Leave(0)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return mood
+		}
+		deployAndCall(newer, write)
+		deployAndCall(older, read)
+		if mood := deployAndCall(newer, write); mood != 2 {
+			t.Errorf("the mood is %d; want 2", mood)
+		}
+	})
+}
+
 // largeSnapshots grows a state to 4 MB, and then beyond the limit.
 func largeSnapshots(t *testing.T, db store.Store, options ...entity.Option) {
 	d := startDiaries(t, 1, db, options...)

@@ -34,7 +34,8 @@ func (tx *Tx) recordChange() {
 // decodeChange decodes an event, or a state or deletion that was stored as one.
 func (m *model) decodeChange(r store.Record) (any, error) {
 	if m.Apply != nil && r.Name != tombstone {
-		return m.decodeEvent(r)
+		event, _, err := m.decodeEvent(r)
+		return event, err
 	}
 	state, err := m.decodeState(r)
 	switch {

@@ -202,19 +202,20 @@ func (m *model) reportTo(n Node) {
 
 var errChecksum = errors.New("checksum mismatch")
 
-func (m *model) decodeEvent(r store.Record) (any, error) {
+// decodeEvent also reports whether the record has data in fields that this version lacks.
+func (m *model) decodeEvent(r store.Record) (event any, isPartial bool, err error) {
 	f, ok := m.events[r.Name]
 	if !ok {
-		return nil, fmt.Errorf("unknown event %.80q", r.Name)
+		return nil, false, fmt.Errorf("unknown event %.80q", r.Name)
 	}
 	if r.Checksum != checksum(r) {
-		return nil, errChecksum
+		return nil, false, errChecksum
 	}
 	event, dropped, err := f.Decode(r.Data)
 	if len(dropped) > 0 {
 		m.dropped("event "+r.Name, dropped)
 	}
-	return event, err
+	return event, len(dropped) > 0, err
 }
 
 // decodeState is strict about a snapshot's fields, because replay can rebuild a renamed one. Where

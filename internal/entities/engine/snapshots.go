@@ -105,6 +105,9 @@ func saveAfterReplay(e *Entity, r *recovery) {
 // mayReplaceSnapshot reports whether a load may store its state. A mere read must take nothing from another version of the
 // code: neither fields that only that version knows, nor an upcast snapshot, whose events may be gone.
 func mayReplaceSnapshot(r *recovery) bool {
+	if r.isPartial {
+		return false
+	}
 	if r.rejected == nil {
 		return r.snapshotName == "" || r.snapshotName == tombstone || r.snapshotName == r.model.StateName
 	}
