@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -43,10 +44,13 @@ var keyedSends = map[string]func(context.Context, intOp, intClient) error{
 
 // Each kind of work pays, and is then interrupted for two days. New work that uses the same key afterwards must pay again.
 func TestResumedWorkRenewsNoStoredKey(t *testing.T) {
-	for _, work := range []string{"step", "task", "projection", "stored message", "method of a step"} {
+	for _, work := range []string{"step", "task", "projection", "stored message", "method of a step", "transaction of a step", "in-memory method of a step"} {
 		for how, send := range keyedSends {
-			if inMethod := work == "stored message" || work == "method of a step"; inMethod && how != "call" {
-				continue // a method's sends commit with it
+			if work == "stored message" && how != "call" {
+				continue // its sends commit with its acknowledgement
+			}
+			if strings.HasSuffix(work, "of a step") && how == "durable call" {
+				continue // a method cannot make one
 			}
 			t.Run(work+"/"+how, func(t *testing.T) {
 				inBubble(t, func(a *app) { payAcrossAnOutage(a, work, send) })
@@ -60,8 +64,23 @@ func payAcrossAnOutage(a *app, work string, send func(context.Context, intOp, in
 	pay := entity.Method(wallets, "pay", func(n *int, _ entity.Ctx, cents int) (int, error) { *n += cents; return *n, nil })
 	var attempts atomic.Int64
 	var to atomic.Pointer[entity.Client[int]]
-	charge := func(ctx context.Context, _ int) (int, error) {
-		err := send(entity.WithKey(ctx, "rent"), pay, to.Load())
+	tills := entity.InMemory[int]("till")
+	forward := func(_ *int, c entity.Ctx, _ int) (int, error) {
+		return 0, send(entity.WithKey(c, "rent"), pay, to.Load())
+	}
+	byMethod, byTransaction := entity.Method(shops, "forward", forward), entity.Transaction(shops, "settle", forward)
+	byTill := entity.Method(tills, "forward", forward)
+	charge := func(ctx context.Context, _ int) (_ int, err error) {
+		switch work {
+		case "method of a step":
+			_, err = byMethod(ctx, shops.From(ctx), "a", 0)
+		case "transaction of a step":
+			_, err = byTransaction(ctx, shops.From(ctx), "a", 0)
+		case "in-memory method of a step":
+			_, err = byTill(ctx, tills.From(ctx), "a", 0)
+		default:
+			err = send(entity.WithKey(ctx, "rent"), pay, to.Load())
+		}
 		if attempt := attempts.Add(1); attempt == 1 {
 			<-ctx.Done()
 		}
@@ -84,12 +103,7 @@ func payAcrossAnOutage(a *app, work string, send func(context.Context, intOp, in
 	billing := workflow.New("billing", func(w workflow.Ctx, _ int) (_ int, err error) {
 		for _, month := range []string{"May", "June"} {
 			_, missed := next.Wait(w, "wait for "+month, 1000*time.Hour)
-			_, failed := workflow.Step(w, month, func(ctx context.Context) (int, error) {
-				if work == "step" {
-					return charge(ctx, 0)
-				}
-				return bill(ctx, shops.From(ctx), "a", 0)
-			})
+			_, failed := workflow.Step(w, month, func(ctx context.Context) (int, error) { return charge(ctx, 0) })
 			err = errors.Join(err, missed, failed)
 		}
 		return 0, err
@@ -99,7 +113,7 @@ func payAcrossAnOutage(a *app, work string, send func(context.Context, intOp, in
 		client, err := wallets.Join(n, entity.Sharding{Shards: 1})
 		a.is(err, nil)
 		to.Store(client)
-		ctx, err := entity.Join(a.t.Context(), n, entity.Sharding{Shards: 1}, task.Using(charge), shops, billing)
+		ctx, err := entity.Join(a.t.Context(), n, entity.Sharding{Shards: 1}, task.Using(charge), shops, tills, billing)
 		if err == nil && work == "projection" {
 			_, err = projection.Join(n, shops.From(ctx), projection.Config{Name: "bills", Handler: projection.AtLeastOnce(func(ctx context.Context, _ []projection.Event) error {
 				_, err := charge(ctx, 0)
@@ -109,7 +123,7 @@ func payAcrossAnOutage(a *app, work string, send func(context.Context, intOp, in
 		return ctx, err
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 	begin := func() {
-		if ctx := c.App(0); work == "step" || work == "method of a step" {
+		if ctx := c.App(0); strings.HasSuffix(work, "step") {
 			a.is(next.Send(ctx, billing.From(ctx), "a", 0), nil)
 		} else {
 			a.is(bill.SendDurable(ctx, shops.From(ctx), "a", 0), nil)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
@@ -13,6 +14,7 @@ import (
 // An outbox collects a command's messages and reminder changes.
 type outbox struct {
 	sender    context.Context
+	began     int64                   // of the work that has made the call, or 0; see extension.BeganKey
 	service   *inbox.Service          // nil if the store has no inbox
 	canceller store.ReminderCanceller // nil unless such a store may still hold reminders
 	typ, id   string                  // of the entity; id is empty if it cannot receive messages
@@ -45,7 +47,11 @@ func (o *outbox) post(name string, m store.Message) error {
 		}
 		o.cancel(m.Reminder)
 	}
-	return o.service.Intercept(o.sender, name, m, o.add)
+	sender := o.sender
+	if m.Key != "" && o.began != 0 { // repeated work may run this command again, and then only the message's key prevents a second effect
+		sender = context.WithValue(sender, extension.BeganKey{}, o.began)
+	}
+	return o.service.Intercept(sender, name, m, o.add)
 }
 
 func (o *outbox) add(m store.Message) error {
