@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -55,7 +56,11 @@ func (sim *simulation) listen(a *app, o *op) {
 		}
 		sim.locked(func() { l.ended = true })
 		sim.logf("listener %s of %s has ended: %v", l.name, l.to, last)
-		if deleted := last == nil && l.to[0] == 't'; ctx.Err() == nil && !deleted {
+		deleted := last == nil && l.to[0] == 't'
+		// OnConnect and OnPresence refuse a connection by failing, and OnConnect also by running out of time.
+		isCallbackError := strings.Contains(fmt.Sprint(last), errDefect.Error()) || sim.options.admits && errors.Is(last, context.DeadlineExceeded)
+		refused := isCallbackError && sim.failedIn(since(time.Now()), application)
+		if ctx.Err() == nil && !deleted && !refused {
 			sim.failUnlessStopping(a, "connection: that of %s to %s has ended while its node runs: %v", l.name, l.to, last)
 		}
 	})
