@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -34,6 +35,7 @@ func (k keyspace) feedTests(t *testing.T) {
 	t.Run("FeedsOffErasure", k.feedsOffErasure)
 	t.Run("FeedsOfAProjectionStayOn", k.feedsStayOn)
 	t.Run("FeedsDeferred", k.deferredFeeds)
+	t.Run("FeedsAfterALongOutage", k.feedOutage)
 	t.Run("FeedsDeferredCrash", k.deferredCrash)
 	t.Run("FeedsSignalAfterTheAppend", k.signalAfterTheAppend)
 	t.Run("FeedsBesideAnOldNode", k.feedsBesideAnOldNode)
@@ -194,6 +196,39 @@ func (k keyspace) deferredFeeds(t *testing.T) {
 	eventually(t, "hints", 0, func() any { return f.hints("ready", "") })
 	f.equal("published once", must(p.Status(ctx)).Head, 36)
 	f.equal("feeds", len(must(f.db.Offsets(ctx, store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}))), 2)
+}
+
+// feedOutage lasts until the publisher has given up. The entity's next command then waits for the feed, as every command does
+// by default. Other entities go on, and afterwards each event is published once and in order.
+func (k keyspace) feedOutage(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	var blocked atomic.Bool
+	cluster, check := logCluster(t, rand.Text(), []*cassandra.Full{k.openBlocked(t, &blocked)}), newEventCheck(t)
+	client := cluster.App(0)
+	p := must(projection.Join(cluster.Node(0), client, check.config("p")))
+	shows := func(kind troupe.WaitKind) func() any {
+		return func() any {
+			return slices.ContainsFunc(cluster.Node(0).Why().Waits, func(w troupe.Wait) bool { return w.What == kind })
+		}
+	}
+	blocked.Store(true)
+	must(note(ctx, client, "early", nil))
+	eventually(t, "/why has the failure", true, shows("feed"))
+	second := make(chan error, 1)
+	go func() {
+		_, err := note(ctx, client, "early", nil)
+		second <- err
+	}()
+	eventually(t, "/why has the waiting command", true, shows("commit"))
+	must(note(ctx, client, "late", nil))
+	blocked.Store(false)
+	must(0, <-second)
+	must(note(ctx, client, "late", nil))
+	must(0, p.CatchUp(ctx))
+	if head := must(p.Status(ctx)).Head; check.count() != 4 || head != 4 {
+		t.Errorf("%d events are published and %d projected; want 4", head, check.count())
+	}
 }
 
 // deferredCrash loses a process whose queues hold events, a delivered message and an erasure.

@@ -2,7 +2,6 @@ package cassandra
 
 import (
 	"context"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -208,8 +207,7 @@ func (p *publisher) signal(feed partition) {
 // warn reports rows that the publisher has given up on. Their hints lead a scan to them.
 func (p *publisher) warn(feed partition, commits int, err error) {
 	for _, s := range p.subscribersOf(feed.ring) {
-		s.Log.Warn("events could not be copied for projections; a background scan will retry",
-			slog.String("feed", feed.id), slog.Int("commits", commits), slog.Any("error", err))
+		s.Failed(feed.id, commits, err)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/troupe-go/troupe/internal/basics/errtree"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
@@ -172,20 +171,6 @@ func (w *watchers) published(shard string) {
 	for _, notify := range w.all {
 		notify([]string{shard})
 	}
-}
-
-// subscribeToFeeds lets the store publish events after their commits, but not beside release 0.9.0, whose CatchUp would
-// not wait for them.
-func (j *Journal) subscribeToFeeds() {
-	host, isHost := j.node.(release.Host)
-	if !isHost || j.optional.DeferredFeeds == nil {
-		return
-	}
-	gate := release.GateOf(host)
-	j.watchers.deferred = j.optional.DeferredFeeds
-	j.watchers.deferred.Subscribe(j.ring, optional.FeedSubscriber{
-		Lifetime: j.ctx, Log: j.log, MayDefer: func() bool { return gate.AllHave(release.V010) }, Published: j.watchers.published,
-	})
 }
 
 // feedOf returns the shard under which projections find the events of a committed write. feeds may be nil.

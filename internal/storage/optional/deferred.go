@@ -2,7 +2,6 @@ package optional
 
 import (
 	"context"
-	"log/slog"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -21,9 +20,9 @@ type DeferredFeeds interface {
 // A FeedSubscriber connects a node to [DeferredFeeds]. Its functions must not block.
 type FeedSubscriber struct {
 	Lifetime  context.Context
-	Log       *slog.Logger
 	MayDefer  func() bool // reports whether every member calls Flush where it needs to
 	Published func(feed string)
+	Failed    func(feed string, commits int, cause error) // their events are left to a later scan
 }
 
 // A FeedDeferrer gives DeferredFeeds to the store that embeds it, without an exported method.
