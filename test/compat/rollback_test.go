@@ -42,6 +42,20 @@ func finishOpenWork(t *testing.T, b backend) {
 	})
 }
 
+// The previous release writes no snapshot above 1 MiB, but reads one, and appends to its history.
+func TestAcceptanceLargeSnapshotsAcrossReleases(t *testing.T) {
+	t.Parallel()
+	onSQL(t, func(t *testing.T, b backend) {
+		s := b.newSite(t, "rollback")
+		for i, version := range []string{current, previous, current, previous} {
+			s.run(version, fmt.Sprint("-large -generation ", i+1))
+		}
+		if got, want := s.read("effects"), "replayed\t0\nreplayed\t0\nreplayed\t200\nreplayed\t0\n"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
 // New nodes join through a node of the previous release, which closes their gates until it leaves. It sees their
 // roles and versions, and drops nothing. Gossip without a new
 // field once broke Akka's upgrades: github.com/akka/akka-core/pull/29692.

@@ -93,6 +93,10 @@ func main() {
 		playUnawaited(ctx, node)
 		return
 	}
+	if *onlyLarge {
+		extendBook(ctx, node)
+		return
+	}
 	tables := joinTables(ctx, node)
 	subjects := append(joinRuns(node), joinTasks(node), joinQuota(node))
 	subjects = append(subjects, joinSince050(node)...)
