@@ -123,6 +123,10 @@ func (s *server) query(sql string) []byte {
 	reply, statements := s.exchange(sql)
 	cost := min(s.spent(), 50*time.Millisecond)
 	s.mu.Unlock()
+	delay := s.delay.Load()
+	if delay != nil {
+		cost = 500 * time.Microsecond // tests with modelled delays must not depend on this machine's speed
+	}
 	time.Sleep(cost)
 	<-s.cores
 	name, wait := "other", roundTrip
@@ -139,7 +143,7 @@ func (s *server) query(sql string) []byte {
 	s.add("requests "+name, 1)
 	s.add("µs "+name, int(cost/time.Microsecond))
 	s.add("statements", statements)
-	if delay := s.delay.Load(); delay != nil {
+	if delay != nil {
 		wait += (*delay)(sql)
 	}
 	time.Sleep(wait)
