@@ -237,6 +237,11 @@ func TestWhySuggestsTogetherForRemoteLocks(t *testing.T) {
 			if got := suggests(); got != (strategy == nil) {
 				t.Errorf("with strategy %v, the suggestion is made: %v", strategy, got)
 			}
+			for _, w := range b.Node(0).Why() {
+				if strings.Contains(w.Act, "placement.Together") && w.What != "running" {
+					t.Errorf("the suggestion has the kind %q, which raises an alert", w.What)
+				}
+			}
 			time.Sleep(11 * time.Second)
 			if suggests() {
 				t.Error("the suggestion outlasts the transactions")
