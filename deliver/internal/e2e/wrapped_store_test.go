@@ -20,6 +20,7 @@ type sealingStore struct {
 	uncleanedStore
 	rebuilds bool // it returns only the fields of a result that it knows
 	panics   bool
+	trusts   bool         // it adds one byte for its format instead, and removes that without a check
 	unsealed atomic.Int64 // results that it has not written
 }
 
@@ -30,6 +31,9 @@ func (s *sealingStore) Commit(ctx context.Context, b store.Batch) error {
 		w.Results = slices.Clone(w.Results)
 		for j, r := range w.Results {
 			w.Results[j].Data = append([]byte(r.Key), r.Data...)
+			if s.trusts {
+				w.Results[j].Data = append([]byte{1}, r.Data...)
+			}
 		}
 	}
 	return s.Memory.Commit(ctx, b)
@@ -40,6 +44,9 @@ func (s *sealingStore) open(r *store.Result) error {
 		return nil
 	}
 	data, sealed := bytes.CutPrefix(r.Data, []byte(r.Key))
+	if s.trusts && r.Key != "" {
+		data, sealed = r.Data[1:], true
+	}
 	if !sealed {
 		s.unsealed.Add(1)
 		if s.panics {
@@ -71,7 +78,7 @@ func (s *sealingStore) Results(ctx context.Context, r store.Ring, ids []store.Co
 }
 
 func TestAWrapperThatEncryptsResultsRecognizesKeys(t *testing.T) {
-	for name, db := range map[string]*sealingStore{"in place": {}, "rebuilds": {rebuilds: true}, "panics": {panics: true}} {
+	for name, db := range map[string]*sealingStore{"in place": {}, "rebuilds": {rebuilds: true}, "panics": {panics: true}, "trusts": {rebuilds: true, trusts: true}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(a *app) {
 				db.Memory = store.NewMemory()
