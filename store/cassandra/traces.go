@@ -32,7 +32,7 @@ func (t *txn) addTraces(results []store.Result) {
 		}
 		if needed := isReply || strings.HasPrefix(r.Key, "fingerprint:"); needed && seconds(r.TTL) > 0 {
 			trace := row{Record: store.Record{Seq: t.now.Add(r.TTL).UnixMicro(), Data: r.Data}, key: shortHash(r.Key)}
-			trace.Name = string(marker.Expiry(t.now.Add((r.TTL + marker.KeyGrace) / 2).UnixMicro())) // the TTL has two lifetimes and one grace
+			trace.Name = strconv.FormatInt(t.now.Add((r.TTL+marker.KeyGrace)/2).UnixMicro(), 10) // the TTL has two lifetimes and one grace
 			t.changes = append(t.changes, t.insert(tracePart, trace))
 			t.mail.Trimmed = cmp.Or(t.mail.Trimmed, t.now.UnixMicro())
 		}

@@ -20,7 +20,8 @@ type sealingStore struct {
 	uncleanedStore
 	rebuilds bool // it returns only the fields of a result that it knows
 	panics   bool
-	trusts   bool         // it adds one byte for its format instead, and removes that without a check
+	header   int          // it adds so many bytes for its format instead, and removes them without a check
+	reverses bool         // it only reverses the bytes
 	unsealed atomic.Int64 // results that it has not written
 }
 
@@ -31,8 +32,11 @@ func (s *sealingStore) Commit(ctx context.Context, b store.Batch) error {
 		w.Results = slices.Clone(w.Results)
 		for j, r := range w.Results {
 			w.Results[j].Data = append([]byte(r.Key), r.Data...)
-			if s.trusts {
-				w.Results[j].Data = append([]byte{1}, r.Data...)
+			if s.header > 0 {
+				w.Results[j].Data = append(bytes.Repeat([]byte{1}, s.header), r.Data...)
+			}
+			if s.reverses {
+				w.Results[j].Data = reversed(r.Data)
 			}
 		}
 	}
@@ -44,8 +48,11 @@ func (s *sealingStore) open(r *store.Result) error {
 		return nil
 	}
 	data, sealed := bytes.CutPrefix(r.Data, []byte(r.Key))
-	if s.trusts && r.Key != "" {
-		data, sealed = r.Data[1:], true
+	if s.header > 0 && r.Key != "" {
+		data, sealed = r.Data[s.header:], true
+	}
+	if s.reverses {
+		data, sealed = reversed(r.Data), true
 	}
 	if !sealed {
 		s.unsealed.Add(1)
@@ -78,15 +85,20 @@ func (s *sealingStore) Results(ctx context.Context, r store.Ring, ids []store.Co
 }
 
 func TestAWrapperThatEncryptsResultsRecognizesKeys(t *testing.T) {
-	for name, db := range map[string]*sealingStore{"in place": {}, "rebuilds": {rebuilds: true}, "panics": {panics: true}, "trusts": {rebuilds: true, trusts: true}} {
+	for name, db := range map[string]*sealingStore{
+		"in place": {}, "rebuilds": {rebuilds: true}, "panics": {panics: true}, "reverses": {rebuilds: true, reverses: true},
+		"header of 1": {rebuilds: true, header: 1}, "header of 3": {rebuilds: true, header: 3},
+	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(a *app) {
 				db.Memory = store.NewMemory()
 				a.startOn(db)
+				time.Sleep(time.Duration(18-time.Now().UnixMicro()%10) * time.Microsecond) // read backwards, the time is now a few years ago
+				earlier := 0
 				payAll := func() {
 					for i, key := range []string{"May", "June", "May", "June"} {
 						paid, err := a.add(entity.WithKey(a.t.Context(), key), a.App(0), "a", key)
-						a.equal([]any{key, paid, err}, []any{key, i%2 + 1, nil})
+						a.equal([]any{key, paid, err}, []any{key, earlier + i%2 + 1, nil})
 					}
 				}
 				payAll()
@@ -95,9 +107,18 @@ func TestAWrapperThatEncryptsResultsRecognizesKeys(t *testing.T) {
 				if n := db.unsealed.Load(); n > 0 && !db.rebuilds {
 					a.t.Errorf("the wrapper has got %d results that it has not written", n)
 				}
-				a.skip(2 * time.Hour) // this wrapper cannot replace a result, so the keys last until their cleanup
+				a.skip(2 * time.Hour)
+				if db.header == 1 { // only this wrapper leaves the expiry readable; behind the others, keys last until their cleanup
+					earlier = 2
+				}
 				payAll()
 			}, entity.KeyTTL(time.Hour))
 		})
 	}
+}
+
+func reversed(data []byte) []byte {
+	data = slices.Clone(data)
+	slices.Reverse(data)
+	return data
 }

@@ -1,6 +1,7 @@
 package marker
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 )
@@ -27,8 +28,9 @@ const (
 	KeyGrace = 30 * time.Second
 )
 
-// Expiry encodes a time in Unix microseconds.
-func Expiry(at int64) []byte { return strconv.AppendInt(nil, at, 10) }
+// Expiry encodes a time in Unix microseconds. A store's wrapper may decode this answer as if it were a result of its own.
+// If that reorders or substitutes bytes, the sign makes the answer unreadable instead of wrong.
+func Expiry(at int64) []byte { return fmt.Appendf(nil, "%+d", at) }
 
 // ParseExpiry is the inverse of [Expiry].
 func ParseExpiry(data []byte) (at int64, ok bool) {
