@@ -97,7 +97,10 @@ func (c *command) identify(stored *inbox.Delivery) engine.Command {
 	cmd.Variants = func(match func(string, []byte) bool) error { return e.host.variants(*m, match) }
 	if stored != nil {
 		cmd.Key = cmp.Or(cmd.Key, stored.Key)
-		m.Sent = max(stored.Sent, inbox.Scheduled(stored.Message)) // for the method's own calls; see extension.BeganKey
+		m.Sent = inbox.WorkBegan(stored.Message) // for the method's own calls
+		if stored.ReplyTo != "" {
+			cmd.Sent = m.Sent // and for its sends, which a repeat of the call would commit again
+		}
 	}
 	if m.HTTP {
 		adaptToHTTP(&cmd, stored)

@@ -44,7 +44,7 @@ var keyedSends = map[string]func(context.Context, intOp, intClient) error{
 
 // Each kind of work pays, and is then interrupted for two days. New work that uses the same key afterwards must pay again.
 func TestResumedWorkRenewsNoStoredKey(t *testing.T) {
-	for _, work := range []string{"step", "task", "projection", "stored message", "method of a step", "transaction of a step", "in-memory method of a step"} {
+	for _, work := range []string{"step", "task", "projection", "stored message", "method of a step", "durable call of a step", "transaction of a step", "in-memory method of a step"} {
 		for how, send := range keyedSends {
 			if work == "stored message" && how != "call" {
 				continue // its sends commit with its acknowledgement
@@ -74,6 +74,8 @@ func payAcrossAnOutage(a *app, work string, send func(context.Context, intOp, in
 		switch work {
 		case "method of a step":
 			_, err = byMethod(ctx, shops.From(ctx), "a", 0)
+		case "durable call of a step":
+			_, err = byMethod.CallDurable(ctx, shops.From(ctx), "a", 0)
 		case "transaction of a step":
 			_, err = byTransaction(ctx, shops.From(ctx), "a", 0)
 		case "in-memory method of a step":
@@ -123,7 +125,8 @@ func payAcrossAnOutage(a *app, work string, send func(context.Context, intOp, in
 		return ctx, err
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 	begin := func() {
-		if ctx := c.App(0); strings.HasSuffix(work, "step") {
+		ctx := c.App(0)
+		if strings.HasSuffix(work, "step") {
 			a.is(next.Send(ctx, billing.From(ctx), "a", 0), nil)
 		} else {
 			a.is(bill.SendDurable(ctx, shops.From(ctx), "a", 0), nil)

@@ -69,3 +69,12 @@ func KeyTimesOf(m *store.Message) KeyTimes {
 	}
 	return KeyTimes{Sent: m.Sent, Due: m.Due}
 }
+
+// WorkBegan returns the extension.BeganKey of a message's method. A durable call is a part of its caller's work, like any
+// other call. Any other message begins new work, or a chain of them could never use a key again.
+func WorkBegan(m *store.Message) int64 {
+	if m.ReplyTo != "" {
+		return max(KeyTimesOf(m).Sent, m.Due)
+	}
+	return max(m.Sent, Scheduled(m))
+}
