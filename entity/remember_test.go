@@ -62,7 +62,8 @@ func deleteRemembered(t *testing.T, how string) {
 	}()
 	time.Sleep(time.Second)
 	for i := 4; i < 20; i++ {
-		switch id := fmt.Sprint(i); how {
+		id := fmt.Sprint(i)
+		switch how {
 		case "durable send":
 			check(0, end.SendDurable(ctx, c.App(0), id, 0))
 		case "transaction":

@@ -56,7 +56,9 @@ func (l *diskLoad) capacity() float64 { return diskRate / (0.5*1 + 0.2*2 + 0.15*
 func (l *diskLoad) request() (err error) {
 	const mix = "dtdsdrdtdsdrdtdsdrdt"
 	began, rows := time.Now(), int64(0)
-	switch wallet := fmt.Sprint("/wallets/", rand.N(1_000_000)); mix[l.requests.Add(1)%int64(len(mix))] {
+	wallet := fmt.Sprint("/wallets/", rand.N(1_000_000))
+	number := l.requests.Add(1)
+	switch mix[number%int64(len(mix))] {
 	case 's':
 		return l.to.startOrder()
 	case 'd':

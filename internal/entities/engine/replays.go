@@ -106,8 +106,9 @@ func (q *replayQueue) take() (pages []*pageRead) {
 func (q *replayQueue) waits() []member.Wait {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	typ := q.journal.ring.Type
 	for _, p := range q.waiting {
-		if typ := q.journal.ring.Type; time.Since(p.began) >= replaysShownAfter {
+		if time.Since(p.began) >= replaysShownAfter {
 			return []member.Wait{{
 				What: observe.WaitOverload, About: member.About{Type: typ, Group: "replays"}, Since: p.began,
 				Why: fmt.Sprintf("%d entities of type %s, such as %s, wait to replay long histories", len(q.waiting), typ, printable.ID(p.query.Entity)),

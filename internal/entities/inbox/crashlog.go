@@ -188,7 +188,8 @@ func (c *crashLog) tidy(ctx context.Context, last bool) error {
 	case <-ctx.Done():
 		return nil
 	}
-	if c.closed = c.closed || last; !c.hasMarker || !last && c.rounds.Load() > 0 {
+	c.closed = c.closed || last
+	if !c.hasMarker || !last && c.rounds.Load() > 0 {
 		return nil
 	}
 	db, t, key := c.service.node.Store(), c.tenure(), markerKey(c.service.node.ID())

@@ -84,7 +84,8 @@ func (p *pageReader) receive(reads []*pageRead) {
 		})
 	}
 	for i, r := range reads {
-		if r.err = err; err != nil {
+		r.err = err
+		if err != nil {
 			continue
 		}
 		r.page = pages[i]
