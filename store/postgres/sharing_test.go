@@ -146,7 +146,12 @@ func (f *fleet) describe(db fleetStore, typ int) (lines []string) {
 	for writer := range fleetSize {
 		state, event := fmt.Sprint("s", writer, "/0"), fmt.Sprint("e", writer, "/0")
 		add(db.Load(ctx, ring, []store.Query{{Entity: state, Limit: 1, Snapshot: true}, {Entity: event, Limit: 50}}))
-		add(db.Results(ctx, ring, []store.CommandID{{Entity: event, Key: fmt.Sprint("key:", writer, "-", f.round)}}))
+		results, err := db.Results(ctx, ring, []store.CommandID{{Entity: event, Key: fmt.Sprint("key:", writer, "-", f.round)}})
+		for i, r := range results {
+			add(r.List != nil && r.List.Expiry > 0, nil)
+			results[i].List = nil // each store has its own time of expiry
+		}
+		add(results, err)
 		pages, _ := db.Receive(ctx, ring, []string{state}, 1000)
 		for _, m := range pages[0].Messages {
 			add([]any{m.Due, m.Reminder, string(m.Data)}, nil)

@@ -237,7 +237,7 @@ func TestWhySuggestsTogetherForRemoteLocks(t *testing.T) {
 			if got := suggests(); got != (strategy == nil) {
 				t.Errorf("with strategy %v, the suggestion is made: %v", strategy, got)
 			}
-			for _, w := range b.Node(0).Why() {
+			for _, w := range b.Node(0).Why().Waits {
 				if strings.Contains(w.Act, "placement.Together") && w.What != "running" {
 					t.Errorf("the suggestion has the kind %q, which raises an alert", w.What)
 				}
