@@ -68,6 +68,7 @@ func TestBusyProjectionsMakeFewRequestsAndStayPrompt(t *testing.T) {
 			must(projection.Join(c.Node(i), c.App(i).client, projection.Config{Name: "timed", Handler: timed}))
 			time.Sleep(100 * time.Millisecond)
 		}
+		time.Sleep(time.Minute) // rebalancing spreads the workers, and each reads the status when it starts
 		a := c.App(0)
 		a.sellFor(t, 10*time.Second)
 		takeLags()
