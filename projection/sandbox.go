@@ -32,7 +32,7 @@ func In(s *entity.Sandbox, source Source, c Config) (*Projection, error) {
 	if err := p.db.RegisterProjection(context.Background(), registered); err != nil {
 		return nil, fmt.Errorf("join projection %q: to change the source or Workers, use a new name: %w", c.Name, err)
 	}
-	created := &sandboxWorker{lock: make(chan struct{}, 1), changed: make(chan struct{}, 1), of: p}
+	created := &sandboxWorker{lock: make(chan struct{}, 1), changed: make(chan struct{}, 1), log: n.Log(), of: p}
 	created.status = Status{Projection: registered, Mode: store.ProjectionRunning, Generation: 1}
 	w := s.Component(sandboxKey(c.Name), func() any { return created }).(*sandboxWorker)
 	if w == created {
@@ -63,6 +63,7 @@ func inTransactions(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) e
 // while it is idle, so a test can sleep through months of virtual time.
 type sandboxWorker struct {
 	changed chan struct{}
+	log     *slog.Logger
 
 	// lock guards the fields below, and is held while the handler runs. It is a channel because
 	// virtual time stands still while a goroutine waits for a mutex.
@@ -123,7 +124,7 @@ func (w *sandboxWorker) step(ctx context.Context) error {
 		err = fmt.Errorf("event %d of %.80q: %w", w.next[0].Seq, w.next[0].Entity, err)
 	}
 	if w.status.Failure != err.Error() {
-		slog.Warn("projection handler failed; retrying", slog.String("projection", w.status.Name), slog.Any("error", err))
+		w.log.Warn("projection handler failed; retrying", slog.String("projection", w.status.Name), slog.Any("error", err))
 	}
 	w.status.Failure = err.Error()
 	return err

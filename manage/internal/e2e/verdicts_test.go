@@ -232,7 +232,7 @@ func (s *parcels) retryFor(d time.Duration, lastAttempt int, err error) {
 		if entity.TaskAttempt(ctx) < lastAttempt {
 			return 0, entity.RetryAfter(5*time.Second, err)
 		}
-		return 0, nil
+		return lastAttempt, nil
 	}
 	export := workflow.New("export", func(w workflow.Ctx, _ int) (int, error) { return workflow.Step(w, "poll", try) })
 	task, reports := entity.NewTask[int, int]("poll"), entity.Stored[int]("report")

@@ -161,7 +161,7 @@ func tradingRelease[E comparable](event E, row func(projection.Event), options .
 		c.Emit(event)
 		return s.Items, nil
 	})
-	handle := func(_ context.Context, events []projection.Event) error {
+	handle := func(_ context.Context, events []projection.Event) error { //nolint:unparam // AtLeastOnce requires the result
 		for _, e := range events {
 			if e.Value == any(event) {
 				row(e)
