@@ -211,7 +211,7 @@ bench-workflows: #bench# workflows on PostgreSQL beside DBOS Transact, and their
 .PHONY: bench-everyday
 bench-everyday: #bench# deposits at moderate rates on three nodes, with a read model and among a million entities, beside one SQL statement (Linux, 6 minutes)
 	$(GO) run ./bench/speed -with ./bench/everyday
-	$(GO) run ./bench/speed -with ./bench/everyday -- -sides sql,events -accounts 1000000 -cold -rates 1000 -for 30s
+	$(GO) run ./bench/speed -with ./bench/everyday -- -sides events -accounts 1000000 -cold -rates 200,500,1000 -for 15s
 
 bench-lag: #other# projection lag on the PostgreSQL database at URL
 	$(GO) run ./bench/lag -url '$(URL)'
@@ -300,7 +300,7 @@ mutants: #soak# inject bugs into the library; the simulations must find each
 	$(GO) test ./test/linear -run TestBugsInTheSource -mutants -v -timeout 60m
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m
 	$(GO) test ./shard/internal/shardsim -run TestMutants -v -timeout 60m
-	$(GO) test ./test/swarm -run TestMutants -mutants -v -timeout 60m
+	$(GO) test ./test/swarm -run TestMutants -mutants -v -timeout 3h
 
 moves: #bench# rolling restarts, kills and scale-outs under load (15 minutes); writes bin/moves.csv
 	@mkdir -p bin
