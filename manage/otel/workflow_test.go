@@ -110,6 +110,7 @@ func TestCallsAndDetachedRunsLeadToTheRequestAfterACrash(t *testing.T) {
 		if got, err := order.From(c.App(0)).Result(t.Context(), "a"); got != origin.String()+" tenant=acme" {
 			t.Errorf("the callee has had %q, %v; want the trace %s and its baggage", got, err, origin)
 		}
+		synctest.Wait() // the order does not wait for the detached run
 		if !slices.ContainsFunc(spans.Ended(), func(s sdk.ReadOnlySpan) bool {
 			return s.Name() == "process workflow.survey/start" && !s.Parent().IsValid() && s.Links()[0].SpanContext.TraceID() == origin
 		}) {
