@@ -50,7 +50,7 @@ func TestAcceptanceLargeSnapshotsAcrossReleases(t *testing.T) {
 		for i, version := range []string{current, previous, current, previous} {
 			s.run(version, fmt.Sprint("-large -generation ", i+1))
 		}
-		if got, want := s.read("effects"), "replayed\t0\nreplayed\t0\nreplayed\t200\nreplayed\t0\n"; got != want {
+		if got, want := s.read("effects"), "replayed\t0\nreplayed\t0\nreplayed\t1000\nreplayed\t0\n"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

@@ -20,7 +20,7 @@ type (
 // extendBook adds 2 MB to a state, after it has checked what the earlier generations have added. It records how many
 // events the load has replayed, which shows whether a snapshot was used.
 func extendBook(ctx context.Context, node *troupe.Node) {
-	const pages, pageBytes = 200, 10_000
+	const pages, pageBytes = 1000, 2000 // as many events as make a snapshot due
 	applied := 0
 	books := entity.EventSourced("book", func(b *book, event any) {
 		applied++
