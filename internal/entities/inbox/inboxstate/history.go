@@ -53,6 +53,6 @@ func (h *History) Fail(m *store.Message, f Failure, l Limits, now time.Time, jit
 	if f.isTemporary(m) && l.outage > 0 {
 		h.blocked.inOutage = true
 	}
-	d.Note.Blocked = h.blocked.earlier // so that a move does not make the reminders wait anew
+	d.Note.Blocked = h.blocked.earlier // so that a move does not restart the reminders' waiting time
 	return d
 }
