@@ -37,6 +37,7 @@ type diaryCode struct {
 	*entity.Type[Diary]
 	write   entity.Op[Diary, entries, none]
 	burn    entity.Op[Diary, none, none]
+	dictate entity.Op[Diary, string, none] // a transaction that writes an entry in this diary and in another
 	count   entity.ViewOp[Diary, none, int]
 	applied atomic.Int64
 }
@@ -54,6 +55,10 @@ func newDiaryCode(options ...entity.Option) *diaryCode {
 		return none{}, nil
 	})
 	d.burn = entity.Method(d.Type, "burn", func(_ *Diary, c entity.Ctx, _ none) (none, error) { c.Delete(); return none{}, nil })
+	d.dictate = entity.Transaction(d.Type, "dictate", func(_ *Diary, c entity.Ctx, other string) (none, error) {
+		c.Emit(0)
+		return d.write(c, d.On(c), other, entries{N: 1})
+	})
 	d.count = entity.View(d.Type, "count", func(s *Diary, _ none) (int, error) { return s.Entries, nil })
 	return d
 }
@@ -115,12 +120,15 @@ func (d *diaries) wantReplay(total, replayed int) {
 	}
 }
 
-// A pagedStore takes 25 ms for each page of events on one of four connections, and can refuse snapshots.
+// A pagedStore takes 25 ms for each page of events on one of four connections, and can refuse or delay snapshots.
 type pagedStore struct {
 	*store.Memory
 	connections chan struct{}
 	page        int
 	refusal     atomic.Pointer[error]
+	slowBy      atomic.Int64 // the time that a snapshot takes
+	saving      atomic.Bool  // a snapshot is being written
+	overtaken   atomic.Bool  // events have arrived meanwhile
 }
 
 func newPagedStore(page int) *pagedStore {
@@ -144,6 +152,14 @@ func (s *pagedStore) Commit(ctx context.Context, b store.Batch) error {
 	for _, w := range b.Writes {
 		if err := s.refusal.Load(); err != nil && w.Snapshot != nil {
 			return *err
+		}
+		if len(w.Events) > 0 && s.saving.Load() {
+			s.overtaken.Store(true)
+		}
+		if w.Snapshot != nil {
+			s.saving.Store(true)
+			time.Sleep(time.Duration(s.slowBy.Load()))
+			s.saving.Store(false)
 		}
 	}
 	return s.Memory.Commit(ctx, b)
@@ -189,6 +205,34 @@ func TestALongReplayEndsWithASnapshot(t *testing.T) {
 			d.code = old // the reads have deleted no event
 			d.wantReplay(5000, 5000)
 			d.wantReplay(5000, 0)
+		})
+	}
+}
+
+func TestReadsPassASlowSnapshotAndWritesFollowIt(t *testing.T) {
+	dictate := func(from, to string) func(*diaries) error {
+		return func(d *diaries) error { return errOf(d.App(0).dictate(d.t.Context(), d.App(0).client, from, to)) }
+	}
+	for name, write := range map[string]func(*diaries) error{
+		"command":     func(d *diaries) error { return d.write("ann", entries{N: 1}) },
+		"initiator":   dictate("ann", "bob"),
+		"participant": dictate("bob", "ann"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				db := newPagedStore(store.MaxPage)
+				d := startDiaries(t, 1, db)
+				d.must(d.write("ann", entries{N: 2000}))
+				d.code = newDiaryCode(entity.StateName("v2"))
+				d.must(d.Restart(0))
+				db.slowBy.Store(int64(3 * sec))
+				d.must(d.read("ann", 2000, sec))
+				d.must(write(d))
+				if db.overtaken.Load() {
+					t.Error("the entity had two writes in flight")
+				}
+				d.wantReplay(2001, 1)
+			})
 		})
 	}
 }

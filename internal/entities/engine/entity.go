@@ -244,7 +244,7 @@ func (e *Entity) restore() (r recovery, err error) {
 		}
 	}
 	e.ExpectUndo()
-	err = cmp.Or(g.sync(), g.outdated())
+	err = cmp.Or(g.sync(), g.awaitOrphan(), g.outdated())
 	if err == nil {
 		r, err = load(g.actor, &g.stream, nil, &checkpoint{complete: true}, nil)
 	}

@@ -99,7 +99,23 @@ func saveAfterReplay(e *Entity, r *recovery) {
 		e.image.snapshot = e.image.seq
 	}
 	w.Prune = 0
-	saveAlone(s, w)
+	saveInBackground(s, w)
+}
+
+// saveInBackground waits only briefly for a snapshot, so that the entity answers reads even while commits hang. Its next
+// write and its next incarnation wait for the outcome.
+func saveInBackground(s *stream, w store.Write) {
+	ended, detached, unpin := make(chan struct{}), *s, s.commits.pin(s.entity)
+	s.hasOrphan = true
+	go func() {
+		defer close(ended)
+		defer unpin()
+		saveAlone(&detached, w)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(stopPoll):
+	}
 }
 
 // mayReplaceSnapshot reports whether a load may store its state. A mere read must take nothing from another version of the

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -19,7 +20,7 @@ type stream struct {
 	pruned     int64  // events up to here are known to be deleted
 	generation uint32 // in which the entity was loaded; see rewinds
 	purgeable  bool   // the last stored change is a deletion, and the store can purge
-	hasOrphan  bool   // a cleanup is still in flight, so this incarnation must send no other write
+	hasOrphan  bool   // a cleanup or a snapshot that nobody waits for may be in flight; see awaitOrphan
 
 	// These belong to the Entity, which would be larger with them.
 	phase  phase
@@ -48,7 +49,7 @@ func (s *stream) outdated() error {
 // send starts a commit. Its waiter must pass the outcome to conclude.
 func (s *stream) send(c *commit) {
 	if s.hasOrphan {
-		go c.waiter.ended(errWithdrawn)
+		go s.sendAfterOrphan(c)
 		return
 	}
 	c.write.Tenure, c.write.Entity, c.generation = s.owner.Owned(), s.entity, s.generation
@@ -56,6 +57,30 @@ func (s *stream) send(c *commit) {
 	c.bytes += rowCost * int(max(0, c.write.Prune-s.pruned))
 	c.bytes += rowCost * len(c.write.Revoked)
 	s.commits.submit(c)
+}
+
+func (s *stream) sendAfterOrphan(c *commit) {
+	if err := s.awaitOrphan(); err != nil {
+		c.waiter.ended(err)
+		return
+	}
+	s.send(c)
+}
+
+// awaitOrphan must precede every write, because an entity may have only one in flight. It fails if the entity stops
+// meanwhile. Only a snapshot's single attempt can be the orphan of an entity that is not stopping.
+func (s *stream) awaitOrphan() error {
+	for s.hasOrphan {
+		switch {
+		case s.commits.settled(s.entity) == nil:
+			s.hasOrphan = false
+		case s.actor.Err() != nil || s.actor.Draining():
+			return errWithdrawn
+		default:
+			time.Sleep(stopPoll)
+		}
+	}
+	return nil
 }
 
 // conclude does all that follows a commit, whatever its strategy, before any output is released.
