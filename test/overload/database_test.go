@@ -28,6 +28,7 @@ type database struct {
 	latency   atomic.Int64 // nanoseconds that each request takes besides, without the processor
 	down      atomic.Bool
 	loads     atomic.Int64
+	events    atomic.Int64 // that were sent in commits
 	timeouts  atomic.Int64 // of statements
 }
 
@@ -69,6 +70,9 @@ func (p *pool) spend(ctx context.Context, cost, timeout time.Duration) error {
 func (p *pool) write(ctx context.Context, b store.Batch, commit func(context.Context, store.Batch) error) error {
 	if err := p.spend(ctx, time.Duration(len(b.Writes))*perWrite, b.Timeout); err != nil {
 		return err
+	}
+	for _, w := range b.Writes {
+		p.events.Add(int64(len(w.Events)))
 	}
 	return commit(ctx, b)
 }

@@ -96,6 +96,49 @@ func (l mixedLoad) check(t *testing.T, s *service) {
 	}
 }
 
+func TestARunWritesNoMoreOnASlowDatabase(t *testing.T) {
+	run(t, func(t *testing.T, s *service) {
+		p := newShop(s)
+		s.start(1)
+		p.open()
+		s.db.slowdown.Store(1)
+		eventsAt := func(latency time.Duration) int64 {
+			s.db.latency.Store(int64(latency))
+			s.db.events.Store(0)
+			s.together(func() error { return p.complete(threeCalls)(t.Context()) })
+			return s.db.events.Load()
+		}
+		quick, slow := eventsAt(0), eventsAt(400*ms)
+		if quick == 0 || slow > quick {
+			t.Errorf("a run stores %d events on a quick database, and %d on a slow one", quick, slow)
+		}
+	})
+}
+
+func TestAWaitingRunGivesUpItsSlotOnASlowDatabase(t *testing.T) {
+	run(t, func(t *testing.T, s *service) {
+		p := newShop(s)
+		p.shipment = workflow.New("shipment", func(w workflow.Ctx, _ int) (int, error) { return 0, workflow.Sleep(w, "transit", time.Hour) })
+		p.order = workflow.New("order", func(w workflow.Ctx, what plan) (int, error) {
+			if what == nothing {
+				return 0, nil
+			}
+			return workflow.Child(w, "ship", p.shipment, w.ID(), 1)
+		}, workflow.Parallel(1))
+		s.start(1)
+		p.open()
+		s.db.slowdown.Store(1)
+		s.db.latency.Store(int64(400 * ms))
+		s.together(func() error { return p.orders(withChild)(t.Context()) })
+		time.Sleep(sec)
+		began := time.Now()
+		s.together(func() error { return p.complete(nothing)(t.Context()) })
+		if took := time.Since(began); took > 5*sec {
+			t.Errorf("a run behind one that only waits has taken %v", took)
+		}
+	})
+}
+
 // fallBehind offers the shop three times the orders that fit, and returns when it refuses starts.
 func (p *shop) fallBehind() {
 	p.open()
