@@ -237,6 +237,24 @@ func TestReadsPassASlowSnapshotAndWritesFollowIt(t *testing.T) {
 	}
 }
 
+func TestALeavingNodeStoresTheWriteBehindASlowSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := newPagedStore(store.MaxPage)
+		d := startDiaries(t, 1, db)
+		d.must(d.write("ann", entries{N: 2000}))
+		d.code = newDiaryCode(entity.StateName("v2"))
+		d.must(d.Restart(0))
+		db.slowBy.Store(int64(3 * sec))
+		written := make(chan error, 1)
+		go func() { written <- d.write("ann", entries{N: 1}) }()
+		time.Sleep(sec)
+		d.must(d.Leave(0))
+		d.must(<-written)
+		d.must(d.Restart(0))
+		d.must(d.read("ann", 2001, time.Minute))
+	})
+}
+
 func TestOnlyTheLatestDeploymentReplacesAnotherVersionsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := store.NewMemory()

@@ -39,7 +39,8 @@ type Step struct {
 // Branch opens one, once the entity's earlier commands are durable.
 func (e *Entity) Branch() (*Branch, error) {
 	e.Load()
-	if err := cmp.Or(e.gate.sync(), e.gate.awaitOrphan(), e.gate.outdated()); err != nil {
+	err := cmp.Or(e.gate.sync(), e.gate.awaitOrphan(), e.gate.outdated())
+	if err != nil {
 		e.gate.abort(err)
 		return nil, err
 	}

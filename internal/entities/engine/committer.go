@@ -426,6 +426,13 @@ func (c *committer) settled(entity string) error {
 	return nil
 }
 
+// isSuspect reports whether a commit of the entity has failed since its last quick one.
+func (c *committer) isSuspect(tenure store.Tenure, entity string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.suspects[nameOf(&store.Write{Tenure: tenure, Entity: entity})].cause != nil
+}
+
 // forgetSuspects drops the entities that have stopped writing.
 func (c *committer) forgetSuspects() {
 	c.mu.Lock()

@@ -68,13 +68,14 @@ func (s *stream) sendAfterOrphan(c *commit) {
 }
 
 // awaitOrphan must precede every write, because an entity may have only one in flight. It fails if the entity stops
-// meanwhile. Only a snapshot's single attempt can be the orphan of an entity that is not stopping.
+// meanwhile. Only a snapshot's single attempt can be the orphan of an entity that is not stopping. As with any write, a graceful
+// stop waits for it unless the entity's commits are failing.
 func (s *stream) awaitOrphan() error {
 	for s.hasOrphan {
 		switch {
 		case s.commits.settled(s.entity) == nil:
 			s.hasOrphan = false
-		case s.actor.Err() != nil || s.actor.Draining():
+		case s.actor.Err() != nil, s.actor.Draining() && s.commits.isSuspect(s.owner.Owned(), s.entity):
 			return errWithdrawn
 		default:
 			time.Sleep(stopPoll)
