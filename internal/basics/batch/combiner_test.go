@@ -111,6 +111,20 @@ func TestACallerThatGivesUpAffectsNoOther(t *testing.T) {
 	})
 }
 
+func TestARequestSlightlyAboveTheAverageIsNotOvertaken(t *testing.T) {
+	var tr traffic
+	now := time.Now()
+	tr.add(&Call{Rows: 1}, now)
+	tr.end(tr.take(now), now.Add(4*time.Millisecond))
+	now = now.Add(time.Second)
+	tr.add(&Call{Rows: 1}, now)
+	tr.take(now)
+	tr.add(&Call{Rows: 1}, now)
+	if wait := tr.departure().Sub(now); wait <= 4500*time.Microsecond || wait >= Slow {
+		t.Errorf("requests take 4ms, and one is overtaken after %v", wait)
+	}
+}
+
 func TestAKindGoesAloneWhileItIsSlow(t *testing.T) {
 	var c costs
 	now, load, find := time.Now(), &Call{Kind: Kind{Work: "load"}}, &Call{Kind: Kind{Work: "find"}}

@@ -27,12 +27,15 @@ func (c *costs) isSlow(call *Call) bool {
 
 // worthWaiting returns how long calls wait for the end of a request. That is the fixed cost, multiplied by how much cheaper
 // sharing has made a row. Rows that wait for a disk get no cheaper, so their calls soon go side by side.
+//
+// The least wait is a quarter above the fixed cost. That cost is an average, so many healthy requests exceed it a little.
+// Calls that overtook those would add requests, and hardly be answered sooner.
 func (c *costs) worthWaiting() time.Duration {
 	if c.perRow <= 0 {
 		return Slow
 	}
 	fixed := min(c.fixed, Slow)
-	return min(max(fixed, fixed*fixed/c.perRow), Slow)
+	return min(max(fixed+fixed/4, fixed*fixed/c.perRow), Slow)
 }
 
 // average moves a moving average towards a sample. An outlier counts as twice the average.
