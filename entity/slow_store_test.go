@@ -40,7 +40,8 @@ func (distantStore) Abandon(context.Context, store.Batch) (applied bool, err err
 }
 
 func TestSlowCommitsOfSeveralEntitiesRunSideBySide(t *testing.T) {
-	for _, entities := range []int{2, 8, 9, 40} {
+	many := slices.Repeat([]int{40}, 30) // the scheduler divides them among batches in different ways
+	for _, entities := range append(many, 2, 8, 9) {
 		synctest.Test(t, func(t *testing.T) {
 			a := newApp(t, true)
 			client := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[counter], error) { return a.typ.Join(n) },

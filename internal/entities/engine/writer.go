@@ -110,7 +110,11 @@ func (w *writer) search(group []*commit) {
 			slow++
 		}
 		if slow == slowParts && sent == slowParts {
-			w.committer.patience.raise(time.Now(), 2*w.committer.patience.get())
+			// A batch that is one transaction loses all its progress at a timeout, so the next one gets longer. Other stores
+			// have several slow writers, which work side by side. A longer timeout would only keep the writes from them.
+			if len(w.committer.slow) == 1 {
+				w.committer.patience.raise(time.Now(), 2*w.committer.patience.get())
+			}
 			return
 		}
 		failures += len(failed)
