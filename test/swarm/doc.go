@@ -98,7 +98,7 @@
 // "make swarm-cover" lists the blocks of code that no seed reaches. This command plants known faults in
 // the library, one at a time:
 //
-//	go test -tags full ./test/swarm -run TestMutants -mutants -v -timeout 60m
+//	go test -tags full ./test/swarm -run TestMutants -mutants -v -timeout 3h
 //
 // # What they do not check
 //
