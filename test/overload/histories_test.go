@@ -247,7 +247,10 @@ func TestALeavingNodeStoresTheWriteBehindASlowSnapshot(t *testing.T) {
 		db.slowBy.Store(int64(3 * sec))
 		written := make(chan error, 1)
 		go func() { written <- d.write("ann", entries{N: 1}) }()
-		time.Sleep(sec)
+		time.Sleep(3 * sec / 2)
+		if why := fmt.Sprint(d.Node(0).Why()); !strings.Contains(why, `the commit of diary "ann"`) {
+			t.Errorf("/why says %s", why)
+		}
 		d.must(d.Leave(0))
 		d.must(<-written)
 		d.must(d.Restart(0))
