@@ -122,6 +122,9 @@ func (sim *simulation) watch(o *op) {
 				}
 			} else {
 				for u, err := range k.summary.Watch(ctx, k.client, idOf(o.n), entity.None{}, after) {
+					if errors.Is(err, entity.ErrTemporary) { // the view's result for this Seq; only a new watch runs it again
+						break
+					}
 					if err == nil {
 						got(u.Seq, u.Value.Len, u.Value.Last)
 					}
