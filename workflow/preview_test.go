@@ -44,6 +44,56 @@ func TestAPreviewNamesTheStepsThatTheCodeHasPassedOver(t *testing.T) {
 	})
 }
 
+func TestARestartAcceptsOnlyTheReportedDivergence(t *testing.T) {
+	for _, options := range [][]workflow.Option{nil, {strict}} {
+		inLab(t, func(t *testing.T, l *lab) {
+			stocks := ok(Stocks.In(l.sandbox))
+			order := func(first, second string) function {
+				return func(w workflow.Ctx) (string, error) {
+					ok(workflow.Call(w, first, Reserve, "bolt", 1))
+					ok(workflow.Call(w, second, Reserve, "nut", 1))
+					return "", workflow.Sleep(w, "packing", time.Hour)
+				}
+			}
+			l.start(order("bolt", "nut"), options...)
+			l.deploy(order("bolt", "take nut"), options...)
+			check(l.Wake(t.Context(), "a"))
+			l.expect(workflow.Stalled, "")
+			equal(t, l.preview(), "[{nut passed over}]")
+
+			l.deploy(order("take bolt", "take nut"), options...)
+			ok(l.Restart(t.Context(), "a"))
+			time.Sleep(time.Minute)
+			equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
+			l.expect(workflow.Stalled, "")
+			matches(t, l.preview(), "{bolt passed over}")
+			ok(l.Restart(t.Context(), "a"))
+			equal(t, l.result(), "<nil>")
+		})
+	}
+}
+
+func TestOneRestartAcceptsAllChangedRequests(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		stocks := ok(Stocks.In(l.sandbox))
+		order := func(amount int, part, last string) function {
+			return func(w workflow.Ctx) (string, error) {
+				ok(workflow.Call(w, "same", Reserve, "washer", 1))
+				ok(workflow.Call(w, "other amount", Reserve, "bolt", amount))
+				ok(workflow.Call(w, "other part", Reserve, part, 1))
+				return "", cmp.Or(l.do(w, last), workflow.Sleep(w, "packing", time.Hour))
+			}
+		}
+		l.start(order(1, "nut", "old"), strict)
+		l.deploy(order(2, "screw", "new"), strict)
+		check(l.Wake(t.Context(), "a"))
+		l.expect(workflow.Stalled, "old")
+		ok(l.Restart(t.Context(), "a"))
+		equal(t, l.result(), "<nil>")
+		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
+	})
+}
+
 // undoneTogether has one compensation for two steps. It registers that before or after the step that fails.
 func undoneTogether(l *lab, w workflow.Ctx, broken *atomic.Bool, late bool) error {
 	check(cmp.Or(l.do(w, "reserve"), workflow.Sleep(w, "pause", time.Second), l.do(w, "charge")))

@@ -27,6 +27,26 @@ func decodeCallDigest(stored []byte) string { return string(stored[min(len(store
 
 func (i *StepInfo) limitCheck(limit Check) { i.Check = min(i.Check, limit) }
 
+func (i *StepInfo) stepName() string { return i.Step }
+
+// AcceptIn ends the checks of those steps in a rewritten log from which the replay has differed. All others stay checked,
+// because the code may have changed again since this report, and nobody has seen or accepted that difference.
+func (d *Diverged) AcceptIn(log []Event, h *History) {
+	reached, changed := d.Reached.Matcher(), d.Changed.Matcher()
+	for _, e := range log {
+		of, isStep := e.(interface{ stepName() string })
+		if !isStep {
+			continue
+		}
+		name := of.stepName()
+		storedLater := h.Steps[name] != nil && h.Steps[name].First().Order > d.Order
+		matched := d.ListsChanges && (storedLater || reached(name) && !changed(name))
+		if !matched {
+			LimitCheck(e, CheckNothing)
+		}
+	}
+}
+
 // LimitCheck lowers the check of a step's event. It leaves other events as they are.
 func LimitCheck(e Event, limit Check) {
 	if step, ok := e.(interface{ limitCheck(Check) }); ok {
