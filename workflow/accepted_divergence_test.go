@@ -67,3 +67,59 @@ func TestAnAcceptedDivergenceRepeatsNothingAfterARollback(t *testing.T) {
 		l.expect(workflow.Succeeded, "reserve debit")
 	})
 }
+
+func TestOneRestartAcceptsAChangedCompensationThatHasEnded(t *testing.T) {
+	for _, c := range []struct{ name, part, from string }{
+		{"restock", "bolt", "delay"},
+		{"return", "nut", "on return"},
+	} {
+		t.Run(c.from, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				ok(Stocks.In(l.sandbox))
+				order := func(name, part string) function {
+					return func(w workflow.Ctx) (string, error) {
+						ok(workflow.Call(w, "take", Reserve, part, 2))
+						w.OnFailure("notify", func(w workflow.Ctx) error { return workflow.Sleep(w, "delay", time.Hour) })
+						w.OnFailure("on "+name, func(w workflow.Ctx) error {
+							_, err := workflow.Call(w, name, Reserve, part, 1)
+							return err
+						})
+						return "", errDeclined
+					}
+				}
+				l.start(order("return", "bolt"), strict)
+				l.deploy(order(c.name, c.part), strict)
+				check(l.Wake(t.Context(), "a"))
+				l.expect(workflow.Stalled, "")
+				matches(t, l.preview(workflow.From(c.from)), "{return passed over}")
+				ok(l.Restart(t.Context(), "a", workflow.From(c.from)))
+				time.Sleep(2 * time.Hour)
+				l.expect(workflow.Failed, "")
+			})
+		})
+	}
+}
+
+func TestAStrictPreviewNamesACallThatHasLostItsNameToAnother(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		ok(Stocks.In(l.sandbox))
+		order := func(parts ...string) function {
+			return func(w workflow.Ctx) (string, error) {
+				for i, part := range parts {
+					ok(workflow.Call(w, []string{"first", "second"}[i], Reserve, part, 1))
+				}
+				return "", workflow.Sleep(w, "packing", time.Hour)
+			}
+		}
+		l.start(order("bolt"), strict)
+		l.deploy(order("nut", "bolt"), strict)
+		check(l.Wake(t.Context(), "a"))
+		l.expect(workflow.Stalled, "")
+		equal(t, l.preview(), "[{first passed over}]")
+
+		l.deploy(order("screw"), strict) // this code changes the call, and does not send it again
+		check(l.Retry(t.Context(), "a"))
+		l.expect(workflow.Stalled, "")
+		equal(t, l.preview(), "[]")
+	})
+}

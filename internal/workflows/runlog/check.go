@@ -29,19 +29,11 @@ func (i *StepInfo) limitCheck(limit Check) { i.Check = min(i.Check, limit) }
 
 func (i *StepInfo) stepName() string { return i.Step }
 
-// AcceptIn ends the checks of those steps in a rewritten log from which the replay has differed. All others stay checked,
-// because the code may have changed again since this report, and nobody has seen or accepted that difference.
-func (d *Diverged) AcceptIn(log []Event, h *History) {
-	reached, changed := d.Reached.Matcher(), d.Changed.Matcher()
+// UncheckSteps ends the checks of the selected steps in a log.
+func UncheckSteps(log []Event, selected func(step string) bool) {
 	for _, e := range log {
 		of, isStep := e.(interface{ stepName() string })
-		if !isStep {
-			continue
-		}
-		name := of.stepName()
-		storedLater := h.Steps[name] != nil && h.Steps[name].First().Order > d.Order
-		matched := d.ListsChanges && (storedLater || reached(name) && !changed(name))
-		if !matched {
+		if isStep && selected(of.stepName()) {
 			LimitCheck(e, CheckNothing)
 		}
 	}
