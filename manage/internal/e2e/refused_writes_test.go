@@ -31,7 +31,11 @@ const maxRows = 10
 type narrowStore struct{ *store.Memory }
 
 func commitIfNarrow(ctx context.Context, b store.Batch, commit func(context.Context, store.Batch) error) error {
-	time.Sleep(time.Millisecond)
+	select {
+	case <-time.After(time.Millisecond):
+	case <-ctx.Done(): // virtual time stops with the test, so a commit of a killed node must end with its context
+		return fmt.Errorf("%w: %w", store.ErrUnknown, ctx.Err())
+	}
 	for i, w := range b.Writes {
 		if len(w.Events) > maxRows {
 			return store.Refusals{i: fmt.Errorf("%w: too many rows", store.ErrBadArgument)}
