@@ -219,6 +219,14 @@ func (l *lifetime) finish() {
 			o.mended = true
 		}
 	})
+	if slices.ContainsFunc(l.deadLetters(), func(m store.Message) bool { return m.Type == "wallet" }) {
+		// Customers pay again as soon as the fix is deployed. The operator retries their dead letters only after the keys' lifetime.
+		l.pause(0, nil)
+		for range 3 {
+			l.repeatPayments(l.fork())
+		}
+		l.clients.Wait()
+	}
 	l.pause(longDelay+time.Minute, nil)
 	for round := 0; l.passesChecks(); round++ {
 		left := l.openWork(time.Time{})
