@@ -43,3 +43,25 @@ func TestRestartOfAFailureWithoutStoredCauses(t *testing.T) {
 		}
 	}
 }
+
+// Release 0.9.0 does not store which of the reached steps have changed, so one restart must accept them all.
+func TestRestartAcceptsAllStepsOfAReportWithoutChanges(t *testing.T) {
+	reached := runlog.DigestsOf([]string{"charge"})
+	for name, c := range map[string]struct {
+		report   runlog.StoredEvent
+		accepted bool
+	}{
+		"release 0.9.0": {runlog.StoredEvent{Kind: "diverged", Entity: reached}, true},
+		"changed":       {runlog.Encode(&runlog.Diverged{Reached: reached, Changed: reached, ListsChanges: true}), true},
+		"matched":       {runlog.Encode(&runlog.Diverged{Reached: reached, ListsChanges: true}), false},
+	} {
+		h := new(runlog.History)
+		h.Apply(runlog.StoredEvent{Kind: "started", At: 1})
+		h.Apply(runlog.StoredEvent{Kind: "ended", Step: "charge", StepKind: runlog.KindStep, Began: 2, At: 3, Number: 1})
+		h.Apply(c.report)
+		accepts := Plan{History: h}.acceptedSteps()
+		if got := accepts("charge"); got != c.accepted {
+			t.Errorf("%s: the step is accepted: %t, want %t", name, got, c.accepted)
+		}
+	}
+}
