@@ -115,7 +115,7 @@ func TestRestartNeitherChoosesNorAdvisesKeepingAnUndoneStep(t *testing.T) {
 			broken.Store(false)
 			_, err := l.Restart(t.Context(), "a", workflow.DryRun())
 			contains(t, err, `restart from "reserve" only if the steps ["reserve" "charge"]`)
-			equal(t, l.preview(workflow.From("charge")), "[{charge } {reserve may be undone}]")
+			equal(t, l.preview(workflow.From("charge")), "[{charge } {undo } {reserve may be undone}]")
 			ok(l.Restart(t.Context(), "a", workflow.From("reserve")))
 			l.expect(workflow.Succeeded, "reserve charge !ship undo reserve charge ship")
 		})
@@ -410,6 +410,80 @@ func TestAnEqualCallCanBeAddedAheadOfAStoredOne(t *testing.T) {
 			l.deploy(bill(names))
 			time.Sleep(2 * time.Hour)
 			equal(t, fmt.Sprint(names, ": ", ok(l.Status(t.Context(), "a")).Status, " ", ok(Reserve(t.Context(), stocks, "bolt", 0))), names+": "+want)
+		})
+	}
+}
+
+func TestAPreviewNamesTheWorkOfCompensations(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		stocks := ok(Stocks.In(l.sandbox))
+		child, _ := l.child("child", func(w workflow.Ctx, seconds int) (int, error) {
+			return 0, cmp.Or(l.do(w, "mail"), workflow.Sleep(w, "wait", time.Duration(seconds)*time.Second))
+		})
+		l.start(func(w workflow.Ctx) (string, error) {
+			w.OnFailure("undo", func(w workflow.Ctx) error {
+				check(l.do(w, "1 step"))
+				ok(workflow.Call(w, "2 call", Reserve, "bolt", 1))
+				check(workflow.Detach(w, "3 detach", child, w.ChildID("3 detach"), 0))
+				ok(workflow.Child(w, "4 child", child, "quick", 1))
+				_, err := workflow.Child(w, "5 running child", child, "slow", 3600)
+				return err
+			})
+			return "", cmp.Or(l.do(w, "0 charge"), error(errDeclined))
+		})
+		equal(t, l.preview(workflow.FromBeginning()), "[{0 charge } {1 step } {2 call } {3 detach } {4 child } {5 running child }]")
+		equal(t, l.preview(workflow.From("4 child")), "[{4 child } {5 running child }]")
+		_, err := l.Restart(t.Context(), "a")
+		contains(t, err, `only if the steps ["0 charge"] were undone`)
+
+		ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
+		time.Sleep(2 * time.Hour)
+		l.expect(workflow.Failed, "0 charge 1 step mail mail mail 0 charge 1 step mail mail mail")
+		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 2)
+	})
+}
+
+func TestAPreviewNamesAChildThatRepeatsOnlyACompensation(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+			l.undo(w, "refund")
+			return 0, l.try(w, "charge", set())
+		})
+		l.start(func(w workflow.Ctx) (string, error) {
+			_, err := workflow.Child(w, "order", child, "c", 0)
+			return "", err
+		})
+		contains(t, l.preview(), "{order }")
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Failed, "!charge refund !charge refund")
+	})
+}
+
+func TestAPreviewNamesTheUnfinishedWorkOfACompensation(t *testing.T) {
+	for _, kind := range []string{"call", "retried step", "first attempt"} {
+		t.Run(kind, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				accounts := entity.Stored[int]("account")
+				credit := entity.Method(accounts, "credit", func(*int, entity.Ctx, int) (int, error) { return 0, entity.ErrTemporary })
+				ok(accounts.In(l.sandbox))
+				l.start(func(w workflow.Ctx) (string, error) {
+					w.OnFailure("undo", func(w workflow.Ctx) (err error) {
+						switch kind {
+						case "call":
+							_, err = workflow.Call(w, "refund", credit, "ann", 1)
+						case "retried step":
+							_, err = workflow.Step(w, "refund", func(context.Context) (int, error) { return 0, entity.ErrTemporary }, entity.Backoff(time.Hour, time.Hour))
+						default:
+							err = pause(w, "refund", 20*time.Second)
+						}
+						return err
+					})
+					return "", cmp.Or(workflow.Sleep(w, "pause", time.Minute), error(errDeclined))
+				})
+				time.Sleep(2 * time.Second)
+				equal(t, l.preview(workflow.FromBeginning()), "[{refund unfinished}]")
+				equal(t, l.preview(), "[{refund unfinished}]")
+			})
 		})
 	}
 }

@@ -99,7 +99,7 @@ type StepInfo struct {
 	// Warning is only set by Restart. It is "passed over" if a diverged replay has not reached the step, so that the
 	// code may do its work again under another name. In a dry run, it is "may be undone" if the step is kept and not
 	// repeated, although a compensation has run. It is "unfinished" if the step has begun, and the restart goes
-	// back to an earlier one.
+	// back to an earlier one, or from the step's compensation to the function.
 	Warning string `json:"warning,omitempty"`
 }
 

@@ -72,17 +72,19 @@ func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (prob
 	err := f.try(ctx, h, limited, earlier, func(trial *Function) {
 		problem = trial.Problem
 		for _, s := range trial.awaitedSteps() {
-			f.Store(&runlog.Dropped{Step: s.Step, Kind: s.Kind})
+			if !s.Compensating { // a cancellation gets back only to the function's own steps
+				f.Store(&runlog.Dropped{Step: s.Step, Kind: s.Kind})
+			}
 		}
 	})
 	f.Store(new(runlog.Searched))
 	return cmp.Or(err, problem)
 }
 
-// awaitedSteps returns the steps outside compensations at which the function is blocked.
+// awaitedSteps returns the steps at which the function is blocked.
 func (f *Function) awaitedSteps() (steps []runlog.StepInfo) {
 	for _, b := range f.Active {
-		if o := b.Waiting; o != nil && o.Kind == runlog.KindStep && !b.Compensating {
+		if o := b.Waiting; o != nil && o.Kind == runlog.KindStep {
 			steps = append(steps, b.Info())
 		}
 	}
