@@ -36,7 +36,7 @@ type Audit struct {
 // function had ended.
 func NewAudit(h *runlog.History, finished bool) *Audit {
 	a := &Audit{Start: h.Start.At, stored: map[string]bool{}, pending: maps.Clone(h.Open), finished: finished, noted: map[*scheduler.Trail]bool{}}
-	a.ended, a.compensations, a.waits = map[string]bool{}, maps.Clone(h.Compensations), map[string]bool{}
+	a.ended, a.compensations, a.waits = map[string]bool{}, expectedCompensations(h), map[string]bool{}
 	for name, s := range h.Steps {
 		a.stored[name] = true
 		if s.Done() {

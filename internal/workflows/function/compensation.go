@@ -36,13 +36,32 @@ func (w Ctx) Register(name string, always bool, run func(Ctx) error) {
 		w.Stall(fmt.Errorf("compensation %q is registered inside a compensation", name))
 	case len(f.compensations) >= 2*runlog.MaxSteps:
 		w.Stall(fmt.Errorf("compensation %q exceeds a run's limit of %d", name, 2*runlog.MaxSteps))
-	case f.History.Compensations[name] != nil:
-		f.unreached.compensations--
-	default: // it waits for a commit that is needed anyway
+	case f.History.Compensations[name] == nil: // it waits for a commit that is needed anyway
 		f.unstored = append(f.unstored, &runlog.Registered{Compensation: name, Always: always})
+	}
+	delete(f.unreached.compensations, name)
+	if isDischarged(f.History, name) { // the run owes it again, for the steps that it now repeats
+		f.unstored = append(f.unstored, &runlog.Reset{Step: name})
 	}
 	f.audit.register(name)
 	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b})
+}
+
+// isDischarged reports whether a compensation had ended before a restart, and has not been
+// registered since; see [runlog.Reset].
+func isDischarged(h *runlog.History, name string) bool {
+	reset := h.Resets[name]
+	return reset != nil && reset.Repeats > 0
+}
+
+// expectedCompensations returns the stored compensations that a replay must get back to before a
+// cancellation or a stored failure stops its new steps. A discharged one is among them only while
+// the run is failing, because the restart was then meant to repeat it. Otherwise, one that the code
+// has renamed would defer a cancellation for ever.
+func expectedCompensations(h *runlog.History) map[string]*runlog.Registered {
+	expected := maps.Clone(h.Compensations)
+	maps.DeleteFunc(expected, func(name string, _ *runlog.Registered) bool { return h.Failure == nil && isDischarged(h, name) })
+	return expected
 }
 
 // compensate runs the compensations or, unless the function has failed, those of workflow.Ctx.Finally.
@@ -53,7 +72,8 @@ func (w Ctx) compensate(failed bool) {
 		declared[c.name] = true
 	}
 	for _, e := range sorting.Collect(maps.Values(f.History.Compensations), runlog.ByOrder) {
-		if (failed || e.Always) && !declared[e.Compensation] && !f.History.Steps[e.Compensation].Done() {
+		owed := !f.History.Steps[e.Compensation].Done() && !isDischarged(f.History, e.Compensation)
+		if (failed || e.Always) && owed && !declared[e.Compensation] {
 			w.Stall(fmt.Errorf("the stored compensation %q is no longer registered", e.Compensation))
 		}
 	}
