@@ -129,3 +129,44 @@ func TestAChainChecksFind(t *testing.T) {
 		m.equal("seats sold", m.call(m.add, "main", 0), 30)
 	})
 }
+
+// The store checks Find against the state before a commit, so it cannot see that two bookings in one commit want the
+// same seat. Only the chain can. A third customer keeps the shop locked until both have found their seats free and wait for it.
+// Otherwise the first booking would commit alone, and the store would refuse the second.
+func TestAChainChecksFindWithinOneCommit(t *testing.T) {
+	onMarket(t, "shop", func(m *market) {
+		seats := entity.NewIndex(m.customers, "seat", func(a *account) ([]entity.IndexKey, int) { return []entity.IndexKey{{a.Cents}}, 0 })
+		m.start()
+		occupyShop := func(_ *account, c entity.Ctx) (int, error) {
+			defer time.Sleep(10 * time.Millisecond)
+			return m.add(c, m.shops.On(c), "main", 0)
+		}
+		book := func(seat int) script {
+			return func(a *account, c entity.Ctx) (int, error) {
+				time.Sleep(5 * time.Millisecond) // the shop is locked by then
+				for _, err := range seats.Find(c, m.customers.On(c), entity.IndexQuery{Prefix: entity.IndexKey{seat}}) {
+					return 0, err
+				}
+				a.Cents = seat
+				return m.add(c, m.shops.On(c), "main", 1)
+			}
+		}
+		sell := func(first, second int) (sold int) {
+			before := m.call(m.add, "main", 0)
+			m.db.batches.Store(0)
+			scripts := []script{occupyShop, book(first), book(second)}
+			together(len(scripts), func(i int) { m.ok(m.run(i, scripts[i])) })
+			after := m.call(m.add, "main", 0)
+			return after - before
+		}
+		sell(1, 2) // creates the entities
+
+		// This round shows that the schedule puts both bookings into one commit, which follows that of the third customer.
+		sold := sell(3, 4)
+		m.equal("sales of two different seats", sold, 2)
+		m.equal("commits for two different seats", m.db.batches.Load(), 2)
+
+		sold = sell(5, 5)
+		m.equal("seats sold to two customers who want the same", sold, 1)
+	})
+}
