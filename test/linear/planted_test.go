@@ -22,7 +22,7 @@ func TestBugsInTheSourceOfTransactionsAreFound(t *testing.T) {
 		earlyGiveBack = "loan.GiveBack(nil); s.loan = ended{loan}; p.manager.workers.run(s) }; type ended struct{ Loan }; func (ended) GiveBack(error) {"
 	)
 	for _, bug := range []struct{ name, file, old, new, check, symptom string }{
-		{"a method runs under a shared lock", "txn/session.go", "view || !l.Shared", "true", serializable, "--- FAIL"},
+		{"a method runs under a shared lock", "txn/session.go", "view || !l.Shared", "true", serializable, "not serializable"},
 		{"an entity handles messages during its loan", "txn/loan.go", "p.manager.workers.run(s)", earlyGiveBack, histories, "Illegal"},
 		{"concurrent calls interleave", "txn/dispatch.go", "queue.overtaken(m)", "false", histories, "Illegal"},
 		{"a Find is not checked", "txn/group.go", "send(g.writes, g.of.reads)", "send(g.writes, nil)", serializable, "Illegal"},
@@ -53,7 +53,8 @@ func TestBugsInTheSourceOfTransactionsAreFound(t *testing.T) {
 			check(err)
 			check(os.WriteFile(overlay, replace, 0o600))
 			check(os.WriteFile(faulty, []byte(strings.Replace(string(source), bug.old, bug.new, 1)), 0o600))
-			run := exec.CommandContext(t.Context(), "go", append([]string{"test", "-tags=full", "-overlay", overlay}, strings.Fields(bug.check)...)...)
+			// Without -count=1, the test cache would repeat one chance miss of a random check in every later run.
+			run := exec.CommandContext(t.Context(), "go", append([]string{"test", "-count=1", "-tags=full", "-overlay", overlay}, strings.Fields(bug.check)...)...)
 			run.Dir = "../.."
 			out, err := run.CombinedOutput()
 			if err == nil || !strings.Contains(string(out), bug.symptom) {

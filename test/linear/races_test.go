@@ -18,6 +18,7 @@ import (
 )
 
 // A race is a schedule that random histories rarely have, and the planted bug that makes it illegal.
+// The field bug is empty if no store can imitate that bug. TestBugsInTheSourceOfTransactionsAreFound then plants it.
 type race struct {
 	name, bug string
 	restores  bool
@@ -80,6 +81,7 @@ var races = []race{
 	{"a revocation is lost before its plain change", noSecondMarker, false, func(s *stage) {
 		s.overtakeGlance(raise, func() { s.db.losesMarker.Store(true) })
 	}},
+	{"a writer shares its lock with a reader", "", false, (*stage).upgradeBesideAReader},
 }
 
 // A stagedStore lets a race replace the next commit of transactions.
@@ -220,6 +222,31 @@ func (s *stage) overtakeGlance(change walletOp, first func()) {
 	s.do(findAll)
 }
 
+// upgradeBesideAReader has a transfer view wallet 2 and then deposit there, while a peek still shares the lock.
+// The deposit must wait for an exclusive lock, because an entity discards what has changed under a shared one.
+//
+// The peek commits first. In the other order the store would refuse it, and the wallet would reload its state, which
+// would hide a discarded deposit from the final view.
+func (s *stage) upgradeBesideAReader() {
+	held, committed := make(chan struct{}), make(chan struct{})
+	s.db.onNext(func(commitPeek func() error) error {
+		defer close(committed)
+		close(held)
+		time.Sleep(20 * time.Millisecond) // the transfer makes its calls meanwhile
+		return commitPeek()
+	})
+	var reader sync.WaitGroup
+	reader.Go(func() { s.do(walletOp{Kind: "peek", From: 0, To: 2}) })
+	<-held
+	s.db.onNext(func(commitTransfer func() error) error {
+		<-committed
+		return commitTransfer()
+	})
+	s.do(walletOp{Kind: "transfer", From: 1, To: 2, Sum: 3}) // with a multiple of 3, it begins with a view
+	reader.Wait()
+	s.do(walletOp{Kind: "view", From: 2})
+}
+
 func (s *stage) move() {
 	region := s.app.types[0].From(s.cluster.App(0)).Region()
 	shard := region.ShardOf("2")
@@ -260,6 +287,9 @@ func (r race) check(t *testing.T, isLegal func(bug string) bool) {
 	legal := isLegal("")
 	if !legal {
 		t.Fatal("the history is not serializable")
+	}
+	if r.bug == "" {
+		return
 	}
 	for try := 0; legal && try < 8; try++ {
 		legal = isLegal(r.bug)
