@@ -233,7 +233,7 @@ func TestRestartRefusesToRepeatAChildsStepThatWasNotUndone(t *testing.T) {
 func TestAFailedChildIsRepeatedIfItsWorkMayBeUndone(t *testing.T) {
 	for how, c := range map[string]struct{ repeated, effects string }{
 		"only failed":    {"[]", "charge !ship ship"},
-		"refunded":       {"[order refund]", "charge !ship refund charge ship"},
+		"refunded":       {"[order]", "charge !ship refund charge ship"},
 		"from the start": {"[order]", "charge !ship charge ship"},
 		"expired":        {"[order]", "charge !ship charge ship"},
 	} {

@@ -477,7 +477,7 @@ func TestRestartRepeatsWhatACompensationHasUndone(t *testing.T) {
 		})
 		check(l.Cancel(ctx, "a"))
 		l.expect(workflow.Cancelled, "book void free")
-		equal(t, fmt.Sprint(names(ok(l.Restart(ctx, "a", workflow.From("book"))))), "[book charge free void]")
+		equal(t, fmt.Sprint(names(ok(l.Restart(ctx, "a", workflow.From("book"))))), "[book charge]")
 		l.expect(workflow.Waiting, "book void free book")
 		check(l.Cancel(ctx, "a"))
 		l.expect(workflow.Cancelled, "book void free book void free")

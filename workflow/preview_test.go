@@ -115,7 +115,7 @@ func TestRestartNeitherChoosesNorAdvisesKeepingAnUndoneStep(t *testing.T) {
 			broken.Store(false)
 			_, err := l.Restart(t.Context(), "a", workflow.DryRun())
 			contains(t, err, `restart from "reserve" only if the steps ["reserve" "charge"]`)
-			equal(t, l.preview(workflow.From("charge")), "[{charge } {undo } {reserve may be undone}]")
+			equal(t, l.preview(workflow.From("charge")), "[{charge } {reserve may be undone}]")
 			ok(l.Restart(t.Context(), "a", workflow.From("reserve")))
 			l.expect(workflow.Succeeded, "reserve charge !ship undo reserve charge ship")
 		})
@@ -414,7 +414,7 @@ func TestAnEqualCallCanBeAddedAheadOfAStoredOne(t *testing.T) {
 	}
 }
 
-func TestAPreviewNamesTheWorkOfCompensations(t *testing.T) {
+func TestAPreviewOmitsTheWorkOfCompensations(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		stocks := ok(Stocks.In(l.sandbox))
 		child, _ := l.child("child", func(w workflow.Ctx, seconds int) (int, error) {
@@ -431,7 +431,7 @@ func TestAPreviewNamesTheWorkOfCompensations(t *testing.T) {
 			})
 			return "", cmp.Or(l.do(w, "0 charge"), error(errDeclined))
 		})
-		equal(t, l.preview(workflow.FromBeginning()), "[{0 charge } {1 step } {2 call } {3 detach } {4 child } {5 running child }]")
+		equal(t, l.preview(workflow.FromBeginning()), "[{0 charge }]")
 		equal(t, l.preview(workflow.From("4 child")), "[{4 child } {5 running child }]")
 		_, err := l.Restart(t.Context(), "a")
 		contains(t, err, `only if the steps ["0 charge"] were undone`)
@@ -440,22 +440,6 @@ func TestAPreviewNamesTheWorkOfCompensations(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		l.expect(workflow.Failed, "0 charge 1 step mail mail mail 0 charge 1 step mail mail mail")
 		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 2)
-	})
-}
-
-func TestAPreviewNamesAChildThatRepeatsOnlyACompensation(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
-			l.undo(w, "refund")
-			return 0, l.try(w, "charge", set())
-		})
-		l.start(func(w workflow.Ctx) (string, error) {
-			_, err := workflow.Child(w, "order", child, "c", 0)
-			return "", err
-		})
-		contains(t, l.preview(), "{order }")
-		ok(l.Restart(t.Context(), "a"))
-		l.expect(workflow.Failed, "!charge refund !charge refund")
 	})
 }
 

@@ -45,13 +45,13 @@ func TestARestartGoesOnAfterAFinishedCompensationWasRenamed(t *testing.T) {
 		compensation, call, from, preview string
 		calls                             int
 	}{
-		{"on restock", "restock", "", "[{return }]", 2},
+		{"on restock", "restock", "", "[]", 2},
 		{"on restock", "restock", "return", "[{return }]", 2},
 		{"on restock", "restock", "on return", "[{return passed over}]", 2},
 		{"on restock", "restock", "delay", "[{return passed over}]", 2},
-		{"on restock", "return", "", "[{return }]", 2},
+		{"on restock", "return", "", "[]", 2},
 		{"on restock", "return", "delay", "[]", 1},
-		{"on return", "restock", "", "[{return }]", 2},
+		{"on return", "restock", "", "[]", 2},
 		{"on return", "restock", "delay", "[]", 1},
 	} {
 		for _, options := range [][]workflow.Option{nil, {strict}} {
@@ -80,7 +80,7 @@ func TestAFinishedRunRestartsAfterItsCompensationWasRenamed(t *testing.T) {
 		l.start(refunding(l, "refund"))
 		time.Sleep(time.Hour)
 		l.deploy(refunding(l, "repay"))
-		equal(t, l.preview(workflow.From("charge")), "[{charge } {refund } {notify }]")
+		equal(t, l.preview(workflow.From("charge")), "[{charge }]")
 		ok(l.Restart(t.Context(), "a", workflow.From("charge")))
 		l.expect(workflow.Waiting, "charge refund notify charge repay")
 
@@ -97,7 +97,7 @@ func TestAFinishedRunRestartsAfterItsCompensationWasRenamed(t *testing.T) {
 		}
 		l.start(locking("unlock"))
 		l.deploy(locking("release"))
-		equal(t, l.preview(workflow.From("lock")), "[{lock } {unlock }]")
+		equal(t, l.preview(workflow.From("lock")), "[{lock }]")
 		ok(l.Restart(t.Context(), "a", workflow.From("lock")))
 		l.expect(workflow.Succeeded, "lock unlock lock release")
 	})

@@ -126,9 +126,7 @@ func ExampleNewKeys() {
 	_, err := runs.Result(ctx, "order-1")
 	fmt.Println(err)
 	for _, step := range ok(runs.Restart(ctx, "order-1", workflow.NewKeys("charge"))) {
-		if step.Key != "" {
-			fmt.Println(step.Name, step.Key)
-		}
+		fmt.Println(step.Name, step.Key)
 	}
 	fmt.Println(runs.Result(ctx, "order-1"))
 	// Output:

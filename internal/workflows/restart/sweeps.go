@@ -53,7 +53,7 @@ func withFailedSweeps(p Plan) (Plan, error) {
 	if slices.Contains(pages, p.from) {
 		p.isDependent = nil // the recorded dependents are those of other steps
 	}
-	if guessed && len(p.repeatedByFunction()) > len(pages) {
+	if guessed && len(p.Repeated()) > len(pages) {
 		return p, fmt.Errorf("may have failed because of the items of sweep %q or for another reason; to retry them and repeat the later steps, restart from %q", other, other+FailuresSuffix)
 	}
 	return p, nil
