@@ -176,7 +176,7 @@ func TestACancelledRunRestartsAfterItsCompensationWasRenamed(t *testing.T) {
 	}{
 		{"delay", "[{refund passed over}]", "charge refund repay notify", workflow.Cancelled},
 		{"refund", "[{refund }]", "charge refund repay notify", workflow.Cancelled},
-		{"charge", "[{charge } {refund }]", "charge refund charge", workflow.Succeeded},
+		{"charge", "[{charge }]", "charge refund charge", workflow.Succeeded},
 	} {
 		t.Run(c.from, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
