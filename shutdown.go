@@ -225,6 +225,10 @@ func (n *Node) stop(why error) {
 			n.err = errors.Join(n.err, err)
 		}
 	}
+	killed := errors.Is(why, ErrKilled)
+	if killed {
+		shutdown.LeasesOf(n).Abandon() // a crashed process would renew nothing
+	}
 	problem(n.runEndTasks())
 	if n.leave.done != nil {
 		n.leave.cancel()
@@ -238,10 +242,10 @@ func (n *Node) stop(why error) {
 	if err := within(limit, n.system.Stop); err != nil {
 		problem(&OverdueError{Phase: shutdown.PhaseActors, After: limit, Cause: err})
 	}
-	problem(n.leaveStore(errors.Is(why, ErrKilled)))
+	problem(n.leaveStore(killed))
 	n.remote.Close()
 	n.mux.Close()
-	n.closeLinks(errors.Is(why, ErrKilled))
+	n.closeLinks(killed)
 	if drops := n.Drops(); len(drops) > 0 {
 		n.log.Info("dropped in all", slog.Any("by_reason", drops))
 	}
@@ -280,10 +284,12 @@ func (n *Node) leaveStore(crash bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit*3/4)
 	defer cancel()
 	done := wake.Go(func() {
+		abandoned := wake.Go(shutdown.LeasesOf(n).Abandon)
 		n.admission.Close()
 		n.failover.Close()
 		n.lease.Close(ctx)
 		n.discovery.Close(ctx, crash)
+		<-abandoned
 	})
 	if overdue := wake.Pause(done, limit); overdue {
 		return &OverdueError{Phase: shutdown.PhaseStore, After: limit}

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
@@ -407,7 +408,7 @@ func (r *router) newAuthority(ours agreement) (authority.Authority, error) {
 		cfg.Allocations = r.replicas.allocations
 		return authority.NewCoordinator(r.coordinator(ours), cfg), nil
 	}
-	cfg.Holders, cfg.Leased = ringleases.Of(r.node), &r.monitor.leased
+	cfg.Holders, cfg.Leased, cfg.Kept = ringleases.Of(r.node), &r.monitor.leased, shutdown.LeasesOf(r.node)
 	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, ringGroup(r.node), cfg)
 	r.options = append(r.options, actor.Held(hold))
 	return a, err

@@ -9,6 +9,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -81,6 +82,7 @@ type Config struct {
 	Allocations replicated.Allocations // for a coordinator that records them
 	Holders     *ringleases.Holders    // for a ring, which records them
 	Leased      *atomic.Bool           // for a ring, which sets it with its first lease
+	Kept        *shutdown.Leases       // for a ring, which adds its lease if it ends while entities still run
 }
 
 // NewCoordinator returns the authority of a type without a ring.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"
 )
@@ -133,12 +134,13 @@ func (s *leaseRenewer) release() {
 	s.report(ring.SeatLost{Cause: "given up"})
 }
 
-// close stops renewing. A busy node lets the lease expire, because its entities may still run.
-func (s *leaseRenewer) close(busy bool) {
+// close releases the lease, and acquires no other. If the node is busy, its entities may still run.
+// The lease is then renewed for as long as the node waits for them, and expires afterwards.
+func (s *leaseRenewer) close(busy bool, kept *shutdown.Leases) {
 	s.cancel()
 	<-s.ended
 	if busy {
-		s.handle.Abandon()
+		kept.Keep(s.handle.Abandon)
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), releaseWithin)
