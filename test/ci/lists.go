@@ -47,7 +47,9 @@ var release = list{niceness: 5, foreground: []job{
 	{name: "faults-examples", groups: "faults", packages: "./examples/account ./examples/agent ./examples/dadbot ./examples/fleet ./examples/lobby ./examples/shop", run: "UnderFaults$|^TestIsolated", args: "-parallel 4"},
 	{name: "faults-import", groups: "faults,postgres,long", packages: "./cmd/troupe", run: "UnderFaults$"},
 	{name: "faults-operators", groups: "faults", packages: "./examples/account ./examples/internal/faulttest", run: "^Test(NodeOnARestoredDump|ABadRelease)", args: "-p 1"},
-	{name: "upgrade-examples", runner: installed, tag: acceptance, packages: "./examples/account ./examples/dadbot", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "upgrade-account", runner: installed, tag: acceptance, packages: "./examples/account", run: "^TestAcceptance", args: "-parallel 4"},
+	// The traffic of each DadBot cluster has a fixed rate, and takes most of a core.
+	{name: "upgrade-dadbot", runner: installed, tag: acceptance, packages: "./examples/dadbot", run: "^TestAcceptance", args: "-parallel 1"},
 	{name: "mixed", tag: acceptance, packages: "./examples/shop ./examples/internal/faulttest", run: "^TestMixed", script: "make mixed"},
 	{name: "kubernetes", tag: acceptance, packages: "./k8s ./examples/dadbot", run: "^Test(Kubernetes|Failover)", args: "-parallel 6"},
 	{name: "chaos", tag: "chaos", packages: "./test/chaos/...", run: "^Test(OneSideSurvives|Outcomes|NobodyIsDowned)", script: "make -k chaos-quick chaos-loss chaos-slow DURATION=1m"},
