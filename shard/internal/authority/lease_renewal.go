@@ -15,6 +15,7 @@ import (
 // A leaseRenewer acquires, renews and releases this node's ring lease on its own goroutine.
 type leaseRenewer struct {
 	handle *store.Seating
+	locks  *marginLocks
 	lease  time.Duration
 	report func(ring.Input)
 
@@ -35,9 +36,10 @@ const tries = 5
 
 func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tell func(ring.Input)) (*leaseRenewer, error) {
 	s := &leaseRenewer{lease: lease, report: tell, changed: make(chan struct{}, 1), lost: make(chan string, 1), ended: make(chan struct{})}
+	s.locks = &marginLocks{Locks: locks.store, margin: lease / 8}
 	var err error
-	s.handle, err = store.NewSeating(locks.store, store.SeatingConfig{
-		Ring: locks.ring, Runner: locks.runner, TTL: lease, Renew: lease / tries, Try: lease / tries, Origin: origin,
+	s.handle, err = store.NewSeating(s.locks, store.SeatingConfig{
+		Ring: locks.ring, Runner: locks.runner, TTL: lease, Renew: lease / tries, Try: lease / tries, Margin: s.locks.margin, Origin: origin,
 		Lost: func(err error) {
 			wake.Offer(s.lost, err.Error())
 		},
@@ -103,7 +105,7 @@ func (s *leaseRenewer) watch(token uint64) {
 		return
 	}
 	until := s.handle.Until()
-	s.report(ring.Seated{Token: token, Until: until})
+	s.trust(token, until)
 	look := time.NewTicker(s.lease / tries / 2)
 	defer look.Stop()
 	for {
@@ -114,7 +116,7 @@ func (s *leaseRenewer) watch(token uint64) {
 		case <-look.C:
 			if later := s.handle.Until(); later.After(until) {
 				until = later
-				s.report(ring.Seated{Token: token, Until: until})
+				s.trust(token, until)
 			}
 		case <-s.changed:
 			if !s.desired.Load() || s.spent.Load() >= token {
@@ -125,6 +127,12 @@ func (s *leaseRenewer) watch(token uint64) {
 			return
 		}
 	}
+}
+
+// trust lets entities run under a lease until a time.
+func (s *leaseRenewer) trust(token uint64, until time.Time) {
+	s.locks.trusted.Store(&until)
+	s.report(ring.Seated{Token: token, Until: until})
 }
 
 func (s *leaseRenewer) release() {

@@ -1,0 +1,80 @@
+//go:build full || acceptance
+
+package e2e_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/storage/faulty"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+// A node gives up its ring lease an eighth of the lease before the store does. Some of these outages end
+// within that margin, so that the node could free its shards while a method is still running.
+func TestALostRingLeaseKeepsItsShardsUntilTheMarginEnds(t *testing.T) {
+	for outage := 2 * time.Second; outage < 2800*time.Millisecond; outage += 50 * time.Millisecond {
+		t.Run(fmt.Sprint(outage), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { cutOffABusyHost(t, outage) })
+		})
+	}
+}
+
+func cutOffABusyHost(t *testing.T, outage time.Duration) {
+	const (
+		nodes, devices = 3, 12
+		late           = nodes - 1              // it joins during the outage, and so has room for the shards that become free
+		methodTakes    = 300 * time.Millisecond // less than the margin of the default lease
+	)
+	var running [devices]atomic.Int32
+	typ := entity.InMemory[int]("device")
+	work := entity.Method(typ, "work", func(_ *int, c entity.Ctx, device int) (none entity.None, _ error) {
+		instances := running[device].Add(1)
+		defer running[device].Add(-1)
+		if instances > 1 {
+			t.Errorf("%d instances of device %s handle a message at once", instances, c.ID())
+		}
+		time.Sleep(methodTakes)
+		return none, nil
+	})
+	db := faulty.New(1)
+	var conns [nodes]*faulty.Conn
+	cluster := troupetest.New(t, nodes, func(n *troupe.Node) (*entity.Client[int], error) {
+		return typ.Join(n, entity.Sharding{Shards: 30, Ring: &shard.Ring{}})
+	}, func(i int, c *troupe.Config) {
+		conns[i] = db.Connect(func() {})
+		c.Store, c.NoFastFailover = conns[i].Store(), true
+	})
+	must(t, cluster.Leave(late))
+	time.Sleep(5 * time.Second)
+
+	var callers sync.WaitGroup
+	end := time.Now().Add(8 * time.Second)
+	for i := range late * devices {
+		device := i / late
+		callers.Go(func() {
+			time.Sleep(time.Duration(device) * methodTakes / devices) // the devices are at different points of a method
+			for time.Now().Before(end) {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				_, err := work(ctx, cluster.App(i%late), fmt.Sprint(device), device)
+				cancel()
+				if err != nil {
+					t.Errorf("device %d: %v", device, err)
+					return
+				}
+			}
+		})
+	}
+	time.Sleep(time.Second)
+	conns[1].CutOff(time.Now().Add(outage))
+	must(t, cluster.Restart(late))
+	callers.Wait()
+}
