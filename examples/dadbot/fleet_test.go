@@ -196,7 +196,7 @@ func (f *fleet) settle() outcome {
 }
 
 // seatLost is the line of the log that tells that a ring took a node's shards from it.
-var seatLost = regexp.MustCompile(`(?m)^time=(\S+) .*msg="this node has lost its seat`)
+var seatLost = regexp.MustCompile(`(?m)^time=(\S+) .*msg="ring lease lost`)
 
 // unseated is when each node lost its seat, as its log tells: it must have ended.
 func (f *fleet) unseated() map[string][]time.Time {
