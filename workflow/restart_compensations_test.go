@@ -4,7 +4,9 @@ package workflow_test
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -238,4 +240,93 @@ func TestAReplayDoesNotMissAFinishedCompensationThatWasRenamed(t *testing.T) {
 		_, err := l.Replay(t.Context(), "a", exported)
 		equal(t, err, nil)
 	})
+}
+
+func TestFinishedCompensationsOfAnyBranchMayBeRenamedOrRemoved(t *testing.T) {
+	for _, shape := range []string{"each", "branches", "child"} {
+		for _, later := range []string{"repay", ""} {
+			for name, from := range map[string]string{"first step": "reserve", "beginning": ""} {
+				t.Run(fmt.Sprintf("%s,now %q,from the %s", shape, later, name), func(t *testing.T) {
+					inLab(t, func(t *testing.T, l *lab) {
+						var undo atomic.Value
+						item := func(w workflow.Ctx, prefix string) (int, error) {
+							if name := undo.Load().(string); name != "" {
+								w.OnFailure(prefix+name, func(w workflow.Ctx) error {
+									return writing(w, prefix+"do "+name, func(context.Context) error { return nil })
+								})
+							}
+							return 0, cmp.Or(pause(w, prefix+"charge", time.Second), error(errDeclined))
+						}
+						child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) { return item(w, "") }, strict)
+						order := func(w workflow.Ctx) (_ string, err error) {
+							check(l.do(w, "reserve"))
+							switch shape {
+							case "each":
+								_, err = workflow.Each(w, "items", []string{"", ""}, 2, item)
+							case "branches":
+								other := workflow.Go(w, func(w workflow.Ctx) (int, error) { return item(w, "a ") })
+								_, _ = item(w, "b ")
+								_, err = other.Get(w)
+							default:
+								_, err = workflow.Child(w, "order", child, "c", 0)
+							}
+							return "", err
+						}
+						option := workflow.From(from)
+						if from == "" {
+							option = workflow.FromBeginning()
+						}
+						undo.Store("refund")
+						l.start(order, strict)
+						effects := "reserve"
+						for _, name := range []string{later, later, "refund"} {
+							undo.Store(name)
+							l.deploy(order, strict)
+							ok(l.Restart(t.Context(), "a", option))
+							effects += " reserve"
+							l.expect(workflow.Failed, effects)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// Without a step to name, a restart keeps the registrations, and a child is restarted by its parent.
+func TestADefaultRestartNeedsNoFinishedCompensationOfAnItemOrAChild(t *testing.T) {
+	for shape, first := range map[string]string{"each": "!charge !charge refund refund", "child": "!charge refund"} {
+		for _, later := range []string{"repay", ""} {
+			t.Run(fmt.Sprintf("%s,now %q", shape, later), func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					var undo atomic.Value
+					item := func(w workflow.Ctx, _ int) (int, error) {
+						if name := undo.Load().(string); name != "" {
+							l.undo(w, name)
+						}
+						return 0, l.try(w, "charge", set())
+					}
+					child, _ := l.child("child", item, strict)
+					order := func(w workflow.Ctx) (_ string, err error) {
+						if shape == "each" {
+							_, err = workflow.Each(w, "items", []int{0, 1}, 1, item)
+						} else {
+							_, err = workflow.Child(w, "order", child, "c", 0)
+						}
+						return "", err
+					}
+					undo.Store("refund")
+					l.start(order, strict)
+					effects := first
+					for _, name := range []string{later, later, "refund"} {
+						undo.Store(name)
+						l.deploy(order, strict)
+						ok(l.Restart(t.Context(), "a"))
+						effects += " " + strings.TrimSpace(strings.ReplaceAll(first, "refund", name))
+						l.expect(workflow.Failed, effects)
+					}
+				})
+			})
+		}
+	}
 }
