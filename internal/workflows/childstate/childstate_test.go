@@ -16,14 +16,15 @@ func TestWhatAChildDoesForAParent(t *testing.T) {
 		// Another run asks, an entity asks, and then its own parent retries, redoes, changes the input or cancels.
 		want [6]Action
 	}{
-		"active":           {nil, [6]Action{Attach, Attach, Attach, Attach, Repeat, Cancel}},
-		"with two parents": {log{&runlog.Attached{Parent: other}}, [6]Action{Attach, Attach, Attach, Attach, Refuse, Detach}},
-		"compensating":     {log{new(runlog.Failing)}, [6]Action{Attach, Attach, Queue, Queue, Queue, Cancel}},
-		"stopping":         {log{cancelled}, [6]Action{Queue, Attach, Queue, Queue, Queue, Cancel}},
-		"abandoned":        {log{cancelled, ended(runlog.StatusCancelled)}, [6]Action{Replace, Reply, Resume, Repeat, Repeat, Ignore}},
-		"succeeded anyway": {log{cancelled, ended(runlog.StatusSucceeded)}, [6]Action{Reply, Reply, Reply, Repeat, Repeat, Ignore}},
-		"failed":           {log{ended(runlog.StatusFailed)}, [6]Action{Reply, Reply, Resume, Repeat, Repeat, Ignore}},
-		"kept, and failed": {log{new(runlog.Kept), ended(runlog.StatusFailed)}, [6]Action{Reply, Reply, Reply, Reply, Refuse, Ignore}},
+		"active":            {nil, [6]Action{Attach, Attach, Attach, Queue, Repeat, Cancel}},
+		"active, restarted": {log{&runlog.Detached{Parent: order}}, [6]Action{Attach, Attach, Attach, Attach, Repeat, Ignore}},
+		"with two parents":  {log{&runlog.Attached{Parent: other}}, [6]Action{Attach, Attach, Attach, Attach, Refuse, Detach}},
+		"compensating":      {log{new(runlog.Failing)}, [6]Action{Attach, Attach, Queue, Queue, Queue, Cancel}},
+		"stopping":          {log{cancelled}, [6]Action{Queue, Attach, Queue, Queue, Queue, Cancel}},
+		"abandoned":         {log{cancelled, ended(runlog.StatusCancelled)}, [6]Action{Replace, Reply, Resume, Repeat, Repeat, Ignore}},
+		"succeeded anyway":  {log{cancelled, ended(runlog.StatusSucceeded)}, [6]Action{Reply, Reply, Reply, Repeat, Repeat, Ignore}},
+		"failed":            {log{ended(runlog.StatusFailed)}, [6]Action{Reply, Reply, Resume, Repeat, Repeat, Ignore}},
+		"kept, and failed":  {log{new(runlog.Kept), ended(runlog.StatusFailed)}, [6]Action{Reply, Reply, Reply, Reply, Refuse, Ignore}},
 	} {
 		h := new(runlog.History)
 		for _, e := range append(log{new(runlog.Started), &runlog.Attached{Parent: order}}, c.log...) {

@@ -193,9 +193,10 @@ func (f *Function) BeginWriteAhead() {
 	f.Store(new(runlog.WriteAhead))
 }
 
-// MustAnnounce reports whether a branch's step cannot begin before that is stored.
+// MustAnnounce reports whether a branch's step cannot begin before that is stored. That always holds
+// in a compensation, because a restart can give a new key only to a step that is stored.
 func (f *Function) MustAnnounce(b *scheduler.Branch) bool {
-	return f.History.Executions.WriteAhead && f.History.Steps[b.Waiting.Name] == nil
+	return (f.History.Executions.WriteAhead || b.Compensating) && f.History.Steps[b.Waiting.Name] == nil
 }
 
 // Announcements returns the events that must be stored before the branches' steps begin.
