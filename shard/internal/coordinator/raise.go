@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 // Raising a term in the store before it is claimed makes sure that no two reigns
@@ -81,7 +82,7 @@ func (c *Core) raiseAgain(now time.Time) {
 		r.on = false
 		c.heard = max(c.heard, r.least)
 		c.tell(Unraised{Term: c.heard})
-		c.begins(now, uint64(c.self.UID)<<33>>1) // 31 bits of its own, 32 to count
+		c.begins(now, uint64(c.self.UID)<<(protocol.CountBits+1)>>1) // the highest bit stays clear
 		r.least = c.heard + 1
 	}
 	if timing.Due(r.due, now) {

@@ -25,6 +25,11 @@ type Epoch struct {
 	Term, N uint64
 }
 
+// CountBits is how many low bits of [Epoch.N] count a coordinator's epochs. The bits above them are
+// zero if its term is from the store. Otherwise they are from its UID, since another coordinator may
+// have the same term.
+const CountBits = 32
+
 // Compare orders epochs by term, then by count.
 func (e Epoch) Compare(o Epoch) int {
 	return cmp.Or(cmp.Compare(e.Term, o.Term), cmp.Compare(e.N, o.N))

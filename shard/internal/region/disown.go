@@ -1,6 +1,10 @@
 package region
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+)
 
 // disowned ends a tenure that the store does not let write any more: another
 // node owns the shard by a higher epoch, whether or not its authority has said so
@@ -21,6 +25,22 @@ func (c *Core) disowned(now time.Time, in Disowned) {
 	c.kill(now, s)
 	c.link.floor = max(c.link.floor, in.Highest.Term)
 	c.refuseLow()
+}
+
+// termNeeded returns the lowest term that a coordinator needs before a region can accept its epochs
+// for a shard, or zero if counting on from the offered epoch will do. known is the highest epoch of
+// the shard that the region has heard of.
+//
+// A coordinator answers a refused epoch with the next one at once. If it cannot get above known in
+// that way, it must be told, or the two would exchange offers and refusals without end.
+func termNeeded(offered, known protocol.Epoch) uint64 {
+	switch {
+	case offered.Term < known.Term:
+		return known.Term
+	case offered.Less(known) && offered.N>>protocol.CountBits != known.N>>protocol.CountBits:
+		return known.Term + 1 // two coordinators have had this term, and one had not got it from the store
+	}
+	return 0
 }
 
 // refuseLow tells the obeyed coordinator, if its term is below one that the store

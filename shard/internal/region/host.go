@@ -60,6 +60,7 @@ func (c *Core) host(now time.Time, a protocol.Assignment) {
 		if c.leaving || c.spared {
 			c.say(c.link.obeyed, protocol.GracefulShutdown{})
 		}
+		c.link.floor = max(c.link.floor, termNeeded(a.Epoch, s.known))
 		c.refuseLow()
 		c.deny(a.Tenure)
 		return
