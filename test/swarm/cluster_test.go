@@ -24,6 +24,7 @@ type process struct {
 	frozen         time.Time // until then
 	keyless        time.Time // until then the key service is down
 	ended          time.Time
+	leasesLost     []time.Time   // when it lost a ring lease
 	hasFailed      bool          // it has ended, and not by a graceful leave
 	cached         [accounts]int // the longest log that a cached view has shown here
 
@@ -74,7 +75,7 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 		c.Transport = tappedTransport{c.Transport, sim, i}
 	}
 	c.Downing.Strategy, c.NoFastFailover = sim.options.downing, sim.options.noFastFailover
-	c.Log = slog.New(nodeLog{simulation: sim, node: i})
+	c.Log = slog.New(nodeLog{simulation: sim, process: p})
 	c.DeadLetter = func(l actor.DeadLetter) {
 		if m, ok := l.Message.(entity.Message); ok {
 			sim.logf("node %d drops %q for %s: %s", i, m.Arg, l.To, l.Reason)

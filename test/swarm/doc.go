@@ -53,7 +53,8 @@
 //
 //   - 1, 4, 12: An entity and the singleton have one instance, and one side of a partition survives. Every
 //     node keeps calling them during faults. Only a node that is dead, frozen or paused at that moment may
-//     still have an instance that was replaced, and a paused one must not give it new messages.
+//     still have an instance that was replaced, and a paused one must not give it new messages. So may a node
+//     that has lost its ring lease, once the lease's margin has passed and while a callback misbehaves.
 //   - 2: The database accepts no write of a former owner once a new one has read the entity.
 //   - 5 to 8: A plain message is first handled in the order sent, also after a sent transaction. It is
 //     lost only if that is reported or its sender fails, and a graceful move never repeats it.

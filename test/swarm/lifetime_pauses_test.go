@@ -71,6 +71,25 @@ func (l *lifetime) backUpOrRestore() {
 		}
 	})
 	l.backup, l.restored = nil, true
+	l.postponed.Store(l.readModel != nil && !l.oneIn(3))
+}
+
+// resumeReadModel starts the projection again, if the operator has brought the shop back without it. The shop is
+// busy until then, so the journal can grow beyond the positions that the read model had reached before a restore.
+func (l *lifetime) resumeReadModel() {
+	if !l.postponed.Load() {
+		return
+	}
+	for range 30 {
+		at, random := l.upTo(episodeLength), l.fork()
+		l.clients.Go(func() {
+			time.Sleep(at)
+			l.pay(random)
+		})
+	}
+	l.clients.Wait()
+	l.postponed.Store(false)
+	l.pause(0, nil)
 }
 
 // detach replaces all that an addressable value refers to with copies. The value must have no cycle.
@@ -116,7 +135,7 @@ func (l *lifetime) startOutsider() {
 	var err error
 	p.node, err = troupe.Start(l.ctx, troupe.Config{
 		CallOnly: true, Listen: l.cluster.Address(p.index).String(), Transport: l.cluster.Network(), Store: p.conn.Store(),
-		Log: slog.New(nodeLog{simulation: l.simulation, node: p.index}),
+		Log: slog.New(nodeLog{simulation: l.simulation, process: p}),
 	})
 	if err == nil {
 		err = l.joinShop(a, p.node)
@@ -127,7 +146,10 @@ func (l *lifetime) startOutsider() {
 	}
 	latency := 5 * time.Millisecond
 	if l.on["ticker"] { // a message can then overtake another through a nearer member
-		latency = 500 * time.Millisecond
+		latency = pick(l.random, 5*time.Millisecond, 100*time.Millisecond, 500*time.Millisecond)
+		for i := range l.nodes {
+			l.others(i, func(from, to troupe.Address) { l.cluster.Network().Delay(from, to, l.upTo(30*time.Millisecond)) })
+		}
 	}
 	l.others(p.index, func(from, to troupe.Address) { l.cluster.Network().Delay(from, to, l.upTo(latency)) })
 }

@@ -19,7 +19,7 @@ type shopRelease struct {
 }
 
 func (l *lifetime) firstRelease() shopRelease {
-	r := shopRelease{debit: "debit", charge: "charge", index: pick(l.random, "", "plain", "unique"), coupons: true, encrypts: l.oneIn(2)}
+	r := shopRelease{debit: "debit", charge: "charge", index: pick(l.random, "", "plain", "unique", "unique"), coupons: true, encrypts: l.oneIn(2)}
 	r.item = itemSchema{"plain", pick(l.random, "cbor", "json")}
 	if l.on["cipher"] {
 		r.item.codec = "keyring"
@@ -42,7 +42,11 @@ func (l *lifetime) nextRelease() shopRelease {
 	if l.on[renames] && l.on["strict"] { // only StrictReplay guards against a renamed Step
 		r.charge = pick(l.random, "charge", "charge again")
 	}
-	r.index, r.coupons, r.encrypts = pick(l.random, "", "plain", "plain", "unique", "unique"), !l.oneIn(3), l.oneIn(2)
+	otherIndexes := map[string][]string{"": {"plain", "unique"}, "plain": {"", "unique", "unique", "unique"}, "unique": {"", "plain", "plain", "plain"}}
+	if !l.oneIn(5) {
+		r.index = pick(l.random, otherIndexes[r.index]...)
+	}
+	r.coupons, r.encrypts = !l.oneIn(3), l.oneIn(2)
 	item := itemSchema{pick(l.random, "plain", "tagged", "renamed", "pointer", "wider"), r.item.codec}
 	if l.oneIn(6) {
 		item.codec = pick(l.random, "cbor", "json", "keyring")

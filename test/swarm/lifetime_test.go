@@ -49,7 +49,8 @@ type lifetime struct {
 	calm      atomic.Bool          // the episode has no fault so far, and plans none
 	readModel *sql.DB
 	backup    *backup
-	restored  bool // and the read model has not been rebuilt since
+	restored  bool        // and the read model has not been rebuilt since
+	postponed atomic.Bool // nodes start without the read model's projection
 
 	// The simulation's mutex guards these.
 	releases []shopRelease // by version
@@ -125,6 +126,9 @@ func (l *lifetime) run() {
 	defer l.stopOutsider()
 	l.startOutsider()
 	l.setAlarms()
+	if l.on["people"] {
+		l.indexedNames(l.cluster.App(0).shop) // so that the first deployment already meets a built index
+	}
 	for range pick(l.random, 2, 3, 3, 4) {
 		l.playEpisode()
 		if !l.passesChecks() {
@@ -154,12 +158,13 @@ func (l *lifetime) playEpisode() {
 	deploys := l.on["deployments"] && !l.oneIn(3)
 	if deploys {
 		l.publish(l.nextRelease())
-		if l.oneIn(3) {
-			first, count := l.random.IntN(l.nodes), pick(l.random, 1, l.nodes)
-			faults.Go(func() { l.replaceNodes(first, count) })
-		} else {
-			l.pause(0, nil)
-		}
+	}
+	stopWatching := l.watchIndex()
+	if deploys && l.oneIn(2) {
+		first, count := l.random.IntN(l.nodes), pick(l.random, 1, l.nodes, l.nodes)
+		faults.Go(func() { l.replaceNodes(first, count) })
+	} else if deploys {
+		l.pause(0, nil)
 	}
 	planned := l.nextFaults()
 	l.calm.Store(len(planned) == 0)
@@ -177,9 +182,11 @@ func (l *lifetime) playEpisode() {
 	}
 	time.Sleep(episodeLength)
 	faults.Wait()
+	stopWatching()
 	switch {
-	case l.on["restores"] && l.oneIn(2):
+	case l.on["restores"] && !l.oneIn(4):
 		l.interrupt(5*time.Minute, l.backUpOrRestore)
+		l.resumeReadModel()
 	case l.on["pauses"] && l.oneIn(4):
 		l.interrupt(pick(l.random, 20*time.Minute, 70*time.Minute, 3*time.Hour, 26*time.Hour), nil)
 	}

@@ -43,8 +43,8 @@ func shortHistory(events []event, problem string) (text string) {
 // A nodeLog is a node's log. It is enabled whether or not it prints, so that printing does not change a run.
 type nodeLog struct {
 	*simulation
-	node  int
-	attrs []slog.Attr
+	process *process
+	attrs   []slog.Attr
 }
 
 func (nodeLog) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
@@ -59,6 +59,9 @@ func (j nodeLog) WithGroup(string) slog.Handler { return j }
 func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "member evicted") {
 		j.evicted.Store(time.Now().UnixNano())
+	}
+	if strings.HasPrefix(r.Message, "ring lease lost") {
+		j.locked(func() { j.process.leasesLost = append(j.process.leasesLost, time.Now()) })
 	}
 	if strings.HasPrefix(r.Message, "a message has overtaken a sent transaction") {
 		j.overtaken.Store(true)
@@ -83,6 +86,6 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if restarts && j.faultless() && j.ctx.Err() == nil && !strings.Contains(text, index.ErrDraining.Error()) {
 		j.failf("restart: without a failure: %s", text)
 	}
-	j.logf("n%d %v %s", j.node, r.Level, strings.ReplaceAll(text, "\n", " "))
+	j.logf("n%d %v %s", j.process.index, r.Level, strings.ReplaceAll(text, "\n", " "))
 	return nil
 }

@@ -59,7 +59,8 @@ func (s *shop) joinPayments() error {
 		return none{}, sleep(ctx, 50*time.Millisecond)
 	}
 	err := errors.Join(task.Join(s.node, charge, s.sharding), s.wallets.join(s, t))
-	if err == nil && l.readModel != nil && s.index < l.nodes {
+	projects := l.readModel != nil && s.index < l.nodes && !l.postponed.Load()
+	if err == nil && projects {
 		config := projection.Config{Name: "sales", Workers: 1, Handler: projection.ExactlyOnce(l.readModel, l.addSales, clearSales)}
 		_, err = projection.Join(s.node, s.wallets.Client, config)
 	}

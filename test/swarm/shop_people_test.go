@@ -9,13 +9,19 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
 )
 
-const newsletter = "newsletter"
+const (
+	newsletter = "newsletter"
+	// indexingTakes makes the build of an index for three people long enough for searches to meet it, as that of a large type is.
+	indexingTakes = 150 * time.Millisecond
+)
 
 type peopleAPI struct {
 	people, addresses          recordType
@@ -42,6 +48,7 @@ func (s *shop) joinPeople() error {
 	})
 	if s.code.index != "" {
 		s.byName = entity.NewIndex(people, "name", func(r *Record) ([]entity.IndexKey, string) {
+			time.Sleep(indexingTakes)
 			if len(r.Entries) == 0 {
 				return nil, ""
 			}
@@ -178,6 +185,37 @@ func (l *lifetime) indexedNames(s *shop) map[string]string {
 		byID[e.ID] += e.Value
 	}
 	return byID
+}
+
+// watchIndex searches a built index many times a second, until stop is called. A fault may fail a search, but neither a
+// fault nor a deployment may make it wait for a new build.
+func (l *lifetime) watchIndex() (stop func()) {
+	if !l.indexBuilt {
+		return func() {}
+	}
+	const every = 50 * time.Millisecond
+	watching, cancel := context.WithCancel(l.ctx)
+	var searches sync.WaitGroup
+	for i := range l.nodes {
+		searches.Go(func() {
+			for sleep(watching, every) == nil {
+				s := l.cluster.App(i).shop
+				if s.conn.Dead.Load() {
+					continue
+				}
+				ctx, end := context.WithTimeout(watching, every)
+				_, err := collect(s.byName.Find(ctx, s.people.Client, entity.IndexQuery{}))
+				end()
+				if err != nil && strings.Contains(err.Error(), "it is being built") {
+					l.failf("index: after its build: %v", err)
+				}
+			}
+		})
+	}
+	return func() {
+		cancel()
+		searches.Wait()
+	}
 }
 
 // keepSearching reads a built index during an episode without faults. It must answer at once, also in a deployment.

@@ -100,19 +100,24 @@ func (s *shop) joinTicker() error {
 	return s.tickers.join(s, t)
 }
 
-// sendTicks sends numbered messages from the call-only node, while an operator moves their shard.
+// sendTicks sends numbered messages from the call-only node, while an operator moves their shard or replaces a member.
+// That member may be the one through which the messages pass.
 func (l *lifetime) sendTicks(random *rand.Rand) {
 	s, id := l.outsider.Load(), fmt.Sprintf("ticker-%08x", random.Uint32())
-	region, to := l.member(random).tickers.Region(), l.cluster.Address(random.IntN(l.nodes))
+	region, node := l.member(random).tickers.Region(), random.IntN(l.nodes)
 	ctx, cancel := context.WithTimeout(l.ctx, 5*time.Second)
 	defer cancel()
-	for n := 0; n < 20 && s != nil; n++ {
+	disturb := func() { _ = region.Move(ctx, region.ShardOf(id), l.cluster.Address(node)) } // it may be refused
+	if l.calm.Load() && random.IntN(2) == 0 {
+		disturb = func() { l.rollOut(fault{kind: "leave", node: node}) }
+	}
+	for n := 0; n < 200 && s != nil; n++ {
 		if n == 2 {
-			l.clients.Go(func() { _ = region.Move(ctx, region.ShardOf(id), to) }) // it may be refused
+			l.clients.Go(disturb)
 		}
 		if err := s.tick.Send(ctx, s.tickers.Client, id, n); err != nil {
 			return
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 	}
 }

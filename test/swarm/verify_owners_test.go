@@ -16,7 +16,21 @@ import (
 
 // An instance is an entity or the singleton, between its activation and its cleanup.
 type instance struct {
-	on *app
+	on    *app
+	began time.Time
+}
+
+// leaseMargin is the time between a node's loss of its ring lease and the lease's expiry in the store.
+const leaseMargin = 3 * time.Second / 8
+
+// outlastsLease reports whether a callback's defect may have kept the instance running after its node lost a ring
+// lease, for longer than the margin. Nothing can interrupt a callback that ignores its context.
+func (i *instance) outlastsLease() bool {
+	var lost bool
+	i.on.locked(func() {
+		lost = slices.ContainsFunc(i.on.leasesLost, func(at time.Time) bool { return !at.Before(i.began) && time.Since(at) >= leaseMargin })
+	})
+	return lost && i.on.failedIn(since(time.Now()), application)
 }
 
 // halted reports whether a real process would execute nothing now. A simulated one still runs its timers.
@@ -35,13 +49,14 @@ func (a *app) activate(c entity.Ctx) (cleanup func(), _ error) { return a.startI
 // startInstance checks that no other instance with the ID is active on a working process.
 func (a *app) startInstance(ctx context.Context, id string) (cleanup func(), _ error) {
 	var others []*instance
-	own := &instance{on: a}
+	own := &instance{on: a, began: time.Now()}
 	a.locked(func() {
 		others = slices.Clone(a.owners[id])
 		a.owners[id] = append(a.owners[id], own)
 	})
 	for _, other := range others {
-		if !other.on.mayBeReplaced() && !a.halted() {
+		excused := a.halted() || other.on.mayBeReplaced() || id != singletonID && other.outlastsLease()
+		if !excused {
 			a.failf("owner: %s starts on node %d while it is active on node %d", id, a.index, other.on.index)
 		}
 	}
