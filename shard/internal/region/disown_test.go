@@ -46,3 +46,23 @@ func TestRegionTellsOfTheStoresTerm(t *testing.T) {
 	r.host(at(10, 1), nobody)
 	r.does(Host{Shard: "1", Epoch: epoch(10, 1)})
 }
+
+// The refusal of an epoch names a term only if the coordinator's next epochs would be refused too.
+func TestRegionAsksForATermWhenCountingCannotHelp(t *testing.T) {
+	const rival = 5 << protocol.CountBits
+	for name, tt := range map[string]struct {
+		known protocol.Epoch
+		says  []protocol.Message
+	}{
+		"a later epoch of this coordinator": {epoch(3, 7), nil},
+		"another coordinator of this term":  {epoch(3, rival+1), []protocol.Message{protocol.Refused{Highest: 4}}},
+		"a later term":                      {epoch(6, 1), []protocol.Message{protocol.Refused{Highest: 6}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := registered(t)
+			r.core.shard("1").hear(tt.known)
+			r.host(at(3, 2), nobody)
+			r.says(a, append(tt.says, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 2)}})...)
+		})
+	}
+}
