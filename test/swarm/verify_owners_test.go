@@ -54,8 +54,10 @@ func (a *app) startInstance(ctx context.Context, id string) (cleanup func(), _ e
 		others = slices.Clone(a.owners[id])
 		a.owners[id] = append(a.owners[id], own)
 	})
+	// The load of an entity can begin before a pause and end within it. The entity then starts, but gets no message.
+	endsLoad := a.node.Paused() && !slices.Contains(beaconIDs, id)
 	for _, other := range others {
-		excused := a.halted() || other.on.mayBeReplaced() || id != singletonID && other.outlastsLease()
+		excused := a.halted() || endsLoad || other.on.mayBeReplaced() || id != singletonID && other.outlastsLease()
 		if !excused {
 			a.failf("owner: %s starts on node %d while it is active on node %d", id, a.index, other.on.index)
 		}

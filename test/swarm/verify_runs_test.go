@@ -25,10 +25,22 @@ func (v *verifier) retryStalledRuns() {
 	for _, e := range stalled {
 		run, err := runs.Status(ctx, e.ID)
 		byDefect := strings.Contains(run.Error, "(*app).misbehave") || strings.Contains(run.Error, "a planned panic")
-		if err == nil && byDefect {
+		afterHang := strings.Contains(run.Error, "has reached no step") && v.hangHasJustEnded(e.Since)
+		if err == nil && (byDefect || afterHang) {
 			v.eventf(e.ID, "retry: %v", runs.Retry(ctx, e.ID))
 		}
 	}
+}
+
+// hangHasJustEnded reports whether workflows' functions stopped hanging in the second before a time. A run that is found
+// to be overdue at that moment has already left the callback, so its error names another place.
+func (v *verifier) hangHasJustEnded(at time.Time) (ended bool) {
+	v.locked(func() {
+		ended = slices.ContainsFunc(v.callbackFaults, func(f callbackFault) bool {
+			return f.callback == workflowFunction && f.defect == hangs && !at.Before(f.until) && at.Sub(f.until) <= time.Second
+		})
+	})
+	return ended
 }
 
 func (v *verifier) checkRun(f *flow, n int) {
