@@ -205,6 +205,17 @@ func TestEachRepeatedChargeGetsItsOwnRefund(t *testing.T) {
 		b.open(kind)
 		b.expect(kind, workflow.Failed, 2, 2)
 	})
+	forEachRefund(t, "NewKeys says that the refund is not for the failed step", func(b *refundBank, kind string) {
+		refund := b.refund(kind)
+		b.l.start(func(w workflow.Ctx) (string, error) {
+			check(b.charge(w, nil))
+			w.OnFailure("undo", refund)
+			return "", writing(w, "ship", func(context.Context) error { return errors.New("no answer") }, entity.Attempts(1))
+		})
+		b.restart(workflow.FromBeginning(), workflow.NewKeys())
+		b.open(kind)
+		b.expect(kind, workflow.Failed, 2, 2)
+	})
 	forEachRefund(t, "only the second restart renews the key", func(b *refundBank, kind string) {
 		refund, lost := b.refund(kind), set()
 		b.l.start(func(w workflow.Ctx) (string, error) {
@@ -248,6 +259,40 @@ func TestARefundUnderWayIsNotRepeatedWithoutItsCharge(t *testing.T) {
 			b.expect(kind, workflow.Failed, 1, 1)
 		})
 	}
+	for _, quoteFirst := range []bool{true, false} {
+		forEachRefund(t, fmt.Sprint("a quote is repeated too,", quoteFirst), func(b *refundBank, kind string) {
+			refund := b.refund(kind)
+			b.l.start(func(w workflow.Ctx) (string, error) {
+				if quoteFirst {
+					check(pause(w, "quote", 0))
+				}
+				w.OnFailure("undo", refund)
+				if !quoteFirst {
+					check(pause(w, "quote", 0))
+				}
+				return "", b.charge(w, errors.New("no answer"))
+			}, strict)
+			b.restart(workflow.FromBeginning())
+			b.open(kind)
+			b.expect(kind, workflow.Failed, 1, 1)
+		})
+	}
+	forEachRefund(t, "a failed child is resumed", func(b *refundBank, kind string) {
+		refund := b.refund(kind)
+		payment := workflow.New("payment", func(w workflow.Ctx, _ int) (int, error) {
+			return 0, b.charge(w, errors.New("no answer"))
+		})
+		ok(payment.In(b.l.sandbox))
+		b.l.start(func(w workflow.Ctx) (string, error) {
+			w.OnFailure("undo", refund)
+			_, err := workflow.Child(w, "pay", payment, w.ChildID("pay"), 0)
+			return "", err
+		})
+		b.restart()
+		b.open(kind)
+		b.l.expect(workflow.Failed, "")
+		equal(b.l.t, b.refunds, b.charges)
+	})
 	forEachRefund(t, "only another item is repeated", func(b *refundBank, kind string) {
 		refund := b.refund(kind)
 		b.l.start(func(w workflow.Ctx) (string, error) {
