@@ -88,7 +88,4 @@ var missed = map[string]string{
 	"requeued-message-is-not-marked":   "a remote call without a key, whose entity stops while its commit is in doubt",
 	"doubtful-commit-is-repeated":      "a local call without a key, whose entity stops while its commit is in doubt",
 	"refused-send-arrives-late":        "a late write to a full inbox, with no further send before it arrives",
-	"call-only-sends-overtake":         "a move while a call-only node's messages are on a slow link",
-	"projection-ignores-a-restore":     "a restore after which the journal overtakes the read model",
-	"find-waits-without-unique":        "a search while a deployment changes whether an index is unique",
 }
