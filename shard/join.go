@@ -408,7 +408,8 @@ func (r *router) newAuthority(ours agreement) (authority.Authority, error) {
 		cfg.Allocations = r.replicas.allocations
 		return authority.NewCoordinator(r.coordinator(ours), cfg), nil
 	}
-	cfg.Holders, cfg.Leased, cfg.Kept = ringleases.Of(r.node), &r.monitor.leased, shutdown.LeasesOf(r.node)
+	cfg.Holders, cfg.Leased = ringleases.Of(r.node), &r.monitor.leased
+	cfg.Kept, cfg.NodeDone = shutdown.LeasesOf(r.node), r.node.Done()
 	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, ringGroup(r.node), cfg)
 	r.options = append(r.options, actor.Held(hold))
 	return a, err

@@ -83,6 +83,7 @@ type Config struct {
 	Holders     *ringleases.Holders    // for a ring, which records them
 	Leased      *atomic.Bool           // for a ring, which sets it with its first lease
 	Kept        *shutdown.Leases       // for a ring, which adds its lease if it ends while entities still run
+	NodeDone    <-chan struct{}        // for a ring, which renews no lease after that
 }
 
 // NewCoordinator returns the authority of a type without a ring.

@@ -143,12 +143,24 @@ func (s *leaseRenewer) release() {
 }
 
 // close releases the lease, and acquires no other. If the node is busy, its entities may still run.
-// The lease is then renewed for as long as the node waits for them, and expires afterwards.
-func (s *leaseRenewer) close(busy bool, kept *shutdown.Leases) {
+// The lease is then renewed for as long as the node waits for them, and expires afterwards. No
+// renewal outlasts the node.
+func (s *leaseRenewer) close(busy bool, kept *shutdown.Leases, nodeDone <-chan struct{}) {
 	s.cancel()
 	<-s.ended
 	if busy {
-		kept.Keep(s.handle.Abandon)
+		abandon := make(chan struct{})
+		abandoned := wake.Go(func() {
+			select {
+			case <-abandon:
+			case <-nodeDone:
+			}
+			s.handle.Abandon()
+		})
+		kept.Keep(func() {
+			close(abandon)
+			<-abandoned
+		})
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), releaseWithin)

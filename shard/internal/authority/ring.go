@@ -24,6 +24,7 @@ type ringAuthority struct {
 	holders  *ringleases.Holders
 	leased   *atomic.Bool
 	kept     *shutdown.Leases
+	nodeDone <-chan struct{}
 	locks    ringLocks
 	lease    *leaseRenewer
 	caller   *storeCaller
@@ -37,7 +38,7 @@ type ringAuthority struct {
 // End stops its goroutines.
 func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config) (Authority, *actor.Hold, error) {
 	locks, log := ringLocks{cfg.Store, cfg.Ring, cfg.Self.String()}, logger{cfg.Log, cfg.Warnings}.logRing
-	a := &ringAuthority{core: core, group: group, holders: cfg.Holders, leased: cfg.Leased, kept: cfg.Kept, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
+	a := &ringAuthority{core: core, group: group, holders: cfg.Holders, leased: cfg.Leased, kept: cfg.Kept, nodeDone: cfg.NodeDone, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
 	var err error
 	if a.lease, err = newLeaseRenewer(locks, lease, group.Origin, func(in ring.Input) { a.caller.complete(a.completion(in)) }); err != nil {
 		return nil, nil, fmt.Errorf("ring lease: %w", err)
@@ -143,7 +144,7 @@ func (a *ringAuthority) Relocate(now time.Time, want Relocation) (Output, error)
 func (a *ringAuthority) End(busy bool) {
 	a.valid.end()
 	a.caller.close()
-	a.group.remove(func() { a.lease.close(busy, a.kept) })
+	a.group.remove(func() { a.lease.close(busy, a.kept, a.nodeDone) })
 }
 
 // ringLocks are the locks of one ring, as this node sees them.
