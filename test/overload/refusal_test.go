@@ -161,7 +161,9 @@ func TestOnlyPlainCallsAreRefused(t *testing.T) {
 		s.wantWhy("wallet/u0")
 		var nestedRefusals atomic.Int64
 		s.each(20, 20, func(i int) error {
-			time.Sleep(time.Duration(i) * 100 * ms)
+			// Whether a call is refused depends on when it arrives in the entity's cycle of 20 ms. A gap of 101 ms puts
+			// one call into each millisecond of that cycle, whereas a multiple of 20 ms would give all the same result.
+			time.Sleep(time.Duration(i) * 101 * ms)
 			_, err := relay(ctx, to.WithTimeout(2*sec), nth(i+1), 0)
 			if errors.Is(err, entity.ErrOverloaded) {
 				return fmt.Errorf("a method that has run looks refused: %w", err)
