@@ -61,7 +61,7 @@ func joinRuns(node *troupe.Node) (subjects []subject) {
 	children = must(child.Join(node, sharding))
 	management = must(manage.Handler(node, manage.Options{Token: token}))
 	orderRuns = must(orders.Join(node, sharding))
-	for _, c := range slices.Concat(runCases, renewedCases, sweepCases) {
+	for _, c := range slices.Concat(runCases, refundCases, renewedCases, sweepCases) {
 		declared := newWorkflow(c.name, func(w workflow.Ctx, from int) (string, error) {
 			record(w.ID()+" executed in", strconv.Itoa(*generation))
 			return c.body(w, from)
