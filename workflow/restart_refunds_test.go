@@ -358,3 +358,74 @@ func TestARestartKeepsNoStepThatARunningFinallyMayUndo(t *testing.T) {
 		b.expect("call", workflow.Succeeded, 1, 1)
 	})
 }
+
+// The second refund waits for the first in the same child. The second restart, or the termination
+// before it, takes that request back, so the child must remember that it has not served it.
+func TestAQueuedRefundSurvivesARestartOfItsCompensation(t *testing.T) {
+	terminate := func(b *refundBank) {
+		check(b.l.Terminate(b.l.t.Context(), "a", "stuck"))
+		time.Sleep(time.Minute)
+	}
+	for name, before := range map[string]func(*refundBank){
+		"directly":            func(*refundBank) {},
+		"twice":               func(b *refundBank) { b.restart(workflow.From("refund")) },
+		"after a termination": terminate,
+		"after the first has ended": func(b *refundBank) {
+			terminate(b)
+			b.open("child")
+		},
+		"after a compaction of the child": func(b *refundBank) {
+			terminate(b)
+			children := ok(b.child.In(b.l.sandbox))
+			for range 1000 { // each replay adds events, until a compaction replaces the log
+				check(children.Wake(b.l.t.Context(), "c"))
+				time.Sleep(10 * time.Millisecond)
+			}
+			b.l.sandbox.Restart()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(_ *testing.T, l *lab) {
+				b := newRefundBank(l)
+				refund := b.refund("child with a fixed ID")
+				l.start(func(w workflow.Ctx) (string, error) {
+					check(b.charge(w, nil))
+					w.OnFailure("undo", refund)
+					return "", errDeclined
+				})
+				b.restart(workflow.FromBeginning())
+				before(b)
+				b.restart(workflow.From("refund"))
+				b.open("child")
+				b.expect("child", workflow.Failed, 2, 2)
+			})
+		})
+	}
+}
+
+// The second refund has begun, so a restart of the compensation resumes it, and starts no third.
+func TestARepeatedRefundThatHasBegunIsOnlyResumed(t *testing.T) {
+	inLab(t, func(_ *testing.T, l *lab) {
+		b := newRefundBank(l)
+		child := workflow.New("repayment", func(w workflow.Ctx, _ int) (int, error) {
+			number, err := workflow.Step(w, "pay", func(ctx context.Context) (int, error) { return b.apply(&b.refunds, entity.TaskKey(ctx)), nil })
+			return number, cmp.Or(err, workflow.Sleep(w, "settle", time.Hour))
+		})
+		ok(child.In(l.sandbox))
+		l.start(func(w workflow.Ctx) (string, error) {
+			check(b.charge(w, nil))
+			w.OnFailure("undo", func(w workflow.Ctx) error {
+				number, err := workflow.Child(w, "refund", child, "c", 0)
+				b.receipt.Store(int64(number))
+				return err
+			})
+			return "", errDeclined
+		})
+		b.restart(workflow.FromBeginning())
+		b.restart(workflow.From("refund"))
+		time.Sleep(time.Hour)
+		b.restart(workflow.From("refund"))
+		b.open("child")
+		b.expect("child", workflow.Failed, 2, 2)
+	})
+}

@@ -90,17 +90,13 @@ func (a *Audit) pass(b *scheduler.Branch, s *runlog.Step, err error) {
 }
 
 func (a *Audit) note(s *scheduler.Trail) {
-	if s == nil || a.noted[s] {
-		return
-	}
-	a.noted[s] = true
-	a.note(s.Earlier[0])
-	a.note(s.Earlier[1])
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if s.Name != "" && !slices.Contains(a.past, s.Name) {
-		a.past = append(a.past, s.Name)
-	}
+	s.Visit(a.noted, func(name string) {
+		if !slices.Contains(a.past, name) {
+			a.past = append(a.past, name)
+		}
+	})
 }
 
 // Err returns what is wrong with a replay that has ended with a status.

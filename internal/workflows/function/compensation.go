@@ -25,6 +25,8 @@ type compensation struct {
 	always       bool // also after a success
 	run          func(Ctx) error
 	branch       *scheduler.Branch // that has registered it
+	follows      string            // the branch's Latest at that time
+	added        *scheduler.Trail  // and its Added
 }
 
 // Register adds a compensation. With always, it also runs after a success.
@@ -44,7 +46,7 @@ func (w Ctx) Register(name string, always bool, run func(Ctx) error) {
 		f.unstored = append(f.unstored, &runlog.Reset{Step: name})
 	}
 	f.audit.register(name)
-	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b})
+	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b, w.b.Latest, w.b.Added})
 }
 
 // isDischarged reports whether a compensation had ended before a restart, and has not been

@@ -188,7 +188,7 @@ func (w Ctx) Perform(o *scheduler.Op) (*runlog.Step, error) {
 	}
 	err := s.Err()
 	b.Last, b.Rank, b.Stored = s, b.Rank.At(&s.Moment), max(b.Stored, s.End.Order)
-	b.Own = runlog.Later(b.Own, &s.Moment)
+	b.Own, b.Latest = runlog.Later(b.Own, &s.Moment), o.Name
 	b.Unsure = b.Unsure && s.End.Order <= f.initial
 	f.sawCancel = f.sawCancel || errors.Is(err, runlog.ErrCancelled)
 	f.audit.pass(b, s, err)

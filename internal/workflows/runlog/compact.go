@@ -23,7 +23,7 @@ const (
 func (h *History) Needed() []Event {
 	events := AppendSet(AppendSet(AppendSet(nil, h.Cancel), h.Failure), h.Progress)
 	events = AppendSet(AppendSet(events, h.Family.kept), h.Family.Parents...)
-	events = AppendSet(events, h.Family.Queue...)
+	events = append(AppendSet(events, h.Family.Queue...), h.Family.UnservedEvents()...)
 	events = AppendSet(AppendSet(events, h.Signals.All()...), h.Streams.events()...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.Compensations))...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.Resets))...)

@@ -150,7 +150,7 @@ func (h *History) fold(e Event) {
 	case *Queued:
 		h.Family.Queue = append(h.Family.Queue, e)
 	case *Detached:
-		h.Family.remove(&e.Parent)
+		h.Family.remove(e)
 	case *Kept:
 		h.Family.kept = e
 	case *Registered:

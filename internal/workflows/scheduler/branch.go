@@ -46,12 +46,13 @@ type Branch struct {
 	Stored int // the highest order of the results that it has waited for
 
 	Last     *runlog.Step // that it has performed
+	Latest   string       // the name of the last step that it has passed, itself or in a branch that it has awaited
 	Selected bool         // it was given to a Select
 	Read     bool         // it has won one, or its result was read
 	Got      bool         // its result was read
 	Raced    bool         // it was given to a Race
 	Selects  bool         // it has called Select
-	Added    *Trail       // the steps that it has passed in a Replay, and that the run had not stored
+	Added    *Trail       // the steps that it has passed in a Replay or a trial, and that the run had not stored
 
 	Failures   *Trail   // the failed steps that it has passed
 	LastFailed []string // the failed steps that it has waited for since its last other step
@@ -118,7 +119,7 @@ func (b *Branch) Signal() *runlog.Signalled {
 // Follow records that b has waited for another branch.
 func (b *Branch) Follow(other *Branch) {
 	b.Unsure = b.Unsure && other.Unsure
-	b.Stored = max(b.Stored, other.Stored)
+	b.Stored, b.Latest = max(b.Stored, other.Stored), cmp.Or(other.Latest, b.Latest)
 	if other.LostAt == 0 || other.Rank.Clock.Compare(b.Rank.Clock) > 0 { // a loser that ends at once delays nothing
 		b.Rank, b.Own = b.Rank.after(other.Rank), runlog.Later(b.Own, other.Own)
 	}
@@ -197,6 +198,20 @@ func (t *Trail) With(other *Trail) *Trail {
 		return other
 	}
 	return &Trail{Earlier: [2]*Trail{t, other}}
+}
+
+// Visit calls f for the steps of a trail, beginning with the earliest. It skips the parts that are
+// in visited, and adds the others.
+func (t *Trail) Visit(visited map[*Trail]bool, f func(name string)) {
+	if t == nil || visited[t] {
+		return
+	}
+	visited[t] = true
+	t.Earlier[0].Visit(visited, f)
+	t.Earlier[1].Visit(visited, f)
+	if t.Name != "" {
+		f(t.Name)
+	}
 }
 
 // A Settling passes a cancellation to a step that ends itself, because it must first make sure that it has had

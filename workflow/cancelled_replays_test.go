@@ -1,0 +1,242 @@
+//go:build full || acceptance
+
+package workflow_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+type body = func(workflow.Ctx) error
+
+func inOrder(bodies ...body) body {
+	return func(w workflow.Ctx) error {
+		for _, f := range bodies {
+			if err := f(w); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func asFunction(f body) function { return func(w workflow.Ctx) (string, error) { return "", f(w) } }
+
+func (l *lab) doing(name string) body { return func(w workflow.Ctx) error { return l.do(w, name) } }
+
+func quietStep(name string) body { return func(w workflow.Ctx) error { return pause(w, name, 0) } }
+
+// addedWaits are the waits that a deployment can put before a stored step.
+var addedWaits = map[string]body{
+	"sleep": func(w workflow.Ctx) error { return workflow.Sleep(w, "pause", 48*time.Hour) },
+	"signal": func(w workflow.Ctx) error {
+		_, err := ping.Wait(w, "approval", entity.Forever)
+		return err
+	},
+	"race": func(w workflow.Ctx) error {
+		first := sleepIn(w, "first", 48*time.Hour)
+		workflow.Race(w, "either", first, sleepIn(w, "second", 72*time.Hour))
+		_, err := first.Get(w)
+		return err
+	},
+}
+
+// The debit is under way at the deployment, so the run has not stored its refund.
+func TestACancelledRunGetsBackToACallBehindAddedSteps(t *testing.T) {
+	direct := placement{"the function", 1, asFunction}
+	for _, p := range append([]placement{direct}, placements...) {
+		for _, cancelFirst := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s,cancelled first %t", p.name, cancelFirst), func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					b := newClosedBank(l)
+					l.start(p.run(b.paying("debit")))
+					if cancelFirst {
+						check(l.Cancel(t.Context(), "a"))
+						time.Sleep(time.Minute)
+					}
+					l.deploy(p.run(inOrder(quietStep("audit"), quietStep("score"), b.paying("debit", "fee"))))
+					check(l.Cancel(t.Context(), "a"))
+					time.Sleep(time.Minute)
+					b.open.Store(true)
+					b.expect(l, workflow.Cancelled, p.copies, p.copies)
+				})
+			})
+		}
+	}
+}
+
+// These steps are stored before they end, and a cancellation would normally stop them.
+func TestACancelledRunFinishesTheAddedWorkBeforeACall(t *testing.T) {
+	for _, kind := range []string{"child", "interruptible step"} {
+		t.Run(kind, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				b := newClosedBank(l)
+				_, child := childWith(l, func(w workflow.Ctx) error { return workflow.Sleep(w, "review", 20*time.Minute) })
+				added := func(w workflow.Ctx) error {
+					if kind == "child" {
+						_, err := workflow.Child(w, "review", child, "c", 0)
+						return err
+					}
+					return writing(w, "review", func(ctx context.Context) error {
+						if entity.TaskAttempt(ctx) == 1 {
+							return entity.RetryAfter(20*time.Minute, entity.ErrTemporary)
+						}
+						return nil
+					}, entity.Interruptible())
+				}
+				l.start(asFunction(b.paying("debit")))
+				l.deploy(asFunction(inOrder(added, b.paying("debit"))))
+				check(l.Wake(t.Context(), "a"))
+				time.Sleep(time.Minute)
+				check(l.Cancel(t.Context(), "a"))
+				b.open.Store(true)
+				b.expect(l, workflow.Cancelled, 1, 1)
+			})
+		})
+	}
+}
+
+func TestACancellationReachesAChildBehindAnAddedStep(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		b := newClosedBank(l)
+		b.open.Store(true)
+		_, child := childWith(l, b.paying("debit"))
+		pay := func(w workflow.Ctx) error {
+			_, err := workflow.Child(w, "pay", child, "c", 0)
+			return err
+		}
+		l.start(asFunction(pay))
+		l.deploy(asFunction(inOrder(quietStep("audit"), pay)))
+		check(l.Cancel(t.Context(), "a"))
+		b.expect(l, workflow.Cancelled, 1, 1)
+	})
+}
+
+// A cancellation does not sit out a wait, so the run cannot get back to its debit.
+func TestACancelledRunStallsAtAnAddedWaitBeforeACall(t *testing.T) {
+	for name, wait := range addedWaits {
+		for _, waitsFirst := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s,waits first %t", name, waitsFirst), func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					b := newClosedBank(l)
+					l.start(asFunction(b.paying("debit")))
+					l.deploy(asFunction(inOrder(wait, b.paying("debit"))))
+					if waitsFirst { // the debit's result wakes the run
+						b.open.Store(true)
+						b.expect(l, workflow.Waiting, 1, 0)
+					}
+					check(l.Cancel(t.Context(), "a"))
+					b.open.Store(true)
+					b.expect(l, workflow.Stalled, 1, 0)
+					check(l.Retry(t.Context(), "a"))
+					contains(t, l.expect(workflow.Stalled, "").Error, `before the stored step "debit"`)
+
+					l.deploy(asFunction(b.paying("debit")))
+					check(l.Retry(t.Context(), "a"))
+					b.expect(l, workflow.Cancelled, 1, 1)
+				})
+			})
+		}
+	}
+}
+
+// Going on would undo nothing in these cases, so the cancellation stops the first new step.
+func TestACancelledRunExecutesNoNewStepWithoutWorkToUndo(t *testing.T) {
+	for _, name := range []string{"the call is removed", "it has no compensation", "only other steps have one", "a wait is added"} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				b := newClosedBank(l)
+				call := func(w workflow.Ctx) error {
+					_, err := workflow.Call(w, "debit", b.method, "ann", 10)
+					return err
+				}
+				undoable := func(name string) body {
+					return inOrder(l.doing(name), func(w workflow.Ctx) error { l.undo(w, "undo "+name); return nil })
+				}
+				l.start(asFunction(call))
+				l.deploy(asFunction(map[string]body{
+					"the call is removed":       inOrder(undoable("new bank"), l.doing("ship")),
+					"it has no compensation":    inOrder(l.doing("audit"), call),
+					"only other steps have one": inOrder(undoable("reserve"), call, undoable("ship")),
+					"a wait is added":           inOrder(addedWaits["signal"], undoable("reserve"), call, undoable("ship")),
+				}[name]))
+				check(l.Cancel(t.Context(), "a"))
+				b.expect(l, workflow.Cancelled, 0, 0)
+			})
+		})
+	}
+}
+
+// The trial gives the added step the result false. Its real result leads away from the debit.
+func TestACancellationAppliesOnceAnAddedStepLeadsElsewhere(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		b := newClosedBank(l)
+		l.start(asFunction(b.paying("debit")))
+		l.deploy(func(w workflow.Ctx) (string, error) {
+			flag, err := workflow.Step(w, "flag", func(context.Context) (bool, error) { return true, nil })
+			if flag || err != nil {
+				return "", cmp.Or(err, l.do(w, "new bank"))
+			}
+			return "", b.paying("debit")(w)
+		})
+		check(l.Cancel(t.Context(), "a"))
+		b.expect(l, workflow.Cancelled, 0, 0)
+	})
+}
+
+// A branch stops storing its steps after 100 in a row were cancelled, so each replay meets those as
+// new ones. The code does not change, and they must not be taken for a later call under another name.
+func TestAnUnstoredCallIsNotTakenForARenamedOne(t *testing.T) {
+	call := func(b *closedBank, w workflow.Ctx, name string) error {
+		_, err := workflow.Call(w, name, b.method, "ann", 10)
+		return err
+	}
+	poll := func(b *closedBank, w workflow.Ctx) *workflow.Future[int] {
+		return branchOf(w, func(w workflow.Ctx) error {
+			for i := range 60 {
+				_ = call(b, w, fmt.Sprint("poll ", i))
+				_, _ = ping.Wait(w, fmt.Sprint("pause ", i), time.Hour)
+			}
+			return nil
+		})
+	}
+	finish := func(b *closedBank, w workflow.Ctx) error {
+		return errors.Join(call(b, w, "final"), workflow.Sleep(w, "rest", 30*time.Minute))
+	}
+	t.Run("it has lost a race", func(t *testing.T) {
+		inLab(t, func(_ *testing.T, l *lab) {
+			b := newClosedBank(l)
+			b.open.Store(true)
+			l.start(func(w workflow.Ctx) (string, error) {
+				poller := poll(b, w)
+				workflow.Race(w, "race", poller, sleepIn(w, "timeout", time.Second))
+				_, _ = poller.Get(w)
+				return "", finish(b, w)
+			})
+			l.sandbox.Restart()
+			b.expect(l, workflow.Succeeded, 2, 0)
+		})
+	})
+	t.Run("the run is cancelled", func(t *testing.T) {
+		inLab(t, func(t *testing.T, l *lab) {
+			b := newClosedBank(l)
+			b.open.Store(true)
+			l.start(func(w workflow.Ctx) (string, error) {
+				w.OnFailure("undo", func(w workflow.Ctx) error { return finish(b, w) })
+				_, _ = poll(b, w).Get(w)
+				return "", workflow.Sleep(w, "work", time.Hour)
+			})
+			check(l.Cancel(t.Context(), "a"))
+			time.Sleep(time.Minute)
+			l.sandbox.Restart()
+			b.expect(l, workflow.Cancelled, 2, 0)
+		})
+	})
+}
