@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -96,7 +97,9 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 		p.conn.Dead.Store(true)
 		sim.locked(func() { p.ended, p.hasFailed = time.Now(), n.Err() != nil })
 		sim.eventf("", "node %d has ended: %v", p.index, n.Err())
-		if errors.Is(n.Err(), troupe.ErrDowned) {
+		// A leaving node downs itself if its handoff times out. replace checks that a fault has caused that.
+		handoffTimedOut := errors.Is(n.Err(), context.DeadlineExceeded)
+		if errors.Is(n.Err(), troupe.ErrDowned) && !handoffTimedOut {
 			sim.checkDowned(p)
 		}
 		if n.Err() != nil {
