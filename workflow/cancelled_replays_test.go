@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,35 +73,26 @@ func TestACancelledRunGetsBackToACallBehindAddedSteps(t *testing.T) {
 	}
 }
 
-// These steps are stored before they end, and a cancellation would normally stop them.
-func TestACancelledRunFinishesTheAddedWorkBeforeACall(t *testing.T) {
-	for _, kind := range []string{"child", "interruptible step"} {
-		t.Run(kind, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				b := newClosedBank(l)
-				_, child := childWith(l, func(w workflow.Ctx) error { return workflow.Sleep(w, "review", 20*time.Minute) })
-				added := func(w workflow.Ctx) error {
-					if kind == "child" {
-						_, err := workflow.Child(w, "review", child, "c", 0)
-						return err
-					}
-					return writing(w, "review", func(ctx context.Context) error {
-						if entity.TaskAttempt(ctx) == 1 {
-							return entity.RetryAfter(20*time.Minute, entity.ErrTemporary)
-						}
-						return nil
-					}, entity.Interruptible())
+// The added step has failed once and is stored, so a cancellation would normally interrupt it.
+func TestACancelledRunFinishesAnAddedStepBeforeACall(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		b := newClosedBank(l)
+		added := func(w workflow.Ctx) error {
+			return writing(w, "review", func(ctx context.Context) error {
+				if entity.TaskAttempt(ctx) == 1 {
+					return entity.RetryAfter(20*time.Minute, entity.ErrTemporary)
 				}
-				l.start(asFunction(b.paying("debit")))
-				l.deploy(asFunction(inOrder(added, b.paying("debit"))))
-				check(l.Wake(t.Context(), "a"))
-				time.Sleep(time.Minute)
-				check(l.Cancel(t.Context(), "a"))
-				b.open.Store(true)
-				b.expect(l, workflow.Cancelled, 1, 1)
-			})
-		})
-	}
+				return nil
+			}, entity.Interruptible())
+		}
+		l.start(asFunction(b.paying("debit")))
+		l.deploy(asFunction(inOrder(added, b.paying("debit"))))
+		check(l.Wake(t.Context(), "a"))
+		time.Sleep(time.Minute)
+		check(l.Cancel(t.Context(), "a"))
+		b.open.Store(true)
+		b.expect(l, workflow.Cancelled, 1, 1)
+	})
 }
 
 func TestACancellationReachesAChildBehindAnAddedStep(t *testing.T) {
@@ -121,11 +113,19 @@ func TestACancellationReachesAChildBehindAnAddedStep(t *testing.T) {
 
 // A cancellation does not sit out a wait, so the run cannot get back to its debit.
 func TestACancelledRunStallsAtAnAddedWaitBeforeACall(t *testing.T) {
-	for name, wait := range addedWaits {
+	for _, name := range []string{"sleep", "signal", "race", "child"} {
 		for _, waitsFirst := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s,waits first %t", name, waitsFirst), func(t *testing.T) {
 				inLab(t, func(t *testing.T, l *lab) {
 					b := newClosedBank(l)
+					wait := addedWaits[name]
+					if name == "child" {
+						_, child := childWith(l, addedWaits["sleep"])
+						wait = func(w workflow.Ctx) error {
+							_, err := workflow.Child(w, "review", child, "c", 0)
+							return err
+						}
+					}
 					l.start(asFunction(b.paying("debit")))
 					l.deploy(asFunction(inOrder(wait, b.paying("debit"))))
 					if waitsFirst { // the debit's result wakes the run
@@ -238,5 +238,107 @@ func TestAnUnstoredCallIsNotTakenForARenamedOne(t *testing.T) {
 			l.sandbox.Restart()
 			b.expect(l, workflow.Cancelled, 2, 0)
 		})
+	})
+}
+
+// Each case deploys its added code before a debit that is under way, and then cancels the run.
+func TestACancelledRunExecutesOnlyTheAddedStepsThatItNeeds(t *testing.T) {
+	for name, c := range map[string]struct {
+		added   func(*lab) body
+		effects string
+	}{
+		"its error is ignored": {func(l *lab) body {
+			return func(w workflow.Ctx) error { _ = l.do(w, "notify"); return nil }
+		}, ""},
+		"it is in another branch": {func(l *lab) body {
+			return func(w workflow.Ctx) error { branchOf(w, l.doing("notify")); return l.do(w, "audit") }
+		}, "audit"},
+		"its name depends on Now": {func(l *lab) body {
+			return func(w workflow.Ctx) error { return l.do(w, workflow.Now(w, "today").Format("2006")) }
+		}, "2000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				b := newClosedBank(l)
+				l.start(asFunction(b.paying("debit")))
+				l.deploy(asFunction(inOrder(c.added(l), b.paying("debit"))))
+				check(l.Cancel(t.Context(), "a"))
+				b.open.Store(true)
+				time.Sleep(time.Hour)
+				l.expect(workflow.Cancelled, c.effects)
+				equal(t, b.refunds.Load(), 1)
+			})
+		})
+	}
+}
+
+// Each goes on after a cancelled item, so only the last item needs its added step.
+func TestACancelledRunExecutesNoAddedStepOfAnotherItem(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		b := newClosedBank(l)
+		version := func(added body) function {
+			return eachIndex(5, 1, func(w workflow.Ctx, id string) error {
+				if id == "4" {
+					return inOrder(added, b.paying("debit"))(w)
+				}
+				return inOrder(quietStep("work"), added)(w)
+			})
+		}
+		l.start(version(inOrder()))
+		l.deploy(version(l.doing("mail")))
+		check(l.Cancel(t.Context(), "a"))
+		b.open.Store(true)
+		time.Sleep(time.Hour)
+		l.expect(workflow.Cancelled, "mail")
+		equal(t, b.refunds.Load(), 1)
+	})
+}
+
+func TestACancelledRunDoesNotReplayForEachAddedStep(t *testing.T) {
+	const rounds = 100
+	inLab(t, func(t *testing.T, l *lab) {
+		b := newClosedBank(l)
+		var replays atomic.Int64
+		version := func(names ...string) function {
+			steps := []body{func(workflow.Ctx) error { replays.Add(1); return nil }}
+			for i := range rounds {
+				for _, name := range names {
+					steps = append(steps, quietStep(fmt.Sprint(name, " ", i)))
+				}
+			}
+			return asFunction(inOrder(append(steps, b.paying("debit"))...))
+		}
+		l.start(version("work"))
+		l.deploy(version("audit", "work"))
+		replays.Store(0)
+		check(l.Cancel(t.Context(), "a"))
+		b.open.Store(true)
+		b.expect(l, workflow.Cancelled, 1, 1)
+		if got := replays.Load(); got > 20 {
+			t.Errorf("the function has begun %d times, want at most 20", got)
+		}
+	})
+}
+
+// The added step never returns 0, so the loop ends in every real execution. Its sleep stands for
+// an endless loop, which would stop the test's clock.
+func TestATrialThatHangsDoesNotStopACancellation(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		b, hangs := newClosedBank(l), set()
+		l.start(asFunction(b.paying("debit")))
+		l.deploy(func(w workflow.Ctx) (string, error) {
+			size, err := workflow.Step(w, "batch size", func(context.Context) (int, error) { return 2, nil })
+			if err != nil {
+				return "", err
+			}
+			for size == 0 && hangs.Load() {
+				time.Sleep(time.Second)
+			}
+			return "", b.paying("debit")(w)
+		})
+		check(l.Cancel(t.Context(), "a"))
+		b.expect(l, workflow.Cancelled, 0, 0)
+		hangs.Store(false)
+		time.Sleep(time.Minute)
 	})
 }

@@ -2,115 +2,160 @@ package function
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
+	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
+	"github.com/troupe-go/troupe/wire"
 )
 
-// This file gets a cancelled run back to the work that it must stop or undo, if a deployment has
-// added steps before that work. The cancellation would end the function at the first added step.
-// A running child would then go on, and a call whose compensation follows it would stay in effect.
+// This file gets a cancelled run back to a step that was under way at a deployment, if the new code
+// has added steps before it. The cancellation would end the function at the first added step, so it
+// would never register the compensation that follows the stored one.
 //
-// The history cannot tell an added step from one that replaces the stored work, and a cancelled run
-// must not execute a replacement. So a trial replay looks ahead. Only the steps that lead it to the
-// stored work are executed. If it finds no such work, the cancellation applies as usual.
+// The history cannot tell an added step from one that replaces the stored step, and a cancelled run
+// must not execute a replacement. So trial replays look ahead, and only the steps that lead them to
+// such a compensation are executed. If they find none, the cancellation applies as usual.
 
-// A detour is the way from the added steps of a cancelled replay to its stored work. The zero
-// value means that no search was needed so far.
+// cancelledResult lets a step fail in a trial as if it were cancelled. It is never changed.
+var cancelledResult = &runlog.Step{End: &runlog.Ended{Error: wire.AppendError(nil, runlog.ErrCancelled)}}
+
+var errTrialHangs = errors.New("the function hangs in a trial")
+
+// A detour is the way from the added steps of a cancelled replay to its stored ones. The zero value
+// means that no search was needed so far.
 type detour struct {
-	searched bool
-	goals    map[string]bool // stored steps that are running children, or that a new compensation follows
-	steps    map[string]bool // the unfinished steps with effects that precede a goal; the cancellation spares them
+	foreseen map[string]bool // the steps at which the last search has blocked; nil before the first
+	goals    map[string]bool // stored steps that a compensation follows, and that the cancellation would cut off
+	spared   map[string]bool // the Steps and Calls on the way to a goal, which no cancellation stops
 }
 
-// update searches for the detour before the function's waits are decided. Once a search has found
-// goals, each call repeats it, because the real result of an added step may lead elsewhere.
+// update is called before the function's waits are decided. It searches once, and again only if
+// there are goals and a real result has led to a step that the last search has not foreseen.
 func (d *detour) update(ctx context.Context, f *Function, slow scheduler.Watchdog) (err error) {
 	h := f.History
 	cancelling := h.Cancel != nil && h.Failure == nil
 	// A replay of unchanged code leaves stored steps unreached only behind unstored ones. A strict
 	// replay of changed code stalls in any case.
 	mayHaveChanged := cancelling && f.unreached.steps > 0 && !f.Def.StrictReplay && !passesUnstoredSteps(f)
+	unforeseen := func(b *scheduler.Branch) bool {
+		return b.Waiting != nil && b.Waiting.Name != "" && !b.Compensating && !d.foreseen[b.Waiting.Name]
+	}
 	switch {
 	case !mayHaveChanged:
-		d.goals, d.steps = nil, nil
-	case !d.searched || len(d.goals) > 0:
+		d.spared = nil
+	case d.foreseen == nil, len(d.goals) > 0 && slices.ContainsFunc(f.Active, unforeseen):
 		*d, err = findDetour(ctx, f, slow)
 	}
 	return err
 }
 
-// check is called after some waits were decided. It makes the replay diverge if the function can
-// no longer reach a goal, as when the cancellation has ended an added wait.
-func (d *detour) check(ctx context.Context, f *Function, slow scheduler.Watchdog) error {
-	maps.DeleteFunc(d.goals, func(name string, _ bool) bool { return f.names[name] })
-	if len(d.goals) == 0 || f.Problem != nil {
-		return nil
-	}
-	rest, err := findDetour(ctx, f, slow)
-	if err != nil {
-		return err
-	}
+// check is called when the function has returned. It makes the replay diverge if the cancellation has
+// kept it from a goal, as it does by ending an added wait.
+func (d *detour) check(f *Function) {
 	for _, name := range sorting.Keys(d.goals) {
-		if !rest.goals[name] {
-			f.check.mustStall(fmt.Sprintf("the cancellation would end the function before the stored step %q, which it must stop or undo", name))
-			break
+		if f.sawCancel && !f.names[name] {
+			f.check.mustStall(cutOff(name))
+			return
 		}
 	}
-	return nil
 }
 
-// findDetour replays the function, and lets each step that has no result succeed with the zero value.
+func cutOff(goal string) string {
+	return fmt.Sprintf("the cancellation would end the function before the stored step %q, which it must undo", goal)
+}
+
+// findDetour compares a trial in which the new steps are cancelled with one in which they succeed.
 func findDetour(ctx context.Context, f *Function, slow scheduler.Watchdog) (detour, error) {
-	d, h := detour{searched: true, goals: map[string]bool{}, steps: map[string]bool{}}, f.History
-	unreached := unreachedEffects(f)
-	if len(unreached) == 0 {
+	d := detour{foreseen: map[string]bool{}, goals: map[string]bool{}, spared: map[string]bool{}}
+	unseen := unseenEffects(f)
+	if len(unseen) == 0 {
 		return d, nil
 	}
+	anyway, err := compensationsAfter(ctx, f, slow, unseen, cancelledResult, map[string]bool{})
+	if err != nil || len(anyway) == len(unseen) {
+		return d, err
+	}
+	ways, err := compensationsAfter(ctx, f, slow, unseen, zeroResult, d.foreseen)
 	visited := map[*scheduler.Trail]bool{}
-	addGoal := func(name string, way *scheduler.Trail) {
+	for _, name := range sorting.Keys(ways) {
+		if _, reached := anyway[name]; reached {
+			continue
+		}
 		d.goals[name] = true
-		way.Visit(visited, func(step string) { d.steps[step] = true })
-	}
-	budget := maxInvented * len(unreached) // a loop may wait for another result
-	answer := func(b *scheduler.Branch) *runlog.Step {
-		o := b.Waiting
-		if o.Name == "" || b.Compensating || budget == 0 {
-			return nil
-		}
-		if h.Steps[o.Name] == nil {
-			budget--
-		}
-		switch {
-		case unreached[o.Name] && o.Kind == runlog.KindChild:
-			addGoal(o.Name, b.Added)
-		case !unreached[o.Name] && o.Kind.HasEffect():
-			b.Added = b.Added.Then(o.Name)
-		}
-		return zeroResult
-	}
-	err := f.try(ctx, h, slow, answer, func(trial *Function) {
-		for _, c := range trial.compensations {
-			isStored := f.unreached.compensations[c.name] != nil // catchingUp waits for those
-			if unreached[c.follows] && !isStored {
-				addGoal(c.follows, c.added)
+		ways[name].Visit(visited, func(step string) {
+			// A running child may take as long as a wait, so it is not spared. Once it has
+			// ended as cancelled, no later replay could find the goal.
+			if s := f.History.Steps[step]; s != nil && s.Kind == runlog.KindChild {
+				f.check.mustStall(cutOff(name))
 			}
-		}
-	})
+			d.spared[step] = true
+		})
+	}
 	return d, err
 }
 
-// unreachedEffects returns the function's stored steps that the replay has not reached, and that
-// have had an effect or may still have one. It omits those that a restart lets the replay pass over.
-func unreachedEffects(f *Function) map[string]bool {
-	names := map[string]bool{}
+// compensationsAfter replays the function, in which the unseen steps succeed and the other unfinished
+// ones get the given result. It returns the unseen steps that a compensation follows, each with the
+// unfinished effects before it, and adds the steps at which it has blocked to foreseen.
+// A trial that hangs, as it may with an invented result, finds nothing.
+func compensationsAfter(ctx context.Context, f *Function, slow scheduler.Watchdog, unseen map[string]bool, result *runlog.Step, foreseen map[string]bool) (map[string]*scheduler.Trail, error) {
+	answer := func(b *scheduler.Branch) *runlog.Step {
+		o := b.Waiting
+		if o.Name == "" || b.Compensating || len(foreseen) >= runlog.MaxSteps { // a loop may wait for another result
+			return nil
+		}
+		foreseen[o.Name] = true
+		if unseen[o.Name] {
+			return zeroResult
+		}
+		newChild := o.Kind == runlog.KindChild && f.History.Steps[o.Name] == nil // it is cancelled like a wait
+		if o.Kind.HasEffect() && !newChild {
+			b.Added = b.Added.Then(o.Name)
+		}
+		return result
+	}
+	limited := func(b *scheduler.Branch, seconds int) error {
+		if seconds >= searchSeconds {
+			return errTrialHangs
+		}
+		return slow(b, seconds)
+	}
+	ways := map[string]*scheduler.Trail{}
+	err := f.try(ctx, f.copyOfHistory(), limited, answer, func(trial *Function) {
+		for _, c := range trial.compensations {
+			isStored := f.unreached.compensations[c.name] != nil // catchingUp waits for those
+			if unseen[c.follows] && !isStored {
+				ways[c.follows] = c.added
+			}
+		}
+	})
+	if errors.Is(err, errTrialHangs) {
+		return nil, nil
+	}
+	return ways, err
+}
+
+// unseenEffects returns the stored steps that the replay has not reached, that may have an effect, and
+// whose success the earlier code has not seen. Otherwise it would have stored their compensations
+// with its next step. It omits the steps that a restart lets the replay pass over, and running
+// children, which are cancelled when the run ends.
+func unseenEffects(f *Function) map[string]bool {
+	var unreached []*runlog.Step
+	seenUpTo := 0
 	for name, s := range f.History.Steps {
-		expected := !s.Compensating && s.Check != runlog.CheckNothing
-		if expected && s.Kind.HasEffect() && !s.Failed() && !f.names[name] {
-			names[name] = true
+		if !f.names[name] && !s.Compensating && s.Check != runlog.CheckNothing {
+			unreached, seenUpTo = append(unreached, s), max(seenUpTo, s.First().Order)
+		}
+	}
+	names := map[string]bool{}
+	for _, s := range unreached {
+		underWay := !s.Done() && s.Kind != runlog.KindChild
+		if s.Kind.HasEffect() && (underWay || s.Succeeded() && s.End.Order > seenUpTo) {
+			names[s.Step] = true
 		}
 	}
 	return names

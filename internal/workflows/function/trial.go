@@ -16,7 +16,7 @@ import (
 // This file finds out where a function would get with results that its history does not have. Such a
 // trial replay starts no step, and stores and logs nothing.
 
-// searchSeconds is how long the function or its codec may block after a dropped result.
+// searchSeconds is how long the function or its codec may block after a dropped or invented result.
 const searchSeconds = 20
 
 // zeroResult lets a step succeed in a trial with the zero value. It is never changed.
@@ -48,13 +48,24 @@ func (f *Function) try(ctx context.Context, h *runlog.History, slow scheduler.Wa
 	return nil
 }
 
-// FindBegun adds to the next commit the steps that may have been in their first attempts at a restart. They
-// are those at which the function blocks with the results that it had then.
-func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (problem error) {
-	h := new(runlog.History) // a copy, because the run goes on if the trial hangs
+// copyOfHistory returns the history, with the assumed results, for a trial that the run leaves behind if it hangs.
+func (f *Function) copyOfHistory() *runlog.History {
+	h := new(runlog.History)
 	for _, e := range f.History.Log {
 		h.Apply(runlog.Encode(e))
 	}
+	for _, e := range f.unstored {
+		if _, ends := e.(*runlog.Ended); ends && h.Accepts(e) {
+			h.Apply(runlog.Encode(e))
+		}
+	}
+	return h
+}
+
+// FindBegun adds to the next commit the steps that may have been in their first attempts at a restart. They
+// are those at which the function blocks with the results that it had then.
+func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (problem error) {
+	h := f.copyOfHistory()
 	maps.DeleteFunc(h.Steps, func(name string, _ *runlog.Step) bool { return h.Dropped[name] != nil }) // a call may have ended since
 
 	secondsLeft := math.MaxInt // until the first dropped result, the run itself would have to wait too
