@@ -88,4 +88,6 @@ var missed = map[string]string{
 	"requeued-message-is-not-marked":   "a remote call without a key, whose entity stops while its commit is in doubt",
 	"doubtful-commit-is-repeated":      "a local call without a key, whose entity stops while its commit is in doubt",
 	"refused-send-arrives-late":        "a late write to a full inbox, with no further send before it arrives",
+	"shard-skips-the-downing-margin":   "a downed node that stops its entities only after the others have removed it",
+	"message-overtakes-the-backlog":    "a slow move, during which a third node's message arrives before its earlier ones",
 }
