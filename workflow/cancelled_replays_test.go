@@ -3,11 +3,9 @@
 package workflow_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,8 +47,9 @@ var addedWaits = map[string]body{
 	},
 }
 
-// The debit is under way at the deployment, so the run has not stored its refund.
-func TestACancelledRunGetsBackToACallBehindAddedSteps(t *testing.T) {
+// The debit is under way at the deployment, so the run has not stored its refund. A cancelled run
+// must neither execute the added step nor end without that refund.
+func TestACancelledRunStallsAtAStepThatWasAddedBeforeACall(t *testing.T) {
 	direct := placement{"the function", 1, asFunction}
 	for _, p := range append([]placement{direct}, placements...) {
 		for _, cancelFirst := range []bool{true, false} {
@@ -62,10 +61,13 @@ func TestACancelledRunGetsBackToACallBehindAddedSteps(t *testing.T) {
 						check(l.Cancel(t.Context(), "a"))
 						time.Sleep(time.Minute)
 					}
-					l.deploy(p.run(inOrder(quietStep("audit"), quietStep("score"), b.paying("debit", "fee"))))
+					l.deploy(p.run(inOrder(l.doing("audit"), l.doing("score"), b.paying("debit", "fee"))))
 					check(l.Cancel(t.Context(), "a"))
-					time.Sleep(time.Minute)
 					b.open.Store(true)
+					b.expect(l, workflow.Stalled, p.copies, 0)
+
+					l.deploy(p.run(b.paying("debit", "fee")))
+					check(l.Retry(t.Context(), "a"))
 					b.expect(l, workflow.Cancelled, p.copies, p.copies)
 				})
 			})
@@ -73,25 +75,30 @@ func TestACancelledRunGetsBackToACallBehindAddedSteps(t *testing.T) {
 	}
 }
 
-// The added step has failed once and is stored, so a cancellation would normally interrupt it.
-func TestACancelledRunFinishesAnAddedStepBeforeACall(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		b := newClosedBank(l)
-		added := func(w workflow.Ctx) error {
-			return writing(w, "review", func(ctx context.Context) error {
-				if entity.TaskAttempt(ctx) == 1 {
-					return entity.RetryAfter(20*time.Minute, entity.ErrTemporary)
-				}
-				return nil
-			}, entity.Interruptible())
-		}
-		l.start(asFunction(b.paying("debit")))
-		l.deploy(asFunction(inOrder(added, b.paying("debit"))))
-		check(l.Wake(t.Context(), "a"))
-		time.Sleep(time.Minute)
-		check(l.Cancel(t.Context(), "a"))
-		b.open.Store(true)
-		b.expect(l, workflow.Cancelled, 1, 1)
+// In these cases the function gets back to its debit in spite of the cancellation.
+func TestACancelledRunThatReachesItsCallDoesNotStall(t *testing.T) {
+	t.Run("the error of the added step is ignored", func(t *testing.T) {
+		inLab(t, func(t *testing.T, l *lab) {
+			b := newClosedBank(l)
+			l.start(asFunction(b.paying("debit")))
+			l.deploy(asFunction(inOrder(func(w workflow.Ctx) error { _ = l.do(w, "notify"); return nil }, b.paying("debit"))))
+			check(l.Cancel(t.Context(), "a"))
+			b.open.Store(true)
+			b.expect(l, workflow.Cancelled, 1, 1)
+		})
+	})
+	t.Run("a stored compensation follows the added step", func(t *testing.T) {
+		inLab(t, func(t *testing.T, l *lab) {
+			b := newClosedBank(l)
+			order := inOrder(func(w workflow.Ctx) error { l.undo(w, "release"); return nil }, b.paying("debit"))
+			l.start(asFunction(order))
+			l.deploy(asFunction(inOrder(l.doing("audit"), order)))
+			check(l.Cancel(t.Context(), "a"))
+			b.open.Store(true)
+			time.Sleep(time.Hour)
+			l.expect(workflow.Cancelled, "audit release")
+			equal(t, b.refunds.Load(), 1)
+		})
 	})
 }
 
@@ -147,7 +154,7 @@ func TestACancelledRunStallsAtAnAddedWaitBeforeACall(t *testing.T) {
 	}
 }
 
-// Going on would undo nothing in these cases, so the cancellation stops the first new step.
+// The new code has nothing to undo for the stored call, so the run ends at the first new step.
 func TestACancelledRunExecutesNoNewStepWithoutWorkToUndo(t *testing.T) {
 	for _, name := range []string{"the call is removed", "it has no compensation", "only other steps have one", "a wait is added"} {
 		t.Run(name, func(t *testing.T) {
@@ -172,23 +179,6 @@ func TestACancelledRunExecutesNoNewStepWithoutWorkToUndo(t *testing.T) {
 			})
 		})
 	}
-}
-
-// The trial gives the added step the result false. Its real result leads away from the debit.
-func TestACancellationAppliesOnceAnAddedStepLeadsElsewhere(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		b := newClosedBank(l)
-		l.start(asFunction(b.paying("debit")))
-		l.deploy(func(w workflow.Ctx) (string, error) {
-			flag, err := workflow.Step(w, "flag", func(context.Context) (bool, error) { return true, nil })
-			if flag || err != nil {
-				return "", cmp.Or(err, l.do(w, "new bank"))
-			}
-			return "", b.paying("debit")(w)
-		})
-		check(l.Cancel(t.Context(), "a"))
-		b.expect(l, workflow.Cancelled, 0, 0)
-	})
 }
 
 // A branch stops storing its steps after 100 in a row were cancelled, so each replay meets those as
@@ -238,85 +228,6 @@ func TestAnUnstoredCallIsNotTakenForARenamedOne(t *testing.T) {
 			l.sandbox.Restart()
 			b.expect(l, workflow.Cancelled, 2, 0)
 		})
-	})
-}
-
-// Each case deploys its added code before a debit that is under way, and then cancels the run.
-func TestACancelledRunExecutesOnlyTheAddedStepsThatItNeeds(t *testing.T) {
-	for name, c := range map[string]struct {
-		added   func(*lab) body
-		effects string
-	}{
-		"its error is ignored": {func(l *lab) body {
-			return func(w workflow.Ctx) error { _ = l.do(w, "notify"); return nil }
-		}, ""},
-		"it is in another branch": {func(l *lab) body {
-			return func(w workflow.Ctx) error { branchOf(w, l.doing("notify")); return l.do(w, "audit") }
-		}, "audit"},
-		"its name depends on Now": {func(l *lab) body {
-			return func(w workflow.Ctx) error { return l.do(w, workflow.Now(w, "today").Format("2006")) }
-		}, "2000"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				b := newClosedBank(l)
-				l.start(asFunction(b.paying("debit")))
-				l.deploy(asFunction(inOrder(c.added(l), b.paying("debit"))))
-				check(l.Cancel(t.Context(), "a"))
-				b.open.Store(true)
-				time.Sleep(time.Hour)
-				l.expect(workflow.Cancelled, c.effects)
-				equal(t, b.refunds.Load(), 1)
-			})
-		})
-	}
-}
-
-// Each goes on after a cancelled item, so only the last item needs its added step.
-func TestACancelledRunExecutesNoAddedStepOfAnotherItem(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		b := newClosedBank(l)
-		version := func(added body) function {
-			return eachIndex(5, 1, func(w workflow.Ctx, id string) error {
-				if id == "4" {
-					return inOrder(added, b.paying("debit"))(w)
-				}
-				return inOrder(quietStep("work"), added)(w)
-			})
-		}
-		l.start(version(inOrder()))
-		l.deploy(version(l.doing("mail")))
-		check(l.Cancel(t.Context(), "a"))
-		b.open.Store(true)
-		time.Sleep(time.Hour)
-		l.expect(workflow.Cancelled, "mail")
-		equal(t, b.refunds.Load(), 1)
-	})
-}
-
-func TestACancelledRunDoesNotReplayForEachAddedStep(t *testing.T) {
-	const rounds = 100
-	inLab(t, func(t *testing.T, l *lab) {
-		b := newClosedBank(l)
-		var replays atomic.Int64
-		version := func(names ...string) function {
-			steps := []body{func(workflow.Ctx) error { replays.Add(1); return nil }}
-			for i := range rounds {
-				for _, name := range names {
-					steps = append(steps, quietStep(fmt.Sprint(name, " ", i)))
-				}
-			}
-			return asFunction(inOrder(append(steps, b.paying("debit"))...))
-		}
-		l.start(version("work"))
-		l.deploy(version("audit", "work"))
-		replays.Store(0)
-		check(l.Cancel(t.Context(), "a"))
-		b.open.Store(true)
-		b.expect(l, workflow.Cancelled, 1, 1)
-		if got := replays.Load(); got > 20 {
-			t.Errorf("the function has begun %d times, want at most 20", got)
-		}
 	})
 }
 

@@ -20,7 +20,7 @@ func TestACancellationDoesNotPassOverARenamedCall(t *testing.T) {
 	}{
 		"renamed":        {[]string{"charge"}, true},
 		"unchanged":      {[]string{"debit"}, false},
-		"an equal call":  {[]string{"deposit", "debit"}, false},
+		"an equal call":  {[]string{"deposit", "debit"}, true},
 		"no call at all": {nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {

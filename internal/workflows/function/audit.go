@@ -90,13 +90,17 @@ func (a *Audit) pass(b *scheduler.Branch, s *runlog.Step, err error) {
 }
 
 func (a *Audit) note(s *scheduler.Trail) {
+	if s == nil || a.noted[s] {
+		return
+	}
+	a.noted[s] = true
+	a.note(s.Earlier[0])
+	a.note(s.Earlier[1])
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s.Visit(a.noted, func(name string) {
-		if !slices.Contains(a.past, name) {
-			a.past = append(a.past, name)
-		}
-	})
+	if s.Name != "" && !slices.Contains(a.past, s.Name) {
+		a.past = append(a.past, s.Name)
+	}
 }
 
 // Err returns what is wrong with a replay that has ended with a status.

@@ -25,8 +25,7 @@ type compensation struct {
 	always       bool // also after a success
 	run          func(Ctx) error
 	branch       *scheduler.Branch // that has registered it
-	follows      string            // the branch's Latest at that time
-	added        *scheduler.Trail  // and its Added
+	follows      string            // the step that the branch had just passed, or ""
 }
 
 // Register adds a compensation. With always, it also runs after a success.
@@ -46,7 +45,7 @@ func (w Ctx) Register(name string, always bool, run func(Ctx) error) {
 		f.unstored = append(f.unstored, &runlog.Reset{Step: name})
 	}
 	f.audit.register(name)
-	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b, w.b.Latest, w.b.Added})
+	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b, w.b.Latest})
 }
 
 // isDischarged reports whether a compensation had ended before a restart, and has not been

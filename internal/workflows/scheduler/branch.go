@@ -52,7 +52,7 @@ type Branch struct {
 	Got      bool         // its result was read
 	Raced    bool         // it was given to a Race
 	Selects  bool         // it has called Select
-	Added    *Trail       // the steps that it has passed in a Replay or a trial, and that the run had not stored
+	Added    *Trail       // the steps that it has passed in a Replay, and that the run had not stored
 
 	Failures   *Trail   // the failed steps that it has passed
 	LastFailed []string // the failed steps that it has waited for since its last other step
@@ -198,20 +198,6 @@ func (t *Trail) With(other *Trail) *Trail {
 		return other
 	}
 	return &Trail{Earlier: [2]*Trail{t, other}}
-}
-
-// Visit calls f for the steps of a trail, beginning with the earliest. It skips the parts that are
-// in visited, and adds the others.
-func (t *Trail) Visit(visited map[*Trail]bool, f func(name string)) {
-	if t == nil || visited[t] {
-		return
-	}
-	visited[t] = true
-	t.Earlier[0].Visit(visited, f)
-	t.Earlier[1].Visit(visited, f)
-	if t.Name != "" {
-		f(t.Name)
-	}
 }
 
 // A Settling passes a cancellation to a step that ends itself, because it must first make sure that it has had
