@@ -48,7 +48,10 @@ type settings struct {
 	feedCounts   map[string]int // by type
 }
 
-var keyspaceName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`)
+var (
+	keyspaceName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`)
+	typeName     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`) // as shard.Type.Name
+)
 
 // parse returns errors that never show the password.
 func (cfg Config) parse() (s settings, err error) {
@@ -97,8 +100,8 @@ func parseFeedCounts(values []string) (map[string]int, error) {
 	for _, value := range values {
 		colon := strings.LastIndex(value, ":")
 		count, err := strconv.Atoi(value[colon+1:])
-		if err != nil || colon < 1 || count < 0 || strings.Contains(value, ",") {
-			return nil, errors.New("the URL parameter feeds needs one entity type and a number, as in feeds=cart:0&feeds=order:8")
+		if err != nil || colon < 1 || count < 0 || !typeName.MatchString(value[:colon]) {
+			return nil, errors.New("the URL parameter feeds needs the name of one entity type and a number, as in feeds=cart:0&feeds=order:8")
 		}
 		counts[value[:colon]] = count
 	}

@@ -24,7 +24,7 @@ func TestURL(t *testing.T) {
 	}
 	for _, rest := range []string{
 		"", "h", "h:x/k", "a,b/k", `h/k";DROP`, "h/k?replication=0", "h/k?tls=yes", "h/k?password=secret", "h/k?%",
-		"h/k?feeds=4", "h/k?feeds=a", "h/k?feeds=a:-1", "h/k?feeds=a:0,b:0",
+		"h/k?feeds=4", "h/k?feeds=a", "h/k?feeds=a:-1", "h/k?feeds=a:0,b:0", "h/k?feeds=*:0", "h/k?feeds=cart*:4", "h/k?feeds=a:0+b:0", "h/k?feeds=+a:0",
 		"h/k?features=some", "h/k?ca=ca.pem", "h/k?tls=true&cert=c.pem",
 	} {
 		if _, err := (Config{URL: "cassandra://ann:secret@" + rest}).parse(); err == nil || strings.Contains(err.Error(), "secret") {
