@@ -15,7 +15,8 @@ import (
 // so write them with IF NOT EXISTS. Without a deadline in ctx, the limit is 30 seconds.
 //
 // On PostgreSQL, CREATE INDEX and ALTER TABLE wait for the table's open transactions and block its
-// writers, even if they change nothing. For a busy table, use a migration tool instead.
+// writers, even if they change nothing. ALTER TABLE blocks its readers too. For a busy table, use a
+// migration tool instead. CreateTables fails if "$user" on the search path would let a new table hide an existing one.
 func CreateTables(ctx context.Context, db *sql.DB, statements string) error {
 	return appsql.CreateTables(ctx, db, statements)
 }
