@@ -101,6 +101,6 @@ func (f *Full) Expires(ctx context.Context, r store.Ring, key string) bool {
 // DeferFeeds subscribes as a node does.
 func (f *Full) DeferFeeds(ctx context.Context, r store.Ring, published func(feed string)) {
 	f.fullJournal.relay.publisher.Subscribe(r, optional.FeedSubscriber{
-		Lifetime: ctx, Failed: func(string, int, error) {}, MayDefer: func() bool { return true }, Published: published,
+		Lifetime: ctx, Failed: func(string, int, error) {}, Published: published,
 	})
 }

@@ -19,7 +19,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
@@ -38,7 +37,6 @@ func (k keyspace) feedTests(t *testing.T) {
 	t.Run("FeedsAfterALongOutage", k.feedOutage)
 	t.Run("FeedsDeferredCrash", k.deferredCrash)
 	t.Run("FeedsSignalAfterTheAppend", k.signalAfterTheAppend)
-	t.Run("FeedsBesideAnOldNode", k.feedsBesideAnOldNode)
 	t.Run("FeedsUnderFaults", (k + sharedFeeds).underFaults)
 	t.Run("NewEntity", k.newEntity)
 	t.Run("SnapshotAlone", k.snapshotAlone)
@@ -166,9 +164,9 @@ func (k keyspace) openBlocked(t *testing.T, blocked *atomic.Bool) *cassandra.Ful
 	})
 }
 
-func logCluster(t *testing.T, name string, stores []*cassandra.Full, old ...int) *troupetest.Cluster[*entity.Client[int]] {
+func logCluster(t *testing.T, name string, stores []*cassandra.Full) *troupetest.Cluster[*entity.Client[int]] {
 	join := func(n *troupe.Node) (*entity.Client[int], error) { return logs.Join(n, entity.Sharding{Shards: 12}) }
-	return troupetest.New(t, len(stores), join, releasetest.OldNodes(old...), func(i int, cfg *troupe.Config) {
+	return troupetest.New(t, len(stores), join, func(i int, cfg *troupe.Config) {
 		cfg.Name, cfg.Store, cfg.NoFastFailover, cfg.Log = name, stores[i], true, slog.New(slog.DiscardHandler)
 	})
 }
@@ -273,17 +271,6 @@ func (k keyspace) signalAfterTheAppend(t *testing.T) {
 		must(note(ctx, client, fmt.Sprint(i%4), nil))
 	}
 	eventually(t, "a signal has followed the last append", true, func() any { return sawAll.Load() })
-}
-
-func (k keyspace) feedsBesideAnOldNode(t *testing.T) {
-	f := &fixture{TB: t, db: (k + "&feeds=log:1").openFull(t), ring: store.Ring{Cluster: rand.Text(), Type: "log"}}
-	cluster := logCluster(t, f.ring.Cluster, []*cassandra.Full{f.db, f.db}, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for i := range 12 {
-		must(note(ctx, cluster.App(0), fmt.Sprint(i), nil))
-		f.equal("published before the reply", len(must(f.db.ShardEvents(ctx, f.ring.Shard("0"), 0, 100))), i+1)
-	}
 }
 
 func (k keyspace) newEntity(t *testing.T) {

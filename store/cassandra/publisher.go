@@ -107,7 +107,7 @@ func (p *publisher) accepts(ctx context.Context, w *store.Write) (bool, error) {
 	if db.feedCounts[r.Type] == 0 || !isDeferrable(w) {
 		return false, nil
 	}
-	mayDefer := slices.ContainsFunc(p.subscribersOf(r), func(s *optional.FeedSubscriber) bool { return s.MayDefer() })
+	mayDefer := len(p.subscribersOf(r)) > 0
 	if !mayDefer || p.marked.get(r) {
 		return mayDefer, nil
 	}

@@ -16,6 +16,7 @@ func TestCassandraAcrossReleases(t *testing.T) {
 		"entities":     keepLedger,
 		"open work":    finishOpenWork,
 		"letters":      resolveFailingMessages,
+		"unawaited":    finishUnawaitedTasks,
 		"resharded":    reshardRecordings,
 		"index":        keepIndex,
 		"transactions": resolveTransactions,
@@ -38,7 +39,7 @@ func resolveTransactions(t *testing.T, b backend) {
 			t.Errorf("%s %s: got %q, want %q", version, flags, got, want)
 		}
 	}
-	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted"} {
+	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted", "0.10.0/interrupted"} {
 		wantHeads(b.restore(t, name), current, "-heads")
 		wantHeads(b.restore(t, name), current, "-index -heads")
 	}
@@ -49,23 +50,24 @@ func resolveTransactions(t *testing.T, b backend) {
 
 // projectWithoutFeeds adds a projection after a rollback, to a type whose events were not published.
 func projectWithoutFeeds(t *testing.T, b backend) {
-	s := b.newSite(t, "feeds")
-	s.run(previous, "-events 1")
-	s.run(current, "-feeds 0 -events 2")
-	if got := s.run(previous, "-project 1"); !strings.Contains(got, "run troupe migrate") {
+	s := b.restore(t, "0.10.0/no-feeds")
+	s.run(current, "-feeds 0 -events 1")
+	if got, _ := s.command(t.Context(), previous, "-project 1").CombinedOutput(); !strings.Contains(string(got), "troupe migrate") {
 		t.Errorf("the previous release reports %q, want a failure that names the command", got)
 	}
 	s.run(current, "-index")
-	if got, want := s.run(previous, "-project 3"), "1 2 3 "; got != want {
+	if got, want := s.run(previous, "-project 4"), "1 2 3 4 "; got != want {
 		t.Errorf("projected %q, want %q", got, want)
 	}
 }
 
-// finishDeferredFeeds has the previous release continue after a process that has acknowledged events and not published them.
+// finishDeferredFeeds has each version continue after a process of the other has acknowledged events and not published them.
 func finishDeferredFeeds(t *testing.T, b backend) {
-	s := b.newSite(t, "feeds")
-	s.run(current, "-feeds 2 -lose -events 5")
-	if got, want := s.run(previous, "-events 1 -project 6"), "1 2 3 4 5 6 "; got != want {
-		t.Errorf("projected %q, want %q", got, want)
+	fresh := b.newSite(t, "feeds")
+	fresh.run(current, "-feeds 2 -lose -events 5")
+	for version, s := range map[string]site{previous: fresh, current: b.restore(t, "0.10.0/deferred")} {
+		if got, want := s.run(version, "-events 1 -project 6"), "1 2 3 4 5 6 "; got != want {
+			t.Errorf("%s has projected %q, want %q", version, got, want)
+		}
 	}
 }

@@ -21,21 +21,24 @@ func resolveFailingMessages(t *testing.T, b backend) {
 	for i, version := range []string{current, previous, current} {
 		s.run(version, fmt.Sprint("-letters -generation ", i+2))
 	}
-	for _, name := range []string{"0.6.0/letters", "0.7.0/letters", "0.8.0/letters", "0.9.0/letters"} { // there, that release has added the failing messages
+	for _, name := range []string{"0.6.0/letters", "0.7.0/letters", "0.8.0/letters", "0.9.0/letters", "0.10.0/letters"} { // there, that release has added the failing messages
 		s = b.restore(t, name)
 		s.run(current, "-letters -generation 3")
 		s.run(current, "-letters -generation 4")
 	}
 }
 
-// This version leaves open tasks of Task.Start, whose results block their entities' inboxes on release 0.9.0. Both
-// remedies of the rollback checklist end that.
-func TestAcceptanceTasksWithoutAResultMethodAfterARollback(t *testing.T) {
+// Each version finishes the open tasks of Task.Start that the other has left.
+func TestAcceptanceTasksWithoutAResultMethodAcrossReleases(t *testing.T) {
 	t.Parallel()
-	s := onSQLite.newSite(t, "rollback")
-	for i, version := range []string{current, previous, previous} {
-		s.run(version, fmt.Sprint("-unawaited -generation ", i+1))
-	}
+	onSQL(t, finishUnawaitedTasks)
+}
+
+func finishUnawaitedTasks(t *testing.T, b backend) {
+	b.restore(t, "0.10.0/unawaited").run(current, "-unawaited -generation 2")
+	s := b.newSite(t, "rollback")
+	s.run(current, "-unawaited")
+	s.run(previous, "-unawaited -generation 2")
 }
 
 func TestAcceptanceKeysAreChosenOnThePrevious(t *testing.T) {

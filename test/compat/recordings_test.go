@@ -66,6 +66,15 @@ var recordings = map[string]recording{
 	"0.9.0/interrupted": {"interrupt", "cassandra", runs("0.9.0")},
 	"0.9.0/lanes":       {"rollback", "cassandra", erasedLanes("0.9.0")},
 	"0.9.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.9.0 -letters -generation 2")},
+
+	"0.10.0/first":       {"rollback", allStores, runs("0.10.0")},
+	"0.10.0/interrupted": {"interrupt", "cassandra", runs("0.10.0")},
+	"0.10.0/lanes":       {"rollback", "cassandra", erasedLanes("0.10.0")},
+	"0.10.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.10.0 -letters -generation 2")},
+	"0.10.0/large":       {"rollback", sqlStores, runs("0.10.0 -large")},
+	"0.10.0/unawaited":   {"rollback", allStores, runs("0.10.0 -unawaited")},
+	"0.10.0/no-feeds":    {"feeds", "cassandra", runs("0.10.0 -events 1", "0.10.0 -feeds 0 -events 2")},
+	"0.10.0/deferred":    {"feeds", "cassandra", runs("0.10.0 -feeds 2 -lose -events 5")},
 }
 
 // erasedLanes handles messages until the release has replaced and erased lanes.

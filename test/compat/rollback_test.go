@@ -30,7 +30,7 @@ func finishOpenWork(t *testing.T, b backend) {
 	for name, flags := range map[string]string{
 		"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last",
 		"0.5.0/first": "-generation 2 -last", "0.6.0/first": "-generation 2 -last", "0.7.0/first": "-generation 2 -last",
-		"0.8.0/first": "-generation 2 -last",
+		"0.8.0/first": "-generation 2 -last", "0.9.0/first": "-generation 2 -last",
 	} {
 		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
@@ -42,15 +42,15 @@ func finishOpenWork(t *testing.T, b backend) {
 	})
 }
 
-// The previous release writes no snapshot above 1 MiB, but reads one, and appends to its history.
+// A snapshot above 1 MiB spares each release the replay of the other's events.
 func TestAcceptanceLargeSnapshotsAcrossReleases(t *testing.T) {
 	t.Parallel()
 	onSQL(t, func(t *testing.T, b backend) {
-		s := b.newSite(t, "rollback")
-		for i, version := range []string{current, previous, current, previous} {
-			s.run(version, fmt.Sprint("-large -generation ", i+1))
+		s := b.restore(t, "0.10.0/large")
+		for i, version := range []string{current, previous, current} {
+			s.run(version, fmt.Sprint("-large -generation ", i+2))
 		}
-		if got, want := s.read("effects"), "replayed\t0\nreplayed\t0\nreplayed\t1000\nreplayed\t0\n"; got != want {
+		if got, want := s.read("effects"), "replayed\t0\nreplayed\t0\nreplayed\t0\nreplayed\t0\n"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
@@ -74,7 +74,7 @@ func TestAcceptanceReleasesBesideThePrevious(t *testing.T) {
 	nodes := []*troupe.Node{joinThrough(t, lines.Text()), joinThrough(t, lines.Text()), joinThrough(t, lines.Text())}
 	wantReleases := func(open bool, releases ...string) {
 		for _, n := range nodes {
-			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V010), releasesOf(n)) })
+			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V011), releasesOf(n)) })
 		}
 	}
 

@@ -12,14 +12,14 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.10.0"
+const Current = "0.11.0"
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
 
 var (
-	// V010 is release 0.10.0.
-	V010 = Number{0, 10}
+	// V011 is release 0.11.0.
+	V011 = Number{0, 11}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}

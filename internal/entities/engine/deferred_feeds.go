@@ -8,7 +8,6 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/storage/optional"
 )
 
@@ -19,18 +18,16 @@ const (
 	feedFailureShownFor = 2 * time.Minute
 )
 
-// subscribeToFeeds lets the store publish events after their commits, but not beside release 0.9.0, whose CatchUp would
-// not wait for them.
+// subscribeToFeeds lets the store publish events after their commits.
 func subscribeToFeeds(j *Journal) {
-	host, isHost := j.node.(release.Host)
-	if !isHost || j.optional.DeferredFeeds == nil {
+	if j.optional.DeferredFeeds == nil {
 		return
 	}
-	gate, failures := release.GateOf(host), &feedFailures{log: j.log, typ: j.ring.Type}
+	failures := &feedFailures{log: j.log, typ: j.ring.Type}
 	j.observed.Reporters.Add(failures.waits)
 	j.watchers.deferred = j.optional.DeferredFeeds
 	j.watchers.deferred.Subscribe(j.ring, optional.FeedSubscriber{
-		Lifetime: j.ctx, MayDefer: func() bool { return gate.AllHave(release.V010) }, Published: j.watchers.published, Failed: failures.add,
+		Lifetime: j.ctx, Published: j.watchers.published, Failed: failures.add,
 	})
 }
 

@@ -20,7 +20,6 @@ type DeferredFeeds interface {
 // A FeedSubscriber connects a node to [DeferredFeeds]. Its functions must not block.
 type FeedSubscriber struct {
 	Lifetime  context.Context
-	MayDefer  func() bool // reports whether every member calls Flush where it needs to
 	Published func(feed string)
 	Failed    func(feed string, commits int, cause error) // their events are left to a later scan
 }

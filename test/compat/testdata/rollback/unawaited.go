@@ -3,13 +3,10 @@ package main
 import (
 	"context"
 	"flag"
-	"fmt"
-	"strings"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
 )
 
 var onlyUnawaited = flag.Bool("unawaited", false, "only leave and resolve tasks of Task.Start; see unawaited.go")
@@ -21,8 +18,7 @@ type starter interface {
 
 type mailReceipt struct{ To string }
 
-// playUnawaited leaves open tasks in generation 1. Generation 2, of release 0.9.0, finds that their results
-// block the inboxes, and sets one aside. Generation 3 declares the missing method, which takes the others.
+// playUnawaited leaves open tasks in generation 1. Generation 2 finishes them, and their results block no inbox.
 func playUnawaited(ctx context.Context, node *troupe.Node) {
 	mail := entity.NewTask[string, mailReceipt]("mail")
 	d, notes := &badDay{ctx: ctx, node: node}, entity.Stored[string]("note")
@@ -34,51 +30,29 @@ func playUnawaited(ctx context.Context, node *troupe.Node) {
 		}
 		return *s, nil
 	})
-	if *generation == 3 {
-		entity.Method(notes, "troupe.unawaited", func(s *string, _ entity.Ctx, r entity.Result[mailReceipt]) (entity.None, error) {
-			*s += fmt.Sprint(r.Err == nil, " ")
-			return entity.None{}, nil
-		})
-	}
 	d.notes = must(notes.Join(node, sharding))
 	check(mail.Join(node, func(ctx context.Context, to string) (mailReceipt, error) {
 		if err := hangIn(ctx, 1); err != nil {
 			return mailReceipt{}, err
 		}
+		record("mail "+to, "attempted")
 		if to == "refused" {
 			return mailReceipt{}, errRefused
 		}
 		return mailReceipt{to}, nil
 	}, sharding))
-	ids := []string{"aside", "sent", "refused"}
-	switch *generation {
-	case 1:
+	ids := []string{"sent", "refused"}
+	if *generation == 1 {
 		for _, id := range ids {
 			must(d.note(ctx, d.notes, id, "mail"))
 		}
 		return // a crash leaves the tasks open
-	case 2:
-		for _, id := range ids {
-			await(ctx, "a result blocks "+id, true, func() any { return strings.Contains(d.firstError(id), "troupe.unawaited") })
-			d.send(id, "later")
-		}
-		d.put("/inbox?type=note&id=aside", "operation=SetAside", "is set aside")
-		d.awaitNote("aside", "later")
-		d.awaitNote("sent", "")
-	default:
-		d.awaitNote("sent", "true later")
-		d.awaitNote("refused", "false later")
-		equal("open tasks", len(must(deliver.Reminders(ctx, node, "note", "sent", "", 10))), 0)
+	}
+	for _, id := range ids {
+		await(ctx, "attempts of "+id, 1, func() any { return len(recorded("mail " + id)) })
+		await(ctx, "open tasks of "+id, 0, func() any { return len(must(deliver.Reminders(ctx, node, "note", id, "", 10))) })
+		d.send(id, "later")
+		d.awaitNote(id, "later")
 	}
 	check(node.Leave(ctx))
-}
-
-// firstError returns the stored error of the first message in a note's inbox.
-func (d *badDay) firstError(id string) string {
-	ring := store.Ring{Cluster: d.node.Name(), Type: "note"}
-	page := must(d.node.Store().(store.Inbox).Receive(d.ctx, ring, []string{id}, 1))[0]
-	if len(page.Messages) == 0 {
-		return ""
-	}
-	return page.Messages[0].Error
 }
