@@ -44,6 +44,8 @@ func Join(ctx context.Context, host entity.Host, db *sql.DB) error {
 // outcome. Waiting for a connection uses no attempt or timeout, and neither does a conflict that the
 // database asks to repeat. A commit that a deferred constraint refuses fails the step at once.
 //
+// A step that fails has had no effect, so its workflow.Ctx.Undo runs only if it has succeeded.
+//
 // entity.Interruptible is not an option of the step. As the workflow's default, it lets a cancellation end the
 // step between two attempts, which then has had no effect.
 func Do[R any](w workflow.Ctx, name string, f func(ctx context.Context, tx *sql.Tx) (R, error), options ...entity.Option) (R, error) {

@@ -118,10 +118,10 @@ func TestAStrictPreviewNamesACallThatHasLostItsNameToAnother(t *testing.T) {
 		l.expect(workflow.Stalled, "")
 		equal(t, l.preview(), "[{first passed over}]")
 
-		l.deploy(order("screw"), strict) // this code changes the call, and does not send it again
+		l.deploy(order("screw"), strict) // what follows a changed call is not known, so it may be sent again
 		check(l.Retry(t.Context(), "a"))
 		l.expect(workflow.Stalled, "")
-		equal(t, l.preview(), "[]")
+		equal(t, l.preview(), "[{first passed over}]")
 	})
 }
 

@@ -154,7 +154,7 @@ func TestACancelledRunStallsAtAnAddedWaitBeforeACall(t *testing.T) {
 	}
 }
 
-// The new code has nothing to undo for the stored call, so the run ends at the first new step.
+// Whether the new code undoes the stored call is not known, so the run stalls until it gets back to that.
 func TestACancelledRunExecutesNoNewStepWithoutWorkToUndo(t *testing.T) {
 	for _, name := range []string{"the call is removed", "it has no compensation", "only other steps have one", "a wait is added"} {
 		t.Run(name, func(t *testing.T) {
@@ -175,7 +175,11 @@ func TestACancelledRunExecutesNoNewStepWithoutWorkToUndo(t *testing.T) {
 					"a wait is added":           inOrder(addedWaits["signal"], undoable("reserve"), call, undoable("ship")),
 				}[name]))
 				check(l.Cancel(t.Context(), "a"))
-				b.expect(l, workflow.Cancelled, 0, 0)
+				b.expect(l, workflow.Stalled, 0, 0)
+				l.deploy(asFunction(call))
+				b.open.Store(true)
+				check(l.Retry(t.Context(), "a"))
+				b.expect(l, workflow.Succeeded, 1, 0)
 			})
 		})
 	}
@@ -231,25 +235,20 @@ func TestAnUnstoredCallIsNotTakenForARenamedOne(t *testing.T) {
 	})
 }
 
-// The added step never returns 0, so the loop ends in every real execution. Its sleep stands for
-// an endless loop, which would stop the test's clock.
-func TestATrialThatHangsDoesNotStopACancellation(t *testing.T) {
+// The added step never returns 0, so the function may loop or divide by its result.
+func TestACancellationInventsNoResult(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
-		b, hangs := newClosedBank(l), set()
+		b := newClosedBank(l)
 		l.start(asFunction(b.paying("debit")))
 		l.deploy(func(w workflow.Ctx) (string, error) {
 			size, err := workflow.Step(w, "batch size", func(context.Context) (int, error) { return 2, nil })
 			if err != nil {
 				return "", err
 			}
-			for size == 0 && hangs.Load() {
-				time.Sleep(time.Second)
-			}
+			equal(t, size, 2)
 			return "", b.paying("debit")(w)
 		})
 		check(l.Cancel(t.Context(), "a"))
-		b.expect(l, workflow.Cancelled, 0, 0)
-		hangs.Store(false)
-		time.Sleep(time.Minute)
+		b.expect(l, workflow.Stalled, 0, 0)
 	})
 }

@@ -98,7 +98,7 @@ func ExampleEach() {
 }
 
 func collect(w workflow.Ctx, invoice string) (string, error) {
-	w.OnFailure("void", func(w workflow.Ctx) error { // before the step, which may have its effect and still fail
+	w.Undo("charge", func(w workflow.Ctx) error { // the step may have its effect and still fail
 		_, err := workflow.Step(w, "void charge", func(context.Context) (entity.None, error) { return entity.None{}, void(invoice) })
 		return err
 	})

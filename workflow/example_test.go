@@ -31,16 +31,16 @@ var (
 )
 
 func checkout(w workflow.Ctx, o Order) (receipt string, err error) {
+	w.Undo("reserve", func(w workflow.Ctx) error {
+		_, err := workflow.Call(w, "release", Reserve, o.SKU, -o.Count)
+		return err
+	})
 	if _, err := workflow.Call(w, "reserve", Reserve, o.SKU, o.Count); err != nil {
 		return "", err
 	}
-	w.OnFailure("release", func(w workflow.Ctx) error {
-		_, err := workflow.Call(w, "unreserve", Reserve, o.SKU, -o.Count)
-		return err
-	})
-	w.OnFailure("repay", func(w workflow.Ctx) error { // first, because a charge that fails may have taken the money
+	w.Undo("charge", func(w workflow.Ctx) error {
 		_, err := workflow.Step(w, "refund", func(ctx context.Context) (entity.None, error) {
-			return entity.None{}, refund(ctx, w.ID())
+			return entity.None{}, refund(ctx, w.UndoKey())
 		})
 		return err
 	})
@@ -54,7 +54,7 @@ func checkout(w workflow.Ctx, o Order) (receipt string, err error) {
 	return receipt, err
 }
 
-// refund returns what was paid for an order, if anything, and refuses later charges for it.
+// refund returns what was charged with an idempotency key, if anything, and refuses later charges with that key.
 func refund(context.Context, string) error { return nil }
 
 // charge stands for a call to a payment service, with an idempotency key and the order's ID.

@@ -21,7 +21,7 @@ func TestACancellationDoesNotPassOverARenamedCall(t *testing.T) {
 		"renamed":        {[]string{"charge"}, true},
 		"unchanged":      {[]string{"debit"}, false},
 		"an equal call":  {[]string{"deposit", "debit"}, true},
-		"no call at all": {nil, false},
+		"no call at all": {nil, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {

@@ -101,6 +101,10 @@ type StepInfo struct {
 	// repeated, although a compensation has run. It is "unfinished" if the step has begun, and the restart goes
 	// back to an earlier one, or from the step's compensation to the function.
 	Warning string `json:"warning,omitempty"`
+
+	// Undo is only set by Inspect, for a step with a [Ctx.Undo]. It is "done" once that has run, "owed" if it runs
+	// when the function fails, and "not needed" if the step has had no effect or the run has succeeded.
+	Undo string `json:"undo,omitempty"`
 }
 
 func (s StepInfo) compare(o StepInfo) int {
@@ -293,6 +297,19 @@ func codecOf(host *runentity.Host, s *runlog.Step) string {
 	}
 }
 
+// undoOf returns [StepInfo.Undo].
+func undoOf(h *runlog.History, s *runlog.Step) string {
+	switch undo := h.Compensations[runlog.UndoName(s.Step)]; {
+	case undo == nil:
+		return ""
+	case h.Undone(s):
+		return "done"
+	case h.Owes(undo) && h.Status != runlog.StatusSucceeded:
+		return "owed"
+	}
+	return "not needed"
+}
+
 func attemptsOf(s *runlog.Step) (all []Attempt) {
 	for _, e := range s.Attempts {
 		i := len(all)
@@ -312,7 +329,7 @@ func attemptsOf(s *runlog.Step) (all []Attempt) {
 }
 
 // Inspect reads a run from the store, or returns [ErrNotFound]. It does not activate the run, and
-// works while the run's node is down. A [Step] is stored only once an attempt has ended; see
+// works while the run's node is down. Until the run has a compensation, a [Step] is stored only once an attempt has ended; see
 // [Manager.Executing].
 //
 //go:noinline
@@ -350,6 +367,7 @@ func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 	for _, info := range stepsOf(h.Steps) {
 		s := h.Steps[info.Name]
 		info.Unhosted, info.Error = unhosted[info.Name], cmp.Or(info.Error, failedItems(h, s))
+		info.Undo = undoOf(h, s)
 		detail := StepDetail{StepInfo: info, TargetID: s.Call().ID, Retried: attemptsOf(s)}
 		if s.Succeeded() {
 			detail.Result = Payload{s.Result(), codecOf(j.Host, s)}

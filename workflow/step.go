@@ -46,7 +46,30 @@ func (w Ctx) Log() *slog.Logger { return function.Ctx(w).Log() }
 // commit, and causes none. A value that cannot be stored stalls the run.
 func (w Ctx) SetProgress(v any) { function.Ctx(w).SetProgress(v) }
 
-// OnFailure registers a compensation. If the function returns an error, its compensations run in
+// Undo registers the compensation of the named [Step], [Call] or [Child], which must follow it
+// directly. The workflow needs [StrictReplay]. Any other use stalls the run before that step.
+//
+// If the function returns an error, the undos run in reverse order, each to its end once: that of a
+// Step if the step has begun, and that of a Call, a Child or a SQL step if it has succeeded. A Step
+// that has begun may have had no effect, so find its effect by [Ctx.UndoKey], and do nothing if there
+// is none. The steps of an undo ignore a cancellation. If it returns an error, the run stalls until
+// it is retried. A function that succeeds or continues undoes nothing, not even the loser of a [Race].
+//
+// [Manager.Restart] then knows which steps were undone, and repeats them with new keys. To convert a
+// workflow from [Ctx.OnFailure], raise its [Version].
+func (w Ctx) Undo(step string, undo func(Ctx) error) {
+	function.Ctx(w).Undo(step, func(w function.Ctx) error { return undo(Ctx(w)) })
+}
+
+// UndoKey returns the entity.TaskKey of the [Step] that is being undone. Call it on the Ctx that an
+// undo was given, also inside that undo's steps. Anywhere else, and in the undo of a Call or a Child,
+// it panics, which stalls the run.
+func (w Ctx) UndoKey() string { return function.Ctx(w).UndoKey() }
+
+// OnFailure registers a compensation that belongs to no step. To undo a step, prefer [Ctx.Undo],
+// because a restart can only guess what an OnFailure has undone.
+//
+// If the function returns an error, its compensations run in
 // reverse order, each to its end once. Their steps ignore a cancellation. If one returns an error the
 // run stalls, and a retry repeats the steps whose errors it has returned.
 //
@@ -71,7 +94,7 @@ func Get[T any](w Ctx) T { return entity.Get[T](function.Ctx(w).Dependencies()) 
 // input and no steps. That is how a loop goes on without end.
 //
 // The run keeps its ID, its deadline, the signals that it has not taken, and those who wait for it. It
-// gets the current [Version]. Its compensations are dropped, and those of [Ctx.Finally] run. A run that
+// gets the version of a new run. Its compensations are dropped, and those of [Ctx.Finally] run. A run that
 // was cancelled ends instead. I must be the type of the workflow's input.
 //
 // A turn in which no [Step] or request succeeds, and no signal is taken, lasts at least 100 ms.

@@ -56,6 +56,14 @@ func TestAcceptanceLargeSnapshotsAcrossReleases(t *testing.T) {
 	})
 }
 
+func TestAcceptanceRunsWithUndosOutlastARollback(t *testing.T) {
+	t.Parallel()
+	s := onSQLite.newSite(t, "rollback")
+	for i, version := range []string{current, previous, current} {
+		s.run(version, fmt.Sprint("-undos -generation ", i+1))
+	}
+}
+
 // New nodes join through a node of the previous release, which closes their gates until it leaves. It sees their
 // roles and versions, and drops nothing. Gossip without a new
 // field once broke Akka's upgrades: github.com/akka/akka-core/pull/29692.

@@ -26,6 +26,8 @@ type Policy struct {
 	// Settles means that a cancellation asks a step to end itself, through Attempt.Stopping. It gets an attempt for
 	// that at once, without a permit.
 	Settles bool
+	// Atomic means that a step which ends with an error has had no effect.
+	Atomic bool
 }
 
 // Option returns an entity.Option, which O must be, that changes a Policy.

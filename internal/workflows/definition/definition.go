@@ -35,6 +35,7 @@ import (
 // Settings are the values of a workflow's options. Package workflow documents them.
 type Settings struct {
 	Version, Parallel   int
+	StartVersion        *int // nil for Version
 	Retention, Deadline time.Duration
 	Codec               wire.Codec
 	StepDefaults        *[]entity.Option // a pointer keeps the type comparable
@@ -45,6 +46,9 @@ type Settings struct {
 	StrictReplay        bool
 	Retired             bool
 }
+
+// VersionOfNewRuns returns the version that a run gets when it starts, continues or begins again.
+func (s *Settings) VersionOfNewRuns() int { return *cmp.Or(s.StartVersion, &s.Version) }
 
 // StepOptions returns the defaults followed by a step's own options.
 func (s *Settings) StepOptions(own []entity.Option) []entity.Option {
@@ -85,6 +89,9 @@ func New(name string, input, result erased.Type, hasFunction bool, s Settings) *
 	d.policy = policy
 	if err != nil {
 		d.Err = errors.Join(d.Err, fmt.Errorf("StepDefaults: %w", err))
+	}
+	if v := d.StartVersion; v != nil && (*v < 0 || *v > d.Version) {
+		d.Err = errors.Join(d.Err, fmt.Errorf("StartVersion is %d, but must be between 0 and its Version, %d", *v, d.Version))
 	}
 	if !hasFunction && !d.Retired || name == "" || d.Parallel < 0 || min(d.Retention, d.Deadline, d.CatchUp) < 0 {
 		d.Err = errors.New("it needs a name and a function, and no option may be negative")

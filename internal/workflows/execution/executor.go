@@ -49,6 +49,11 @@ func (e *Executor) NextSteps(ctx context.Context, id string, h *runlog.History) 
 	return function.NextSteps(ctx, e.Code.Load(), e.host.Node, id, h)
 }
 
+// Check implements runentity.Executor.
+func (e *Executor) Check(ctx context.Context, id string, h *runlog.History) error {
+	return function.Check(ctx, e.Code.Load(), e.host.Node, id, h)
+}
+
 // Execute executes a run. o is nil unless the run is being created.
 func (e *Executor) Execute(run work.Run, o *runentity.Opening) {
 	host := e.host

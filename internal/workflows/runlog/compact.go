@@ -22,7 +22,7 @@ const (
 // Needed returns the events of the run's state, apart from its start, its sweeps and its executions. They may be repeated.
 func (h *History) Needed() []Event {
 	events := AppendSet(AppendSet(AppendSet(nil, h.Cancel), h.Failure), h.Progress)
-	events = AppendSet(AppendSet(events, h.Family.kept), h.Family.Parents...)
+	events = AppendSet(AppendSet(AppendSet(events, h.Family.kept), h.Family.renewed), h.Family.Parents...)
 	events = append(AppendSet(events, h.Family.Queue...), h.Family.UnservedEvents()...)
 	events = AppendSet(AppendSet(events, h.Signals.All()...), h.Streams.events()...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.Compensations))...)

@@ -153,6 +153,8 @@ func (h *History) fold(e Event) {
 		h.Family.remove(e)
 	case *Kept:
 		h.Family.kept = e
+	case *Renewed:
+		h.Family.renewed = e
 	case *Registered:
 		h.Compensations[e.Compensation] = e
 	case *Streamed:

@@ -100,6 +100,7 @@ var (
 func Run(w function.Ctx, name string, options []entity.Option, hasFunctions bool, s *Sweep) (int, error) {
 	f, stored := w.Resolve(name)
 	s.name = stored
+	w.RefuseUndo("a Sweep")
 	if err := s.configure(f.Def.Definition, options, hasFunctions); err != nil {
 		w.Stall(fmt.Errorf("sweep %q: %w", name, err))
 	}

@@ -123,7 +123,7 @@ func Do[T, R any](w workflow.Ctx, name string, transact Transactor, f func(conte
 // endless keeps package workflow from ending a step whose outcome is unknown. The step applies the
 // application's limits and a cancellation itself.
 func endless(options []entity.Option, given work.Policy) []entity.Option {
-	settles := work.Option[entity.Option](func(p *work.Policy) { p.Interruptible, p.Settles = false, given.Interruptible })
+	settles := work.Option[entity.Option](func(p *work.Policy) { p.Interruptible, p.Settles, p.Atomic = false, given.Interruptible, true })
 	return append(slices.Clip(options), entity.Attempts(0), entity.RetryFor(entity.Forever), entity.Timeout(given.Timeout+maxWait), settles)
 }
 

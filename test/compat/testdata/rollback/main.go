@@ -43,6 +43,9 @@ var (
 
 var sharding entity.Sharding
 
+// only replaces the subjects if a flag has set it. Its file may be left out for older releases.
+var only func(context.Context, *troupe.Node)
+
 // builtWith is the release, which .ci/build-release sets. The working tree counts as newer than all.
 var builtWith = "0.999.0"
 
@@ -85,6 +88,10 @@ func main() {
 	}
 	node := must(troupe.Start(ctx, troupe.Config{Name: "rollback", Store: db}))
 	check(node.WhenUp(ctx))
+	if only != nil {
+		only(ctx, node)
+		return
+	}
 	if *onlyLetters {
 		playLetters(ctx, node)
 		return

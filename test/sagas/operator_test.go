@@ -1,0 +1,102 @@
+//go:build full || acceptance
+
+package sagas
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// All operators retry a stalled run.
+//
+//	retry  does nothing else
+//	plain  calls Restart without options on a failed, cancelled or stalled run
+//	wild   terminates, restarts from any step and cancels, whatever the run's status is
+var operators = []string{"retry", "plain", "wild"}
+
+// An operator is both the client and the operator of one order.
+type operator struct {
+	*order
+	site *site
+	r    *rand.Rand
+}
+
+func (o operator) do(what string, f func(context.Context, runs, string) error) error {
+	err := o.site.insist(func(ctx context.Context, n node) error { return f(ctx, n.runsOf(o.order), o.id) })
+	if what != "" {
+		o.notef("%s: %.200v", what, err)
+	}
+	return err
+}
+
+func (o operator) live() {
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	at := func(d time.Duration) { time.Sleep(time.Until(o.began.Add(d))) }
+	at(0)
+	_ = o.do("", func(ctx context.Context, r runs, id string) error {
+		return r.Start(ctx, id, input{Of: effect{Order: id}})
+	})
+	beside.Go(func() { at(o.signal); o.approve() })
+	if o.cancel > 0 {
+		beside.Go(func() { at(o.cancel); _ = o.do("cancel", cancelRun) })
+	}
+	for _, look := range o.looks {
+		at(look)
+		o.look()
+	}
+}
+
+func (o operator) approve() {
+	_ = o.do("", func(ctx context.Context, r runs, id string) error { return approved.Send(ctx, r, id, none{}) })
+}
+
+func (o operator) look() {
+	var d workflow.Detail
+	_ = o.do("", func(ctx context.Context, r runs, id string) (err error) { d, err = r.Inspect(ctx, id); return err })
+	stopped := d.Status == workflow.Failed || d.Status == workflow.Cancelled || d.Status == workflow.Stalled
+	if o.operator == "wild" {
+		o.meddle(d)
+	} else if o.operator == "plain" && stopped {
+		o.restart("plainly")
+	}
+	if d.Status == workflow.Stalled {
+		_ = o.do("retry", func(ctx context.Context, r runs, id string) error { return r.Retry(ctx, id) })
+	}
+}
+
+func (o operator) meddle(d workflow.Detail) {
+	if o.r.IntN(2) == 0 {
+		_ = o.do("terminate", func(ctx context.Context, r runs, id string) error { return r.Terminate(ctx, id, "") })
+		time.Sleep(pick(o.r, 0, sec, 10*sec))
+	}
+	if len(d.Steps) == 0 || o.r.IntN(3) == 0 {
+		o.restart("from the beginning", workflow.FromBeginning(), workflow.NewKeys())
+	} else if o.r.IntN(3) > 0 {
+		step := pick(o.r, d.Steps...).Name
+		o.restart("from "+step, workflow.From(step))
+	}
+	o.restart("plainly")
+	if o.r.IntN(4) == 0 {
+		_ = o.do("cancel", cancelRun)
+	}
+}
+
+func (o operator) restart(how string, options ...workflow.RestartOption) {
+	err := o.do("restart "+how, func(ctx context.Context, r runs, id string) error {
+		_, err := r.Restart(ctx, id, options...)
+		return err
+	})
+	if err != nil {
+		o.refusals++
+		return
+	}
+	o.restarts++
+	o.approve()
+}
+
+func cancelRun(ctx context.Context, r runs, id string) error { return r.Cancel(ctx, id) }

@@ -1,0 +1,42 @@
+package workflow_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+func ExampleStartVersion() {
+	pay := func(w workflow.Ctx, _ entity.None) (int, error) { return w.Version(), nil }
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	defer sandbox.Close()
+	payments := workflow.New("pay", pay, workflow.StrictReplay(), workflow.Version(2), workflow.StartVersion(1))
+	runs, err := payments.In(sandbox)
+	check(err)
+	check(runs.Start(ctx, "order-1", entity.None{}))
+	fmt.Println(runs.Result(ctx, "order-1"))
+	// Output: 1 <nil>
+}
+
+func ExampleManager_Check() {
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	defer sandbox.Close()
+	deploy := func(step string) *workflow.Runs[entity.None, int] {
+		runs, err := workflow.New("pay", func(w workflow.Ctx, _ entity.None) (int, error) {
+			return workflow.Step(w, step, func(context.Context) (int, error) { return 100, nil })
+		}, workflow.StrictReplay()).In(sandbox)
+		check(err)
+		return runs
+	}
+	runs := deploy("charge")
+	check(runs.Start(ctx, "order-1", entity.None{}))
+	_, err := runs.Result(ctx, "order-1")
+	check(err)
+	fmt.Println(runs.Check(ctx, "order-1"))
+	fmt.Printf("%.23v\n", deploy("renamed").Check(ctx, "order-1"))
+	// Output:
+	// <nil>
+	// the replay has diverged
+}
