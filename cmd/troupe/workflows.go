@@ -156,7 +156,11 @@ func showRun(ctx context.Context, a *app, name, id string) error {
 		if detail == "" {
 			detail = excerptText(s.Result)
 		}
-		return []any{s.Name, strings.TrimSpace(string(s.Kind) + " " + s.Target), localTime(s.Began), stepState(s, run.Status), s.Failures, fmt.Sprintf("%.200s", detail)}
+		state := stepState(s, run.Status)
+		if s.Undo != "" {
+			state += ", undo " + s.Undo
+		}
+		return []any{s.Name, strings.TrimSpace(string(s.Kind) + " " + s.Target), localTime(s.Began), state, s.Failures, fmt.Sprintf("%.200s", detail)}
 	})
 }
 

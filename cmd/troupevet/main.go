@@ -8,6 +8,7 @@
 //   - the clock, random numbers, the environment, I/O, a channel receive or a go statement in a
 //     workflow outside its steps, or in the Apply function of an event-sourced entity;
 //   - a step's function that assigns a variable of its workflow, or contains a step;
+//   - an Undo that does not directly precede the step that it names;
 //   - steps that follow the order of a map, and whose names lack the key;
 //   - an argument of a call or a child that has the order in which branches have run;
 //   - a method with a value receiver that assigns a field of an entity's state;

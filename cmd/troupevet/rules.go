@@ -70,6 +70,10 @@ func (c *checker) check(n ast.Node) {
 			c.reportf(step, "the loop at %s has the order of a map, so a replay may give this step's name to another entry; "+
 				"put the key into the name, or range over slices.Sorted(maps.Keys(m))", c.lineOf(n))
 		}
+	case *ast.BlockStmt:
+		c.checkUndos(n.List)
+	case *ast.CaseClause:
+		c.checkUndos(n.Body)
 	case *ast.ExprStmt:
 		c.checkDiscarded(n.X)
 	case *ast.AssignStmt:

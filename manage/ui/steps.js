@@ -133,6 +133,7 @@ export function timeline(run, open, toggle) {
       h("svg", { height: 24, "aria-hidden": "true" }, ...[...axis.breaks, ...bars[i]].map((bar) => rect(axis, bar))),
       h("small", { class: error && step.error ? "state bad" : "state" }, stateOf(step, run, bars[i][0])),
       target(step),
+      step.undo && h("p", { class: "target undo" }, `Undo: ${step.undo === "owed" ? "runs if the function fails" : step.undo}`),
       open.has(step.name) ? details(step, run) : error && h("p", { class: step.error ? "error bad" : "error warn" }, failures + error.split("\n")[0]));
   }));
 }

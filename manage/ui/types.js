@@ -42,7 +42,7 @@
  *   items: {number: number, attempts: number, error: string, gaveUp: boolean, value?: Excerpt}[]}} Sweep
  * @typedef {{name: string, kind: string, target?: string, began: string, ended?: string, due?: string,
  *   failures?: number, error?: string, executing?: string, result?: Excerpt,
- *   key?: string, warning?: string, unhosted?: boolean, targetType?: string, targetQueryId?: string,
+ *   key?: string, warning?: string, undo?: string, unhosted?: boolean, targetType?: string, targetQueryId?: string,
  *   retried?: {number: number, began: string, ended: string, retry: string, error: string}[]}} Step
  * @typedef {{at: string, status: string, version: number, started: string, ended?: string, stalled?: string,
  *   cancelling?: boolean, error?: string, payloads: boolean, input?: Excerpt, result?: Excerpt,
