@@ -11,12 +11,13 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// start joins the stock and the orders, and lists the routes. Raise the version when the steps of the checkout change.
-func start(checkout func(workflow.Ctx, Order) (entity.None, error), version int) app.StartFunc {
+// start joins the stock and the orders, and lists the routes. It reads startVersion after the flags are parsed.
+func start(checkout func(workflow.Ctx, Order) (entity.None, error), version int, startVersion *int) app.StartFunc {
 	return func(_ context.Context, n *app.Node) (http.Handler, error) {
 		stock, stockErr := Stocks.Join(n.Node, n.Sharding)
 		purchases, purchasesErr := Purchases.Join(n.Node, n.Sharding)
-		orders, err := workflow.New("checkout", listed(checkout), workflow.StrictReplay(), workflow.Version(version)).Join(n.Node, n.Sharding)
+		flow := workflow.New("checkout", listed(checkout), workflow.StrictReplay(), workflow.Version(version), workflow.StartVersion(*startVersion))
+		orders, err := flow.Join(n.Node, n.Sharding)
 		if err := errors.Join(stockErr, purchasesErr, err); err != nil {
 			return nil, err
 		}

@@ -47,25 +47,39 @@ var Confirmed = workflow.NewSignal[entity.None]("confirmed")
 type shop struct {
 	payments      string // a base URL
 	confirmWithin time.Duration
+	startVersion  int // of new orders
 }
 
-// checkout runs an order. If it returns an error, the compensations run in reverse order.
+// checkoutVersion is the newest version that the checkout can run. Raise it when its steps change.
+const checkoutVersion = 1
+
+// checkout runs an order. If it returns an error, the undos run in reverse order.
 func (s *shop) checkout(w workflow.Ctx, o Order) (none entity.None, err error) {
+	if w.Version() == 0 {
+		return s.checkoutOfVersion0(w, o)
+	}
 	for _, sku := range slices.Sorted(maps.Keys(o.Items)) {
-		if _, err := workflow.Call(w, "reserve "+sku, Reserve, sku, o.Items[sku]); err != nil {
-			return none, err
-		}
-		w.OnFailure("return "+sku, func(w workflow.Ctx) error {
+		w.Undo("reserve "+sku, func(w workflow.Ctx) error {
 			_, err := workflow.Call(w, "release "+sku, Release, sku, o.Items[sku])
 			return err
 		})
-	}
-	if err := s.pay(w, "charge"); err != nil {
-		return none, err
+		if _, err := workflow.Call(w, "reserve "+sku, Reserve, sku, o.Items[sku]); err != nil {
+			return none, err
+		}
 	}
 	// This payment service refunds only what was paid, so pay retries until it knows the outcome, even after a
-	// cancellation or a deadline. If your charge can give up or be interrupted, register the refund before it.
-	w.OnFailure("repay", func(w workflow.Ctx) error { return s.pay(w, "refund") })
+	// cancellation or a deadline. If your charge can give up or be interrupted, void it by w.UndoKey instead.
+	var declined error
+	w.Undo("charge", func(w workflow.Ctx) error {
+		if declined != nil {
+			return nil
+		}
+		return s.pay(w, "refund")
+	})
+	declined = s.pay(w, "charge")
+	if declined != nil {
+		return none, declined
+	}
 	return Confirmed.Wait(w, "confirmation", s.confirmWithin)
 }
 

@@ -46,13 +46,13 @@ func TestMain(m *testing.M) {
 	s := new(shop)
 	service := s.service()
 	service.Start = start(func(w workflow.Ctx, o Order) (none entity.None, _ error) {
-		if w.Version() >= 1 {
+		if w.Version() > checkoutVersion {
 			if err := s.pay(w, "screen"); err != nil {
 				return none, err
 			}
 		}
 		return s.checkout(w, o)
-	}, 1)
+	}, checkoutVersion+1, new(checkoutVersion+1))
 	app.Main(service)
 }
 

@@ -28,11 +28,12 @@ func main() {
 }
 
 func (s *shop) service() app.Service {
-	return app.Service{Name: "shop", Flags: s.flags, Configure: s.check, Start: start(s.checkout, 0)}
+	return app.Service{Name: "shop", Flags: s.flags, Configure: s.check, Start: start(s.checkout, checkoutVersion, &s.startVersion)}
 }
 
 func (s *shop) flags(f *flag.FlagSet) {
 	f.StringVar(&s.payments, "payments", "", "`URL` of the payment service (default: a stand-in that accepts every card)")
 	f.DurationVar(&s.confirmWithin, "confirm-within", 15*time.Minute, "how long a paid order waits for its confirmation")
+	f.IntVar(&s.startVersion, "checkout-version", 0, "the version of new orders; raise it to 1 once all nodes have this flag")
 	f.Var(f.Lookup("store").Value, "journal", "same as -store")
 }

@@ -43,10 +43,16 @@ func listed(checkout checkoutFunc) checkoutFunc {
 			_, err := workflow.Call(w, "list as "+status, Record, w.ID(), Purchase{Customer: o.Customer, Status: status})
 			return err
 		}
+		cancel := func(w workflow.Ctx) error { return record(w, "cancelled") }
+		if w.Version() >= 1 {
+			w.Undo("list as running", cancel)
+		}
 		if err := record(w, "running"); err != nil {
 			return none, err
 		}
-		w.OnFailure("list the failure", func(w workflow.Ctx) error { return record(w, "cancelled") })
+		if w.Version() == 0 {
+			w.OnFailure("list the failure", cancel)
+		}
 		if _, err := checkout(w, o); err != nil {
 			return none, err
 		}
