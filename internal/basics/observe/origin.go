@@ -1,8 +1,8 @@
 package observe
 
 import (
+	"cmp"
 	"context"
-	"maps"
 
 	"github.com/troupe-go/troupe/intercept"
 )
@@ -32,12 +32,15 @@ func (m Metadata) InSameTrace(same bool) Metadata {
 }
 
 // with returns m with the values that interceptors have set again. A tracestate belongs to the traceparent beside it.
+// An empty value replaces none, because it comes from an interceptor whose Handle has ignored [Resume].
 func (m Metadata) with(fresh intercept.Metadata) Metadata {
 	all := m.decode()
 	if fresh["traceparent"] != "" {
 		delete(all, "tracestate")
 	}
-	maps.Copy(all, fresh)
+	for key, value := range fresh {
+		all[key] = cmp.Or(value, all[key])
+	}
 	return encodeOr(all, m)
 }
 
