@@ -10,8 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
 )
 
 // oneRetry is the sum of the delays between a message's ten attempts.
@@ -169,5 +172,18 @@ func TestLaterMessagesDoNotStarveAReminder(t *testing.T) {
 		time.Sleep(1100 * time.Millisecond)
 		a.send("a", numbered("slow", 600)...)
 		a.ringsBy(rings, time.Minute) // one read of 256
+	})
+}
+
+// The retry delays have a jitter in nanoseconds. If the inbox woke a fraction too early, it would spin, and virtual time would stop.
+func TestVirtualTimeAdvancesAfterAReminderOvertakesAFailingMessage(t *testing.T) {
+	inBubble(t, func(a *app) {
+		a.failFor(30*time.Minute, func() error { return errOutage })
+		a.Cluster = troupetest.New(a.t, 1, func(n *troupe.Node) (*entity.Client[notes], error) { return a.typ.Join(n) },
+			func(_ int, c *troupe.Config) { c.Store = store.NewMemory() }) // its reads take no time
+		a.send("a", "set")
+		a.send("a", "bad")
+		time.Sleep(31 * time.Minute)
+		a.equal(strings.Join(a.lines("a"), " "), "set ring bad")
 	})
 }

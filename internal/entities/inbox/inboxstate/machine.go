@@ -183,7 +183,7 @@ func (m *Machine) Finish(o Outcome, now int64) (wakeOwner bool) {
 		m.due = Earliest(m.due, o.Next)
 	case Blocked:
 		m.state, m.due = AwaitingRetry, AtOnce
-		m.notBefore += o.Delay.Microseconds()
+		m.notBefore += (o.Delay + time.Microsecond - 1).Microseconds() // rounded up, or the next round would be early
 	case Stalled, NoOwner:
 		m.due, m.stalls = AtOnce, stalls+1
 		m.notBefore += timing.Backoff(stalls, firstStall, longestStall).Microseconds()
