@@ -137,7 +137,7 @@ func (s *stream) needsSteps(w *store.Write) bool { return w.Prune > s.pruned+bli
 func (s *stream) commit(ctx context.Context, c *commit) error {
 	if w := &c.write; s.needsSteps(w) {
 		piece := s.nextPieceOrFew(ctx, w.After, w.Prune)
-		c.pruneTo, c.large, c.bytes = w.Prune, piece.end < w.Prune, c.bytes+piece.bytes
+		c.pruneTo, c.large, c.bytes = w.Prune, c.large || piece.end < w.Prune, c.bytes+piece.bytes
 		w.Prune = piece.end
 	}
 	return s.conclude(ctx, c, s.await(ctx, c))

@@ -183,10 +183,13 @@ func (w *writer) attempt(group []*commit, b store.Batch, timeout time.Duration) 
 	var err error
 	if group[0].isTransaction() {
 		b.Timeout = timeout
-		err = w.commitTransactions(b)
+		err = w.commitOnce(b, w.journal.optional.Transactor.CommitAll)
 	} else if splitter := w.journal.optional.Splitter; splitter != nil {
 		b.Timeout = timeout
 		err = w.commitOrAbandon(splitter, b)
+	} else if group[0].optional { // if a snapshot is applied late, it is still valid, or else refused for its After
+		b.Timeout = timeout
+		err = w.commitOnce(b, w.journal.db.Commit)
 	} else {
 		err = w.repeat(b)
 	}
@@ -202,9 +205,9 @@ func (w *writer) attempt(group []*commit, b store.Batch, timeout time.Duration) 
 	return nil
 }
 
-// commitTransactions makes one attempt. After an unknown outcome the writer takes a new name, as the store requires.
-func (w *writer) commitTransactions(b store.Batch) error {
-	err := w.request(b, w.journal.optional.Transactor.CommitAll)
+// commitOnce makes one attempt. After an unknown outcome the writer takes a new name, as the store requires.
+func (w *writer) commitOnce(b store.Batch, commit func(context.Context, store.Batch) error) error {
+	err := w.request(b, commit)
 	if err == nil || store.Refused(err) {
 		return err
 	}
