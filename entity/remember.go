@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 )
 
@@ -33,7 +34,23 @@ func forgetIfDeleted(e *incarnation, a *actor.Ctx[Message]) {
 	}
 }
 
-// forgetUnlessUsed returns the behavior of a deleted entity that has started with an empty mailbox. A crash or a read may
+// forgetIfMissing stops a remembered entity that no method has created. It runs outside the actor. No idle timeout would
+// follow, so it tries again while the entity is busy or has a connection.
+func forgetIfMissing(e *incarnation, a *actor.Ctx[Message], cell extension.Cell, id string) {
+	if a.Err() != nil {
+		return
+	}
+	missing, connected := true, e.host.live.tables.Has(id)
+	cell.PassivateIf(func() bool {
+		missing = e.isAbsent()
+		return missing && !connected
+	})
+	if missing {
+		time.AfterFunc(missingIdle, func() { forgetIfMissing(e, a, cell, id) })
+	}
+}
+
+// forgetUnlessUsed returns the behavior of a deleted or missing entity that has started with an empty mailbox. A crash or a read may
 // have kept its ID, so it is not activated, and stops unless a message arrives.
 //
 // It must not stop at once. A durable message or a transaction also starts it with an empty mailbox, because the shard

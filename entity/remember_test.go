@@ -3,6 +3,7 @@
 package entity_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -19,6 +20,71 @@ import (
 func TestDeletedEntitiesAreNotRemembered(t *testing.T) {
 	for _, how := range []string{"call", "in memory", "durable send", "transaction", "erasure"} {
 		t.Run(how, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { deleteRemembered(t, how) }) })
+	}
+}
+
+func TestMissingEntitiesAreNotRemembered(t *testing.T) {
+	for name, beforeDeployment := range map[string]time.Duration{"later": 6 * time.Second, "at once": 0} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { callMissing(t, beforeDeployment) }) })
+	}
+}
+
+// loadedIDs is a store that records which entities are loaded.
+type loadedIDs struct {
+	*store.Memory
+	ids sync.Map
+}
+
+func (l *loadedIDs) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	for _, q := range queries {
+		l.ids.Store(q.Entity, true)
+	}
+	return l.Memory.Load(ctx, r, queries)
+}
+
+// callMissing gets ErrNotFound from 15 entities, and then creates two of those and a new one.
+func callMissing(t *testing.T, beforeDeployment time.Duration) {
+	typ := entity.Stored[int]("poller")
+	add := entity.Method(typ, "add", func(n *int, _ entity.Ctx, by int) (int, error) { *n += by; return *n, nil }).Creates()
+	linger := entity.Method(typ, "linger", func(*int, entity.Ctx, int) (int, error) { time.Sleep(3 * time.Second); return 0, nil }).Creates()
+	value := entity.View(typ, "value", func(n *int, _ int) (int, error) { return *n, nil })
+	db, ctx := &loadedIDs{Memory: store.NewMemory()}, t.Context()
+	c := troupetest.New(t, 2, func(n *troupe.Node) (*entity.Client[int], error) {
+		return typ.Join(n, entity.Sharding{Shards: 4, Remember: true})
+	}, func(_ int, c *troupe.Config) { c.Store = db })
+	check := func(_ int, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	deploy := func() {
+		db.ids.Clear()
+		check(0, errors.Join(c.Leave(0), c.Restart(0), c.Leave(1), c.Restart(1)))
+		time.Sleep(2 * time.Minute)
+	}
+	time.Sleep(time.Minute) // rebalancing ends
+
+	for range 2 { // it is busy when it would first be stopped
+		check(linger(ctx, c.App(0), "16", 0))
+	}
+	for i := 1; i <= 15; i++ {
+		if _, err := value(ctx, c.App(0), fmt.Sprint(i), 0); !errors.Is(err, entity.ErrNotFound) {
+			t.Fatalf("entity %d: %v, want ErrNotFound", i, err)
+		}
+	}
+	check(add(ctx, c.App(0), "2", 1))
+	time.Sleep(beforeDeployment)
+	check(add.CallDurable(ctx, c.App(0), "1", 1))
+	check(add.CallDurable(ctx, c.App(0), "0", 1))
+	if beforeDeployment == 0 { // the IDs are still stored, and are forgotten after their next start
+		deploy()
+	}
+	deploy()
+	for i := range 17 {
+		if _, got := db.ids.Load(fmt.Sprint(i)); got != (i < 3) {
+			t.Errorf("entity %d has started again: %v", i, got)
+		}
 	}
 }
 
