@@ -312,7 +312,7 @@ func (c *Cell[M]) fail() {
 		if c.at != nil && o.failedIn != nil {
 			ctx = *o.failedIn
 		}
-		c.logger().With("message", message, "restart", o.again).ErrorContext(ctx, "actor failed", attributes(err)...)
+		logFailure(ctx, c.sys, c.logger().With("message", message, "restart", o.again), err)
 	}
 	o.failedIn = nil
 	c.giveUp(ReasonFailed, err)

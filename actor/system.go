@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/seldom"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
@@ -49,6 +50,7 @@ type System struct {
 	hold      Hold
 	requeued  syncmap.Map // *core to []requeued; too rare for a field in every cell
 	letters   deadLetters
+	outages   *seldom.Filter // see logFailure
 	start     time.Time
 	over      *scope        // of all incarnations that have ended and that nobody waited for
 	anonymous atomic.Uint64 // actors without a name
@@ -79,6 +81,7 @@ func NewSystem(cfg Config) *System {
 		roundtrip: cfg.Roundtrip,
 		hold:      Hold{shut: cfg.Shut, gate: cfg.Gate},
 		letters:   deadLetters{notify: cfg.DeadLetter},
+		outages:   seldom.New(10 * time.Second),
 		start:     time.Now(),
 		over:      newScope(),
 		random:    rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)),
