@@ -3,6 +3,13 @@
 groups:
   - name: troupe
     rules:
+      - alert: TroupeClusterDown
+        # Every node reports this series. The metric "up" would vanish with the targets, and does not say which jobs are Troupe's.
+        expr: group by (job) (last_over_time(troupe_members_unreachable[1d])) unless on (job) troupe_members_unreachable
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of {{ $labels.job }} has reported for two minutes. Read the logs of its processes.
       - alert: TroupeHandlerStuck
         expr: troupe_waits{kind="handler"} > 0
         labels: {severity: warning}

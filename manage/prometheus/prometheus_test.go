@@ -311,6 +311,24 @@ func TestDrillsFireTheirAlerts(t *testing.T) {
 	testRules(t, tests)
 }
 
+func TestAnAlertFiresWhileAllNodesAreDown(t *testing.T) {
+	nodes := func(first, second string) []object {
+		return []object{
+			{"series": `troupe_members_unreachable{job="shop",instance="a"}`, "values": first},
+			{"series": `troupe_members_unreachable{job="shop",instance="b"}`, "values": second},
+			{"series": `troupe_members_unreachable{job="bank",instance="c"}`, "values": "0x300"},
+		}
+	}
+	const down = "0x4 stale"
+	testRules(t, []object{
+		expect("TroupeClusterDown", "4m", nodes(down, down)),
+		expect("TroupeClusterDown", "1h", nodes(down, down)),
+		expect("", "4m", nodes(down, "0x30")),
+		expect("", "2m", nodes(down, down)), // a restart of all nodes
+		expect("", "6m", nodes(down, down+" _x15 0x10")),
+	})
+}
+
 func testRules(t *testing.T, tests []object) {
 	rules, _ := filepath.Abs("alerts.yml")
 	data, _ := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": "15s", "tests": tests})
