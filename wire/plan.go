@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
 // A plan is the fast path of [CBOR] for one Go type. Types with their own marshaler, except times
@@ -42,6 +43,7 @@ const (
 	planByteArray
 	planArray
 	planStruct
+	planHolder // the field of [Unknown], which is left to the library unless it is empty
 
 	// The zero value of the following kinds is encoded as null.
 	planTime
@@ -168,6 +170,9 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 		if inner == nil || omitEmpty && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Array) {
 			return nil
 		}
+		if structure.IsHolder(f) {
+			inner.kind = planHolder
+		}
 		key := appendString(nil, cmp.Or(name, f.Name))
 		if numbered {
 			n, err := strconv.ParseUint(name, 10, 31)
@@ -250,6 +255,8 @@ func (p *plan) append(dst []byte, v unsafe.Pointer) []byte {
 		return p.appendList(dst, v, p.typ.Len())
 	case planStruct:
 		return p.appendFields(dst, v)
+	case planHolder:
+		return nil
 	default:
 		return p.appendIndirect(dst, v)
 	}
@@ -296,7 +303,7 @@ func (p *plan) empty(v unsafe.Pointer) bool {
 	switch p.kind {
 	case planFloat:
 		return loadFloat(v, p.size) == 0
-	case planString:
+	case planString, planHolder:
 		return *(*string)(v) == ""
 	case planBytes, planSlice:
 		return (*sliceHeader)(v).len == 0
@@ -336,6 +343,8 @@ func (p *plan) cut(data []byte, v unsafe.Pointer) (rest []byte, ok bool) {
 		return rest, major == cborUint && storeUint(v, p.size, n)
 	case planFloat:
 		return rest, storeFloat(v, p.size, data[0], n)
+	case planHolder:
+		return nil, false
 	case planTime:
 		return cutTime(data, (*time.Time)(v))
 	case planPointer:

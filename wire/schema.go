@@ -42,6 +42,9 @@ type schema struct{ codecs map[string]*types }
 
 func (s schema) entry(e Entry) (string, error) {
 	message, reply := e.form.types()
+	if err := errors.Join(checkUnknown(e.codec, message), checkUnknown(e.codec, reply)); err != nil {
+		return "", err
+	}
 	verb, answer := "tell", ""
 	c, ok := e.codec.(structural)
 	if !ok { // the codec is the user's: how it sees types is not known

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
 // A structural codec works by reflection on Go types, by rules that are known
@@ -124,6 +125,9 @@ func (w *walk) container(t reflect.Type, where string) (string, error) {
 	case reflect.Array:
 		return w.around("["+strconv.Itoa(t.Len())+"]", t.Elem(), where+"[]", w.addressable)
 	case reflect.Map:
+		if structure.CanHold(t.Key()) {
+			return "", fmt.Errorf("%s: a map key cannot contain wire.Unknown, because equal keys would then differ", where)
+		}
 		if !w.rules.key(t.Key()) {
 			return "", fmt.Errorf("%s: a map key cannot be a %v with this codec", where, t.Key())
 		}
@@ -171,8 +175,12 @@ func (w *walk) structFields(t reflect.Type, where string) ([]string, error) {
 	defer func() { w.path = w.path[:len(w.path)-1] }()
 
 	var fields []string
-	if err := w.collect(t, where, map[string]bool{}, &fields); err != nil {
+	keys := map[string]bool{}
+	if err := w.collect(t, where, keys, &fields); err != nil {
 		return nil, err
+	}
+	if keys[structure.HolderKey] && (w.positional(t) || t == reflect.TypeFor[Unknown]()) {
+		return nil, fmt.Errorf("%s: embed wire.Unknown without a name or a tag, in a struct without the option toarray", where)
 	}
 	if w.positional(t) {
 		return append([]string{"(without keys, in this order)"}, fields...), nil
@@ -203,6 +211,9 @@ func (w *walk) collect(t reflect.Type, where string, keys map[string]bool, field
 			return fmt.Errorf("%s: the key %s is there twice", at, key)
 		}
 		keys[key] = true
+		if structure.IsHolder(f) {
+			continue
+		}
 		typ, err := w.whole(f.Type, at)
 		if err != nil {
 			return err

@@ -36,7 +36,8 @@ type unknownField struct {
 func (u *UnknownFields) Add(log *slog.Logger, typ, in string, fields []string) {
 	for _, field := range fields {
 		if field = fmt.Sprintf("%.200s", field); u.add(unknownField{typ, in, field, time.Now(), time.Now()}) {
-			log.Warn("data in an unknown field is ignored", slog.String("type", typ), slog.String("in", in), slog.String("field", field))
+			log.Warn("data in an unknown field is ignored", slog.String("type", typ), slog.String("in", in), slog.String("field", field),
+				slog.String("advice", "declare the field, or embed wire.Unknown in its struct so that a stored state or a message keeps it"))
 		}
 	}
 }
@@ -61,8 +62,8 @@ func (u *UnknownFields) Waits() (waits []member.Wait) {
 		waits = append(waits, member.Wait{
 			What: WaitUnknownField, About: member.About{Type: f.typ}, Since: f.first, Until: f.last.Add(unknownFieldTTL),
 			Why: fmt.Sprintf("%s of type %q has data in field %q, which this version does not declare", f.in, f.typ, f.field),
-			Act: "declare the field again, or give the renamed field its old key with a cbor tag. Otherwise a stored entity's next save drops the data, " +
-				"and an entity with KeepEvents cannot start until an Upcast reads its snapshot",
+			Act: "declare the field again, or give the renamed field its old key with a cbor tag. Otherwise a stored entity's next save drops the data " +
+				"unless its struct embeds wire.Unknown, and an entity with KeepEvents cannot start until an Upcast reads its snapshot",
 		})
 	}
 	return waits

@@ -113,11 +113,13 @@ func (s *Schema) Disambiguator() func([]byte) []byte {
 	}
 }
 
-// Unknown returns, as Type.key, up to 16 fields that hold data under a key that the type lacks.
+// Unknown returns, as Type.key, up to 16 fields that hold data under a key that the type
+// neither declares nor keeps.
 func (s *Schema) Unknown(data []byte) (unknown []string) {
 	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
 		for _, it := range fields {
-			if it.field != nil && !it.retagged || len(unknown) == 16 || s.Codec.blank(it.value, 0) {
+			isKept := t.HasHolder || it.field != nil && !it.retagged
+			if isKept || len(unknown) == 16 || s.Codec.blank(it.value, 0) {
 				continue
 			}
 			if name := t.Name + "." + string(s.Codec.keyText(it.key)); !slices.Contains(unknown, name) {

@@ -128,6 +128,9 @@ func (m *model) add(declared Format) error {
 		return errors.New("zero Format")
 	}
 	f, err := declared.compile(m.Codec)
+	if m.Apply != nil && structure.CanHold(declared.yields) {
+		f.Decode = withoutHeldFields(f, declared.yields)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -143,6 +146,22 @@ func (m *model) add(declared Format) error {
 		m.events[f.Name], m.byType[declared.yields] = f, f
 	}
 	return nil
+}
+
+// withoutHeldFields returns a decoder that treats the fields in a wire.Unknown as dropped. An
+// event-sourced state must never hold any: Apply would not keep them current, and this version would
+// reject its own snapshot, whose events may be gone.
+func withoutHeldFields(f Encoding, yields reflect.Type) func([]byte) (any, []string, error) {
+	return func(data []byte) (any, []string, error) {
+		value, dropped, err := f.Decode(data)
+		if err != nil {
+			return nil, nil, err
+		}
+		settable := reflect.New(yields)
+		settable.Elem().Set(reflect.ValueOf(value))
+		_, held := structure.DropHeld(settable.Interface())
+		return settable.Elem().Interface(), append(dropped, held...), nil
+	}
 }
 
 // Schema validates the model and describes its stored formats.
@@ -238,10 +257,15 @@ func (m *model) decodeState(r store.Record) (state any, err error) {
 		return state, fmt.Errorf("unknown state format %.80q", r.Name)
 	}
 	unknown, err := m.state.Decode(r.Data, state)
-	if !unknown {
+	var hasHeld bool
+	var held []string
+	if m.Apply != nil { // see withoutHeldFields
+		hasHeld, held = structure.DropHeld(state)
+	}
+	if !unknown && !hasHeld {
 		return state, err
 	}
-	dropped := m.state.Dropped(r.Data)
+	dropped := append(m.state.Dropped(r.Data), held...)
 	if m.Apply == nil || m.KeepEvents > 0 {
 		m.dropped("the state", dropped)
 	}

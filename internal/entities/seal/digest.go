@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
 const maxDepth = 1000
@@ -113,7 +114,7 @@ func (w *walker) fields(v reflect.Value) []byte {
 	var entries [][]byte
 	taken := map[string]bool{}
 	for field, value := range v.Fields() {
-		if protobuf && !field.IsExported() {
+		if protobuf && !field.IsExported() || structure.IsHolder(field) {
 			continue
 		}
 		key := keyOf(field)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
 	"github.com/troupe-go/troupe/store"
 )
@@ -153,8 +154,12 @@ func (v versions) keepEntries(path string) (err error) {
 }
 
 // keepElements pairs elements by position. That is safe only if no element has moved, so it accepts
-// an edit of one element, or an addition at the end.
+// an edit of one element, or an addition at the end. It also accepts that elements are only removed.
 func (v versions) keepElements(path string) error {
+	if remaining, ok := v.remainingElements(); ok {
+		v.edited.Set(remaining)
+		return nil
+	}
 	if v.seen.Len() != v.stored.Len() || v.edited.Len() < v.seen.Len() {
 		return wouldLose(path)
 	}
@@ -172,6 +177,24 @@ func (v versions) keepElements(path string) error {
 	return err
 }
 
+// remainingElements returns the stored elements that an edit has not removed. It reports false if
+// the edit does anything else, or if it leaves open which of two similar elements remains.
+func (v versions) remainingElements() (_ reflect.Value, ok bool) {
+	if v.seen.Len() != v.stored.Len() || v.edited.Len() >= v.seen.Len() {
+		return reflect.Value{}, false
+	}
+	remaining := reflect.MakeSlice(v.stored.Type(), 0, v.edited.Len())
+	for i := range v.seen.Len() {
+		next := remaining.Len()
+		if next < v.edited.Len() && same(v.edited.Index(next), v.seen.Index(i)) {
+			remaining = reflect.Append(remaining, v.stored.Index(i))
+		} else if next > 0 && same(v.edited.Index(next-1), v.seen.Index(i)) {
+			return remaining, false
+		}
+	}
+	return remaining, remaining.Len() == v.edited.Len()
+}
+
 func refuseHidden(path string, t reflect.Type) error {
 	if field := hiddenField(t, map[reflect.Type]bool{}); field != "" {
 		return refusal(`in %.200s, the stored field %s has the tag json:"-", so it would be cleared; use a method or a backup`, path, field)
@@ -179,7 +202,8 @@ func refuseHidden(path string, t reflect.Type) error {
 	return nil
 }
 
-// hiddenField names a field that its tags store and keep out of JSON, or returns "".
+// hiddenField names a field that its tags store and keep out of JSON, or returns "". The kept
+// fields of wire.Unknown do not count, because a new value is meant to have none.
 func hiddenField(t reflect.Type, seen map[reflect.Type]bool) (name string) {
 	if seen[t] {
 		return ""
@@ -191,7 +215,7 @@ func hiddenField(t reflect.Type, seen map[reflect.Type]bool) (name string) {
 	case reflect.Struct:
 		for f := range t.Fields() {
 			stored := (f.IsExported() || f.Anonymous) && cmp.Or(f.Tag.Get("cbor"), f.Tag.Get("json")) != "-"
-			if stored && f.Tag.Get("json") == "-" {
+			if stored && f.Tag.Get("json") == "-" && !structure.IsHolder(f) {
 				return t.Name() + "." + f.Name
 			} else if stored {
 				name = cmp.Or(name, hiddenField(f.Type, seen))
