@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
@@ -50,6 +51,10 @@ type finderBuilder struct {
 func (b finderBuilder) build(t *Type, goType reflect.Type) finder {
 	if b.codec == CBOR && t.Kind == Pointer && goType == reflect.TypeFor[*time.Time]() {
 		return findZeroTime
+	}
+	if t.Outer != nil { // each level of a recursive type is built when a value first has it
+		outer := sync.OnceValue(func() finder { return b.build(t.Outer, goType) })
+		return func(v reflect.Value) []byte { return outer()(v) }
 	}
 	switch t.Kind {
 	case Leaf:
@@ -123,6 +128,10 @@ func (b finderBuilder) inMap(m reflect.Value, find finder) []byte {
 func (b finderBuilder) ofFields(t *Type, goType reflect.Type) finder {
 	finders, keys := make([]finder, len(t.Fields)), make([][]byte, len(t.Fields))
 	for i, f := range t.Fields {
+		sameKey := func(other Field) bool { return other.Key == f.Key }
+		if slices.ContainsFunc(t.Fields[:i], sameKey) || slices.ContainsFunc(t.Fields[i+1:], sameKey) {
+			continue // one field hides the other, which only an application's codec allows
+		}
 		finders[i], keys[i] = b.ofField(f, goType), b.codec.encodeKey(f.Key, f.IntKey)
 	}
 	if !slices.ContainsFunc(finders, func(f finder) bool { return f != nil }) {
@@ -181,7 +190,7 @@ func (b finderBuilder) goField(f Field, of reflect.Type) (reflect.StructField, b
 		key, _, _ := strings.Cut(tag, ",")
 		switch {
 		case tag == "-":
-		case candidate.Anonymous && key == "":
+		case candidate.Anonymous && key == "" && candidate.Type.Kind() == reflect.Struct:
 			if inner, ok := b.goField(f, candidate.Type); ok {
 				inner.Index = slices.Concat(candidate.Index, inner.Index)
 				return inner, true

@@ -73,6 +73,7 @@ type model struct {
 	byType       map[reflect.Type]Encoding
 	purgeable    bool // the store can purge, and another node may have the option
 	sealer       *seal.Sealer
+	encodeExact  func(state any) ([]byte, error) // nil for a built-in codec
 	disambiguate func(state []byte) []byte
 	dropped      func(in string, fields []string) // reports unknown fields that hold data
 }
@@ -86,7 +87,7 @@ func (m Model) compile() (*model, error) {
 	var err error
 	if m.Apply == nil || m.SnapshotEvery > 0 {
 		if c.state, err = c.State.NewCodec(m.StateName, c.Codec); err == nil {
-			c.disambiguate = c.state.Fields().Disambiguator()
+			c.disambiguate, c.encodeExact = c.state.Fields().Disambiguator(), c.state.Fields().EncodeExact
 		}
 	}
 	for _, f := range m.Formats {
@@ -111,7 +112,14 @@ func (m Model) compile() (*model, error) {
 	return nil, fmt.Errorf("persist: model %q: %w", m.Name, err)
 }
 
-func (m *model) encodeState(state any) ([]byte, error) { return m.state.Append(nil, state) }
+// encodeState keeps empty lists and maps despite omitempty, so that they do not reload as nil.
+func (m *model) encodeState(state any) ([]byte, error) {
+	if m.encodeExact != nil {
+		return m.encodeExact(erased.Elem(state))
+	}
+	data, err := m.state.Append(nil, state)
+	return m.state.Exact(data, state), err
+}
 
 // sameState compares two encoded states, also if the codec has a random nonce.
 func (m *model) sameState(a []byte, b string) bool {

@@ -16,7 +16,7 @@ func NewStateCodec(declared Model) (*StateCodec, error) {
 
 // EncodeState also returns the name of the current version.
 func (c StateCodec) EncodeState(state any) (name string, data []byte, err error) {
-	data, err = c.m.state.Append(nil, state)
+	data, err = c.m.encodeState(state)
 	if err != nil {
 		return "", nil, err
 	}
