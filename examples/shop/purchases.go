@@ -4,11 +4,13 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 // A Purchase is what a customer's list shows of an order. It has the order's ID, and outlives its run.
 type Purchase struct {
+	wire.Unknown
 	Customer string    `json:"customer"`
 	Placed   time.Time `json:"placed"`
 	Status   string    `json:"status" jsonschema:"running, confirmed or cancelled"`

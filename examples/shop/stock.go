@@ -4,10 +4,14 @@ import (
 	"math"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // Stock is the inventory of one SKU. It keeps totals, so that returning a reservation cannot overflow.
-type Stock struct{ Added, Reserved int64 }
+type Stock struct {
+	wire.Unknown    // keeps the fields of a newer release during a rollback
+	Added, Reserved int64
+}
 
 // A Delivery adds to the stock.
 type Delivery struct {

@@ -9,9 +9,11 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
 	_ "github.com/troupe-go/troupe/store/sqlite"
+	"github.com/troupe-go/troupe/wire"
 )
 
 type Wallet struct {
+	wire.Unknown
 	Cents int64 `json:"cents"`
 }
 
