@@ -5,6 +5,7 @@ package e2e_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,5 +88,78 @@ func crashBesideOldCode(t *testing.T, sharding entity.Sharding, victim int) {
 	time.Sleep(time.Minute)
 	if after := visitAll(0); before != 60 || after != 60 {
 		t.Errorf("%d profiles had the new field before the crash, and %d after it; want 60", before, after)
+	}
+}
+
+// A rollout is a cluster of eight, whose nodes start when a test says so.
+type rollout struct {
+	*troupetest.Cluster[context.Context]
+	t       *testing.T
+	version string
+}
+
+// forEachRollout starts the given number of nodes, with each kind of placement. Version 2 has the new code.
+func forEachRollout(t *testing.T, nodes int, version string, test func(*rollout)) {
+	for _, ring := range []*shard.Ring{nil, {}} {
+		t.Run(fmt.Sprint(version, "/ring=", ring != nil), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, db, sharding := &rollout{t: t, version: version}, store.NewMemory(), entity.Sharding{Shards: 60, Ring: ring}
+				r.Cluster = troupetest.New(t, 8, func(n *troupe.Node) (context.Context, error) {
+					if r.version[0] == '2' {
+						return entity.Join(t.Context(), n, sharding, newProfiles)
+					}
+					return entity.Join(t.Context(), n, sharding, oldProfiles)
+				}, func(_ int, c *troupe.Config) { c.Store, c.AppVersion = db, r.version })
+				for i := nodes; i < 8; i++ {
+					must(t, r.Leave(i))
+				}
+				r.visitAll(1)
+				test(r)
+			})
+		})
+	}
+}
+
+func (r *rollout) start(version string, nodes ...int) {
+	r.version = version
+	for _, i := range nodes {
+		must(r.t, r.Restart(i))
+		time.Sleep(3 * time.Second)
+	}
+}
+
+func (r *rollout) visitAll(points int) (sum int) {
+	for i := range 600 {
+		n, err := visit(r.t.Context(), newProfiles.From(r.App(0)), fmt.Sprint(i), points)
+		must(r.t, err)
+		sum += n
+	}
+	return sum
+}
+
+func TestCrashesInARollbackDoNotCrowdTheLastNewNode(t *testing.T) {
+	forEachRollout(t, 4, "2", func(r *rollout) {
+		r.start("1", 4, 5, 6, 7)
+		for i := 1; i <= 3; i++ {
+			r.Kill(i)
+			time.Sleep(time.Minute)
+			r.visitAll(0)
+		}
+		if onNewCode := r.visitAll(0); onNewCode > 300 {
+			r.t.Errorf("the last new node has %d of 600 entities, want at most half", onNewCode)
+		}
+	})
+}
+
+func TestAnAutoscalersOldNodesGetNoNewField(t *testing.T) {
+	for suffix, added := range map[string][]int{"": {2}, ".0.0+k8s.": {2, 3, 4}} {
+		version := func(n string) string { return strings.Replace(n+suffix, "k8s.", "k8s.template"+n, 1) }
+		forEachRollout(t, 2, version("2"), func(r *rollout) {
+			r.start(version("1"), added...)
+			must(r.t, r.Leave(1))
+			if kept := r.visitAll(0); kept != 600 {
+				r.t.Errorf("%d of 600 entities have kept the new field", kept)
+			}
+		})
 	}
 }
