@@ -27,7 +27,7 @@
 //	_ "github.com/troupe-go/troupe/store/sqlite"      // -store sqlite:FILE, the default
 //	_ "github.com/troupe-go/troupe/store/postgres"    // -store postgres://...
 //	_ "github.com/troupe-go/troupe/store/cassandra"   // -store cassandra://...
-//	_ "github.com/troupe-go/troupe/k8s"               // -seeds k8s:SELECTOR
+//	_ "github.com/troupe-go/troupe/k8s"               // -seeds k8s:SELECTOR, -version k8s:POD
 //	_ "github.com/troupe-go/troupe/manage/prometheus" // /metrics
 //	_ "github.com/troupe-go/troupe/app/otlp"          // traces
 //

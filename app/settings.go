@@ -144,7 +144,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
 	f.StringVar(&v.Name, "name", "", "`name` of this node in logs and traces")
-	f.StringVar(&v.Version, "version", "", "`version` of the program, such as 1.2.3; in a rolling upgrade, shards move to the newest")
+	f.StringVar(&v.Version, "version", "", "`version` of the program, such as 1.2.3, or k8s:POD for the revision of its Deployment; in a rolling upgrade, shards move to the newest")
 	f.StringVar(&v.Seeds, "seeds", "", "`nodes` to join through: HOST:PORT,... or dns:NAME:PORT, srv:NAME or k8s:SELECTOR (default: found in the store)")
 	f.StringVar(&v.RequiredContacts, "required-contacts", "", "`number` of nodes that bootstrap a cluster without a store; more than half of all")
 	f.StringVar(&v.PhiThreshold, "phi-threshold", "", "`level` of suspicion at which a silent member is unreachable, from 8 to 16 (default 8)")

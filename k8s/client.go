@@ -2,7 +2,8 @@
 //
 // Use [Client.Pods] as troupe.Config.Contacts, and [Client.Leases] as troupe.Config.Leases or
 // singleton.Type.Lease. The service account needs to list pods, and to get, create and update
-// leases, in its own namespace. All types are safe for concurrent use.
+// leases, in its own namespace. [Client.Version] gives troupe.Config.AppVersion.
+// All types are safe for concurrent use.
 package k8s
 
 import (

@@ -41,6 +41,14 @@ func twoPods(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, `{"items":[{"status":{"podIP":"192.0.2.2"}},{"status":{}},{"status":{"podIP":"192.0.2.1"}}]}`)
 }
 
+func podsOfRevision7(w http.ResponseWriter, r *http.Request) {
+	fmt.Fprintf(w, `{"metadata":{%s}}`, map[string]string{
+		"/api/v1/namespaces/default/pods/shop-5d59d67564-x7k2p": `"labels":{"pod-template-hash":"5d59d67564"},
+			"ownerReferences":[{"kind":"ReplicaSet","name":"shop-5d59d67564"}]`,
+		"/apis/apps/v1/namespaces/default/replicasets/shop-5d59d67564": `"annotations":{"deployment.kubernetes.io/revision":"7"}`,
+	}[r.URL.Path])
+}
+
 func TestOnlyTemporaryFailuresAreRetried(t *testing.T) {
 	for code, retried := range map[int]bool{200: true, 410: true, 429: true, 500: true, 503: true, 302: false, 400: false, 403: false} {
 		var calls atomic.Int32

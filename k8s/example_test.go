@@ -37,3 +37,18 @@ func ExampleClient_Pods() {
 	fmt.Println(api.Pods("app=shop", 25520).Find(context.Background()))
 	// Output: [192.0.2.1:25520 192.0.2.2:25520] <nil>
 }
+
+func ExampleClient_Version() {
+	config, stop := stubServer(podsOfRevision7) // in a pod, use k8s.Config{}
+	defer stop()
+	api, err := k8s.New(config)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println(api.Version(context.Background(), "shop-5d59d67564-x7k2p"))
+	_, err = api.Version(context.Background(), "alone")
+	fmt.Println(err)
+	// Output:
+	// 7.0.0+k8s.5d59d67564 <nil>
+	// k8s: pod "alone" belongs to no Deployment, so it has no revision: give it a version such as 1.2.3
+}

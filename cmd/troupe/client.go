@@ -88,6 +88,7 @@ type wholeOverview struct {
 	manage.Overview
 	Lost          []manage.Wait
 	BusyKeys      []console.BusyKey
+	Versions      map[string]string
 	UptimeSeconds map[string]int64
 }
 

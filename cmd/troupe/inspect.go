@@ -60,12 +60,21 @@ func placements(nodes ...manage.NodeOverview) (all []placedShard) {
 }
 
 func membersCommand(a *app) *cobra.Command {
-	return command("members", "List the members, their reachability, load and release", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	return command("members", "List the members, their reachability, load, release and version", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		o, err := a.wholeOverview(ctx)
 		if err != nil {
 			return err
 		}
-		return table(&a.terminal, o.Nodes, "NODE STATUS REACHABLE SHARDS ENTITIES ROLES RELEASE NOTES", func(n manage.NodeOverview) []any {
+		type row struct {
+			manage.NodeOverview
+			Version string `json:"version,omitempty"` // of the application
+		}
+		var rows []row
+		for _, n := range o.Nodes {
+			rows = append(rows, row{n, o.Versions[n.Address]})
+		}
+		return table(&a.terminal, rows, "NODE STATUS REACHABLE SHARDS ENTITIES ROLES RELEASE NOTES", func(r row) []any {
+			n := r.NodeOverview
 			var notes []string
 			if n.Leader {
 				notes = append(notes, "leader")
@@ -77,6 +86,9 @@ func membersCommand(a *app) *cobra.Command {
 			}
 			if n.Error != "" {
 				notes = append(notes, "no report: "+n.Error)
+			}
+			if r.Version != "" {
+				notes = append(notes, "version "+r.Version)
 			}
 			if seconds, known := o.UptimeSeconds[n.Address]; known {
 				notes = append(notes, "uptime "+(time.Duration(seconds)*time.Second).String())

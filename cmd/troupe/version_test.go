@@ -39,3 +39,10 @@ func TestOldNodeDoesNotKnowItsPeersReleases(t *testing.T) {
 		c.want("version", 0, "members of <=0.4.0: 1 members of unknown: 2")
 	}, func(_ int, cfg *troupe.Config) { releasetest.Publish(cfg, "") })
 }
+
+func TestMembersShowTheApplicationsVersion(t *testing.T) {
+	withCluster(t, 3, func(c *cluster) {
+		c.want("members", 0, "version 7.1.0")
+		c.want("members --json", 0, `"version":"7.1.0"`)
+	}, func(_ int, cfg *troupe.Config) { cfg.AppVersion = "7.1.0" })
+}

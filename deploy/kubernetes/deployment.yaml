@@ -28,6 +28,8 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+          # Spread each revision by itself, because the old pods are about to go.
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               app: troupe
@@ -38,6 +40,7 @@ spec:
             - node
             - "0"
             - -name=$(POD_NAME)
+            - -version=k8s:$(POD_NAME)
             - -seeds=k8s:app=troupe
             - -listen=[$(POD_IP)]:25520
             - -http=:8080
@@ -81,7 +84,8 @@ spec:
               sleep:
                 seconds: 5
           resources:
-            requests: {cpu: 250m, memory: 128Mi}
+            # A pod that uses more memory than it has requested is among the first to be evicted.
+            requests: {cpu: 250m, memory: 512Mi}
             limits: {memory: 512Mi}
           securityContext:
             allowPrivilegeEscalation: false

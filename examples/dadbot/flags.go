@@ -82,6 +82,7 @@ type nodeFlags struct {
 	transport            string
 	tls                  transport.TLS
 	k8sAccount, nodeName string
+	version              string
 	secretFile           string
 	store, placement     string
 	level                slog.Level
@@ -121,6 +122,7 @@ func (f *nodeFlags) clusterFlags() {
 	s.IntVar(&h.Cluster.RequiredContacts, "required-contacts", 0, "how many nodes must find each other before one of them founds the cluster, no seed being special; more than half of all")
 	s.StringVar(&f.k8sAccount, "k8s-account", "", "`directory` with token, ca.crt and namespace for -seeds k8s: (default: the pod's service account)")
 	s.StringVar(&f.nodeName, "name", "", "`name` of this node in chats and logs (default: node-I)")
+	s.StringVar(&f.version, "version", "", "`version` of the program, such as 1.2.3, or k8s:POD for the revision of its Deployment")
 	f.storeFlag(s)
 	s.StringVar(&h.Cluster.Scheme, "scheme", "troupe", "`scheme` of addresses in the management API")
 	f.placementFlags(s)
@@ -281,12 +283,13 @@ func (f *nodeFlags) apply() error {
 	h.Name = f.opts.name
 	h.Cluster.Listen = f.listen
 	h.Cluster.Seeds = f.seedList()
-	var contactsErr, roleErr, styleErr, downingErr error
+	var versionErr, contactsErr, roleErr, styleErr, downingErr error
+	h.Cluster.AppVersion, versionErr = f.appVersion()
 	h.Cluster.Contacts, contactsErr = f.contacts()
 	h.Cluster.Roles, roleErr = roles(f.role)
 	h.Style, styleErr = checkStyle(f.style)
 	h.Cluster.Downing.Strategy, downingErr = downing(f.downing)
-	return errors.Join(contactsErr, roleErr, styleErr, downingErr)
+	return errors.Join(versionErr, contactsErr, roleErr, styleErr, downingErr)
 }
 
 func roles(role string) ([]string, error) {

@@ -2,8 +2,10 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"strconv"
+	"strings"
 
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/k8s"
@@ -31,4 +33,17 @@ func portOf(address string) int {
 	_, text, _ := net.SplitHostPort(address)
 	port, _ := strconv.Atoi(text)
 	return port
+}
+
+// appVersion applies -version.
+func (f *nodeFlags) appVersion() (string, error) {
+	pod, isPod := strings.CutPrefix(f.version, "k8s:")
+	if !isPod {
+		return f.version, nil
+	}
+	api, err := k8s.New(k8s.Config{AccountDir: f.k8sAccount})
+	if err != nil {
+		return "", badUsage("-version: %w", err)
+	}
+	return api.Version(context.Background(), pod)
 }

@@ -38,6 +38,15 @@ func rollPods(t *testing.T, k *kubelet) {
 		k.runUntil("the next pod starts", func() error { return wantCount("pods", min(n, len(k.all)), n) })
 	}
 	k.awaitCluster(5)
+	k.kubectl("rollout", "undo", "deployment/troupe")
+	k.runUntil("a pod of the first template has the third revision", func() error {
+		template := strings.Split(k.all[0].name, "-")[1]
+		_, body, _ := k.all[len(k.all)-1].inspect("/cluster/overview")
+		if !strings.Contains(body, `"2.0.0+k8s.`) || !strings.Contains(body, `"3.0.0+k8s.`+template) {
+			return fmt.Errorf("the overview is %.300s", body)
+		}
+		return nil
+	})
 	k.traffic.end()
 	wantNone(t, "failed request", k.traffic.refused)
 	eventually(t, "every message is in a joke", func() error { return readLedger(t, k.all).lost(time.Time{}) })

@@ -241,6 +241,10 @@ func TestTheManifestsRunAnyProgram(t *testing.T) {
 	t.Parallel()
 	dir, asked := t.TempDir(), make(chan string, 100)
 	api := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "-1") { // the pod and its ReplicaSet
+			fmt.Fprint(w, `{"metadata":{"ownerReferences":[{"kind":"ReplicaSet","name":"set-1"}],"annotations":{"deployment.kubernetes.io/revision":"1"}}}`)
+			return
+		}
 		asked <- r.URL.Path + "?" + r.URL.Query().Get("labelSelector")
 		fmt.Fprint(w, `{"items":[]}`)
 	}))

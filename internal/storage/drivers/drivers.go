@@ -68,6 +68,9 @@ var Stores = map[string]Store{}
 // package k8s is linked.
 var Kubernetes func(accountDir, selector string, port int) (discover.Seeds, store.Leases, error)
 
+// KubernetesVersion is k8s.Client.Version. It is nil unless package k8s is linked.
+var KubernetesVersion func(accountDir, pod string) (string, error)
+
 // A ReplicatedExec executes a statement on PostgreSQL, and fails if its commit's wait for a standby is cancelled.
 type ReplicatedExec func(ctx context.Context, statement string) error
 
