@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 )
 
@@ -17,6 +18,11 @@ import (
 // On PostgreSQL, CREATE INDEX and ALTER TABLE wait for the table's open transactions and block its
 // writers, even if they change nothing. ALTER TABLE blocks its readers too. For a busy table, use a
 // migration tool instead. CreateTables fails if "$user" on the search path would let a new table hide an existing one.
+//
+// With the context that [Check] gives to the start function, CreateTables does nothing.
 func CreateTables(ctx context.Context, db *sql.DB, statements string) error {
+	if observe.IsDryRun(ctx.Value(observe.DryRun{})) {
+		return nil
+	}
 	return appsql.CreateTables(ctx, db, statements)
 }
