@@ -51,7 +51,7 @@ var rules = []rule{
 	{at: "internal/basics/headroom", may: "internal/basics/overload"},
 	{at: "internal/basics/textfile"},
 	{at: "internal/operations/accept"},
-	{at: "actor", may: "internal/basics/timing internal/basics/wake internal/basics/extension internal/basics/layout internal/basics/printable"},
+	{at: "actor", may: "internal/basics/seldom internal/basics/timing internal/basics/wake internal/basics/extension internal/basics/layout internal/basics/printable"},
 	{at: "intercept", may: "actor"},
 	{at: "internal/basics/pace", may: "internal/basics/wake"},
 	{at: "internal/basics/outcomes", may: "internal/basics/member internal/basics/printable"},
