@@ -18,9 +18,10 @@ type (
 	UnreachableMember = gossip.UnreachableMember
 	// ReachableMember reports that a member is reachable again.
 	ReachableMember = gossip.ReachableMember
-	// UnreachableDataCenter reports an unreachable member in another data center.
+	// UnreachableDataCenter is never delivered, because members monitor only their own data center.
+	// To detect the loss of a whole data center, monitor it from outside the cluster.
 	UnreachableDataCenter = gossip.UnreachableDataCenter
-	// ReachableDataCenter reports that a data center is reachable again.
+	// ReachableDataCenter is never delivered either.
 	ReachableDataCenter = gossip.ReachableDataCenter
 	// LeaderChanged names the leader of this data center; zero when there is none.
 	LeaderChanged = gossip.LeaderChanged

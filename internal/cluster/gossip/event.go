@@ -35,8 +35,8 @@ type (
 	// called reachable.
 	ReachableMember struct{ Member member.Member }
 
-	// UnreachableDataCenter tells that some member of another data center
-	// cannot be reached from here.
+	// UnreachableDataCenter reports a state in which a local member marks one of another
+	// data center as unreachable. No node does that, because heartbeats stay within a data center.
 	UnreachableDataCenter struct{ Name string }
 	// ReachableDataCenter takes [UnreachableDataCenter] back.
 	ReachableDataCenter struct{ Name string }

@@ -145,17 +145,37 @@ func (k *crashes) missedBy(observations []member.Observation) []member.ID {
 	return slices.Compact(all)
 }
 
-// Confirmed tells whether so many have said that this node is still a member that
-// nobody can have removed it: a majority of the members, this one counted, and one
-// of those that came up once. Who joins meanwhile may be a member on this side
-// alone. A node that is no member yet, or the only one, needs nobody.
+// otherCentersTimeout is how long a paused node waits for the answers of other data centers.
+const otherCentersTimeout = time.Second
+
+// MayResume reports whether a node that has been paused for some time may act again. yes reports
+// whether a member has confirmed the node's membership.
+//
+// The node's own data center decides. An operator may have downed the node from another one,
+// though, so the others get a short time to say so, unless they have confirmed it too.
+func MayResume(v *member.View, paused time.Duration, yes func(member.ID) bool) bool {
+	othersHadTheirSay := paused >= otherCentersTimeout || confirmedBy(v, v.Members, yes)
+	return othersHadTheirSay && Confirmed(v, yes)
+}
+
+// Confirmed reports whether a majority of this node's data center has confirmed its membership.
+// The resolver, crash votes and evictions all act within a data center, so members of other ones
+// are not needed, and may not know yet that the node was removed.
 func Confirmed(v *member.View, yes func(member.ID) bool) bool {
+	local := member.Select(v.Members, func(m member.Member) bool { return m.DataCenter == v.DataCenter })
+	return confirmedBy(v, local, yes)
+}
+
+// confirmedBy reports whether a majority of members says yes, counting this node. It must also be a
+// majority of those that have been Up, because a node that has joined since may be a member on one
+// side of a partition only. A node that has not joined needs no confirmation.
+func confirmedBy(v *member.View, members []member.Member, yes func(member.ID) bool) bool {
 	self, in := v.SelfMember()
 	if !in {
 		return true
 	}
 	said, up, saidUp := 0, 0, 0
-	for _, m := range v.Members {
+	for _, m := range members {
 		says, cameUp := m.ID == self.ID || yes(m.ID), m.UpNumber != member.NeverUp
 		switch {
 		case says && cameUp:
@@ -167,5 +187,5 @@ func Confirmed(v *member.View, yes func(member.ID) bool) bool {
 			up++
 		}
 	}
-	return said >= majority(len(v.Members)) && (up == 0 || saidUp >= majority(up))
+	return said >= majority(len(members)) && (up == 0 || saidUp >= majority(up))
 }

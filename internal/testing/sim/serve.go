@@ -15,7 +15,10 @@ const (
 
 // hold is a time in which a node does not act, until a majority has told it that
 // it is still a member.
-type hold struct{ yes map[member.ID]bool }
+type hold struct {
+	since time.Time
+	yes   map[member.ID]bool
+}
 
 // serves tells whether a node acts for the cluster at this moment, as far as it
 // knows: it came up, has not handed over, has run lately, and has enough links.
@@ -46,7 +49,7 @@ func (w *World) isCut(n *node) bool {
 // mindHold is what a node does about a hold whenever it runs.
 func (w *World) mindHold(n *node) {
 	if woken := w.woke(n); woken || n.held == nil && w.isCut(n) { // what was confirmed before a gap says nothing
-		n.held = &hold{yes: map[member.ID]bool{}}
+		n.held = &hold{since: w.now, yes: map[member.ID]bool{}}
 		w.sometimes("a node holds everything")
 		w.askAlive(n, n.held)
 	}
@@ -62,7 +65,7 @@ func (w *World) askAlive(n *node, h *hold) {
 	case n.pausedUntil.After(w.now):
 		w.after(n.pausedUntil.Sub(w.now), func() { w.askAlive(n, h) })
 		return
-	case !w.isCut(n) && membership.Confirmed(n.view, func(id member.ID) bool { return h.yes[id] }):
+	case !w.isCut(n) && membership.MayResume(n.view, w.now.Sub(h.since), func(id member.ID) bool { return h.yes[id] }):
 		n.held = nil
 		w.sometimes("a held node goes on")
 		return
