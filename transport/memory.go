@@ -103,6 +103,11 @@ func (m *Memory) change(from, to member.Address, f func(*condition)) {
 	for _, conn := range m.conns[w] {
 		conn.out.set(c)
 	}
+	if !c.cut { // a writer that has closed during the cut is no longer listed, but its reader is
+		for _, conn := range m.conns[way{to, from}] {
+			conn.in.set(c)
+		}
+	}
 	m.announce()
 }
 

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"io"
 	"sync"
 	"testing"
 	"time"
@@ -31,6 +32,20 @@ func TestMemoryFaultsReachTheOldestConnectionFirst(t *testing.T) {
 			}
 		}
 		injecting.Wait()
+	}
+}
+
+func TestMemoryHealsAConnectionThatWasClosedDuringTheCut(t *testing.T) {
+	a, b := member.Address{Host: "a", Port: 1}, member.Address{Host: "b", Port: 1}
+	m := NewMemory()
+	near, far := m.pair(a, b)
+	m.Cut(a, b)
+	_, _ = near.Write([]byte("goodbye"))
+	near.Close()
+	m.Heal(a, b)
+	_ = far.SetReadDeadline(time.Now().Add(30 * time.Second))
+	if got, err := io.ReadAll(far); string(got) != "goodbye" || err != nil {
+		t.Errorf("read %q, %v; want the goodbye and the end", got, err)
 	}
 }
 
