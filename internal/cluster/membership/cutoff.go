@@ -148,13 +148,13 @@ func (k *crashes) missedBy(observations []member.Observation) []member.ID {
 // otherCentersTimeout is how long a paused node waits for the answers of other data centers.
 const otherCentersTimeout = time.Second
 
-// MayResume reports whether a node that has been paused for some time may act again. yes reports
-// whether a member has confirmed the node's membership.
+// MayResume reports whether a paused node that has been asking for some time may act again. yes
+// reports whether a member has confirmed the node's membership.
 //
 // The node's own data center decides. An operator may have downed the node from another one,
 // though, so the others get a short time to say so, unless they have confirmed it too.
-func MayResume(v *member.View, paused time.Duration, yes func(member.ID) bool) bool {
-	othersHadTheirSay := paused >= otherCentersTimeout || confirmedBy(v, v.Members, yes)
+func MayResume(v *member.View, asking time.Duration, yes func(member.ID) bool) bool {
+	othersHadTheirSay := asking >= otherCentersTimeout || confirmedBy(v, v.Members, yes)
 	return othersHadTheirSay && Confirmed(v, yes)
 }
 
