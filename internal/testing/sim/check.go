@@ -100,7 +100,7 @@ func (w *World) checkLeader(n *node) {
 		w.failf("%s is led by %s, which is unreachable", n.id, leader)
 	case m.Status == member.Exiting:
 		for _, other := range n.view.Members {
-			if rank[other.Status] < rank[member.Exiting] && n.canBeLedBy(other.ID) {
+			if other.DataCenter == m.DataCenter && rank[other.Status] < rank[member.Exiting] && n.canBeLedBy(other.ID) {
 				w.failf("%s is led by %s, which is Exiting, although there is %s", n.id, leader, other.ID)
 			}
 		}

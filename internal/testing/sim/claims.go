@@ -37,11 +37,11 @@ func (w *World) checkAgreed(n *node, before, now *gossip.State) {
 		return // it has taken over what somebody else has done
 	}
 	for _, m := range now.Members {
-		if was, ok := before.Member(m.ID); !ok || was.Status == m.Status || m.Status != member.Up || w.letUp(n, m) {
+		if was, ok := before.Member(m.ID); !ok || was.Status == m.Status || m.Status != member.Up || m.DataCenter != n.view.DataCenter || w.letUp(n, m) {
 			continue
 		}
 		for _, other := range before.Members {
-			if other.Status != member.Up || before.Table.Worst(other.ID) != gossip.Reachable {
+			if other.Status != member.Up || other.DataCenter != n.view.DataCenter || before.Table.Worst(other.ID) != gossip.Reachable {
 				continue
 			}
 			if c, knows, ok := w.lacks(n, other.ID, before); ok {

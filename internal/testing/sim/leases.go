@@ -7,14 +7,27 @@ import (
 	"github.com/troupe-go/troupe/sbr"
 )
 
-// leases is a store with the one lease that resolvers ask for, outside of all
+// leases is a store with the leases that resolvers ask for, outside of all
 // partitions but with troubles of its own. Its clock is the world's.
 type leases struct {
+	byDataCenter map[string]*resolverLease
+	hangsUntil   time.Time
+	loses        float64 // probability that an answer gets lost, after the request was carried out
+	stale        float64 // probability that a repeated question is answered from an old copy
+}
+
+// A resolverLease decides the partitions of one data center.
+type resolverLease struct {
 	holder, before member.ID // before: whom a stale read shows
 	until          time.Time
-	hangsUntil     time.Time
-	loses          float64 // probability that an answer gets lost, after the request was carried out
-	stale          float64 // probability that a repeated question is answered from an old copy
+}
+
+// of returns the lease of a node's data center.
+func (s *leases) of(n *node) *resolverLease {
+	if s.byDataCenter[n.view.DataCenter] == nil {
+		s.byDataCenter[n.view.DataCenter] = new(resolverLease)
+	}
+	return s.byDataCenter[n.view.DataCenter]
 }
 
 // askStoreAgain is how long a node waits for the store's answer. No answer is
@@ -49,12 +62,13 @@ func (w *World) storeAnswers(n *node, r *request, repeated bool) {
 		w.after(s.hangsUntil.Sub(w.now), func() { w.storeAnswers(n, r, repeated) })
 		return
 	}
-	granted := s.holder == n.id || s.holder.IsZero() || !w.now.Before(s.until)
+	l := s.of(n)
+	granted := l.holder == n.id || l.holder.IsZero() || !w.now.Before(l.until)
 	if repeated && w.chance(s.stale) {
-		granted = s.before == n.id
+		granted = l.before == n.id
 	} else if granted {
-		s.before, s.holder = s.holder, n.id
-		s.until = w.now.Add(w.Downing(n.place).LeaseTime(len(n.view.Members)))
+		l.before, l.holder = l.holder, n.id
+		l.until = w.now.Add(w.Downing(n.place).LeaseTime(len(n.view.Members)))
 	}
 	if w.chance(s.loses) {
 		w.sometimes("the store's answer gets lost")
@@ -80,9 +94,9 @@ func (w *World) storeAnswered(n *node, r *request, granted bool) {
 // release gives back what was granted for nothing.
 func (w *World) release(n *node) {
 	w.after(w.delay(), func() {
-		if w.leases.holder == n.id {
+		if l := w.leases.of(n); l.holder == n.id {
 			w.notef("%s gives the lease back", n.id)
-			w.leases.before, w.leases.holder = n.id, member.ID{}
+			l.before, l.holder = n.id, member.ID{}
 		}
 	})
 }

@@ -38,6 +38,10 @@ type node struct {
 	handedOver bool
 	gone       margin.Watch
 	taken      []takeover // of what it hosted
+
+	monitor      *monitor
+	lease        livenessLease
+	registration registration
 }
 
 func (n *node) running() bool { return n.end == "" }
@@ -115,18 +119,19 @@ func (w *World) boot(place int, join gossip.Input) {
 		removed:     map[member.ID]bool{},
 	}
 	n.ran = n.local(w.now)
-	n.core = membership.New(membership.Config{
-		Gossip: gossip.Config{
-			Self:    n.id,
-			Cluster: cluster,
-			Rand:    rand.New(rand.NewPCG(w.seed, uint64(n.id.UID))),
-		},
-		Downing: w.Downing(place),
-	})
+	cfg := gossip.Config{Self: n.id, Cluster: cluster, Rand: rand.New(rand.NewPCG(w.seed, uint64(n.id.UID)))}
+	w.configure(place, &cfg)
+	n.core = membership.New(membership.Config{Gossip: cfg, Downing: w.Downing(place)})
+	n.monitor = newMonitor(w, n)
 	n.view = n.core.Machine().View()
 	n.gone = margin.NewWatch(w.margin(place))
-	w.nodes[place] = n
+	n.gone.FastFailover = w.fastFailover
+	w.nodes[place], w.incarnations[n.id] = n, n
 	w.notef("%s starts", n.id)
+	if w.storeDiscovery {
+		w.register(n)
+		return
+	}
 	w.step(n, join)
 }
 
@@ -247,7 +252,7 @@ func (w *World) carryOut(n *node, out membership.Output) {
 	n.cutOff = out.CutOff
 	if out.View != nil {
 		old := n.view
-		n.view = out.View
+		n.view = n.monitor.withEvicted(out.View)
 		w.checkView(n, old)
 	}
 	w.checkSeen(n)
@@ -256,6 +261,7 @@ func (w *World) carryOut(n *node, out membership.Output) {
 		return
 	}
 	w.checkOverlap(n)
+	w.checkEvicted(n)
 	w.redial(n)
 	w.planNext(n, n.global(out.Wake))
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/membership"
 )
@@ -41,9 +42,9 @@ func (w *World) mustHold(n *node) bool { return w.woke(n) || w.isCut(n) }
 // woke tells whether the node did not run for a while, until now.
 func (w *World) woke(n *node) bool { return n.local(w.now).Sub(n.ran) > stallLimit }
 
-// isCut tells whether the node has too few links to act.
+// isCut tells whether the node has too few links to act, or may have been evicted.
 func (w *World) isCut(n *node) bool {
-	return !n.cutOff.IsZero() && !n.local(w.now).Before(n.cutOff)
+	return timing.Due(timing.Earliest(n.cutOff, n.monitor.Deadline()), n.local(w.now))
 }
 
 // mindHold is what a node does about a hold whenever it runs.
@@ -109,7 +110,7 @@ type takeover struct {
 // that one hosted.
 func (w *World) plansTakeover(by *node, was member.Member) {
 	from := w.nodes[w.places[was.Address]]
-	if from.id != was.ID || from == by {
+	if from.id != was.ID || from == by || was.DataCenter != by.view.DataCenter {
 		return
 	}
 	at := by.global(by.gone.Until(was.ID))

@@ -30,7 +30,7 @@ func (w *World) Storm(d time.Duration) {
 		w.faultf("bad clocks")
 	}
 	var kinds []fault
-	for _, f := range faults {
+	for _, f := range w.faults {
 		if w.rand.IntN(2) == 0 {
 			kinds = append(kinds, f)
 		}

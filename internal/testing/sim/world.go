@@ -35,6 +35,13 @@ type World struct {
 	nodes   []*node // by place: the incarnation that was started there last
 	places  map[member.Address]int
 
+	incarnations map[member.ID]*node // all nodes that were ever started
+
+	configure      func(place int, cfg *gossip.Config) // sets a node's data center, roles or release
+	faults         []fault                             // what storms choose from
+	storeDiscovery bool                                // nodes find each other through the store, instead of seeds
+	fastFailover   bool
+
 	badRates  bool    // processes start with clocks that run faster or slower
 	badClocks float64 // probability that a process starts with a clock that was set back; never taken back
 
@@ -63,18 +70,22 @@ type Stats struct {
 
 func newWorld(seed uint64, codec Codec) *World {
 	w := &World{
-		Downing:  func(int) sbr.Settings { return sbr.Settings{} },
-		seed:     seed,
-		rand:     rand.New(rand.NewPCG(seed, 0)),
-		now:      birth,
-		codec:    codec,
-		places:   map[member.Address]int{},
-		versions: map[hash]version{},
-		fallen:   map[member.ID]bool{},
-		going:    map[member.ID]bool{},
-		refused:  map[member.ID]map[member.ID]bool{},
-		healed:   birth,
-		stats:    Stats{rare: map[string]int{}},
+		Downing:      func(int) sbr.Settings { return sbr.Settings{} },
+		configure:    func(int, *gossip.Config) {},
+		faults:       faults,
+		incarnations: map[member.ID]*node{},
+		leases:       leases{byDataCenter: map[string]*resolverLease{}},
+		seed:         seed,
+		rand:         rand.New(rand.NewPCG(seed, 0)),
+		now:          birth,
+		codec:        codec,
+		places:       map[member.Address]int{},
+		versions:     map[hash]version{},
+		fallen:       map[member.ID]bool{},
+		going:        map[member.ID]bool{},
+		refused:      map[member.ID]map[member.ID]bool{},
+		healed:       birth,
+		stats:        Stats{rare: map[string]int{}},
 	}
 	w.dice = w.rand
 	w.net.linked = map[pair]bool{}
@@ -128,6 +139,19 @@ func (w *World) Eventually(limit time.Duration, goal func(*World) error) {
 // after plans a change of the world.
 func (w *World) after(d time.Duration, do func()) {
 	w.queue.push(event{at: w.now.Add(d), do: do})
+}
+
+// afterOn plans work in a node's process. It waits while that is paused, and is dropped once it has ended.
+func (w *World) afterOn(n *node, d time.Duration, do func()) {
+	w.after(d, func() {
+		switch {
+		case !n.running():
+		case n.pausedUntil.After(w.now):
+			w.afterOn(n, min(time.Second, n.pausedUntil.Sub(w.now)), do) // Heal may end the pause early
+		default:
+			do()
+		}
+	})
 }
 
 // trace adds to the hash of all that happened.
