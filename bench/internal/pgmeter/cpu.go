@@ -16,6 +16,7 @@ type process struct {
 	name   string
 	parent int
 	cpu    time.Duration // including children that have exited
+	reaped string        // the part of those children, as reported
 }
 
 func readProcess(pid int) (p process) {
@@ -29,6 +30,7 @@ func readProcess(pid int) (p process) {
 	fields := strings.Fields(text[end+1:]) // from the third on; see proc(5)
 	p.name = text[strings.IndexByte(text, '(')+1 : end]
 	p.parent, _ = strconv.Atoi(fields[1])
+	p.reaped = fields[13] + " " + fields[14]
 	for _, field := range fields[11:15] {
 		ticks, _ := strconv.Atoi(field)
 		p.cpu += time.Duration(ticks) * tick
@@ -51,7 +53,8 @@ func Postmaster(ctx context.Context, conn *pgx.Conn) (int, error) {
 
 // CPU returns the user and system time of a process and its children, including those that have exited.
 func CPU(root int) time.Duration {
-	total := readProcess(root).cpu
+	before := readProcess(root)
+	total := before.cpu
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
@@ -61,6 +64,9 @@ func CPU(root int) time.Duration {
 		if p := readProcess(pid); p.parent == root {
 			total += p.cpu
 		}
+	}
+	if readProcess(root).reaped != before.reaped { // a child has exited meanwhile, and all its time may be missing
+		return CPU(root)
 	}
 	return total
 }
