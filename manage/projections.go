@@ -28,6 +28,8 @@ type Projection struct {
 	Progress   float64 `json:"progress"`   // from 0 to 1
 	LagSeconds float64 `json:"lagSeconds"` // the age of the oldest unread event
 	Failure    string  `json:"failure,omitempty"`
+	// MissedPruned means that the projection began without events that KeepEvents had deleted.
+	MissedPruned bool `json:"missedPruned,omitempty"`
 }
 
 // ProjectionOf builds the response for one projection.
@@ -36,6 +38,7 @@ func ProjectionOf(s projection.Status) Projection {
 	return Projection{
 		Name: s.Name, Type: s.Type, Mode: string(s.Mode), Workers: s.Workers, Generation: s.Generation, Resetting: s.Resetting,
 		Events: s.Head, Unread: unread, Progress: 1 - float64(unread)/float64(max(s.Head, 1)), LagSeconds: s.Lag.Seconds(), Failure: s.Failure,
+		MissedPruned: s.MissedPruned,
 	}
 }
 

@@ -52,7 +52,7 @@ type monitorKey struct{}
 func monitorOf(n *troupe.Node) *monitor {
 	return n.Component(monitorKey{}, func() any {
 		lifetime := sync.OnceValue(func() context.Context { return wake.Context(n.Done()) })
-		return &monitor{joined: map[string]*Projection{}, failures: map[workerID]failure{}, context: lifetime}
+		return &monitor{joined: map[string]*Projection{}, failures: map[workerID]failure{}, context: lifetime, polls: polls{gather: map[string]time.Duration{}}}
 	}).(*monitor)
 }
 
@@ -60,8 +60,9 @@ func (m *monitor) add(p *Projection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.polls.doubted, m.polls.wanted = time.Now(), time.Now()
+	m.polls.gather[p.id.Name] = p.config.Gather
 	if m.joined[p.id.Name] = p; len(m.joined) == 1 {
-		go m.run(p.node)
+		go m.run(p.node, p.db)
 	}
 }
 
@@ -72,7 +73,7 @@ func (m *monitor) expectChange() {
 	m.polls.doubted, m.polls.wanted = time.Now(), time.Now()
 }
 
-func (m *monitor) run(n *troupe.Node) {
+func (m *monitor) run(n *troupe.Node, db store.Projections) {
 	var members []troupe.Member
 	jobs.Job{Name: "projections", Every: pollEvery}.Run(n, func(p *jobs.Pass) {
 		view, began := n.View(), time.Now()
@@ -84,7 +85,7 @@ func (m *monitor) run(n *troupe.Node) {
 		}
 		var all []Status
 		err := p.Query(func(ctx context.Context) (_ int, err error) {
-			all, err = List(ctx, n)
+			all, err = db.ListProjections(ctx, n.Name())
 			return len(all), err
 		})
 		m.setFailure(workerID{}, err)
@@ -137,7 +138,7 @@ func (m *monitor) share(result sharedPoll) {
 }
 
 // Latest returns the latest result of [List] that this node knows, without a query. While events are written, it is up to
-// 10 s old, and a call has it renewed within a second. It is empty on a node that has joined no projection.
+// 10 s old, and a call has it renewed within a second. It lacks MissedPruned, and is empty on a node that has joined no projection.
 func Latest(n *troupe.Node) []Status {
 	m := monitorOf(n)
 	m.mu.Lock()

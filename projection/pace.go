@@ -3,8 +3,8 @@ package projection
 import "time"
 
 const (
-	// gatherFor is the period in which a busy worker makes one batch. An event waits half of it on average.
-	gatherFor = 70 * time.Millisecond
+	defaultGather = 70 * time.Millisecond
+	maxGather     = 10 * time.Second // well below the lag that /why reports
 	// promptBatches is how many batches an idle worker can make before it counts as busy.
 	promptBatches = 4
 	// readEvery is the least time between those, so that a burst of events shares a query.
@@ -15,12 +15,13 @@ const (
 // events, so a busy worker lets them gather, while a lone event is handled at once. It is a token bucket that gains one batch
 // in each period. The periods are the same for all workers, so that those of a node can share their reads.
 type pace struct {
-	used int       // tokens, as of the last batch
-	last time.Time // when that began
+	period time.Duration // Config.Gather
+	used   int           // tokens, as of the last batch
+	last   time.Time     // when that began
 }
 
 func (p *pace) usedAt(now time.Time) int {
-	periods := now.Truncate(gatherFor).Sub(p.last.Truncate(gatherFor)) / gatherFor
+	periods := now.Truncate(p.period).Sub(p.last.Truncate(p.period)) / p.period
 	return p.used - int(min(max(periods, 0), time.Duration(p.used)))
 }
 
@@ -33,7 +34,7 @@ func (p *pace) isBusy(now time.Time) bool { return p.usedAt(now) == promptBatche
 // delay returns how long a new event waits for its batch.
 func (p *pace) delay(now time.Time) time.Duration {
 	if p.isBusy(now) {
-		return now.Truncate(gatherFor).Add(gatherFor).Sub(now)
+		return now.Truncate(p.period).Add(p.period).Sub(now)
 	}
 	return readEvery - now.Sub(p.last)
 }

@@ -23,6 +23,8 @@ const (
 // A poll reads every shard that has events, so it is frequent only while there is doubt that signals suffice. A node sends
 // its result to the other members, which then need no poll of their own. If that message is lost, they poll themselves.
 type polls struct {
+	gather map[string]time.Duration // Config.Gather of the joined projections
+
 	statuses []Status
 	at       time.Time // when this node or another one began to read them
 	own      time.Time // when this node last began a poll
@@ -54,7 +56,7 @@ func (p *polls) take(statuses []Status, at time.Time) {
 	if !slices.EqualFunc(p.statuses, statuses, isIdle) {
 		p.active = at
 	}
-	if !slices.EqualFunc(p.statuses, statuses, isSteady) {
+	if !slices.EqualFunc(p.statuses, statuses, p.isSteady) {
 		p.doubted = at
 	}
 	p.statuses, p.at = statuses, at
@@ -66,10 +68,11 @@ func isIdle(before, now Status) bool {
 	return before == now && (now.Mode != store.ProjectionRunning || now.Position == now.Head && !now.Resetting)
 }
 
-// isSteady reports whether a projection keeps up, or is behind for a reason that is already known.
-func isSteady(before, now Status) bool {
+// isSteady reports whether a projection keeps up, or is behind for a reason that is already known. A slow handler or
+// a busy database explains a few seconds. Polls would only add to that load, and the workers look for lost signals after each one.
+func (p *polls) isSteady(before, now Status) bool {
 	explained := now.Mode != store.ProjectionRunning || now.Failure != ""
-	return hasSameOrders(before, now) && (explained || !now.Resetting && !isBehind(now))
+	return hasSameOrders(before, now) && (explained || !now.Resetting && !isBehind(now, p.gather[now.Name]+settleFor))
 }
 
 // hasSameOrders reports whether no operator's command lies between two statuses.
@@ -77,8 +80,8 @@ func hasSameOrders(a, b Status) bool {
 	return a.Mode == b.Mode && a.Generation == b.Generation && a.Resetting == b.Resetting
 }
 
-// isBehind reports whether there are unread events, other than those that have probably been handled and not yet saved.
-func isBehind(s Status) bool {
-	recent := s.Lag > 0 && s.Lag < 2*checkpointEvery
+// isBehind reports whether there are unread events, other than those that are probably gathering, or handled and not yet saved.
+func isBehind(s Status, expected time.Duration) bool {
+	recent := s.Lag > 0 && s.Lag < expected+2*checkpointEvery
 	return s.Position != s.Head && !recent
 }

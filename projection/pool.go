@@ -21,6 +21,7 @@ type signal struct {
 	Shards []string // have new events
 	Reload bool     // the mode or generation has changed; answered once no batch is running
 	Skip   *skip    `cbor:",omitempty"`
+	Urgent bool     `cbor:",omitempty"` // CatchUp is waiting, so the worker stops gathering
 	reply  actor.Reply[bool]
 }
 
@@ -106,9 +107,11 @@ func (p *pool) reload(ctx context.Context, first int) error {
 }
 
 // notify is reload without waiting.
-func (p *pool) notify() {
+func (p *pool) notify() { p.tell(context.Background(), signal{Reload: true}) }
+
+func (p *pool) tell(ctx context.Context, s signal) {
 	for _, ref := range p.refs {
-		_ = ref.Tell(context.Background(), signal{Reload: true})
+		_ = ref.Tell(ctx, s)
 	}
 }
 

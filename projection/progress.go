@@ -11,6 +11,7 @@ import (
 
 // A progress holds a worker's offsets and decides what it reads next. It does no I/O.
 type progress struct {
+	retries
 	cursors map[string]*cursor
 	queue   []*cursor // shards that may have unread events, longest waiting first
 	unsaved map[string]store.Offset
@@ -24,15 +25,19 @@ type cursor struct {
 	time         store.EventTime // of the event at Position; zero until known
 	newest       store.EventTime // of the last event up to Position that was not deleted; zero until known
 	queued       bool
-	limit        int // if positive, the shard has failed and is read alone, this many events at a time
+	hasGap       bool // positions were missing since the shard was last read to its end
+	health       health
+	limit        int  // of a read, while the shard is isolated
+	failedAlone  bool // its last batch had one event, and has failed
 	backoff      time.Duration
 	retryAt      time.Time
 }
 
 // A read is a request for events. Its shards are out of the queue until handled or failed.
 type read struct {
-	after []store.Offset
-	limit int
+	after  []store.Offset
+	limit  int
+	health health // of all its shards
 }
 
 func newProgress() *progress {
@@ -97,16 +102,15 @@ func (p *progress) moveBack(c *cursor, position int64) {
 	p.unsaved[c.Shard], p.movedBack[c.Shard] = c.Offset, position
 }
 
-// next returns the healthy shards or one failed shard, whichever has waited longer.
+// next returns the shard that has waited longest, and those that can share its batch.
 func (p *progress) next(now time.Time) read {
-	r, alone := read{limit: store.MaxPage}, false
+	var r read
 	p.queue = slices.DeleteFunc(p.queue, func(c *cursor) bool {
-		if alone || len(r.after) == store.MaxPage || now.Before(c.retryAt) || c.limit > 0 && len(r.after) > 0 {
+		fits := len(r.after) == 0 || c.health == r.health && c.health != isolated && len(r.after) < r.limit
+		if !fits || p.untilRetry(c, now) > 0 {
 			return false
 		}
-		if alone = c.limit > 0; alone {
-			r.limit = c.limit
-		}
+		r.health, r.limit = c.health, p.limitOf(c)
 		c.queued, r.after = false, append(r.after, c.Offset)
 		return true
 	})
@@ -116,7 +120,7 @@ func (p *progress) next(now time.Time) read {
 // delay returns how long until next has work, up to longest.
 func (p *progress) delay(now time.Time, longest time.Duration) time.Duration {
 	for _, c := range p.queue {
-		longest = min(longest, c.retryAt.Sub(now))
+		longest = min(longest, p.untilRetry(c, now))
 	}
 	return max(longest, 0)
 }
@@ -159,9 +163,9 @@ func (p *progress) handled(r read, pages [][]store.ShardEvent) {
 			c.time = store.EventDeleted // unless it is in a page
 		}
 		c.Offset, c.backoff, p.unsaved[o.Shard] = o, 0, o
-		if c.limit *= 2; c.limit >= store.MaxPage {
-			c.limit = 0
-		}
+	}
+	if events := countEvents(pages); events > 0 {
+		p.succeeded(r, events)
 	}
 	for i, page := range pages {
 		if len(page) == 0 {
@@ -175,26 +179,13 @@ func (p *progress) handled(r read, pages [][]store.ShardEvent) {
 	}
 	complete := r.complete(pages)
 	for _, o := range r.after[:complete] {
-		p.cursors[o.Shard].limit = 0
+		c := p.cursors[o.Shard]
+		c.health, c.hasGap = healthy, false
 	}
 	if rest := r.after[complete:]; len(rest) > 0 {
 		for _, o := range rest[1:] {
 			p.wake(o.Shard)
 		}
 		p.wake(rest[0].Shard) // last, so that a busy shard cannot starve the others
-	}
-}
-
-// failed isolates the shards of a failed batch, so that retries narrow down to the failing event.
-func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now time.Time) {
-	if p.cut != nil {
-		reason += beforeCut
-	}
-	for i, o := range r.after {
-		if c := p.cursors[o.Shard]; len(pages[i]) > 0 {
-			c.Failure, c.limit, c.backoff = reason, 1, nextBackoff(c.backoff)
-			c.retryAt, p.unsaved[c.Shard] = now.Add(c.backoff), c.Offset
-		}
-		p.wake(o.Shard)
 	}
 }

@@ -39,8 +39,8 @@ const (
 
 // A Config declares a projection. It must be the same on all nodes.
 type Config struct {
-	// Name identifies the offsets in the cluster. A new name starts from the first stored event.
-	// It has up to 100 letters, digits, dots, hyphens and underscores.
+	// Name identifies the offsets in the cluster. A new name starts from the first stored event, unless
+	// StartAtEnd is set. It has up to 100 letters, digits, dots, hyphens and underscores.
 	Name string
 	// Handler is made by [AtLeastOnce] or [ExactlyOnce].
 	Handler Handler
@@ -51,6 +51,18 @@ type Config struct {
 	Role string
 	// Timeout is the deadline of one batch or reset. Default 30 s.
 	Timeout time.Duration
+	// Gather is how long a busy worker collects events for one batch, from 1 ms to 10 s. A longer
+	// period costs the database less. A lone event, a backlog and [Projection.CatchUp] do not wait
+	// for it. Default 70 ms.
+	Gather time.Duration
+	// StartAtEnd makes a new Name skip the events committed before the cluster's first [Join] of it.
+	// It has no effect on a projection that exists, or on [Projection.Rebuild].
+	StartAtEnd bool
+}
+
+func (c Config) withDefaults() Config {
+	c.Workers, c.Timeout, c.Gather = cmp.Or(c.Workers, 4), cmp.Or(c.Timeout, 30*time.Second), cmp.Or(c.Gather, defaultGather)
+	return c
 }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
@@ -65,6 +77,8 @@ func (c Config) check() error {
 		return fmt.Errorf("%d workers: use 1 to %d", c.Workers, maxWorkers)
 	case c.Timeout < time.Millisecond:
 		return fmt.Errorf("timeout %v is less than 1 ms", c.Timeout)
+	case c.Gather < time.Millisecond || c.Gather > maxGather:
+		return fmt.Errorf("a Gather of %v: use 1 ms to %v", c.Gather, maxGather)
 	}
 	return nil
 }
@@ -85,7 +99,7 @@ type Projection struct {
 // Join registers a projection in the node's store and lets the node run some of its workers. From
 // then on, deleted events are retained until the projection has handled them, or until [Retire].
 func Join(n *troupe.Node, source Source, c Config) (*Projection, error) {
-	c.Workers, c.Timeout = cmp.Or(c.Workers, 4), cmp.Or(c.Timeout, 30*time.Second)
+	c = c.withDefaults()
 	p := &Projection{config: c, id: store.ProjectionID{Cluster: n.Name(), Name: c.Name}, node: n}
 	if err := p.join(source); err != nil {
 		return nil, fmt.Errorf("join projection %.100q: %w", c.Name, err)
@@ -106,7 +120,7 @@ func (p *Projection) join(source Source) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
-	err = p.db.RegisterProjection(ctx, store.Projection{ProjectionID: p.id, Type: p.feed.Ring().Type, Workers: p.config.Workers})
+	err = p.register(ctx)
 	if errors.Is(err, store.ErrConflict) {
 		return fmt.Errorf("to change the source or Workers, use a new name: %w", err)
 	} else if err != nil {
@@ -138,7 +152,19 @@ func List(ctx context.Context, n *troupe.Node) ([]Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	return db.ListProjections(ctx, n.Name())
+	all, err := db.ListProjections(ctx, n.Name())
+	if err != nil || len(all) == 0 {
+		return all, err
+	}
+	for e, err := range store.Entries(ctx, n.Store(), entriesOf(n.Name(), missedPruned).Shard) {
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(all, func(s Status) bool { return s.Name == e.Key }); i >= 0 {
+			all[i].MissedPruned = true
+		}
+	}
+	return all, nil
 }
 
 // Status reads the progress from the store, where workers save it up to four times a second.
@@ -203,18 +229,13 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 	if p.sandbox != nil {
 		return p.sandbox.catchUp(ctx)
 	}
-	if feeds := optional.Of(p.node).DeferredFeeds; feeds != nil {
-		if err := feeds.Flush(ctx, p.feed.Ring()); err != nil {
-			return err
-		}
-	}
-	offsets, err := p.db.Offsets(ctx, p.id)
-	heads := make(map[string]int64, len(offsets))
-	for _, o := range offsets {
-		heads[o.Shard] = o.Head
-	}
+	offsets, err := p.currentOffsets(ctx)
+	heads := headsOf(offsets)
 	for err == nil && slices.ContainsFunc(offsets, func(o store.Offset) bool { return o.Position < heads[o.Shard] }) {
 		monitorOf(p.node).expectChange() // a signal may have been lost
+		if p.config.Gather > defaultGather {
+			p.workers.tell(ctx, signal{Urgent: true})
+		}
 		if !wake.Sleep(ctx, checkpointEvery/2) {
 			return ctx.Err()
 		}

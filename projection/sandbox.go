@@ -18,11 +18,12 @@ import (
 // the same name stands for a deployment: its source and handler continue from the same offset.
 //
 // [Projection.CatchUp] returns the handler's error once it has failed ten times in a row, so that
-// a test fails instead of hanging. [Projection.Status] waits for a running handler, and has no Lag.
+// a test fails instead of hanging. [Projection.Status] waits for a running handler, and has no Lag
+// or MissedPruned.
 func In(s *entity.Sandbox, source Source, c Config) (*Projection, error) {
 	//lint:ignore SA1019 it is deprecated only for applications
 	n := s.Node()
-	c.Workers, c.Timeout = cmp.Or(c.Workers, 4), cmp.Or(c.Timeout, 30*time.Second)
+	c = c.withDefaults()
 	feed, err := feedOf(source)
 	if err := cmp.Or(err, c.check()); err != nil {
 		return nil, fmt.Errorf("join projection %.100q: %w", c.Name, err)
@@ -34,6 +35,13 @@ func In(s *entity.Sandbox, source Source, c Config) (*Projection, error) {
 	}
 	created := &sandboxWorker{lock: make(chan struct{}, 1), changed: make(chan struct{}, 1), log: n.Log(), of: p}
 	created.status = Status{Projection: registered, Mode: store.ProjectionRunning, Generation: 1}
+	if c.StartAtEnd {
+		now, err := created.read(context.Background())
+		if err != nil {
+			return nil, err
+		}
+		created.status.Position = now.Head
+	}
 	w := s.Component(sandboxKey(c.Name), func() any { return created }).(*sandboxWorker)
 	if w == created {
 		go w.run(n.Done())

@@ -82,12 +82,23 @@ func (w *worker) skipRequested(ctx context.Context) error {
 		return nil
 	}
 	next := store.Offset{Shard: c.Shard, Position: s.Position, Head: c.Head}
-	if _, err := w.apply(ctx, nil, []store.Offset{next}, nil); err != nil {
+	if err := w.skipTo(ctx, []store.Offset{next}); err != nil {
 		return err
 	}
-	*c = cursor{Offset: next, queued: c.queued, newest: c.newest}
-	w.progress.unsaved[c.Shard] = next
 	observe.Of(w.of.node).Meter(w.of.feed.Ring().Type).SkippedEvents.Add(1)
 	w.of.node.Log().Warn("a projection has skipped an event", slog.String("projection", w.of.id.Name), slog.String("entity", s.Entity), slog.Int64("seq", s.Seq))
+	return nil
+}
+
+// skipTo advances some shards without calling the handler.
+func (w *worker) skipTo(ctx context.Context, offsets []store.Offset) error {
+	if _, err := w.apply(ctx, nil, offsets, nil); err != nil {
+		return err
+	}
+	for _, o := range offsets {
+		c := w.progress.cursors[o.Shard]
+		*c = cursor{Offset: o, queued: c.queued, newest: c.newest}
+		w.progress.unsaved[o.Shard] = o
+	}
 	return nil
 }

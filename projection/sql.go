@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
@@ -34,9 +35,11 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 		return Handler{}
 	}
 	return Handler{func(p *Projection, worker int) sink {
+		_, isWitness := p.db.(store.Witness)
 		return &sqlSink{
 			node: p.node, db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status, readTimes: p.readTimes,
 			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
+			abridges: isWitness && !batch.IsPerEntity(p.db),
 		}
 	}, reset != nil, inTransactions(db, handle, reset)}
 }
@@ -55,6 +58,7 @@ type sqlSink struct {
 	name            string
 	worker, workers int
 	timeout         time.Duration
+	abridges        bool // the journal's commits have a common order; see keptTimes
 
 	version string // of the database; empty until connected
 	batches int64
@@ -143,7 +147,27 @@ func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch)
 	if err == nil {
 		s.offsets, err = decodeSinkOffsets(text)
 	}
+	if newest, abridged := s.offsets.times[watermark]; abridged && err == nil {
+		delete(s.offsets.times, watermark)
+		err = s.completeTimes(ctx, s.offsets, newest)
+	}
 	return s.offsets.positions, err
+}
+
+// completeTimes reads the times that some offsets lack. An event after newest is not the one that was handled, which is lost.
+func (s *sqlSink) completeTimes(ctx context.Context, offsets sinkOffsets, newest store.EventTime) error {
+	untimed := offsets.untimed()
+	stored, err := s.readTimes(ctx, untimed)
+	if err != nil {
+		return err
+	}
+	for i, o := range untimed {
+		if stored[i] > newest {
+			stored[i] = store.EventUnwritten
+		}
+		offsets.times[placeOf(o)] = stored[i]
+	}
+	return nil
 }
 
 // matchJournal first stores the times that the offsets lack, so that a position beyond the journal's end stays wrong
@@ -169,15 +193,14 @@ func (s *sqlSink) matchJournal(ctx context.Context) error {
 
 func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Offset, times timesByPlace) (uncertain bool, err error) {
 	next := s.offsets.moved(offsets, times)
-	untimed := next.untimed()
-	stored, err := s.readTimes(ctx, untimed)
-	if err != nil {
+	if err := s.completeTimes(ctx, next, math.MaxInt64); err != nil {
 		return false, err
 	}
-	for i, o := range untimed {
-		next.times[placeOf(o)] = stored[i]
+	row := next
+	if s.abridges {
+		row = next.abridged()
 	}
-	text := next.encode()
+	text := row.encode()
 	var rejected error
 	err = s.transact(ctx, func(tx *sql.Tx) error {
 		err := changeRow(ctx, tx, `UPDATE troupe_offsets SET offsets = $1, batches = batches + 1

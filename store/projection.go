@@ -64,6 +64,9 @@ type ProjectionState struct {
 	Position   int64         // the sum of the offsets
 	Lag        time.Duration // the age of the oldest unread event, by the database's clock
 	Failure    string        // of one of the failing shards
+	// MissedPruned means that KeepEvents had deleted events before the projection could get them.
+	// Package projection sets it; a store leaves it false.
+	MissedPruned bool `json:",omitempty"`
 }
 
 // An Offset is a projection's progress in one shard.

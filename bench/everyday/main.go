@@ -23,6 +23,7 @@ var (
 	nodes       = flag.Int("nodes", 3, "the number of nodes, which share this process")
 	accounts    = flag.Int("accounts", 30_000, "the number of accounts")
 	projections = flag.Int("projections", 1, "the number of read models")
+	gather      = flag.Duration("gather", 0, "projection.Config.Gather of the read models")
 	cold        = flag.Bool("cold", false, "keep only 1,000 accounts in each node's memory, so that nearly every deposit loads one")
 	rates       = flag.String("rates", "0,200,1000", "deposits a second; 0 measures the cost of an idle second")
 	length      = flag.Duration("for", 10*time.Second, "the length of each measurement")
@@ -48,7 +49,7 @@ func main() {
 	defer runtime.KeepAlive(headroom)
 	admin := must(pgx.Connect(ctx, *serverURL))
 	db := server{admin, must(pgmeter.Postmaster(ctx, admin))}
-	fmt.Println("| Side | Rate | Median | p99 | PostgreSQL's CPU | Go's CPU | WAL | Median lag |\n|---|--:|--:|--:|--:|--:|--:|--:|")
+	fmt.Println("| Side | Rate | Median | p99 | PostgreSQL's CPU | Go's CPU | WAL | Median lag | Batches | Scans |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|")
 	for side := range strings.SplitSeq(*sides, ",") {
 		measureSide(ctx, db, side)
 		runtime.GC()
@@ -67,13 +68,16 @@ func measureSide(ctx context.Context, db server, side string) {
 		rate := must(strconv.ParseFloat(text, 64))
 		l.offer(ctx, rate, *length/4) // opens connections, and lets the adaptive settings follow the rate
 		s.lags.take()
+		s.batches.Store(0)
+		s.scans.Store(0)
 		stopProfile := startProfile(side + text)
 		before := db.usage(ctx)
 		waits := l.offer(ctx, rate, *length)
 		after, per := db.usage(ctx), max(rate, 1)*length.Seconds()
 		stopProfile()
-		fmt.Printf("| %s | %s/s | %.2f ms | %.1f ms | %.2f ms | %.2f ms | %.1f kB | %.0f ms |\n", side, text, quantile(waits, 0.5), quantile(waits, 0.99),
-			milliseconds(after.server-before.server)/per, milliseconds(after.own-before.own)/per, (after.wal-before.wal)/per/1000, quantile(s.lags.take(), 0.5))
+		fmt.Printf("| %s | %s/s | %.2f ms | %.1f ms | %.2f ms | %.2f ms | %.2f kB | %.0f ms | %d | %d |\n", side, text, quantile(waits, 0.5), quantile(waits, 0.99),
+			milliseconds(after.server-before.server)/per, milliseconds(after.own-before.own)/per, (after.wal-before.wal)/per/1000, quantile(s.lags.take(), 0.5),
+			s.batches.Load(), s.scans.Load())
 	}
 	l.verify(ctx)
 	s.verify(ctx, l.total.Load())

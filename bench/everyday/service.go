@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -15,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -35,6 +37,24 @@ type service struct {
 	models  []readModel
 	lags    samples // from the start of an event's transaction to the end of its handler
 	stops   []func()
+
+	batches, scans atomic.Int64
+}
+
+// A meteredStore counts the queries that visit every shard.
+type meteredStore struct {
+	*postgres.Store
+	scans *atomic.Int64
+}
+
+func (m meteredStore) ListProjections(ctx context.Context, cluster string) ([]store.ProjectionState, error) {
+	m.scans.Add(1)
+	return m.Store.ListProjections(ctx, cluster)
+}
+
+func (m meteredStore) Offsets(ctx context.Context, id store.ProjectionID) ([]store.Offset, error) {
+	m.scans.Add(1)
+	return m.Store.Offsets(ctx, id)
 }
 
 type readModel struct {
@@ -93,7 +113,7 @@ func (s *service) startNodes(ctx context.Context, side, url string) {
 	var all []*troupe.Node
 	for range *nodes {
 		db := must(postgres.Open(ctx, postgres.Config{URL: url}))
-		n := must(troupe.Start(ctx, troupe.Config{Store: db, MinMembers: *nodes, Log: log}))
+		n := must(troupe.Start(ctx, troupe.Config{Store: meteredStore{db, &s.scans}, MinMembers: *nodes, Log: log}))
 		all, s.stops = append(all, n), append(s.stops, n.Kill, func() { check(db.Close()) })
 		client := must(typ.Join(n, sharding))
 		if side == "projected" {
@@ -117,6 +137,7 @@ func (s *service) project(ctx context.Context, n *troupe.Node, source projection
 		table := fmt.Sprint("totals", i)
 		must(db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS `+table+` (id text PRIMARY KEY, cents bigint)`))
 		handle := func(ctx context.Context, tx *sql.Tx, events []projection.Event) error {
+			s.batches.Add(1)
 			ids := make([]string, len(events))
 			for i, e := range events {
 				ids[i] = e.Entity
@@ -128,7 +149,7 @@ func (s *service) project(ctx context.Context, n *troupe.Node, source projection
 			}
 			return err
 		}
-		p := must(projection.Join(n, source, projection.Config{Name: table, Handler: projection.ExactlyOnce(db, handle, nil)}))
+		p := must(projection.Join(n, source, projection.Config{Name: table, Gather: *gather, Handler: projection.ExactlyOnce(db, handle, nil)}))
 		s.models = append(s.models, readModel{p, db, table})
 	}
 }

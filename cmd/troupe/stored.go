@@ -104,6 +104,9 @@ func projectionsCommand(a *app) *cobra.Command {
 			return err
 		}
 		return table(&a.terminal, list.Projections, "NAME TYPE MODE EVENTS UNREAD LAG FAILURE", func(p manage.Projection) []any {
+			if p.MissedPruned && p.Failure == "" {
+				p.Failure = "(began without events that KeepEvents had pruned)"
+			}
 			return []any{p.Name, p.Type, p.Mode, p.Events, p.Unread, fmt.Sprintf("%.1fs", p.LagSeconds), oneLine(p.Failure)}
 		})
 	})

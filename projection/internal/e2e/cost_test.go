@@ -151,3 +151,40 @@ func TestAReadModelKeepsTheOffsetsOfShardsWithAnyName(t *testing.T) {
 		equal(t, total(t, db), 25)
 	})
 }
+
+// Both kinds of lag are expected, so neither is a reason to look for lost signals.
+func TestGatheringAndASlowHandlerCauseNoMorePolls(t *testing.T) {
+	for name, c := range map[string]struct {
+		gather, takes time.Duration
+		batches       int64
+	}{"one second": {time.Second, 0, 84}, "ten seconds": {10 * time.Second, 0, 12}, "slow": {0, 400 * time.Millisecond, 204}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var batches atomic.Int64
+				m, db := newTally(t), &meteredStore{Memory: store.NewMemory()}
+				a := start(t, 3, db, projection.Config{Gather: c.gather, Handler: projection.AtLeastOnce(func(ctx context.Context, events []projection.Event) error {
+					batches.Add(1)
+					time.Sleep(c.takes)
+					return m.handle(ctx, events)
+				}, nil)}).App(0)
+				time.Sleep(time.Minute)
+				a.sellFor(t, 10*time.Second)
+				db.polls.Store(0)
+				batches.Store(0)
+				a.sellFor(t, 20*time.Second)
+				if batches.Load() > c.batches || db.polls.Load() > 12 {
+					t.Errorf("20 s had %d batches and %d polls; want at most %d and 12", batches.Load(), db.polls.Load(), c.batches)
+				}
+				for range 6 {
+					a.sellIn(t, 20, 1)
+					began := time.Now()
+					a.catchUp(t)
+					if took := time.Since(began); took > 375*time.Millisecond+2*c.takes {
+						t.Errorf("CatchUp took %v", took)
+					}
+				}
+				equal(t, m.events.Load(), 6120)
+			})
+		})
+	}
+}

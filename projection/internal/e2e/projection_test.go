@@ -328,7 +328,7 @@ func TestPersistSourceIsPolled(t *testing.T) {
 
 		for want, c := range map[string]projection.Config{
 			"new name": {Name: "sales", Handler: m.handler()}, "letters": {Name: "a/b"}, "nil": {Name: "a"},
-			"workers": {Name: "a", Handler: m.handler(), Workers: -1},
+			"workers": {Name: "a", Handler: m.handler(), Workers: -1}, "Gather": {Name: "a", Handler: m.handler(), Gather: time.Minute},
 		} {
 			_, err := projection.Join(n, journal, c)
 			equal(t, strings.Contains(fmt.Sprint(err), want), true)

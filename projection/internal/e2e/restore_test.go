@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"database/sql"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -68,4 +69,52 @@ func TestProjectionIsStuckUntilRebuiltAfterOnlyTheStoreIsRestored(t *testing.T) 
 			})
 		})
 	}
+}
+
+// The read model keeps only the newest times. New events fill the lost positions before a worker starts.
+func TestARestoreIsNoticedInAnyOfManyShards(t *testing.T) {
+	const lost = `UPDATE troupe.journal_events SET written = %s WHERE entity = '%d'`
+	for name, restore := range map[string]string{
+		"nothing is lost":             "",
+		"the last commit":             fmt.Sprintf(lost, "now()", 99),
+		"a commit that began early":   fmt.Sprintf(lost, "now()", 3),
+		"the standby's clock is slow": fmt.Sprintf(lost, "now() - interval '1 hour'", 99),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, s, db := openPostgres(t)
+			c := start(t, 1, s, projection.Config{Workers: 1, Handler: projection.ExactlyOnce(db, addSales, clearSales)})
+			c.App(0).sellIn(t, 100, 1)
+			c.App(0).catchUp(t)
+			check(c.Leave(0))
+			equal(t, storedTimes(t, db), 9)
+			must(db.ExecContext(t.Context(), restore))
+			check(c.Restart(0))
+			a := c.App(0)
+			a.sellIn(t, 10, 1)
+			if restore != "" {
+				eventually(t, func() bool { return strings.Contains(must(a.Status(t.Context())).Failure, "rebuild it") })
+				equal(t, total(t, db), 100)
+				check(a.Rebuild(t.Context()))
+			}
+			a.catchUp(t)
+			equal(t, total(t, db), 110)
+		})
+	}
+}
+
+func storedTimes(t *testing.T, db *sql.DB) int {
+	var row string
+	check(db.QueryRowContext(t.Context(), `SELECT offsets FROM troupe_offsets ORDER BY length(offsets) DESC LIMIT 1`).Scan(&row))
+	return strings.Count(row, "@")
+}
+
+func TestAllTimesAreKeptIfCommitsMayHaveNoCommonOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, s := openSales(t), store.NewMemory()
+		a := start(t, 1, struct{ withoutWitness }{s}, projection.Config{Workers: 1, Handler: projection.ExactlyOnce(db, addSales, nil)}).App(0)
+		a.sellIn(t, 100, 1)
+		a.catchUp(t)
+		equal(t, storedTimes(t, db), len(must(s.Offsets(t.Context(), must(a.Status(t.Context())).ProjectionID))))
+	})
 }

@@ -1,0 +1,72 @@
+package projection
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/troupe-go/troupe/internal/storage/optional"
+	"github.com/troupe-go/troupe/store"
+)
+
+// The store retains deleted events for a registered projection, so a gap in a shard's positions is older than the projection.
+// Deleted entities leave gaps too. Only KeepEvents leaves an entity whose stored events lack their beginning.
+
+// firstAfterGap returns each entity's first event in the pages, if a gap precedes it that could hide its earlier events.
+func (p *progress) firstAfterGap(r read, pages [][]store.ShardEvent) (first []store.ShardEvent) {
+	seen := map[string]bool{}
+	for i, page := range pages {
+		c := p.cursors[r.after[i].Shard]
+		for n, e := range page {
+			c.hasGap = c.hasGap || e.Position > c.Position+int64(n)+1
+			if c.hasGap && e.Seq > 1 && !seen[e.Entity] {
+				first = append(first, e)
+			}
+			seen[e.Entity] = true
+		}
+	}
+	return first
+}
+
+// findPruned returns an entity whose events before the given one have been pruned, if there is one.
+func (p *Projection) findPruned(ctx context.Context, events []store.ShardEvent) (entity string, found bool, _ error) {
+	db, queries := optional.Of(p.node).Journal, make([]store.Query, len(events))
+	for i, e := range events {
+		queries[i] = store.Query{Entity: e.Entity, After: e.Seq - 2, Limit: 1}
+	}
+	previous, err := db.Load(ctx, p.feed.Ring(), queries)
+	if err != nil {
+		return "", false, err
+	}
+	for i, e := range events {
+		if stored := previous[i].Events; len(stored) == 0 || stored[0].Seq < e.Seq {
+			continue
+		}
+		// An entity that was created again begins after its deletion, which is its snapshot's Origin.
+		h, err := db.Load(ctx, p.feed.Ring(), []store.Query{{Entity: e.Entity, Limit: 1, Snapshot: true}})
+		if err != nil || h[0].Snapshot.Origin+1 < e.Seq {
+			return e.Entity, err == nil, err
+		}
+	}
+	return "", false, nil
+}
+
+// reportPruned sets Status.MissedPruned if a read shows that. A failure is only logged, because the report must not stop the projection.
+func (w *worker) reportPruned(ctx context.Context, r read, pages [][]store.ShardEvent) {
+	if !w.of.feed.Prunes() || w.status.MissedPruned {
+		return
+	}
+	first := w.progress.firstAfterGap(r, pages)
+	if len(first) == 0 {
+		return
+	}
+	entity, found, err := w.of.findPruned(ctx, first)
+	if found {
+		w.warnings.Warn("the projection began without events that KeepEvents had pruned, so its read model may be incomplete", "pruned",
+			slog.String("projection", w.of.id.Name), slog.String("entity", entity))
+		err = w.of.replaceEntry(ctx, missedPruned, "", func() ([]byte, error) { return []byte("true"), nil })
+		w.status.MissedPruned = err == nil
+	}
+	if err != nil {
+		w.warnings.Warn("cannot check whether the projection has missed pruned events", "pruned", slog.Any("error", err))
+	}
+}

@@ -1,0 +1,101 @@
+package projection
+
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A failed batch does not show whether one of its events is bad or the destination is away. So a worker narrows the failure
+// down to single shards, slows down as a whole while nothing succeeds, and combines the shards again when they recover.
+
+// A health says with which other shards a shard is read.
+type health int
+
+const (
+	healthy  health = iota // with the other healthy ones
+	suspect                // has failed beside other shards; with other suspects, in batches that halve at each failure
+	isolated               // has failed by itself; alone, with its own limit and backoff
+)
+
+// retries has what a worker's recent batches say about the destination.
+type retries struct {
+	// Each health backs off separately, so that bad events never delay the healthy shards. Any success ends all pauses.
+	failures    [isolated + 1]int // in a row
+	pausedUntil [isolated + 1]time.Time
+
+	suspectLimit int
+	recovered    int // events that had failed alone, and have succeeded since the last failure
+}
+
+// limitOf returns the number of events for a read that begins with a shard.
+func (r *retries) limitOf(c *cursor) int {
+	switch {
+	case c.health == healthy:
+		return store.MaxPage
+	case c.health == isolated:
+		return c.limit
+	case r.failures[suspect] >= 2: // a single event is the most likely to succeed, and names itself otherwise
+		return 1
+	}
+	return max(r.suspectLimit, 1)
+}
+
+// untilRetry returns how long a shard must still wait. It is not positive for one that may be read.
+func (r *retries) untilRetry(c *cursor, now time.Time) time.Duration {
+	return max(c.retryAt.Sub(now), r.pausedUntil[c.health].Sub(now))
+}
+
+func countEvents(pages [][]store.ShardEvent) (n int) {
+	for _, page := range pages {
+		n += len(page)
+	}
+	return n
+}
+
+// failed returns the shards of a failed batch to the queue, and blames those that had events in it.
+func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now time.Time) {
+	if p.cut != nil {
+		reason += beforeCut
+	}
+	events := countEvents(pages)
+	p.pausedUntil[r.health] = now.Add(timing.Backoff(p.failures[r.health], 10*time.Millisecond, 2*time.Second))
+	p.failures[r.health]++
+	p.recovered = 0
+	for i, o := range r.after {
+		if c := p.cursors[o.Shard]; len(pages[i]) > 0 {
+			c.Failure, c.failedAlone = reason, events == 1
+			p.unsaved[c.Shard] = c.Offset
+			if len(pages[i]) < events {
+				c.health, p.suspectLimit = suspect, events/2
+			} else {
+				c.health, c.limit, c.backoff = isolated, 1, nextBackoff(c.backoff)
+				c.retryAt = now.Add(c.backoff)
+			}
+		}
+		p.wake(o.Shard)
+	}
+}
+
+// succeeded enlarges the batches that follow one which the handler has accepted.
+func (p *progress) succeeded(r read, events int) {
+	p.retries = retries{suspectLimit: p.suspectLimit, recovered: p.recovered}
+	if r.health == suspect {
+		p.suspectLimit = min(max(p.suspectLimit, 2*events), store.MaxPage)
+	}
+	if r.health != isolated {
+		return
+	}
+	c := p.cursors[r.after[0].Shard]
+	if c.failedAlone {
+		p.recovered++
+	}
+	c.limit, c.failedAlone = min(2*c.limit, store.MaxPage), false
+	if p.recovered < 2 {
+		return
+	}
+	for _, other := range p.cursors { // the events were not to blame, so those of the other isolated shards probably are not either
+		other.health = min(other.health, suspect)
+	}
+}
