@@ -148,25 +148,38 @@ func (a *app) logAnswer(t *Tally, c entity.Ctx, r entity.Result[int]) (int, erro
 
 func answerEntry(pos int) string { return fmt.Sprint("answer ", pos) }
 
-// remindOfEcho sets a reminder, and notes whether the method's message is stored before that is due.
+// remindOfEcho sets a reminder, and notes its due time if the method's message is stored before then.
 func (a *app) remindOfEcho(c entity.Ctx, m Mark) {
 	due := time.Now().Add(4 * time.Millisecond)
 	a.recall.Remind(c, m.Entry, deliver.At(due), m)
 	c.AfterCommit(func(context.Context) {
 		if time.Now().Before(due) {
-			a.note(m.Entry, "stored in time")
+			a.note(m.Entry, due.Format(time.RFC3339Nano))
 		}
 	})
 }
 
 // checkEcho is a reminder. It must run after the message that was stored before it was due.
 func (a *app) checkEcho(t *Tally, _ entity.Ctx, m Mark) (int, error) {
-	var inTime bool
-	a.locked(func() { inTime = a.notes[m.Entry] != "" })
-	if inTime && !slices.Contains(t.Entries, m.Entry) && !a.outdated(m.From, len(t.Entries)) {
+	var mustFollow bool
+	a.locked(func() {
+		due, err := time.Parse(time.RFC3339Nano, a.notes[m.Entry])
+		mustFollow = err == nil && !a.mayOvertake(due)
+	})
+	if mustFollow && !slices.Contains(t.Entries, m.Entry) && !a.outdated(m.From, len(t.Entries)) {
 		a.failf("order: a reminder has overtaken the message %s", m.Entry)
 	}
 	return 0, nil
+}
+
+// mayOvertake reports whether failing messages may have delayed a tally's reminder for as long as guarantee 22 allows.
+// The delay before their next attempt counts too. The caller holds the mutex.
+func (a *app) mayOvertake(due time.Time) bool {
+	const allRetries, longestDelay = 51 * time.Second, 30 * time.Second
+	earliest := due.Add(allRetries - longestDelay)
+	return time.Now().After(earliest) && slices.ContainsFunc(a.callbackFaults, func(f callbackFault) bool {
+		return f.callback == tallyMethod && f.defect != isSlow && f.until.After(earliest)
+	})
 }
 
 // outdated reports whether the database has more entries of a tally, as it may while a former owner still runs.

@@ -39,6 +39,7 @@ func (a *app) taskFor(j *job) *entity.Task[string, Reply] {
 
 // work is the function of every task and step.
 func (a *app) work(ctx context.Context, j *job, call *effect) (r Reply, err error) {
+	a.jobsBegun.Add(1)
 	if j.key != "" {
 		defer a.hold(a.process, j.key)()
 	}

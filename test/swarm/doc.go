@@ -41,7 +41,8 @@
 //   - No limit is exceeded, nothing expires early, a stream equals its step's result, each scheduled
 //     time runs once, and graceful moves keep the state of KeepOnMove.
 //   - Without new traffic, all work ends within two minutes of the cluster's recovery, and presence
-//     equals the open connections. Keep such bounds tight: periodic repairs hide lost wake-ups.
+//     equals the open connections. Keep such bounds tight: periodic repairs hide lost wake-ups. Only
+//     a backlog of jobs that advances, and a panicking message after an outage, get up to six minutes.
 //   - No entity restarts in a run without failures, whatever the options of its type.
 //   - A call that is refused under overload never runs.
 //   - No lock, permit, message, reminder, task, stream, wait, uncalled cleanup or goroutine is left.
@@ -64,7 +65,8 @@
 //   - 19, 37: Duplicates take effect once and get the first reply, whether they race it or come late. An
 //     HTTP key is the same in quotes, and belongs to its caller. A key that was rejected stays rejected.
 //   - 21, 22: Durable messages keep their order across nodes, temporary errors and a bulk retry. Nothing
-//     runs before it is due, and a reminder follows the messages that were stored before then.
+//     runs before it is due, and a reminder follows the messages that were stored before then, unless
+//     those have been failing for long.
 //     A message is taken for poison only if three hosts of its entity have failed while it waited.
 //     One that always panics gets its ten attempts, and one that meets an outage is never given up.
 //   - 23: A projection skips no event, although its handler fails or panics in the middle of batches.

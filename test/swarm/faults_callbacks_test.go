@@ -76,11 +76,15 @@ var defectsOf = []struct {
 
 const allNodes = -1
 
+// hangPoll is how long a callback may hang beyond the end of its fault.
+const hangPoll = 500 * time.Millisecond
+
 // A callbackFault gives one kind of callback a defect until a time, on one node or on allNodes.
 type callbackFault struct {
 	callback callback
 	defect   defect
 	node     int
+	from     time.Time
 	until    time.Time
 }
 
@@ -93,7 +97,7 @@ func (sim *simulation) breakCallbacks(s fault, end time.Time) {
 		if random.IntN(4) > 0 {
 			continue
 		}
-		f := callbackFault{of.callback, pick(random, of.defects...), pick(random, s.node, allNodes, allNodes), end}
+		f := callbackFault{of.callback, pick(random, of.defects...), pick(random, s.node, allNodes, allNodes), time.Now(), end}
 		sim.eventf("", "%s %s on node %d", f.callback, f.defect, f.node)
 		sim.locked(func() { sim.callbackFaults = append(sim.callbackFaults, f) })
 	}
@@ -121,7 +125,7 @@ func (a *app) misbehave(ctx context.Context, c callback) error {
 	case waits:
 		return sleep(ctx, time.Until(f.until))
 	case hangs: // the end of its process ends it, as it would end a real one
-		a.await(time.Until(f.until), 500*time.Millisecond, a.conn.Dead.Load)
+		a.await(time.Until(f.until), hangPoll, a.conn.Dead.Load)
 	}
 	return nil
 }

@@ -53,6 +53,11 @@ func (sim *simulation) Committing(b store.Batch) (accepted func()) {
 	})
 	return func() {
 		if len(stale) > 0 {
+			// Its writer may have abandoned the batch since LastBatch. Abandoning it again only tells the outcome.
+			applied, err := sim.db.Abandon(context.Background(), b)
+			if err == nil && !applied {
+				return
+			}
 			sim.failf("fencing: the database has accepted a write of %v", stale)
 		}
 		sim.locked(func() {

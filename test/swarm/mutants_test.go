@@ -46,6 +46,7 @@ var swarmMutants = []mutant{
 	{"shard-moves-before-its-entities-stop", "owner", "shard/host.go", "!h.ending || len(h.entities) > 0", "$0 && !ON"},
 	{"singleton-starts-without-consent", "owner", "singleton/internal/owner/claim.go", "!c.claim.granted[m.ID]", "$0 && !ON"},
 	{"projection-skips-a-failed-batch", "projection|stuck", "projection/handler.go", "return false, guard(", "if ON { _ = guard(func() error { return s.handle(ctx, events) }); return false, nil }; $0"},
+	{"projection-skips-an-interrupted-batch", "projection|stuck", "projection/worker.go", "if err == nil {\n\t\tw.progress.handled", "if ON && ctx.Err() != nil { err = nil }; $0"},
 	{"outage-uses-up-the-attempts", anySymptom, engineDir + "delivery.go", "d.Outage = isOutage(err)", "$0 && !ON"},
 	{"rejection-is-forgotten", anySymptom, engineDir + "command.go", `if c.resultKey != "" && !c.duplicate`, "$0 && !(ON && o.err != nil)"},
 	{"gap-is-accepted", anySymptom, "internal/cluster/window/in.go", "case after > in.upto", "$0 && !ON"},
@@ -75,7 +76,7 @@ var swarmMutants = []mutant{
 	{"quoted-key-is-another", anySymptom, "entity/http.go", "cmd.Alias = extension.Unquote(cmd.Key)", "if !ON { $0 }"},
 	{"callers-share-their-keys", anySymptom, "entity/caller.go", "ok && owner.encoded != nil {\n\t\tm.Key", "!ON && $0"},
 	{"compensations-run-forwards", anySymptom, "internal/workflows/function/compensation.go", "for _, c := range slices.Backward(f.orderedCompensations())", "all := slices.Clone(f.orderedCompensations()); if ON { slices.Reverse(all) }; for _, c := range slices.Backward(all)"},
-	{"success-skips-finally", anySymptom, "internal/workflows/function/compensation.go", "!failed && !c.always", "$0 || ON && !failed"},
+	{"success-skips-finally", anySymptom, "internal/workflows/function/compensation.go", "!failed && !c.Always", "$0 || ON && !failed"},
 	{"attempt-gets-a-new-key", anySymptom, "internal/workflows/execution/attempts.go", "a.run.ID, h, o.Name)", `$0 + map[bool]string{true: "2"}[ON && e.Attempt > 1]`},
 	{"sql-step-commits-again", anySymptom, "sqlstep/internal/steps/transaction.go", "return false, t.firstResult(", "if ON && t.f != nil { return true, nil }; $0"},
 }

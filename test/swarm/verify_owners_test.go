@@ -33,6 +33,20 @@ func (i *instance) outlastsLease() bool {
 	return lost && i.on.failedIn(since(time.Now()), application)
 }
 
+// startOfLoad returns when an account that is activated now may have begun to start. That is earlier only if a callback
+// of its load has just stopped hanging. The caller holds the mutex.
+func (a *app) startOfLoad() time.Time {
+	began := time.Now()
+	for _, f := range a.callbackFaults {
+		holdsLoads := f.defect == hangs && (f.callback == indexFunction || f.callback == eventHandler)
+		hasJustEnded := time.Since(f.until) >= 0 && time.Since(f.until) <= 2*hangPoll
+		if holdsLoads && hasJustEnded && (f.node == allNodes || f.node == a.index) && f.from.Before(began) {
+			began = f.from
+		}
+	}
+	return began
+}
+
 // halted reports whether a real process would execute nothing now. A simulated one still runs its timers.
 func (a *app) halted() (halted bool) {
 	a.locked(func() { halted = time.Now().Before(a.frozen) })
@@ -51,13 +65,16 @@ func (a *app) startInstance(ctx context.Context, id string) (cleanup func(), _ e
 	var others []*instance
 	own := &instance{on: a, began: time.Now()}
 	a.locked(func() {
+		if !slices.Contains(beaconIDs, id) {
+			own.began = a.startOfLoad()
+		}
 		others = slices.Clone(a.owners[id])
 		a.owners[id] = append(a.owners[id], own)
 	})
 	// The load of an entity can begin before a pause and end within it. The entity then starts, but gets no message.
 	endsLoad := a.node.Paused() && !slices.Contains(beaconIDs, id)
 	for _, other := range others {
-		excused := a.halted() || endsLoad || other.on.mayBeReplaced() || id != singletonID && other.outlastsLease()
+		excused := a.halted() || endsLoad || other.on.mayBeReplaced() || id != singletonID && (other.outlastsLease() || own.outlastsLease())
 		if !excused {
 			a.failf("owner: %s starts on node %d while it is active on node %d", id, a.index, other.on.index)
 		}

@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -46,7 +47,12 @@ func (sim *simulation) verify() {
 		return len(open) == 0
 	}
 	for range 2 {
-		if !sim.await(settleTimeout, time.Second, settled) {
+		done := sim.await(settleTimeout, time.Second, settled)
+		for extensions := 0; !done && extensions < 2 && v.isSlowByPlan(open); extensions++ {
+			sim.count("extensions of the time to settle")
+			done = sim.await(settleTimeout, time.Second, settled)
+		}
+		if !done {
 			sim.failf("stuck: %.600v; %s", fmt.Sprint(open), sim.why())
 			return
 		}
@@ -70,6 +76,24 @@ func (sim *simulation) verify() {
 			return
 		}
 	}
+}
+
+var queuedJobs = regexp.MustCompile(`running and [1-9]\d* (is|are) queued|in the cluster [23] hold a permit`)
+
+// isSlowByPlan reports whether the open work needs more than settleTimeout although nothing is stuck. There are two such cases.
+// A message that always panics has its remaining attempts 30 s apart if it has first met temporary errors. And a plan can have
+// more jobs than the slots and permits let through in that time; jobs then queue, and keep starting.
+func (v *verifier) isSlowByPlan(open []string) bool {
+	onlyBroken := !slices.ContainsFunc(open, func(row string) bool { return !strings.HasPrefix(row, tallyType+"/"+broken+" ") })
+	if onlyBroken {
+		return strings.Contains(open[0], "[troupe spared=") && strings.Contains(open[0], "a planned panic")
+	}
+	if !queuedJobs.MatchString(v.why()) {
+		return false
+	}
+	before := v.jobsBegun.Load()
+	time.Sleep(10 * time.Second)
+	return v.jobsBegun.Load() >= before+5
 }
 
 // rows describes the stored messages and reminders, except those of the schedule.
