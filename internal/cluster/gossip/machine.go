@@ -205,7 +205,7 @@ func (m *Machine) receive(in Received) {
 // runTimers runs what is due. Rounds that were missed are not made up for.
 func (m *Machine) runTimers() {
 	for k := range timerCount {
-		if !m.timers.due(k, m.now) {
+		if m.phase == stopped || !m.timers.due(k, m.now) {
 			continue
 		}
 		switch k {

@@ -237,3 +237,14 @@ func TestTwoDataCenters(t *testing.T) {
 	w.do(west[1], Leave{west[1].id.Address})
 	w.within(time.Minute, "one has left", func() bool { return west[1].stop != nil && w.up() })
 }
+
+// A timer that is due in the step that stops a node must not start the join again.
+func TestStoppedMachineRunsNoTimers(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.boot(1, w.cfg)
+	n.Step(w.now, JoinSeeds{[]member.Address{addr(0)}})
+	out := n.Step(w.now.Add(time.Minute), Leave{n.id.Address})
+	if out.Stop == nil || len(out.Send) > 0 || !out.Wake.IsZero() {
+		t.Errorf("the last step returns %+v, want only a stop", out)
+	}
+}
