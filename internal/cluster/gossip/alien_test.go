@@ -11,9 +11,9 @@ import (
 func (w *world) incomplete(i int, id member.ClusterID, contacts ...int) *node {
 	n := w.boot(i, w.cfg)
 	n.now = w.now
-	n.join = joining{way: byContacts, required: 3}
-	n.listSeeds(addrs(contacts...))
-	n.found(id, 3)
+	n.contacts.reset(byDiscovery)
+	n.contacts.list(addrs(contacts...))
+	n.finishJoin(bootstrap{id, 3})
 	w.do(n, Found{1}) // too late, but it makes the node run
 	return n
 }

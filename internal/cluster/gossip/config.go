@@ -18,10 +18,8 @@ type Config struct {
 	AppVersion string
 	Release    string // of Troupe
 
-	Times       Times
-	MonitoredBy int     // how many neighbours watch each member: 9
-	Threshold   float64 // suspicion at which a neighbour is unreachable: 8
-	MaxSamples  int     // heartbeat intervals that the detector remembers: 1000
+	Times     Times
+	Threshold float64 // suspicion at which a neighbour is unreachable: 8
 
 	MinMembers     int            // members needed before anybody is moved to Up: 1
 	MinRoleMembers map[string]int // the same for each role
@@ -36,16 +34,6 @@ type Config struct {
 	// JoinAnyway does not override it. The default accepts all.
 	CheckRelease func(joiner, member string) error
 
-	// DifferentView is the probability of preferring gossip targets that have
-	// not seen the current version: 0.8; it falls in clusters of more than
-	// DifferentViewFrom (400) members. See [DifferentViewProbability].
-	DifferentView     float64
-	DifferentViewFrom int
-	// CrossDataCenter is the probability that one of the CrossConnections (5)
-	// oldest members of a data center gossips with another one: 0.2.
-	CrossDataCenter  float64
-	CrossConnections int
-
 	Rand *rand.Rand // owned by the machine from New on; seed it for a reproducible run
 }
 
@@ -53,14 +41,8 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.DataCenter = cmp.Or(c.DataCenter, "default")
 	c.Times = c.Times.WithDefaults()
-	c.MonitoredBy = cmp.Or(c.MonitoredBy, 9)
 	c.Threshold = cmp.Or(c.Threshold, 8)
-	c.MaxSamples = cmp.Or(c.MaxSamples, 1000)
 	c.MinMembers = cmp.Or(c.MinMembers, 1)
-	c.DifferentView = cmp.Or(c.DifferentView, 0.8)
-	c.DifferentViewFrom = cmp.Or(c.DifferentViewFrom, 400)
-	c.CrossDataCenter = cmp.Or(c.CrossDataCenter, 0.2)
-	c.CrossConnections = cmp.Or(c.CrossConnections, 5)
 	if c.CheckRelease == nil {
 		c.CheckRelease = func(_, _ string) error { return nil }
 	}
@@ -71,7 +53,7 @@ func (c Config) withDefaults() Config {
 func (c Config) detector() phi.Settings {
 	return phi.Settings{
 		Threshold:       c.Threshold,
-		MaxSamples:      c.MaxSamples,
+		MaxSamples:      maxSamples,
 		MinStdDeviation: c.Times.MinStdDeviation,
 		AcceptablePause: c.Times.AcceptablePause,
 		FirstEstimate:   c.Times.Heartbeat,

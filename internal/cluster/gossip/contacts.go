@@ -7,110 +7,256 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
-// Nodes without a first seed find each other and agree who founds. Each asks all
-// contacts whether they know a cluster, and each says, with every question and
-// every no, whom it has chosen: the lowest address among those that it hears
-// from. The chosen one founds when enough have said so for long enough; the
-// others learn it from the answer to their next question.
+// contacts holds the nodes that may know the cluster, and their last answers. It outlives the join,
+// because discovery keeps updating it, and the leader invites the seeds that are not members.
 //
-// Choices are opinions, so two nodes may found when some hear from one and some
-// from the other. A cluster that was founded so begins only when a majority is in
-// it (State.Quorum), and has seen that; see meet for the other one.
+// Nodes without a first seed vote on which of them bootstraps a cluster. Every InitJoin and
+// InitJoinNack carries its sender's choice: the lowest address that it hears from. A node bootstraps
+// when enough have chosen it for Times.SeedTimeout. Two nodes can win if not all hear each other, so
+// no member becomes Up until State.Quorum nodes have joined, and the other cluster is superseded.
+//
+// Invariant: seeds has at most maxSeeds entries, no address twice, and never this node's.
+type contacts struct {
+	cfg   *Config
+	mode  joinMode
+	seeds []seed
 
-// joinContacts begins to look for a cluster, or goes on with other contacts.
-func (m *Machine) joinContacts(in JoinContacts) {
-	if m.phase == idle {
-		m.join = joining{way: byContacts}
-		m.limitAttempts()
-	}
-	if m.join.way != byContacts {
+	firstSeed bool      // this node is the first of the configured seeds, and so may bootstrap
+	rules     voteRules // for byDiscovery
+	electedAt time.Time // since when this node has had enough votes; zero while it has not
+
+	inviteAt time.Time
+}
+
+// A joinMode says where the seeds come from, and so which node may bootstrap a cluster.
+type joinMode uint8
+
+const (
+	byAddress   joinMode = iota // there are no seeds, because one member was named
+	bySeeds                     // the first seed bootstraps
+	byDiscovery                 // the vote or the store chooses a node
+)
+
+// voteRules are the conditions of the bootstrap vote; see [JoinContacts].
+type voteRules struct {
+	required     int // zero: the store chooses, and there is no vote
+	dualStack    bool
+	unanimous    bool
+	selfUnlisted bool
+}
+
+// A seed is a node that may know the cluster.
+type seed struct {
+	member.Address
+	listed   bool           // configuration or discovery names it; otherwise it has contacted this node
+	nackedAt time.Time      // when it last said that it is not a member
+	choice   member.Address // its vote at that time, if any
+	refusal  string         // why it refuses links for good, if it does
+	lockedAt time.Time      // when it last ran but failed the transport's handshake
+}
+
+const (
+	maxSeeds   = 1024
+	voteRounds = 3 // a vote expires after this many times Times.JoinRetry
+)
+
+// reset forgets all seeds and answers.
+func (c *contacts) reset(mode joinMode) { *c = contacts{cfg: c.cfg, mode: mode} }
+
+// useSeeds starts over with a list of seeds, which must not be empty.
+func (c *contacts) useSeeds(addresses []member.Address) {
+	c.reset(bySeeds)
+	c.firstSeed = addresses[0] == c.cfg.Self.Address
+	c.list(addresses)
+}
+
+// discovered applies a result of discovery, unless the node was told to join in another way.
+func (c *contacts) discovered(in JoinContacts) {
+	if c.mode != byDiscovery {
 		return
 	}
-	founded := in.ID != 0 && in.ID != m.join.only
-	m.join.required, m.join.only = min(in.Required, maxSeeds), in.ID
-	m.join.dualStack, m.join.unanimous = in.DualStack, in.Unanimous
-	m.join.unlisted = !slices.Contains(in.Contacts, m.cfg.Self.Address)
-	m.listSeeds(in.Contacts)
-	if m.phase == idle || m.phase == asking && founded {
-		m.ask()
+	c.rules = voteRules{
+		required:     min(in.Required, maxSeeds),
+		dualStack:    in.DualStack,
+		unanimous:    in.Unanimous,
+		selfUnlisted: !slices.Contains(in.Contacts, c.cfg.Self.Address),
+	}
+	c.list(in.Contacts)
+}
+
+// list replaces the listed seeds. It keeps the answers of those that stay, and the unlisted seeds.
+func (c *contacts) list(addresses []member.Address) {
+	old := c.seeds
+	c.seeds = nil
+	for _, a := range addresses {
+		s := seed{Address: a}
+		if known := findSeed(old, a); known != nil {
+			s = *known
+		}
+		s.listed = true
+		c.add(s)
+	}
+	for _, s := range old {
+		if !s.listed {
+			c.add(s)
+		}
 	}
 }
 
-// choice is whom this node would let found a cluster now; zero is nobody.
-func (m *Machine) choice() member.Address {
-	if m.join.way != byContacts || m.join.required == 0 || m.phase != asking {
+func (c *contacts) add(s seed) {
+	if s.Address != c.cfg.Self.Address && len(c.seeds) < maxSeeds && findSeed(c.seeds, s.Address) == nil {
+		c.seeds = append(c.seeds, s)
+	}
+}
+
+func findSeed(seeds []seed, a member.Address) *seed {
+	if i := slices.IndexFunc(seeds, func(s seed) bool { return s.Address == a }); i >= 0 {
+		return &seeds[i]
+	}
+	return nil
+}
+
+func (c *contacts) addresses() (all []member.Address) {
+	for _, s := range c.seeds {
+		all = append(all, s.Address)
+	}
+	return all
+}
+
+// startRound requires new answers from configured seeds. Votes expire by themselves.
+func (c *contacts) startRound() {
+	if c.mode == bySeeds {
+		for i := range c.seeds {
+			c.seeds[i].nackedAt = time.Time{}
+		}
+	}
+}
+
+// recordNack records that a node is not a member. A voter becomes a seed even if it is not listed,
+// because discovery may give each node a different list.
+func (c *contacts) recordNack(now time.Time, from, choice member.Address) {
+	if c.mode == byDiscovery && !choice.IsZero() {
+		c.add(seed{Address: from})
+	}
+	if s := findSeed(c.seeds, from); s != nil {
+		s.nackedAt, s.choice, s.refusal = now, choice, ""
+	}
+}
+
+func (c *contacts) recordRefusal(a member.Address, text string) {
+	if s := findSeed(c.seeds, a); s != nil {
+		s.refusal = text
+	}
+}
+
+func (c *contacts) recordLocked(now time.Time, a member.Address) {
+	if s := findSeed(c.seeds, a); s != nil {
+		s.lockedAt = now
+	}
+}
+
+func (c *contacts) allNacked() bool {
+	return !slices.ContainsFunc(c.seeds, func(s seed) bool { return s.nackedAt.IsZero() })
+}
+
+func (c *contacts) allRefuse() bool {
+	return len(c.seeds) > 0 && !slices.ContainsFunc(c.seeds, func(s seed) bool { return s.refusal == "" })
+}
+
+// anyLocked reports whether a seed has run recently, but could not be asked whether it is a member.
+func (c *contacts) anyLocked(now time.Time) bool {
+	return slices.ContainsFunc(c.seeds, func(s seed) bool {
+		return s.lockedAt.After(s.nackedAt) && now.Sub(s.lockedAt) < c.cfg.Times.SeedTimeout
+	})
+}
+
+// choice returns this node's vote, or zero if there is no vote.
+func (c *contacts) choice(now time.Time) member.Address {
+	if c.rules.required == 0 {
 		return member.Address{}
 	}
-	lowest := m.cfg.Self.Address
-	for _, s := range m.join.seeds {
-		if m.looksToo(s) && s.Address.Compare(lowest) < 0 {
+	lowest := c.cfg.Self.Address
+	for _, s := range c.seeds {
+		if c.isVoter(now, s) && s.Address.Compare(lowest) < 0 {
 			lowest = s.Address
 		}
 	}
 	return lowest
 }
 
-// forgetContact is after how many questions without an answer a contact is
-// none any more.
-const forgetContact = 3
-
-// looksToo tells whether a contact was heard of lately, and founds together with
-// others.
-func (m *Machine) looksToo(s seed) bool {
-	return !s.choice.IsZero() && m.now.Sub(s.nacked) < forgetContact*m.cfg.Times.JoinRetry
+func (c *contacts) isVoter(now time.Time, s seed) bool {
+	return !s.choice.IsZero() && now.Sub(s.nackedAt) < voteRounds*c.cfg.Times.JoinRetry
 }
 
-// hear takes note of what a node said that is no member. One that looks for
-// contacts is one, listed or not: nodes may have found different ones.
-func (m *Machine) hear(from, choice member.Address) {
-	s := m.seedAt(from)
-	if s == nil && m.join.way == byContacts && !choice.IsZero() && len(m.join.seeds) < maxSeeds && from != m.cfg.Self.Address {
-		m.join.seeds = append(m.join.seeds, seed{Address: from})
-		s = &m.join.seeds[len(m.join.seeds)-1]
+// updateVote drops unlisted seeds that have fallen silent, and reports whether this node has been
+// elected for long enough to bootstrap.
+func (c *contacts) updateVote(now time.Time) (won bool) {
+	c.seeds = slices.DeleteFunc(c.seeds, func(s seed) bool { return !s.listed && !c.isVoter(now, s) })
+	if !c.isElected(now) {
+		c.electedAt = time.Time{}
+		return false
 	}
-	if s != nil {
-		s.nacked, s.choice, s.refuse = m.now, choice, ""
+	if c.electedAt.IsZero() {
+		c.electedAt = now
 	}
+	return now.Sub(c.electedAt) >= c.cfg.Times.SeedTimeout
 }
 
-// agree founds a cluster once this node is to do it.
-func (m *Machine) agree() {
-	m.join.seeds = slices.DeleteFunc(m.join.seeds, func(s seed) bool { return !s.listed && !m.looksToo(s) })
-	votes, required := m.votes()
-	switch {
-	case m.choice() != m.cfg.Self.Address || votes < required,
-		m.join.unanimous && (m.join.unlisted || votes <= len(m.join.seeds)):
-		m.join.agreed = time.Time{}
-	case m.join.agreed.IsZero():
-		m.join.agreed = m.now
-	case m.now.Sub(m.join.agreed) >= m.cfg.Times.SeedTimeout:
-		m.found(m.newClusterID(), required)
+func (c *contacts) isElected(now time.Time) bool {
+	if c.choice(now) != c.cfg.Self.Address {
+		return false
 	}
-}
-
-// votes counts who has chosen this node, itself included, and how many must.
-func (m *Machine) votes() (votes, required int) {
-	votes = 1
-	for _, s := range m.join.seeds {
-		if m.looksToo(s) && s.choice == m.cfg.Self.Address {
+	votes := 1
+	for _, s := range c.seeds {
+		if c.isVoter(now, s) && s.choice == c.cfg.Self.Address {
 			votes++
 		}
 	}
-	return votes, max(m.join.required, m.knownNodes()/2+1)
+	byAll := !c.rules.selfUnlisted && votes > len(c.seeds)
+	return votes >= c.quorum() && (byAll || !c.rules.unanimous)
 }
 
-// knownNodes counts the nodes behind the contacts, including this one. An address that has not
-// answered may belong to a node that is also listed in the other IP family.
-func (m *Machine) knownNodes() int {
-	if !m.join.dualStack {
-		return 1 + len(m.join.seeds)
+// quorum returns how many nodes must vote for this one, and then join its cluster.
+func (c *contacts) quorum() int { return max(c.rules.required, c.knownNodes()/2+1) }
+
+// knownNodes counts the nodes behind the seeds, and this one. An address that has not answered may
+// belong to a node that is also listed in the other IP family.
+func (c *contacts) knownNodes() int {
+	if !c.rules.dualStack {
+		return 1 + len(c.seeds)
 	}
-	answered, byFamily := 1, map[int]int{member.IPFamily(m.cfg.Self.Address): 1}
-	for _, s := range m.join.seeds {
+	answered, byFamily := 1, map[int]int{member.IPFamily(c.cfg.Self.Address): 1}
+	for _, s := range c.seeds {
 		byFamily[member.IPFamily(s.Address)]++
-		if !s.nacked.IsZero() {
+		if !s.nackedAt.IsZero() {
 			answered++
 		}
 	}
 	return max(answered, byFamily[0]+max(byFamily[4], byFamily[6]))
+}
+
+// startInviting makes invitations due, unless they are being repeated already.
+func (c *contacts) startInviting(now time.Time) {
+	if c.inviteAt.IsZero() {
+		c.inviteAt = now
+	}
+}
+
+// invite returns the leader's invitations to the seeds that are not members. A restarted seed asks
+// only the other seeds, and would bootstrap a second cluster if none of them is a member.
+// Invitations are repeated twice as often as it asks.
+func (c *contacts) invite(now time.Time, s Summary) (invitations []Packet) {
+	c.inviteAt = time.Time{}
+	if s.leader != s.Self || going(s.selfMember().Status) {
+		return nil
+	}
+	for _, seed := range c.seeds {
+		if !s.occupied(seed.Address) {
+			invitation := offer(c.cfg, s.State, c.cfg.Agree)
+			invitation.Invitation = true
+			invitations = append(invitations, Packet{member.ID{Address: seed.Address}, invitation})
+			c.inviteAt = now.Add(c.cfg.Times.JoinRetry / 2)
+		}
+	}
+	return invitations
 }

@@ -24,7 +24,7 @@ func TestCrashedMemberIsRemovedAtOnce(t *testing.T) {
 				w.crash(nodes[who.crashed])
 				w.do(nodes[who.finder], Crashed{ID: gone})
 				within := 100 * time.Millisecond
-				if size > hurryTo {
+				if size > maxFanout {
 					within = 2 * time.Second // the rest learns by rounds
 				}
 				w.run(within)

@@ -5,21 +5,15 @@ import (
 	"strings"
 )
 
-// Describe tells people where the membership stands and what it waits for.
-func (m *Machine) Describe() string {
-	var b strings.Builder
-	switch m.phase {
-	case idle:
-		fmt.Fprintf(&b, "%v was not told to join\n", m.cfg.Self)
+func describeJoin(j *joiner) string {
+	switch j.phase {
 	case asking:
-		fmt.Fprintf(&b, "%v asks the seeds %v for cluster %q\n", m.cfg.Self, m.otherSeeds(), m.cfg.Cluster)
+		return fmt.Sprintf("%v asks the seeds %v for cluster %q\n", j.cfg.Self, j.contacts.addresses(), j.cfg.Cluster)
 	case waiting:
-		fmt.Fprintf(&b, "%v waits for a welcome to cluster %q by %v\n", m.cfg.Self, m.cfg.Cluster, m.join.target)
-	case joined, stopped:
-		fmt.Fprintf(&b, "%v is %v in cluster %q\n", m.cfg.Self, m.self().Status, m.cfg.Cluster)
+		return fmt.Sprintf("%v waits for a welcome to cluster %q by %v\n", j.cfg.Self, j.cfg.Cluster, j.target.address)
+	default:
+		return fmt.Sprintf("%v was not told to join\n", j.cfg.Self)
 	}
-	b.WriteString(m.summary().Describe())
-	return b.String()
 }
 
 // Describe lists the members, what is said against them and who holds up

@@ -183,7 +183,7 @@ func (h hostile) input() Input {
 	case 1:
 		return Down{h.id().Address}
 	case 2:
-		return Quarantined{h.id()}
+		return Crashed{h.id()}
 	case 3:
 		return ExitDone{}
 	case 4:

@@ -91,10 +91,6 @@ type (
 	// stay in the cluster longer. It may come before [Output.StartExiting].
 	ExitDone struct{}
 
-	// Quarantined tells that the transport will never again talk to that
-	// incarnation, and not because [Output.Quarantine] said so.
-	Quarantined struct{ ID member.ID }
-
 	// Expelled tells that a node refuses to talk to this incarnation, for good:
 	// it has quarantined it.
 	Expelled struct{ By member.ID }
@@ -146,7 +142,6 @@ func (Leave) gossipInput()           {}
 func (Down) gossipInput()            {}
 func (DownAll) gossipInput()         {}
 func (ExitDone) gossipInput()        {}
-func (Quarantined) gossipInput()     {}
 func (Expelled) gossipInput()        {}
 func (Crashed) gossipInput()         {}
 func (Evicted) gossipInput()         {}

@@ -1,154 +1,101 @@
 package gossip
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
-// leaderTick runs the duties of the leader, should this node be it, and what
-// every node looks after at the same pace.
-func (m *Machine) leaderTick() {
-	m.timers.set(leaderTimer, m.now.Add(m.cfg.Times.LeaderActions))
-	m.leave.downTicks++
-	m.joinShutdown()
-	m.leaderDuties()
-	m.leaveNow()
-	if m.timers[inviteTimer].IsZero() {
-		m.invite()
+// leaderActions returns the state that follows a converged one, and the members that have become
+// Exiting in it. It returns p.State itself if there is nothing to do. published is the last state that
+// subscribers have seen.
+//
+//	Joining, WeaklyUp     -> Up
+//	Leaving               -> Exiting
+//	PreparingForShutdown  -> ReadyForShutdown
+//	Exiting, Down         -> removed
+func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *departures) (next *State, exiting []member.ID) {
+	next = pruneTombstones(p.State, now.Add(-cfg.Times.TombstonesFor))
+	for _, id := range removable(p, published, d.exited) {
+		next = next.remove(id, now.UnixMilli(), d.endOf(next, id))
 	}
+	if up := promoted(cfg, p); len(up) > 0 {
+		next = next.Update(up...)
+		next.Quorum = 0 // It only applies to the first members.
+	}
+	leaving := localMembers(p, member.Leaving)
+	next = withStatus(next, leaving, member.Exiting)
+	next = withStatus(next, localMembers(p, member.PreparingForShutdown), member.ReadyForShutdown)
+	for _, m := range leaving {
+		exiting = append(exiting, m.ID)
+	}
+	return next, exiting
 }
 
-func (m *Machine) leaderDuties() {
-	s := m.summary()
-	agreed := len(s.blocking) == 0
-	if !agreed && len(m.confirmed) > 0 {
-		agreed = s.Converged(m.confirmed)
-	}
-	if agreed {
-		m.unagreed = 0
-	} else {
-		m.unagreed++
-	}
-	switch after := m.cfg.Times.WeaklyUpAfter; {
-	case s.leader != m.cfg.Self:
-	case agreed:
-		m.moveOn(s.Perspective)
-	case after >= 0 && time.Duration(m.unagreed)*m.cfg.Times.LeaderActions >= after:
-		m.weaklyUp(s.Perspective)
-	}
-}
-
-// moveOn is what the leader does with an agreed state, all in one new version.
-func (m *Machine) moveOn(p Perspective) {
-	up := m.comingUp(p)
-	changed := up
-	var exiting []member.ID
-	for _, other := range p.Members {
-		if other.DataCenter != p.DataCenter {
-			continue
-		}
-		switch other.Status {
-		case member.Leaving:
-			other.Status = member.Exiting
-			exiting = append(exiting, other.ID)
-		case member.PreparingForShutdown:
-			other.Status = member.ReadyForShutdown
-		default:
-			continue
-		}
-		changed = append(changed, other)
-	}
-	next := m.forgetOldTombstones(p.State)
-	for _, id := range m.removable(p) {
-		end := next.end(id)
-		if m.confirmed.has(id) {
-			end = member.Exited
-		}
-		next = next.remove(id, m.now.UnixMilli(), end)
-	}
-	if len(changed) > 0 {
-		next = next.Update(changed...)
-	}
-	if len(up) > 0 {
-		next.Quorum = 0 // it is met
-	}
-	if next == m.state {
-		return
-	}
-	m.change(next)
-	p.State = m.state
-	for _, to := range ids(p.ExitingTargets(exiting)).union(exiting[:min(len(exiting), hurryTo)]) {
-		if p.validTarget(to) {
-			m.sendState(to)
-		}
-	}
-}
-
-// comingUp lists the members to be moved to Up with their ranks of age, in the
-// order of their addresses. A rank of a removed member may be used again.
-func (m *Machine) comingUp(p Perspective) []member.Member {
-	if !m.enough(p) {
+// promoted returns the new entries of the members that become Up. They get the next up-numbers in
+// address order, so the number of a removed member may be used again.
+func promoted(cfg *Config, p Perspective) []member.Member {
+	if !mayMoveUp(cfg, p) {
 		return nil
 	}
-	rank := 0
-	for _, other := range p.Members {
-		if other.DataCenter == p.DataCenter && other.UpNumber != member.NeverUp {
-			rank = max(rank, other.UpNumber)
+	number := 0
+	for _, m := range p.Members {
+		if m.DataCenter == p.DataCenter && m.UpNumber != member.NeverUp {
+			number = max(number, m.UpNumber)
 		}
 	}
-	var up []member.Member
-	for _, other := range p.Members {
-		if other.DataCenter == p.DataCenter && (other.Status == member.Joining || other.Status == member.WeaklyUp) {
-			rank = min(rank+1, member.NeverUp-1)
-			other.Status, other.UpNumber = member.Up, rank
-			up = append(up, other)
-		}
+	up := localMembers(p, member.Joining, member.WeaklyUp)
+	for i := range up {
+		number = min(number+1, member.NeverUp-1)
+		up[i].Status, up[i].UpNumber = member.Up, number
 	}
 	return up
 }
 
-// enough tells whether members may come up: there are as many as required, of
-// each role too, and the cluster is not about to stop. Members of all statuses
-// count.
-func (m *Machine) enough(p Perspective) bool {
-	if len(p.Members) < max(m.cfg.MinMembers, p.Quorum) || m.ShuttingDown() {
-		return false
+// mayMoveUp reports whether the cluster has the required members, in any status, and is not shutting down.
+func mayMoveUp(cfg *Config, p Perspective) bool {
+	return len(p.Members) >= p.Quorum && len(unmetMinimums(cfg, p)) == 0 && !member.ShuttingDown(p.Members)
+}
+
+// unmetMinimums describes, in order, each configured number of members that is not reached.
+func unmetMinimums(cfg *Config, p Perspective) (unmet []string) {
+	if n := len(p.Members); n < cfg.MinMembers {
+		unmet = append(unmet, fmt.Sprintf("MinMembers is %d, and there are %d", cfg.MinMembers, n))
 	}
-	for role, required := range m.cfg.MinRoleMembers { // any order: all must be met
-		if p.countRole(role) < required {
+	for role, required := range cfg.MinRoleMembers { // any order: the result is sorted
+		if n := p.countRole(role); n < required {
+			unmet = append(unmet, fmt.Sprintf("role %s needs %d members, and there are %d", role, required, n))
+		}
+	}
+	sorting.Ascending(unmet)
+	return unmet
+}
+
+// removable returns the Down and Exiting members that have confirmed their exit, are unreachable, or
+// are in another data center, which this one does not monitor.
+func removable(p, published Perspective, exited ids) []member.ID {
+	unreachable := p.Table.against(p.local)
+	return member.SelectIDs(p.Members, func(m member.Member) bool {
+		if !going(m.Status) || m.ID == p.Self {
 			return false
 		}
-	}
-	return true
-}
-
-// removable lists the members that are gone: downed or exiting ones that
-// somebody here cannot reach any more, exiting ones that have said that they
-// are done, and those of other data centers whose leader has agreed with them.
-func (m *Machine) removable(p Perspective) []member.ID {
-	unreachable := p.Table.against(p.local)
-	var gone []member.ID
-	for _, other := range p.Members {
-		switch {
-		case !going(other.Status), other.ID == p.Self:
-		case p.Table.Worst(other.ID) == Terminated && !m.told.down(other.ID): // subscribers hear of the crash first
-		case other.Status == member.Exiting && m.confirmed.has(other.ID), other.DataCenter != p.DataCenter:
-			gone = append(gone, other.ID)
-		case unreachable.has(other.ID):
-			gone = append(gone, other.ID)
+		if p.Table.Worst(m.ID) == Terminated && !published.down(m.ID) {
+			return false // Subscribers must see the crash before the removal.
 		}
-	}
-	return gone
+		hasExited := m.Status == member.Exiting && exited.has(m.ID)
+		return hasExited || unreachable.has(m.ID) || m.DataCenter != p.DataCenter
+	})
 }
 
-// maxTombstones bounds the state under a storm of restarts: the newest are
-// those that can still be met.
+// maxTombstones bounds the state if nodes restart very often.
 const maxTombstones = 4096
 
-func (m *Machine) forgetOldTombstones(s *State) *State {
-	s = s.PruneTombstones(m.now.Add(-m.cfg.Times.TombstonesFor).UnixMilli())
+// pruneTombstones drops the tombstones up to a time, and the oldest beyond maxTombstones.
+func pruneTombstones(s *State, upTo time.Time) *State {
+	s = s.PruneTombstones(upTo.UnixMilli())
 	if len(s.Tombstones) <= maxTombstones {
 		return s
 	}
@@ -160,21 +107,48 @@ func (m *Machine) forgetOldTombstones(s *State) *State {
 	return s.PruneTombstones(times[len(times)-maxTombstones-1])
 }
 
-// weaklyUp lets joining members work, though somebody is unreachable and so
-// nothing is agreed. They own nothing that needs agreement. A cluster does not
-// begin with them.
-func (m *Machine) weaklyUp(p Perspective) {
-	if !m.enough(p) || p.Quorum > 0 {
-		return
+// markWeaklyUp lets reachable joiners work while there is no convergence. They own nothing that needs
+// agreement. A cluster that still waits for its quorum does not begin with them.
+func markWeaklyUp(cfg *Config, p Perspective) *State {
+	if !mayMoveUp(cfg, p) || p.Quorum > 0 {
+		return p.State
 	}
-	var changed []member.Member
-	for _, other := range p.Members {
-		if other.DataCenter == p.DataCenter && other.Status == member.Joining && p.IsReachable(other.ID) {
-			other.Status = member.WeaklyUp
-			changed = append(changed, other)
+	reachable := member.Select(localMembers(p, member.Joining), func(m member.Member) bool { return p.IsReachable(m.ID) })
+	return withStatus(p.State, reachable, member.WeaklyUp)
+}
+
+// markDown returns the state in which members are Down, and those that were not before.
+func markDown(s *State, members ...member.ID) (next *State, downed []member.ID) {
+	for _, id := range members {
+		if m, ok := s.Member(id); ok && m.Status != member.Down {
+			s = s.MarkDown(id)
+			downed = append(downed, id)
 		}
 	}
-	if len(changed) > 0 {
-		m.change(m.state.Update(changed...))
+	return s, downed
+}
+
+// markPreparing moves those of the members that are Up to PreparingForShutdown.
+func markPreparing(s *State, members []member.Member) *State {
+	up := member.Select(members, func(m member.Member) bool { return m.Status == member.Up })
+	return withStatus(s, up, member.PreparingForShutdown)
+}
+
+// withStatus returns the state in which members have a status, or s itself if there are none.
+func withStatus(s *State, members []member.Member, status member.Status) *State {
+	if len(members) == 0 {
+		return s
 	}
+	changed := slices.Clone(members)
+	for i := range changed {
+		changed[i].Status = status
+	}
+	return s.Update(changed...)
+}
+
+// localMembers returns a copy of the members of this data center that have one of the statuses.
+func localMembers(p Perspective, statuses ...member.Status) []member.Member {
+	return member.Select(p.Members, func(m member.Member) bool {
+		return m.DataCenter == p.DataCenter && slices.Contains(statuses, m.Status)
+	})
 }

@@ -26,8 +26,8 @@ func TestDownOfManyTellsFew(t *testing.T) {
 		}
 		return told
 	}
-	if told := tell(now, nodes[10:]); told != hurryTo {
-		t.Errorf("told %d of %d that were declared down at once, want %d", told, len(nodes[10:]), hurryTo)
+	if told := tell(now, nodes[10:]); told != maxFanout {
+		t.Errorf("told %d of %d that were declared down at once, want %d", told, len(nodes[10:]), maxFanout)
 	}
 	if told := tell(now.Add(time.Second), nodes[9:10]); told != 1 {
 		t.Errorf("told %d of one that was declared down a second later, want it", told)
@@ -37,7 +37,7 @@ func TestDownOfManyTellsFew(t *testing.T) {
 // A coordinator that leaves resigns at once, and its successor is obeyed by those who
 // know that: so all hear of it at once, in a cluster that is not too large.
 func TestALeaveIsToldToAllAtOnce(t *testing.T) {
-	for _, tt := range []struct{ nodes, want int }{{5, 4}, {hurryTo + 10, hurryTo}} {
+	for _, tt := range []struct{ nodes, want int }{{5, 4}, {maxFanout + 10, maxFanout}} {
 		w := newWorld(t, 1)
 		leaver := w.cluster(tt.nodes)[0]
 		w.run(10 * time.Second)

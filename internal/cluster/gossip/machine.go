@@ -1,322 +1,495 @@
-// Package gossip is the membership of one node as a pure state machine: who
-// belongs to the cluster, in which status, who can reach whom, and when all
-// agree.
-//
-// Members push and pull an immutable [State] with a vector clock: each round a
-// node tells one other which version it has, and the one that is behind gets
-// the state. Concurrent versions merge. A version is agreed (converged) when
-// all reachable members have seen it; only then does the leader, the first
-// reachable member in address order, move members on in their lives. A failure
-// detector tells who is reachable; it decides nothing.
-//
-// [Machine] is the protocol of one node: [Machine.Step] takes an input and
-// gives what the node must do. Other types are values that Step computes with,
-// looked at through a [Perspective].
-//
-// # What is promised
-//
-// A member's status never goes back, and a removed incarnation never returns:
-// a restarted process is another member, which replaces its predecessor at
-// once, whoever else may be unreachable. There is never more than one member at
-// an address, and an incarnation does not give way to an earlier one.
-// Subscribers hear that one incarnation is removed before they hear of the next
-// on the same address. Nodes with the same version have the same members. A
-// node that no member knows, or that was removed, is told so and ends.
-//
-// # Order and concurrency
-//
-// Everything is deterministic: time and randomness are arguments, and no map
-// order reaches an output. A Machine belongs to one goroutine and never
-// blocks; what it puts out is immutable and may be shared. Whatever the network
-// brings is checked; what is wrong is counted by [Reason] and otherwise
-// ignored. A broken invariant of its own makes Step panic with the state.
 package gossip
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/cluster/phi"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // Machine is the membership protocol of one node. It belongs to one goroutine.
+//
+// A state or slice that has not changed keeps its identity, because caches here and in the packages
+// membership and sbr compare pointers.
 type Machine struct {
-	cfg    Config
-	now    time.Time // of the current Step
-	out    Output    // of the current Step
-	notes  []Event   // of the current Step, about other things than the membership
-	phase  phase
-	timers timers
+	cfg *Config
+	now time.Time // of the current step
+	out *outbox
 
-	state   *State  // never nil; empty before this node is a member
-	told    Summary // what subscribers know
-	latest  Summary // of the state that was summed up last
-	view    *member.View
-	packed  Packed // of packedOf
-	digest  uint64 // of digestOf's seen
-	ignored [reasonCount]uint64
+	state     *State  // empty until this node is a member
+	latest    Summary // a cache; see summary
+	published Summary // what subscribers know
+	view      *member.View
 
-	// packedOf and digestOf are the states that packed and digest were made of.
-	packedOf, digestOf *State
+	joiner     *joiner // nil once this node is a member
+	contacts   contacts
+	gossip     disseminator
+	beats      heartbeats
+	departures departures
+	exit       ownExit
+	aliens     aliens
 
-	join  joining
-	alien aliens
-	leave leaving
-	beats heartbeats
-
-	unknown   time.Time          // since when members say that they do not know this node; zero: they do
-	third     int                // of the current gossip round, from 0 to 2
-	unagreed  int                // leader ticks in a row without convergence
-	confirmed ids                // Exiting members that may be removed
-	cutLater  []departure        // in the order of their time
-	trusted   ids                // members that are not to be held for crashed: see Trust
-	departed  []member.Departure // the last members that were removed, in that order
-	evicted   []member.ID        // the last members that were evicted, in that order
-	downed    downed
-
-	undisputed undisputed
+	leaderTickAt   time.Time
+	unconverged    time.Duration // how long leader ticks have found no convergence
+	deferredLeaves ids           // members that are to leave once they are Up
 }
 
-// phase is where the node stands with its own membership.
-type phase uint8
-
-const (
-	idle    phase = iota // not asked to join yet
-	asking               // seeds were asked whether they know a cluster
-	waiting              // a member was asked to let this node in
-	joined               // a member, whatever its status
-	stopped              // for good
-)
-
-// departure is a member that left, whose links are to be cut.
-type departure struct {
-	at time.Time
-	id member.ID
-}
-
-// New makes the machine of a node that has not joined yet.
+// New returns the machine of a node that has not joined yet.
 func New(cfg Config) *Machine {
-	m := &Machine{cfg: cfg.withDefaults(), state: &State{}, packedOf: &State{}}
-	m.told = Summarize(m.perspective())
-	m.latest, m.view = m.told, m.told.View()
+	cfg = cfg.withDefaults()
+	out := new(outbox)
+	m := &Machine{
+		cfg:        &cfg,
+		out:        out,
+		state:      &State{},
+		contacts:   contacts{cfg: &cfg},
+		gossip:     disseminator{cfg: &cfg, out: out, packedOf: &State{}},
+		beats:      newHeartbeats(&cfg, out),
+		departures: departures{cfg: &cfg},
+		exit:       ownExit{cfg: &cfg},
+	}
+	m.joiner = &joiner{cfg: &cfg, out: out, contacts: &m.contacts}
+	m.published = Summarize(m.perspective())
+	m.latest, m.view = m.published, m.published.View()
 	return m
 }
 
-// Step feeds one input to the machine and returns what the node must do. Time
-// must not go back. Timers that are due run in any Step.
+// Step feeds one input to the machine and returns what the node must do. Time must not go back.
+// Timers that are due run in any step.
 func (m *Machine) Step(now time.Time, in Input) Output {
-	if m.phase == stopped {
+	if m.out.stopped {
 		return Output{}
 	}
-	m.now, m.out, m.notes = now, Output{}, nil
+	m.now = now
 	before := m.state
-	m.noticeStall()
+
+	m.beats.detectStall(now, m.nextMemberTimer())
 	m.handle(in)
 	m.runTimers()
-	if s := m.disputed(m.state); s != m.state {
-		m.change(s)
+	m.change(m.departures.dispute(m.state))
+	m.followOwnStatus()
+	m.expedite(before)
+	m.publish()
+	m.aliens.record(now, m.out.notes)
+
+	if broken := brokenInvariant(before, m.perspective()); broken != "" {
+		panic("gossip: " + broken + "\n" + m.Describe())
 	}
-	m.mindSelf()
-	m.hurry(before)
-	m.canvass(before)
-	m.tell()
-	m.check(before)
-	if m.phase != stopped {
-		m.out.Wake = m.timers.next()
+	if m.joiner != nil {
+		return m.out.flush(m.joiner.nextTimer())
 	}
-	m.out.Events = append(m.out.Events, m.notes...)
-	return m.out
+	return m.out.flush(m.nextMemberTimer())
 }
 
+// handle applies the inputs that mean the same before and after the join, and dispatches the others.
 func (m *Machine) handle(in Input) {
+	if received, ok := in.(Received); ok {
+		m.beats.heardFrom(m.state, received.From)
+		if invalid := validate(m.cfg, m.now, received); invalid != nil {
+			m.out.reject(received.From, invalid)
+			return
+		}
+	}
 	switch in := in.(type) {
-	case Received:
-		m.receive(in)
-	case JoinSeeds:
-		m.joinSeeds(in.Seeds)
-	case JoinContacts:
-		m.joinContacts(in)
-	case Found:
-		m.foundAs(in.ID)
-	case SeedRefused:
-		m.seedRefused(in.Address, in.Text)
-	case SeedLocked:
-		m.seedLocked(in.Address)
 	case Void:
-		m.stop(Removed, "%s", in.Text)
-	case JoinAddress:
-		m.joinAddress(in.Address)
-	case Leave:
-		m.startLeave(in.Address)
-	case Down:
-		m.downAt(in.Address)
-	case DownAll:
-		m.down(in.Members...)
+		m.out.stop(stopf(Removed, "%s", in.Text))
 	case ExitDone:
-		m.leave.handedOver = true
-	case Crashed:
-		m.crashed(in.ID)
+		m.exit.finishHandoff()
 	case Evicted:
 		m.recordEviction(in.ID)
 	case Early:
-		m.ignored[Undecided]++
-	case Quarantined:
-		m.terminated(in.ID)
-	case Expelled:
-		m.expelled(in.By)
-	case PrepareShutdown:
-		m.prepareShutdown()
-	case LinkBroke:
-		m.trusted = m.trusted.without(in.Peer)
-	case Tick, Dialed:
-	}
-}
-
-func (m *Machine) receive(in Received) {
-	m.met(in.From)
-	switch msg := in.Msg.(type) {
-	case Heartbeat:
-		m.heartbeat(in.From, msg)
-	case HeartbeatRsp:
-		m.heartbeatRsp(in.From, msg)
-	case GossipStatus:
-		m.gossipStatus(in.From, msg)
-	case GossipEnvelope:
-		m.gossipEnvelope(in, msg)
-	case InitJoin:
-		m.initJoin(in.From, msg)
-	case InitJoinAck:
-		m.initJoinAck(in.From, msg, in.OtherStore)
-	case InitJoinNack:
-		m.initJoinNack(in.From, msg)
-	case Join:
-		m.letIn(in.From, msg)
-	case Welcome:
-		m.welcome(in.From, msg)
-	case ExitingConfirmed:
-		m.exitingConfirmed(in.From)
-	case CrashVote:
+		m.out.ignore(Undecided)
 	default:
-		m.ignore(in.From, Malformed, "unknown message %T", in.Msg)
+		if m.joiner != nil {
+			m.finishJoin(m.joiner.handle(m.now, in))
+		} else {
+			m.handleAsMember(in)
+		}
 	}
 }
 
-// runTimers runs what is due. Rounds that were missed are not made up for.
+func (m *Machine) handleAsMember(in Input) {
+	switch in := in.(type) {
+	case Received:
+		m.receive(in.From, in.Msg)
+	case JoinContacts:
+		m.contacts.discovered(in)
+	case Leave:
+		m.startLeave(in.Address)
+	case Down:
+		if target, ok := m.state.at(in.Address); ok {
+			m.down(target.ID)
+		}
+	case DownAll:
+		m.down(in.Members...)
+	case Expelled:
+		if m.state.Has(in.By) {
+			m.down(m.cfg.Self)
+		}
+	case Crashed:
+		m.change(markCrashed(m.perspective(), in.ID))
+	case LinkBroke:
+		m.departures.distrust(in.Peer)
+	case PrepareShutdown:
+		if !m.ShuttingDown() {
+			m.prepareShutdown(m.state.Members...)
+		}
+	default: // The other inputs only let time pass.
+	}
+}
+
+// receive handles a valid message at a member.
+func (m *Machine) receive(from member.ID, msg Message) {
+	switch msg := msg.(type) {
+	case Heartbeat:
+		m.beats.answer(m.state, from, msg)
+	case HeartbeatRsp:
+		m.beats.answered(m.now, from, msg)
+	case GossipStatus:
+		m.receiveStatus(from, msg)
+	case GossipEnvelope:
+		m.receiveState(from, msg.Gossip)
+	case InitJoin:
+		answer, mismatch := answerInitJoin(m.cfg, m.summary(), from, msg)
+		m.out.send(from, answer)
+		if mismatch != "" {
+			m.out.note(JoinerRefused{from, mismatch})
+		}
+	case Join:
+		m.admit(msg)
+	case InitJoinAck:
+		m.receiveOffer(from, msg)
+	case Welcome: // It answers a join that this node has given up.
+		if msg.Gossip.ID == m.state.ID {
+			m.out.ignore(Late)
+			return
+		}
+		m.reportOtherCluster(from, msg.Gossip.ID)
+		m.gossip.sendStatus(m.state, from)
+	case ExitingConfirmed:
+		if !m.state.Has(from) {
+			m.out.ignore(Stranger)
+			return
+		}
+		m.departures.confirmExit(from)
+	case InitJoinNack, CrashVote: // Package membership counts the votes.
+	}
+}
+
+// runTimers runs each timer that is due once, however late it is.
 func (m *Machine) runTimers() {
-	for k := range timerCount {
-		if m.phase == stopped || !m.timers.due(k, m.now) {
-			continue
-		}
-		switch k {
-		case heartbeatTimer:
-			m.sendHeartbeats()
-		case expectTimer:
-			m.expectResponses()
-		case reaperTimer:
-			m.review()
-		case gossipTimer:
-			m.gossipRound()
-		case leaderTimer:
-			m.leaderTick()
-		case inviteTimer:
-			m.invite()
-		case quarantineTimer:
-			m.cutDeparted()
-		case askTimer:
-			m.askAgain()
-		case phaseTimer:
-			m.phaseOver()
-		case giveUpTimer:
-			m.giveUp()
-		case timerCount: // is none
-		}
-	}
-}
-
-// enter makes this node a member with a state that it is in.
-func (m *Machine) enter(s *State) {
-	m.phase = joined
-	m.state = s
-	m.beats.watch = phi.NewWatch(m.cfg.Self, m.cfg.MonitoredBy, m.cfg.detector())
-	m.join.target = member.Address{}
-	m.timers = timers{}
-	for _, k := range []timer{gossipTimer, heartbeatTimer, reaperTimer, leaderTimer} {
-		m.timers.set(k, m.now.Add(m.cfg.Times.InitialDelay))
-	}
-}
-
-// change makes a new version of the state.
-func (m *Machine) change(s *State) {
-	if m.handingOver(s) {
-		m.state = s.changedBy(m.cfg.Self)
-	} else {
-		m.state = s.changedBy(m.cfg.Self, m.cfg.Self)
-	}
-}
-
-// saw adds self to those that have seen a state, unless it is still handing
-// over. That is all that keeps an Exiting node in the cluster until it is done.
-func (m *Machine) saw(s *State) *State {
-	if m.handingOver(s) {
-		return s
-	}
-	return s.seenAlso(m.cfg.Self)
-}
-
-// handingOver tells whether this node is Exiting but not done with it.
-func (m *Machine) handingOver(s *State) bool {
-	self, ok := s.Member(m.cfg.Self)
-	return ok && self.Status == member.Exiting && !m.leave.handedOver
-}
-
-func (m *Machine) self() member.Member {
-	self, _ := m.state.Member(m.cfg.Self)
-	return self
-}
-
-func (m *Machine) perspective() Perspective {
-	return Perspective{State: m.state, Self: m.cfg.Self, DataCenter: m.cfg.DataCenter}
-}
-
-// summary is of the current state, remembered from the last time when possible.
-func (m *Machine) summary() Summary {
-	if m.latest.State != m.state {
-		m.latest = m.told.next(m.perspective())
-	}
-	return m.latest
-}
-
-func (m *Machine) send(to member.ID, msg Message) {
-	m.out.Send = append(m.out.Send, Packet{to, msg})
-}
-
-func (m *Machine) stop(reason StopReason, format string, args ...any) {
-	if m.phase == stopped {
+	if m.out.stopped {
 		return
 	}
-	m.phase = stopped
-	m.out.Stop = &Stop{Reason: reason, Text: fmt.Sprintf(format, args...)}
+	if m.joiner != nil {
+		m.finishJoin(m.joiner.tick(m.now))
+		return
+	}
+	m.gossip.tick(m.now, m.perspective())
+	m.beats.tick(m.now, m.state)
+	if timing.Due(m.beats.reviewAt, m.now) {
+		table := m.beats.review(m.now, m.state)
+		m.change(m.state.withTable(table))
+	}
+	if timing.Due(m.leaderTickAt, m.now) {
+		m.leaderTick()
+	}
+	if timing.Due(m.contacts.inviteAt, m.now) {
+		m.out.sendAll(m.contacts.invite(m.now, m.summary()))
+	}
+	m.beats.expireFirstResponses(m.now)
+	m.out.quarantine(m.departures.takeDueQuarantines(m.now))
 }
 
-// ignore counts a message that is not acted upon. The reasons that are nobody's
-// mistake happen in masses, so they make no event.
-func (m *Machine) ignore(from member.ID, why Reason, format string, args ...any) {
-	m.ignored[why]++
-	if why >= WrongCluster {
-		m.notes = append(m.notes, Ignored{from, why, fmt.Sprintf(format, args...)})
+// nextMemberTimer returns the earliest timer, or zero before the join.
+func (m *Machine) nextMemberTimer() time.Time {
+	return timing.Earliest(m.gossip.roundAt, m.beats.nextTimer(), m.leaderTickAt, m.contacts.inviteAt, m.departures.quarantineAt)
+}
+
+// finishJoin carries out the joiner's result, if it has one.
+func (m *Machine) finishJoin(result joinResult) {
+	switch result := result.(type) {
+	case bootstrap:
+		m.enter(&State{ID: result.cluster, Quorum: result.quorum})
+		m.change(m.state.Update(newMember(joinRequest(m.cfg, result.cluster))))
+		m.lead() // at once, so that this node is the oldest member, whichever joins next
+	case welcomed:
+		m.enter(m.exit.markSeen(result.state))
+		m.gossip.sendState(m.state, result.by)
+	case *Stop:
+		m.out.stop(result)
 	}
 }
 
-// Ignored counts the messages that were ignored for a reason.
-func (m *Machine) Ignored(why Reason) uint64 { return m.ignored[why] }
+// enter makes this node a member, and starts its periodic tasks.
+func (m *Machine) enter(s *State) {
+	m.joiner, m.state = nil, s
+	first := m.now.Add(m.cfg.Times.InitialDelay)
+	m.gossip.start(first)
+	m.beats.start(first)
+	m.leaderTickAt = first
+}
 
-// View is the membership as this node sees it now, never nil.
-func (m *Machine) View() *member.View { return m.view }
+// admit adds a joiner to the cluster and welcomes it, unless it must be refused.
+func (m *Machine) admit(join Join) {
+	if refused := checkAdmission(m.summary(), join); refused != nil {
+		m.out.reject(join.Node, refused)
+		if refused.reason == WasRemoved { // It would ask forever unless it sees its tombstone.
+			m.gossip.sendState(m.state, join.Node)
+		}
+		return
+	}
+	if err := checkReleases(m.cfg, m.state, join.Node, join.Release); err != nil {
+		m.out.send(join.Node, refusal(m.cfg, m.state, err))
+		m.out.note(JoinerRefused{join.Node, err.Error()})
+		return
+	}
+	next, outdated := withJoiner(m.now, m.state, join, &m.departures)
+	if outdated != nil {
+		m.out.reject(join.Node, outdated)
+		return
+	}
+	m.change(next)
+	m.gossip.sendWelcome(m.state, join.Node)
+}
 
-// Replay gives the events that lead from an empty membership to the present
-// one, for who begins to follow it only now.
-func (m *Machine) Replay() []Event { return m.told.Diff(Summarize(m.told.without())) }
+// receiveOffer handles an offer to join, which matters to a member only if it is from another cluster.
+func (m *Machine) receiveOffer(from member.ID, msg InitJoinAck) {
+	if msg.ID == m.state.ID {
+		m.out.ignore(Late)
+		return
+	}
+	m.reportOtherCluster(from, msg.ID)
+	if msg.ID == 0 {
+		return
+	}
+	if stop := superseded(m.state, from, msg); stop != nil {
+		m.out.stop(stop)
+	} else if msg.Invitation { // Both clusters should report that there are two.
+		m.out.send(from, offer(m.cfg, m.state, nil))
+	}
+}
 
-// State is the gossip state now; nobody changes it.
-func (m *Machine) State() *State { return m.state }
+// reportOtherCluster reports a node of another cluster with the same name. If it was admitted here
+// too, it is downed, because an incarnation only ever belongs to one cluster.
+func (m *Machine) reportOtherCluster(from member.ID, cluster member.ClusterID) {
+	m.out.otherCluster(from, cluster)
+	if cluster != 0 && isPeer(m.perspective(), from) {
+		m.change(markTerminated(m.perspective(), from))
+		m.down(from)
+	}
+}
+
+func (m *Machine) receiveStatus(from member.ID, msg GossipStatus) {
+	switch {
+	case msg.ID != m.state.ID:
+		m.reportOtherCluster(from, msg.ID)
+	case !acceptsGossip(m.perspective(), from):
+		m.gossip.refuse(m.perspective(), from)
+	default:
+		m.exit.recognizedBy(m.state, from)
+		m.gossip.answerStatus(m.state, from, msg)
+	}
+}
+
+func (m *Machine) receiveState(from member.ID, packed Packed) {
+	remote, err := packed.unpack()
+	switch {
+	case err != nil:
+		m.out.reject(from, rejectf(Malformed, "gossip: %v", err))
+	case remote.ID != m.state.ID:
+		m.reportOtherCluster(from, remote.ID)
+		m.gossip.sendStatus(m.state, from)
+	case !remote.Has(m.cfg.Self):
+		m.out.ignore(WithoutSelf)
+		if stop := m.exit.omittedBy(m.now, m.state, from, remote); stop != nil {
+			m.out.stop(stop)
+		}
+	case !acceptsGossip(m.perspective(), from):
+		m.gossip.refuse(m.perspective(), from)
+	default:
+		m.exit.recognizedBy(m.state, from)
+		m.merge(from, remote.sharing(m.state))
+	}
+}
+
+// merge combines a member's state with the own one, and answers if that member lacks anything.
+func (m *Machine) merge(from member.ID, remote *State) {
+	next, senderIsBehind := chooseVersion(m.now, m.perspective(), remote)
+	if stop := excludesSelf(m.cfg, next); stop != nil {
+		m.out.stop(stop)
+		return
+	}
+	if disputed := m.departures.dispute(next); disputed != next {
+		m.change(disputed) // This node must never count as having seen the undisputed crash.
+		m.gossip.sendState(m.state, from)
+		return
+	}
+	newlySeen := !remote.SeenBy(m.cfg.Self) && !m.exit.handingOff(m.state)
+	m.state = m.exit.markSeen(next)
+	if senderIsBehind || newlySeen {
+		m.gossip.sendState(m.state, from)
+	}
+}
+
+// leaderTick runs on every member, because any may become the leader.
+func (m *Machine) leaderTick() {
+	m.leaderTickAt = m.now.Add(m.cfg.Times.LeaderActions)
+	m.exit.countLeaderTick()
+	if m.ShuttingDown() { // This node may have become Up after the announcement.
+		m.prepareShutdown(m.perspective().selfMember())
+	}
+	m.lead()
+
+	deferred := m.deferredLeaves
+	m.deferredLeaves = nil
+	for _, id := range deferred {
+		if m.state.Has(id) {
+			m.startLeave(id.Address)
+		}
+	}
+	m.contacts.startInviting(m.now)
+}
+
+// lead performs the leader's actions, if this node is the leader.
+func (m *Machine) lead() {
+	s := m.summary()
+	converged := m.departures.converged(s)
+	if converged {
+		m.unconverged = 0
+	} else {
+		m.unconverged += m.cfg.Times.LeaderActions
+	}
+	if s.leader != m.cfg.Self {
+		return
+	}
+	switch limit := m.cfg.Times.WeaklyUpAfter; {
+	case converged:
+		next, exiting := leaderActions(m.cfg, m.now, s.Perspective, m.published.Perspective, &m.departures)
+		m.change(next)
+		m.gossip.announceExiting(m.perspective(), exiting)
+	case limit >= 0 && m.unconverged >= limit:
+		m.change(markWeaklyUp(m.cfg, s.Perspective))
+	}
+}
+
+// startLeave moves a member to Leaving. One that is about to become Up does that first. In a new
+// cluster it would otherwise be the only settled member, converge alone, and act as a second leader.
+func (m *Machine) startLeave(a member.Address) {
+	target, ok := m.state.at(a)
+	if !ok || target.Status == member.Leaving || !Allowed(target.Status, member.Leaving) {
+		return
+	}
+	if target.UpNumber == member.NeverUp && mayMoveUp(m.cfg, m.perspective()) {
+		m.deferredLeaves = m.deferredLeaves.with(target.ID)
+		return
+	}
+	target.Status = member.Leaving
+	m.change(m.state.Update(target))
+	m.gossip.sendToUnseen(m.perspective(), maxFanout) // Only members that know obey the next coordinator.
+}
+
+// down marks members as Down in one version. If only a part of a decision spread, a member that is
+// about to be downed too could become the leader.
+func (m *Machine) down(members ...member.ID) {
+	next, downed := markDown(m.state, members...)
+	m.change(next)
+	m.gossip.announceDown(m.now, m.perspective(), downed)
+}
+
+func (m *Machine) prepareShutdown(members ...member.Member) {
+	if next := markPreparing(m.state, members); next != m.state {
+		m.change(next)
+		m.gossip.gossipOnce(m.perspective())
+	}
+}
+
+// recordEviction handles news that gossip may have overtaken, so the member may be Down or removed.
+func (m *Machine) recordEviction(id member.ID) {
+	isNew := m.departures.evict(id)
+	if !isNew {
+		return
+	}
+	if m.perspective().down(id) { // A dispute may have slowed its removal down.
+		m.gossip.sendToUnseen(m.perspective(), maxFanout)
+		m.promptLeader()
+	}
+	if _, removed := m.view.End(id); removed {
+		m.publishView()
+	}
+}
+
+// followOwnStatus acts on this node being Exiting or Down.
+func (m *Machine) followOwnStatus() {
+	if m.out.stopped {
+		return
+	}
+	action := m.exit.advance(m.summary())
+	switch action {
+	case keepRunning:
+	case startHandoff:
+		m.out.StartExiting = true
+	case stopExited:
+		m.state = m.exit.markSeen(m.state)
+		m.gossip.announceOwnExit(m.perspective())
+		m.out.stop(stopf(Left, "left cluster %q", m.cfg.Cluster))
+	case stopDowned:
+		m.gossip.sendFinalState(m.perspective())
+		m.out.stop(stopf(Downed, "this node was declared down in cluster %q: restart it to join again", m.cfg.Cluster))
+	}
+}
+
+// expedite spreads a new state at once while shards wait for a crashed or leaving member.
+func (m *Machine) expedite(before *State) {
+	if m.out.stopped || m.state == before {
+		return
+	}
+	// The published state counts too, so that the removal spreads as quickly as the crash.
+	if m.departures.hasCrash(m.published) || m.departures.hasCrash(m.summary()) {
+		m.gossip.spreadCrash(before, m.perspective())
+		m.promptLeader()
+	}
+	m.gossip.spreadOwnLeave(before, m.summary())
+}
+
+// promptLeader makes the leader act without waiting for its tick, if the state has converged.
+func (m *Machine) promptLeader() {
+	switch s := m.summary(); {
+	case len(s.blocking) > 0:
+	case s.leader == m.cfg.Self:
+		m.leaderTickAt = m.now
+	case s.validTarget(s.leader):
+		m.gossip.sendState(m.state, s.leader)
+	}
+}
+
+// publish reports the changes of this step to subscribers, and to the parts that follow the members.
+func (m *Machine) publish() {
+	before := m.published
+	if before.State == m.state {
+		return
+	}
+	m.published = m.summary()
+	events := m.published.Diff(before)
+	m.out.Events = events
+	m.departures.recordRemovals(before.State, m.state, events)
+	m.publishView()
+	if !m.out.stopped {
+		m.beats.follow(m.now, events)
+		m.out.quarantine(m.departures.planQuarantines(m.now, m.state, events))
+	}
+}
+
+func (m *Machine) publishView() {
+	m.view = m.published.View()
+	m.view.Departed = m.departures.sorted
+	m.view.AllEnded = m.departures.allEnded(m.state)
+	m.out.View = m.view
+}
+
+// change makes next a new version by this node, unless it is the current state.
+func (m *Machine) change(next *State) {
+	if next != m.state {
+		m.state = m.exit.markSeen(next.changedBy(m.cfg.Self))
+	}
+}

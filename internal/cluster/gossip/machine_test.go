@@ -98,16 +98,6 @@ func TestRemovedNodeLearnsOfIt(t *testing.T) {
 	}
 }
 
-func TestQuarantinedIsTerminated(t *testing.T) {
-	w := newWorld(t, 6)
-	nodes := w.cluster(3)
-	w.do(nodes[0], Quarantined{nodes[2].id})
-	w.run(20 * time.Second)
-	if got := nodes[1].State().Table.Status(nodes[0].id, nodes[2].id); got != Terminated {
-		t.Errorf("the others hear %v, want %v for good:\n%s", got, Terminated, nodes[1].Describe())
-	}
-}
-
 func TestMinMembers(t *testing.T) {
 	w := newWorld(t, 7)
 	w.cfg.MinMembers = 3

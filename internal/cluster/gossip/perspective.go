@@ -39,6 +39,17 @@ func (p Perspective) down(id member.ID) bool {
 	return ok && p.Members[i].Status == member.Down
 }
 
+// selfMember returns this node's entry, which is zero before the join.
+func (p Perspective) selfMember() member.Member {
+	self, _ := p.Member(p.Self)
+	return self
+}
+
+// crashed returns, in order, the members whose crash is confirmed and not disputed.
+func (p Perspective) crashed() []member.ID {
+	return slices.DeleteFunc(p.Table.terminated(), func(id member.ID) bool { return !p.down(id) })
+}
+
 // Converged tells whether this is agreed: whether nobody is [Perspective.Blocking].
 func (p Perspective) Converged(confirmed []member.ID) bool { return len(p.Blocking(confirmed)) == 0 }
 

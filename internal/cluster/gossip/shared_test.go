@@ -83,18 +83,18 @@ func BenchmarkStepGossipOf1000(b *testing.B) {
 	now := time.Unix(0, 0)
 	m.now = now
 	m.enter(s.changedBy(self, self))
-	m.tell()
+	m.publish()
 	theirs := m.state
 	var packs []Packed
 	for i := 600; i < 1000; i++ {
 		theirs = theirs.seenAlso(s.Members[i].ID)
 		packs = append(packs, pack(theirs))
 	}
-	first, told := m.state, m.told
+	first, told := m.state, m.published
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		if i%len(packs) == 0 {
-			m.state, m.told = first, told
+			m.state, m.published = first, told
 		}
 		m.Step(now, Received{From: peer, Msg: GossipEnvelope{Cluster: "test", To: self, Gossip: packs[i%len(packs)]}})
 	}

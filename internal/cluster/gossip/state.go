@@ -70,6 +70,12 @@ func (s *State) occupied(a member.Address) bool {
 	return ok
 }
 
+// cameUp reports whether a member has ever been Up, which all members of that time have agreed on.
+func (s *State) cameUp(id member.ID) bool {
+	m, ok := s.Member(id)
+	return ok && m.UpNumber != member.NeverUp
+}
+
 // SeenBy tells whether the node has seen this version.
 func (s *State) SeenBy(id member.ID) bool { return ids(s.Seen).has(id) }
 

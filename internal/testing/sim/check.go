@@ -60,7 +60,7 @@ func (w *World) checkMembers(n *node, old *member.View) {
 		if !replaced || w.badClocks == 0 { // else it may be the late join of a predecessor, which seems to be the later one
 			w.plansTakeover(n, m)
 		}
-		if w.badClocks == 0 && !w.badRates && m.Replaces(next.ID) && !w.fallen[m.ID] { // once it is Down or removed, the clock may have been set back: see letIn
+		if w.badClocks == 0 && !w.badRates && m.Replaces(next.ID) && !w.fallen[m.ID] { // once it is Down or removed, the clock may have been set back: see withJoiner in package gossip
 			w.failf("%s sees %s give way to %s, which was started before it", n.id, m.ID, next.ID)
 		}
 		w.fallen[m.ID] = true

@@ -39,8 +39,8 @@ var plants = []planted{
 		"	c.Version = s.Version.Increment(id)\n	c.Seen = seen\n", "	c.Version = s.Version.Increment(id)\n	c.Seen = ids(s.Seen).with(id)\n",
 	},
 	{
-		"a predecessor joins late", "internal/cluster/gossip/letin.go",
-		"case there.Replaces(from) && there.Status != member.Down:", "case there.Replaces(from) && there.Status == member.Exiting:",
+		"a predecessor joins late", "internal/cluster/gossip/admission.go",
+		"case present.Replaces(join.Node) && present.Status != member.Down:", "case present.Replaces(join.Node) && present.Status == member.Exiting:",
 	},
 	{
 		"indirectly connected members stay", "sbr/decide.go",
@@ -63,8 +63,8 @@ var plants = []planted{
 		"r.version >= l.version", "r.version < l.version",
 	},
 	{
-		"a successor joins beside its predecessor", "internal/cluster/gossip/letin.go",
-		"next = next.Remove(there.ID, m.now.UnixMilli())", "_ = there",
+		"a successor joins beside its predecessor", "internal/cluster/gossip/admission.go",
+		"s = s.remove(present.ID, now.UnixMilli(), d.endOfReplaced(s, present.ID))", "_ = present",
 	},
 	{
 		"nobody is ever suspected", "internal/cluster/phi/detector.go",

@@ -1,0 +1,219 @@
+package gossip
+
+import (
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+)
+
+// departures decides how other members have ended. That determines when their shards may start
+// elsewhere: at once after Exited or Crashed, and only after the downing margin otherwise.
+//
+// A crash is not a status. A member has crashed if it is Down, some member has marked it as Terminated,
+// and none as Disputed. Those marks travel with the state, so all have seen them before the removal.
+//
+// The node that removes a member writes its end into the tombstone (endOf, endOfReplaced). Each node
+// then combines that with its own knowledge (observedEnd).
+//
+// Invariants: a member that this node trusts is never reported as Crashed, unless it was evicted. An
+// evicted member is always reported as Exited or Crashed, even if that news follows its removal.
+type departures struct {
+	cfg *Config
+
+	exited  ids         // members that have confirmed the end of their handoff
+	trusted ids         // members that have shown to be alive; see Machine.Trust
+	evicted []member.ID // the last evictions, oldest first
+
+	removed []member.Departure // the last removals, oldest first
+	sorted  []member.Departure // the same by ID; views share it, so it is never changed in place
+
+	delayed      []delayedQuarantine // earliest first
+	quarantineAt time.Time
+
+	// A cache: the last state and set of trusted members in which there was nothing to dispute.
+	undisputed     *State
+	undisputedWith ids
+}
+
+type delayedQuarantine struct {
+	at time.Time
+	id member.ID
+}
+
+// departuresKept is how many removals and evictions are remembered.
+const departuresKept = 256
+
+func (d *departures) confirmExit(id member.ID) { d.exited = d.exited.with(id) }
+func (d *departures) trust(id member.ID)       { d.trusted = d.trusted.with(id) }
+func (d *departures) distrust(id member.ID)    { d.trusted = d.trusted.without(id) }
+
+// evict records that a node can never act again, and corrects its end if it was removed already.
+func (d *departures) evict(id member.ID) (isNew bool) {
+	d.distrust(id)
+	if slices.Contains(d.evicted, id) {
+		return false
+	}
+	d.evicted = newest(append(d.evicted, id))
+	if i := slices.IndexFunc(d.removed, func(r member.Departure) bool { return r.ID == id }); i >= 0 {
+		d.removed[i].End = d.withEviction(id, d.removed[i].End)
+		d.sortRemoved()
+	}
+	return true
+}
+
+// endOf returns the end for the tombstone of a member that the leader removes.
+func (d *departures) endOf(s *State, id member.ID) member.End {
+	if d.exited.has(id) {
+		return member.Exited
+	}
+	return s.end(id)
+}
+
+// endOfReplaced returns the end for the tombstone of a member whose successor joins.
+func (d *departures) endOfReplaced(s *State, id member.ID) member.End {
+	return max(d.endOf(s, id), member.Downed)
+}
+
+// observedEnd returns the end that this node reports for a member that was removed between two states.
+// A crash that it has seen counts, even if the member was removed for another reason.
+func (d *departures) observedEnd(before, after *State, id member.ID) member.End {
+	end := before.end(id)
+	if i, ok := search(after.Tombstones, id, nodeOfTombstone); ok {
+		end = max(end, after.Tombstones[i].End)
+	}
+	if end == member.Crashed && d.trusted.has(id) {
+		end = member.Downed
+	}
+	return d.withEviction(id, end)
+}
+
+func (d *departures) withEviction(id member.ID, end member.End) member.End {
+	if mayStillRun(end) && slices.Contains(d.evicted, id) {
+		return member.Crashed
+	}
+	return end
+}
+
+func mayStillRun(end member.End) bool { return end < member.Exited }
+
+// recordRemovals remembers the ends of the removed members, for readers that skip views.
+func (d *departures) recordRemovals(before, after *State, events []Event) {
+	known := len(d.removed)
+	for _, e := range events {
+		if e, ok := e.(MemberRemoved); ok {
+			id := e.Member.ID
+			d.removed = append(d.removed, member.Departure{ID: id, End: d.observedEnd(before, after, id)})
+			d.exited = d.exited.without(id)
+			d.distrust(id)
+		}
+	}
+	if len(d.removed) > known {
+		d.removed = newest(d.removed)
+		d.sortRemoved()
+	}
+}
+
+func (d *departures) sortRemoved() {
+	d.sorted = sorting.Collect(slices.Values(d.removed), func(a, b member.Departure) int { return a.Compare(b.ID) })
+}
+
+func newest[T any](list []T) []T { return list[max(0, len(list)-departuresKept):] }
+
+// allEnded reports whether no removed member can still run. Tombstones cover the time before the join.
+func (d *departures) allEnded(s *State) bool {
+	byTombstone := func(t Tombstone) bool { return mayStillRun(d.withEviction(t.Node, t.End)) }
+	byObservation := func(r member.Departure) bool { return mayStillRun(r.End) }
+	return !slices.ContainsFunc(s.Tombstones, byTombstone) && !slices.ContainsFunc(d.removed, byObservation)
+}
+
+// dispute marks the crashes of trusted members as Disputed, and returns s itself if there are none.
+// Such a member stays Down, but may not know it yet, so its shards must wait for the margin.
+func (d *departures) dispute(s *State) *State {
+	if len(d.trusted) == 0 || d.knownUndisputed(s) {
+		return s
+	}
+	table := s.Table
+	for _, id := range (Perspective{State: s}).crashed() {
+		if d.trusted.has(id) {
+			table = table.Set(d.cfg.Self, id, Disputed)
+		}
+	}
+	next := s.withTable(table)
+	if next == s {
+		d.undisputed, d.undisputedWith = s, d.trusted
+	}
+	return next
+}
+
+func (d *departures) knownUndisputed(s *State) bool {
+	last := d.undisputed
+	return last != nil && shared(d.undisputedWith, d.trusted) && shared(last.Members, s.Members) && shared(last.Table.rows, s.Table.rows)
+}
+
+// hasCrash reports whether a Down member has crashed or was evicted.
+func (d *departures) hasCrash(s Summary) bool {
+	return len(s.crashed) > 0 || slices.ContainsFunc(d.evicted, s.down)
+}
+
+// converged reports whether s has converged, apart from members that have confirmed their exit.
+func (d *departures) converged(s Summary) bool {
+	return len(s.blocking) == 0 || len(d.exited) > 0 && s.Converged(d.exited)
+}
+
+// planQuarantines returns the removed nodes whose links must be cut now. One that has left gracefully
+// gets Times.QuarantineAfter to deliver its last messages, unless it has a successor.
+func (d *departures) planQuarantines(now time.Time, s *State, events []Event) (due []member.ID) {
+	for _, e := range events {
+		switch e, removed := e.(MemberRemoved); {
+		case !removed:
+		case e.Previous == member.Exiting && !s.occupied(e.Member.Address):
+			d.delayed = append(d.delayed, delayedQuarantine{now.Add(d.cfg.Times.QuarantineAfter), e.Member.ID})
+			d.quarantineAt = d.delayed[0].at
+		default:
+			due = append(due, e.Member.ID)
+		}
+	}
+	hasSuccessor := func(q delayedQuarantine) bool { return s.occupied(q.id.Address) }
+	for _, q := range d.delayed {
+		if hasSuccessor(q) {
+			due = append(due, q.id)
+		}
+	}
+	d.delayed = slices.DeleteFunc(d.delayed, hasSuccessor)
+	return due
+}
+
+// takeDueQuarantines returns the nodes whose delay is over.
+func (d *departures) takeDueQuarantines(now time.Time) (due []member.ID) {
+	if !timing.Due(d.quarantineAt, now) {
+		return nil
+	}
+	for len(d.delayed) > 0 && timing.Due(d.delayed[0].at, now) {
+		due = append(due, d.delayed[0].id)
+		d.delayed = d.delayed[1:]
+	}
+	d.quarantineAt = time.Time{}
+	if len(d.delayed) > 0 {
+		d.quarantineAt = d.delayed[0].at
+	}
+	return due
+}
+
+// markCrashed returns the state in which another member has crashed.
+func markCrashed(p Perspective, id member.ID) *State {
+	if !isPeer(p, id) {
+		return p.State
+	}
+	next, _ := markDown(markTerminated(p, id), id)
+	return next
+}
+
+// markTerminated returns the state in which this node says that a member is gone for good.
+func markTerminated(p Perspective, id member.ID) *State {
+	return p.withTable(p.Table.Set(p.Self, id, Terminated))
+}
+
+func isPeer(p Perspective, id member.ID) bool { return id != p.Self && p.Has(id) }
