@@ -333,7 +333,7 @@ func TestADadWhoIsStoppedLeavesWhatHeHasNotJokedAbout(t *testing.T) {
 				st.say("d")
 				st.wait(time.Second)
 				way.stop(st.cell)
-				synctest.Wait()
+				st.wait(50 * time.Millisecond) // until the generator is cancelled
 				st.wantHeirs("told 1", "b", "c", "d")
 				want := "entered, heard a, joke, heard b, heard c, heard d, stopped"
 				if got := st.kinds(); got != want {
@@ -407,6 +407,25 @@ func TestADadWhoFailedLeavesHisMessages(t *testing.T) {
 		st.wantHeirs("a")
 		if got, want := st.kinds(), "entered, heard a, stopped"; got != want {
 			t.Errorf("events are %s, want %s", got, want)
+		}
+	})
+}
+
+func TestAFullBatchDoesNotMakeAFailingGeneratorSpin(t *testing.T) {
+	bothStyles(t, func(t *testing.T, style dad.Style) {
+		calls := 0
+		st := enter(t, style, dad.Config{Generate: func(context.Context, []dad.Said, []string) (string, error) {
+			calls++
+			return "", errors.New("over quota")
+		}})
+		for i := range dad.MaxBatch {
+			st.say(fmt.Sprint(i))
+		}
+		st.wait(9 * time.Second)
+		st.cell.Drain()
+		st.wait(100 * time.Millisecond)
+		if calls != 5 || len(st.heirs) != dad.MaxBatch {
+			t.Errorf("%d calls, and %d messages for the successor; want 5 and all", calls, len(st.heirs))
 		}
 	})
 }

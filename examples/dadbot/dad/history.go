@@ -12,7 +12,7 @@ type history struct {
 	Bytes   int      // of Lines
 	Pending []string // IDs of the messages that are in no joke yet
 	Subject int      // how many of them he is thinking about; 0 unless he is thinking
-	Puns    int      // told so far
+	Puns    int      // no pun from this number on has been told
 }
 
 // maxStoredBytes keeps a snapshot and a reply within the 1 MiB that package persist allows.
@@ -24,7 +24,7 @@ type (
 	pondered struct{ Messages int }
 	joked    struct {
 		Line Line
-		Pun  int
+		Pun  int // the highest number so far
 	}
 )
 
@@ -48,9 +48,17 @@ func (h *history) apply(event any) {
 	}
 }
 
-func (h *history) add(l Line) {
-	h.Lines, h.Bytes = append(h.Lines, l), h.Bytes+l.bytes()
-	for len(h.Lines) > MaxLines || h.Bytes > maxStoredBytes {
-		h.Lines, h.Bytes = h.Lines[1:], h.Bytes-h.Lines[0].bytes()
+func (h *history) add(l Line) { h.Lines, h.Bytes = appendLine(h.Lines, h.Bytes, l, maxStoredBytes) }
+
+// batch returns what he is thinking about. A message that has left the transcript has only its ID.
+func (h *history) batch() (b batch) {
+	lines := map[string]Line{}
+	for _, l := range h.Lines {
+		lines[l.ID] = l
 	}
+	for _, id := range h.Pending[:h.Subject] {
+		l := lines[id]
+		b = append(b, Said{ID: id, From: l.From, Text: l.Text, Via: l.Via, At: l.At})
+	}
+	return b
 }

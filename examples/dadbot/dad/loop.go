@@ -1,112 +1,88 @@
 package dad
 
 import (
+	"context"
 	"errors"
-	"time"
 
 	"github.com/troupe-go/troupe/actor"
 )
 
-// Loop is Dad as a function that simply waits for what comes next.
+// Loop returns Dad as one goroutine, whose position in the code is his state.
 func (d Config) Loop() actor.Start[Msg] {
 	return actor.Loop(func(in *actor.Inbox[Msg]) error {
-		begun, err := begin(in.Ctx, d)
-		if err != nil {
-			return err
+		chat, err := openChat(in.Ctx, d)
+		dad := &loop{in: in, chat: chat}
+		for err == nil {
+			err = dad.tellOneJoke()
 		}
-		l := &loop{begun, in}
-		for {
-			if err := l.joke(); errors.Is(err, actor.ErrStopped) {
-				return nil
-			} else if err != nil {
-				return err
-			}
-		}
+		return err // actor.ErrStopped is not a failure
 	})
 }
 
 type loop struct {
-	*life
-	in *actor.Inbox[Msg]
+	in      *actor.Inbox[Msg]
+	chat    *chat // answers reads and drops duplicates
+	pending batch // what the next joke will be about
 }
 
-// joke waits for something to joke about, then for silence, thinks, and jokes.
-func (l *loop) joke() error {
-	for !l.curious() {
-		m, err := l.in.Next(l.in)
+func (d *loop) tellOneJoke() error {
+	for len(d.pending) == 0 { // Take a message.
+		if _, err := d.next(d.in); err != nil {
+			return err
+		}
+	}
+	for len(d.pending) < MaxBatch { // Take more until the chat is quiet.
+		ctx, cancel := context.WithTimeout(d.in, d.chat.Quiet)
+		_, err := d.next(ctx)
+		cancel()
+		if errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
 		if err != nil {
 			return err
 		}
-		if _, err := l.take(m); err != nil {
-			return err
-		}
 	}
-	if err := l.untilQuiet(); err != nil {
-		return err
-	}
-	l.ponder()
-	if err := l.think(); err != nil {
-		return err
-	}
-	l.quip()
-	return nil
+	return d.thinkAndReply()
 }
 
-func (l *loop) untilQuiet() error {
-	deadline := time.Now().Add(l.Quiet)
-	for !l.full() {
-		m, ok, err := l.before(deadline)
-		if err != nil || !ok {
-			return err
-		}
-		news, err := l.take(m)
-		if err != nil {
-			return err
-		}
-		if news {
-			deadline = time.Now().Add(l.Quiet)
-		}
-	}
-	return nil
-}
-
-func (l *loop) think() error {
-	deadline := time.Now().Add(l.Think)
+// thinkAndReply calls the generator. It reads the inbox meanwhile, so that Dad still answers.
+func (d *loop) thinkAndReply() error {
+	d.in.Go(d.chat.jokeAbout(d.pending.take()))
 	for {
-		m, ok, err := l.before(deadline)
-		if err != nil || !ok {
+		m, err := d.next(d.in)
+		if err != nil {
 			return err
 		}
-		if _, err := l.take(m); err != nil {
-			return err
+		switch m := m.(type) {
+		case jokeReady:
+			d.chat.reply(m)
+			return nil
+		case jokeFailed:
+			d.pending.putBack(m.batch)
+			return nil
+		default: // What is said now goes into the next joke.
 		}
 	}
 }
 
-// before waits for a message until the deadline; ok is false when none came.
-func (l *loop) before(deadline time.Time) (m Msg, ok bool, err error) {
-	left := time.Until(deadline)
-	if left <= 0 { // even when messages come faster than he can hear them
-		return nil, false, nil
+// next waits for a message that the chat does not handle itself, and adds what is said to the batch.
+func (d *loop) next(ctx context.Context) (Msg, error) {
+	for !errors.Is(ctx.Err(), context.DeadlineExceeded) { // Constant reads must not postpone the joke.
+		m, err := d.in.Next(ctx)
+		if err != nil {
+			return nil, err
+		}
+		handled, err := d.chat.intercept(m)
+		if err != nil {
+			return nil, err
+		}
+		if handled {
+			continue
+		}
+		if m, ok := m.(Said); ok {
+			d.pending.add(m)
+		}
+		return m, nil
 	}
-	return l.in.NextWithin(left)
-}
-
-// take handles m whatever he does; news is true for a message of the chat that
-// he did not know.
-func (l *loop) take(m Msg) (news bool, err error) {
-	switch m := m.(type) {
-	case Said:
-		return l.listen(m), nil
-	case Recall:
-		return false, l.answer(m)
-	case transcript:
-		l.resume(m)
-		return false, nil
-	case Told:
-		l.inherit(m)
-		return false, nil
-	default:
-		return false, actor.ErrUnhandled
-	}
+	return nil, ctx.Err()
 }

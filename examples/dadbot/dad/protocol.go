@@ -1,35 +1,14 @@
-// Package dad is DadBot himself: every chat has its own Dad, who waits until
-// the chat has been quiet, thinks, and then makes one joke about all that was
-// said. He never repeats one in a chat, as long as somebody remembers what was told.
+// Package dad is DadBot himself. Every chat has its own Dad, who waits until it is quiet, and then makes
+// one joke about all that was said. The slow [Generator] runs beside his actor, and its result comes
+// back as a message.
 //
-// He is written twice with the same protocol: as a state machine whose states
-// are methods (states.go), and as a loop that simply waits (loop.go). Both
-// share what he knows (mind.go) and what he does (life.go), and both pass the
-// same tests, as plain local actors.
+// Read states.go for Dad as a state machine, loop.go for a sequential loop, or durable.go for an
+// event-sourced entity.
 //
-// [Config.Durable] keeps all of him in a database, in both styles.
-//
-// # What he promises in memory
-//
-// Every message that he heard is in exactly one joke of his, or left to his
-// successor: he sets it aside until he has joked about it, so that it counts as
-// handled only then, and who sent it from another node sends it again when his
-// node crashes. A node that leaves waits, while it can, for the jokes about what
-// was said through it.
-//
-// The messages of a joke are in the order of the times at which they were said,
-// so that the order of each edge is kept although a successor gets them from his
-// predecessor and from the edges at once. The same id heard twice in one life is
-// joked about once.
-//
-// How many puns he has told goes on to a successor as well, so that the chat hears
-// no pun twice. It is forgotten when he goes to rest, or when his node crashes,
-// unless he has a [Notebook]. With one, a Dad who was replaced without noticing
-// tells nothing either. A crash right behind a joke has a successor tell another one
-// about the same messages: at least once is not exactly once.
-//
-// With Config.HandOver his transcript moves with him, unless his node crashes.
-// His memory is bounded ([Memory]), and so is a batch ([MaxBatch]).
+// In memory, every message is in exactly one joke of his, or is left to his successor. A crash just
+// after a joke can cause a second one about the same messages. A node that leaves waits, while it can,
+// for the jokes about what was said through it. No pun is repeated after a move, nor, with a [Notebook],
+// after a crash or a passivation.
 package dad
 
 import (
@@ -58,7 +37,7 @@ type (
 		Reply actor.Reply[Memory] `json:"-"`
 	}
 
-	// Told says how many puns the chat has heard from a predecessor.
+	// Told passes a predecessor's [Notes] on, if he has no notebook.
 	Told struct {
 		Puns int `json:"puns"`
 	}
@@ -70,15 +49,26 @@ type (
 	}
 
 	quiet   struct{} // nobody has said anything for a while
-	thought struct{} // he has thought long enough
+	thought struct{} // a durable Dad's joke is overdue
+
+	// The results of the generator.
+	jokeReady struct {
+		batch batch
+		text  string
+	}
+	jokeFailed  struct{ batch batch }
+	interrupted struct{} // Dad is stopping or moving
 )
 
-func (Said) dadMsg()       {}
-func (Recall) dadMsg()     {}
-func (Told) dadMsg()       {}
-func (transcript) dadMsg() {}
-func (quiet) dadMsg()      {}
-func (thought) dadMsg()    {}
+func (Said) dadMsg()        {}
+func (Recall) dadMsg()      {}
+func (Told) dadMsg()        {}
+func (transcript) dadMsg()  {}
+func (quiet) dadMsg()       {}
+func (thought) dadMsg()     {}
+func (jokeReady) dadMsg()   {}
+func (jokeFailed) dadMsg()  {}
+func (interrupted) dadMsg() {}
 
 // WithReply makes Recall a request that is answered with a [Memory].
 func (m Recall) WithReply(r actor.Reply[Memory]) Msg { m.Reply = r; return m }

@@ -2,106 +2,74 @@ package dad
 
 import "github.com/troupe-go/troupe/actor"
 
-// The keys of his timers.
-const (
-	quietTimer = "quiet"
-	thinkTimer = "think"
-)
-
-// States is Dad as a state machine: idle, collecting, thinking.
+// States returns Dad as a state machine, in which each state is a method.
 func (d Config) States() actor.Start[Msg] {
 	return func(c *actor.Ctx[Msg]) (actor.Behavior[Msg], error) {
-		l, err := begin(c, d)
+		chat, err := openChat(c, d)
 		if err != nil {
 			return nil, err
 		}
-		return (&states{l}).idle, nil
+		dad := &states{chat: chat}
+		return chat.around(dad.idle), nil
 	}
 }
 
-type states struct{ *life }
-
-// idle: nothing was said that he has not joked about.
-func (s *states) idle(c *actor.Ctx[Msg], m Msg) error {
-	switch m := m.(type) {
-	case Said:
-		if s.listen(m) {
-			return s.collect(c)
-		}
-		return nil
-	case Recall:
-		return s.answer(m)
-	case transcript:
-		s.resume(m)
-		return nil
-	case Told:
-		s.inherit(m)
-		return nil
-	default:
-		return actor.ErrUnhandled
-	}
+type states struct {
+	chat    *chat // answers reads and drops duplicates, so the states see neither
+	pending batch // what the next joke will be about
 }
 
-// collecting: each message starts the wait for silence anew.
-func (s *states) collecting(c *actor.Ctx[Msg], m Msg) error {
+func (d *states) idle(c *actor.Ctx[Msg], m Msg) error {
+	if m, ok := m.(Said); ok {
+		d.pending.add(m)
+	}
+	return d.collect(c)
+}
+
+func (d *states) collecting(c *actor.Ctx[Msg], m Msg) error {
 	switch m := m.(type) {
 	case Said:
-		if s.listen(m) {
-			return s.collect(c)
-		}
-		return nil
-	case Recall:
-		return s.answer(m)
-	case transcript:
-		s.resume(m)
-		return nil
-	case Told:
-		s.inherit(m)
-		return nil
+		d.pending.add(m)
+		return d.collect(c) // restarts the quiet timer
 	case quiet:
-		return s.think(c)
+		return d.think(c)
 	default:
 		return actor.ErrUnhandled
 	}
 }
 
-// thinking: what is said now becomes the next batch.
-func (s *states) thinking(c *actor.Ctx[Msg], m Msg) error {
+func (d *states) think(c *actor.Ctx[Msg]) error {
+	c.Cancel("quiet")
+	c.Go(d.chat.jokeAbout(d.pending.take())) // runs beside the actor, and returns a message
+	c.Become(d.chat.around(d.thinking))
+	return nil
+}
+
+func (d *states) thinking(c *actor.Ctx[Msg], m Msg) error {
 	switch m := m.(type) {
 	case Said:
-		s.listen(m)
+		d.pending.add(m) // for the next joke
 		return nil
-	case Recall:
-		return s.answer(m)
-	case transcript:
-		s.resume(m)
-		return nil
-	case Told:
-		s.inherit(m)
-		return nil
-	case thought:
-		s.quip()
-		if s.curious() {
-			return s.collect(c)
-		}
-		c.Become(s.idle)
-		return nil
+	case jokeReady:
+		d.chat.reply(m)
+	case jokeFailed:
+		d.pending.putBack(m.batch)
 	default:
 		return actor.ErrUnhandled
 	}
+	return d.collect(c)
 }
 
-func (s *states) collect(c *actor.Ctx[Msg]) error {
-	if s.full() {
-		return s.think(c)
+// collect waits for the chat to be quiet, unless the batch is empty or full.
+func (d *states) collect(c *actor.Ctx[Msg]) error {
+	switch {
+	case len(d.pending) == 0:
+		c.Become(d.chat.around(d.idle))
+		return nil
+	case len(d.pending) >= MaxBatch:
+		return d.think(c)
+	default:
+		c.Become(d.chat.around(d.collecting))
+		return c.Schedule("quiet", d.chat.Quiet, quiet{})
 	}
-	c.Become(s.collecting)
-	return c.Schedule(quietTimer, s.Quiet, quiet{})
-}
-
-func (s *states) think(c *actor.Ctx[Msg]) error {
-	c.Cancel(quietTimer)
-	s.ponder()
-	c.Become(s.thinking)
-	return c.Schedule(thinkTimer, s.Think, thought{})
 }

@@ -19,11 +19,11 @@ func TestMemoryIsBounded(t *testing.T) {
 		{"long", strings.Repeat("x", MaxMemory/4), 10, 3},
 		{"larger than all memory", strings.Repeat("x", MaxMemory), 10, 0},
 	} {
-		var m mind
+		m := newChatLog()
 		for i := range tt.heard {
 			m.hear(Said{ID: fmt.Sprint(i), Text: tt.text})
 		}
-		if got := m.memory().Lines; len(got) != tt.lines {
+		if got := m.memory("").Lines; len(got) != tt.lines {
 			t.Errorf("%s: he remembers %d lines of %d, want %d", tt.name, len(got), tt.heard, tt.lines)
 		}
 		size := 0
@@ -61,9 +61,9 @@ func TestKnownIdsAreBounded(t *testing.T) {
 }
 
 func TestMemoryIsACopy(t *testing.T) {
-	var m mind
+	m := newChatLog()
 	m.hear(Said{ID: "a"})
-	got := m.memory()
+	got := m.memory("")
 	m.lines[0].ID = "changed"
 	if got.Lines[0].ID != "a" {
 		t.Error("a memory that was given away changed")
