@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -236,5 +237,39 @@ func TestStoppedMachineRunsNoTimers(t *testing.T) {
 	out := n.Step(w.now.Add(time.Minute), Leave{n.id.Address})
 	if out.Stop == nil || len(out.Send) > 0 || !out.Wake.IsZero() {
 		t.Errorf("the last step returns %+v, want only a stop", out)
+	}
+}
+
+func TestOversizedMessagesAreMalformed(t *testing.T) {
+	w, nodes := trio(t)
+	n, from := nodes[0], nodes[1].id
+	n.Step(w.now, Received{From: from, Msg: GossipStatus{ID: n.State().ID, Version: make([]Count, maxNodes+1)}})
+	n.Step(w.now, Received{From: from, Msg: Join{Cluster: "test", Node: from, DataCenter: "default", Roles: slices.Repeat([]string{"a"}, maxRoles+1)}})
+	if got := n.Ignored(Malformed); got != 2 {
+		t.Errorf("%d messages are malformed, want 2", got)
+	}
+}
+
+func TestJoinerIgnoresAWelcomeToAnotherClusterThanWasOffered(t *testing.T) {
+	w := newWorld(t, 1)
+	seed, n := w.cluster(1)[0], w.boot(1, w.cfg)
+	n.Step(w.now, JoinSeeds{[]member.Address{seed.id.Address}})
+	n.Step(w.now, Received{From: seed.id, Msg: InitJoinAck{Cluster: "test", ID: 7}})
+	n.Step(w.now, Received{From: seed.id, Msg: w.join(seed, n.id).Send[0].Msg})
+	if n.State().Has(n.id) || len(n.Aliens(w.now)) != 1 {
+		t.Errorf("it reports the other clusters %v:\n%s", n.Aliens(w.now), n.Describe())
+	}
+}
+
+func TestLeaderKeepsTheNewestTombstones(t *testing.T) {
+	w := newWorld(t, 1)
+	n := w.cluster(1)[0]
+	n.state = n.state.copy()
+	for i := range int64(maxTombstones + 10) {
+		n.state.Tombstones = append(n.state.Tombstones, Tombstone{Node: member.ID{Address: addr(1), UID: i + 1}, Removed: w.now.UnixMilli() - i})
+	}
+	w.run(2 * time.Second)
+	if got := n.State().Tombstones; len(got) != maxTombstones || got[0].Node.UID != 1 {
+		t.Errorf("%d tombstones are left, want the newest %d", len(got), maxTombstones)
 	}
 }
