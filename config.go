@@ -175,6 +175,11 @@ type Config struct {
 //	MinStdDeviation   100 ms  lower bound for the deviation of heartbeat intervals
 //	ExpectedResponse  1 s     until the first heartbeat response
 //	Isolation         500 ms  of refused connections before a crash vote; at least 100 ms
+//
+// Its methods are:
+//
+//	WithDefaults() Times  returns a copy with the defaults in place of zero fields
+//	Validate() error      reports all invalid values and combinations
 type Times = gossip.Times
 
 const (
