@@ -97,7 +97,7 @@ func TestEveryMessageIsInOneJokeWhateverTheGeneratorDoes(t *testing.T) {
 	faults := map[string]func(call, test context.Context) error{
 		"fails":               func(_, _ context.Context) error { return errors.New("over quota") },
 		"hangs":               func(call, _ context.Context) error { <-call.Done(); return call.Err() },
-		"ignores its context": func(_, test context.Context) error { <-test.Done(); return nil },
+		"ignores its context": func(_, test context.Context) error { <-test.Done(); return test.Err() },
 		"is slow": func(call, _ context.Context) error {
 			select {
 			case <-time.After(40 * time.Second):
