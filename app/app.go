@@ -32,7 +32,7 @@
 //	_ "github.com/troupe-go/troupe/app/otlp"          // traces
 //
 // A program with its own way to read settings fills in a [Config] and calls [Run]. One that has its own
-// main function and HTTP server calls [Embed].
+// main function and HTTP server calls [Embed]. Before a deployment, run the new build with -check, or call [Check].
 package app
 
 import (
@@ -58,7 +58,7 @@ type Service struct {
 	// Flags declares the application's own flags. The standard ones are already in the set; calling
 	// Set on one changes its default. A flag named like a standard one that begins with "http-", or like
 	// -manage-path, -grace-period, -call-only, -store-password-file, -store-schema, -store-no-migrate,
-	// -links or -manage-allow-repairs, replaces that and its variable.
+	// -check, -check-skip, -links or -manage-allow-repairs, replaces that and its variable.
 	// Flags may be called more than once, each time with a new set.
 	Flags func(*flag.FlagSet)
 	// Configure checks the application's flags and changes what no setting covers. Its error is

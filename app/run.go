@@ -30,6 +30,8 @@ import (
 
 const openWithin = 30 * time.Second // the store and the cluster port
 
+var errNoStart = errors.New("app: there is no start function")
+
 var errPlainLinks = errors.New("is reached from beyond this machine, and links have no encryption: use -secret-file or -tls-cert, or allow that with -insecure")
 
 // A Node is the running node, with what the settings say about it.
@@ -39,6 +41,9 @@ type Node struct {
 	Sharding entity.Sharding
 	// URL and ManageURL are the base URLs of the two HTTP ports, without a trailing slash. They are empty after [Embed].
 	URL, ManageURL string
+	// Checking is set during a [Check]. The start function must then join the same types as usual, and leave out
+	// its own effects, such as migrations, consumers of queues, and calls to entities or workflows.
+	Checking bool
 
 	// Drain, if the start function sets it, is called at shutdown instead of closing the application's
 	// port, which then stays open until the node has left. It must make the handler refuse new work,
@@ -82,9 +87,14 @@ func (n *Node) closeSQL() error {
 //
 // Run lets 32 MiB more garbage gather between two collections, for the rest of the process's life. It
 // does not if GOGC is set, or if GOMEMLIMIT or the container's memory limit is under 256 MiB.
+//
+// If c was loaded with -check, Run only prints the report of [Check], and returns an error for any finding.
 func Run(ctx context.Context, c Config, start StartFunc) (err error) {
 	if start == nil {
-		return errors.New("app: there is no start function")
+		return errNoStart
+	}
+	if c.check != "" {
+		return printCheck(ctx, c, start)
 	}
 	headroom.Reserve()
 	p, err := newProcess(c)

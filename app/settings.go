@@ -35,6 +35,8 @@ type settings struct {
 	Schema           string `env:"STORE_SCHEMA"`
 	NoMigrate        toggle `env:"STORE_NO_MIGRATE"`
 	CallOnly         toggle `env:"CALL_ONLY"`
+	Check            toggle `env:"CHECK"`
+	CheckSkip        string `env:"CHECK_SKIP"`
 	Placement        string `env:"PLACEMENT"`
 	Cluster          string `env:"CLUSTER"`
 	Name             string `env:"NAME"`
@@ -82,7 +84,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
 	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
-	"manage-read-token-file", "phi-threshold",
+	"manage-read-token-file", "phi-threshold", "check", "check-skip",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -141,6 +143,8 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.Schema, "store-schema", "", "`name` of the PostgreSQL schema for Troupe's tables (default: troupe.schema in the URL, or troupe)")
 	f.Var(&v.NoMigrate, "store-no-migrate", "fail if the store's tables are missing or outdated, instead of migrating them")
 	f.Var(&v.CallOnly, "call-only", "call the cluster without joining it or hosting anything; -listen then defaults to a free port")
+	f.Var(&v.Check, "check", "report whether this build fits the stored data, change nothing, and exit with 1 if it does not; -check=json prints JSON")
+	f.StringVar(&v.CheckSkip, "check-skip", "", "`types` that -check leaves out, such as those of another service: cart,workflow.order")
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
 	f.StringVar(&v.Name, "name", "", "`name` of this node in logs and traces")

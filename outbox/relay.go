@@ -48,6 +48,10 @@ func Join(ctx context.Context, host entity.Host, db *sql.DB, sharding ...entity.
 		return nil, inbox.WithRemedy(deliver.ErrNoInbox)
 	}
 	r := new(Relay)
+	if observe.IsDryRun(n.Store()) {
+		r.table.db.DB = db
+		return r, r.joinEntity(host, n, sharding)
+	}
 	r.table, err = openTable(ctx, n, db)
 	if err != nil {
 		return nil, err

@@ -18,3 +18,22 @@ func Example_addAField() {
 	fmt.Println(v1.Decode(data, nil))
 	// Output: {tea} <nil>
 }
+
+func ExampleUnknown() {
+	type older struct {
+		wire.Unknown
+		OnHand int
+	}
+	type newer struct{ OnHand, Reserved int }
+
+	data, _ := wire.CBOR.Append(nil, newer{OnHand: 500, Reserved: 3})
+	var old older
+	_ = wire.CBOR.Decode(data, &old)
+	old.OnHand++
+	data, _ = wire.CBOR.Append(nil, old)
+
+	var current newer
+	_ = wire.CBOR.Decode(data, &current)
+	fmt.Printf("%+v\n", current)
+	// Output: {OnHand:501 Reserved:3}
+}

@@ -55,6 +55,10 @@ func CheckSchema(t testing.TB, path string, typ Declared) {
 	for _, problem := range breaks {
 		t.Errorf("entity %q: %s", declared.Name, problem)
 	}
+	if added := declared.SummaryLike(recorded).MissingFromSnapshots(recorded); len(added) > 0 {
+		t.Logf("entity %q: stored snapshots lack %q; if Apply computes them from existing events, give the state a new entity.StateName, "+
+			"and with KeepEvents an entity.Upcast", declared.Name, added)
+	}
 	if len(breaks) > 0 {
 		t.Logf("if no stored data and no running node depends on %s any more, run go test -entity.update", path)
 	} else if !recorded.Detailed {

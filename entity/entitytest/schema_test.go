@@ -159,3 +159,26 @@ func TestEditedFiles(t *testing.T) {
 		}
 	}
 }
+
+type logRecorder struct {
+	testing.TB
+	log string
+}
+
+func (r *logRecorder) Logf(format string, args ...any) { r.log += fmt.Sprintf(format, args...) }
+
+func TestANewFieldOfAnEventSourcedStateMentionsSnapshots(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "schema.json")
+	recorded := `{"entity":"t","storage":"event-sourced","states":{"state":{"":"cbor struct",".Cents":"int64"}}}`
+	if err := os.WriteFile(path, []byte(recorded), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	type account struct{ Cents, Payments int }
+	for name, want := range map[string]bool{"state": true, "state.v2": false} {
+		r := &logRecorder{TB: t}
+		entitytest.CheckSchema(r, path, entity.EventSourced("t", func(*account, any) {}, entity.Event[int]("paid"), entity.StateName(name)))
+		if strings.Contains(r.log, `snapshots lack ["Payments"]`) != want {
+			t.Errorf("with the name %q, the log is %q; want a mention of snapshots: %v", name, r.log, want)
+		}
+	}
+}

@@ -124,6 +124,9 @@ func NewUID(start time.Time, random uint64) int64 {
 	return int64(random>>(startBits+1))<<startBits | start.UnixMilli()&(1<<startBits-1)
 }
 
+// StartOf returns the time that [NewUID] has put into a UID.
+func StartOf(uid int64) time.Time { return time.UnixMilli(uid & (1<<startBits - 1)) }
+
 // Replaces tells whether id is an incarnation at the address of other that was
 // started later. That is the word of the machine's clock: if it was set back
 // between the two starts, the order is the wrong way round.

@@ -168,6 +168,19 @@ func (s Summary) Breaks(old Summary) (breaks []string) {
 		changedIndexes(old.Indexes, s.Indexes), s.changedPointers(old))
 }
 
+// MissingFromSnapshots returns the fields that an event-sourced state has gained under the same name.
+func (s Summary) MissingFromSnapshots(old Summary) (fields []string) {
+	for name, paths := range s.States {
+		for path := range paths {
+			if isNew := old.States[name] != nil && old.States[name][path] == ""; isNew && len(s.Events) > 0 {
+				fields = append(fields, strings.TrimPrefix(path, "."))
+			}
+		}
+	}
+	sorting.Ascending(fields)
+	return fields
+}
+
 // changedPointers reports the fields whose stored absence has another meaning now.
 func (s Summary) changedPointers(old Summary) (breaks []string) {
 	for _, field := range sorting.Keys(old.Absent) {

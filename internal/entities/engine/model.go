@@ -168,6 +168,9 @@ func withoutHeldFields(f Encoding, yields reflect.Type) func([]byte) (any, []str
 		settable := reflect.New(yields)
 		settable.Elem().Set(reflect.ValueOf(value))
 		_, held := structure.DropHeld(settable.Interface())
+		if f.Encode == nil { // an upcast leaves fields out on purpose
+			held = nil
+		}
 		return settable.Elem().Interface(), append(dropped, held...), nil
 	}
 }

@@ -16,17 +16,20 @@ func (j *Journal) Peek(ctx context.Context, id string) (state any, seq int64, er
 
 // PeekAt is Peek as of a sequence number, unless that is 0.
 func (j *Journal) PeekAt(ctx context.Context, id string, at int64) (state any, seq int64, err error) {
-	r := newRecovery(j.model)
-	r.from = &stream{entity: store.EntityKey(id)}
-	page, err := j.loadOne(ctx, store.Query{Entity: r.from.entity, Limit: store.MaxPage, Snapshot: true})
+	page, err := j.loadOne(ctx, store.Query{Entity: store.EntityKey(id), Limit: store.MaxPage, Snapshot: true})
 	if err == nil && at != 0 {
 		err = j.model.checkKept(&page, at)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	last, snapshot := cmp.Or(at, page.Head), page.Snapshot
-	r.seq = snapshot.Seq
+	return j.replayTo(ctx, id, page, cmp.Or(at, page.Head))
+}
+
+// replayTo returns an entity's state at a sequence number, given the first page of its history.
+func (j *Journal) replayTo(ctx context.Context, id string, page store.History, last int64) (state any, seq int64, err error) {
+	r, snapshot := newRecovery(j.model), page.Snapshot
+	r.from, r.seq = &stream{entity: store.EntityKey(id)}, snapshot.Seq
 	if 0 < r.seq && r.seq <= last {
 		r.state, err = j.model.decodeState(snapshot.Record)
 	}

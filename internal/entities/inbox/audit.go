@@ -176,9 +176,9 @@ func (a *audit) scan(p *jobs.Pass, limit int) (r auditResult, _ error) {
 			if len(types) < maxStoredTypes {
 				types[m.Type] = true
 			}
-			if q := s.queue(m.Type); q != nil && m.Due != parked {
-				r.findings = addFinding(r.findings, m, q.host.Check(&m))
-			} else if q == nil {
+			lacksType, err := s.Check(&m)
+			r.findings = addFinding(r.findings, m, err)
+			if lacksType {
 				tasks.add(s, m)
 			}
 			after = m.Position
@@ -187,6 +187,15 @@ func (a *audit) scan(p *jobs.Pass, limit int) (r auditResult, _ error) {
 	}
 	r.findings, r.types = append(r.findings, tasks.findings()...), sorting.Keys(types)
 	return r, nil
+}
+
+// Check reports whether this node lacks a stored message's type, or else why it cannot handle the message.
+func (s *Service) Check(m *store.Message) (lacksType bool, _ error) {
+	q := s.queue(m.Type)
+	if q == nil || m.Due == parked {
+		return q == nil, nil
+	}
+	return false, q.host.Check(m)
 }
 
 func addFinding(findings []finding, m store.Message, err error) []finding {

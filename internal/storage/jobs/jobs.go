@@ -55,7 +55,7 @@ type Job struct {
 
 // Run repeats pass until the node ends.
 func (j Job) Run(n Node, pass func(*Pass)) {
-	if observe.Of(n).Jobs.CallOnly && !j.ForCalls {
+	if observe.Of(n).Jobs.CallOnly && !j.ForCalls || observe.IsDryRun(n.Store()) {
 		return
 	}
 	ctx := wake.Context(n.Done())

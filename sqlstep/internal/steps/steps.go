@@ -51,7 +51,7 @@ func poolOf(n work.Node) *atomic.Pointer[pool] {
 // Join is sqlstep.Join.
 func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 	n, err := appsql.NodeOf(host)
-	if err != nil {
+	if err != nil || observe.IsDryRun(n.Store()) {
 		return err
 	}
 	db, err := appsql.Open(ctx, n, given, Schema, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)

@@ -1,0 +1,93 @@
+package app
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/app/internal/precheck"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+)
+
+var errMisfit = errors.New("this build does not fit the stored data")
+
+// Check reports whether this build fits the data in c's store, as the flag -check does. Call it before a
+// deployment or a rollback. It replays the open workflow runs and some that have ended, loads a sample of each
+// entity type, and looks for stored messages and reminders that the build cannot handle.
+//
+// Check calls start with [Node.Checking] set, on a node that joins no cluster. It migrates and stores
+// nothing, executes no step or method, and logs its progress to c.Node.Log.
+//
+// The report is the document of -check=json. If it has findings, the error describes them. If the check could
+// not be completed, there is only an error.
+func Check(ctx context.Context, c Config, start StartFunc) (report json.RawMessage, err error) {
+	r, err := check(ctx, c, start)
+	if err != nil {
+		return nil, err
+	}
+	report, err = json.Marshal(r)
+	if len(r.Findings) > 0 {
+		err = fmt.Errorf("%w:\n%v", errMisfit, r)
+	}
+	return report, err
+}
+
+// printCheck implements -check.
+func printCheck(ctx context.Context, c Config, start StartFunc) error {
+	r, err := check(ctx, c, start)
+	switch {
+	case err != nil:
+		return err
+	case c.check == "json":
+		err = json.NewEncoder(os.Stdout).Encode(r)
+	default:
+		_, err = fmt.Fprintln(os.Stdout, r)
+	}
+	if len(r.Findings) > 0 {
+		return errMisfit
+	}
+	return err
+}
+
+func check(ctx context.Context, c Config, start StartFunc) (*precheck.Report, error) {
+	if start == nil {
+		return nil, errNoStart
+	}
+	c.Database.noMigrate, c.Node.Transport = true, nil
+	p, err := newProcess(c)
+	if err != nil {
+		return nil, err
+	}
+	opening, cancel := context.WithTimeout(ctx, openWithin)
+	defer cancel()
+	if err := p.openStore(opening); err != nil {
+		return nil, err
+	}
+	n := &Node{Sharding: p.Sharding, Checking: true, database: p.Database}
+	r, err := precheck.Run(ctx, p.Node, c.checkSkip, func(ctx context.Context, node *troupe.Node) error {
+		n.Node = node
+		_, err := start(context.WithValue(ctx, observe.DryRun{}, observe.DryRun{}), n)
+		return err
+	})
+	if err != nil {
+		err = fmt.Errorf("the check is incomplete: %w", err)
+	}
+	return r, errors.Join(err, n.closeSQL(), p.close())
+}
+
+func (s *settings) checkOptions(c *Config) {
+	if s.Check != "" {
+		s.oneOf("check", string(s.Check), "true", "json", "false")
+	}
+	if s.Check != "false" {
+		c.check = string(s.Check)
+	}
+	if c.check != "" && s.embedded {
+		s.reject("check", "a program that calls app.Embed must call app.Check instead")
+	}
+	c.checkSkip = strings.Fields(strings.ReplaceAll(s.CheckSkip, ",", " "))
+}

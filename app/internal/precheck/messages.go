@@ -1,0 +1,76 @@
+package precheck
+
+import (
+	"context"
+	"errors"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// ownType matches the types with which Troupe implements its features.
+var ownType = regexp.MustCompile(`^(task|workflow|stream|limit|troupe)\.`)
+
+var errNotJoined = errors.New("the build does not join this type")
+
+// checkMessages first reads the markers of runs and tasks, which are due after work.Never. All those
+// with one due time have the same type and status, so it leaves out the rest once one of them fits.
+func (c *checker) checkMessages(ctx context.Context) error {
+	p := c.report.begin("messages and reminders", "", "declare the method again, or its name as an alias, until this work has ended")
+	never, began := work.Never.UnixMicro(), time.Now()
+	for _, span := range [][2]int64{{never + 1, math.MaxInt64}, {0, never}} {
+		for after := (store.Position{Due: span[0]}); !p.More; p.More = time.Since(began) > scanLimit {
+			reading, cancel := context.WithTimeout(ctx, itemLimit)
+			page, err := c.db.Messages(reading, c.node.Name(), after, store.MaxPage)
+			cancel()
+			page = slices.DeleteFunc(page, func(m store.Message) bool { return m.Due > span[1] })
+			if err != nil {
+				return err
+			} else if len(page) == 0 {
+				break
+			}
+			for _, m := range page {
+				problem := c.checkMessage(&m)
+				after = m.Position
+				if problem == nil && m.Due > never {
+					after = store.Position{Due: m.Due + 1}
+					continue
+				}
+				p.Stored++
+				c.report.add(p, m.Type, m.Entity, problem)
+			}
+			c.progress(p)
+		}
+	}
+	return nil
+}
+
+func (c *checker) checkMessage(m *store.Message) error {
+	lacksType, err := inbox.Of(c.node).Check(m)
+	switch {
+	case slices.Contains(c.report.Skipped, m.Type):
+		return nil
+	case lacksType && needsItsType(m):
+		return errNotJoined
+	}
+	return err
+}
+
+// needsItsType reports whether a message stands for work that is left undone without its type. The
+// reminders of ended runs, streams and limits do not.
+func needsItsType(m *store.Message) bool {
+	if strings.HasPrefix(m.Type, workflow.TypePrefix) {
+		marks := func(s runlog.Status) bool { return m.Due == listing.Marker(m.Type, s).UnixMicro() }
+		return m.Reminder == "" || marks(runlog.StatusRunning) || marks(runlog.StatusWaiting)
+	}
+	return strings.HasPrefix(m.Type, inbox.TaskPrefix) || !ownType.MatchString(m.Type)
+}

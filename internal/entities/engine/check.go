@@ -1,0 +1,70 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/entities/statecheck"
+	"github.com/troupe-go/troupe/store"
+)
+
+// The results of [Journal.Check] for an entity that loads.
+var (
+	ErrLosesField   = errors.New("it would lose the data in unknown fields")
+	ErrIgnoresField = errors.New("its state would be built without the data in unknown fields of its events")
+	ErrStale        = errors.New("its snapshot differs from a replay of its events")
+	// ErrNotCompared is no fault: the events before the snapshot are deleted, undeclared or too many.
+	ErrNotCompared = errors.New("its snapshot was not compared with a replay")
+)
+
+const compareWithin = 3 * time.Second
+
+// Check returns how a stored entity does not fit the model, or nil. It only reads. The error does not
+// name the entity, so that equal causes can be grouped.
+func (j *Journal) Check(ctx context.Context, id string) error {
+	var dropped []string
+	m := *j.model
+	m.dropped = func(_ string, fields []string) {
+		dropped = slices.Compact(slices.Sorted(slices.Values(append(dropped, fields...))))
+	}
+	m.Unreadable = func(r BadRecord) error { return fmt.Errorf("it would not load: %w", r.Err) }
+	reader := &Journal{model: &m, db: j.db, ring: j.ring}
+	page, err := reader.loadOne(ctx, store.Query{Entity: store.EntityKey(id), Limit: store.MaxPage, Snapshot: true})
+	if err != nil {
+		return err
+	}
+	loaded, _, err := reader.replayTo(ctx, id, page, page.Head)
+	origin := page.Snapshot.Origin
+	switch {
+	case err != nil && page.Snapshot.Seq > origin && m.Apply != nil: // the events may have failed only as its replacement
+		if _, rejected := m.decodeState(page.Snapshot.Record); rejected != nil {
+			return fmt.Errorf("%w; its snapshot is unreadable: %w", err, rejected)
+		}
+		return err
+	case err != nil:
+		return err
+	case len(dropped) > 0 && m.Apply != nil:
+		return fmt.Errorf("%w: %.200q", ErrIgnoresField, dropped)
+	case len(dropped) > 0:
+		return fmt.Errorf("%w: %.200q", ErrLosesField, dropped)
+	case m.Apply == nil || page.Snapshot.Seq <= origin:
+		return nil
+	}
+	// A driver may report a deadline before its context does, which would look like a failure of the store.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(compareWithin, cancel).Stop()
+	empty := emptyAt(origin)
+	empty.Origin = origin
+	replayed, _, err := reader.replayTo(ctx, id, store.History{Snapshot: *empty}, page.Head)
+	if err != nil {
+		return ErrNotCompared
+	}
+	if field := statecheck.Difference(m.State, m.state, loaded, replayed); field != "" {
+		return fmt.Errorf("%w in %s", ErrStale, field)
+	}
+	return nil
+}
