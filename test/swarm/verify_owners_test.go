@@ -58,6 +58,28 @@ func (a *app) mayBeReplaced() bool {
 	return a.halted() || a.node.Paused()
 }
 
+// isLeftBehind reports whether a second cluster has formed under the bootstrap conditions of guarantee 13: links have failed, and
+// this process has been unable to renew its registration for 18 s. It must end as soon as it reaches the store again.
+func (a *app) isLeftBehind() bool {
+	const expiry, renewal = 18 * time.Second, 4 * time.Second
+	var cutOff []failure
+	a.locked(func() {
+		cutOff = slices.DeleteFunc(slices.Clone(a.failures), func(f failure) bool {
+			hasExpired := min(time.Since(f.from), f.to.Sub(f.from)) >= expiry-renewal
+			return f.layer&database == 0 || f.node != a.index || !hasExpired || time.Since(f.to) > renewal
+		})
+	})
+	if len(cutOff) == 0 || !a.failedIn(cutOff[0].period, network) {
+		return false
+	}
+	for i := range a.nodes {
+		if id := a.cluster.App(i).node.View().Cluster; id != 0 && id != a.node.View().Cluster {
+			return true
+		}
+	}
+	return false
+}
+
 func (a *app) activate(c entity.Ctx) (cleanup func(), _ error) { return a.startInstance(c, c.ID()) }
 
 // startInstance checks that no other instance with the ID is active on a working process.
@@ -75,7 +97,7 @@ func (a *app) startInstance(ctx context.Context, id string) (cleanup func(), _ e
 	endsLoad := a.node.Paused() && !slices.Contains(beaconIDs, id)
 	for _, other := range others {
 		excused := a.halted() || endsLoad || other.on.mayBeReplaced() || id != singletonID && (other.outlastsLease() || own.outlastsLease())
-		if !excused {
+		if !excused && !a.isLeftBehind() && !other.on.isLeftBehind() {
 			a.failf("owner: %s starts on node %d while it is active on node %d", id, a.index, other.on.index)
 		}
 	}
@@ -105,7 +127,7 @@ func (a *app) checkNotReplaced(id string, instance, sent int64) {
 		newest = max(a.newestInstance[id], instance)
 		a.newestInstance[id] = newest
 	})
-	if instance < newest && newest < sent {
+	if instance < newest && newest < sent && !a.isLeftBehind() {
 		a.failf("owner: %s handles a new message on node %d after another instance has replaced it", id, a.index)
 	}
 }
@@ -161,7 +183,8 @@ func (a *app) checkDecides() {
 
 // checkSameCluster fails if each of two working nodes has settled on a cluster without the other.
 func (sim *simulation) checkSameCluster(a, b *app) {
-	if a.hasSettledWithout(b) && b.hasSettledWithout(a) && !a.mayBeReplaced() && !b.mayBeReplaced() {
+	areApart := a.hasSettledWithout(b) && b.hasSettledWithout(a) && !a.mayBeReplaced() && !b.mayBeReplaced()
+	if areApart && !a.isLeftBehind() && !b.isLeftBehind() {
 		sim.failf("split brain: the nodes %d and %d are up, and neither has the other as a member", a.index, b.index)
 	}
 }
