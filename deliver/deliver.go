@@ -1,10 +1,13 @@
-// Package deliver stores messages and reminders for durable entities. Package entity offers the
-// same through its operations; use deliver with your own message types.
+// Package deliver stores messages and reminders for durable entities.
 //
-// Declare a [Type] beside the shard.Type, and [Open] it on every node. The entity must pass
-// each such message to persist.Entity.Handle or persist.Respond, and must not stash it. The commit
-// of its changes also acknowledges the message, so the message takes effect once. If one send
-// returned before another began, the entity handles them in that order.
+// Most applications send them through the operations of package entity. They import deliver for
+// the schedules [After], [At] and [Every], for errors such as [ErrBacklog], and to manage
+// [DeadLetters] and [Reminders].
+//
+// To store your own message types, declare a [Type] beside the shard.Type, and [Open] it on every
+// node. The entity must pass each such message to persist.Entity.Handle or persist.Respond, and
+// must not stash it. The commit of its changes also acknowledges the message, so the message takes
+// effect once. If one send returned before another began, the entity handles them in that order.
 //
 // A message whose handler fails is retried with backoff, ahead of the entity's later messages, and
 // then becomes a [DeadLetter]. So does a message that keeps crashing its process. A failing reminder
