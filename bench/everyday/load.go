@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/bench/internal/arrivals"
 )
 
 // A load makes deposits of one cent, and counts them.
@@ -42,22 +44,13 @@ func (l *load) fill(ctx context.Context) {
 
 // offer makes deposits at random times, whether or not earlier ones have ended. Each latency counts from the planned time.
 func (l *load) offer(ctx context.Context, rate float64, length time.Duration) (sorted []time.Duration) {
-	var calls sync.WaitGroup
-	var waits samples
-	due := time.Now()
-	end := due.Add(length)
-	for range int(rate * length.Seconds()) {
-		due = due.Add(time.Duration(rand.ExpFloat64() / rate * float64(time.Second)))
-		time.Sleep(time.Until(due))
-		planned := due
-		calls.Go(func() {
-			l.pay(ctx, rand.N(*accounts))
-			waits.add(time.Since(planned))
-		})
-	}
-	calls.Wait()
+	end := time.Now().Add(length)
+	sorted = arrivals.Offer(rate, length, func(planned time.Time) time.Duration {
+		l.pay(ctx, rand.N(*accounts))
+		return time.Since(planned)
+	})
 	time.Sleep(time.Until(end))
-	return waits.take()
+	return sorted
 }
 
 // verify checks the balances of some accounts.

@@ -14,6 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/troupe-go/troupe/bench/internal/arrivals"
+	"github.com/troupe-go/troupe/bench/internal/figure"
 	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 )
 
@@ -50,13 +52,16 @@ func main() {
 	admin := must(pgx.Connect(ctx, *serverURL))
 	db := server{admin, must(pgmeter.Postmaster(ctx, admin))}
 	fmt.Println("| Side | Rate | Median | p99 | PostgreSQL's CPU | Go's CPU | WAL | Median lag | Batches | Scans |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|")
+	results := map[string]result{}
 	for side := range strings.SplitSeq(*sides, ",") {
-		measureSide(ctx, db, side)
+		measureSide(ctx, db, side, results)
 		runtime.GC()
 	}
+	printFigures(results)
 }
 
-func measureSide(ctx context.Context, db server, side string) {
+// measureSide adds a result for each rate, under the name "SIDE RATE".
+func measureSide(ctx context.Context, db server, side string, results map[string]result) {
 	url := db.create(ctx, "everyday_"+side)
 	s := open(ctx, side, url)
 	defer s.close()
@@ -75,10 +80,33 @@ func measureSide(ctx context.Context, db server, side string) {
 		waits := l.offer(ctx, rate, *length)
 		after, per := db.usage(ctx), max(rate, 1)*length.Seconds()
 		stopProfile()
-		fmt.Printf("| %s | %s/s | %.2f ms | %.1f ms | %.2f ms | %.2f ms | %.2f kB | %.0f ms | %d | %d |\n", side, text, quantile(waits, 0.5), quantile(waits, 0.99),
-			milliseconds(after.server-before.server)/per, milliseconds(after.own-before.own)/per, (after.wal-before.wal)/per/1000, quantile(s.lags.take(), 0.5),
-			s.batches.Load(), s.scans.Load())
+		r := result{
+			median: arrivals.Quantile(waits, 0.5), p99: arrivals.Quantile(waits, 0.99), lag: arrivals.Quantile(s.lags.take(), 0.5),
+			postgres: milliseconds(after.server-before.server) / per, own: milliseconds(after.own-before.own) / per,
+			wal: (after.wal - before.wal) / per / 1000, batches: float64(s.batches.Load()) / length.Seconds(),
+		}
+		fmt.Printf("| %s | %s/s | %.2f ms | %.1f ms | %.2f ms | %.2f ms | %.2f kB | %.0f ms | %.0f/s | %d |\n",
+			side, text, r.median, r.p99, r.postgres, r.own, r.wal, r.lag, r.batches, s.scans.Load())
+		results[side+" "+text] = r
 	}
 	l.verify(ctx)
 	s.verify(ctx, l.total.Load())
+}
+
+// A result has times in milliseconds, and WAL in kilobytes. CPU time and WAL are for one deposit, and batches for one second.
+type result struct{ median, p99, lag, postgres, own, wal, batches float64 }
+
+// printFigures passes the results to bench/figures, with what a read model adds to a deposit.
+func printFigures(results map[string]result) {
+	for name, r := range results {
+		values := figure.Values{"median-ms": r.median, "p99-ms": r.p99, "postgres-ms": r.postgres, "go-ms": r.own, "wal-kB": r.wal}
+		rate, projected := strings.CutPrefix(name, "projected ")
+		plain, compared := results["events "+rate]
+		if projected && compared {
+			values["lag-ms"], values["batches"] = r.lag, r.batches
+			values["added-cpu"] = (r.postgres+r.own)/(plain.postgres+plain.own) - 1
+			values["added-wal-kB"] = r.wal - plain.wal
+		}
+		figure.Print(name, values)
+	}
 }

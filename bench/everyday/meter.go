@@ -80,12 +80,4 @@ func (s *samples) take() (sorted []time.Duration) {
 	return sorted
 }
 
-// quantile returns milliseconds, or 0 without samples.
-func quantile(sorted []time.Duration, q float64) float64 {
-	if len(sorted) == 0 {
-		return 0
-	}
-	return milliseconds(sorted[int(q*float64(len(sorted)))])
-}
-
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }

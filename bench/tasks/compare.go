@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/troupe-go/troupe/bench/internal/figure"
 	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 	"github.com/troupe-go/troupe/entity"
 )
@@ -47,6 +48,10 @@ func compare(ctx context.Context, all ...contender) {
 	for i, row := range rows {
 		fmt.Printf("%-44s %6.0f/s  ratio %.2f  p99 %5.1f ms  CPU %4.0f µs here and %4.0f µs in PostgreSQL\n",
 			all[i].name, median(row.rate), median(row.rate)/median(rows[0].rate), median(row.p99), median(row.node), median(row.server))
+		figure.Print(all[i].name, figure.Values{
+			"rate": median(row.rate), "ratio": median(row.rate) / median(rows[0].rate), "p99-ms": median(row.p99),
+			"go-us": median(row.node), "postgres-us": median(row.server),
+		})
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/workflow"
 )
 
 // A bank is a type of accounts on one node.
@@ -69,20 +68,6 @@ func (b bank) transfersAmong(accounts int) func(context.Context, int64) {
 	}
 }
 
-func (b bank) sagas(node *troupe.Node) func(context.Context, int64) {
-	runs := must(workflow.New("saga", func(w workflow.Ctx, pair [2]string) (int, error) {
-		if _, err := workflow.Call(w, "debit", b.add, pair[0], -1); err != nil {
-			return 0, err
-		}
-		return workflow.Call(w, "credit", b.add, pair[1], 1)
-	}).Join(node))
-	return func(ctx context.Context, n int64) {
-		ctx = entity.WithKey(ctx, "")
-		check(runs.Start(ctx, fmt.Sprint(n), twoOf(1000)))
-		must(runs.Result(ctx, fmt.Sprint(n)))
-	}
-}
-
 // sqlTransfers stores a key and changes two rows, in an order that cannot deadlock. The three statements are prepared and sent in
 // one request. With stepwise they are sent in turn, as by code that looks at each result.
 func sqlTransfers(ctx context.Context, pool *pgxpool.Pool, stepwise bool, choose func() [2]string) func(context.Context, int64) {
@@ -127,8 +112,7 @@ func transfers(ctx context.Context) {
 			pair := twoOf(1000)
 			must(b.checked(ctx, b.client, pair[0], pair[1]))
 		}},
-		contender{"keyed commands", b.deposits},
-		contender{"workflows of two calls", b.sagas(node)})
+		contender{"keyed commands", b.deposits})
 	compare(ctx,
 		contender{"SQL among 10", sqlTransfers(ctx, pool, false, func() [2]string { return twoOf(10) })},
 		contender{"transfers among 10", b.transfersAmong(10)})

@@ -58,9 +58,6 @@ func serveLoads(ctx context.Context) {
 		check(err)
 		check(out.Encode(a.round(l)))
 	}
-	if a.verify != nil {
-		a.verify()
-	}
 }
 
 func (s setup) startApp(ctx context.Context) (_ app, stop func()) {
@@ -72,8 +69,6 @@ func (s setup) startApp(ctx context.Context) (_ app, stop func()) {
 	}
 	node, stop := s.startNode(ctx, "bench")
 	switch s.Kind {
-	case calls:
-		return joinCalls(ctx, node), stop
 	case expiring:
 		return joinExpiring(ctx, node), stop
 	case manyTypes:

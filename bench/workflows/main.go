@@ -20,7 +20,7 @@ var (
 	url         = flag.String("url", "", "a PostgreSQL database on this machine, with fsync on (required); temporary schemas are created in it")
 	duration    = flag.Duration("for", 2*time.Second, "length of each round of a rate")
 	rounds      = flag.Int("rounds", 3, "number of alternating rounds")
-	only        = flag.String("only", "rate|floor|nodes|calls|expiry|delay|cold|idle|long|kill", "regular expression that selects measurements; sleep, sweep and cache are further ones")
+	only        = flag.String("only", "rate|floor|expiry|delay|cold|idle|long|kill", "regular expression that selects measurements; sleep, sweep and cache are further ones")
 	idleFor     = flag.Duration("idle", 70*time.Second, "how long the requests of idle nodes are counted")
 	sleepers    = flag.Int("sleepers", 1_000_000, "number of sleeping runs")
 	onlySteps   = flag.Int("steps", 0, "measure only the rates for this number of steps")
@@ -70,8 +70,6 @@ func main() {
 	}{
 		{"rate", rates},
 		{"floor", besideFloor},
-		{"nodes", threeNodes},
-		{"calls", callingRuns},
 		{"expiry", expiringRuns},
 		{"delay", distantDatabase},
 		{"cold", coldCalls},

@@ -8,23 +8,23 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/troupe-go/troupe/bench/internal/figure"
 	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 )
 
 // A side is one of the systems or configurations that a row compares.
 type side struct {
-	name  string
-	kind  kind
-	nodes int
+	name string
+	kind kind
 }
 
 // A shape is the number of callers, and of steps in each run.
 type shape struct{ callers, steps int }
 
 func besideDBOS() []side {
-	sides := []side{{"Troupe", steps, 1}}
+	sides := []side{{"Troupe", steps}}
 	if *withDBOS {
-		sides = append(sides, side{"DBOS", dbosSteps, 1})
+		sides = append(sides, side{"DBOS", dbosSteps})
 	}
 	return sides
 }
@@ -34,19 +34,11 @@ func rates(ctx context.Context) {
 }
 
 func besideFloor(ctx context.Context) {
-	compare(ctx, *url, []side{{"Troupe", steps, 1}, {"floor", floorSteps, 1}}, shape{64, 3}, shape{1, 3})
-}
-
-func threeNodes(ctx context.Context) {
-	compare(ctx, *url, []side{{"three nodes", steps, 3}, {"one node", steps, 1}}, shape{64, 3})
-}
-
-func callingRuns(ctx context.Context) {
-	compare(ctx, *url, []side{{"calls", calls, 1}, {"steps", steps, 1}}, shape{64, 3}, shape{1, 3})
+	compare(ctx, *url, []side{{"Troupe", steps}, {"floor", floorSteps}}, shape{64, 3}, shape{1, 3})
 }
 
 func expiringRuns(ctx context.Context) {
-	compare(ctx, *url, []side{{"with expiry", expiring, 1}, {"without", steps, 1}}, shape{64, 3})
+	compare(ctx, *url, []side{{"with expiry", expiring}, {"without", steps}}, shape{64, 3})
 }
 
 func distantDatabase(ctx context.Context) {
@@ -106,7 +98,7 @@ func compare(ctx context.Context, databaseURL string, sides []side, shapes ...sh
 		requests = append(requests, countRequests(ctx, databaseURL, s, shapes))
 	}
 	for _, s := range sides {
-		c := startCluster(ctx, setup{Kind: s.kind, Nodes: s.nodes, URL: databaseURL})
+		c := startCluster(ctx, setup{Kind: s.kind, Nodes: 1, URL: databaseURL})
 		defer c.stop(ctx)
 		c.warm()
 		running = append(running, c)
@@ -121,6 +113,8 @@ func compare(ctx context.Context, databaseURL string, sides []side, shapes ...sh
 		fmt.Printf("%d callers, %d steps\n", work.callers, work.steps)
 		for i, s := range sides {
 			fmt.Printf("  %s: %v, %.2f requests\n", s.name, &results[i], requests[i][work])
+			figure.Print(fmt.Sprintf("%s, %d callers, %d steps", s.name, work.callers, work.steps),
+				figure.Values{"rate": median(results[i].rate), "go-us": median(results[i].nodes), "postgres-us": median(results[i].server)})
 		}
 		if len(sides) == 2 {
 			a, b := &results[0], &results[1]
@@ -134,7 +128,7 @@ func compare(ctx context.Context, databaseURL string, sides []side, shapes ...sh
 func countRequests(ctx context.Context, databaseURL string, s side, shapes []shape) map[shape]float64 {
 	proxy := must(pgmeter.NewProxy(databaseURL, 0))
 	defer proxy.Close()
-	c := startCluster(ctx, setup{Kind: s.kind, Nodes: s.nodes, URL: proxy.URL})
+	c := startCluster(ctx, setup{Kind: s.kind, Nodes: 1, URL: proxy.URL})
 	defer c.stop(ctx)
 	c.warm()
 	requests := map[shape]float64{}

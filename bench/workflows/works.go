@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -29,27 +28,21 @@ const (
 	steps      kind = "steps"    // runs of empty steps
 	dbosSteps  kind = "dbos"     // the same in DBOS Transact
 	floorSteps kind = "floor"    // only a row for each of their commits
-	calls      kind = "calls"    // runs of calls to entities
 	expiring   kind = "expiring" // runs of empty steps with a short Retention
 	manyTypes  kind = "types"    // an operation uses each of many types once
 )
 
 // An app is the work of one node.
 type app struct {
-	run    func(steps int) int // starts a run under a random ID, and returns its result
-	drain  func()              // if not nil, waits for the work that follows a round's last result
-	verify func()              // if not nil, checks the stored state at the end
+	run   func(steps int) int // starts a run under a random ID, and returns its result
+	drain func()              // if not nil, waits for the work that follows a round's last result
 }
 
-const (
-	warmEntities = 1000
-	retention    = 2 * time.Second
-)
+const retention = 2 * time.Second
 
 var (
 	counting = workflow.New("counting", countSteps)
 	brief    = workflow.New("brief", countSteps, workflow.Retention(retention))
-	calling  = workflow.New("calling", countCalls)
 
 	counters = entity.EventSourced("counter", func(n *int, _ any) { *n++ }, entity.Event[int]("added"))
 	add      = entity.Method(counters, "add", func(_ *int, c entity.Ctx, sum int) (int, error) {
@@ -62,19 +55,6 @@ var (
 func countSteps(w workflow.Ctx, n int) (sum int, err error) {
 	for i := range n {
 		sum, err = workflow.Step(w, strconv.Itoa(i), func(context.Context) (int, error) { return sum + 1, nil })
-		if err != nil {
-			return 0, err
-		}
-	}
-	return sum, nil
-}
-
-// A route is the input of a run that calls Calls counters, beginning with First.
-type route struct{ First, Calls int }
-
-func countCalls(w workflow.Ctx, r route) (sum int, err error) {
-	for i := range r.Calls {
-		sum, err = workflow.Call(w, strconv.Itoa(i), add, strconv.Itoa((r.First+i)%warmEntities), sum)
 		if err != nil {
 			return 0, err
 		}
@@ -120,23 +100,6 @@ func joinExpiring(ctx context.Context, node *troupe.Node) app {
 		}
 	}
 	return app{run: run, drain: drain}
-}
-
-// joinCalls is for a cluster of one node, which knows how many calls were made.
-func joinCalls(ctx context.Context, node *troupe.Node) app {
-	client, runs := must(counters.Join(node)), must(calling.Join(node))
-	var made, applied atomic.Int64
-	each(0, warmEntities, func(id string) { must(add(ctx, client, id, 0)) })
-	made.Add(warmEntities)
-	run := func(n int) int {
-		made.Add(int64(n))
-		return execute(ctx, runs, uuid.NewString(), route{rand.N(warmEntities), n})
-	}
-	verify := func() {
-		each(0, warmEntities, func(id string) { applied.Add(int64(must(total(ctx, client, id, entity.None{})))) })
-		expect("calls applied", applied.Load(), made.Load())
-	}
-	return app{run: run, verify: verify}
 }
 
 func startDBOS(ctx context.Context, url, schema string) (_ app, stop func()) {
