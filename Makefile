@@ -24,7 +24,7 @@ LINT         = bin/golangci-lint-$(LINT_VERSION)
 SINCE ?= $(shell sed -nE 's/^\#\# [0-9.]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHANGELOG.md | head -n 1)
 
 .DEFAULT_GOAL := help
-.PHONY: help acceptance apidiff bench bench-compare bench-lag bench-quick bench-tasks chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross vet-source workloads
+.PHONY: help acceptance apidiff bench bench-compare bench-quick bench-tasks chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross vet-source workloads
 
 # The comment after a target puts it in a group: the main ones, or bench, soak or other.
 mark    = \#
@@ -59,11 +59,19 @@ acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the rel
 apidiff: bin/staticcheck ## fail if the exported API is incompatible with a release
 	test/tools/apidiff
 
-bench: #bench# benchmark beside plain Go and Pekko (needs Maven); rewrites docs/benchmarks/data/performance.csv
+.PHONY: figures bench-figures
+figures: export JAVA_HOME := $(or $(JDK25),$(firstword $(wildcard /usr/lib/jvm/*-25-*)),$(JAVA_HOME))
+figures: ## generate the manual's figures; MEASURE=all or MEASURE='SECTION...' measures them first, and TRIAL=1 only tries that
+	$(GO) run ./bench/figures -measure '$(MEASURE)' $(if $(TRIAL),-trial)
+
+bench-figures: #bench# measure the manual's headline figures, and rewrite its pages (Linux, Maven, JDK 25, about an hour)
+	$(MAKE) figures MEASURE=all
+
+bench: #bench# benchmark beside plain Go and Pekko (needs Maven); writes bin/bench.json
 	@rm -f bin/peers/protoactor && mkdir -p bin/peers
 	@GOWORK=off $(GO) -C bench/peers/protoactor build -mod=mod -o $(CURDIR)/bin/peers/ . || \
 		echo 'Proto.Actor does not build, and is left out'
-	$(GO) run ./bench -extra bin/peers -pekko -rounds 3 -page docs/benchmarks/performance.md -json bin/bench.json
+	$(GO) run ./bench -extra bin/peers -pekko -rounds 3 -json bin/bench.json
 
 bench-quick: #other# one round without Pekko; writes nothing
 	$(GO) run ./bench -rounds 1
@@ -97,8 +105,8 @@ bench-cassandra: #bench# durable commands on Cassandra beside plain conditional 
 	.ci/provision
 	$(GO) test -tags acceptance -v -run '^$$' -bench 'Append|BusyRecipient|SlowRequests' -benchtime 1x ./store/cassandra
 
-.PHONY: bench-cassandra-append bench-cassandra-costs cassandra-large cassandra-scaling
-bench-cassandra-append: #other# only the part of bench-cassandra-costs that stores events beside Pekko and release 0.9.0
+.PHONY: bench-cassandra-append bench-cassandra-operations cassandra-large cassandra-scaling
+bench-cassandra-append: #other# Cassandra's CPU time for an event, beside Pekko and release 0.9.0; part of bench-figures
 	.ci/provision
 	.ci/build-release 0.9.0 bin/append/previous feeds
 	$(GO) build -o bin/append/current/ ./test/compat/testdata/feeds
@@ -106,8 +114,8 @@ bench-cassandra-append: #other# only the part of bench-cassandra-costs that stor
 	cd bin/append && mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=lib && javac -proc:none -cp 'lib/*' Peer.java
 	$(GO) test -tags acceptance -v -timeout 1h -run '^$$' -bench Events -benchtime 1x ./store/cassandra/internal/costs -programs $(CURDIR)/bin/append
 
-bench-cassandra-costs: #bench# transactions and server CPU of each operation, beside PostgreSQL and Pekko (Linux, a JDK, 15 minutes)
-	$(MAKE) bench-cassandra-append
+bench-cassandra-operations: #other# transactions and server CPU of each operation, beside PostgreSQL; part of bench-figures
+	.ci/provision
 	$(GO) test -tags acceptance -v -run '^$$' -bench Costs -benchtime 1x ./store/cassandra/internal/costs
 
 cassandra-large: #soak# the tests of all features on Cassandra at full size, and reads after many deletions (Linux)
@@ -174,7 +182,7 @@ bench-speed: #bench# durable commands and messages beside Pekko, River and relea
 
 .PHONY: bench-overload
 bench-overload: #bench# successful calls and their p99 at up to five times the database's capacity, beside net/http and pgx; then with starts of runs (10 minutes)
-	$(GO) run ./bench/overload -chart docs/benchmarks/overload.svg
+	$(GO) run ./bench/overload
 	$(GO) run ./bench/overload -mixed 1m
 	$(GO) run ./bench/overload -disk -nodes 3
 
@@ -207,14 +215,6 @@ bench-compile: #bench# archive size and compiler CPU of an application's package
 .PHONY: bench-workflows
 bench-workflows: #bench# workflows on PostgreSQL beside DBOS Transact, and their recovery (Linux, 7 minutes)
 	$(GO) run ./bench/speed -with ./bench/workflows
-
-.PHONY: bench-everyday
-bench-everyday: #bench# deposits at moderate rates on three nodes, with a read model and among a million entities, beside one SQL statement (Linux, 6 minutes)
-	$(GO) run ./bench/speed -with ./bench/everyday
-	$(GO) run ./bench/speed -with ./bench/everyday -- -sides events -accounts 1000000 -cold -rates 200,500,1000 -for 15s
-
-bench-lag: #other# projection lag on the PostgreSQL database at URL
-	$(GO) run ./bench/lag -url '$(URL)'
 
 .PHONY: bench-reshard
 bench-reshard: #bench# troupe reshard with a thousand entities and with a million; on Cassandra, with 30,000

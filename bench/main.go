@@ -7,7 +7,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -21,10 +20,10 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
+	"github.com/troupe-go/troupe/bench/internal/figure"
 	"github.com/troupe-go/troupe/bench/internal/report"
 	"github.com/troupe-go/troupe/bench/internal/runner"
 	"github.com/troupe-go/troupe/bench/work"
@@ -49,9 +48,9 @@ type options struct {
 	works, systems *regexp.Regexp
 	within         time.Duration
 	procs          int
-	pekko, redraw  bool
+	pekko          bool
 	extra          string
-	json, page     string
+	json           string
 }
 
 func parse(args []string, usage io.Writer) (o options, err error) {
@@ -66,8 +65,6 @@ func parse(args []string, usage io.Writer) (o options, err error) {
 	f.StringVar(&o.extra, "extra", os.Getenv("BENCH_EXTRA"), "`folder` of executables that are further systems; default $BENCH_EXTRA")
 	f.BoolVar(&o.pekko, "pekko", false, "also measure Apache Pekko; needs Maven and a JDK")
 	f.StringVar(&o.json, "json", "", "write the report to this `file` too, with every run")
-	f.StringVar(&o.page, "page", "", "update this Markdown `file`, its CSV file in the folder data, and its chart in a folder that is named like it")
-	f.BoolVar(&o.redraw, "redraw", false, "measure nothing, and draw the chart of -page from its CSV file")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -87,9 +84,6 @@ func bench(ctx context.Context, args []string, out, progress io.Writer) error {
 	o, err := parse(args, progress)
 	if err != nil {
 		return err
-	}
-	if o.redraw {
-		return o.drawChart()
 	}
 	dir, err := os.MkdirTemp("", "bench")
 	if err != nil {
@@ -118,6 +112,7 @@ func bench(ctx context.Context, args []string, out, progress io.Writer) error {
 	if stopped != nil {
 		return fmt.Errorf("stopped before the end, nothing is written: %w", stopped)
 	}
+	printFigures(cells)
 	return cmp.Or(o.write(&r), failure(&r))
 }
 
@@ -151,52 +146,31 @@ func tell(out io.Writer, round, rounds int, c report.Cell) {
 	fmt.Fprintf(out, "round %d of %d  %-18s  %-12s  %s\n", round+1, rounds, c.Work, c.System, result)
 }
 
-// write writes the files that were asked for. A report with failures is no
-// page to publish.
+// write saves the report if a file was asked for.
 func (o options) write(r *report.Report) error {
-	if o.json != "" {
-		text, err := json.MarshalIndent(r, "", "\t")
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(o.json, append(text, '\n'), 0o644); err != nil {
-			return err
-		}
-	}
-	if o.page == "" || r.Failed() {
+	if o.json == "" {
 		return nil
 	}
-	if err := r.UpdatePage(o.page); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(o.dataFile()), 0o755); err != nil {
-		return err
-	}
-	if err := os.WriteFile(o.dataFile(), r.CSV(), 0o644); err != nil {
-		return err
-	}
-	return o.drawChart()
-}
-
-func (o options) dataFile() string {
-	dir, name := filepath.Split(o.page)
-	return filepath.Join(dir, "data", strings.TrimSuffix(name, ".md")+".csv")
-}
-
-func (o options) drawChart() error {
-	data, err := os.ReadFile(o.dataFile())
+	text, err := json.MarshalIndent(r, "", "\t")
 	if err != nil {
 		return err
 	}
-	r, err := report.ParseMedians(data)
-	if err != nil {
-		return fmt.Errorf("%s: %w", o.dataFile(), err)
+	return os.WriteFile(o.json, append(text, '\n'), 0o644)
+}
+
+// printFigures passes the medians to bench/figures.
+func printFigures(cells []report.Cell) {
+	for _, c := range cells {
+		value, measured := c.Median(report.Value)
+		if !measured {
+			continue
+		}
+		values := figure.Values{"value": value}
+		if p99, ok := c.Median(report.P99); ok {
+			values["p99-ms"] = p99 / 1e6
+		}
+		figure.Print(c.Work+" "+c.System, values)
 	}
-	folder := o.page[:len(o.page)-len(filepath.Ext(o.page))]
-	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return err
-	}
-	return r.WriteChart(filepath.Join(folder, "bench"))
 }
 
 func failure(r *report.Report) error {
@@ -208,18 +182,7 @@ func failure(r *report.Report) error {
 
 func machine(procs int) report.Machine {
 	return report.Machine{
-		CPU: fmt.Sprintf("%d × %s", runtime.NumCPU(), cpu()), GOMAXPROCS: procs,
+		CPU: fmt.Sprintf("%d × %s", runtime.NumCPU(), report.CPUName()), GOMAXPROCS: procs,
 		Go: runtime.Version(), Date: time.Now().UTC().Format(time.DateOnly),
 	}
-}
-
-// cpu is the processor's name, where Linux tells it.
-func cpu() string {
-	text, _ := os.ReadFile("/proc/cpuinfo") // elsewhere the architecture will do
-	for line := range bytes.Lines(text) {
-		if key, name, ok := bytes.Cut(line, []byte(":")); ok && string(bytes.TrimSpace(key)) == "model name" {
-			return string(bytes.TrimSpace(name))
-		}
-	}
-	return runtime.GOARCH
 }

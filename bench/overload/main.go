@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/bench/internal/figure"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
@@ -110,6 +111,7 @@ func measure(ctx context.Context, name string, length time.Duration) (curve, err
 		p.summary = result()
 		c.points = append(c.points, p)
 		fmt.Printf("| %s | %g | %.0f | %.0f | %d ms | %.0f s |\n", name, factor, p.offered, p.rate, p.p99.Milliseconds(), p.recovery.Seconds())
+		figure.Print(fmt.Sprint(name, " ", factor), figure.Values{"rate": p.rate, "p99-ms": p.p99.Seconds() * 1000, "normal-s": p.recovery.Round(time.Second).Seconds()})
 	}
 	return c, nil
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/bench/internal/figure"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store/postgres"
 )
@@ -115,4 +116,5 @@ func measure(ctx context.Context, victim *os.Process, call func() (moved bool, e
 	}
 	time.Sleep(time.Second)
 	fmt.Printf("recovered after %.1f s; %d calls lost\n", recovered.Load().Sub(failed).Seconds(), unanswered.Load())
+	figure.Print(map[bool]string{true: "silent", false: "killed"}[*silent], figure.Values{"seconds": recovered.Load().Sub(failed).Seconds()})
 }

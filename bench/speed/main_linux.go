@@ -66,7 +66,9 @@ func run(ctx context.Context) error {
 	}
 	defer b.stopPekko()
 	rows := slices.DeleteFunc(table(), func(r row) bool { return !selected.MatchString(r.name) })
-	printTable(rows, b.measureAll(ctx, rows, end))
+	results := b.measureAll(ctx, rows, end)
+	printTable(rows, results)
+	printFigures(rows, results)
 	if load, err := os.ReadFile("/proc/loadavg"); err == nil {
 		fmt.Printf("\nload average: %s", load)
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/troupe-go/troupe/bench/internal/figure"
 )
 
 // A work is one measurement of one program.
@@ -81,6 +83,18 @@ func printTable(rows []row, results map[work][]sample) {
 	for _, r := range rows {
 		if ours := costs(results[r.troupe]); ours != "" {
 			fmt.Printf("| %s | %s | %s | %s |\n", r.name, ours, costs(results[r.release()]), costs(results[r.peer]))
+		}
+	}
+}
+
+// printFigures passes the median round of each row, and of its peer, to bench/figures.
+func printFigures(rows []row, results map[work][]sample) {
+	for _, r := range rows {
+		for name, all := range map[string][]sample{r.name: results[r.troupe], r.name + ": peer": results[r.peer]} {
+			if len(all) > 0 {
+				s := median(all)
+				figure.Print(name, figure.Values{"value": s.value, "go-us": s.client, "postgres-us": s.server, "wal-B": s.wal})
+			}
 		}
 	}
 }

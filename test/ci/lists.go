@@ -20,6 +20,7 @@ var commit = list{niceness: 19, foreground: []job{
 	{name: "provision", script: ".ci/provision"},
 	{name: otherTests, packages: "./...", groups: servers},
 	{name: "service", groups: "postgres", packages: "./bench/service"},
+	{name: "figures", packages: "./bench/figures"},
 	{name: "typecheck", script: "make typecheck"},
 	{name: "mypy", script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
 	{name: "faults-account", groups: "faults", packages: "./examples/account", run: "^TestBalancesAreExactUnderFaults$/^postgres$/^coordinator$"},

@@ -1,6 +1,5 @@
 // Package report turns the results of all runs into what people read: medians,
-// bars that are held or missed, a table, JSON and a chart. It is pure but for
-// the functions that write a file.
+// bars that are held or missed, a table and JSON. It is pure except for [CPUName].
 package report
 
 import (

@@ -1,8 +1,6 @@
 package report
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -101,61 +99,5 @@ func TestTextShowsAllSystemsBarsAndFailures(t *testing.T) {
 	}
 	if !r.Failed() {
 		t.Error("Failed is false for a report with a failed run")
-	}
-}
-
-func TestData(t *testing.T) {
-	data := sample().CSV()
-	if want := "\ntell-1-1,troupe,20,10,30,msg/s,2,2,,"; !strings.Contains(string(data), want) {
-		t.Errorf("no %q in\n%s", want, data)
-	}
-	r, err := ParseMedians(data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	channel, _ := r.cell("tell-1-1", "channel")
-	if got, _ := r.Merit(channel); got != 1.25 {
-		t.Errorf("the ratio of channel in\n%s is %v, want 1.25", data, got)
-	}
-}
-
-func FuzzParseMedians(f *testing.F) {
-	f.Add(sample().CSV())
-	f.Fuzz(func(_ *testing.T, data []byte) { _, _ = ParseMedians(data) })
-}
-
-func TestPageAndChart(t *testing.T) {
-	r, dir := sample(), t.TempDir()
-	r.Judge()
-	page := filepath.Join(dir, "page.md")
-	if err := os.WriteFile(page, []byte("before\n"+pageBegin+"old\n"+pageEnd+"after\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 { // again over its own result
-		if err := r.UpdatePage(page); err != nil {
-			t.Fatal(err)
-		}
-	}
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := "before\n" + pageBegin + r.markdown() + pageEnd + "after\n"
-	if string(text) != want || !strings.Contains(want, "GOMAXPROCS") || strings.Contains(want, "missed") {
-		t.Errorf("the page is\n%s\nwant\n%s", text, want)
-	}
-	if err := os.WriteFile(page, []byte("no markers\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.UpdatePage(page); err == nil {
-		t.Error("a page without markers was taken")
-	}
-	if err := r.WriteChart(filepath.Join(dir, "bench")); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"bench.svg", "bench.png"} {
-		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Size() == 0 {
-			t.Errorf("%s: %v, %v", name, info, err)
-		}
 	}
 }

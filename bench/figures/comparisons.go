@@ -1,0 +1,165 @@
+package main
+
+// comparisons are the rows of the overview, in its order.
+var comparisons = []comparison{
+	// The cluster.
+	{
+		"Calls to entities on other nodes", "64 callers; entities in memory", "performance.md#asks-beside-pekko", "Pekko",
+		"asks/sharded-ask-64-entity troupe", "asks/sharded-ask-64 pekko-typed", "value", "/s", false,
+	},
+	{
+		"Calls to entities on other nodes", "64 callers; entities in memory", "performance.md#asks-beside-pekko", "Hand-tuned Pekko",
+		"asks/sharded-ask-64-entity troupe", "asks/sharded-ask-64 pekko-lean", "value", "/s", true,
+	},
+	{
+		"Calls to entities on other nodes, p99", "64 callers; entities in memory", "performance.md#asks-beside-pekko", "Hand-tuned Pekko",
+		"asks/sharded-ask-64-entity troupe", "asks/sharded-ask-64 pekko-lean", "p99-ms", " ms", false,
+	},
+	{
+		"Local asks", "64 actors ask one; package `actor`", "performance.md#asks-beside-pekko", "Pekko",
+		"asks/ask-actors-64 troupe", "asks/ask-actors-64 pekko-typed", "value", "/s", false,
+	},
+	{
+		"Local asks", "64 actors ask one; package `actor`", "performance.md#asks-beside-pekko", "Hand-tuned Pekko",
+		"asks/ask-actors-64 troupe", "asks/ask-actors-64 pekko-lean", "value", "/s", false,
+	},
+	{
+		"Recovery after kill -9", "Three nodes; default timeouts on both sides", "performance.md#recovery", "Pekko",
+		"recovery/killed", "pekko-recovery/kill-oldest", "seconds", " s", false,
+	},
+	{
+		"Recovery after a host goes silent", "Three nodes; default timeouts on both sides", "performance.md#recovery", "Pekko",
+		"recovery/silent", "pekko-recovery/kill-silent", "seconds", " s", true,
+	},
+	{
+		"Memory of an idle entity", "One of a million in memory", "performance.md#memory-of-an-entity", "Pekko",
+		"memory/idle-entity-bytes troupe", "memory/idle-entity-bytes pekko-typed", "value", " B", false,
+	},
+	{
+		"Memory of an idle entity", "One of a million in memory", "performance.md#memory-of-an-entity", "Hand-tuned Pekko",
+		"memory/idle-entity-bytes troupe", "memory/idle-entity-bytes pekko-lean", "value", " B", true,
+	},
+	{
+		"Durable commands", "1,000 callers and warm entities on one node; no idempotency keys", "durable.md", "Pekko",
+		"durable/1,000 entities, unkeyed", "durable/1,000 entities, keyed: peer", "value", "/s", true,
+	},
+	{
+		"Durable commands with idempotency keys", "1,000 callers and warm entities on one node", "durable.md", "Pekko, without keys",
+		"durable/1,000 entities, keyed", "durable/1,000 entities, keyed: peer", "value", "/s", false,
+	},
+	// Features at a moderate rate.
+	{
+		"Command with an idempotency key", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
+		"features/command troupe", "features/command peer", "median-ms", " ms", true,
+	},
+	{
+		"Transfer between two entities", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
+		"features/transfer troupe", "features/transfer peer", "median-ms", " ms", false,
+	},
+	{
+		"Command that resets a reminder", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
+		"features/reminder troupe", "features/reminder peer", "median-ms", " ms", false,
+	},
+	{
+		"New entity with a unique key", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
+		"features/signup troupe", "features/signup peer", "median-ms", " ms", true,
+	},
+	{
+		"Durable message", "100 a second on three nodes; median latency", "features.md", "River, default intervals",
+		"features/message troupe", "features/message peer", "median-ms", " ms", false,
+	},
+	{
+		"Task", "100 a second on three nodes; median latency beyond the task's own time", "features.md", "River, default intervals",
+		"features/task troupe", "features/task peer", "median-ms", " ms", false,
+	},
+	{
+		"Workflow of three steps", "100 a second on three nodes; median latency beyond the steps' own time", "features.md", "DBOS",
+		"features/steps troupe", "features/steps peer", "median-ms", " ms", true,
+	},
+	{
+		"Workflow with a webhook", "100 a second on three nodes; median latency beyond the waits", "features.md", "DBOS",
+		"features/webhook troupe", "features/webhook peer", "median-ms", " ms", false,
+	},
+	{
+		"Workflow of three calls to entities", "100 a second on three nodes; median latency", "features.md", "DBOS, three SQL steps",
+		"features/calls troupe", "features/calls peer", "median-ms", " ms", true,
+	},
+	{
+		"Deposits", "1,000 a second on three nodes; median latency", "everyday.md", "One SQL statement",
+		"everyday/events 1000", "everyday/sql 1000", "median-ms", " ms", false,
+	},
+	{
+		"Deposits with a read model", "1,000 a second on three nodes; median latency", "everyday.md", "SQL, without a read model",
+		"everyday/projected 1000", "everyday/sql 1000", "median-ms", " ms", false,
+	},
+	// Features at saturation.
+	{
+		"Durable messages at saturation", "64 senders on one node; empty handlers", "messages.md", "River, tuned",
+		"durable/Durable messages", "durable/Durable messages: peer", "value", "/s", false,
+	},
+	{
+		"Workflows at saturation", "64 callers on one node; three empty steps, their cheapest case", "workflows.md", "DBOS",
+		"workflows/Troupe, 64 callers, 3 steps", "workflows/DBOS, 64 callers, 3 steps", "rate", "/s", false,
+	},
+	{
+		"Payments to one merchant", "64 callers on three nodes", "indexes.md#transactions", "Hand-written SQL",
+		"transactions/near: payments to one merchant", "transactions/near: SQL in one request", "rate", "/s", false,
+	},
+	{
+		"Transfers among 1,000 accounts", "64 callers on one node", "indexes.md#transactions", "Hand-written SQL",
+		"transactions/transfers among 1,000", "transactions/SQL among 1,000", "rate", "/s", false,
+	},
+	{
+		"Transfers among 10 accounts", "64 callers on one node", "indexes.md#transactions", "Hand-written SQL",
+		"transactions/transfers among 10", "transactions/SQL among 10", "rate", "/s", false,
+	},
+	{
+		"Order entry", "Eight entities in a transaction, on one node", "orders.md", "SQL in steps",
+		"orders/plain 1", "orders/steps 1", "rate", "/s", false,
+	},
+	{
+		"Order entry", "Eight entities in a transaction, on one node", "orders.md", "Batched SQL",
+		"orders/plain 1", "orders/batched 1", "rate", "/s", true,
+	},
+	{
+		"Order entry across nodes", "Eight entities in a transaction, on three nodes", "orders.md", "Batched SQL",
+		"orders/plain 3", "orders/batched 3", "rate", "/s", false,
+	},
+	{
+		"Order entry with Together", "Eight entities in a transaction, on three nodes", "orders.md", "Batched SQL",
+		"orders/together 3", "orders/batched 3", "rate", "/s", false,
+	},
+	{
+		"Checkouts", "Large transactions on one node", "orders.md#a-marketplace", "Batched SQL",
+		"market/plain 1", "market/batched 1", "rate", "/s", false,
+	},
+	{
+		"Checkouts across nodes", "Large transactions on three nodes, without `placement.Together`", "orders.md#a-marketplace", "Batched SQL",
+		"market/plain 3", "market/batched 3", "rate", "/s", true,
+	},
+	{
+		"Checkouts with Together", "Large transactions on three nodes", "orders.md#a-marketplace", "Batched SQL",
+		"market/together 3", "market/batched 3", "rate", "/s", false,
+	},
+	{
+		"Successful calls under overload", "Five times the database's capacity", "overload.md", "An untuned pgx service",
+		"overload/troupe 5", "overload/pgx 5", "rate", "/s", false,
+	},
+	// Cassandra and sockets.
+	{
+		"Cassandra's CPU time for an event", "Feeds turned off", "cassandra.md#beside-pekko", "Pekko, without fencing",
+		"cassandra-events/Troupe, `feeds=TYPE:0`", "cassandra-events/Pekko", "6", " ms", false,
+	},
+	{
+		"Cassandra's CPU time for an event in a feed", "Four shared feeds", "cassandra.md#beside-pekko", "Pekko, with a tag",
+		"cassandra-events/Troupe, `feeds=TYPE:4`", "cassandra-events/Pekko with a tag", "6", " ms", false,
+	},
+	{
+		"A push to 1,000 sockets", "Median time until the last has it", "live.md#a-push-to-1000-sockets", "Hand-written Go",
+		"sockets/PushToSockets", "sockets/PushToSockets, by hand", "p50-ms", " ms", false,
+	},
+	{
+		"Memory of an idle socket", "One of 10,000", "live.md#idle-sockets", "Hand-written Go",
+		"sockets/IdleSockets", "sockets/IdleSockets, by hand", "KiB/socket", " KiB", false,
+	},
+}

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"encoding/json"
+	"maps"
+	"math"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/troupe-go/troupe/bench/internal/figure"
+)
+
+const root = "../../"
+
+func published(t *testing.T) dataSet {
+	t.Helper()
+	data, err := readData(root + dataFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func TestThePagesShowTheData(t *testing.T) {
+	outdated, err := outdatedFiles(os.DirFS(root), published(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name := range outdated {
+		t.Errorf("%s differs from what %s and bench/figures/blocks.tmpl generate: edit those, and run make figures", name, dataFile)
+	}
+}
+
+// A damaged marker would otherwise leave a table that is never renewed.
+func TestEachBlockStandsOnce(t *testing.T) {
+	g, err := generate(published(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages, err := readPages(os.DirFS(root))
+	if err != nil {
+		t.Fatal(err)
+	}
+	uses := map[string]int{}
+	for _, page := range pages {
+		for _, block := range marked.FindAllStringSubmatch(page, -1) {
+			uses[block[1]]++
+		}
+	}
+	for name := range g.blocks {
+		if uses[name] != 1 {
+			t.Errorf("the block %q stands %d times in the pages, want once", name, uses[name])
+		}
+	}
+}
+
+func TestTheReadmeShowsItsShareOfLosses(t *testing.T) {
+	all, err := compareAll(published(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	losses := func(rows []outcome) float64 {
+		lost := slices.DeleteFunc(slices.Clone(rows), func(o outcome) bool { return !o.lost() })
+		return float64(len(lost)) / float64(len(rows))
+	}
+	shown := headlines(all)
+	halfRow := 0.5 / float64(len(shown))
+	if got, want := losses(shown), losses(all); got < want-halfRow {
+		t.Errorf("Troupe loses %.0f %% of the rows in README.md and %.0f %% in the overview: make more losses headlines", 100*got, 100*want)
+	}
+	if len(shown) > 11 {
+		t.Errorf("README.md has %d headlines, want at most ten and the worst result", len(shown))
+	}
+}
+
+func TestTheWorstResultIsAHeadline(t *testing.T) {
+	all := []outcome{{comparison: comparison{headline: true}, ratio: 2}, {ratio: 0.5}, {ratio: 0.1}}
+	if got, want := headlines(all), []outcome{all[0], all[2]}; !slices.Equal(got, want) {
+		t.Errorf("headlines = %v, want %v", got, want)
+	}
+}
+
+func TestEachSectionIsMeasuredAndShown(t *testing.T) {
+	data := published(t)
+	names := strings.Join(slices.Sorted(maps.Keys(data)), " ")
+	selected, err := selectSections(names)
+	if err != nil || len(selected) != len(sections)+len(specialSections) {
+		t.Errorf("the data has the sections %s, which select %d (%v); want all sections", names, len(selected), err)
+	}
+	for name, r := range data {
+		_, err := generate(data.with(name, result{Commit: r.Commit, Machine: r.Machine}))
+		if err == nil {
+			t.Errorf("the pages were generated without the figures of %s", name)
+		}
+	}
+}
+
+func TestAnEditedBlockIsFound(t *testing.T) {
+	page := "before\n<!-- figures: memory -->\n| Troupe | 1 |\n<!-- end of figures -->\nafter\n"
+	outdated, err := outdatedFiles(fstest.MapFS{"README.md": {Data: []byte(page)}}, published(t))
+	got := outdated["README.md"]
+	if err != nil || !strings.HasPrefix(got, "before\n") || !strings.HasSuffix(got, "\nafter\n") || !strings.Contains(got, "| Pekko |") {
+		t.Errorf("the page became %q (%v), want the table between its first and last lines", got, err)
+	}
+}
+
+func TestFiguresAreRoundedAndGrouped(t *testing.T) {
+	for value, want := range map[float64]string{
+		0: "0", 2: "2", 1.3001: "1.30", 0.03449: "0.0345", 9.996: "10.0", 999.6: "1,000", 28_349: "28,300", 1_214_000.5: "1,210,000", -123.4: "-123",
+	} {
+		if got := grouped(significant(3, value)); got != want {
+			t.Errorf("%v is shown as %q, want %q", value, got, want)
+		}
+	}
+}
+
+func TestOutputIsRead(t *testing.T) {
+	type rows = map[string]map[string]json.Number
+	printed := func(values figure.Values) string { return figure.Row{Name: "a, b-1 c", Values: values}.String() + "\n" }
+	for _, tt := range []struct {
+		step   step
+		output string
+		want   rows
+	}{
+		{
+			step{prefix: "x: "},
+			"noise\n" + printed(figure.Values{"s": 9, "nan": math.NaN()}) + printed(figure.Values{"s": 1}) + printed(figure.Values{"s": 2}),
+			rows{"x: a, b-1 c": {"s": "2"}},
+		},
+		{
+			step{read: readSockets},
+			"BenchmarkPush-2   \t     400\t        26.60 p50-ms\t        24.20 hand-p50-ms\nPASS\n",
+			rows{"Push": {"p50-ms": "26.6"}, "Push, by hand": {"p50-ms": "24.2"}},
+		},
+		{
+			step{read: readTables},
+			"round 0: [1.00]\n| | CPU, ms | CPU, ms |\n|---|--:|--:|\n| Troupe, `feeds=TYPE:0` | 4.25 | 1.73 |\n",
+			rows{"Troupe, `feeds=TYPE:0`": {"1": "4.25", "2": "1.73"}},
+		},
+		{step{read: readPekko}, "noise\n" + `{"work":"kill-oldest","value":48.04}`, rows{"kill-oldest": {"seconds": "48.0"}}},
+	} {
+		if got := medians(tt.step.rows(tt.output)); !reflect.DeepEqual(got, tt.want) {
+			t.Errorf("%q is read as %v, want %v", tt.output, got, tt.want)
+		}
+	}
+}
