@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -262,4 +263,74 @@ func TestACancelledRunEndsBeforeAStepThatWasOnlyRetried(t *testing.T) {
 		check(l.Cancel(t.Context(), "a"))
 		l.expect(workflow.Cancelled, "")
 	})
+}
+
+// sweepsTwoItems has the effects "1" and "2". Its second item is declined once.
+func (l *lab) sweepsTwoItems() body {
+	var declined atomic.Bool
+	source := func(_ context.Context, after int) iter.Seq2[int, error] {
+		return func(yield func(int, error) bool) {
+			for item := after + 1; item <= 2; item++ {
+				if more := yield(item, nil); !more {
+					return
+				}
+			}
+		}
+	}
+	return func(w workflow.Ctx) error {
+		_, err := workflow.Sweep(w, "sweep", source, 1, func(_ context.Context, item int) error {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.effects = append(l.effects, fmt.Sprint(item))
+			if item == 1 || declined.Load() {
+				return nil
+			}
+			declined.Store(true)
+			return errDeclined
+		})
+		return err
+	}
+}
+
+func TestRetryRepeatsTheItemsThatHaveFailedACompensation(t *testing.T) {
+	for name, register := range map[string]func(workflow.Ctx, string, func(workflow.Ctx) error){
+		"charge": workflow.Ctx.Undo, "refund": workflow.Ctx.OnFailure,
+	} {
+		inLab(t, func(t *testing.T, l *lab) {
+			sweep := l.sweepsTwoItems()
+			declares := func(w workflow.Ctx) error { register(w, name, sweep); return nil }
+			l.start(asFunction(inOrder(declares, l.doing("charge"), sleepsADay)), strict)
+			check(l.Cancel(t.Context(), "a"))
+			l.expect(workflow.Stalled, "charge 1 2")
+			equal(t, l.Check(t.Context(), "a"), nil)
+			check(l.Retry(t.Context(), "a"))
+			l.expect(workflow.Cancelled, "charge 1 2 2")
+		})
+	}
+}
+
+func TestARunWithUndosRestartsAtTheItemsThatHaveFailedIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		next func(*lab) body
+		want string // the effects, or "" for a refusal
+	}{
+		"an undone step": {func(l *lab) body { return l.paired("charge") }, "1 2 charge -charge 2 charge"},
+		"a mail":         {func(l *lab) body { return inOrder(l.doing("mail"), l.paired("charge")) }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				sweep := l.sweepsTwoItems()
+				l.start(func(w workflow.Ctx) (string, error) {
+					failed := sweep(w)
+					return "", errors.Join(failed, c.next(l)(w))
+				}, strict)
+				if c.want == "" {
+					l.refusesRestart(`would repeat step "mail"`)
+					return
+				}
+				ok(l.Restart(t.Context(), "a"))
+				l.expect(workflow.Succeeded, c.want)
+			})
+		})
+	}
 }

@@ -33,6 +33,8 @@ type pairedPlan struct {
 	vouchedFrom int          // the caller accepts repeats of the steps that have ended since this order
 	backTo      int          // the order to which the run goes back
 	dropped     map[*runlog.Step]bool
+	// failedPages end the sweeps whose items have failed the run. Repeating one retries only those items.
+	failedPages map[*runlog.Step]bool
 	// unpaired names an OnFailure or Finally that has run, or is "". It may have undone any step.
 	unpaired string
 }
@@ -76,17 +78,22 @@ func planPaired(p Plan) (Plan, error) {
 	case h.Status == runlog.StatusSucceeded && h.Family.Owned():
 		return p, errors.New("has steps with an Undo, and has succeeded as a child; it is repeated only after an Undo of its parent has undone it")
 	}
-	paired := &pairedPlan{h: h, from: p.from, vouchedFrom: never, unpaired: endedUnpaired(h)}
+	paired := &pairedPlan{h: h, from: p.from, vouchedFrom: never, unpaired: endedUnpaired(h), failedPages: map[*runlog.Step]bool{}}
 	if p.from != nil {
 		paired.vouchedFrom = beginning(p.from)
 	} else if p.Chosen {
 		paired.vouchedFrom = 0
+	} else {
+		pages, _ := failedSweeps(h)
+		for _, page := range pages {
+			paired.failedPages[page] = true
+		}
 	}
 	if !p.All {
-		paired.backTo = min(paired.vouchedFrom, firstToRepeat(h))
+		paired.backTo = min(paired.vouchedFrom, paired.firstToRepeat())
 	}
 	paired.divide()
-	p.paired = paired
+	p.paired, p.alsoFailed = paired, paired.failedPages
 	return p, paired.check()
 }
 
@@ -110,8 +117,8 @@ func endedUnpaired(h *runlog.History) string {
 
 // firstToRepeat returns the order at which the first undone step has begun. If the cancellation or
 // an error that the function has returned is earlier, it returns the order of that.
-func firstToRepeat(h *runlog.History) int {
-	first, firstStopped := never, never
+func (p *pairedPlan) firstToRepeat() int {
+	h, first, firstStopped := p.h, never, never
 	if h.Cancel != nil {
 		first = h.Cancel.Order
 	}
@@ -120,7 +127,7 @@ func firstToRepeat(h *runlog.History) int {
 		switch {
 		case h.Undone(s):
 			first = min(first, beginning(s))
-		case s.Failed() && isCause(name):
+		case s.Failed() && isCause(name), p.failedPages[s]:
 			first = min(first, s.End.Order)
 		case s.StoppedByRun() && h.Failure != nil:
 			firstStopped = min(firstStopped, s.End.Order)
@@ -140,7 +147,7 @@ func (p *pairedPlan) divide() {
 	p.dropped = map[*runlog.Step]bool{}
 	firstEnd := never // of a dropped step
 	for _, s := range steps {
-		mustRepeat := p.backTo == 0 || s == p.from || p.renews(s)
+		mustRepeat := p.backTo == 0 || s == p.from || p.failedPages[s] || p.renews(s)
 		independent := s.Succeeded() && s.Kind.HasEffect() && beginning(s) < firstEnd
 		switch {
 		case !s.Done():
@@ -164,7 +171,7 @@ func (p *pairedPlan) check() error {
 	for _, s := range steps {
 		undo := p.h.Compensations[runlog.UndoName(s.Step)]
 		switch {
-		case !s.MayHaveEffect() || p.renews(s):
+		case !s.MayHaveEffect() || p.failedPages[s] || p.renews(s):
 		case !p.dropped[s] && p.unpaired != "":
 			return fmt.Errorf("would keep step %q, which compensation %q may have undone; if that step and the later ones may be repeated, restart from the beginning", s.Step, p.unpaired)
 		case !p.dropped[s]:

@@ -64,3 +64,9 @@ func retriesItems(p Plan, sweep string) bool {
 	page := p.History.Steps[p.History.Sweeps[sweep].Page]
 	return sweep == p.reopens || p.alsoFailed[page] && page.Succeeded()
 }
+
+// retryOfItems returns the event that gives all failed items of a sweep new attempts.
+func retryOfItems(h *runlog.History, sweep string) runlog.Event {
+	all, _ := runlog.ItemRequest{Sweep: sweep, Action: runlog.RetryItem}.Selection(h) // the sweep exists
+	return runlog.SweepChange{Requests: all}.Event(sweep)
+}

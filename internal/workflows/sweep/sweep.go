@@ -128,7 +128,11 @@ func Run(w function.Ctx, name string, options []entity.Option, hasFunctions bool
 	if stored := f.History.Sweeps[s.name]; stored != nil && err != nil {
 		last, failures = stored, append(failures, stored.FirstErrors()...)
 	}
-	return last.Succeeded, sweepError(s.name, last.Checkpoint, err, failures)
+	all := sweepError(s.name, last.Checkpoint, err, failures)
+	if err == nil {
+		w.BlameLastStep(all)
+	}
+	return last.Succeeded, all
 }
 
 func (s *Sweep) configure(def *definition.Definition, options []entity.Option, hasFunctions bool) error {
