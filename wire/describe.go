@@ -132,8 +132,8 @@ func (d describer) addFields(s *structure.Type, t reflect.Type, embedding ...ref
 			target = target.Elem()
 		}
 		switch tag := d.tagOf(f); {
-		case structure.IsHolder(f):
-			s.HasHolder = !tag.skip
+		case structure.IsHolder(f) && !tag.skip:
+			s.Holders++
 		case tag.skip && (f.IsExported() || f.Anonymous) && d.codec == CBOR && f.Tag.Get("cbor") == "":
 			s.Hidden = append(s.Hidden, f.Name)
 		case tag.skip || f.Name == "_":

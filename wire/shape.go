@@ -175,12 +175,11 @@ func (w *walk) structFields(t reflect.Type, where string) ([]string, error) {
 	defer func() { w.path = w.path[:len(w.path)-1] }()
 
 	var fields []string
-	keys := map[string]bool{}
-	if err := w.collect(t, where, keys, &fields); err != nil {
+	if err := w.collect(t, where, map[string]bool{}, &fields); err != nil {
 		return nil, err
 	}
-	if keys[structure.HolderKey] && (w.positional(t) || t == reflect.TypeFor[Unknown]()) {
-		return nil, fmt.Errorf("%s: embed wire.Unknown without a name or a tag, in a struct without the option toarray", where)
+	if t == reflect.TypeFor[Unknown]() {
+		return nil, fmt.Errorf("%s: embed wire.Unknown without a name or a tag", where)
 	}
 	if w.positional(t) {
 		return append([]string{"(without keys, in this order)"}, fields...), nil

@@ -11,7 +11,8 @@ import (
 // Unknown, embedded in a struct, keeps the fields that the struct does not declare when it is
 // decoded, and writes them back when it is encoded. Older code then preserves what a newer release
 // has stored, although it cannot update it. Embed Unknown in each struct that may gain a field,
-// also in nested ones. That changes no encoded byte.
+// also in nested ones. That changes no encoded byte. A struct that embeds such a struct needs no
+// Unknown of its own, and a second one is refused.
 //
 // The kept fields are part of the struct's value: a copy has them, a new value has none, and ==
 // compares them. To erase them, assign Unknown{}. Package encoding/json neither shows nor sets them.
@@ -37,13 +38,14 @@ func (c *cborCodec) appendSpread(dst, data []byte, t reflect.Type) ([]byte, erro
 	return append(dst, data...), nil
 }
 
-// checkUnknown refuses a type with [Unknown] if the codec is [JSON] or wraps it.
+// checkUnknown refuses a type with [Unknown] if the codec is [JSON] or wraps it, or if it would keep nothing.
 func checkUnknown(c Codec, t reflect.Type) error {
 	if !structure.CanHold(t) {
 		return nil
 	}
-	if inner, isBuiltIn := describeInner(c, t); isBuiltIn && inner.Codec == structure.JSON {
+	inner, isBuiltIn := describeInner(c, t)
+	if isBuiltIn && inner.Codec == structure.JSON {
 		return fmt.Errorf("%v contains wire.Unknown, which the codec %s cannot keep: use wire.CBOR, or remove wire.Unknown", t, c.Name())
 	}
-	return nil
+	return inner.CheckHolders()
 }

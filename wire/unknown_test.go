@@ -127,12 +127,23 @@ func TestUnknownIsRefusedWhereItCannotWork(t *testing.T) {
 		_ struct{} `cbor:",toarray"`
 		wire.Unknown
 	}
+	type gift struct {
+		wire.Unknown
+		Note string
+	}
+	type twice struct {
+		oldLine
+		gift
+	}
 	for name, err := range map[string]error{
-		"JSON":         errorOf(wire.NewValue[[]oldLine]("v", wire.JSON)),
-		"wrapped JSON": errorOf(wire.NewValue[oldLine]("v", prefixed{wire.JSON})),
-		"named":        errorOf(wire.NewValue[struct{ Rest wire.Unknown }]("v", nil)),
-		"map key":      errorOf(wire.NewValue[map[oldLine]int]("v", nil)),
-		"tuple":        errorOf(wire.NewValue[tuple]("v", nil)),
+		"JSON":                     errorOf(wire.NewValue[[]oldLine]("v", wire.JSON)),
+		"wrapped JSON":             errorOf(wire.NewValue[oldLine]("v", prefixed{wire.JSON})),
+		"twice":                    errorOf(wire.NewValue[twice]("v", nil)),
+		"twice in a wrapped codec": errorOf(wire.NewValue[[]twice]("v", prefixed{wire.CBOR})),
+		"tuple in a wrapped codec": errorOf(wire.NewValue[tuple]("v", prefixed{wire.CBOR})),
+		"named":                    errorOf(wire.NewValue[struct{ Rest wire.Unknown }]("v", nil)),
+		"map key":                  errorOf(wire.NewValue[map[oldLine]int]("v", nil)),
+		"tuple":                    errorOf(wire.NewValue[tuple]("v", nil)),
 	} {
 		if !strings.Contains(fmt.Sprint(err), "wire.Unknown") {
 			t.Errorf("%s: got the error %v, want one that names wire.Unknown", name, err)

@@ -118,7 +118,7 @@ func (s *Schema) Disambiguator() func([]byte) []byte {
 func (s *Schema) Unknown(data []byte) (unknown []string) {
 	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
 		for _, it := range fields {
-			isKept := t.HasHolder || it.field != nil && !it.retagged
+			isKept := t.Holders > 0 || it.field != nil && !it.retagged
 			if isKept || len(unknown) == 16 || s.Codec.blank(it.value, 0) {
 				continue
 			}

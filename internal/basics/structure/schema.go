@@ -56,8 +56,8 @@ type Type struct {
 	Fields []Field `json:",omitempty"` // in the order of their declaration
 	// Hidden lists the exported fields that CBOR skips only because of the tag json:"-".
 	Hidden []string `json:"-"`
-	// HasHolder is set for a struct that embeds wire.Unknown.
-	HasHolder bool `json:"-"`
+	// Holders says how often a struct embeds wire.Unknown, also through other structs.
+	Holders int `json:"-"`
 	// Outer is set in the leaf at which a recursive type contains itself.
 	Outer *Type `json:"-"`
 }

@@ -1,6 +1,7 @@
 package structure
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -48,13 +49,25 @@ func mayBeEncoded(f reflect.StructField) bool {
 	return (f.IsExported() || f.Anonymous) && f.Tag.Get("cbor") != "-"
 }
 
+// CheckHolders returns an error if a struct embeds wire.Unknown in a way that keeps nothing.
+func (s *Schema) CheckHolders() error {
+	for t := range s.Root.all {
+		if t.Holders > 1 {
+			return fmt.Errorf("%s embeds wire.Unknown more than once: leave it in only one of the struct and those that it embeds", t.Name)
+		} else if t.Holders > 0 && t.Kind == Tuple {
+			return fmt.Errorf("%s has the option toarray, so it cannot embed wire.Unknown", t.Name)
+		}
+	}
+	return nil
+}
+
 // Gather moves each struct's unknown fields into its holder, if it has one. That includes values
 // that look like zero, because they may be a pointer to zero or an empty map.
 func (s *Schema) Gather(data []byte) []byte {
 	return s.rewrite(s.Root, data, func(t *Type, fields []item) (known []item) {
 		var unknown []item
 		for _, it := range fields {
-			if isUnknown := it.field == nil || it.retagged; isUnknown && t.HasHolder {
+			if isUnknown := it.field == nil || it.retagged; isUnknown && t.Holders > 0 {
 				unknown = append(unknown, item{key: it.key, value: it.original})
 			} else {
 				known = append(known, it)
