@@ -29,10 +29,12 @@ func (v *value) encodeExact(x any) ([]byte, error) {
 	if err != nil || !json.Valid(data) {
 		return data, err
 	}
-	// The codec may call encoding/json itself.
+	// The codec may call encoding/json itself, perhaps with other white space and escapes.
 	if empties := emptiesOf(JSON, x); empties != nil {
-		if plain, _ := json.Marshal(x); bytes.Equal(plain, data) { // after an error, they differ
-			return structure.Restore(data, empties), nil
+		plain, _ := json.Marshal(x) // after an error, it differs from data
+		normal, _ := json.Marshal(json.RawMessage(data))
+		if bytes.Equal(plain, normal) {
+			return structure.Restore(plain, empties), nil
 		}
 	}
 	return data, nil

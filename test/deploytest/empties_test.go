@@ -3,6 +3,7 @@
 package deploytest_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"reflect"
 	"testing"
@@ -22,6 +23,18 @@ func (plainJSON) Append(dst []byte, v any) ([]byte, error) {
 }
 
 func (plainJSON) Decode(data []byte, into any) error { return json.Unmarshal(data, into) }
+
+// indentedJSON is plainJSON with the options of an encoder.
+type indentedJSON struct{ plainJSON }
+
+func (indentedJSON) Append(dst []byte, v any) ([]byte, error) {
+	out := bytes.NewBuffer(dst)
+	encoder := json.NewEncoder(out)
+	encoder.SetIndent("", " ")
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(v)
+	return out.Bytes(), err
+}
 
 type shelf struct {
 	Items map[string]int `json:",omitempty"`
@@ -51,15 +64,19 @@ func reloads[S any](t *testing.T, codec wire.Codec, want S) {
 
 func TestAStateReloadsWithItsEmptyMapsAndLists(t *testing.T) {
 	empty := shelf{map[string]int{}}
-	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}, scrambled{wire.JSON}, plainJSON{}} {
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}, scrambled{wire.JSON}, plainJSON{}, indentedJSON{}} {
 		reloads(t, codec, empty)
-		reloads(t, codec, depot{[]string{}, map[string]shelf{"empty": empty, "nil": {}}})
+		reloads(t, codec, depot{[]string{}, map[string]shelf{"<empty>": empty, "nil": {}}})
 	}
 }
 
 // Behind an application's codec, a state may have a type that the built-in codecs refuse.
 func TestAnUnusualStateReloadsBehindACodec(t *testing.T) {
-	type Base struct{ N int }
+	type Base struct {
+		*Base
+		N    int
+		Tags []string `json:",omitempty"`
+	}
 	type tree struct {
 		*Base
 		Any      any
@@ -67,7 +84,7 @@ func TestAnUnusualStateReloadsBehindACodec(t *testing.T) {
 		Children []tree
 	}
 	for _, codec := range []wire.Codec{scrambled{wire.CBOR}, plainJSON{}} {
-		reloads(t, codec, tree{Any: "a", Items: map[string]int{}, Children: []tree{{Base: &Base{1}, Items: map[string]int{}}}})
+		reloads(t, codec, tree{Any: "a", Items: map[string]int{}, Children: []tree{{Base: &Base{N: 1, Tags: []string{}}, Items: map[string]int{}}}})
 	}
 }
 

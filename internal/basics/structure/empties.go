@@ -173,7 +173,8 @@ func (b finderBuilder) ofField(f Field, of reflect.Type) finder {
 		return nil
 	}
 	return func(v reflect.Value) []byte {
-		switch v = v.FieldByIndex(goField.Index); {
+		switch v, err := v.FieldByIndexErr(goField.Index); {
+		case err != nil: // an embedded pointer is nil
 		case empty != nil && !v.IsNil() && v.Len() == 0:
 			return empty
 		case inner != nil:
@@ -183,15 +184,23 @@ func (b finderBuilder) ofField(f Field, of reflect.Type) finder {
 	}
 }
 
-// goField finds a field by its name and its key, because embedded structs may use a name twice.
-func (b finderBuilder) goField(f Field, of reflect.Type) (reflect.StructField, bool) {
+// goField finds a field by its name and its key, because embedded structs may use a name twice. It
+// takes the structs that embed of, because one of them may be that type itself.
+func (b finderBuilder) goField(f Field, of reflect.Type, embedding ...reflect.Type) (reflect.StructField, bool) {
+	if slices.Contains(embedding, of) {
+		return reflect.StructField{}, false
+	}
 	for candidate := range of.Fields() {
+		target := candidate.Type
+		if target.Kind() == reflect.Pointer {
+			target = target.Elem()
+		}
 		tag := b.tag(candidate)
 		key, _, _ := strings.Cut(tag, ",")
 		switch {
 		case tag == "-":
-		case candidate.Anonymous && key == "" && candidate.Type.Kind() == reflect.Struct:
-			if inner, ok := b.goField(f, candidate.Type); ok {
+		case candidate.Anonymous && key == "" && target.Kind() == reflect.Struct:
+			if inner, ok := b.goField(f, target, append(embedding, of)...); ok {
 				inner.Index = slices.Concat(candidate.Index, inner.Index)
 				return inner, true
 			}
