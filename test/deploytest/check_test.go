@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -268,6 +269,18 @@ func TestEndedRunsOfTheRunningDeploymentAreEvidence(t *testing.T) {
 		must(0, cluster.Restart(0))
 		time.Sleep(time.Minute)
 		wantText(t, string(must(app.Check(t.Context(), config, joining(charging(0))))), `"findings":[]`)
+	})
+}
+
+// A NaN equals nothing, and the nonce makes all encodings differ.
+func TestAStateWithANaNIsNoFinding(t *testing.T) {
+	type average struct{ Mean float64 }
+	synctest.Test(t, func(t *testing.T) {
+		cluster, config := inMemory(t)
+		typ, add := accountsOf("average", func(s *average, _ any) { s.Mean = math.NaN() }, entity.SnapshotEvery(2), entity.Codec(scrambled{wire.CBOR}))
+		must(add(t.Context(), must(typ.Join(cluster.Node(0))), "a", 3))
+		report, err := app.Check(t.Context(), config, joining(typ))
+		wantText(t, fmt.Sprint(string(report), err), `"findings":[]`, `"checked":1`)
 	})
 }
 

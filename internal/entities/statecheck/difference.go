@@ -12,7 +12,8 @@ import (
 // Difference names a stored field in which two states differ, such as "Cart.Total". It returns "" if
 // there is none, or if the codec fails. The states are pointers, and codec may be nil.
 func Difference(typ erased.Type, codec *erased.Codec, a, b any) string {
-	if codec == nil {
+	isDefault := codec == nil
+	if isDefault {
 		codec, _ = typ.NewCodec("state", nil) // a state that is never stored need not be encodable
 	}
 	if codec != nil {
@@ -22,6 +23,9 @@ func Difference(typ erased.Type, codec *erased.Codec, a, b any) string {
 			return ""
 		}
 		a, b = storedA, storedB
+		if !isDefault && !Equal(typ, codec, dataA, dataA) { // a NaN equals nothing, but the default codec gives it equal bytes
+			return Difference(typ, nil, a, b)
+		}
 	}
 	return differingField(cmp.Or(typ.Type.Name(), "state"), reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem())
 }
