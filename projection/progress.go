@@ -15,6 +15,7 @@ type progress struct {
 	cursors map[string]*cursor
 	queue   []*cursor // shards that may have unread events, longest waiting first
 	unsaved map[string]store.Offset
+	seen    map[string]bool // the entities of the current backlog; see firstAfterGap
 	cut     shardlayout.Cut // if not nil, no shard is read beyond it
 
 	movedBack map[string]int64 // by a repair, until the sink has followed

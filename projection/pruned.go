@@ -11,9 +11,16 @@ import (
 // The store retains deleted events for a registered projection, so a gap in a shard's positions is older than the projection.
 // Deleted entities leave gaps too. Only KeepEvents leaves an entity whose stored events lack their beginning.
 
-// firstAfterGap returns each entity's first event in the pages, if a gap precedes it that could hide its earlier events.
+// maxSeen bounds progress.seen.
+const maxSeen = 100_000
+
+// firstAfterGap returns each entity's first event in a backlog, if a gap precedes it that could hide its earlier events. A later
+// event says nothing, because the ones before it may have been pruned while they waited for the projection.
 func (p *progress) firstAfterGap(r read, pages [][]store.ShardEvent) (first []store.ShardEvent) {
-	seen := map[string]bool{}
+	seen := p.seen
+	if seen == nil || len(seen) > maxSeen {
+		seen = map[string]bool{}
+	}
 	for i, page := range pages {
 		c := p.cursors[r.after[i].Shard]
 		for n, e := range page {
@@ -23,6 +30,10 @@ func (p *progress) firstAfterGap(r read, pages [][]store.ShardEvent) (first []st
 			}
 			seen[e.Entity] = true
 		}
+	}
+	p.seen = seen
+	if isLast := len(p.queue) == 0 && r.complete(pages) == len(pages); isLast {
+		p.seen = nil
 	}
 	return first
 }

@@ -137,14 +137,17 @@ func (w *prunedWarnings) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestAProjectionReportsOnlyThePrunedEventsThatItHasMissed(t *testing.T) {
-	tills := entity.EventSourced("till", func(*Shop, any) {}, entity.Event[Sold]("sold"), entity.SnapshotEvery(100), entity.KeepEvents(10))
-	ring := entity.Method(tills, "ring", func(_ *Shop, c entity.Ctx, n int) (int, error) {
+var (
+	tills = entity.EventSourced("till", func(*Shop, any) {}, entity.Event[Sold]("sold"), entity.SnapshotEvery(100), entity.KeepEvents(10))
+	ring  = entity.Method(tills, "ring", func(_ *Shop, c entity.Ctx, n int) (int, error) {
 		for range n {
 			c.Emit(Sold{1})
 		}
 		return 0, nil
 	})
+)
+
+func TestAProjectionReportsOnlyThePrunedEventsThatItHasMissed(t *testing.T) {
 	onEachStore(t, func(t *testing.T, s store.Store, _ *sql.DB) {
 		var warnings prunedWarnings
 		c := troupetest.New(t, 1, func(n *troupe.Node) (a app, err error) {
@@ -181,5 +184,29 @@ func TestAProjectionReportsOnlyThePrunedEventsThatItHasMissed(t *testing.T) {
 		want(joinOn(c, 0, projection.Config{Name: "late", Handler: counting(&handled)}), true)
 		wantHTTP(t, c.Node(0), "GET", "/projections/late", `"missedPruned":true`)
 		equal(t, must(early.Status(t.Context())).MissedPruned, false)
+	})
+}
+
+// The deletion leaves a gap. The other till's events are pruned while they wait for the projection, and fill several batches.
+func TestEventsThatArePrunedDuringACatchUpAreNotMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := store.NewMemory()
+		c := troupetest.New(t, 1, func(n *troupe.Node) (a app, err error) {
+			a.client, err = tills.Join(n, entity.Sharding{Shards: 1})
+			return a, err
+		}, func(_ int, c *troupe.Config) { c.Store = db })
+		client := c.App(0).client
+		must(ring(t.Context(), client, "closed", 5))
+		check(client.Erase(t.Context(), "closed"))
+		var handled atomic.Int64
+		joinOn(c, 0, projection.Config{Name: "sales", Role: "absent", Handler: counting(&handled)})
+		for range 50 {
+			must(ring(t.Context(), client, "open", 50))
+		}
+		check(c.Restart(0))
+		a := joinOn(c, 0, projection.Config{Name: "sales", Handler: counting(&handled)})
+		a.catchUp(t)
+		equal(t, handled.Load(), 2500)
+		equal(t, must(a.Status(t.Context())).MissedPruned, false)
 	})
 }
