@@ -75,6 +75,13 @@ func indexKeyspace(ctx context.Context, a *app, database string) error {
 		return err
 	}
 	defer db.Close()
+	restored, err := drivers.Stores["cassandra"].FeedsToRestore(opening, db)
+	if err != nil {
+		return fmt.Errorf("look for types without feeds: %w", err)
+	}
+	for _, r := range restored {
+		a.note("turning on the feeds of type %q in cluster %q, and copying all its stored events, because the URL has no feeds=%s:0", r.Type, r.Cluster, r.Type)
+	}
 	entities, err := db.Index(ctx)
 	if err != nil {
 		return fmt.Errorf("indexing stopped after %d entities, and is safe to repeat: %w", entities, err)

@@ -20,6 +20,7 @@ func TestCassandra(t *testing.T) {
 	url := "cassandra://" + address + "/test?replication=1"
 	t.Run("ReshardCreatesNothing", func(t *testing.T) { reshardCreatesNothing(t, address) })
 	t.Run("IndexedOnlyWithAllFeatures", func(t *testing.T) { indexedOnlyWithAllFeatures(t, url) })
+	t.Run("NamesTheFeedsThatItTurnsOn", func(t *testing.T) { namesTheFeedsThatItTurnsOn(t, address) })
 	t.Run("ExactlyOnce", func(t *testing.T) { exactlyOnceOnCassandra(t, url) })
 	t.Run("Inventory", func(t *testing.T) {
 		useToken(t)
@@ -67,6 +68,32 @@ func indexedOnlyWithAllFeatures(t *testing.T, url string) {
 		var out strings.Builder
 		if code := run(ctx, &cluster{}, []string{"migrate", url + step.parameter}, nil, &out, &out); code != 0 || out.String() != step.want {
 			t.Errorf("migrate with %q: exit %d, %q; want %q", step.parameter, code, &out, step.want)
+		}
+	}
+}
+
+func namesTheFeedsThatItTurnsOn(t *testing.T, address string) {
+	ctx, url := t.Context(), "cassandra://"+address+"/feedless?replication=1&features=all"
+	db, err := cassandra.OpenFull(ctx, cassandra.Config{URL: url + "&feeds=cart:0&feeds=order:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	for _, typ := range []string{"cart", "order", "user"} {
+		owner := store.Tenure{Shard: store.Shard{Cluster: "c", Type: typ, ID: "1"}, Epoch: store.Epoch{Term: 1}}
+		w := store.Write{Tenure: owner, Entity: "a", Events: []store.Record{{Seq: 1, Name: "e"}}}
+		if err := errors.Join(db.Claim(ctx, owner), db.Commit(ctx, store.Batch{Writer: typ, Number: 1, Writes: []store.Write{w}})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const done = "the schema is up to date; entities indexed: 3\n"
+	for _, want := range []string{
+		`turning on the feeds of type "order" in cluster "c", and copying all its stored events, because the URL has no feeds=order:0` + "\n" + done,
+		done,
+	} {
+		var out strings.Builder
+		if code := run(ctx, &cluster{}, []string{"migrate", url + "&feeds=cart:0"}, nil, &out, &out); code != 0 || out.String() != want {
+			t.Errorf("exit %d, %q; want %q", code, &out, want)
 		}
 	}
 }

@@ -20,6 +20,10 @@ const (
 // afterAllClocks is a timestamp that wins against every write with a current time.
 const afterAllClocks = 1 << 62
 
+// An archived event has the timestamp of its commit minus archiveShift, which is about 32 years. It thereby keeps its
+// time, and yet loses against every deletion, whatever the clocks. Releases up to 0.10.0 archive with the timestamp 1.
+const archiveShift = 1e15
+
 const inBucket = ` WHERE cluster = ? AND type = ? AND id = ? AND part = ? AND bucket = ?`
 
 func eventBucket(seq int64) int64 { return (seq - 1) / bucketEvents }
@@ -38,6 +42,14 @@ func (a archive) rows(part string, bucket int64, where string, args ...any) *goc
 	return a.of.db.session.Query(selectRows+a.of.db.archive[part]+inBucket+` AND `+where, a.args(part, bucket, args...)...)
 }
 
+// eventTime returns when an event was committed, given its timestamp in the archive, or 0 if that is unknown.
+func eventTime(archived int64) int64 {
+	if archived <= 1 {
+		return 0
+	}
+	return archived + archiveShift
+}
+
 // copyRows copies the partition's events, results and traces here. It updates h and returns the changes
 // that complete the move.
 func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []statement, err error) {
@@ -51,11 +63,11 @@ func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []state
 	return changes, nil
 }
 
-// insert gives an event the lowest timestamp, so that a late copy cannot undo a deletion. A result gets the current
+// insert gives an event a low timestamp, so that a late copy cannot undo a deletion. A result gets the current
 // time, because compaction drops an expired row only if the partition's rows in all other files are newer.
 // A trace gets the expiry of its result, so that one deletion removes all up to a time.
 func (a archive) insert(part string, bucket int64, r row) statement {
-	stamp := int64(1)
+	stamp := max(r.written-archiveShift, 1)
 	switch part {
 	case resultPart:
 		stamp = time.Now().UnixMicro()

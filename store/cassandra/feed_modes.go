@@ -154,6 +154,23 @@ func feedsOffError(r store.Ring) error {
 // restorations are the types whose feeds one call of Index turns on again.
 type restorations map[store.Ring]versioned[feedMode]
 
+// toRestore returns the types that [feedModes.beginRestore] would select. It changes nothing.
+func (m *feedModes) toRestore(ctx context.Context) ([]store.Ring, error) {
+	var rings []store.Ring
+	if _, err := m.registry().read(ctx, &rings); err != nil {
+		return nil, err
+	}
+	return filterAll(rings, func(r store.Ring) (bool, error) {
+		var mode feedMode
+		_, err := m.db.modePartition(r).read(ctx, &mode)
+		return m.restores(r, &mode), err
+	})
+}
+
+func (m *feedModes) restores(r store.Ring, mode *feedMode) bool {
+	return mode.Restoring || mode.Off != 0 && !m.wantsOff(r.Type)
+}
+
 // beginRestore selects the types whose feeds are off although the URL does not ask for that, and waits until every
 // lease on their mode has ended. A transaction that leaves events unpublished is then conditional on a version that
 // already exists. So once Index has changed an entity's version, no such transaction can apply to it.
@@ -165,7 +182,7 @@ func (m *feedModes) beginRestore(ctx context.Context) (restorations, error) {
 	begun := restorations{}
 	for _, r := range rings {
 		v, err := m.db.changeMode(ctx, r, func(mode *feedMode) bool {
-			mode.Restoring = mode.Restoring || mode.Off != 0 && !m.wantsOff(r.Type)
+			mode.Restoring = m.restores(r, mode)
 			return mode.Restoring
 		})
 		if err != nil {

@@ -1,6 +1,7 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -53,7 +54,7 @@ func (h *feedHeader) append(p partition, groups []group, now time.Time) []plainW
 	h.Events = nil
 	for _, g := range groups {
 		for _, e := range g.events {
-			e.Time = now.UnixMicro()
+			e.Time = cmp.Or(e.Time, now.UnixMicro()) // one that is published late has the time of its commit
 			h.Head, h.Events, h.Largest = h.Head+1, append(h.Events, e), max(h.Largest, e.size())
 		}
 	}

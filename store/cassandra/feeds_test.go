@@ -29,6 +29,7 @@ import (
 // feedTests run one after another, because Index turns on the feeds of the whole keyspace.
 func (k keyspace) feedTests(t *testing.T) {
 	t.Run("FeedsOff", k.feedsOff)
+	t.Run("FeedsOffKeepTimes", k.feedsOffKeepTimes)
 	t.Run("FeedsOffPausedCommit", k.feedsOffPausedCommit)
 	t.Run("FeedsOffPausedFirstCommit", k.feedsOffPausedFirstCommit)
 	t.Run("FeedsOffErasure", k.feedsOffErasure)
@@ -107,6 +108,31 @@ func (k keyspace) feedsOff(t *testing.T) {
 	f.commit(write(f.owner, "b", 1, 1)) // by the process that still has the setting
 	f.equal("published", f.published(), "map[a:[1 2 3 4] b:[1 2] counted:[1 2]]")
 	f.equal("head", must(f.db.ListProjections(t.Context(), f.ring.Cluster))[0].Head, 8)
+}
+
+// feedsOffKeepTimes publishes events from the entity's partition, from its archive, and from a staged write.
+func (k keyspace) feedsOffKeepTimes(t *testing.T) {
+	f := newFixture(t, (k + noFeeds).openFull(t))
+	var committed [][2]time.Time // by sequence number
+	for _, events := range []int64{600, 3, 5000, 1, 2} {
+		began := time.Now()
+		f.commit(write(f.owner, "a", int64(len(committed)), events))
+		committed = append(committed, slices.Repeat([][2]time.Time{{began.Add(-5 * time.Millisecond), time.Now()}}, int(events))...)
+		time.Sleep(50 * time.Millisecond)
+	}
+	must(k.openFull(t).Index(t.Context()))
+	for position := int64(0); position < int64(len(committed)); {
+		page := must(f.db.ReadEvents(t.Context(), f.ring, []store.Offset{{Shard: "singleton", Position: position}}, store.MaxPage))[0]
+		f.equal("more events", len(page) > 0, true)
+		for _, e := range page {
+			if within := committed[e.Seq-1]; e.Time.Before(within[0]) || e.Time.After(within[1]) {
+				t.Fatalf("event %d has the time %v, want one in %v", e.Seq, e.Time, within)
+			}
+			position = e.Position
+		}
+	}
+	f.erase("a", int64(len(committed)))
+	f.equal("archived events after the erasure", f.count("archive", `type = 't' AND id = 'a' AND part = 'event' AND bucket IN (0, 1, 10, 20)`), 0)
 }
 
 // feedsOffPausedCommit has a commit that was planned without a feed arrive after Index has ended.

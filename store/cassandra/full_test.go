@@ -62,6 +62,7 @@ func (s secureServer) adoptionAndAccess(t *testing.T) {
 func (k keyspace) messageTests(t *testing.T) {
 	t.Run("DelayedRepeat", k.delayedRepeat)
 	t.Run("ReusedKey", k.reusedKey)
+	t.Run("ReusedKeyThatNeverExpires", k.reusedKeyThatNeverExpires)
 	t.Run("TrimmedTraces", k.trimmedTraces)
 	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, k.openFull(t)) })
 	t.Run("Crashes", k.crashes)

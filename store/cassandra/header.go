@@ -64,7 +64,7 @@ func (h *entityHeader) full() bool { return h.Rows >= archiveRows || h.Bytes >= 
 // apply updates the header for an admitted write and returns the changes to the rows.
 func (h *entityHeader) apply(p partition, w *store.Write, writer, digest string) (changes []statement) {
 	if h.Writer != "" && h.Writer != writer {
-		changes = append(changes, p.insert(receiptPart, row{store.Record{Name: h.Digest}, h.Writer, seconds(store.WriterTTL)}))
+		changes = append(changes, p.insert(receiptPart, row{Record: store.Record{Name: h.Digest}, key: h.Writer, ttl: seconds(store.WriterTTL)}))
 	}
 	h.Epoch, h.Writer, h.Digest, h.Commits = w.Tenure.Epoch, writer, digest, h.Commits+1
 	if w.Prune > h.Pruned {
@@ -85,7 +85,7 @@ func (h *entityHeader) apply(p partition, w *store.Write, writer, digest string)
 		}
 	}
 	for _, r := range w.Results { // a read chooses among the rows of one key by their commits
-		add(resultPart, row{store.Record{Seq: h.Commits, Data: r.Data}, r.Key, seconds(r.TTL)})
+		add(resultPart, row{Record: store.Record{Seq: h.Commits, Data: r.Data}, key: r.Key, ttl: seconds(r.TTL)})
 	}
 	if s := w.Snapshot; s != nil {
 		h.Snapshot, h.Origin = s.Seq, s.Origin

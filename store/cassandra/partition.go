@@ -76,8 +76,9 @@ type partition struct {
 // A row belongs to one part of a partition, such as its events.
 type row struct {
 	store.Record
-	key string
-	ttl int // seconds; 0 for none
+	key     string
+	ttl     int   // seconds; 0 for none
+	written int64 // Unix microseconds; set only in a row that was read
 }
 
 type statement struct {
@@ -87,7 +88,7 @@ type statement struct {
 
 const (
 	inPartition = ` WHERE kind = ? AND cluster = ? AND type = ? AND id = ?`
-	selectRows  = `SELECT key, seq, name, data, checksum, TTL(checksum) FROM `
+	selectRows  = `SELECT key, seq, name, data, checksum, TTL(checksum), WRITETIME(checksum) FROM `
 )
 
 func (p partition) args(more ...any) []any {
@@ -122,7 +123,7 @@ func (p partition) rows(where string, args ...any) *gocql.Query {
 func scan(ctx context.Context, q *gocql.Query, yield func(row) bool) error {
 	return iterate(ctx, q, func(it *gocql.Iter) bool {
 		var r row
-		return it.Scan(&r.key, &r.Seq, &r.Name, &r.Data, &r.Checksum, &r.ttl) && yield(r)
+		return it.Scan(&r.key, &r.Seq, &r.Name, &r.Data, &r.Checksum, &r.ttl, &r.written) && yield(r)
 	})
 }
 

@@ -18,13 +18,18 @@ func init() { drivers.Stores["cassandra"] = driverWith(nil) }
 
 func driverWith(login drivers.Login) drivers.Store {
 	existing := func(ctx context.Context, url string) (store.Store, error) { return openExisting(ctx, url, login) }
-	return drivers.Store{OpenExisting: existing, WithLogin: driverWith, Clusters: clusterNames, Open: func(ctx context.Context, url string) (store.Store, error) {
+	openAny := func(ctx context.Context, url string) (store.Store, error) {
 		cfg := Config{URL: url, login: login}
 		if set, err := cfg.parse(); err == nil && set.allFeatures {
 			return OpenFull(ctx, cfg)
 		}
 		return Open(ctx, cfg)
-	}}
+	}
+	return drivers.Store{Open: openAny, OpenExisting: existing, WithLogin: driverWith, Clusters: clusterNames, FeedsToRestore: feedsToRestore}
+}
+
+func feedsToRestore(ctx context.Context, db store.Store) ([]store.Ring, error) {
+	return db.(*Full).fullJournal.relay.modes.toRestore(ctx)
 }
 
 // A loginAuthenticator gives each new connection the current credentials.

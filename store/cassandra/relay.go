@@ -241,7 +241,7 @@ func (r *relay) catchUpWhile(ctx context.Context, e entity, shard string, needed
 // change, and a busy owner then has little time to refuse it.
 func (r *relay) nextPage(ctx context.Context, e entity, shard string) (*txn, error) {
 	after := e.mail.Published
-	page, err := r.entities.stream(e.partition).load(ctx, store.Query{After: after, Limit: store.MaxPage})
+	page, times, err := r.entities.stream(e.partition).loadWithTimes(ctx, store.Query{After: after, Limit: store.MaxPage})
 	if err != nil {
 		return nil, err
 	}
@@ -258,7 +258,11 @@ func (r *relay) nextPage(ctx context.Context, e entity, shard string) (*txn, err
 		t.unstage()
 		return t, nil
 	}
-	rows := outboxRows(nil, t.publish(shard, page.Events))
+	update := t.publish(shard, page.Events)
+	for i := range update.Events {
+		update.Events[i].Time = times[i]
+	}
+	rows := outboxRows(nil, update)
 	if len(page.Events) == 0 {
 		t.mail.Published = max(after, e.header.Last)
 	}

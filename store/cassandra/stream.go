@@ -91,45 +91,62 @@ func (s stream) unlessApplied(ctx context.Context, h *entityHeader, writer, dige
 	return refusal
 }
 
-// load starts over if a concurrent write has moved or replaced what it read.
+// An eventPage is consecutive events of one entity.
+type eventPage struct {
+	records []store.Record
+	times   []int64 // of their commits, in Unix microseconds; 0 where that is unknown
+}
+
 func (s stream) load(ctx context.Context, q store.Query) (store.History, error) {
+	found, _, err := s.loadWithTimes(ctx, q)
+	return found, err
+}
+
+// loadWithTimes starts over if a concurrent write has moved or replaced what it read.
+func (s stream) loadWithTimes(ctx context.Context, q store.Query) (_ store.History, times []int64, _ error) {
 	for {
 		v, err := s.claim(ctx, q.Epoch)
 		h := v.header
 		if err != nil || h.head() == 0 {
-			return store.History{}, err
+			return store.History{}, nil, err
 		}
 		found := store.History{Head: h.head()}
 		if q.Snapshot && h.Snapshot > 0 {
 			r, _, err := first(ctx, s.rows(`part = 'snapshot'`))
 			if err != nil {
-				return found, err
+				return found, nil, err
 			}
 			r.Seq = h.Snapshot
 			found.Snapshot = store.Snapshot{Record: r.Record, Origin: h.Origin}
 		}
-		if found.Events, err = s.events(ctx, &h, max(q.After, found.Snapshot.Seq, h.Pruned), q.Limit); err != nil {
-			return found, err
+		page, err := s.events(ctx, &h, max(q.After, found.Snapshot.Seq, h.Pruned), q.Limit)
+		if err != nil {
+			return found, nil, err
 		}
+		found.Events = page.records
 		var now entityHeader
 		if _, err = s.read(ctx, &now); err != nil || now.Archived == h.Archived && now.Pruned == h.Pruned && now.Snapshot == h.Snapshot {
-			return found, err
+			return found, page.times, err
 		}
 	}
 }
 
-func (s stream) events(ctx context.Context, h *entityHeader, after int64, limit int) (page []store.Record, err error) {
+func (s stream) events(ctx context.Context, h *entityHeader, after int64, limit int) (page eventPage, err error) {
 	const between = `key = '' AND seq > ? AND seq <= ? LIMIT ?`
 	for size, room := 0, true; after < h.Last && room && err == nil; {
-		end := h.Last
-		q := s.rows(`part = 'event' AND `+between, after, end, limit-len(page))
-		if bucket := eventBucket(after + 1); after < h.Archived {
+		end, isArchived := h.Last, after < h.Archived
+		q := s.rows(`part = 'event' AND `+between, after, end, limit-len(page.records))
+		if bucket := eventBucket(after + 1); isArchived {
 			end = min(h.Archived, (bucket+1)*bucketEvents)
-			q = s.archive().rows(eventPart, bucket, between, after, end, limit-len(page))
+			q = s.archive().rows(eventPart, bucket, between, after, end, limit-len(page.records))
 		}
 		err = scan(ctx, q.PageSize(pageSize(h.Largest)), func(r row) bool {
-			page, size = append(page, r.Record), size+len(r.Data)
-			room = len(page) < limit && size < store.PageBytes
+			if isArchived {
+				r.written = eventTime(r.written)
+			}
+			page.records, page.times = append(page.records, r.Record), append(page.times, r.written)
+			size += len(r.Data)
+			room = len(page.records) < limit && size < store.PageBytes
 			return room
 		})
 		after = end
@@ -146,9 +163,9 @@ func (s stream) archivePage(ctx context.Context, h *entityHeader) ([]statement, 
 	}
 	var copies []plainWrite
 	h.Archived, h.HasArchive = h.Last, true
-	for _, e := range page {
+	for i, e := range page.records {
 		h.Archived, h.Rows, h.Bytes = e.Seq, h.Rows-1, h.Bytes-len(e.Data)
-		copies = append(copies, plainWrite{s.archive().insert(eventPart, eventBucket(e.Seq), row{Record: e}), 5})
+		copies = append(copies, plainWrite{s.archive().insert(eventPart, eventBucket(e.Seq), row{Record: e, written: page.times[i]}), 5})
 	}
 	return []statement{s.remove(`part = 'event' AND key = '' AND seq <= ?`, h.Archived)}, writePlain(ctx, s.db, copies...)
 }

@@ -24,15 +24,28 @@ func isOfKey(resultKey string) bool {
 	return strings.HasPrefix(resultKey, "key:") || strings.HasPrefix(resultKey, "fingerprint:")
 }
 
+// maxTraceTTL keeps the times of a trace from overflowing.
+const maxTraceTTL = 20 * maxTTL
+
+// traceOf returns the trace of a result, if that belongs to an idempotency key. A result that never expires needs one
+// too. Otherwise the trace of the key's earlier use would stay the latest, and each repeat would count as a new use.
+func traceOf(r store.Result, resultExpiry, keyExpiry time.Time) (trace row, needed bool) {
+	isReply := strings.HasPrefix(r.Key, "key:") && len(r.Data) >= marker.TraceTo
+	if isReply {
+		r.Data = r.Data[marker.TraceFrom:marker.TraceTo]
+	} else if !strings.HasPrefix(r.Key, "fingerprint:") {
+		return row{}, false
+	}
+	record := store.Record{Seq: resultExpiry.UnixMicro(), Name: strconv.FormatInt(keyExpiry.UnixMicro(), 10), Data: r.Data}
+	return row{Record: record, key: shortHash(r.Key)}, true
+}
+
 func (t *txn) addTraces(results []store.Result) {
 	for _, r := range results {
-		isReply := strings.HasPrefix(r.Key, "key:") && len(r.Data) >= marker.TraceTo
-		if isReply {
-			r.Data = r.Data[marker.TraceFrom:marker.TraceTo]
-		}
-		if needed := isReply || strings.HasPrefix(r.Key, "fingerprint:"); needed && seconds(r.TTL) > 0 {
-			trace := row{Record: store.Record{Seq: t.now.Add(r.TTL).UnixMicro(), Data: r.Data}, key: shortHash(r.Key)}
-			trace.Name = strconv.FormatInt(t.now.Add((r.TTL+marker.KeyGrace)/2).UnixMicro(), 10) // the TTL has two lifetimes and one grace
+		ttl := min(r.TTL, maxTraceTTL)
+		keyExpiry := t.now.Add((ttl + marker.KeyGrace) / 2) // the TTL has two lifetimes and one grace
+		trace, needed := traceOf(r, t.now.Add(ttl), keyExpiry)
+		if needed {
 			t.changes = append(t.changes, t.insert(tracePart, trace))
 			t.mail.Trimmed = cmp.Or(t.mail.Trimmed, t.now.UnixMicro())
 		}

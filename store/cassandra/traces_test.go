@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -147,5 +148,43 @@ func (k keyspace) trimmedTraces(t *testing.T) {
 	for _, id := range ids[:3] {
 		f.equal("trace of "+id, traceSize(id, sent), marker.TraceTo-marker.TraceFrom)
 		f.equal("trace for a later message", traceSize(id, time.Now().UnixMicro()), 0)
+	}
+}
+
+// A shortLivedStore stores results as under a KeyTTL of one hour, until that is raised.
+type shortLivedStore struct {
+	*futureStore
+	raised atomic.Bool
+}
+
+func (s *shortLivedStore) Commit(ctx context.Context, b store.Batch) error {
+	for _, w := range b.Writes {
+		for i := 0; i < len(w.Results) && !s.raised.Load(); i++ {
+			w.Results[i].TTL = 2*time.Hour + marker.KeyGrace
+		}
+	}
+	return s.Full.Commit(ctx, b)
+}
+
+// reusedKeyThatNeverExpires uses an expired key again, after KeyTTL was raised beyond what Cassandra can expire.
+func (k keyspace) reusedKeyThatNeverExpires(t *testing.T) {
+	for _, ttl := range []time.Duration{6 * 365 * 24 * time.Hour, math.MaxInt64} {
+		db, wallets := &futureStore{Full: k.openFull(t)}, entity.Stored[int]("wallet", entity.KeyTTL(ttl))
+		pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
+		shortLived := &shortLivedStore{futureStore: db}
+		node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: shortLived, Log: slog.New(slog.DiscardHandler)}))
+		t.Cleanup(node.Kill)
+		client, keyed := must(wallets.Join(node, entity.Sharding{Shards: 1})).WithTimeout(time.Minute), entity.WithKey(t.Context(), "rent")
+		must(pay(keyed, client, "ann", 1))
+		shortLived.raised.Store(true)
+		db.ahead.Store(int64(70 * time.Minute))
+		for range 3 {
+			must(0, pay.SendDurable(keyed, client, "ann", 10))
+		}
+		must(0, pay.SendDurable(t.Context(), client, "ann", 1000))
+		eventually(t, "the last message is handled", true, func() any { return must(pay(t.Context(), client, "ann", 0)) > 1000 })
+		if total := must(pay(t.Context(), client, "ann", 0)); total != 1011 {
+			t.Errorf("with a KeyTTL of %v, the total is %d; want 1011", ttl, total)
+		}
 	}
 }

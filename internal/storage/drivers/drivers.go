@@ -32,6 +32,9 @@ type Store struct {
 	OpenBackup func(ctx context.Context, url, schema string, timeout time.Duration) (Backup, error)
 	// Clusters returns the names of up to limit clusters in a database that this driver has opened.
 	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
+	// FeedsToRestore returns the types whose stored events "troupe migrate" would copy to their feeds. It is nil except
+	// for Cassandra, and needs a store with all features.
+	FeedsToRestore func(ctx context.Context, db store.Store) ([]store.Ring, error)
 	// MigrationSQL returns the SQL that migrates the store, and creates the tables of the other statements. It does
 	// not connect, and url may be empty. It is nil except for PostgreSQL.
 	MigrationSQL func(url, schema string, others ...string) (string, error)
