@@ -105,11 +105,15 @@ bench-cassandra: #bench# durable commands on Cassandra beside plain conditional 
 	.ci/provision
 	$(GO) test -tags acceptance -v -run '^$$' -bench 'Append|BusyRecipient|SlowRequests' -benchtime 1x ./store/cassandra
 
-.PHONY: bench-cassandra-append bench-cassandra-operations cassandra-large cassandra-scaling
-bench-cassandra-append: #other# Cassandra's CPU time for an event, beside Pekko and release 0.9.0; part of bench-figures
+.PHONY: bench-cassandra-append bench-cassandra-nodes bench-cassandra-operations cassandra-large cassandra-scaling
+bench-cassandra-nodes: #other# Cassandra's CPU time for an event from eight nodes, with and without shared feeds; part of bench-figures
 	.ci/provision
-	.ci/build-release 0.9.0 bin/append/previous feeds
-	$(GO) build -o bin/append/current/ ./test/compat/testdata/feeds
+	$(GO) build -o bin/append/ ./test/compat/testdata/feeds
+	$(GO) test -tags acceptance -v -timeout 1h -run '^$$' -bench EightNodes -benchtime 1x ./store/cassandra/internal/costs -programs $(CURDIR)/bin/append
+
+bench-cassandra-append: #other# Cassandra's CPU time for an event, beside Pekko; part of bench-figures
+	.ci/provision
+	$(GO) build -o bin/append/ ./test/compat/testdata/feeds
 	cp store/cassandra/internal/costs/testdata/* bin/append
 	cd bin/append && mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=lib && javac -proc:none -cp 'lib/*' Peer.java
 	$(GO) test -tags acceptance -v -timeout 1h -run '^$$' -bench Events -benchtime 1x ./store/cassandra/internal/costs -programs $(CURDIR)/bin/append
@@ -124,7 +128,7 @@ cassandra-large: #soak# the tests of all features on Cassandra at full size, and
 
 cassandra-replicas: #soak# freeze, partition and kill three Cassandra replicas under load (Linux, 4 GB of memory)
 	.ci/provision
-	$(GO) test -tags acceptance -v -count 1 -p 1 -timeout 30m -run TestReplicas ./store/cassandra ./examples/shop -replicas
+	$(GO) test -tags acceptance -v -count 1 -p 1 -timeout 30m -run TestReplicas ./store/cassandra ./examples/settlement ./examples/shop -replicas
 
 .PHONY: cassandra-ageing cassandra-paxos-v1
 cassandra-ageing: #bench# time operations before and after 500,000 messages and 20,000 runs, with repairs (Linux, 8 GB of memory)
@@ -215,6 +219,11 @@ bench-compile: #bench# archive size and compiler CPU of an application's package
 .PHONY: bench-workflows
 bench-workflows: #bench# workflows on PostgreSQL beside DBOS Transact, and their recovery (Linux, 7 minutes)
 	$(GO) run ./bench/speed -with ./bench/workflows
+
+.PHONY: bench-copy
+bench-copy: #bench# troupe copy from PostgreSQL to Cassandra, with one million events and with ten million (Linux, 20 minutes)
+	.ci/provision
+	$(GO) test -tags acceptance -timeout 2h -run '^$$' -bench CassandraCopy -benchtime 1x ./cmd/troupe
 
 .PHONY: bench-reshard
 bench-reshard: #bench# troupe reshard with a thousand entities and with a million; on Cassandra, with 30,000

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -67,7 +68,7 @@ func check(ctx context.Context, c Config, start StartFunc) (*precheck.Report, er
 	if err := p.openStore(opening); err != nil {
 		return nil, err
 	}
-	n := &Node{Sharding: p.Sharding, Checking: true, database: p.Database}
+	n := &Node{Sharding: p.Sharding, Checking: true, database: cmp.Or(p.SQL, p.Database)}
 	r, err := precheck.Run(ctx, p.Node, c.checkSkip, func(ctx context.Context, node *troupe.Node) error {
 		n.Node = node
 		_, err := start(context.WithValue(ctx, observe.DryRun{}, observe.DryRun{}), n)

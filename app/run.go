@@ -55,13 +55,13 @@ type Node struct {
 	sql      *sql.DB
 }
 
-// SQL returns a pool for the application's own tables in the store's database, as projections
-// need. It is closed after the node has stopped. Without a SQLite or PostgreSQL [Config.Database],
-// the error is [errors.ErrUnsupported].
+// SQL returns a pool for the application's own tables, as projections need. They are in [Config.SQL],
+// or else in the store's database. The pool is closed after the node has stopped. If neither is on SQLite
+// or PostgreSQL, the error is [errors.ErrUnsupported].
 func (n *Node) SQL() (db *sql.DB, err error) {
 	open := n.database.opener().OpenSQL
 	if open == nil {
-		return nil, fmt.Errorf("SQL needs a SQLite or PostgreSQL store: %w", errors.ErrUnsupported)
+		return nil, fmt.Errorf("SQL needs a SQLite or PostgreSQL store, or such a database in -sql: %w", errors.ErrUnsupported)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -239,7 +239,7 @@ func (p *process) startNode(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	p.node = &Node{Node: node, Sharding: p.Sharding, database: p.Database}
+	p.node = &Node{Node: node, Sharding: p.Sharding, database: cmp.Or(p.SQL, p.Database)}
 	return nil
 }
 

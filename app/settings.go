@@ -34,6 +34,8 @@ type settings struct {
 	PasswordFile     string `env:"STORE_PASSWORD_FILE"`
 	Schema           string `env:"STORE_SCHEMA"`
 	NoMigrate        toggle `env:"STORE_NO_MIGRATE"`
+	SQL              string `env:"SQL"`
+	SQLFile          string `env:"SQL_FILE"`
 	CallOnly         toggle `env:"CALL_ONLY"`
 	Check            toggle `env:"CHECK"`
 	CheckSkip        string `env:"CHECK_SKIP"`
@@ -84,7 +86,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
 	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
-	"manage-read-token-file", "phi-threshold", "check", "check-skip",
+	"manage-read-token-file", "phi-threshold", "check", "check-skip", "sql", "sql-file",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -142,6 +144,8 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.PasswordFile, "store-password-file", "", "`file` with the database's password; it is read for each new connection")
 	f.StringVar(&v.Schema, "store-schema", "", "`name` of the PostgreSQL schema for Troupe's tables (default: troupe.schema in the URL, or troupe)")
 	f.Var(&v.NoMigrate, "store-no-migrate", "fail if the store's tables are missing or outdated, instead of migrating them")
+	f.StringVar(&v.SQL, "sql", "", "`database` of the application's own tables: sqlite:FILE or postgres://USER@HOST/DATABASE (default: -store)")
+	f.StringVar(&v.SQLFile, "sql-file", "", "`file` with that URL, to keep its password off the command line; its USER:PASSWORD is reloaded")
 	f.Var(&v.CallOnly, "call-only", "call the cluster without joining it or hosting anything; -listen then defaults to a free port")
 	f.Var(&v.Check, "check", "report whether this build fits the stored data, change nothing, and exit with 1 if it does not; -check=json prints JSON")
 	f.StringVar(&v.CheckSkip, "check-skip", "", "`types` that -check leaves out, such as those of another service: cart,workflow.order")

@@ -13,52 +13,71 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 )
 
-const copyHelp = `Copy a store from SQLite to an empty PostgreSQL database, with all nodes stopped.
+const copyHelp = `Copy a store from SQLite to PostgreSQL, or from either to Cassandra, with all nodes stopped.
 
-It copies everything that Troupe stores, reads it back, and then commits. It names the tables
-that it leaves, such as the application's own. The file is never changed. No node starts on
-an unfinished copy; if the command is interrupted, repeat it.
+It copies everything that Troupe stores into an empty target, and reads it back. The source is
+never changed, and no node starts on an unfinished copy.
 
-FROM is sqlite:FILE, and TO is postgres://USER@HOST/DATABASE.
+FROM is sqlite:FILE or postgres://USER@HOST/DATABASE.
+TO is postgres://USER@HOST/DATABASE or cassandra://HOST/KEYSPACE?features=all.
 PGPASSWORD keeps a password off the command line.
---timeout limits each wait for PostgreSQL.`
+--timeout limits each wait for PostgreSQL, and how long a request to Cassandra is repeated.
+
+A copy to PostgreSQL names the tables that it leaves, such as the application's own. If it is
+interrupted, repeat it. After a copy to Cassandra, those tables stay in use where they are. If it
+is interrupted, drop the keyspace and repeat it.`
 
 func copyCommand(a *app) *cobra.Command {
 	var schema string
-	cmd := command("copy FROM TO", "Copy a store from SQLite to PostgreSQL, with all nodes stopped", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
-		if err := checkCopyURLs(args[0], args[1]); err != nil {
-			return err
+	cmd := command("copy FROM TO", "Copy a store to PostgreSQL or Cassandra, with all nodes stopped", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		if strings.HasPrefix(args[1], "cassandra://") {
+			return a.copyToCassandra(ctx, args[0], args[1], schema)
 		}
-		from, err := drivers.Stores["sqlite"].OpenSource(ctx, args[0])
-		if err != nil {
-			return err
-		}
-		defer from.Close()
-		to, err := drivers.Stores["postgres"].OpenTarget(ctx, args[1], schema, a.timeout)
-		if err != nil {
-			return err
-		}
-		defer to.Close()
-		report, err := storecopy.Copy{From: from, To: to, Progress: a.copyProgress(time.Now)}.Run(ctx)
-		if err != nil {
-			return err
-		}
-		if schema != "" && schema != "troupe" {
-			a.note("the nodes need -store-schema or postgres.Config.Schema %q: without it they start on an empty store", schema)
-		}
-		return a.printCopy(report)
+		return a.copyToPostgres(ctx, args[0], args[1], schema)
 	})
 	cmd.Long = copyHelp
 	cmd.Flags().StringVar(&schema, "schema", "", "PostgreSQL schema `name` (default troupe)")
 	return cmd
 }
 
-// checkCopyURLs quotes an argument only in a usage error, which has its passwords masked.
-func checkCopyURLs(from, to string) error {
-	path, isFile := strings.CutPrefix(from, "sqlite:")
-	isServer := strings.HasPrefix(to, "postgres://") || strings.HasPrefix(to, "postgresql://")
-	if !isFile || path == "" || strings.HasPrefix(path, "//") || !isServer {
-		return fail(exitUsage, "give sqlite:FILE, then postgres://USER@HOST/DATABASE; no other stores can be copied")
+func (a *app) copyToPostgres(ctx context.Context, source, target, schema string) error {
+	if !isPostgresURL(target) {
+		return errCopyUsage
+	}
+	if err := checkCopiedFile(source); err != nil {
+		return err
+	}
+	from, err := drivers.Stores["sqlite"].OpenSource(ctx, source)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := drivers.Stores["postgres"].OpenTarget(ctx, target, schema, a.timeout)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	report, err := storecopy.Copy{From: from, To: to, Progress: a.copyProgress(time.Now)}.Run(ctx)
+	if err != nil {
+		return err
+	}
+	if schema != "" && schema != "troupe" {
+		a.note("the nodes need -store-schema or postgres.Config.Schema %q: without it they start on an empty store", schema)
+	}
+	return a.printCopy(report)
+}
+
+var errCopyUsage = fail(exitUsage, "copy from sqlite:FILE to postgres://USER@HOST/DATABASE, or from either to cassandra://HOST/KEYSPACE?features=all")
+
+func isPostgresURL(url string) bool {
+	return strings.HasPrefix(url, "postgres://") || strings.HasPrefix(url, "postgresql://")
+}
+
+// checkCopiedFile quotes its argument only in a usage error, which has its passwords masked.
+func checkCopiedFile(url string) error {
+	path, isFile := strings.CutPrefix(url, "sqlite:")
+	if !isFile || path == "" || strings.HasPrefix(path, "//") {
+		return errCopyUsage
 	}
 	if _, err := os.Stat(path); err != nil {
 		return exitError{err, exitUsage}

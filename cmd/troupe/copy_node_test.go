@@ -7,14 +7,16 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/workflow"
 )
 
 // Keys, messages, reminders, limited tasks, runs and streams are open at the copy. One read model moves
 // with its offsets, and another is rebuilt.
 func copyKeepsOpenWork(c *copying) {
 	r := newResharding(c.T, "", c.source(), true)
-	ids, cursors := purseIDs(5), map[string]int64{}
+	ids := purseIDs(5)
 	n, purses, runs := r.startAll(4)
 	before := r.newReadModel()
 	before.join(n, purses, "moved")
@@ -22,6 +24,28 @@ func copyKeepsOpenWork(c *copying) {
 	r.pay(purses, ids, "first", 1)
 	before.wantInOrder("moved", ids, 1)
 	before.wantInOrder("rebuilt", ids, 1)
+	cursors := r.leaveOpenWork(purses, runs, ids)
+	r.stop(n)
+	c.check(r.db.Close())
+
+	c.command(0)
+	after := r.newReadModel()
+	after.exec(`DROP TABLE seen; ATTACH ` + fmt.Sprintf("'%s'", strings.ReplaceAll(before.path(), "'", "''")) + ` AS old;
+		CREATE TABLE main.seen AS SELECT * FROM old.seen WHERE projection = 'moved';` + projection.OffsetTable + `;
+		INSERT INTO main.troupe_offsets SELECT * FROM old.troupe_offsets WHERE projection LIKE '%/moved'; DETACH old`)
+	r.db = c.target()
+	r.gate.Store(true)
+	n, purses, runs = r.startAll(0)
+	after.join(n, purses, "moved")
+	c.check(after.join(n, purses, "rebuilt").Rebuild(r.ctx))
+	r.finishOpenWork(purses, runs, ids, cursors)
+	after.wantInOrder("moved", ids, 6)
+	after.wantInOrder("rebuilt", ids, 6)
+}
+
+// leaveOpenWork returns where each run's stream has been read to.
+func (r *resharding) leaveOpenWork(purses *entity.Client[int], runs *workflow.Runs[string, int], ids []string) map[string]int64 {
+	cursors := map[string]int64{}
 	r.each(ids, func(id string) error { return runs.Start(r.ctx, id, id) })
 	for _, id := range ids {
 		for chunk, err := range purseNotes.Read(r.ctx, runs, id, 0) {
@@ -36,19 +60,10 @@ func copyKeepsOpenWork(c *copying) {
 		_, err := planPurse(r.ctx, purses, id, 0)
 		return errors.Join(err, payPurse.SendDurable(r.ctx, purses, id, 100_000))
 	})
-	r.stop(n)
-	c.check(r.db.Close())
+	return cursors
+}
 
-	c.command(0)
-	after := r.newReadModel()
-	after.exec(`DROP TABLE seen; ATTACH ` + fmt.Sprintf("'%s'", strings.ReplaceAll(before.path(), "'", "''")) + ` AS old;
-		CREATE TABLE main.seen AS SELECT * FROM old.seen WHERE projection = 'moved';` + projection.OffsetTable + `;
-		INSERT INTO main.troupe_offsets SELECT * FROM old.troupe_offsets WHERE projection LIKE '%/moved'; DETACH old`)
-	r.db = c.target()
-	r.gate.Store(true)
-	n, purses, runs = r.startAll(0)
-	after.join(n, purses, "moved")
-	c.check(after.join(n, purses, "rebuilt").Rebuild(r.ctx))
+func (r *resharding) finishOpenWork(purses *entity.Client[int], runs *workflow.Runs[string, int], ids []string, cursors map[string]int64) {
 	r.pay(purses, ids, "first", 1)
 	r.pay(purses, ids, "second", 10)
 	r.wantCents(purses, ids, 111_111)
@@ -60,8 +75,6 @@ func copyKeepsOpenWork(c *copying) {
 		}
 		r.equal("the last chunk of "+id, last, "after")
 	}
-	after.wantInOrder("moved", ids, 6)
-	after.wantInOrder("rebuilt", ids, 6)
 }
 
 func (m readModel) path() (file string) {

@@ -441,6 +441,12 @@ func TestCopyChecksItsArguments(t *testing.T) {
 		{"sqlite:" + url, url, exitUsage},
 		{file, "host=db password=hunter2", exitUsage},
 		{file, "cassandra://ann:hunter2@db/bank", exitUsage},
+		{url, "cassandra://ann:hunter2@db/bank", exitUsage},
+		{file + "-missing", "cassandra://ann:hunter2@db/bank?features=all", exitUsage},
+		{"cassandra://ann:hunter2@db/bank", "cassandra://db/bank?features=all", exitUsage},
+		{"cassandra://ann:hunter2@db/bank", url, exitUsage},
+		{file, "cassandra://ann:hunter2@db/bank?features=some", exitFailure},
+		{url, "cassandra://db/bank?features=all", exitFailure},
 		{file, url, exitFailure},
 		{file, "postgres://ann:x/hunter2@db/bank", exitFailure},
 		{file, "postgres://ann:hunter2@/bank?host=" + t.TempDir(), exitFailure},
@@ -463,6 +469,28 @@ func TestCopyShowsProgressEveryTwoSeconds(t *testing.T) {
 		now = now.Add(time.Second)
 	}
 	if want := "0% of the rows are copied\n40% of the rows are copied\n80% of the rows are copied\n"; out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
+	}
+}
+
+func TestCopyToCassandraShowsTheRemainingTime(t *testing.T) {
+	var out strings.Builder
+	var now time.Time
+	log := &moveLog{note: (&terminal{stderr: &out}).note, now: func() time.Time { return now }}
+	for done := range int64(5) {
+		log.progress(storecopy.Copied, done+1, 100)
+		now = now.Add(time.Second)
+	}
+	log.progress(storecopy.Verified, 1, 7)
+	log.retrying(errors.New("timeout"))
+	log.retrying(errors.New("too soon"))
+	const want = `step 2 of 3: 0% of the rows are copied
+step 2 of 3: 2% of the rows are copied, and this step needs about 1m38s more
+step 2 of 3: 4% of the rows are copied, and this step needs about 1m36s more
+step 3 of 3: 0% of the rows are verified
+repeating a request to Cassandra: timeout
+`
+	if out.String() != want {
 		t.Errorf("got %q, want %q", &out, want)
 	}
 }

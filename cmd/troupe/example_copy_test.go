@@ -17,7 +17,15 @@ func Example_copy() {
 	}
 }
 
-// The example needs a server, so it runs here.
+// troupe copy "$DATABASE_URL" 'cassandra://db1/shop?features=all&replication=3'
+func Example_copyToCassandra() {
+	args := []string{"copy", os.Getenv("DATABASE_URL"), os.Getenv("CASSANDRA_URL")}
+	if run(context.Background(), nil, args, os.Stdin, os.Stdout, os.Stderr) != 0 {
+		panic("the copy has failed")
+	}
+}
+
+// The examples need servers, so they run here and in TestCassandraCopy.
 func TestCopyExample(t *testing.T) {
 	c := newCopying(t, pgtest.New(t))
 	c.path, c.schema = filepath.Join(t.TempDir(), "shop.db"), "troupe"

@@ -51,7 +51,7 @@ func migrateCommand(a *app) *cobra.Command {
 }
 
 func printMigration(a *app, url, schema string) error {
-	if url != "" && !strings.HasPrefix(url, "postgres://") && !strings.HasPrefix(url, "postgresql://") {
+	if url != "" && !isPostgresURL(url) {
 		return fail(exitUsage, "--print needs a postgres:// URL, or none")
 	}
 	sql, err := drivers.Stores["postgres"].MigrationSQL(url, schema, outbox.Schema, sqlstep.Schema, projection.OffsetTable)

@@ -13,6 +13,8 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
 	"github.com/troupe-go/troupe/projection"
+	_ "github.com/troupe-go/troupe/store/cassandra"
+	_ "github.com/troupe-go/troupe/store/postgres"
 	_ "github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -131,6 +133,11 @@ func routes(positions *entity.Client[Position], db *sql.DB) http.Handler {
 	return mux
 }
 
+var bank Bank = func(_ context.Context, key, account string, cents int64) error {
+	fmt.Printf("paying %d cents to %q with key %q\n", cents, account, key)
+	return nil
+}
+
 func start(ctx context.Context, n *app.Node) (http.Handler, error) {
 	db, err := n.SQL()
 	if err != nil {
@@ -139,10 +146,7 @@ func start(ctx context.Context, n *app.Node) (http.Handler, error) {
 	if err := app.CreateTables(ctx, db, schema); err != nil {
 		return nil, err
 	}
-	entity.Provide[Bank](n.Node, func(_ context.Context, key, account string, cents int64) error {
-		fmt.Printf("paying %d cents to %q with key %q\n", cents, account, key)
-		return nil
-	})
+	entity.Provide(n.Node, bank)
 	ctx, err = entity.Join(ctx, n.Node, n.Sharding, Positions, Settle, Nightly)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
@@ -39,6 +40,11 @@ func init() {
 func TestCassandraOrdersEndCorrectlyUnderFaults(t *testing.T) {
 	url := "cassandra://" + servertest.StartCassandra(t).Address + "/shop?features=all&replication=1"
 	buyOnCassandra(t, faulttest.Setup{Store: url, Placement: "coordinator"}, func(*market) {})
+}
+
+func TestCassandraOrdersSurviveACopy(t *testing.T) {
+	to := "cassandra://" + servertest.StartCassandra(t).Address + "/shop?features=all&replication=1"
+	buyAcrossACopy(t, faulttest.Setup{Store: pgtest.New(t).URL(), Placement: "ring"}, to, func(string) {})
 }
 
 // TestReplicas needs orders to be accepted during each fault.

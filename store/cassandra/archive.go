@@ -24,7 +24,16 @@ const afterAllClocks = 1 << 62
 // time, and yet loses against every deletion, whatever the clocks. Releases up to 0.10.0 archive with the timestamp 1.
 const archiveShift = 1e15
 
-const inBucket = ` WHERE cluster = ? AND type = ? AND id = ? AND part = ? AND bucket = ?`
+// An archiveTable is troupe_archive or troupe_results.
+type archiveTable struct {
+	name   string
+	bucket gate // the name of that column
+}
+
+// inBucket returns the table's name, and the condition that selects a partition.
+func (t archiveTable) inBucket() string {
+	return t.name + ` WHERE cluster = ? AND type = ? AND id = ? AND part = ? AND ` + string(t.bucket) + ` = ?`
+}
 
 func eventBucket(seq int64) int64 { return (seq - 1) / bucketEvents }
 
@@ -39,7 +48,7 @@ func (a archive) args(part string, bucket int64, more ...any) []any {
 }
 
 func (a archive) rows(part string, bucket int64, where string, args ...any) *gocql.Query {
-	return a.of.db.session.Query(selectRows+a.of.db.archive[part]+inBucket+` AND `+where, a.args(part, bucket, args...)...)
+	return a.of.db.session.Query(selectRows+a.of.db.archive[part].inBucket()+` AND `+where, a.args(part, bucket, args...)...)
 }
 
 // eventTime returns when an event was committed, given its timestamp in the archive, or 0 if that is unknown.
@@ -74,8 +83,9 @@ func (a archive) insert(part string, bucket int64, r row) statement {
 	case tracePart:
 		stamp = r.Seq
 	}
+	table := a.of.db.archive[part]
 	return statement{
-		`INSERT INTO ` + a.of.db.archive[part] + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
+		`INSERT INTO ` + table.name + ` (cluster, type, id, part, ` + string(table.bucket) + `, key, seq, name, data, checksum)
 		VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ? AND TIMESTAMP ?`,
 		a.args(part, bucket, r.key, r.Seq, r.Name, notNull(r.Data), int64(r.Checksum), r.ttl, stamp),
 	}
@@ -85,7 +95,7 @@ func (a archive) insert(part string, bucket int64, r row) statement {
 // its timestamp can exceed that of any copy.
 func (a archive) deleteID(ctx context.Context, commits int64) error {
 	db := a.of.db
-	return unknown(db.session.Query(`DELETE FROM `+db.archive[resultPart]+inBucket+` AND key = ? AND seq <= ?`,
+	return unknown(db.session.Query(`DELETE FROM `+db.archive[resultPart].inBucket()+` AND key = ? AND seq <= ?`,
 		a.args(resultPart, resultBucket(store.IDResult), store.IDResult, commits)...).WithTimestamp(afterAllClocks).ExecContext(ctx))
 }
 
@@ -124,6 +134,6 @@ func (a archive) deleteEvents(ctx context.Context, first, last int64) error {
 	}
 	db, from := a.of.db, eventBucket(first)
 	return unknown(cmp.Or(each(int(eventBucket(last)-from+1), func(i int) error {
-		return db.session.Query(`DELETE FROM `+db.archive[eventPart]+inBucket+` AND key = '' AND seq <= ?`, a.args(eventPart, from+int64(i), last)...).ExecContext(ctx)
+		return db.session.Query(`DELETE FROM `+db.archive[eventPart].inBucket()+` AND key = '' AND seq <= ?`, a.args(eventPart, from+int64(i), last)...).ExecContext(ctx)
 	})...))
 }

@@ -97,6 +97,9 @@ func prepare(ctx context.Context, db *database, set settings) (guard dataCenterG
 	if err := createSchema(ctx, db, set); err != nil {
 		return guard, err
 	}
+	if err := db.passGate(ctx); err != nil {
+		return guard, err
+	}
 	if err := cmp.Or(db.checkExtended(ctx), checkQuorum(ctx, db)); err != nil {
 		return guard, err
 	}

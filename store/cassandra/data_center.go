@@ -16,6 +16,8 @@ const (
 	announceEvery    = 2 * time.Second
 	announcementLife = 10 * time.Second
 
+	dataCentersKind = "data centers" // of the guard's partition
+
 	allDataCenters = "" // in place of a name, for QUORUM and SERIAL
 )
 
@@ -44,7 +46,7 @@ func newDataCenterGuard(ctx context.Context, db *database) (g dataCenterGuard, e
 	return g, err
 }
 
-func (g dataCenterGuard) partition() partition { return partition{db: g.db, kind: "data centers"} }
+func (g dataCenterGuard) partition() partition { return partition{db: g.db, kind: dataCentersKind} }
 
 // needed reports whether the keyspace has replicas in several data centers.
 func (g dataCenterGuard) needed(ctx context.Context) (bool, error) {

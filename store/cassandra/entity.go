@@ -44,6 +44,8 @@ type mailHeader struct {
 	Feed      string `json:"feed,omitzero"`      // the shard whose feed gets the events
 	Published int64  `json:"published,omitzero"` // the last event that was put in an outbox
 	Kept      int64  `json:"kept,omitzero"`      // the first published event that the feed must keep, or 0
+	// Former has the events that a copy has put in other feeds, oldest first. All precede those in Feed.
+	Former []prunedEvents `json:"former,omitempty"`
 }
 
 type inboxHeader struct {
@@ -115,4 +117,10 @@ func (e *entity) messageHint(m messageRow) hint {
 type messageRow struct {
 	entry
 	body message
+}
+
+func newMessageRow(due int64, m message, ref hintRef) messageRow {
+	e := entry{Due: due, ID: m.ID, Reminder: m.Reminder, Size: len(m.Data), Hint: ref}
+	e.key = rowKey(e.position())
+	return messageRow{e, m}
 }

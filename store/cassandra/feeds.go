@@ -45,11 +45,7 @@ func (h *feedHeader) append(p partition, groups []group, now time.Time) []plainW
 	before := h.Receipts.record(p, groups)
 	for i, e := range h.Events {
 		position := h.copied() + int64(i) + 1
-		before = append(before,
-			plain(4, `INSERT INTO `+p.db.prefix+`feed (cluster, type, shard, bucket, position, event) VALUES (?,?,?,?,?,?) USING TIMESTAMP 1`,
-				p.ring.Cluster, p.ring.Type, p.id, feedBucket(position), position, encode(e)),
-			plain(4, `INSERT INTO `+p.db.prefix+`positions (cluster, type, id, bucket, seq, position) VALUES (?,?,?,?,?,?) USING TIMESTAMP 1`,
-				p.ring.Cluster, p.ring.Type, e.Entity, feedBucket(e.Seq), e.Seq, position))
+		before = append(before, insertIntoFeed(p, position, e), insertPosition(p.db, p.ring, e.Entity, e.Seq, position))
 	}
 	h.Events = nil
 	for _, g := range groups {
@@ -59,6 +55,16 @@ func (h *feedHeader) append(p partition, groups []group, now time.Time) []plainW
 		}
 	}
 	return before
+}
+
+func insertIntoFeed(feed partition, position int64, e event) plainWrite {
+	return plain(4, `INSERT INTO `+feed.db.prefix+`feed (cluster, type, shard, bucket, position, event) VALUES (?,?,?,?,?,?) USING TIMESTAMP 1`,
+		feed.ring.Cluster, feed.ring.Type, feed.id, feedBucket(position), position, encode(e))
+}
+
+func insertPosition(db *database, r store.Ring, entity string, seq, position int64) plainWrite {
+	return plain(4, `INSERT INTO `+db.prefix+`positions (cluster, type, id, bucket, seq, position) VALUES (?,?,?,?,?,?) USING TIMESTAMP 1`,
+		r.Cluster, r.Type, entity, feedBucket(seq), seq, position)
 }
 
 // feeds gives the events of each shard dense positions, for projections.

@@ -29,8 +29,12 @@ func (h heads) raise(ctx context.Context, shard string, head int64) error {
 }
 
 func (h heads) put(ctx context.Context, shard string, head, stamp int64) error {
-	return writePlain(ctx, h.db, plain(3, `INSERT INTO `+h.db.prefix+`heads (cluster, type, slot, shard, head) VALUES (?,?,?,?,?) USING TIMESTAMP ?`,
-		h.args(shard, head, stamp)...))
+	return writePlain(ctx, h.db, h.insertion(shard, head, stamp))
+}
+
+func (h heads) insertion(shard string, head, stamp int64) plainWrite {
+	return plain(3, `INSERT INTO `+h.db.prefix+`heads (cluster, type, slot, shard, head) VALUES (?,?,?,?,?) USING TIMESTAMP ?`,
+		h.args(shard, head, stamp)...)
 }
 
 // remove is only for markerFeed, whose timestamps are the versions of its header.

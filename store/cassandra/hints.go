@@ -79,7 +79,7 @@ func (x *hints) add(ctx context.Context, p lanePlan, all []hint) error {
 	var writes []plainWrite
 	for _, h := range all {
 		x.lanes.usage.note(h.lane(), laneUsage{added: 1})
-		writes = append(writes, x.insertion(h, 1))
+		writes = append(writes, h.insertion(x.db, 1))
 	}
 	if err := x.write(ctx, writes); err != nil {
 		return err
@@ -122,11 +122,11 @@ func (x *hints) rewrite(ctx context.Context, h hint) error {
 	if err != nil || stamp == 0 {
 		return err
 	}
-	return x.write(ctx, []plainWrite{x.insertion(h, stamp+1)})
+	return x.write(ctx, []plainWrite{h.insertion(x.db, stamp+1)})
 }
 
-func (x *hints) insertion(h hint, stamp int64) plainWrite {
-	return plain(3, `INSERT INTO `+h.lane().table(x.db)+` (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,?,?,?,?,?,?,?) USING TIMESTAMP ?`,
+func (h hint) insertion(db *database, stamp int64) plainWrite {
+	return plain(3, `INSERT INTO `+h.lane().table(db)+` (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,?,?,?,?,?,?,?) USING TIMESTAMP ?`,
 		h.args(encode(h.hintValue), stamp)...)
 }
 
@@ -178,7 +178,7 @@ func (x *hints) forwardOrRemove(ctx context.Context, all []hint) {
 			continue
 		}
 		x.lanes.usage.note(h.lane(), laneUsage{deleted: 1})
-		w := x.insertion(h, 2)
+		w := h.insertion(x.db, 2)
 		w.cql, w.args = w.cql+` AND TTL ?`, append(w.args, seconds(forwardFor))
 		writes = append(writes, w)
 	}

@@ -113,7 +113,7 @@ func (j *journal) ResultKeys(ctx context.Context, r store.Ring, entity, after st
 		_, err = s.read(ctx, &h)
 	}
 	for bucket := int64(0); err == nil && h.HasArchive && bucket < resultBuckets; bucket++ {
-		err = collect(j.db.session.Query(`SELECT key FROM `+j.db.archive[resultPart]+inBucket+` AND key > ?`, s.archive().args(resultPart, bucket, after)...))
+		err = collect(j.db.session.Query(`SELECT key FROM `+j.db.archive[resultPart].inBucket()+` AND key > ?`, s.archive().args(resultPart, bucket, after)...))
 	}
 	return slices.Collect(maps.Keys(keys)), err
 }

@@ -239,9 +239,13 @@ func (l *lanes) perGeneration() int {
 func (l *lanes) register(ctx context.Context, c class, numbers []int) error {
 	var writes []plainWrite
 	for _, n := range numbers {
-		writes = append(writes, plain(2, `INSERT INTO `+l.db.prefix+`lanes (cluster, class, lane) VALUES (?,?,?)`, lane{c, n}.args()...))
+		writes = append(writes, lane{c, n}.registration(l.db))
 	}
 	return writePlain(ctx, l.db, writes...)
+}
+
+func (l lane) registration(db *database) plainWrite {
+	return plain(2, `INSERT INTO `+db.prefix+`lanes (cluster, class, lane) VALUES (?,?,?)`, l.args()...)
 }
 
 // advanceFixed moves fixed lanes on to a stage. Their rows stay, so that release 0.4.0 opens other lanes.

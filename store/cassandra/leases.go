@@ -16,8 +16,19 @@ type leaseHeader struct {
 	Until time.Time   `json:"until"`
 }
 
+// sqlLeaseKey is the length to which the SQL stores shorten the name of a lease. A copy knows only that form, so
+// such a lease continues from the record under it.
+const sqlLeaseKey = 255
+
+func (l leases) partition(key string) partition { return partition{db: l.db, kind: "lease", id: key} }
+
 func (l leases) update(ctx context.Context, name string, change func(*store.Holding) error) (h store.Holding, err error) {
-	err = updateAt(ctx, partition{db: l.db, kind: "lease", id: store.Key(name, 512)}, func(stored *leaseHeader, now time.Time) error {
+	err = updateAt(ctx, l.partition(store.Key(name, 512)), func(stored *leaseHeader, now time.Time) error {
+		if mayBeCopied := stored.Token == 0 && len(name) >= sqlLeaseKey; mayBeCopied {
+			if _, err := l.partition(store.Key(name, sqlLeaseKey)).read(ctx, stored); err != nil {
+				return err
+			}
+		}
 		h = store.Holding{Token: stored.Token}
 		if stored.Owner != "" && now.Before(stored.Until) {
 			h.Owner, h.Left = stored.Owner, stored.Until.Sub(now)

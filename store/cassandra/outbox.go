@@ -29,6 +29,21 @@ type feedUpdate struct {
 	Shard  string  `json:"shard,omitzero"`
 	Events []event `json:"events,omitempty"`
 	Pruned span    `json:"pruned,omitzero"`
+
+	Former []prunedEvents `json:"former,omitempty"` // see mailHeader
+}
+
+// prunedByFeed divides the pruned events among the feeds that have them. head is that of the entity's own feed.
+func (u feedUpdate) prunedByFeed(head int64) (all []prunedEvents) {
+	rest := u.Pruned
+	for _, feed := range append(slices.Clip(u.Former), prunedEvents{u.Shard, head, u.Pruned}) {
+		feed.Seqs = span{rest.First, min(feed.Seqs.Last, rest.Last)}
+		if feed.Seqs.First <= feed.Seqs.Last {
+			all = append(all, feed)
+			rest.First = feed.Seqs.Last + 1
+		}
+	}
+	return all
 }
 
 func (u feedUpdate) empty() bool { return len(u.Events) == 0 && u.Pruned == span{} }
@@ -58,7 +73,7 @@ func outboxRows(messages []message, u feedUpdate) (rows []outboxRow) {
 		rows[len(rows)-1].feedUpdate = feedUpdate{Shard: u.Shard, Events: run}
 	}
 	last := &rows[len(rows)-1]
-	last.Shard, last.Pruned = u.Shard, u.Pruned
+	last.Shard, last.Pruned, last.Former = u.Shard, u.Pruned, u.Former
 	return rows
 }
 

@@ -29,7 +29,7 @@ type database struct {
 	quorum   gocql.Consistency
 	prefix   string                                   // of all table names
 	records  string                                   // a table name
-	archive  map[string]string                        // table names by part
+	archive  map[string]archiveTable                  // by part
 	now      func(context.Context) (time.Time, error) // the server's clock
 
 	feedCounts    map[string]int                                      // by type, from the URL
@@ -39,9 +39,10 @@ type database struct {
 
 func newDatabase(s *gocql.Session, keyspace string, quorum, serial gocql.Consistency) *database {
 	prefix := `"` + keyspace + `".troupe_`
+	events, results := archiveTable{prefix + "archive", openToAll}, archiveTable{prefix + "results", openToAll}
 	return &database{
 		session: s, keyspace: keyspace, quorum: quorum, serial: serial, prefix: prefix, records: prefix + "records",
-		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results", tracePart: prefix + "archive"}, trimEvery: 24 * time.Hour,
+		archive: map[string]archiveTable{eventPart: events, resultPart: results, tracePart: events}, trimEvery: 24 * time.Hour,
 		now: func(ctx context.Context) (t time.Time, err error) {
 			err = s.Query(`SELECT toTimestamp(now()) FROM system.local WHERE key = 'local'`).ScanContext(ctx, &t)
 			return t, unknown(err)

@@ -21,6 +21,10 @@ func plain(keyColumns int, cql string, args ...any) plainWrite {
 
 // writePlain sends a batch to each partition, and combines the small ones.
 func writePlain(ctx context.Context, db *database, writes ...plainWrite) error {
+	return unknown(forAll(plainBatches(writes), func(b []statement) error { return newBatch(db, b).ExecContext(ctx) }))
+}
+
+func plainBatches(writes []plainWrite) [][]statement {
 	byPartition := map[[2]string][]statement{}
 	for _, w := range writes {
 		key := [2]string{w.cql, fmt.Sprintf("%#v", w.args[:w.keyColumns])}
@@ -30,7 +34,7 @@ func writePlain(ctx context.Context, db *database, writes ...plainWrite) error {
 	for _, statements := range byPartition {
 		batches = append(batches, chunks(statements, store.MaxPage, store.PageBytes, statementSize)...)
 	}
-	return unknown(forAll(combineSmall(batches), func(b []statement) error { return newBatch(db, b).ExecContext(ctx) }))
+	return combineSmall(batches)
 }
 
 // combineSmall joins batches, because a request costs the server more than a small write in it. It stays below the

@@ -114,11 +114,14 @@ func (s projections) SaveOffsets(ctx context.Context, c store.Checkpoint) error 
 		}
 		h.Resetting = false
 		for _, o := range c.Offsets {
-			saved := row{Record: store.Record{Name: o.Failure, Data: encode(o.Position)}, key: o.Shard}
-			changes = append(changes, s.partition(c.ProjectionID).insert(offsetPart, saved))
+			changes = append(changes, s.partition(c.ProjectionID).insertOffset(o))
 		}
 		return changes, nil
 	})
+}
+
+func (p partition) insertOffset(o store.Offset) statement {
+	return p.insert(offsetPart, row{Record: store.Record{Name: o.Failure, Data: encode(o.Position)}, key: o.Shard})
 }
 
 // saved returns the offsets by shard. The read is serial, so that it shows a rewind that the header has.

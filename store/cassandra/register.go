@@ -25,7 +25,9 @@ func driverWith(login drivers.Login) drivers.Store {
 		}
 		return Open(ctx, cfg)
 	}
-	return drivers.Store{Open: openAny, OpenExisting: existing, WithLogin: driverWith, Clusters: clusterNames, FeedsToRestore: feedsToRestore}
+	return drivers.Store{
+		Open: openAny, OpenExisting: existing, WithLogin: driverWith, Clusters: clusterNames, FeedsToRestore: feedsToRestore, MoveFrom: moveFrom,
+	}
 }
 
 func feedsToRestore(ctx context.Context, db store.Store) ([]store.Ring, error) {

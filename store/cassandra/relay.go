@@ -196,9 +196,12 @@ func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) e
 		if row.Pruned == (span{}) {
 			continue
 		}
-		h := (&entity{partition: row.from}).hint(hintRef{Class: prunedClass + feed.ring.Type}, store.Position{ID: row.number})
-		h.Pruned = prunedEvents{feed.id, head, row.Pruned}
-		pruned = append(pruned, h)
+		for i, events := range row.prunedByFeed(head) {
+			ref := hintRef{Class: prunedClass + feed.ring.Type, Nonce: int64(i)}
+			h := (&entity{partition: row.from}).hint(ref, store.Position{ID: row.number})
+			h.Pruned = events
+			pruned = append(pruned, h)
+		}
 	}
 	return r.entities.hints.addAnywhere(ctx, pruned)
 }

@@ -29,6 +29,11 @@ func shardPartition(db *database, s store.Shard) partition {
 	return partition{db, "shard", store.Ring{Cluster: s.Cluster, Type: s.Type}, s.ID}
 }
 
+func (p partition) insertEntry(e store.Entry) statement {
+	record := store.Record{Name: fmt.Sprintf(entryName, e.Revision, e.Epoch.Term, e.Epoch.N), Data: e.Value}
+	return p.insert("entry", row{Record: record, key: e.Key})
+}
+
 func toEntry(r row) (store.Entry, error) {
 	e := store.Entry{Key: r.key, Value: r.Data}
 	_, err := fmt.Sscanf(r.Name, entryName, &e.Revision, &e.Epoch.Term, &e.Epoch.N)
@@ -141,8 +146,7 @@ func (s *state) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 			e, err = h.Fence.Put(t, e, at, value)
 		}
 		h.Largest = max(h.Largest, len(value))
-		record := store.Record{Name: fmt.Sprintf(entryName, e.Revision, e.Epoch.Term, e.Epoch.N), Data: value}
-		return []statement{p.insert("entry", row{Record: record, key: key})}, err
+		return []statement{p.insertEntry(store.Entry{Key: key, Value: value, Revision: e.Revision, Epoch: e.Epoch})}, err
 	})
 	if err != nil {
 		return 0, err

@@ -98,7 +98,7 @@ func (e *entity) deleteTraces(ctx context.Context, before int64) (err error) {
 		}))
 	}
 	for bucket := int64(0); bucket < resultBuckets && err == nil; bucket++ {
-		deletion := e.db.session.Query(`DELETE FROM `+e.db.archive[tracePart]+inBucket, archive{e.partition}.args(tracePart, bucket)...)
+		deletion := e.db.session.Query(`DELETE FROM `+e.db.archive[tracePart].inBucket(), archive{e.partition}.args(tracePart, bucket)...)
 		err = unknown(deletion.WithTimestamp(max(before-1, 1)).ExecContext(ctx)) // the driver takes 0 for the current time
 	}
 	return err

@@ -85,16 +85,15 @@ func (t *txn) addDead(m message) {
 }
 
 func (t *txn) put(kind queueKind, due int64, m message) {
-	e := entry{Due: due, ID: m.ID, Reminder: m.Reminder, Size: len(m.Data), Hint: t.newRef(classOf(kind, due, t.now))}
-	e.key = rowKey(e.position())
+	stored := newMessageRow(due, m, t.newRef(classOf(kind, due, t.now)))
 	if kind != immediate {
 		if t.mail.Timers+t.mail.Dead == 0 {
 			t.mail.Largest = 0
 		}
-		t.owner, t.mail.Largest, t.mail.Start[kind] = true, max(t.mail.Largest, m.size()), min(t.mail.Start[kind], e.key)
+		t.owner, t.mail.Largest, t.mail.Start[kind] = true, max(t.mail.Largest, m.size()), min(t.mail.Start[kind], stored.key)
 	}
-	t.added[kind] = append(t.added[kind], messageRow{e, m})
-	t.hints = append(t.hints, t.messageHint(messageRow{e, m}))
+	t.added[kind] = append(t.added[kind], stored)
+	t.hints = append(t.hints, t.messageHint(stored))
 }
 
 // newRef returns a reference without its lane; see setLanes.
@@ -118,8 +117,8 @@ func (t *txn) rewrite(kind queueKind, m messageRow) {
 	t.owner, t.changes = true, append(t.changes, t.insertMessage(kind, m))
 }
 
-func (t *txn) insertMessage(kind queueKind, m messageRow) statement {
-	return t.insert(kind.part(), row{Record: store.Record{Name: string(encode(m.entry)), Data: encode(m.body)}, key: m.key})
+func (p partition) insertMessage(kind queueKind, m messageRow) statement {
+	return p.insert(kind.part(), row{Record: store.Record{Name: string(encode(m.entry)), Data: encode(m.body)}, key: m.key})
 }
 
 // drop deletes a message from the known part of a queue, and reports whether it was there.
@@ -193,7 +192,7 @@ func (t *txn) publish(shard string, records []store.Record) (u feedUpdate) {
 		u.Events = append(u.Events, event{Entity: t.id, Seq: r.Seq, Name: r.Name, Data: r.Data, Checksum: r.Checksum})
 	}
 	if t.feedKeepsPruned() {
-		u.Pruned, m.Kept = span{m.Kept, min(t.header.Pruned, m.Published)}, 0
+		u.Pruned, u.Former, m.Kept = span{m.Kept, min(t.header.Pruned, m.Published)}, m.Former, 0
 		if u.Pruned.Last < m.Published {
 			m.Kept = u.Pruned.Last + 1
 		}

@@ -61,9 +61,13 @@ type uniqueKeys struct {
 	ring     store.Ring
 }
 
-// read names the partition by a hash, since the name of a deleted one stays until compaction.
+// uniquePartition is named by a hash, since the name of a deleted one stays until compaction.
+func uniquePartition(db *database, r store.Ring, k store.UniqueKey) partition {
+	return partition{db, "unique", r, shortHash(k.Index, []byte(k.Key))}
+}
+
 func (u uniqueKeys) read(ctx context.Context, k store.UniqueKey, level gocql.Consistency) (c keyClaim, err error) {
-	c.UniqueKey, c.partition = k, partition{u.entities.db, "unique", u.ring, shortHash(k.Index, []byte(k.Key))}
+	c.UniqueKey, c.partition = k, uniquePartition(u.entities.db, u.ring, k)
 	c.nonce, err = c.partition.readAt(ctx, level, &c)
 	return c, err
 }

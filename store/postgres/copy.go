@@ -181,21 +181,8 @@ func (c *copyTarget) Read(ctx context.Context, t storecopy.Table, each func(stor
 	if err := c.run(ctx, &s); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silence := time.AfterFunc(c.store.timeout, func() { cancel(context.DeadlineExceeded) })
-	defer silence.Stop()
-	query := `SELECT "` + strings.Join(t.ColumnNames(), `", "`) + `" FROM ` + t.Name
-	rows, _ := c.conn.Query(ctx, query, pgx.QueryExecModeDescribeExec) // rows has the error; the mode reads binary values
-	fields := storecopy.NewFields(t, false)
-	_, err := pgx.ForEachRow(rows, fields, func() error {
-		silence.Reset(c.store.timeout)
-		return each(storecopy.RowOf(fields))
-	})
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
+	query, fields := storecopy.Scan{Table: t}.SQL(quotedName, ""), storecopy.NewFields(t, false)
+	return streamRows(ctx, c.conn.Conn(), c.store.timeout, query, fields, func() error { return each(storecopy.RowOf(fields)) })
 }
 
 func (c *copyTarget) Commit(ctx context.Context) error {

@@ -31,6 +31,7 @@ func driverWith(login drivers.Login) drivers.Store {
 		},
 		OpenBackup:   openBackup,
 		OpenTarget:   openCopyTarget,
+		OpenReader:   openCopyReader,
 		MigrationSQL: migrationSQL,
 		Clusters:     clusterNames,
 		WithLogin:    driverWith,

@@ -49,16 +49,28 @@ func (s *copySource) readSchema(ctx context.Context) error {
 	return err
 }
 
-func (s *copySource) CheckIdle(ctx context.Context) error {
+func (s *copySource) CheckStopped(ctx context.Context) error {
 	var n, micros int64
-	var name, run string
+	var name string
 	const nodes = `SELECT count(*), coalesce(min(address), ''), coalesce(max(` + left + `), 0) FROM runners WHERE ` + left + ` > 0`
 	err := s.tx.QueryRowContext(ctx, nodes).Scan(&n, &name, &micros)
-	if err == nil && n > 0 {
-		return fmt.Errorf("stop all nodes first: the source has %d, such as %s; if they have crashed, their registrations expire in %v",
-			n, name, (time.Duration(micros)*time.Microsecond).Truncate(time.Second)+time.Second)
+	if err != nil {
+		return fmt.Errorf("look for running nodes in the source: %w", err)
 	}
-	if err == nil && slices.Contains(s.tables, "troupe_outbox") {
+	if n > 0 {
+		return storecopy.NodesAreRunning(n, name, time.Duration(micros)*time.Microsecond)
+	}
+	return nil
+}
+
+func (s *copySource) CheckIdle(ctx context.Context) error {
+	err := s.CheckStopped(ctx)
+	if err != nil {
+		return err
+	}
+	var n int64
+	var name, run string
+	if slices.Contains(s.tables, "troupe_outbox") {
 		err = s.tx.QueryRowContext(ctx, `SELECT count(*) FROM troupe_outbox`).Scan(&n)
 	}
 	if err == nil && n > 0 {
@@ -73,7 +85,7 @@ func (s *copySource) CheckIdle(ctx context.Context) error {
 			"run the nodes on the file, without new requests, until no row has erased = 0", n, run, name)
 	}
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return fmt.Errorf("look for running nodes and open work in the source: %w", err)
+		return fmt.Errorf("look for open work in the source: %w", err)
 	}
 	return nil
 }
@@ -97,15 +109,20 @@ func (s *copySource) Count(ctx context.Context, t storecopy.Table) (n int64, err
 }
 
 func (s *copySource) Read(ctx context.Context, t storecopy.Table, each func(storecopy.Row) error) error {
-	if !s.has(t) {
+	return s.Scan(ctx, storecopy.Scan{Table: t}, each)
+}
+
+func (s *copySource) Scan(ctx context.Context, scan storecopy.Scan, each func(storecopy.Row) error) error {
+	if !s.has(scan.Table) {
 		return nil
 	}
-	var values []string
-	for _, c := range t.Columns {
-		values = append(values, copyExpression(c, s.version, time.Now()))
+	var collation string // in a file with UTF-16, BINARY would compare those bytes
+	if err := s.tx.QueryRowContext(ctx, `SELECT iif(encoding = 'UTF-8', 'BINARY', ?) FROM pragma_encoding`, utf8Collation).Scan(&collation); err != nil {
+		return err
 	}
-	fields := storecopy.NewFields(t, true)
-	return eachRow(ctx, s.tx, `SELECT `+strings.Join(values, ", ")+` FROM `+t.Name, nil, fields, func() error { return each(storecopy.RowOf(fields)) })
+	query := scan.SQL(func(c storecopy.Column) string { return copyExpression(c, s.version, time.Now()) }, collation)
+	fields := storecopy.NewFields(scan.Table, true)
+	return eachRow(ctx, s.tx, query, nil, fields, func() error { return each(storecopy.RowOf(fields)) })
 }
 
 // copyExpression returns the SQL for a column of PostgreSQL's schema.

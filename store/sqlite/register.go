@@ -7,10 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/ncruces/go-sqlite3/driver"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -18,6 +20,9 @@ import (
 func init() {
 	drivers.Stores["sqlite"] = drivers.Store{
 		Open: openURL, NewName: newName, OpenBackup: openBackup, OpenExisting: openExisting, OpenSQL: openSQL, OpenSource: openCopySource, Clusters: clusterNames,
+		OpenReader: func(ctx context.Context, url, _ string, _ time.Duration) (storecopy.Reader, error) {
+			return openCopySource(ctx, url)
+		},
 	}
 }
 

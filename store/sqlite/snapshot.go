@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/driver"
 )
 
@@ -21,6 +23,9 @@ type snapshot struct {
 	stamps      stamps
 	dataVersion int64
 }
+
+// utf8Collation sorts text as Go does, in a file of any encoding.
+const utf8Collation = "troupe_utf8"
 
 // stamps have the size and the time of the last write of a file, its WAL and its rollback journal.
 // A file that is missing or empty has zeros.
@@ -54,7 +59,9 @@ func openSnapshot(ctx context.Context, path string) (*snapshot, error) {
 	}
 	if err == nil {
 		ensureTempDir(s.path)
-		s.db, err = driver.Open(fileURL(s.path, s.stamps.readOptions()), clock.register)
+		s.db, err = driver.Open(fileURL(s.path, s.stamps.readOptions()), func(conn *sqlite3.Conn) error {
+			return errors.Join(clock.register(conn), conn.CreateCollation(utf8Collation, bytes.Compare))
+		})
 	}
 	if err != nil {
 		return nil, err

@@ -42,8 +42,8 @@ var commit = list{niceness: 19, foreground: []job{
 // release is the release check. A release must also pass CI.
 var release = list{niceness: 5, foreground: []job{
 	{name: "cassandra-features", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$/^Full$", args: "-parallel 6"},
-	{name: "cassandra-replicas", tag: acceptance, packages: "./store/cassandra ./examples/shop", run: "^TestReplicas(WithAllFeatures)?$", args: "-p 1 -replicas"},
-	{name: "cassandra-programs", tag: acceptance, packages: "./cmd/troupe ./examples/account ./examples/agent ./examples/shop", run: "^TestCassandra", args: "-parallel 6"},
+	{name: "cassandra-replicas", tag: acceptance, packages: "./store/cassandra ./examples/settlement ./examples/shop", run: "^TestReplicas(WithAllFeatures)?$", args: "-p 1 -replicas"},
+	{name: "cassandra-programs", tag: acceptance, packages: "./cmd/troupe ./examples/account ./examples/agent ./examples/settlement ./examples/shop", run: "^TestCassandra", args: "-parallel 6"},
 	{name: "cassandra-upgrade", runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", args: "-parallel 4"},
 	{name: "faults-examples", groups: "faults", packages: "./examples/account ./examples/agent ./examples/dadbot ./examples/fleet ./examples/lobby ./examples/shop", run: "UnderFaults$|^TestIsolated", args: "-parallel 4"},
 	{name: "faults-import", groups: "faults,postgres,long", packages: "./cmd/troupe", run: "UnderFaults$"},

@@ -27,6 +27,9 @@ type Store struct {
 	// OpenSource and OpenTarget are the two ends of "troupe copy". Each is nil unless the store can be that end.
 	OpenSource func(ctx context.Context, url string) (storecopy.Source, error)
 	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
+	// OpenReader and MoveFrom are the two ends of a copy to Cassandra, and are nil in the same way.
+	OpenReader func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Reader, error)
+	MoveFrom   func(ctx context.Context, url string, m storecopy.Move) (storecopy.Report, error)
 	// OpenBackup opens a database that may be read-only or of an earlier release, and leaves it unchanged. It is
 	// nil if OpenExisting does that.
 	OpenBackup func(ctx context.Context, url, schema string, timeout time.Duration) (Backup, error)

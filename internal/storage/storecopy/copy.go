@@ -1,5 +1,5 @@
-// Package storecopy copies the store of a stopped cluster from SQLite to PostgreSQL, row by row. See
-// docs/design/changing-data.md.
+// Package storecopy copies the store of a stopped cluster from SQLite to PostgreSQL, row by row, and reads
+// either for a [Move] to Cassandra. See docs/design/changing-data.md.
 package storecopy
 
 import (
@@ -9,21 +9,16 @@ import (
 	"fmt"
 )
 
-// A Source is a snapshot of a store, which it never changes.
+// A Source is a snapshot of a store, whose other tables stay behind.
 type Source interface {
+	Reader
 	// CheckIdle returns an error if a node is running, or if work would be lost or repeated without
 	// the tables that are not copied.
 	CheckIdle(context.Context) error
 	// OtherTables returns the tables that are not the store's.
 	OtherTables(context.Context) ([]string, error)
-	// Count and Read find no rows in a table that the source's schema is too old to have.
-	Count(context.Context, Table) (int64, error)
+	// Read is Scan in any order.
 	Read(ctx context.Context, t Table, each func(Row) error) error
-	// LastID returns the highest ID that a Serial table has generated, or 0.
-	LastID(context.Context, Table) (int64, error)
-	// CheckUnchanged ends the snapshot, and returns an error if the store was written since it began.
-	CheckUnchanged(context.Context) error
-	Close() error
 }
 
 // A Target is a transaction in the new store.
@@ -59,6 +54,8 @@ type Report struct {
 	Tables   map[string]int64 `json:"tables"`   // the rows of each
 	Repeated bool             `json:"repeated"` // the target had exactly these rows already
 	Left     []Left           `json:"left"`
+	// NeedsRelease, if set, is the oldest release that can open the target.
+	NeedsRelease string `json:"needs_release,omitempty"`
 }
 
 // Run makes the copy, or confirms an earlier one.
@@ -89,12 +86,17 @@ func (c Copy) inspect(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, fmt.Errorf("list the source's tables: %w", err)
 	}
-	report := Report{Tables: map[string]int64{}, Left: []Left{}}
+	report, err := countRows(ctx, c.From)
 	for _, name := range others {
 		report.Left = append(report.Left, leftOf(name))
 	}
+	return report, err
+}
+
+func countRows(ctx context.Context, from Reader) (Report, error) {
+	report := Report{Tables: map[string]int64{}, Left: []Left{}}
 	for _, t := range Tables {
-		n, err := c.From.Count(ctx, t)
+		n, err := from.Count(ctx, t)
 		if err != nil {
 			return Report{}, fmt.Errorf("count the source's rows of %s: %w", t.Name, err)
 		}
@@ -122,13 +124,13 @@ func (c Copy) transfer(ctx context.Context, report Report) error {
 	return nil
 }
 
-func (c Copy) writeAll(ctx context.Context, report Report) ([]digest, error) {
-	written, tick := make([]digest, len(Tables)), c.counter("copied", report.Rows)
+func (c Copy) writeAll(ctx context.Context, report Report) ([]Digest, error) {
+	written, tick := make([]Digest, len(Tables)), c.counter("copied", report.Rows)
 	for i, t := range Tables {
 		var err error
 		written[i], err = c.write(ctx, t, tick)
-		if err == nil && written[i].rows != report.Tables[t.Name] {
-			err = fmt.Errorf("the file is damaged: it counts %d rows and returns %d", report.Tables[t.Name], written[i].rows)
+		if err == nil && written[i].Rows != report.Tables[t.Name] {
+			err = fmt.Errorf("the file is damaged: it counts %d rows and returns %d", report.Tables[t.Name], written[i].Rows)
 		}
 		if err == nil && t.Serial {
 			err = c.continueIDs(ctx, t)
@@ -140,7 +142,7 @@ func (c Copy) writeAll(ctx context.Context, report Report) ([]digest, error) {
 	return written, nil
 }
 
-func (c Copy) write(ctx context.Context, t Table, tick func()) (d digest, err error) {
+func (c Copy) write(ctx context.Context, t Table, tick func()) (d Digest, err error) {
 	var batch []Row
 	var encoded []byte
 	size := 0
@@ -150,7 +152,7 @@ func (c Copy) write(ctx context.Context, t Table, tick func()) (d digest, err er
 		}
 		tick()
 		encoded = appendRow(encoded[:0], t, row)
-		d.add(encoded)
+		d.Add(encoded)
 		batch, size = append(batch, row), size+len(encoded)
 		if len(batch) < batchRows && size < batchBytes {
 			return nil
@@ -174,12 +176,12 @@ func (c Copy) continueIDs(ctx context.Context, t Table) error {
 }
 
 // verify reads everything back.
-func (c Copy) verify(ctx context.Context, written []digest, total int64) error {
+func (c Copy) verify(ctx context.Context, written []Digest, total int64) error {
 	tick := c.counter("verified", total)
 	for i, t := range Tables {
 		found, err := digestOf(ctx, c.To.Read, t, tick)
 		if err == nil && found != written[i] {
-			err = fmt.Errorf("its %d rows differ from the %d that were written: look for a trigger or a policy on it", found.rows, written[i].rows)
+			err = fmt.Errorf("its %d rows differ from the %d that were written: look for a trigger or a policy on it", found.Rows, written[i].Rows)
 		}
 		if err != nil {
 			return fmt.Errorf("verify table %s: %w", t.Name, err)
@@ -214,7 +216,7 @@ func (c Copy) compare(ctx context.Context, t Table, rows int64, tick func()) err
 	if err != nil {
 		return err
 	}
-	if found.rows != rows {
+	if found.Rows != rows {
 		return errDifferent
 	}
 	want, err := digestOf(ctx, c.From.Read, t, tick)
@@ -224,12 +226,12 @@ func (c Copy) compare(ctx context.Context, t Table, rows int64, tick func()) err
 	return err
 }
 
-func digestOf(ctx context.Context, read func(context.Context, Table, func(Row) error) error, t Table, tick func()) (d digest, err error) {
+func digestOf(ctx context.Context, read func(context.Context, Table, func(Row) error) error, t Table, tick func()) (d Digest, err error) {
 	var encoded []byte
 	err = read(ctx, t, func(row Row) error {
 		tick()
 		encoded = appendRow(encoded[:0], t, row)
-		d.add(encoded)
+		d.Add(encoded)
 		return nil
 	})
 	return d, err

@@ -9,16 +9,16 @@ import (
 	"unicode/utf8"
 )
 
-// A digest summarizes the rows of a table in any order, so neither database has to sort them.
-type digest struct {
-	rows int64
+// A Digest summarizes the rows of a table in any order, so neither database has to sort them.
+type Digest struct {
+	Rows int64
 	sum  [sha256.Size / 8]uint64
 }
 
-// add includes a row, given the result of appendRow.
-func (d *digest) add(encoded []byte) {
+// Add includes a row, given an encoding that differs from those of all other rows.
+func (d *Digest) Add(encoded []byte) {
 	hash := sha256.Sum256(encoded)
-	d.rows++
+	d.Rows++
 	for i := range d.sum {
 		d.sum[i] += binary.BigEndian.Uint64(hash[8*i:])
 	}

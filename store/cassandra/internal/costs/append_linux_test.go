@@ -69,24 +69,41 @@ func servingTime(pid int) time.Duration {
 
 // BenchmarkEvents prints the table "Beside Pekko" of docs/benchmarks/cassandra.md.
 func BenchmarkEvents(b *testing.B) {
+	server := startForContenders(b)
+	pekko := []string{"java", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", *programs + ":" + *programs + "/lib/*", "Peer", server.Address}
+	compare(b, server, []*contender{
+		{name: "Troupe, a feed for each shard", command: troupeOn(server, 1, "")},
+		{name: "Troupe, `feeds=TYPE:4`", command: troupeOn(server, 1, "4")},
+		{name: "Troupe, `feeds=TYPE:0`", command: troupeOn(server, 1, "0")},
+		{name: "Pekko with a tag", prefix: "true", command: pekko},
+		{name: "Pekko", prefix: "false", command: pekko},
+	})
+}
+
+// BenchmarkEightNodes prints the table "On eight nodes". It has its own server, because its idle nodes would add to the
+// costs of the other contenders.
+func BenchmarkEightNodes(b *testing.B) {
+	server := startForContenders(b)
+	compare(b, server, []*contender{
+		{name: "A feed for each shard", command: troupeOn(server, 8, "")},
+		{name: "`feeds=TYPE:4`", command: troupeOn(server, 8, "4")},
+	})
+}
+
+func startForContenders(b *testing.B) *servertest.Cassandra {
 	if *programs == "" {
 		b.Skip("run make bench-cassandra-append")
 	}
+	return servertest.CassandraOptions{Production: true}.Start(b)
+}
+
+func troupeOn(server *servertest.Cassandra, nodes int, feeds string) []string {
+	url := "cassandra://" + server.Address + "/test?replication=1"
+	return []string{filepath.Join(*programs, "feeds"), "-serve", "-store", url, "-cluster", rand.Text(), "-nodes", strconv.Itoa(nodes), "-feeds", feeds}
+}
+
+func compare(b *testing.B, server *servertest.Cassandra, all []*contender) {
 	const entities, warmUp, rounds = 2000, 2, 3
-	server := servertest.CassandraOptions{Production: true}.Start(b)
-	troupe := func(version, feeds string) []string {
-		url := "cassandra://" + server.Address + "/test?replication=1"
-		return []string{filepath.Join(*programs, version, "feeds"), "-serve", "-store", url, "-cluster", rand.Text(), "-feeds", feeds}
-	}
-	pekko := []string{"java", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", *programs + ":" + *programs + "/lib/*", "Peer", server.Address}
-	all := []*contender{
-		{name: "Troupe 0.9.0", command: troupe("previous", "")},
-		{name: "Troupe, a feed for each shard", command: troupe("current", "")},
-		{name: "Troupe, `feeds=TYPE:4`", command: troupe("current", "4")},
-		{name: "Troupe, `feeds=TYPE:0`", command: troupe("current", "0")},
-		{name: "Pekko with a tag", prefix: "true", command: pekko},
-		{name: "Pekko", prefix: "false", command: pekko},
-	}
 	for _, c := range all {
 		c.start(b)
 		c.store(b, rand.Text(), 1) // creates the tables, one client at a time

@@ -1,9 +1,8 @@
-// Feeds stores events on Cassandra, or projects them. The tests across releases and the benchmark of costs build it with
-// the previous release too.
+// Feeds stores events on Cassandra, or projects them. The tests across releases build it with the previous release too.
 //
 // With -serve, it reads lines "PREFIX N". For each, 64 callers store one event of 100 bytes in each of N entities whose
 // IDs have that prefix. It answers "done", with its numbers of requests and of lightweight transactions. Only the first
-// command of an entity has an idempotency key, because release 0.9.0 would look up each of the next few.
+// command of an entity has an idempotency key.
 package main
 
 import (
@@ -35,6 +34,7 @@ var (
 	events   = flag.Int("events", 0, "store this many events in one entity")
 	lose     = flag.Bool("lose", false, "lose every append to a feed")
 	project  = flag.Int("project", 0, "print the sequence numbers of this many projected events, or the failure")
+	nodes    = flag.Int("nodes", 1, "run this many nodes, each with its own connections, and spread the callers over them")
 	serve    = flag.Bool("serve", false, "take commands from the standard input")
 
 	logs = entity.EventSourced("log", func(n *int, _ any) { *n++ }, entity.Event[[]byte]("noted"))
@@ -67,22 +67,29 @@ func main() {
 			c.ProtoVersion, c.Dialer = 4, servertest.CQLFaults(loseAppends)
 		}
 	}
-	db := must(cassandra.OpenFull(ctx, cassandra.Config{URL: *database, Configure: observe}))
-	if *index {
-		must(db.Index(ctx))
+	var all []*troupe.Node
+	var clients []*entity.Client[int]
+	for range *nodes {
+		db := must(cassandra.OpenFull(ctx, cassandra.Config{URL: *database, Configure: observe}))
+		if *index {
+			must(db.Index(ctx))
+		}
+		node := must(troupe.Start(ctx, troupe.Config{Name: *cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+		all, clients = append(all, node), append(clients, must(logs.Join(node, entity.Sharding{Shards: 1000})))
+		must(0, node.WhenUp(ctx))
 	}
-	node := must(troupe.Start(ctx, troupe.Config{Name: *cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
-	client := must(logs.Join(node, entity.Sharding{Shards: 1000}))
 	for range *events {
-		store(client, "a", 1, true)
+		store(clients, "a", 1, true)
 	}
 	if *project > 0 {
-		printProjection(node, client)
+		printProjection(all[0], clients[0])
 	}
 	if *serve {
-		serveCommands(client, count)
+		serveCommands(clients, count)
 	}
-	must(0, node.Leave(ctx))
+	for _, node := range all {
+		must(0, node.Leave(ctx))
+	}
 }
 
 func loseAppends(request []byte) servertest.Fault {
@@ -92,7 +99,7 @@ func loseAppends(request []byte) servertest.Fault {
 	return servertest.Deliver
 }
 
-func serveCommands(client *entity.Client[int], count *counter) {
+func serveCommands(clients []*entity.Client[int], count *counter) {
 	for last := ""; ; {
 		var prefix string
 		var entities int
@@ -100,14 +107,14 @@ func serveCommands(client *entity.Client[int], count *counter) {
 			return
 		}
 		requests, transactions := count.requests.Load(), count.transactions.Load()
-		store(client, prefix, entities, prefix != last)
+		store(clients, prefix, entities, prefix != last)
 		last = prefix
 		time.Sleep(500 * time.Millisecond) // for the writes that follow the replies
 		fmt.Println("done", count.requests.Load()-requests, count.transactions.Load()-transactions)
 	}
 }
 
-func store(client *entity.Client[int], prefix string, entities int, keyed bool) {
+func store(clients []*entity.Client[int], prefix string, entities int, keyed bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	var callers sync.WaitGroup
@@ -118,7 +125,7 @@ func store(client *entity.Client[int], prefix string, entities int, keyed bool) 
 				if keyed {
 					ctx = entity.WithKey(ctx, rand.Text())
 				}
-				must(note(ctx, client, fmt.Sprint(prefix, i), make([]byte, 100)))
+				must(note(ctx, clients[caller%len(clients)], fmt.Sprint(prefix, i), make([]byte, 100)))
 			}
 		})
 	}

@@ -1,0 +1,145 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/storecopy"
+)
+
+// A move fills an empty keyspace from a stopped SQL store; see docs/design/cassandra.md. It writes the tables directly,
+// because the store's methods would give the events new positions and times.
+type move struct {
+	storecopy.Move
+	url string
+}
+
+func moveFrom(ctx context.Context, url string, job storecopy.Move) (storecopy.Report, error) {
+	m := move{job, url}
+	report, err := m.inspect(ctx)
+	if err != nil {
+		return storecopy.Report{}, fmt.Errorf("%w; nothing was written", err)
+	}
+	s, err := m.openEmpty(ctx, true)
+	if err != nil {
+		return storecopy.Report{}, err
+	}
+	defer s.Close()
+	admitted, err := m.fill(ctx, s, report)
+	if err != nil {
+		return storecopy.Report{}, fmt.Errorf("%w; nodes refuse an unfinished copy. To begin again, %s", err, s.db.howToBeginAgain())
+	}
+	err = m.persist(ctx, func() error { return s.db.openGate(ctx, admitted) })
+	if err != nil {
+		return storecopy.Report{}, fmt.Errorf("the copy is verified, but may not be marked as finished: %w; if nodes refuse it, %s", err, s.db.howToBeginAgain())
+	}
+	if admitted == openSince011 {
+		report.NeedsRelease = "0.11.0"
+	}
+	return report, nil
+}
+
+// inspect makes the quick checks before it reads the whole source.
+func (m move) inspect(ctx context.Context) (storecopy.Report, error) {
+	if err := m.From.CheckStopped(ctx); err != nil {
+		return storecopy.Report{}, err
+	}
+	s, err := m.openEmpty(ctx, false)
+	if err == nil {
+		err = s.Close()
+	}
+	if err != nil && !errors.Is(err, drivers.ErrNotMigrated) {
+		return storecopy.Report{}, err
+	}
+	return m.Inspect(ctx, newRowCheck().check)
+}
+
+// openEmpty refuses a keyspace with data. With create, it adds the tables that are missing.
+func (m move) openEmpty(ctx context.Context, create bool) (*Store, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
+	defer cancel()
+	set, err := Config{URL: m.url}.parse()
+	if err != nil {
+		return nil, badConfig(err)
+	}
+	if !set.allFeatures {
+		return nil, badConfig(errors.New("a copy needs features=all in the URL, and so do its nodes"))
+	}
+	set.noMigrate = !create
+	s, err := open(ctx, m.url, set)
+	if err != nil {
+		return nil, err
+	}
+	err = s.db.checkEmpty(ctx)
+	if err == nil && create {
+		err = extendSchema(ctx, s.db)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// checkEmpty reads only troupe_records, because the other tables hold nothing without a partition there.
+func (db *database) checkEmpty(ctx context.Context) error {
+	it := db.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + db.records + ` LIMIT 2`).IterContext(ctx)
+	isEmpty := true
+	for kind := ""; it.Scan(&kind, nil, nil, nil); {
+		isEmpty = isEmpty && kind == dataCentersKind
+	}
+	if err := it.Close(); err != nil {
+		return fmt.Errorf("check that the target is empty: %w", err)
+	}
+	if !isEmpty {
+		return fmt.Errorf("the keyspace %s is not empty. If an earlier copy was complete, start the nodes on it; otherwise use a new keyspace", db.keyspace)
+	}
+	return nil
+}
+
+// fill closes the keyspace, and writes and verifies everything. It returns the gate that the data needs.
+func (m move) fill(ctx context.Context, s *Store, report storecopy.Report) (gate, error) {
+	if err := s.db.closeGate(ctx); err != nil {
+		return "", fmt.Errorf("mark the copy as unfinished, which needs the permission ALTER: %w", err)
+	}
+	out := newBulkWriter(ctx, s.db, m.persist)
+	c := newConverter(s.db, out)
+	err := c.convertAll(out.ctx, m.Move, report)
+	err = cmp.Or(out.close(), err)
+	if err == nil {
+		err = out.audit.verify(ctx, s.db, m.persist, m.Counter(storecopy.Verified, out.audit.rows))
+	}
+	if err == nil {
+		err = m.persist(ctx, func() error { return c.cutBeforeSharedFeeds(ctx, s) })
+	}
+	if ctx.Err() != nil {
+		return "", fmt.Errorf("interrupted: %w", context.Cause(ctx))
+	}
+	// A write to the source comes first, because it can cause any other error.
+	return c.gate, cmp.Or(m.From.CheckUnchanged(ctx), err)
+}
+
+// persist repeats an idempotent request until it succeeds, so that the copy outlasts an overload or a restart.
+func (m move) persist(ctx context.Context, request func() error) error {
+	deadline := time.Now().Add(m.Timeout)
+	for pause := 50 * time.Millisecond; ; pause = timing.Double(pause, 2*time.Second) {
+		err := request()
+		if err == nil || ctx.Err() != nil || isPermanent(err) || time.Now().After(deadline) {
+			return err
+		}
+		m.Retrying(err)
+		wake.Sleep(ctx, pause)
+	}
+}
+
+func isPermanent(err error) bool {
+	e, ok := errors.AsType[gocql.RequestError](err)
+	return ok && e.Code() == gocql.ErrCodeUnauthorized
+}

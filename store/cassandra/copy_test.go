@@ -1,0 +1,56 @@
+package cassandra
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/troupe-go/troupe/internal/storage/storecopy"
+)
+
+// A migration that adds a table or a column must add it to storecopy.Tables, which TestCopy checks. It then fails here
+// until a rule converts it.
+func TestEveryCopiedTableHasARule(t *testing.T) {
+	convertedColumns := map[string]int{
+		"clusters": 4, "leases": 4, "rings": 5, "locks": 5, "shards": 8, "projections": 8, "projection_offsets": 4, "state": 6,
+		"inbox_messages": 15, "inbox_dead_letters": 15, "journal_index_entries": 7, "journal_floors": 3, "journal_snapshots": 8,
+		"journal_results": 7, "journal_retained": 8, "journal_events": 10,
+	}
+	hasRule := map[string]bool{}
+	for _, rule := range tableRules {
+		hasRule[rule.Name] = true
+	}
+	for _, rule := range entityRules {
+		hasRule[rule.Name] = true
+	}
+	for _, table := range storecopy.Tables {
+		if !hasRule[table.Name] || len(table.Columns) != convertedColumns[table.Name] {
+			t.Errorf("table %s has a rule: %t, for %d of its %d columns", table.Name, hasRule[table.Name], convertedColumns[table.Name], len(table.Columns))
+		}
+	}
+}
+
+func TestPrunedEventsAreDividedAmongTheirFeeds(t *testing.T) {
+	former := []prunedEvents{{"a", 50, span{3, 5}}, {"b", 60, span{6, 9}}}
+	for pruned, want := range map[span]string{
+		{3, 4}:   "[{a 50 {3 4}}]",
+		{5, 6}:   "[{a 50 {5 5}} {b 60 {6 6}}]",
+		{3, 12}:  "[{a 50 {3 5}} {b 60 {6 9}} {own 70 {10 12}}]",
+		{11, 12}: "[{own 70 {11 12}}]",
+	} {
+		if got := fmt.Sprint(feedUpdate{Shard: "own", Pruned: pruned, Former: former}.prunedByFeed(70)); got != want {
+			t.Errorf("events %v: got %s, want %s", pruned, got, want)
+		}
+	}
+}
+
+func TestACopyOpensAnotherGenerationWhenItsLanesAreFull(t *testing.T) {
+	w := &bulkWriter{lanesAtOnce: 2, classes: map[class]*directory{}}
+	byLane := map[int]int{}
+	for range 3 * laneCapacity {
+		byLane[w.newRef("c", deadClass).Lane-firstLane]++
+	}
+	want := fmt.Sprint([]generation{{firstLane, 2, stageFull, 2 * laneCapacity, 0}, {firstLane + 2, 2, stageOpen, laneCapacity, 0}})
+	if got := fmt.Sprint(w.classes[class{"c", deadClass}].Generations); got != want || len(byLane) != 4 || byLane[0] > laneCapacity+bulkLaneRun {
+		t.Errorf("got %s with the hints %v, want %s", got, byLane, want)
+	}
+}
