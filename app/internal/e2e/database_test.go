@@ -454,3 +454,22 @@ func TestEmbeddedNodeIsQuietAndGuarded(t *testing.T) {
 		}
 	}
 }
+
+func TestTheApplicationsTablesCanHaveTheirOwnDatabase(t *testing.T) {
+	dir := t.TempDir()
+	url, file := "sqlite:"+filepath.Join(dir, "own.db"), filepath.Join(dir, "url")
+	succeed(t, os.WriteFile(file, []byte(url+"\r\n"), 0o600))
+	config, err := app.Service{}.Load([]string{"-store", "none"}, []string{"TROUPE_SQL_FILE=" + file})
+	if err != nil || config.SQL.String() != url {
+		t.Fatalf("TROUPE_SQL_FILE gives %v, %v; want %s", config.SQL, err, url)
+	}
+	e := embed(t, "-store", "sqlite:"+filepath.Join(dir, "store.db"), "-sql", url)
+	e.joinSQL()
+	db, err := e.node.SQL()
+	succeed(t, err)
+	var tables string
+	succeed(t, db.QueryRowContext(t.Context(), `SELECT group_concat(name) FROM sqlite_schema WHERE name IN ('journal_events', 'troupe_offsets')`).Scan(&tables))
+	if tables != "troupe_offsets" {
+		t.Errorf("the database has the tables %s, want only troupe_offsets", tables)
+	}
+}
