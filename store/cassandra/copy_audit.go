@@ -17,8 +17,12 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// auditPageBytes bounds the large rows of one response, and each other row has at most a thousandth of it.
-const auditPageBytes = 16 << 20
+const (
+	// auditPageBytes bounds the large rows of one response, and each other row has at most a thousandth of it.
+	auditPageBytes = 16 << 20
+	// minAuditPage lets the largest snapshots exceed that. Otherwise a few of them would cost a request for every other row.
+	minAuditPage = 8
+)
 
 // An audit summarizes the rows that a copy has written, and compares that with a scan of each table.
 type audit struct {
@@ -134,7 +138,7 @@ func (t *auditedTable) readPage(ctx context.Context, db *database, state []byte)
 		query = `DISTINCT ` + query
 	}
 	if t.largeBytes > auditPageBytes {
-		rows = max(1, auditPageBytes/t.largest)
+		rows = max(minAuditPage, auditPageBytes/t.largest)
 	}
 	it := db.session.Query(`SELECT ` + query).PageSize(rows).PageState(state).IterContext(ctx)
 	cells, fields := make([]rawCell, len(t.columns)), make([]any, len(t.columns))

@@ -8,9 +8,10 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 )
 
-// The limits of a bulkWriter. It holds one window of writes, and one batch for each request.
+// The limits of a bulkWriter. It holds one window of writes, and the batches of its requests.
 const (
-	bulkRequests    = 32
+	bulkSlots       = 32 // a request takes one, and another for each bulkSlotBytes
+	bulkSlotBytes   = 512 << 10
 	bulkWindowRows  = 4096
 	bulkWindowBytes = 4 << 20
 	bulkLaneRun     = 64 // consecutive hints of a class that share a lane, and so a batch
@@ -22,38 +23,29 @@ type persistFunc func(context.Context, func() error) error
 // A bulkWriter fills a keyspace that no other process uses. So it needs no transactions, and can repeat any request.
 // Each row must be written once. Only one goroutine may call its methods.
 type bulkWriter struct {
-	ctx   context.Context // ends at the first failure
-	fail  context.CancelCauseFunc
-	db    *database
-	audit audit
+	ctx     context.Context // ends at the first failure
+	fail    context.CancelCauseFunc
+	db      *database
+	persist persistFunc
+	audit   audit
 
 	classes     map[class]*directory
 	lanesAtOnce int // in a generation
 
 	window   []plainWrite
 	bytes    int // of the window
-	batches  chan []statement
+	slots    chan struct{}
 	requests sync.WaitGroup
 }
 
 func newBulkWriter(ctx context.Context, db *database, persist persistFunc) *bulkWriter {
-	w := &bulkWriter{db: db, audit: newAudit(), classes: map[class]*directory{}, lanesAtOnce: newLanes(db).perGeneration(), batches: make(chan []statement)}
+	w := &bulkWriter{db: db, persist: persist, audit: newAudit(), slots: make(chan struct{}, bulkSlots)}
+	w.classes, w.lanesAtOnce = map[class]*directory{}, newLanes(db).perGeneration()
 	w.ctx, w.fail = context.WithCancelCause(ctx)
-	for range bulkRequests {
-		w.requests.Go(func() {
-			for b := range w.batches {
-				// The lowest timestamp lets every later transaction win, whatever this machine's clock says.
-				err := persist(w.ctx, func() error { return newBatch(db, b).WithTimestamp(1).ExecContext(w.ctx) })
-				if err != nil {
-					w.fail(fmt.Errorf("write to Cassandra: %w", err))
-				}
-			}
-		})
-	}
 	return w
 }
 
-// write waits while all requests are under way.
+// write waits while all slots are taken.
 func (w *bulkWriter) write(one plainWrite) {
 	size := statementSize(one.statement)
 	w.audit.note(one.statement, size)
@@ -65,9 +57,26 @@ func (w *bulkWriter) write(one plainWrite) {
 
 func (w *bulkWriter) flush() {
 	for _, b := range plainBatches(w.window) {
-		w.batches <- b
+		w.send(b)
 	}
 	w.window, w.bytes = nil, 0
+}
+
+// send gives a batch the lowest timestamp, so that every later transaction wins, whatever this machine's clock says.
+func (w *bulkWriter) send(b []statement) {
+	slots := min(1+sum(b, statementSize)/bulkSlotBytes, bulkSlots)
+	for range slots {
+		w.slots <- struct{}{}
+	}
+	w.requests.Go(func() {
+		err := w.persist(w.ctx, func() error { return newBatch(w.db, b).WithTimestamp(1).ExecContext(w.ctx) })
+		if err != nil {
+			w.fail(fmt.Errorf("write to Cassandra: %w", err))
+		}
+		for range slots {
+			<-w.slots
+		}
+	})
 }
 
 // record writes a row of troupe_records.
@@ -117,7 +126,6 @@ func (w *bulkWriter) close() error {
 		}
 	}
 	w.flush()
-	close(w.batches)
 	w.requests.Wait()
 	defer w.fail(nil)
 	return context.Cause(w.ctx)
