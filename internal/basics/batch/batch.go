@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/stack"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
@@ -166,6 +167,7 @@ func (q *core) work(p policy) {
 }
 
 func (q *core) runOverlapping(p policy, g *group) {
+	stack.Grow()
 	p.run(g.items)
 	q.mu.Lock()
 	defer q.mu.Unlock()

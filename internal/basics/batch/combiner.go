@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/stack"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 )
@@ -194,6 +195,7 @@ func (c *Combiner) begin(r *request) {
 	r.cancel = cancel
 	r.prepared.Add(1)
 	go func() {
+		stack.Grow()
 		defer cancel()
 		send := c.Prepare(r.calls)
 		r.prepared.Done()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/basics/stack"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/store"
@@ -182,6 +183,7 @@ func (c *committer) unlock() {
 
 // work is a writer's loop. It has a goroutine only while there are commits.
 func (c *committer) work(w *writer) {
+	stack.Grow()
 	for group := c.take(w, nil); len(group) > 0; group = c.take(w, group[:0]) {
 		began, work := time.Now(), c.queue.Work()
 		w.commit(group)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/stack"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
@@ -177,7 +178,10 @@ func (g *gate) endLinger(r *round) {
 func (g *gate) start(r *round) {
 	switch {
 	case r.write.Empty():
-		go g.finish(nil)
+		go func() {
+			stack.Grow()
+			g.finish(nil)
+		}()
 	case g.needsSteps(&r.write):
 		go func() { g.finish(g.commit(g.actor, &r.commit)) }()
 	default:
@@ -195,7 +199,10 @@ func (g *gate) ended(err error) {
 	if r := g.flying; err == nil && len(r.outputs) == 1 && len(r.outputs[0].effects) == 0 {
 		g.finish(g.conclude(g.actor, &r.commit, nil))
 	} else {
-		go func() { g.finish(g.conclude(g.actor, &r.commit, err)) }()
+		go func() {
+			stack.Grow()
+			g.finish(g.conclude(g.actor, &r.commit, err))
+		}()
 	}
 }
 

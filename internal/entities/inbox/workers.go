@@ -5,6 +5,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/basics/stack"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 )
 
@@ -41,6 +42,7 @@ func (p *workerPool) wanted() bool { return len(p.ready) > 0 && p.meter.WaitingS
 func (p *workerPool) start(in *activeInbox) {
 	p.running++
 	go func() {
+		stack.Grow()
 		for in != nil {
 			began := time.Now()
 			o := in.round.run()

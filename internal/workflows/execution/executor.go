@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/stack"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -56,6 +57,7 @@ func (e *Executor) Check(ctx context.Context, id string, h *runlog.History) erro
 
 // Execute executes a run. o is nil unless the run is being created.
 func (e *Executor) Execute(run work.Run, o *runentity.Opening) {
+	stack.Grow()
 	host := e.host
 	if host.Type.Retired {
 		host.Outdated.Add(run.ID, runentity.NotDeclared)
