@@ -46,10 +46,11 @@ func run(ctx context.Context, names string, trial bool) error {
 	for _, s := range selected {
 		began := time.Now()
 		err := renew(ctx, data, s, trial)
+		fmt.Printf("== %s took %v\n", s.name, time.Since(began).Round(time.Second))
 		if err != nil {
+			fmt.Printf("== %s has failed: %v\n", s.name, err)
 			failures = append(failures, fmt.Errorf("section %s keeps its earlier figures: %w", s.name, err))
 		}
-		fmt.Printf("== %s took %v\n", s.name, time.Since(began).Round(time.Second))
 		if ctx.Err() != nil {
 			break
 		}

@@ -32,7 +32,7 @@ const (
 
 	sockets       = "go test -tags full ./gateway/internal/sockets -run '^$' "
 	briefEveryday = "-accounts 300 -for 500ms"
-	briefVersus   = "-rounds 1 -for 300ms -warm 20 -crash=false"
+	briefVersus   = "-rounds 1 -for 2s -warm 20 -crash=false"
 )
 
 // sections lists the short ones first, so that a mistake shows early.
