@@ -18,9 +18,10 @@ import (
 )
 
 const (
-	// auditPageBytes bounds the large rows of one response, and each other row has at most a thousandth of it.
+	// auditPageBytes bounds the rows of one response.
 	auditPageBytes = 16 << 20
-	// minAuditPage lets the largest snapshots exceed that. Otherwise a few of them would cost a request for every other row.
+	// minAuditPage raises that bound to this many times a table's largest row. Otherwise large snapshots would cost a
+	// request for every other row.
 	minAuditPage = 8
 )
 
@@ -36,8 +37,7 @@ type auditedTable struct {
 	name    string
 	columns []string // the statement's first arguments
 	written digests
-
-	largest, largeBytes int // of a row, and of all large rows
+	largest []int // the sizes of its largest rows, at most store.MaxPage, in ascending order
 }
 
 // digests keep the results apart, since those may expire during a long copy.
@@ -59,10 +59,18 @@ func (a *audit) note(s statement, size int) {
 	}
 	a.rows++
 	t.written.add(t.columns, s.args)
-	t.largest = max(t.largest, size)
-	if size > auditPageBytes/store.MaxPage {
-		t.largeBytes += size
+	t.noteSize(size)
+}
+
+func (t *auditedTable) noteSize(size int) {
+	if len(t.largest) == store.MaxPage {
+		if size <= t.largest[0] {
+			return
+		}
+		t.largest = t.largest[1:]
 	}
+	at, _ := slices.BinarySearch(t.largest, size)
+	t.largest = slices.Insert(t.largest, at, size)
 }
 
 // add treats an unset value like a null.
@@ -132,13 +140,22 @@ func (t *auditedTable) scan(ctx context.Context, db *database, persist persistFu
 	return nil
 }
 
+// pageRows returns how many rows fit a response even if the largest ones come together, as they do in one partition.
+func (t *auditedTable) pageRows() int {
+	room := max(auditPageBytes, minAuditPage*slices.Max(t.largest))
+	for i, size := range slices.Backward(t.largest) {
+		room -= size
+		if room < 0 {
+			return len(t.largest) - 1 - i
+		}
+	}
+	return store.MaxPage
+}
+
 func (t *auditedTable) readPage(ctx context.Context, db *database, state []byte) (page [][]any, next []byte, _ error) {
-	query, rows := strings.Join(t.columns, ", ")+` FROM `+t.name, store.MaxPage
+	query, rows := strings.Join(t.columns, ", ")+` FROM `+t.name, t.pageRows()
 	if slices.Contains(t.columns, "header") {
 		query = `DISTINCT ` + query
-	}
-	if t.largeBytes > auditPageBytes {
-		rows = max(minAuditPage, auditPageBytes/t.largest)
 	}
 	it := db.session.Query(`SELECT ` + query).PageSize(rows).PageState(state).IterContext(ctx)
 	cells, fields := make([]rawCell, len(t.columns)), make([]any, len(t.columns))

@@ -2,9 +2,11 @@ package cassandra
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
+	"github.com/troupe-go/troupe/store"
 )
 
 // A migration that adds a table or a column must add it to storecopy.Tables, which TestCopy checks. It then fails here
@@ -52,5 +54,31 @@ func TestACopyOpensAnotherGenerationWhenItsLanesAreFull(t *testing.T) {
 	want := fmt.Sprint([]generation{{firstLane, 2, stageFull, 2 * laneCapacity, 0}, {firstLane + 2, 2, stageOpen, laneCapacity, 0}})
 	if got := fmt.Sprint(w.classes[class{"c", deadClass}].Generations); got != want || len(byLane) != 4 || byLane[0] > laneCapacity+bulkLaneRun {
 		t.Errorf("got %s with the hints %v, want %s", got, byLane, want)
+	}
+}
+
+// A few large rows must not make each page of their table small, because the stop lasts until all pages are read.
+func TestAnAuditPageHasAsManyRowsAsFitIfTheLargestComeTogether(t *testing.T) {
+	type rows struct{ count, size int }
+	for _, tt := range []struct {
+		large []rows
+		want  int
+	}{
+		{nil, store.MaxPage},
+		{[]rows{{3, 7 << 20}}, store.MaxPage},
+		{[]rows{{5000, 32 << 10}, {1, 1 << 20}}, 1 + 15*32},
+		{[]rows{{5000, 1 << 20}}, 16},
+		{[]rows{{5000, 8 << 20}}, minAuditPage},
+	} {
+		a, insert := newAudit(), statement{`INSERT INTO t (a) VALUES (?)`, []any{""}}
+		small := []rows{{2000, 200}}
+		for _, r := range slices.Concat(small, tt.large, small) {
+			for range r.count {
+				a.note(insert, r.size)
+			}
+		}
+		if got := a.tables[insert.cql].pageRows(); got != tt.want {
+			t.Errorf("with the rows %v, a page has %d, want %d", tt.large, got, tt.want)
+		}
 	}
 }
