@@ -263,6 +263,12 @@ func moveRefusals(m *moving) {
 
 	m.to = full
 	m.check(migrate(m.ctx, strings.TrimSuffix(full, "&features=all"), "")) // empty tables are accepted
+
+	// The copy cannot close a keyspace that another has renamed, just as without the permission ALTER. Nodes then accept it.
+	m.cql(`ALTER TABLE $keyspace.troupe_archive RENAME bucket TO bucket_since_release_0_11`)
+	out := m.move(exitFailure, "permission ALTER", "a node would start on an empty store")
+	m.equal("the error promises a refusal", strings.Contains(out, "nodes refuse"), false)
+	m.cql(`ALTER TABLE $keyspace.troupe_archive RENAME bucket_since_release_0_11 TO bucket`)
 	m.move(0)
 }
 

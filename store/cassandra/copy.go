@@ -33,6 +33,10 @@ func moveFrom(ctx context.Context, url string, job storecopy.Move) (storecopy.Re
 		return storecopy.Report{}, err
 	}
 	defer s.Close()
+	if err := s.db.closeGate(ctx); err != nil { // nodes may still accept the keyspace, and another copy may own it
+		return storecopy.Report{}, fmt.Errorf("mark the copy as unfinished, which needs the permission ALTER and tables that no other copy has used: %w; "+
+			"no row was copied, so a node would start on an empty store", err)
+	}
 	admitted, err := m.fill(ctx, s, report)
 	if err != nil {
 		return storecopy.Report{}, fmt.Errorf("%w; nodes refuse an unfinished copy. To begin again, %s", err, s.db.howToBeginAgain())
@@ -104,11 +108,8 @@ func (db *database) checkEmpty(ctx context.Context) error {
 	return nil
 }
 
-// fill closes the keyspace, and writes and verifies everything. It returns the gate that the data needs.
+// fill writes and verifies everything in a closed keyspace. It returns the gate that the data needs.
 func (m move) fill(ctx context.Context, s *Store, report storecopy.Report) (gate, error) {
-	if err := s.db.closeGate(ctx); err != nil {
-		return "", fmt.Errorf("mark the copy as unfinished, which needs the permission ALTER: %w", err)
-	}
 	out := newBulkWriter(ctx, s.db, m.persist)
 	c := newConverter(s.db, out)
 	err := c.convertAll(out.ctx, m.Move, report)
