@@ -119,7 +119,7 @@ func (a *app) startInstance(ctx context.Context, id string) (cleanup func(), _ e
 // checkNotReplaced checks that a beacon's instance handles no message that was sent after its successor had
 // begun. A pause is no excuse, since a paused node may finish only the messages that it already had.
 func (a *app) checkNotReplaced(id string, instance, sent int64) {
-	if a.halted() {
+	if a.halted() || a.isLeftBehind() { // its instances replace none of the new cluster's
 		return
 	}
 	var newest int64
@@ -127,7 +127,7 @@ func (a *app) checkNotReplaced(id string, instance, sent int64) {
 		newest = max(a.newestInstance[id], instance)
 		a.newestInstance[id] = newest
 	})
-	if instance < newest && newest < sent && !a.isLeftBehind() {
+	if instance < newest && newest < sent {
 		a.failf("owner: %s handles a new message on node %d after another instance has replaced it", id, a.index)
 	}
 }
