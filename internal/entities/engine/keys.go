@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
@@ -143,16 +144,21 @@ func (f *keyFilter) due() bool {
 	return f.known == nil && (justified || f.lookups == readsEarly)
 }
 
-// load reads the stored keys. If that fails or they are too many, lookups continue.
+// load reads the stored keys. If that fails or they are too many, lookups continue. An entity that
+// is stopped does not wait for the read, because its next owner may start at any moment.
 func (f *keyFilter) load(s *stream) {
 	var keys []string
+	var err error
 	limit := f.budget()
-	err := s.request(func(ctx context.Context) (err error) {
-		keys, err = s.db.ResultKeys(ctx, s.ring, s.entity, keyPrefix, limit)
-		return err
+	done := wake.Go(func() {
+		err = s.request(func(ctx context.Context) (err error) {
+			keys, err = s.db.ResultKeys(ctx, s.ring, s.entity, keyPrefix, limit)
+			return err
+		})
 	})
+	stopped := await(s.actor, done)
 	f.lookups++
-	if err == nil && len(keys) < limit {
+	if stopped == nil && err == nil && len(keys) < limit {
 		f.fill(s.seed, keys)
 	}
 }
