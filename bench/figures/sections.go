@@ -56,7 +56,7 @@ var sections = []section{
 	{"cold", []step{{command: onServer + "./bench/everyday -- -sides events -cold -rates 200,500,1000", full: "-accounts 1000000 -for 15s", trial: briefEveryday}}},
 	{"orders", []step{{command: onLargeServer + "./bench/orders --", trial: briefVersus}}},
 	{"market", []step{{command: onLargeServer + "./bench/market -- -styles plain,together", full: "-warm 1000", trial: briefVersus}}},
-	{"overload", []step{{command: "go run ./bench/overload", full: "-chart docs/benchmarks/overload.svg", trial: "-for 6s"}}},
+	{"overload", []step{{command: "go run ./bench/overload", full: "-chart docs/benchmarks/overload.svg"}}},
 	{"durable", []step{{
 		command: needJDK25 + "go run ./bench/speed -release '' -only '^(1,000 entities, (un)?keyed$|One entity|Stored|Three nodes|Durable messages|SQLite, 1,000|An idle)'",
 		full:    "-rounds 5", trial: "-rounds 1 -for 200ms",
