@@ -136,7 +136,8 @@ func (s stream) events(ctx context.Context, h *entityHeader, after int64, limit 
 	for size, room := 0, true; after < h.Last && room && err == nil; {
 		end, isArchived := h.Last, after < h.Archived
 		q := s.rows(`part = 'event' AND `+between, after, end, limit-len(page.records))
-		if bucket := eventBucket(after + 1); isArchived {
+		if isArchived {
+			bucket := eventBucket(after + 1)
 			end = min(h.Archived, (bucket+1)*bucketEvents)
 			q = s.archive().rows(eventPart, bucket, between, after, end, limit-len(page.records))
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
@@ -97,6 +98,9 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 		p.conn.Dead.Store(true)
 		sim.locked(func() { p.ended, p.hasFailed = time.Now(), n.Err() != nil })
 		sim.eventf("", "node %d has ended: %v", p.index, n.Err())
+		if strings.Contains(fmt.Sprint(n.Err()), "the member that admitted it is gone") {
+			sim.disowned.Store(time.Now().UnixNano())
+		}
 		// A leaving node downs itself if its handoff times out. replace checks that a fault has caused that.
 		handoffTimedOut := errors.Is(n.Err(), context.DeadlineExceeded)
 		if errors.Is(n.Err(), troupe.ErrDowned) && !handoffTimedOut {

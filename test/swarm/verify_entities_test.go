@@ -88,6 +88,10 @@ func (v *verifier) checkWatches() {
 // downingMargin is how long the in-memory entities of an evicted node have no owner. It may outlast all other work.
 const downingMargin = 21 * time.Second
 
+// silenceLimit is how long a connection stays listed if its node has ended before the others learned of it. They never
+// remove such a node, so only its silence drops the connection.
+const silenceLimit = 75 * time.Second
+
 // checkLive checks that every open connection is listed, and still gets pushes.
 func (v *verifier) checkLive() {
 	last := map[string]int{}
@@ -102,6 +106,7 @@ func (v *verifier) checkLive() {
 	for n := 0; v.on["room"] && n < 2; n++ {
 		id := fmt.Sprint("r", n)
 		time.Sleep(time.Until(time.Unix(0, v.evicted.Load()).Add(downingMargin)))
+		time.Sleep(time.Until(time.Unix(0, v.disowned.Load()).Add(silenceLimit)))
 		v.mustAnswer(id, func(ctx context.Context) (err error) {
 			var r Room
 			listed := v.await(5*time.Second, time.Second, func() bool {
