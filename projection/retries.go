@@ -64,7 +64,8 @@ func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now
 	p.failures[r.health]++
 	p.recovered = 0
 	for i, o := range r.after {
-		if c := p.cursors[o.Shard]; len(pages[i]) > 0 {
+		if len(pages[i]) > 0 {
+			c := p.cursors[o.Shard]
 			c.Failure, c.failedAlone = reason, events == 1
 			p.unsaved[c.Shard] = c.Offset
 			if len(pages[i]) < events {

@@ -207,7 +207,7 @@ func TestAnEventSourcedStateKeepsNoUnknownField(t *testing.T) {
 	emit := func(_ *newCart, c entity.Ctx) { c.Emit(newLine{"a", "A"}) }
 	want := oldCart{Lines: []oldLine{{SKU: "a"}, {SKU: "a"}}}
 	for _, codec := range []entity.Option{entity.Codec(wire.CBOR), entity.Codec(scrambled{wire.CBOR})} {
-		s := entity.NewSandbox()
+		s := entity.NewStrictSandbox()
 		defer s.Close()
 		deployed(s, newer(codec), emit)
 		deployed(s, newer(codec), emit)
@@ -217,7 +217,7 @@ func TestAnEventSourcedStateKeepsNoUnknownField(t *testing.T) {
 		}
 
 		// Old code must be able to read the snapshot that it has made of a newer event.
-		s = entity.NewSandbox()
+		s = entity.NewStrictSandbox()
 		defer s.Close()
 		deployed(s, newer(codec, entity.KeepEvents(1)), emit)
 		deployed(s, older(codec, entity.KeepEvents(1)), func(_ *oldCart, c entity.Ctx) { c.Emit(oldLine{SKU: "a"}) })

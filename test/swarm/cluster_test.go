@@ -99,7 +99,7 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 		sim.locked(func() { p.ended, p.hasFailed = time.Now(), n.Err() != nil })
 		sim.eventf("", "node %d has ended: %v", p.index, n.Err())
 		if strings.Contains(fmt.Sprint(n.Err()), "the member that admitted it is gone") {
-			sim.disowned.Store(time.Now().UnixNano())
+			sim.disowned.Store(true)
 		}
 		// A leaving node downs itself if its handoff times out. replace checks that a fault has caused that.
 		handoffTimedOut := errors.Is(n.Err(), context.DeadlineExceeded)

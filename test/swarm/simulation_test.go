@@ -35,7 +35,7 @@ type simulation struct {
 	clock        atomic.Int64 // logical; orders requests
 	active       atomic.Int64 // entities whose cleanup has not run
 	evicted      atomic.Int64 // when a member was last evicted, in Unix nanoseconds
-	disowned     atomic.Int64 // when a node last ended because no other had learned of its admission, likewise
+	disowned     atomic.Bool  // a node has ended because no other had learned of its admission
 	background   sync.WaitGroup
 
 	mu             sync.Mutex

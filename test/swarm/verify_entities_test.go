@@ -89,7 +89,7 @@ func (v *verifier) checkWatches() {
 const downingMargin = 21 * time.Second
 
 // silenceLimit is how long a connection stays listed if its node has ended before the others learned of it. They never
-// remove such a node, so only its silence drops the connection.
+// remove such a node, so only its silence drops the connection. A move of the entity starts that time again.
 const silenceLimit = 75 * time.Second
 
 // checkLive checks that every open connection is listed, and still gets pushes.
@@ -106,7 +106,9 @@ func (v *verifier) checkLive() {
 	for n := 0; v.on["room"] && n < 2; n++ {
 		id := fmt.Sprint("r", n)
 		time.Sleep(time.Until(time.Unix(0, v.evicted.Load()).Add(downingMargin)))
-		time.Sleep(time.Until(time.Unix(0, v.disowned.Load()).Add(silenceLimit)))
+		if n == 0 && v.disowned.Load() {
+			time.Sleep(silenceLimit)
+		}
 		v.mustAnswer(id, func(ctx context.Context) (err error) {
 			var r Room
 			listed := v.await(5*time.Second, time.Second, func() bool {
