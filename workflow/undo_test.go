@@ -36,11 +36,11 @@ func (l *lab) refusesRestart(why string, options ...workflow.RestartOption) {
 	contains(l.t, err, why)
 }
 
-// failsOnce is a step whose first execution ends with err.
-func failsOnce(name string, err error) body {
+// shipFailsOnce is a step whose first execution ends with err.
+func shipFailsOnce(err error) body {
 	var failed atomic.Bool
 	return func(w workflow.Ctx) error {
-		return writing(w, name, func(context.Context) error {
+		return writing(w, "ship", func(context.Context) error {
 			if failed.Swap(true) {
 				return nil
 			}
@@ -124,7 +124,7 @@ func TestAStepThatHasNotBegunIsNotUndone(t *testing.T) {
 
 func TestARestartRepeatsOnlyWhatWasUndoneOrVouchedFor(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
-		l.start(asFunction(inOrder(l.doing("greet"), l.paired("charge"), l.doing("mail"), failsOnce("ship", errDeclined))), strict)
+		l.start(asFunction(inOrder(l.doing("greet"), l.paired("charge"), l.doing("mail"), shipFailsOnce(errDeclined))), strict)
 		l.refusesRestart(`would repeat step "mail"`)
 		l.refusesRestart(`dry run from "charge"`, workflow.From("ship"))
 		l.refusesRestart("of a compensation", workflow.From("-charge"))
@@ -141,7 +141,7 @@ func TestOtherCompensationsDoNotSwitchOffTheRulesOfUndo(t *testing.T) {
 	for _, register := range []func(workflow.Ctx, string, func(workflow.Ctx) error){workflow.Ctx.OnFailure, workflow.Ctx.Finally} {
 		inLab(t, func(t *testing.T, l *lab) {
 			unlocks := func(w workflow.Ctx) error { register(w, "release", l.doing("unlock")); return nil }
-			l.start(asFunction(inOrder(l.doing("lock"), unlocks, l.paired("charge"), failsOnce("ship", errors.New("no reply")), sleepsADay)), strict)
+			l.start(asFunction(inOrder(l.doing("lock"), unlocks, l.paired("charge"), shipFailsOnce(errors.New("no reply")), sleepsADay)), strict)
 			l.refusesRestart(`would keep step "lock"`)
 			l.refusesRestart(`would keep step "lock"`, workflow.From("charge"))
 			l.refusesRestart("NewKeys", workflow.FromBeginning())
@@ -174,7 +174,7 @@ func TestADivergedAndTerminatedRunWithUndosCanStillEnd(t *testing.T) {
 func TestAParentCannotVouchForAChildsStepWithAnUndo(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		child, children := strictChild(l, l.paired("book"), sameInput)
-		l.start(asFunction(inOrder(child, failsOnce("ship", errDeclined))), strict)
+		l.start(asFunction(inOrder(child, shipFailsOnce(errDeclined))), strict)
 		l.refusesRestart("has succeeded as a child", workflow.FromBeginning())
 		_, err := children.Restart(t.Context(), "c", workflow.FromBeginning())
 		is(t, err, workflow.ErrCannotRestart)
@@ -202,7 +202,7 @@ func TestATerminatedChildMustEndBeforeItsParentRestarts(t *testing.T) {
 func TestAnotherInputDoesNotRepeatAChildsSuccess(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		var input atomic.Int64
-		child, _ := strictChild(l, inOrder(l.doing("mail"), l.paired("book"), failsOnce("ship", errDeclined)), func() int { return int(input.Load()) })
+		child, _ := strictChild(l, inOrder(l.doing("mail"), l.paired("book"), shipFailsOnce(errDeclined)), func() int { return int(input.Load()) })
 		l.start(asFunction(inOrder(l.undoOf("child"), child)), strict)
 		input.Add(1)
 		ok(l.Restart(t.Context(), "a"))
@@ -215,7 +215,7 @@ func TestAnotherInputDoesNotRepeatAChildsSuccess(t *testing.T) {
 func TestARunWithUndosIsNotRestartedBesideAnOlderMember(t *testing.T) {
 	bubble(t, "mixed", func(t *testing.T) {
 		l, db := &lab{t: t}, store.NewMemory()
-		flow := declare(asFunction(inOrder(l.paired("charge"), failsOnce("ship", errDeclined))), strict)
+		flow := declare(asFunction(inOrder(l.paired("charge"), shipFailsOnce(errDeclined))), strict)
 		join := func(n *troupe.Node) (*workflow.Runs[entity.None, string], error) { return flow.Join(n, few) }
 		c := troupetest.New(t, 2, join, releasetest.OldNodes(1), func(_ int, c *troupe.Config) { c.Store = db })
 		l.Runs = c.App(0)
