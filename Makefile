@@ -106,7 +106,7 @@ bench-cassandra: #bench# durable commands on Cassandra beside plain conditional 
 	$(GO) test -tags acceptance -v -run '^$$' -bench 'Append|BusyRecipient|SlowRequests' -benchtime 1x ./store/cassandra
 
 .PHONY: bench-cassandra-append bench-cassandra-nodes bench-cassandra-operations cassandra-large cassandra-scaling
-bench-cassandra-nodes: #other# Cassandra's CPU time for an event from eight nodes, with and without shared feeds; part of bench-figures
+bench-cassandra-nodes: #bench# Cassandra's CPU time for an event from eight nodes, with and without shared feeds
 	.ci/provision
 	$(GO) build -o bin/append/ ./test/compat/testdata/feeds
 	$(GO) test -tags acceptance -v -timeout 1h -run '^$$' -bench EightNodes -benchtime 1x ./store/cassandra/internal/costs -programs $(CURDIR)/bin/append
@@ -221,7 +221,7 @@ bench-workflows: #bench# workflows on PostgreSQL beside DBOS Transact, and their
 	$(GO) run ./bench/speed -with ./bench/workflows
 
 .PHONY: bench-copy
-bench-copy: #bench# troupe copy from PostgreSQL to Cassandra, with one million events and with ten million (Linux, 20 minutes)
+bench-copy: #bench# troupe copy from PostgreSQL to Cassandra, with one million events and with ten million (Linux, about an hour)
 	.ci/provision
 	$(GO) test -tags acceptance -timeout 2h -run '^$$' -bench CassandraCopy -benchtime 1x ./cmd/troupe
 
