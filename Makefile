@@ -106,7 +106,7 @@ bench-cassandra: #bench# durable commands on Cassandra beside plain conditional 
 	$(GO) test -tags acceptance -v -run '^$$' -bench 'Append|BusyRecipient|SlowRequests' -benchtime 1x ./store/cassandra
 
 .PHONY: bench-cassandra-append bench-cassandra-nodes bench-cassandra-operations cassandra-large cassandra-scaling
-bench-cassandra-nodes: #bench# Cassandra's CPU time for an event from eight nodes, with and without shared feeds
+bench-cassandra-nodes: #other# Cassandra's CPU time for an event from eight nodes, with and without shared feeds; part of bench-figures
 	.ci/provision
 	$(GO) build -o bin/append/ ./test/compat/testdata/feeds
 	$(GO) test -tags acceptance -v -timeout 1h -run '^$$' -bench EightNodes -benchtime 1x ./store/cassandra/internal/costs -programs $(CURDIR)/bin/append

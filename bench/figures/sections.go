@@ -67,6 +67,7 @@ var sections = []section{
 		full:    "-rounds 3", trial: "-rounds 1",
 	}}},
 	{"cassandra-events", []step{{command: "make bench-cassandra-append", read: readTables}}},
+	{"cassandra-nodes", []step{{command: "make bench-cassandra-nodes", read: readTables}}},
 	{"cassandra-operations", []step{{command: "make bench-cassandra-operations", read: readTables}}},
 }
 
