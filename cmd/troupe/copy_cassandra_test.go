@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
+	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/postgres"
@@ -473,7 +474,13 @@ func moveErasesInEachFeed(m *moving, feeds string, shardCounts ...int) {
 	})
 	model.join(n, c, "new")
 	model.wantInOrder("new", kept, events+1)
-	r.equal("the feed of a new event", len(feeds) == 0 || db.FeedOf(r.storeRing("purse"), kept[0]) <= "1", true)
+	for _, id := range kept {
+		want := placement.JavaHash(id, shardCounts[len(shardCounts)-1])
+		if feeds != "" {
+			want %= 2
+		}
+		r.equal("the feed of "+id, db.FeedOf(r.storeRing("purse"), id), want)
+	}
 }
 
 // moveKeepsKeysForMessages has two keys that expired days ago. The source has kept them for waiting messages, of which one is a

@@ -28,7 +28,8 @@ func (db *database) passGate(ctx context.Context) error {
 			found = gate(name)
 		}
 	}
-	switch err := it.Close(); {
+	err := it.Close()
+	switch {
 	case err != nil:
 		return fmt.Errorf("read the columns of troupe_archive: %w", err)
 	case found == closedForCopy:
