@@ -181,7 +181,7 @@ release-check: ## what a release must pass besides .ci/run; JOBS='NAME...' runs 
 	set -f; .ci/run -release $(JOBS)
 
 .PHONY: bench-speed bench-steady
-bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.10.0 (Linux, 10 minutes)
+bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.11.0 (Linux, 10 minutes)
 	$(GO) run ./bench/speed
 
 .PHONY: bench-overload
@@ -213,7 +213,7 @@ bench-orders bench-market:
 		-- -delay $(or $(DELAY),0)
 
 .PHONY: bench-compile
-bench-compile: #bench# archive size and compiler CPU of an application's package, beside release 0.10.0
+bench-compile: #bench# archive size and compiler CPU of an application's package, beside release 0.11.0
 	$(GO) run ./test/compilecost
 
 .PHONY: bench-workflows

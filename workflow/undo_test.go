@@ -11,11 +11,8 @@ import (
 	"testing"
 	"time"
 
-	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -209,23 +206,6 @@ func TestAnotherInputDoesNotRepeatAChildsSuccess(t *testing.T) {
 		contains(t, l.expect(workflow.Failed, "mail book -book").Error, `would repeat step "mail"`)
 		ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
 		l.expect(workflow.Succeeded, "mail book -book mail book")
-	})
-}
-
-func TestARunWithUndosIsNotRestartedBesideAnOlderMember(t *testing.T) {
-	bubble(t, "mixed", func(t *testing.T) {
-		l, db := &lab{t: t}, store.NewMemory()
-		flow := declare(asFunction(inOrder(l.paired("charge"), shipFailsOnce(errDeclined))), strict)
-		join := func(n *troupe.Node) (*workflow.Runs[entity.None, string], error) { return flow.Join(n, few) }
-		c := troupetest.New(t, 2, join, releasetest.OldNodes(1), func(_ int, c *troupe.Config) { c.Store = db })
-		l.Runs = c.App(0)
-		check(l.Start(t.Context(), "a", none))
-		l.expect(workflow.Failed, "charge -charge")
-		l.refusesRestart("not all members")
-		check(c.Leave(1))
-		time.Sleep(time.Minute)
-		ok(l.Restart(t.Context(), "a"))
-		l.expect(workflow.Succeeded, "charge -charge charge")
 	})
 }
 

@@ -82,7 +82,7 @@ func TestAcceptanceReleasesBesideThePrevious(t *testing.T) {
 	nodes := []*troupe.Node{joinThrough(t, lines.Text()), joinThrough(t, lines.Text()), joinThrough(t, lines.Text())}
 	wantReleases := func(open bool, releases ...string) {
 		for _, n := range nodes {
-			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V011), releasesOf(n)) })
+			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V012), releasesOf(n)) })
 		}
 	}
 

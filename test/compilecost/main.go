@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	release = flag.String("release", "0.10.0", "the version or commit to compare with")
+	release = flag.String("release", "0.11.0", "the version or commit to compare with")
 	rounds  = flag.Int("rounds", 5, "compilations of each package with each version")
 )
 

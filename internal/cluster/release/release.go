@@ -12,14 +12,14 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.11.0"
+const Current = "0.12.0"
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
 
 var (
-	// V011 is release 0.11.0.
-	V011 = Number{0, 11}
+	// V012 is release 0.12.0.
+	V012 = Number{0, 12}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}

@@ -16,7 +16,7 @@ func Publish(cfg *troupe.Config, text string) {
 }
 
 // Previous is the release before [release.Current].
-const Previous = "0.10.0"
+const Previous = "0.11.0"
 
 // Old makes the node publish the previous release. That closes the gate on all members.
 func Old(cfg *troupe.Config) { Publish(cfg, Previous) }
