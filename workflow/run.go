@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -159,7 +160,7 @@ func summarize(h *runlog.History, _ entity.None) (Run, error) {
 		return r, nil
 	}
 	r.Cancelling = h.Cancel != nil
-	r.Pending = stepsOf(h.Open)
+	r.Pending = stepsOf(pendingSteps(h))
 	if e := h.Executions.Parked; e != nil {
 		r.Pending = withLimited(r.Pending, e.Step, e.Limit, e.Since)
 	}
@@ -167,6 +168,25 @@ func summarize(h *runlog.History, _ entity.None) (Run, error) {
 	r.Failing = r.Failing || h.IsFailing()
 	r.Pending = r.Pending[:min(len(r.Pending), maxPending)]
 	return r, nil
+}
+
+// pendingSteps returns the stored steps of [Run.Pending].
+//
+// Once a function has registered a compensation, the start of each Step is stored, so that the step
+// can be undone. If the run stalls during the first attempt, nothing waits for that step any more.
+// It is left out, as it is in a run without a compensation, which has not stored it. The steps that
+// are stored early in every run stay listed: those of compensations, those that follow a
+// [runlog.WriteAhead], and the pages of sweeps that have a checkpoint.
+func pendingSteps(h *runlog.History) map[string]*runlog.Step {
+	if h.Status != runlog.StatusStalled || h.Executions.WriteAhead {
+		return h.Open
+	}
+	pending := maps.Clone(h.Open)
+	maps.DeleteFunc(pending, func(_ string, s *runlog.Step) bool {
+		inFirstAttempt := s.Kind == runlog.KindStep && len(s.Attempts) == 0
+		return inFirstAttempt && !s.Compensating && s.Sweep == nil
+	})
+	return pending
 }
 
 // stepsOf describes steps in the order in which they began.
