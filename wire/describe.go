@@ -25,7 +25,13 @@ func describe(c Codec, t reflect.Type) *structure.Schema {
 	builtIn, ok := c.(structural)
 	if !ok {
 		inner := func() (*structure.Schema, bool) { return describeInner(c, t) }
-		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner}
+		asCBOR := func() *structure.Schema {
+			if isProtoMessage(t) {
+				return describe(c, t)
+			}
+			return describe(CBOR, t)
+		}
+		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR}
 	}
 	key := described{c.Name(), t}
 	s, ok := descriptions.Load(key)
@@ -47,15 +53,19 @@ func describeInner(c Codec, t reflect.Type) (_ *structure.Schema, builtIn bool) 
 	if err == nil {
 		_ = decodeCaught(c.Decode, data, &got) // a failure sets neither field
 	}
-	type message = interface{ ProtoMessage() }
-	_, isMessage := reflect.New(t).Interface().(message)
 	switch {
-	case isMessage || t.Implements(reflect.TypeFor[message]()): // Protocol Buffers have their own rules
+	case isProtoMessage(t):
 		return describe(c, t), false
 	case got.InCBOR:
 		return describe(CBOR, t), true
 	}
 	return describe(JSON, t), got.InJSON
+}
+
+// isProtoMessage reports whether t is a Protocol Buffers message, whose fields have their own rules.
+func isProtoMessage(t reflect.Type) bool {
+	message := reflect.TypeFor[interface{ ProtoMessage() }]()
+	return t.Implements(message) || reflect.PointerTo(t).Implements(message)
 }
 
 // A describer builds the schemas of one codec.

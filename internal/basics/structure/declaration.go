@@ -3,9 +3,7 @@ package structure
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
@@ -20,6 +18,7 @@ type Declaration struct {
 	Methods map[string]Method  // by name and alias
 	Pushes  map[string]*Schema
 	Indexes map[string]*Schema // their values
+	Upcasts []string           // the names in States and Events that are read, but never written
 }
 
 // A Method has the schemas of a call.
@@ -145,29 +144,6 @@ func (t *Type) flatten(path string, into map[string]string, added func(path stri
 	}
 }
 
-// Breaks describes each change from old to s that loses data or fails calls, and what to do.
-func (s Summary) Breaks(old Summary) (breaks []string) {
-	if old.Name != s.Name {
-		breaks = append(breaks, fmt.Sprintf("the type %q is now %q, so its entities start empty: keep the name", old.Name, s.Name))
-	}
-	if was, is := strings.Fields(string(old.Storage)), strings.Fields(string(s.Storage)); old.Storage != InMemory && !slices.Equal(was[:min(1, len(was))], is[:1]) {
-		return append(breaks, fmt.Sprintf("the type was %s and is now %s: declare a new type and copy the entities", old.Storage, s.Storage))
-	}
-	if old.Storage != EventSourced || s.Storage != EventSourced { // otherwise replay replaces a snapshot
-		breaks = append(breaks, compare("state", old.States, s.States,
-			"keep the name, or add an entity.Upcast for it", "name the new version with entity.StateName and add an entity.Upcast for the old one")...)
-	}
-	const newMethod = "declare a new method and keep the old one"
-	return slices.Concat(breaks,
-		compare("event", old.Events, s.Events,
-			"keep the name, or add an entity.Upcast for it", "give the new version another name and add an entity.Upcast for the old one"),
-		compare("method", old.Arguments, s.Arguments,
-			"pending messages, reminders and retries may use it: keep it, or give its name to Op.Alias", newMethod),
-		compare("the result of", old.Results, s.Results, "", newMethod),
-		compare("push", old.Pushes, s.Pushes, "", "declare a new push, and send both for a while"),
-		changedIndexes(old.Indexes, s.Indexes), s.changedPointers(old))
-}
-
 // MissingFromSnapshots returns the fields that an event-sourced state has gained under the same name.
 func (s Summary) MissingFromSnapshots(old Summary) (fields []string) {
 	for name, paths := range s.States {
@@ -179,85 +155,4 @@ func (s Summary) MissingFromSnapshots(old Summary) (fields []string) {
 	}
 	sorting.Ascending(fields)
 	return fields
-}
-
-// changedPointers reports the fields whose stored absence has another meaning now.
-func (s Summary) changedPointers(old Summary) (breaks []string) {
-	for _, field := range sorting.Keys(old.Absent) {
-		isPointer, exists := s.isPointer[fold(field)]
-		switch was := old.Absent[field]; {
-		case !exists || was == s.Absent[field]:
-		case was == "zero" && isPointer:
-			breaks = append(breaks, field+" is now a pointer, so a stored zero would be read as nil: add a new field instead, or name a new version")
-		case was == "nil" && !isPointer:
-			breaks = append(breaks, field+" is no longer a pointer, so a stored nil would be read as zero: add a new field instead, or name a new version")
-		}
-	}
-	return breaks
-}
-
-// changedIndexes reports any change of a value, because even a new field would stay unset in the stored entries.
-func changedIndexes(old, current map[string]map[string]string) (breaks []string) {
-	for _, name := range sorting.Keys(old) {
-		if value, declared := current[name]; declared && !maps.Equal(value, old[name]) {
-			breaks = append(breaks, fmt.Sprintf("the value of index %q has changed, and its stored entries have not: give the index a new name", name))
-		}
-	}
-	return breaks
-}
-
-// compare checks the values of one role. With empty advice for that, a missing one is not reported.
-func compare(role string, old, current map[string]map[string]string, ifMissing, ifChanged string) (breaks []string) {
-	for _, name := range sorting.Keys(old) {
-		if current[name] == nil {
-			if ifMissing != "" {
-				breaks = append(breaks, fmt.Sprintf("%s %q is gone: %s", role, name, ifMissing))
-			}
-			continue
-		}
-		folded := map[string]string{}
-		for _, path := range sorting.Keys(current[name]) {
-			if old[name][path] == "" {
-				folded[fold(path)] = current[name][path]
-			}
-		}
-		var reported []string // what lies below these needs no line of its own
-		for _, path := range sorting.Keys(old[name]) {
-			was, is := old[name][path], current[name][path]
-			if is == "" {
-				is = folded[fold(path)]
-			}
-			otherValue := role == "method" && was != is && strings.HasSuffix(was, "float32") // a retry's 0.1 is another number
-			if readable(was, is) && !otherValue || slices.ContainsFunc(reported, func(p string) bool { return strings.HasPrefix(path, p+".") || strings.HasPrefix(path, p+"[") }) {
-				continue
-			}
-			reported = append(reported, path)
-			breaks = append(breaks, fmt.Sprintf("%s %q: %s; or %s", role, name, describe(path, was, is), ifChanged))
-		}
-	}
-	return breaks
-}
-
-func describe(path, was, is string) string {
-	switch key := path[strings.LastIndex(path, ".")+1:]; {
-	case path == "":
-		return fmt.Sprintf("it was %s and is now %s: change it back", was, is)
-	case is == "":
-		return fmt.Sprintf("field %s is gone: if it was renamed or has a new tag, keep its key with the tag cbor:%q (json with the JSON codec)", strings.TrimPrefix(path, "."), key)
-	default:
-		return fmt.Sprintf("field %s was %s and is now %s: add a new field instead", strings.TrimPrefix(path, "."), was, is)
-	}
-}
-
-var number = regexp.MustCompile(`^(.*?)\b(u?int|float)(\d+)(\]?)$`)
-
-// readable reports whether a value of one form always decodes as another: the same, or a wider number.
-func readable(was, is string) bool {
-	a, b := number.FindStringSubmatch(was), number.FindStringSubmatch(is)
-	if was == is || a == nil || b == nil || a[1] != b[1] || a[4] != b[4] {
-		return was == is
-	}
-	from, _ := strconv.Atoi(a[3])
-	to, _ := strconv.Atoi(b[3])
-	return to > from && (a[2] == b[2] || a[2] == "uint" && b[2] == "int")
 }

@@ -20,6 +20,8 @@ type Schema struct {
 	// Inner is set for an application's codec, and calls it. It returns the schema in the built-in codec which
 	// that one wraps. If it wraps none, the schema is a guess.
 	Inner func() (_ *Schema, builtIn bool) `json:"-"`
+	// AsCBOR is set for an application's codec, and does not call it. It returns the schema in CBOR.
+	AsCBOR func() *Schema `json:"-"`
 	// EncodeExact is set for an application's codec, and encodes a value together with its empties.
 	EncodeExact func(value any) ([]byte, error) `json:"-"`
 }

@@ -213,10 +213,15 @@ func (m *model) declaration() structure.Declaration {
 	}
 	for name, f := range m.oldStates {
 		d.States[name] = f.Fields()
+		d.Upcasts = append(d.Upcasts, name)
 	}
 	for name, f := range m.events {
 		d.Events[name] = f.Fields()
+		if f.Encode == nil {
+			d.Upcasts = append(d.Upcasts, name)
+		}
 	}
+	sorting.Ascending(d.Upcasts)
 	return d
 }
 

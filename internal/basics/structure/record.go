@@ -1,0 +1,148 @@
+package structure
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+)
+
+// A Record is the form of a Declaration that a node stores as JSON. It adds to a Summary the facts
+// that distinguish a renamed field from a removed one.
+//
+// It depends only on the code, so that all nodes of a build store the same bytes. For that reason it
+// does not call an application's codec, whose keys may be unavailable, and assumes that it wraps CBOR.
+type Record struct {
+	Summary
+	Upcasts []string `json:"upcasts,omitempty"`
+	// Codec is the name of the application's codec, or empty for a built-in one.
+	Codec string `json:"codec,omitempty"`
+	// GoNames has the Go name of each field whose key is another word, by the result of placeOf.
+	GoNames map[string]string `json:"goNames,omitempty"`
+	// Holders lists the structs in states that embed wire.Unknown, likewise.
+	Holders []string `json:"holders,omitempty"`
+}
+
+func placeOf(role Role, name, path string) string { return string(role) + " " + name + " " + path }
+
+// Record returns the record of d.
+func (d Declaration) Record() Record {
+	r := Record{Upcasts: d.Upcasts, GoNames: map[string]string{}}
+	convert := func(role Role, schemas map[string]*Schema) map[string]*Schema {
+		converted := map[string]*Schema{}
+		for name, s := range schemas {
+			converted[name] = r.add(role, name, s)
+		}
+		return converted
+	}
+	methods := map[string]Method{}
+	for name, m := range d.Methods {
+		methods[name] = Method{r.add(Argument, name, m.Argument), r.add(Result, name, m.Result)}
+	}
+	d.States, d.Events, d.Methods = convert(State, d.States), convert(Event, d.Events), methods
+	d.Pushes, d.Indexes = convert(Push, d.Pushes), convert(Index, d.Indexes)
+	r.Summary = d.Summary()
+	r.Absent, r.isPointer = nil, nil // whether a change to or from a pointer does harm depends on the code
+	sorting.Ascending(r.Holders)
+	return r
+}
+
+// add notes the facts about one value, and returns the schema to summarize.
+func (r *Record) add(role Role, name string, s *Schema) *Schema {
+	codec := s.Codec
+	if s.AsCBOR != nil {
+		r.Codec, codec, s = string(s.Codec), "custom", s.AsCBOR()
+	}
+	var visit func(t *Type, path string) *Type
+	visit = func(t *Type, path string) *Type {
+		c := &Type{Kind: t.Kind, Name: t.Name, Fields: slices.Clone(t.Fields)}
+		switch {
+		case t.Kind == Pointer:
+			c.Elem = visit(t.Elem, path)
+		case t.Elem != nil:
+			c.Name, c.Elem = withoutGoName(t.Name), visit(t.Elem, path+"[]")
+		case t.Kind == Leaf:
+			c.Name = withoutGoName(t.Name)
+		case t.Holders > 0 && role == State:
+			r.Holders = append(r.Holders, placeOf(role, name, path))
+		}
+		for i, f := range t.Fields {
+			c.Fields[i].Type = visit(f.Type, path+"."+f.Key)
+			if fold(f.Name) != fold(f.Key) {
+				r.GoNames[placeOf(role, name, path+"."+f.Key)] = f.Name
+			}
+		}
+		return c
+	}
+	return &Schema{Codec: codec, Root: visit(s.Root, "")}
+}
+
+var basicForm = regexp.MustCompile(`^(bool|string|bytes|(u?int|float)\d+|recursive|list|list of \d+)$`)
+
+// withoutGoName replaces the name of a type that has its own encoding, because that name is not stored
+// with any data, and so may change.
+func withoutGoName(form string) string {
+	if key, isMap := strings.CutPrefix(form, "map["); isMap {
+		return "map[" + withoutGoName(strings.TrimSuffix(key, "]")) + "]"
+	}
+	if basicForm.MatchString(form) {
+		return form
+	}
+	return "self-encoded"
+}
+
+func (r Record) forms(b Break) map[string]string {
+	byRole := map[Role]map[string]map[string]string{State: r.States, Event: r.Events, Argument: r.Arguments, Result: r.Results, Push: r.Pushes}
+	return byRole[b.Role][b.Name]
+}
+
+func parentOf(path string) string { return path[:max(strings.LastIndex(path, "."), 0)] }
+
+// Keeps reports whether r has a wire.Unknown for the field that a break of kind FieldGone names.
+func (r Record) Keeps(b Break) bool {
+	return r.Storage == Stored && slices.Contains(r.Holders, placeOf(b.Role, b.Name, parentOf(b.Path)))
+}
+
+// Successor looks among the fields that r has and old lacks for one that may have replaced the field
+// that a break of kind FieldGone names. It returns that field's path, or "".
+//
+// A field with the same Go name in the same struct is certainly that field under another key. Any other
+// successor has the same kind of value, and is within the same struct or has the same key.
+func (r Record) Successor(old Record, b Break) (path string, isCertain bool) {
+	was, is := old.forms(b), r.forms(b)
+	known, goneKinds := map[string]bool{}, map[string]bool{}
+	for p, form := range was {
+		known[fold(p)] = true
+		if p == b.Path || isBelow(p, b.Path) {
+			goneKinds[scalarKind(form)] = true
+		}
+	}
+	for _, added := range slices.DeleteFunc(sorting.Keys(is), func(p string) bool { return known[fold(p)] }) {
+		if parentOf(added) == parentOf(b.Path) && r.goName(b, added) == old.goName(b, b.Path) {
+			return added, true
+		}
+		isNear := isBelow(added, parentOf(b.Path)) || fold(KeyOf(added)) == fold(KeyOf(b.Path))
+		if kind := scalarKind(is[added]); isNear && kind != "" && goneKinds[kind] {
+			path = cmp.Or(path, added)
+		}
+	}
+	return path, false
+}
+
+func (r Record) goName(b Break, path string) string {
+	return fold(cmp.Or(r.GoNames[placeOf(b.Role, b.Name, path)], KeyOf(path)))
+}
+
+// scalarKind returns the same text for all numbers, and "" for a form that contains other values.
+func scalarKind(form string) string {
+	isContainer := func(prefix string) bool { return strings.HasPrefix(form, prefix) }
+	switch {
+	case slices.ContainsFunc([]string{"struct", "list", "map[", "tuple"}, isContainer):
+		return ""
+	case number.MatchString(form):
+		return "number"
+	}
+	return form
+}
