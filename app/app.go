@@ -51,14 +51,16 @@ import (
 
 // A Service declares a program.
 type Service struct {
-	// Name is the default name of the cluster and of the SQLite file. Default "troupe".
+	// Name is the default name of the cluster and of the SQLite file. Default "troupe". [Check] compares only
+	// builds with the same name, so give each service in a cluster its own, and set -cluster.
 	Name string
 	// Usage replaces the first lines of -help.
 	Usage string
 	// Flags declares the application's own flags. The standard ones are already in the set; calling
 	// Set on one changes its default. A flag named like a standard one that begins with "http-", or like
 	// -manage-path, -grace-period, -call-only, -store-password-file, -store-schema, -store-no-migrate,
-	// -check, -check-skip, -links or -manage-allow-repairs, replaces that and its variable.
+	// -check, -check-skip, -check-accept, -check-on-start, -links or -manage-allow-repairs, replaces that
+	// and its variable.
 	// Flags may be called more than once, each time with a new set.
 	Flags func(*flag.FlagSet)
 	// Configure checks the application's flags and changes what no setting covers. Its error is

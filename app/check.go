@@ -18,7 +18,8 @@ var errMisfit = errors.New("this build does not fit the stored data")
 
 // Check reports whether this build fits the data in c's store, as the flag -check does. Call it before a
 // deployment or a rollback. It replays the open workflow runs and some that have ended, loads a sample of each
-// entity type, and looks for stored messages and reminders that the build cannot handle.
+// entity type, and looks for stored messages and reminders that the build cannot handle. It also compares the
+// build's declarations with those that the service's running build has recorded, which finds renamed fields and types.
 //
 // Check calls start with [Node.Checking] set, on a node that joins no cluster. It migrates and stores
 // nothing, executes no step or method, and logs its progress to c.Node.Log.
@@ -68,8 +69,15 @@ func check(ctx context.Context, c Config, start StartFunc) (*precheck.Report, er
 	if err := p.openStore(opening); err != nil {
 		return nil, err
 	}
+	r, err := p.runCheck(ctx, start, false)
+	return r, errors.Join(err, p.close())
+}
+
+// runCheck needs the open store. With ifNew, it checks only a build that is not recorded.
+func (p *process) runCheck(ctx context.Context, start StartFunc, ifNew bool) (*precheck.Report, error) {
 	n := &Node{Sharding: p.Sharding, Checking: true, database: cmp.Or(p.SQL, p.Database)}
-	r, err := precheck.Run(ctx, p.Node, c.checkSkip, func(ctx context.Context, node *troupe.Node) error {
+	options := precheck.Options{Service: p.service, Skip: p.checkSkip, Accept: p.CheckAccept, IfNew: ifNew}
+	r, err := precheck.Run(ctx, p.Node, options, func(ctx context.Context, node *troupe.Node) error {
 		n.Node = node
 		_, err := start(context.WithValue(ctx, observe.DryRun{}, observe.DryRun{}), n)
 		return err
@@ -77,7 +85,25 @@ func check(ctx context.Context, c Config, start StartFunc) (*precheck.Report, er
 	if err != nil {
 		err = fmt.Errorf("the check is incomplete: %w", err)
 	}
-	return r, errors.Join(err, n.closeSQL(), p.close())
+	return r, errors.Join(err, n.closeSQL())
+}
+
+// checkOnStart implements [Config.CheckOnStart]. Only a finding stops the node: while the store fails, a
+// restart cannot be told from a new build. A call-only node is never recorded, so it is not checked either.
+func (p *process) checkOnStart(ctx context.Context, start StartFunc) error {
+	if !p.CheckOnStart || p.Node.CallOnly || p.Node.Store == nil {
+		return nil
+	}
+	r, err := p.runCheck(ctx, start, true)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case r != nil && len(r.Findings) > 0:
+		return fmt.Errorf("-check-on-start: %w:\n%v", errMisfit, r)
+	case err != nil && !errors.Is(err, precheck.ErrNoCluster): // a new cluster has nothing to check
+		p.Node.Log.Warn("this build starts without a check", "error", err)
+	}
+	return nil
 }
 
 func (s *settings) checkOptions(c *Config) {
@@ -87,8 +113,14 @@ func (s *settings) checkOptions(c *Config) {
 	if s.Check != "false" {
 		c.check = string(s.Check)
 	}
+	const embeddedAdvice = "a program that calls app.Embed must call app.Check instead"
 	if c.check != "" && s.embedded {
-		s.reject("check", "a program that calls app.Embed must call app.Check instead")
+		s.reject("check", embeddedAdvice)
+	}
+	c.CheckOnStart = s.boolean("check-on-start", s.CheckOnStart)
+	if c.CheckOnStart && s.embedded {
+		s.reject("check-on-start", embeddedAdvice)
 	}
 	c.checkSkip = strings.Fields(strings.ReplaceAll(s.CheckSkip, ",", " "))
+	c.CheckAccept = strings.Fields(strings.ReplaceAll(s.CheckAccept, ",", " "))
 }

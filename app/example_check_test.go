@@ -2,6 +2,7 @@ package app_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -38,18 +39,26 @@ func ExampleCheck() {
 
 	// The candidate lacks that field.
 	type Cart struct{ Items []string }
-	_, err = app.Check(ctx, config, func(_ context.Context, n *app.Node) (http.Handler, error) {
+	candidate := func(_ context.Context, n *app.Node) (http.Handler, error) {
 		_, err := entity.Stored[Cart]("cart").Join(n.Node, n.Sharding)
 		return nil, err
-	})
-	fmt.Println(err)
+	}
+	report, err := app.Check(ctx, config, candidate)
+	fmt.Println("fails:", err != nil)
+	var result struct {
+		Findings []struct{ ID, Type, Cause string }
+	}
+	if err := json.Unmarshal(report, &result); err != nil {
+		panic(err)
+	}
+	fmt.Printf("%+v\n", result.Findings)
+
+	// Nobody needs the old coupons, so the operator accepts that finding.
+	config.CheckAccept = []string{result.Findings[0].ID}
+	_, err = app.Check(ctx, config, candidate)
+	fmt.Println("fails:", err != nil)
 	// Output:
-	// this build does not fit the stored data:
-	// cart: 1 of its entities, such as ["ann"]
-	//   Cause:  it would lose the data in unknown fields: ["Cart.Coupon"]
-	//   Remedy: declare the field under its stored key, or embed wire.Unknown in its struct
-	//
-	// Checked 1 of 1 entities of cart.
-	// Checked 0 of 0 messages and reminders.
-	// Findings: 1
+	// fails: true
+	// [{ID:ef319e58 Type:cart Cause:it would lose the data in unknown fields: ["Cart.Coupon"]}]
+	// fails: false
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/headroom"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/operations/exporters"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 	"github.com/troupe-go/troupe/manage"
@@ -102,7 +103,7 @@ func Run(ctx context.Context, c Config, start StartFunc) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.withinGrace("close", p.plan.closing(), p.close)) }()
-	if err := p.open(ctx); err != nil {
+	if err := p.open(ctx, start); err != nil {
 		return unlessStopped(ctx, err)
 	}
 	running, stop := context.WithCancel(ctx)
@@ -188,12 +189,19 @@ func newProcess(c Config) (*process, error) {
 	return &process{Config: c, plan: plan}, nil
 }
 
-func (p *process) open(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, openWithin)
+func (p *process) open(running context.Context, start StartFunc) (err error) {
+	deadline := time.Now().Add(openWithin)
+	ctx, cancel := context.WithDeadline(running, deadline)
 	defer cancel()
 	if err := p.openStore(ctx); err != nil {
 		return err
 	}
+	checking := time.Now()
+	if err := p.checkOnStart(running, start); err != nil {
+		return err
+	}
+	ctx, cancel = context.WithDeadline(running, deadline.Add(time.Since(checking))) // the check has its own limits
+	defer cancel()
 	var apiErr error
 	p.api, apiErr = listen("-http", p.HTTP, p.HTTPOptions)
 	p.management, err = listen("-manage", p.Manage, HTTPOptions{MaxConnections: managementConnections})
@@ -239,6 +247,7 @@ func (p *process) startNode(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
+	builds.Of(node).SetName(p.service)
 	p.node = &Node{Node: node, Sharding: p.Sharding, database: cmp.Or(p.SQL, p.Database)}
 	return nil
 }
@@ -258,10 +267,12 @@ func (p *process) startTracing(ctx context.Context) {
 
 // serve starts the application and both servers. The context ends when shutdown begins.
 func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)) error {
+	builds.Of(p.node.Node).Hold()
 	h, err := start(ctx, p.node)
 	if err != nil {
 		return err
 	}
+	builds.Of(p.node.Node).Complete()
 	h = cmp.Or(h, http.NotFoundHandler())
 	if p.tracer != nil {
 		h = p.tracer.Wrap(h)

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -107,6 +108,10 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 	entities, err := shard.Join(n, typ)
 	if err != nil {
 		return nil, err
+	}
+	if !ownType.MatchString(t.name) && n.Store() != nil { // tasks and workflows add their own declarations
+		declared, _ := t.declaration() // newHost has returned its errors
+		builds.Of(n).AddType(builds.Joined{Declaration: declared, Role: typ.Role})
 	}
 	return h.publish(&client{of: t, ref: entities.Ref, region: entities.Region(), checkSize: n.CheckSize}, n, shard.LocalOf(entities), typ.RollOut)
 }

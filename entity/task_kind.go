@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -189,7 +190,12 @@ func (k *taskKind) join(n *troupe.Node, f taskFunc, given []Sharding) error {
 			return nil, err
 		}
 		shardlayout.SetDefault(n.Component, taskPrefix+k.name, taskShards)
-		return k.typ.Join(n, sharding)
+		tasks, err := k.typ.Join(n, sharding)
+		if err == nil {
+			declared, _ := k.declaration() // start has returned its error
+			builds.Of(n).AddType(builds.Joined{Declaration: declared, Role: sharding.Role})
+		}
+		return tasks, err
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/persist"
@@ -133,6 +134,7 @@ func (p *Projection) join(source Source) (err error) {
 		return err
 	}
 	monitorOf(p.node).add(p)
+	builds.Of(p.node).AddProjection(p.id.Name, builds.Projection{Source: p.feed.Ring().Type, Workers: p.config.Workers})
 	return nil
 }
 

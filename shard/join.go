@@ -433,7 +433,12 @@ func openLayout(n node, t *config, explicit bool) (l *fence.Layout, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), fence.StoreTimeout)
 	defer cancel()
 	log := n.Log().With(slog.String("type", t.Name))
-	l, err = fence.OpenLayout(ctx, n.Store(), store.Ring{Cluster: n.Name(), Type: t.Name}, t.ShardOf, t.Shards, explicit, log)
+	ring, shardOf, shards := store.Ring{Cluster: n.Name(), Type: t.Name}, t.ShardOf, t.Shards
+	shardlayout.Declare(n.Component, t.Name, shardlayout.Declaration{Shards: shards, IsExplicit: explicit, Check: func(ctx context.Context, in store.State) error {
+		_, err := fence.OpenLayout(ctx, in, ring, shardOf, shards, explicit, log)
+		return err
+	}})
+	l, err = fence.OpenLayout(ctx, n.Store(), ring, shardOf, shards, explicit, log)
 	t.Shards = l.Shards()
 	if err := t.validate(); err != nil {
 		return nil, fmt.Errorf("%w: stored with %d shards: %w", ErrLayout, t.Shards, err)

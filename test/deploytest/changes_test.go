@@ -29,7 +29,7 @@ import (
 type way struct {
 	releases []release
 	finding  string // what the check must say before the first harm
-	waits    bool   // the finding is about work that only waits until its release is back
+	waits    bool   // the finding is about work or data that only waits until its release is back
 	unseen   string // the guide's words for harm that no check can see
 }
 
@@ -96,12 +96,16 @@ func changes() map[string][]way {
 			harmless(addsOne, addsBoth(two{N: 1}), addsBoth(two{Extra: 1})),
 			named(`unknown fields.*one\.Extra`, addsOne, addsBoth(two{Extra: 1})),
 		},
-		"Remove a field": {harmless(sets, clears, plain), harmless(sets, keeps), named(`lose .*one\.Extra`, sets, plain)},
+		"Remove a field": {
+			harmless(sets, clears, plain), harmless(sets, clears, keeps),
+			{releases: []release{sets, keeps}, finding: "field Extra is gone", waits: true},
+			named(`lose .*one\.Extra`, sets, plain),
+		},
 		"Rename a field, or change its tags": {
 			harmless(plain, stored(func(s *tagged) counters { return counters{"n": raised(&s.Count)} })),
 			named(`lose .*renamed\.N`, plain, stored(func(s *renamed) counters { return counters{"n": raised(&s.Count)} })),
 			named(`unknown fields.*renamed\.N`, addsOne, addsCount),
-			unseen("a renamed field in a struct with `wire.Unknown`", stored(func(s *renamed) counters { return counters{"n": raised(&s.Count)} }), keeps),
+			named("field Count is gone", stored(func(s *renamed) counters { return counters{"n": raised(&s.Count)} }), keeps),
 		},
 		"Change a field's type or meaning": {
 			harmless(plain, stored(raiseOne, entity.Upcast("state.v2", down)), v2),

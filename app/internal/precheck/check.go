@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/store"
@@ -38,16 +39,26 @@ const (
 var errOverdue = errors.New("it has not returned in time")
 
 type checker struct {
-	node   *troupe.Node
-	db     database
-	log    *slog.Logger
-	report Report
-	logged time.Time
+	node    *troupe.Node
+	db      database
+	log     *slog.Logger
+	history history
+	report  Report
+	logged  time.Time
 }
 
-// Run checks the types that join adds to a node, except those in skip, against cfg.Store. An error
-// means that the check could not be completed.
-func Run(ctx context.Context, cfg troupe.Config, skip []string, join func(context.Context, *troupe.Node) error) (*Report, error) {
+// Options are the settings of a check.
+type Options struct {
+	Service string   // the name under which the service's builds are recorded
+	Skip    []string // types
+	Accept  []string // the IDs of findings
+	// IfNew limits the check to a build that is not recorded. For a recorded one, the report is empty.
+	IfNew bool
+}
+
+// Run checks the types that join adds to a node against cfg.Store. An error means that the check could
+// not be completed.
+func Run(ctx context.Context, cfg troupe.Config, o Options, join func(context.Context, *troupe.Node) error) (*Report, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	db, ok := cfg.Store.(database)
@@ -62,28 +73,45 @@ func Run(ctx context.Context, cfg troupe.Config, skip []string, join func(contex
 		return nil, err
 	}
 	defer node.Kill()
+	builds.Of(node).SetName(o.Service)
 	if err := within(ctx, startLimit, func(context.Context) error { return join(ctx, node) }); err != nil {
 		return nil, fmt.Errorf("the start function, which must call no entity or workflow while Node.Checking is set: %w", err)
 	}
-	c := &checker{node: node, db: db, log: cfg.Log, report: Report{Findings: []*Finding{}, Skipped: skip}}
-	deployed, err := findCluster(ctx, cfg.Store, node.Name())
-	for _, m := range workflow.Managers(node) {
-		if err == nil && !slices.Contains(skip, workflow.TypePrefix+m.Name()) {
+	c := &checker{node: node, db: db, log: cfg.Log, report: Report{Findings: []*Finding{}, Skipped: o.Skip}}
+	c.history, err = readHistory(ctx, builds.Store{DB: db, Cluster: node.Name()}, builds.Of(node), cfg)
+	if err != nil || o.IfNew && c.history.isRecorded() {
+		return &c.report, err
+	}
+	err = c.checkData(ctx)
+	if err == nil {
+		err = c.checkDeclarations(ctx)
+	}
+	c.report.accept(o.Accept)
+	return &c.report, cmp.Or(context.Cause(ctx), err)
+}
+
+// checkData reads the stored runs, entities and messages with the build's code.
+func (c *checker) checkData(ctx context.Context) error {
+	deployed, err := findCluster(ctx, c.db, c.node.Name())
+	for _, m := range workflow.Managers(c.node) {
+		if err == nil && !c.skips(workflow.TypePrefix+m.Name()) {
 			err = c.checkRuns(ctx, m, deployed)
 		}
 	}
-	types := console.WithPrefix(node.Component, "")
+	types := console.WithPrefix(c.node.Component, "")
 	for _, name := range sorting.Keys(types) {
 		j, isDurable := types[name].Repairer.(journal)
-		if isWanted := isDurable && !ownType.MatchString(name) && !slices.Contains(skip, name); isWanted && err == nil {
+		if isWanted := isDurable && !ownType.MatchString(name) && !c.skips(name); isWanted && err == nil {
 			err = c.checkEntities(ctx, name, j)
 		}
 	}
-	if err == nil {
-		err = c.checkMessages(ctx)
+	if err != nil {
+		return err
 	}
-	return &c.report, cmp.Or(context.Cause(ctx), err)
+	return c.checkMessages(ctx)
 }
+
+func (c *checker) skips(typ string) bool { return slices.Contains(c.report.Skipped, typ) }
 
 // within runs the application's code, which may panic or never return. In the latter case its
 // goroutine is abandoned, so f must change nothing that the caller reads after an error.
@@ -109,7 +137,7 @@ func within(ctx context.Context, limit time.Duration, f func(context.Context) er
 
 // each checks items in parallel, and adds their results to a part of the report. Unless limit is 0, it
 // begins no item after that time.
-func (c *checker) each(ctx context.Context, p *Part, ids []string, limit time.Duration, check func(ctx context.Context, id string) error) {
+func (c *checker) each(ctx context.Context, p *Part, ids []string, limit time.Duration, check func(ctx context.Context, id string) outcome) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	var mu sync.Mutex
@@ -123,13 +151,21 @@ func (c *checker) each(ctx context.Context, p *Part, ids []string, limit time.Du
 		}
 		running.Go(func() {
 			defer func() { <-slots }()
-			err := within(ctx, itemLimit, func(ctx context.Context) error { return check(ctx, id) })
+			result := make(chan outcome, 1)
+			err := within(ctx, itemLimit, func(ctx context.Context) error {
+				result <- check(ctx, id)
+				return nil
+			})
+			o := outcome{problem: err}
+			if err == nil {
+				o = <-result
+			}
 			if errors.Is(err, errOverdue) {
 				overdue.Add(1)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			c.report.add(p, p.Type, id, err)
+			c.report.add(p, p.Type, id, o)
 			c.progress(p)
 		})
 	}

@@ -25,7 +25,7 @@ var errNotJoined = errors.New("the build does not join this type")
 // checkMessages first reads the markers of runs and tasks, which are due after work.Never. All those
 // with one due time have the same type and status, so it leaves out the rest once one of them fits.
 func (c *checker) checkMessages(ctx context.Context) error {
-	p := c.report.begin("messages and reminders", "", "declare the method again, or its name as an alias, until this work has ended")
+	p := c.report.begin(kindMessages, "", "declare the method again, or its name as an alias, until this work has ended")
 	never, began := work.Never.UnixMicro(), time.Now()
 	for _, span := range [][2]int64{{never + 1, math.MaxInt64}, {0, never}} {
 		for after := (store.Position{Due: span[0]}); !p.More; p.More = time.Since(began) > scanLimit {
@@ -39,14 +39,17 @@ func (c *checker) checkMessages(ctx context.Context) error {
 				break
 			}
 			for _, m := range page {
-				problem := c.checkMessage(&m)
+				problem := within(ctx, itemLimit, func(context.Context) error { return c.checkMessage(&m) }) // it calls the codec
 				after = m.Position
 				if problem == nil && m.Due > never {
 					after = store.Position{Due: m.Due + 1}
 					continue
 				}
 				p.Stored++
-				c.report.add(p, m.Type, m.Entity, problem)
+				c.report.add(p, m.Type, m.Entity, outcome{problem: problem})
+				if errors.Is(problem, errOverdue) { // the time for all messages is nearly used up
+					break
+				}
 			}
 			c.progress(p)
 		}
@@ -57,9 +60,9 @@ func (c *checker) checkMessages(ctx context.Context) error {
 func (c *checker) checkMessage(m *store.Message) error {
 	lacksType, err := inbox.Of(c.node).Check(m)
 	switch {
-	case slices.Contains(c.report.Skipped, m.Type):
+	case c.skips(m.Type):
 		return nil
-	case lacksType && needsItsType(m):
+	case lacksType && needsItsType(m) && !c.history.foreign[m.Type]:
 		return errNotJoined
 	}
 	return err

@@ -51,6 +51,9 @@ func (r *readOnly) Pending(ctx context.Context, cluster string, after store.Posi
 	return r.stored.Pending(ctx, cluster, after, until, limit)
 }
 
+// ErrNoCluster means that the database has only other clusters.
+var ErrNoCluster = errors.New("the database has no cluster")
+
 // findCluster returns when the cluster's oldest running node has started, or the zero time. It refuses
 // a cluster that the database lacks, because any build would pass under a misspelt name.
 func findCluster(ctx context.Context, db store.Store, name string) (deployed time.Time, _ error) {
@@ -59,7 +62,7 @@ func findCluster(ctx context.Context, db store.Store, name string) (deployed tim
 	if list := startup.Of(db).Clusters; list != nil {
 		names, _ := list(ctx, name) // without an answer, the report's counts still show the mistake
 		if isWholeList := len(names) > 0 && len(names) < startup.MaxClusters; isWholeList && !slices.Contains(names, name) {
-			return deployed, fmt.Errorf("the database has no cluster %q, only %.80q: set -cluster", name, names)
+			return deployed, fmt.Errorf("%w %q, only %.80q: set -cluster", ErrNoCluster, name, names)
 		}
 	}
 	nodes, err := db.Live(ctx, name)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/store"
 )
@@ -24,7 +25,18 @@ const compareWithin = 3 * time.Second
 
 // Check returns how a stored entity does not fit the model, or nil. It only reads. The error does not
 // name the entity, so that equal causes can be grouped.
-func (j *Journal) Check(ctx context.Context, id string) error {
+//
+// kept names the fields with data that a wire.Unknown keeps, and that the code therefore cannot read.
+func (j *Journal) Check(ctx context.Context, id string) (kept []string, _ error) {
+	loaded, err := j.checkedState(ctx, id)
+	if loaded != nil {
+		_, kept = structure.DropHeld(loaded)
+	}
+	return kept, err
+}
+
+// checkedState returns nil instead of a state that is event-sourced or does not load.
+func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ error) {
 	var dropped []string
 	m := *j.model
 	m.dropped = func(_ string, fields []string) {
@@ -34,24 +46,26 @@ func (j *Journal) Check(ctx context.Context, id string) error {
 	reader := &Journal{model: &m, db: j.db, ring: j.ring}
 	page, err := reader.loadOne(ctx, store.Query{Entity: store.EntityKey(id), Limit: store.MaxPage, Snapshot: true})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	loaded, _, err := reader.replayTo(ctx, id, page, page.Head)
 	origin := page.Snapshot.Origin
 	switch {
 	case err != nil && page.Snapshot.Seq > origin && m.Apply != nil: // the events may have failed only as its replacement
 		if _, rejected := m.decodeState(page.Snapshot.Record); rejected != nil {
-			return fmt.Errorf("%w; its snapshot is unreadable: %w", err, rejected)
+			return nil, fmt.Errorf("%w; its snapshot is unreadable: %w", err, rejected)
 		}
-		return err
+		return nil, err
 	case err != nil:
-		return err
+		return nil, err
 	case len(dropped) > 0 && m.Apply != nil:
-		return fmt.Errorf("%w: %.200q", ErrIgnoresField, dropped)
+		return nil, fmt.Errorf("%w: %.200q", ErrIgnoresField, dropped)
 	case len(dropped) > 0:
-		return fmt.Errorf("%w: %.200q", ErrLosesField, dropped)
-	case m.Apply == nil || page.Snapshot.Seq <= origin:
-		return nil
+		return loaded, fmt.Errorf("%w: %.200q", ErrLosesField, dropped)
+	case m.Apply == nil:
+		return loaded, nil
+	case page.Snapshot.Seq <= origin:
+		return nil, nil
 	}
 	// A driver may report a deadline before its context does, which would look like a failure of the store.
 	ctx, cancel := context.WithCancel(ctx)
@@ -61,10 +75,10 @@ func (j *Journal) Check(ctx context.Context, id string) error {
 	empty.Origin = origin
 	replayed, _, err := reader.replayTo(ctx, id, store.History{Snapshot: *empty}, page.Head)
 	if err != nil {
-		return ErrNotCompared
+		return nil, ErrNotCompared
 	}
 	if field := statecheck.Difference(m.State, m.state, loaded, replayed); field != "" {
-		return fmt.Errorf("%w in %s", ErrStale, field)
+		return nil, fmt.Errorf("%w in %s", ErrStale, field)
 	}
-	return nil
+	return nil, nil
 }

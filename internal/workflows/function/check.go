@@ -5,9 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 
+	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
@@ -15,6 +19,28 @@ import (
 
 // This file finds out whether code fits a stored run. The function gets only the stored results,
 // so it takes no path that an execution would not take.
+
+// theInput names a run's input in messages.
+const theInput = "the input"
+
+// ErrIgnoresField means that a replay would go on without some of the run's stored data.
+var ErrIgnoresField = errors.New("the replay would ignore stored data")
+
+// Details has what [Check] finds out besides its error. To get them, put a pointer to them into the
+// context under [DetailsKey].
+type Details struct {
+	// Kept names the fields of steps' results that have data, and that only a wire.Unknown holds.
+	Kept []string
+	// UndoFails means that the replay ends at a step of a compensation that has failed.
+	UndoFails bool
+	// IsNewProblem means that the error is not the reason for which the run may be stalled already.
+	IsNewProblem bool
+
+	ignored error // for the first value with fields that the code lacks
+}
+
+// DetailsKey is the context key of a *[Details].
+type DetailsKey struct{}
 
 // Check returns how a replay differs from a history, or why it would stall. It executes no step.
 func Check(ctx context.Context, def *Code, node work.Node, id string, h *runlog.History) (problem error) {
@@ -24,26 +50,71 @@ func Check(ctx context.Context, def *Code, node work.Node, id string, h *runlog.
 		}
 		return fmt.Errorf("the function has reached no step for %d s", seconds)
 	}
-	noAnswer := func(*scheduler.Branch) *runlog.Step { return nil }
-	f := &Function{Def: def, Node: node, ID: id}
-	err := f.try(ctx, h, limited, noAnswer, func(trial *Function) { problem = misfit(trial) })
+	// An execution passes a new Now at once, and so does this replay.
+	clock := func(b *scheduler.Branch) *runlog.Step {
+		if b.Waiting.Kind != runlog.KindNow {
+			return nil
+		}
+		return &runlog.Step{End: &runlog.Ended{Began: runlog.Now()}}
+	}
+	checked := *def
+	checked.details = new(Details) // not the caller's, because an abandoned replay may still change it
+	f := &Function{Def: &checked, Node: node, ID: id}
+	err := f.try(ctx, h, limited, clock, func(trial *Function) {
+		problem = checked.details.judge(trial)
+		if wanted, ok := ctx.Value(DetailsKey{}).(*Details); ok {
+			*wanted = *checked.details
+		}
+	})
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
 	return problem
 }
 
-// misfit judges a replay whose branches have all blocked.
-func misfit(f *Function) error {
-	c, h := &f.check, f.History
+// noteRead takes a stored value that the function has decoded. d is nil outside a check.
+func (d *Details) noteRead(in string, c *erased.Codec, data []byte, into any, hasUnknown bool) {
+	if d == nil {
+		return
+	}
+	if hasUnknown && d.ignored == nil {
+		if fields := c.Dropped(data); len(fields) > 0 {
+			d.ignored = fmt.Errorf("%w: %s has the unknown fields %.200q", ErrIgnoresField, in, fields)
+		}
+	}
+	// The input is left out, because the declarations show whether one of its fields was renamed.
+	if t := reflect.TypeOf(into); in != theInput && structure.CanHold(t) {
+		scratch := reflect.New(t.Elem()).Interface()
+		_, _ = c.Decode(data, scratch) // the function gets the same error
+		_, kept := structure.DropHeld(scratch)
+		d.Kept = slices.Compact(slices.Sorted(slices.Values(append(kept, d.Kept...))))
+	}
+}
+
+// judge completes the details of a replay whose branches have all blocked, and returns its problem.
+func (d *Details) judge(f *Function) error {
 	_, stepFailed := errors.AsType[failedStepError](f.Problem)
+	d.UndoFails = stepFailed || f.Repeat != nil
+	problem := misfit(f, d.UndoFails)
+	if problem == nil {
+		d.IsNewProblem = true
+		return d.ignored
+	}
+	// Code that got as far as a compensation's failure has fitted the history.
+	stall := f.History.Stall
+	wasInUndo := stall != nil && strings.HasPrefix(fmt.Sprint(runlog.ErrorOf(stall.Error)), "compensation ")
+	d.IsNewProblem = wasInUndo && (f.Problem == nil || stepFailed)
+	return problem
+}
+
+// misfit returns why a replay would stall, or how it differs from the stored steps.
+func misfit(f *Function, undoFails bool) error {
+	c, h := &f.check, f.History
 	unused := c.unused(f)
 	switch {
-	case stepFailed: // no code could have avoided that
-		return nil
-	case f.Problem != nil:
+	case f.Problem != nil && !undoFails: // no code could have avoided a failed step
 		return f.Problem
-	case h.Divergence != nil && !f.Def.StrictReplay && h.Status != runlog.StatusStalled:
+	case h.Divergence != nil && !f.Def.StrictReplay && (h.Status != runlog.StatusStalled || undoFails):
 		return nil // the run has gone on after an earlier change, and no code reaches all its steps
 	case c.finding != "":
 		return errors.New("the replay has diverged: " + c.finding)

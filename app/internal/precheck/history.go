@@ -1,0 +1,96 @@
+package precheck
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/entities/builds"
+)
+
+// A history relates the checked build to the recorded ones.
+type history struct {
+	builds.View
+	candidate *builds.Build
+	id        string // of the candidate
+	// previous has the builds of the candidate's service that run now, or else the last one.
+	previous []recorded
+	// foreign has the types that the candidate lacks, and that another service hosts.
+	foreign map[string]bool
+}
+
+type recorded struct {
+	builds.Entry
+	*builds.Build
+}
+
+func readHistory(ctx context.Context, from builds.Store, declared *builds.Recorder, cfg troupe.Config) (h history, err error) {
+	ctx, cancel := context.WithTimeout(ctx, itemLimit)
+	defer cancel()
+	if h.candidate, err = declared.Build(cfg.Roles); err != nil {
+		return h, fmt.Errorf("describe the declarations: %w", err)
+	}
+	h.id = h.candidate.ID()
+	if h.View, err = from.View(ctx); err != nil {
+		return h, fmt.Errorf("list the recorded builds: %w", err)
+	}
+	var current []recorded
+	for _, e := range h.CurrentOfEach(h.Live) {
+		b, err := from.Load(ctx, e.ID)
+		if err != nil {
+			return h, fmt.Errorf("read a recorded build: %w", err)
+		} else if b != nil {
+			current = append(current, recorded{e, b})
+		}
+	}
+	h.divide(current, cfg.CallOnly)
+	return h, nil
+}
+
+// divide sets previous and foreign from the current builds of all services, which are in the order of their starts.
+func (h *history) divide(current []recorded, isCallOnly bool) {
+	runs := func(r recorded) bool { return r.RunsOn(h.Live) }
+	isOwn := func(r recorded) bool { return !isCallOnly && h.candidate.Continues(r.Build) }
+	// If one program runs in several modes, those without any of the candidate's types count as other services.
+	hasModes := slices.ContainsFunc(current, func(r recorded) bool { return isOwn(r) && runs(r) && h.candidate.SharesType(r.Build) })
+	var own, others []recorded
+	for _, r := range current {
+		if isOwn(r) && (!hasModes || h.candidate.SharesType(r.Build)) {
+			own = append(own, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	h.previous = own[max(len(own)-1, 0):]
+	if slices.ContainsFunc(own, runs) {
+		h.previous = slices.DeleteFunc(own, func(r recorded) bool { return !runs(r) })
+	}
+	h.foreign = map[string]bool{}
+	for _, other := range others {
+		for typ := range other.Types {
+			_, isJoined := h.candidate.Types[typ]
+			// A stopped service may be this one under former roles, so it cannot take over a type.
+			wasOwn := slices.ContainsFunc(h.previous, func(r recorded) bool { return r.Hosts(typ) })
+			if !isJoined && other.Hosts(typ) && (runs(other) || !wasOwn) {
+				h.foreign[typ] = true
+			}
+		}
+	}
+}
+
+func (h *history) isRecorded() bool {
+	_, found := h.Find(h.id)
+	return found
+}
+
+// isRollback reports whether the candidate came before a build. A node without types records nothing, and
+// stands for the time before the first deployment.
+func (h *history) isRollback(from recorded) bool {
+	return len(h.candidate.Types) == 0 || h.IsRollback(h.id, from.Entry)
+}
+
+// hasSuccessor reports whether a later build of the service has run, whose added fields the data may have.
+func (h *history) hasSuccessor() bool {
+	return slices.ContainsFunc(h.Entries, func(e builds.Entry) bool { return e.Service.Is(h.candidate.Service) && h.IsRollback(h.id, e) })
+}

@@ -1,0 +1,101 @@
+// Package builds lets the store remember what each build of a service declares, so that the check of
+// a later build can be compared with it.
+//
+// A [Recorder] collects a node's declarations and stores them in the background. A [Catalog] lists the
+// stored builds, and [Build.Changes] compares two of them. No node depends on a record for its work.
+package builds
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"runtime/debug"
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/structure"
+)
+
+// A Build is what a node has joined. Programs with equal declarations are the same build, whatever their
+// functions do. Its JSON form is stored.
+type Build struct {
+	Service     Service               `json:"service"`
+	Types       map[string]Type       `json:"types"` // also tasks and workflows, under their entity types' names
+	Projections map[string]Projection `json:"projections,omitempty"`
+}
+
+// A Service is what all builds of one program have in common.
+type Service struct {
+	Name  string   `json:"name,omitempty"`  // app.Service.Name; empty if the program has set none
+	Main  string   `json:"main,omitempty"`  // the path of the main package
+	Roles []string `json:"roles,omitempty"` // sorted
+}
+
+// A Type is the declaration of an entity type, a task or a workflow.
+type Type struct {
+	structure.Record
+	Role        string `json:"role,omitempty"` // of the nodes that host it
+	Shards      int    `json:"shards"`
+	FixedShards bool   `json:"fixedShards,omitempty"` // Shards is not a default, which would yield to a stored count
+	// Version is that of a workflow's code, and StartVersion that of its new runs.
+	Version      int `json:"version,omitempty"`
+	StartVersion int `json:"startVersion,omitempty"`
+}
+
+// A Projection has the settings that cannot change under a projection's name.
+type Projection struct {
+	Source  string `json:"source"`
+	Workers int    `json:"workers"`
+}
+
+func newService(name string, roles []string) Service {
+	s := Service{Name: name, Roles: slices.Compact(slices.Sorted(slices.Values(roles)))}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		s.Main = info.Path
+	}
+	return s
+}
+
+func (s Service) key() string { return fmt.Sprintf("%q %q %q", s.Name, s.Main, s.Roles) }
+
+// Is reports whether two nodes run the same program in the same roles. A missing name matches any, because a
+// program can check itself with a configuration that it has not loaded from its settings.
+func (s Service) Is(other Service) bool {
+	namesMatch := s.Name == other.Name || s.Name == "" || other.Name == ""
+	return namesMatch && s.Main == other.Main && slices.Equal(s.Roles, other.Roles)
+}
+
+// Continues reports whether b is a build of the same service as other. If the main package has moved, a
+// common type must confirm the name, because two services may use their cluster's name as their own.
+func (b *Build) Continues(other *Build) bool {
+	moved := other.Service
+	moved.Main = b.Service.Main
+	hasSameName := b.Service.Name != "" && b.Service.key() == moved.key()
+	return b.Service.Is(other.Service) || hasSameName && b.SharesType(other)
+}
+
+// SharesType reports whether both builds host some type.
+func (b *Build) SharesType(other *Build) bool {
+	for name := range b.Types {
+		if b.Hosts(name) && other.Hosts(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// Hosts reports whether the build's nodes run the entities of a type, as opposed to only calling them.
+func (b *Build) Hosts(typ string) bool {
+	t, isJoined := b.Types[typ]
+	return isJoined && (t.Role == "" || slices.Contains(b.Service.Roles, t.Role))
+}
+
+// ID returns a hash of the declarations.
+func (b *Build) ID() string {
+	hash := sha256.Sum256(b.encode())
+	return fmt.Sprintf("%x", hash[:8])
+}
+
+func (b *Build) encode() []byte {
+	data, _ := json.Marshal(b) // it has only strings, numbers, lists and maps, whose keys are sorted
+	return data
+}

@@ -1,0 +1,170 @@
+package builds
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/storage/shardlayout"
+)
+
+const (
+	firstPause = 10 * time.Millisecond
+	// settleAfter is the time without a Join after which a node's declarations count as complete.
+	settleAfter = 10 * time.Second
+)
+
+// unrecorded matches the entity types whose declarations are Troupe's own.
+var unrecorded = regexp.MustCompile(`^(stream|limit|troupe)\.`)
+
+// A Recorder collects the declarations of one node. Its methods do not wait: one goroutine stores the
+// build once the node is up, and again after each later Join.
+type Recorder struct {
+	node    *troupe.Node
+	running sync.Once
+	changed chan struct{}
+
+	mu          sync.Mutex
+	name        string
+	phase       phase
+	types       map[string]Joined
+	projections map[string]Projection
+}
+
+// A phase says whether a node has finished joining its types.
+type phase int
+
+const (
+	unknown  phase = iota // the program does not say
+	starting              // its start function is running
+	started               // that has returned
+)
+
+// Joined is a declaration as a node has joined it. The schemas in it must not change afterwards.
+type Joined struct {
+	structure.Declaration
+	Role                  string
+	Version, StartVersion int // of a workflow
+}
+
+type recorderKey struct{}
+
+// Of returns the recorder of a node.
+func Of(n *troupe.Node) *Recorder {
+	return n.Component(recorderKey{}, func() any {
+		return &Recorder{node: n, changed: make(chan struct{}, 1), types: map[string]Joined{}, projections: map[string]Projection{}}
+	}).(*Recorder)
+}
+
+// SetName sets the name of the node's service. Call it before the first Join.
+func (r *Recorder) SetName(name string) { r.update(func() { r.name = name }) }
+
+// Hold delays the record until [Recorder.Complete], so that a part of a build is never taken for the whole.
+func (r *Recorder) Hold() { r.update(func() { r.phase = starting }) }
+
+// Complete says that the node has joined all its types.
+func (r *Recorder) Complete() { r.update(func() { r.phase = started }) }
+
+// AddType notes a type that the node has joined.
+func (r *Recorder) AddType(t Joined) {
+	if !unrecorded.MatchString(t.Name) {
+		r.update(func() { r.types[t.Name] = t })
+	}
+}
+
+// AddProjection notes a projection that the node has joined.
+func (r *Recorder) AddProjection(name string, p Projection) {
+	r.update(func() { r.projections[name] = p })
+}
+
+func (r *Recorder) update(change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change()
+	db := r.node.Store()
+	isMember := !observe.IsDryRun(db) && !observe.Of(r.node).Jobs.CallOnly
+	if db != nil && isMember && r.phase != starting && len(r.types) > 0 {
+		r.running.Do(func() { go r.run(wake.Context(r.node.Done())) })
+		wake.Signal(r.changed)
+	}
+}
+
+// Build returns the node's declarations so far. It fails if a type's own encoder panics for its zero value.
+func (r *Recorder) Build(roles []string) (_ *Build, err error) {
+	defer errtree.Catch(&err)
+	r.mu.Lock()
+	b := &Build{Service: newService(r.name, roles), Types: map[string]Type{}, Projections: maps.Clone(r.projections)}
+	types := maps.Clone(r.types)
+	r.mu.Unlock()
+	layouts := shardlayout.Declared(r.node.Component)
+	for name, t := range types {
+		b.Types[name] = Type{
+			Record: t.Record(), Role: t.Role, Shards: layouts[name].Shards, FixedShards: layouts[name].IsExplicit,
+			Version: t.Version, StartVersion: t.StartVersion,
+		}
+	}
+	return b, nil
+}
+
+// HidesUnknownFields reports whether a type's codec may skip a stored field without saying so. It calls the codec.
+func (r *Recorder) HidesUnknownFields(typ string) bool {
+	r.mu.Lock()
+	states := r.types[typ].States
+	r.mu.Unlock()
+	for _, s := range states { // all have the same codec
+		if s.Inner != nil {
+			_, wrapsBuiltIn := s.Inner()
+			return !wrapsBuiltIn
+		}
+	}
+	return false
+}
+
+func (r *Recorder) isComplete() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.phase == started
+}
+
+// run records the build until the node ends. The pause grows with each write, so a node that joins many
+// types one by one writes only a few times.
+func (r *Recorder) run(ctx context.Context) {
+	if r.node.WhenUp(ctx) != nil {
+		return
+	}
+	self, _ := r.node.View().SelfMember()
+	w := &writer{Store: Store{r.node.Store(), r.node.Name()}, node: self.UID, log: r.node.Log()}
+	for pause := firstPause; wake.Await(ctx, r.changed) && wake.Sleep(ctx, pause); pause = timing.Double(pause, settleAfter) {
+		wake.Clear(r.changed)
+		isComplete := r.isComplete()
+		b, err := r.Build(self.Roles)
+		if err == nil {
+			err = w.recordPatiently(ctx, b)
+		}
+		if err != nil {
+			w.logFailure(ctx, err)
+			return
+		}
+		w.warnOfDropped(b, false)
+		if !isComplete {
+			select {
+			case <-r.changed:
+				wake.Signal(r.changed)
+				continue
+			case <-time.After(settleAfter):
+			case <-ctx.Done():
+				return
+			}
+		}
+		w.warnOfDropped(b, true)
+		w.isProvisional, w.previous = false, nil
+	}
+}
