@@ -73,6 +73,23 @@ func (w Ctx) pair(o *scheduler.Op) {
 	})
 }
 
+// checkNotOfSkippedCompensation stalls a run with undos if a branch has reached a step that another
+// compensation has stored. s may be nil. A replay skips a compensation that has ended, so claimName
+// does not see the names of its steps. Without this check, a second undo would get the stored result
+// of the first one's refund, and end without an effect.
+//
+// A run without undos is not checked. Its restart can reopen a compensation and keep the end of a
+// later one, after which the log does not say whose step is whose.
+func (w Ctx) checkNotOfSkippedCompensation(s *runlog.Step) {
+	if s == nil || !s.Compensating {
+		return
+	}
+	h, owner := w.f.History, w.f.check.endedCompensation(s)
+	if w.f.names[owner] && h.MayOwn(h.Compensations[owner], s) && h.HasPairs() {
+		w.Stall(fmt.Errorf("the name %q is used twice, first by the compensation %q; in a loop, add the index or a key to it (%s)", s.Step, owner, callsite.Capture()))
+	}
+}
+
 // RefuseUndo stalls the run if an Undo precedes work that has no single outcome and key.
 func (w Ctx) RefuseUndo(what string) {
 	if u := w.f.undo; u != nil {

@@ -37,6 +37,8 @@ type pairedPlan struct {
 	failedPages map[*runlog.Step]bool
 	// unpaired names an OnFailure or Finally that has run, or is "". It may have undone any step.
 	unpaired string
+	// compensated means that a compensation of any kind has run. Otherwise nothing was undone.
+	compensated bool
 }
 
 // Resume plans that a terminated run goes on where it was, with its cancellation, its failure and
@@ -79,6 +81,7 @@ func planPaired(p Plan) (Plan, error) {
 		return p, errors.New("has steps with an Undo, and has succeeded as a child; it is repeated only after an Undo of its parent has undone it")
 	}
 	paired := &pairedPlan{h: h, from: p.from, vouchedFrom: never, unpaired: endedUnpaired(h), failedPages: map[*runlog.Step]bool{}}
+	paired.compensated = slices.ContainsFunc(sorting.Keys(h.Compensations), func(name string) bool { return h.Steps[name].Done() })
 	if p.from != nil {
 		paired.vouchedFrom = beginning(p.from)
 	} else if p.Chosen {
@@ -194,21 +197,39 @@ func (p *pairedPlan) wholeChildren() map[*runlog.Step]bool {
 	return whole
 }
 
-// inDoubt reports whether only the caller can know if a step needs a new key.
-func (p *pairedPlan) inDoubt(s *runlog.Step) bool {
+// inDoubt reports whether only the caller can know if a step needs a new key. An OnFailure or a
+// Finally may have undone any step. An undo is taken to undo only its own step, unless the caller
+// names another in keys, as when cancelling an order has also voided its charge.
+func (p *pairedPlan) inDoubt(s *runlog.Step, keys *KeyChoice) bool {
+	mayBeUndone := p.unpaired != "" || p.compensated && keys.renews(s)
 	unknown := s.Kind == runlog.KindStep && s.MayHaveEffect() && !outcomeKnown(s)
 	hasUndo := p.h.Compensations[runlog.UndoName(s.Step)] != nil
-	return p.unpaired != "" && p.dropped[s] && unknown && !hasUndo && !s.Compensating
+	return mayBeUndone && p.dropped[s] && unknown && !hasUndo && !s.Compensating
 }
 
 // doubts implements [Plan.Doubts].
 func (p *pairedPlan) doubts(prefix string, keys *KeyChoice) (steps []RepeatedStep) {
 	for _, s := range p.h.SortedSteps() {
-		if p.inDoubt(s) {
+		if p.inDoubt(s, keys) {
 			steps = append(steps, RepeatedStep{Step: s, Name: prefix + s.Step, Key: keyName(keys.renews(s))})
 		}
 	}
 	return steps
+}
+
+// Signals returns the waits whose signals the restart puts back, with a prefix before their names.
+// A repeated wait takes its old signal again, although that may answer a step which was undone.
+// It returns nothing for a run without undos, whose preview must not change.
+func (p Plan) Signals(prefix string) (waits []RepeatedStep) {
+	if !p.Paired() {
+		return nil
+	}
+	for _, s := range p.History.SortedSteps() {
+		if s.Signal != nil && p.Drops(s) {
+			waits = append(waits, RepeatedStep{Step: s, Name: prefix + s.Step, Warning: SignalPutBack})
+		}
+	}
+	return waits
 }
 
 // log implements [Plan.Log].
@@ -217,7 +238,7 @@ func (p *pairedPlan) log(start runlog.Started, keys *KeyChoice) []runlog.Event {
 	drops := func(s *runlog.Step) bool { return p.dropped[s] }
 	return without(p.h, start, p.forgotten(), false, drops, func(s *runlog.Step, e *runlog.Reset) (changed bool) {
 		whole, isChild := children[s]
-		newKey := p.renews(s) || outcomeKnown(s) || p.inDoubt(s) && keys.renews(s)
+		newKey := p.renews(s) || outcomeKnown(s) || p.inDoubt(s, keys) && keys.renews(s)
 		switch {
 		case s.Kind == runlog.KindStep && newKey:
 			e.KeyChanges++

@@ -44,6 +44,14 @@ func (h *History) Owes(e *Registered) bool {
 	return s.MayHaveEffect() && !rolledBack
 }
 
+// MayOwn reports whether a step can belong to a compensation's execution for the current failure.
+// A step that precedes the failure is left over from before a restart. One that precedes the
+// registration belongs to another compensation, which was under way when a deployment added this one.
+func (h *History) MayOwn(e *Registered, s *Step) bool {
+	began := s.First().Order
+	return s.Compensating && h.Failure != nil && began > h.Failure.Order && began > e.Order
+}
+
 // MayHaveEffect reports whether a Step has begun, or a request was sent and has not failed.
 func (s *Step) MayHaveEffect() bool {
 	switch {
