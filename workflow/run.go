@@ -100,7 +100,8 @@ type StepInfo struct {
 	// Warning is only set by Restart. It is "passed over" if a diverged replay has not reached the step, so that the
 	// code may do its work again under another name. In a dry run, it is "may be undone" if the step is kept and not
 	// repeated, although a compensation has run. It is "unfinished" if the step has begun, and the restart goes
-	// back to an earlier one, or from the step's compensation to the function.
+	// back to an earlier one, or from the step's compensation to the function. In a dry run of a run with a
+	// [Ctx.Undo], it is "signal put back" for a wait that is repeated, and so takes its old signal again.
 	Warning string `json:"warning,omitempty"`
 
 	// Undo is only set by Inspect, for a step with a [Ctx.Undo]. It is "done" once that has run, "owed" if it runs

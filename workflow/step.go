@@ -50,10 +50,18 @@ func (w Ctx) SetProgress(v any) { function.Ctx(w).SetProgress(v) }
 // directly. The workflow needs [StrictReplay]. Any other use stalls the run before that step.
 //
 // If the function returns an error, the undos run in reverse order, each to its end once: that of a
-// Step if the step has begun, and that of a Call, a Child or a SQL step if it has succeeded. A Step
-// that has begun may have had no effect, so find its effect by [Ctx.UndoKey], and do nothing if there
-// is none. The steps of an undo ignore a cancellation. If it returns an error, the run stalls until
-// it is retried. A function that succeeds or continues undoes nothing, not even the loser of a [Race].
+// Step if the step has begun, and that of a Call, a Child or a SQL step if it has succeeded. The steps
+// of an undo ignore a cancellation. If it returns an error, the run stalls until it is retried. A
+// function that succeeds or continues undoes nothing, not even the loser of a [Race].
+//
+// The request of a Step that has timed out may still arrive after its undo. The undo must therefore
+// reverse the effect that has the key [Ctx.UndoKey], if there is one, and also make the outside service
+// refuse that key from then on. If the service cannot block a key, let the Step retry until it has an
+// answer, with entity.RetryFor(entity.Forever) and without entity.Interruptible.
+//
+// Read the step's result with [UndoOutcome]. An undo must not read a named result of the function,
+// which a return statement overwrites, or a variable that another undo assigns, because a replay skips
+// the undos that have ended. In a loop, give the steps of each undo names of their own.
 //
 // [Manager.Restart] then knows which steps were undone, and repeats them with new keys. To convert a
 // workflow from [Ctx.OnFailure], raise its [Version].
@@ -65,6 +73,25 @@ func (w Ctx) Undo(step string, undo func(Ctx) error) {
 // undo was given, also inside that undo's steps. Anywhere else, and in the undo of a Call or a Child,
 // it panics, which stalls the run.
 func (w Ctx) UndoKey() string { return function.Ctx(w).UndoKey() }
+
+// UndoOutcome returns the stored result and error of the step that is being undone, and says what
+// is known of that step's effect:
+//
+//   - entity.Succeeded: the step has returned result, and err is nil. That always holds in the undo of
+//     a [Call], a [Child] or a SQL step.
+//   - entity.Rejected: the step's only attempt has returned err, which is a permanent error, such as
+//     a declined card. Return such an error from a step only if it has had no effect.
+//   - entity.Unknown: the step has failed with err, but may have had its effect, or may still have it.
+//     It has run out of attempts, timed out or been interrupted, or it was refused after an earlier
+//     attempt. Find and block its effect by [Ctx.UndoKey].
+//
+// R is the type of the step's result, or any. The result is the zero value of the step's type unless
+// the step has succeeded. Call UndoOutcome with the Ctx that an undo was given, also inside that undo's
+// steps. Anywhere else, or with another type, it panics, which stalls the run.
+func UndoOutcome[R any](w Ctx) (result R, outcome entity.Outcome, err error) {
+	outcome, err = function.Ctx(w).UndoOutcome(&result)
+	return result, outcome, err
+}
 
 // OnFailure registers a compensation that belongs to no step. To undo a step, prefer [Ctx.Undo],
 // because a restart can only guess what an OnFailure has undone.
@@ -123,7 +150,7 @@ func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options
 // sets it aside. If the callee gives up for another reason, such as a panic, the run stalls.
 func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string, arg A) (r R, err error) {
 	var decode func(entity.Raw) (R, error)
-	err = function.Ctx(w).Call(name, id, func(result *entity.Raw) (call entity.Encoded, err error) {
+	err = function.Ctx(w).Call(name, id, &r, func(result *entity.Raw) (call entity.Encoded, err error) {
 		if result == nil {
 			//lint:ignore SA1019 it is deprecated only for applications
 			call, decode, err = method.Encode(arg)

@@ -1,6 +1,15 @@
 package runlog
 
-import "strings"
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+)
 
 // This file describes pairs: the steps that have a workflow.Ctx.Undo, and their compensations.
 
@@ -52,6 +61,45 @@ func (h *History) MayOwn(e *Registered, s *Step) bool {
 	return s.Compensating && h.Failure != nil && began > h.Failure.Order && began > e.Order
 }
 
+// UndoneBy returns the name of the step that each step of an undo helps to undo. It includes the
+// ends of the undos, and leaves out the steps of OnFailure and Finally.
+//
+// The log does not name a step's compensation. But compensations run one after another, so a step
+// belongs to the first that has ended since it began, or else to the one that is running.
+func (h *History) UndoneBy() map[string]string {
+	var ended, owed []*Registered
+	for _, e := range h.Compensations {
+		if h.Steps[e.Compensation].Done() {
+			ended = append(ended, e)
+		} else if h.Owes(e) {
+			owed = append(owed, e)
+		}
+	}
+	end := func(e *Registered) int { return h.Steps[e.Compensation].End.Order }
+	sorting.Func(ended, func(a, b *Registered) int { return end(a) - end(b) })
+	sorting.Func(owed, func(a, b *Registered) int { return ByOrder(b, a) })
+	inOrder, passed := slices.Concat(ended, owed), 0
+	undone := map[string]string{}
+	for _, s := range h.SortedSteps() {
+		for passed < len(ended) && end(ended[passed]) < s.First().Order {
+			passed++
+		}
+		if !s.Compensating {
+			continue
+		}
+		owner := h.Compensations[s.Step] // set if s is the end of a compensation
+		for i := passed; owner == nil && i < len(inOrder); i++ {
+			if h.MayOwn(inOrder[i], s) {
+				owner = inOrder[i]
+			}
+		}
+		if step, paired := cmp.Or(owner, new(Registered)).Undoes(); paired {
+			undone[s.Step] = step
+		}
+	}
+	return undone
+}
+
 // MayHaveEffect reports whether a Step has begun, or a request was sent and has not failed.
 func (s *Step) MayHaveEffect() bool {
 	switch {
@@ -61,4 +109,19 @@ func (s *Step) MayHaveEffect() bool {
 		return true
 	}
 	return s.Kind == KindStep && (s.Begin != nil || s.Failures() > 0 || s.End.Attempt > 0)
+}
+
+// Outcome returns what is known of the effect of a stored step. The step counts as rejected only
+// if its one attempt was refused for good. The refusal of a later attempt says nothing about an earlier
+// one, whose reply may have been lost, and a timeout stays a timeout if the step marks it as permanent.
+func (s *Step) Outcome() entity.Outcome {
+	if s.Succeeded() {
+		return entity.Succeeded
+	}
+	onlyAttempt := s.Done() && s.Failures() == 0 && !s.End.Repeated
+	unanswered := errtree.IsAny(s.Err(), context.DeadlineExceeded, context.Canceled, entity.ErrTemporary, ErrInterrupted)
+	if onlyAttempt && s.End.Permanent && !unanswered {
+		return entity.Rejected
+	}
+	return entity.Unknown
 }
