@@ -9,6 +9,8 @@
 //     workflow outside its steps, or in the Apply function of an event-sourced entity;
 //   - a step's function that assigns a variable of its workflow, or contains a step;
 //   - an Undo that does not directly precede the step that it names;
+//   - an undo in a loop whose step has a constant name;
+//   - an undo that reads a named result which a return overwrites, or a variable that another undo assigns;
 //   - steps that follow the order of a map, and whose names lack the key;
 //   - an argument of a call or a child that has the order in which branches have run;
 //   - a method with a value receiver that assigns a field of an entity's state;

@@ -65,7 +65,10 @@ func (c *checker) check(n ast.Node) {
 		if field, ok := c.object(n.Key).(*types.Var); ok && field.Name() == "Apply" && field.Pkg().Path() == module+"/persist" {
 			c.checkApply(n.Value)
 		}
+	case *ast.ForStmt:
+		c.checkUndoLoop(n.Cond, n.Body)
 	case *ast.RangeStmt:
+		c.checkUndoLoop(nil, n.Body)
 		for _, step := range c.order.stepsWithoutKey(n) {
 			c.reportf(step, "the loop at %s has the order of a map, so a replay may give this step's name to another entry; "+
 				"put the key into the name, or range over slices.Sorted(maps.Keys(m))", c.lineOf(n))
@@ -129,6 +132,7 @@ func (c *checker) checkWorkflow(function ast.Node, signature types.Type, body *a
 	if !isWorkflowCode(signature) {
 		return
 	}
+	c.checkUndoVariables(function, body)
 	c.effects.search(body, func(at ast.Node, e *effect) {
 		c.reportf(at, "%s outside a step, so a replay may differ; %s", c.effects.describe(at, e), e.Kind.InWorkflow)
 	})
@@ -251,7 +255,7 @@ func (c *checker) isInsideRoot(target ast.Expr) bool {
 // checkDiscarded takes an expression whose last result is not used.
 func (c *checker) checkDiscarded(e ast.Expr) {
 	call, ok := ast.Unparen(e).(*ast.CallExpr)
-	if !ok || !isWorkflowCode(c.TypeOf(call.Fun)) {
+	if !ok || !isWorkflowCode(c.TypeOf(call.Fun)) || c.callee(call) == undoOutcome {
 		return
 	}
 	last := c.TypeOf(call)

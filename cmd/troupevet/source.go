@@ -230,7 +230,8 @@ func (s *source) isStep(call *ast.CallExpr, argument ast.Expr) bool {
 func (s *source) hasSteps(body *ast.BlockStmt) (found bool) {
 	if body != nil {
 		each(body, func(call *ast.CallExpr) {
-			found = found || isWorkflowCode(s.TypeOf(call.Fun)) && s.callee(call) != workflowPkg+".Get"
+			onlyReads := s.callee(call) == workflowPkg+".Get" || s.callee(call) == undoOutcome
+			found = found || isWorkflowCode(s.TypeOf(call.Fun)) && !onlyReads
 		})
 	}
 	return found

@@ -6,7 +6,11 @@ import (
 	"regexp"
 )
 
-const undoMethod = workflowPkg + ".Ctx.Undo"
+const (
+	undoMethod = workflowPkg + ".Ctx.Undo"
+	// undoOutcome takes a workflow.Ctx but is no step. A step's function may call it, and its error may be ignored.
+	undoOutcome = workflowPkg + ".UndoOutcome"
+)
 
 // undoable matches the steps that can have an undo. The second argument of each is its name.
 var undoable = anyOf(regexp.QuoteMeta(workflowPkg)+`\.(Step|Call|Child)`, regexp.QuoteMeta(module)+`/sqlstep(/pgxstep)?\.Do`)

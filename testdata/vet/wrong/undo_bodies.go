@@ -1,0 +1,111 @@
+package wrong
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/troupe-go/troupe/testdata/vet/shop"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+func refundsShareAName(w workflow.Ctx, guests []string) error {
+	for _, guest := range guests {
+		w.Undo("charge "+guest, func(w workflow.Ctx) error {
+			if _, err := workflow.Step(w, "look up "+guest, shop.Pay); err != nil {
+				return err
+			}
+			_, err := workflow.Step(w, "refund", shop.Pay) // want `uses the name "refund"`
+			return err
+		})
+		if _, err := workflow.Step(w, "charge "+guest, shop.Pay); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func helpersShareAName(w workflow.Ctx, months int) error {
+	for i := 0; i < months; i++ {
+		if err := chargeMonth(w, fmt.Sprint("month ", i)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func chargeMonth(w workflow.Ctx, name string) error {
+	w.Undo(name, voidMonth)
+	_, err := workflow.Step(w, name, shop.Pay)
+	return err
+}
+
+func voidMonth(w workflow.Ctx) error {
+	if _, err := workflow.Step(w, "void", shop.Pay); err != nil { // want `uses the name "void"`
+		return err
+	}
+	return nil
+}
+
+func payBack(w workflow.Ctx, name string, cents int) error {
+	_, err := workflow.Step(w, name, func(context.Context) (int, error) { return cents, nil })
+	return err
+}
+
+func undoReadsANamedResult(w workflow.Ctx) (receipt int, err error) {
+	w.Undo("charge", func(w workflow.Ctx) error {
+		return payBack(w, "refund", receipt) // want `reads the named result receipt, which the return at undo_bodies.go:63`
+	})
+	receipt, err = workflow.Step(w, "charge", shop.Pay)
+	if err != nil {
+		return 0, err
+	}
+	if _, err := workflow.Step(w, "ship", shop.Pay); err != nil {
+		return 0, fmt.Errorf("ship %d: %w", receipt, err)
+	}
+	return receipt, nil
+}
+
+type booking struct{ Receipt, Fee int }
+
+func undoReadsAFieldOfANamedResult(w workflow.Ctx) (b booking, err error) {
+	w.Undo("charge", func(w workflow.Ctx) error {
+		_, err := workflow.Step(w, "refund", func(context.Context) (int, error) {
+			return b.Receipt, nil // want `reads the named result b`
+		})
+		return err
+	})
+	if b.Receipt, err = workflow.Step(w, "charge", shop.Pay); err != nil {
+		return booking{}, err
+	}
+	return workflow.Step(w, "ship", func(context.Context) (booking, error) { return booking{}, nil })
+}
+
+func undosShareAFee(w workflow.Ctx) error {
+	fee := 0
+	w.Undo("charge", func(w workflow.Ctx) error {
+		return payBack(w, "refund", 1000-fee) // want `reads fee, which an undo assigns`
+	})
+	if _, err := workflow.Step(w, "charge", shop.Pay); err != nil {
+		return err
+	}
+	w.Undo("book", func(w workflow.Ctx) (err error) {
+		fee, err = workflow.Step(w, "cancel", shop.Pay)
+		return err
+	})
+	_, err := workflow.Step(w, "book", shop.Pay)
+	return err
+}
+
+func undosOfALoopShareATotal(w workflow.Ctx, guests []string) error {
+	var total booking
+	for _, guest := range guests {
+		w.Undo(guest, func(w workflow.Ctx) error {
+			total.Fee += 100
+			return payBack(w, "refund "+guest, 1000-total.Fee) // want `reads total.Fee, which an undo assigns`
+		})
+		if _, err := workflow.Step(w, guest, shop.Pay); err != nil {
+			return err
+		}
+	}
+	return nil
+}
