@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -73,6 +74,7 @@ type runView struct {
 	troubled bool // only such steps
 	after    int64
 	limit    int
+	undoneBy map[string]string // nil unless the undos are grouped; see [runlog.History.UndoneBy]
 }
 
 func shortError(text string) string { return fmt.Sprintf("%.*s", maxError, text) }
@@ -103,6 +105,9 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		doc.Signals = append(doc.Signals, RunSignal{s.Name, s.Sent, v.excerpt(s.Value, shortExcerpt)})
 	}
 	steps, running := withExecuting(d.Steps, executing)
+	if v.undoneBy != nil {
+		steps = groupUndos(steps, v.undoneBy)
+	}
 	troubled := slices.DeleteFunc(slices.Clone(steps), untroubled)
 	if doc.Total, doc.Troubled = len(steps), len(troubled); v.troubled {
 		steps = troubled
@@ -122,6 +127,37 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		doc.Steps = append(doc.Steps, step)
 	}
 	return doc
+}
+
+// groupUndos moves the steps of each undo directly behind the step that they undo. It leaves out the
+// end of each undo, which the field Undo of that step already shows. The steps were read later than
+// undoneBy, so a step that is missing in either of them stays where it is.
+func groupUndos(steps []workflow.StepDetail, undoneBy map[string]string) []workflow.StepDetail {
+	places := make(map[string]int, len(steps))
+	for i, s := range steps {
+		places[s.Name] = 2 * i
+	}
+	for name, undone := range undoneBy {
+		if place, listed := places[undone]; listed {
+			places[name] = place + 1
+		}
+	}
+	grouped := slices.DeleteFunc(slices.Clone(steps), func(s workflow.StepDetail) bool {
+		return s.Kind == workflow.KindCompensation && strings.HasPrefix(s.Name, runlog.UndoName(""))
+	})
+	sorting.Stable(grouped, func(a, b workflow.StepDetail) int { return places[a.Name] - places[b.Name] })
+	return grouped
+}
+
+// undosAmong returns the entries of undoneBy for one page of steps.
+func (v runView) undosAmong(page []RunStep) map[string]string {
+	undoes := map[string]string{}
+	for _, s := range page {
+		if undone, found := v.undoneBy[s.Name]; found {
+			undoes[s.Name] = undone
+		}
+	}
+	return undoes
 }
 
 // withExecuting adds the steps that are in their first attempt, and so are not stored. It also returns

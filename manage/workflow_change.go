@@ -32,6 +32,7 @@ type RunRestart struct {
 type restartAnswer struct {
 	RunRestart
 	MayBeUndone []string `json:"mayBeUndone,omitempty"` // steps that are kept
+	PutBack     []string `json:"putBack,omitempty"`     // waits that take their old signals again
 	Revision    string   `json:"revision,omitempty"`    // of a dry run
 }
 
@@ -167,7 +168,9 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revisio
 	}
 	var names []byte
 	for _, s := range steps {
-		names = strconv.AppendQuote(names, s.Name)
+		if s.Warning != restart.SignalPutBack { // a node of 0.11.0, which lists none, must get the same revision
+			names = strconv.AppendQuote(names, s.Name)
+		}
 	}
 	withPlan := fmt.Sprintf("%s%.6x", revision, runlog.Digest(names)) // the plan also depends on the run's children
 	if !slices.Contains([]string{"", revision, withPlan}, c.revision) {
@@ -194,6 +197,8 @@ func (c runChange) review(steps []workflow.StepInfo) (a restartAnswer, _ error) 
 			return a, fmt.Errorf("%w: diverged runs are left out, and the code has passed over step %q, whose work it may do again", workflow.ErrCannotRestart, s.Name)
 		case s.Warning == restart.MayBeUndone:
 			a.MayBeUndone = append(a.MayBeUndone, s.Name)
+		case s.Warning == restart.SignalPutBack:
+			a.PutBack = append(a.PutBack, s.Name)
 		case s.Key != "" || s.Warning != "":
 			doubts = append(doubts, s)
 		default:

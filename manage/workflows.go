@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -145,7 +146,11 @@ func (wr workflowRoutes) show(r *http.Request) (any, error) {
 		detail = withHostView(ctx, m, q.Get("id"), detail)
 	}
 	view := runView{payloads: payloads, troubled: q.Get("steps") == "troubled", after: after, limit: limit}
+	if q.Get("undos") == "grouped" {
+		view.undoneBy = doc.history.UndoneBy()
+	}
 	doc.Run = view.of(detail, executing, time.Now())
+	doc.Undoes = view.undosAmong(doc.Steps)
 	return doc, nil
 }
 
@@ -155,6 +160,10 @@ type shownRun struct {
 	Revision string            `json:"revision,omitempty"`
 	Parent   listing.Link      `json:"parent,omitzero"`
 	Restarts []listing.Restart `json:"restarts,omitempty"` // the latest first
+	// Undoes has, by name, the step that each of these Steps undoes. It is set only for ?undos=grouped.
+	Undoes map[string]string `json:"undoes,omitempty"`
+
+	history *runlog.History
 }
 
 // pastOf returns a shownRun without its Run.
@@ -164,7 +173,7 @@ func pastOf(ctx context.Context, host *runentity.Host, id string) (shownRun, err
 	if err != nil {
 		return shownRun{}, err
 	}
-	doc := shownRun{Revision: h.Revision(), Parent: listing.ParentOf(h)}
+	doc := shownRun{Revision: h.Revision(), Parent: listing.ParentOf(h), history: h}
 	doc.Restarts, err = host.Restarts(ctx, id, maxRestarts)
 	for _, earlier := range doc.Restarts {
 		doc.Parent = cmp.Or(doc.Parent, earlier.Parent)

@@ -53,6 +53,7 @@ type runChange struct {
 type runAnswer struct {
 	manage.RunRestart
 	MayBeUndone []string `json:"mayBeUndone,omitempty"`
+	PutBack     []string `json:"putBack,omitempty"`
 	Revision    string   `json:"revision,omitempty"`
 }
 
@@ -219,5 +220,8 @@ func printRepeated(line func(string, ...any), r runAnswer) {
 	}
 	for _, name := range r.MayBeUndone {
 		line("Kept, although a compensation may have undone it: %s", printable.Quote(name))
+	}
+	for _, name := range r.PutBack {
+		line("Its signal is put back, so this wait gets the same value again: %s", printable.Quote(name))
 	}
 }

@@ -378,6 +378,25 @@ func TestRestartAsksForAKeyInDoubt(t *testing.T) {
 	})
 }
 
+func TestARestartsPreviewNamesTheSignalsThatArePutBack(t *testing.T) {
+	paying := workflow.New("paying", func(w workflow.Ctx, _ int) (int, error) {
+		w.Undo("charge", func(w workflow.Ctx) error { return workflow.Sleep(w, "refund", 0) })
+		if _, err := workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, nil }); err != nil {
+			return 0, err
+		}
+		_, err := confirmed.Wait(w, "webhook", time.Hour)
+		return 0, errors.Join(err, errors.New("no carrier"))
+	}, workflow.StrictReplay())
+	withCluster(t, 1, func(c *cluster) {
+		runs, err := paying.Join(c.Node(0), fewShards)
+		c.check(err)
+		c.check(confirmed.SendOrStart(c.t.Context(), runs, "a", 0, "paid"))
+		time.Sleep(10 * time.Second)
+		c.want("workflows restart paying a --dry-run", 0, "to repeat: 1", `gets the same value again: "webhook"`)
+		c.want("workflows show paying a", 0, "undo done", "troupe.undo charge")
+	})
+}
+
 func TestAChangeAppliesOnlyToTheRunAsItWasPreviewed(t *testing.T) {
 	withBilling(t, fewShards, func(b *billing) {
 		for i, c := range []struct{ line, want string }{

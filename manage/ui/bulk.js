@@ -14,7 +14,7 @@ import { changeRun, findRuns } from "./workflows.js";
 /**
  * @typedef {Map<string, string>} Revisions of runs, by their escaped IDs
  * @typedef {{done: Revisions, skipped: number, failed: number, repeated: number, doubts: Set<string>, passedOver: Set<string>,
- *   mayBeUndone: Set<string>, errors: Map<string, {first: string, runs: number}>}} Summary
+ *   mayBeUndone: Set<string>, putBack: Set<string>, errors: Map<string, {first: string, runs: number}>}} Summary
  */
 
 const maxSelected = 100_000;
@@ -61,17 +61,18 @@ function addFailure(summary, id, error) {
  */
 async function changeRuns({ signal, show }, workflow, ids, form) {
   /** @type {Summary} */
-  const summary = { done: new Map(), skipped: 0, failed: 0, repeated: 0, doubts: new Set(), passedOver: new Set(), mayBeUndone: new Set(), errors: new Map() };
+  const summary = { done: new Map(), skipped: 0, failed: 0, repeated: 0, doubts: new Set(), passedOver: new Set(), mayBeUndone: new Set(), putBack: new Set(), errors: new Map() };
   const remaining = ids.entries();
   let stopped = false;
   const work = async () => {
     for (const [id, shown] of remaining) {
       if (signal.aborted || stopped) return;
       try {
-        const { total = 0, repeated = [], mayBeUndone = [], revision = shown } = await changeRun(workflow, id, { ...form, revision: shown });
+        const { total = 0, repeated = [], mayBeUndone = [], putBack = [], revision = shown } = await changeRun(workflow, id, { ...form, revision: shown });
         for (const s of repeated) if (s.key) summary.doubts.add(s.name);
         for (const s of repeated) if (s.warning === "passed over") summary.passedOver.add(s.name);
         for (const name of mayBeUndone) summary.mayBeUndone.add(name);
+        for (const name of putBack) summary.putBack.add(name);
         summary.done.set(id, revision);
         summary.repeated += total;
       } catch (error) {
@@ -106,7 +107,7 @@ function bulkAction(workflow, filter, operation) {
       h("p", { class: "muted" }, [...ids.keys()].slice(0, maxShown).map(unescapeId).join(", "), ids.size > maxShown && ", …"),
       more && h("p", { class: "warn" }, "There are more: repeat the action afterwards, or narrow the filter."),
       checked && h("p", {}, `${count(planned.size)} can be restarted from there. Completed steps and calls to repeat: ${count(checked.repeated)}.`),
-      ...(checked ? [...errorList(checked), ...stepWarnings(checked.passedOver, checked.mayBeUndone), ...keyChoices(checked.doubts)] : []));
+      ...(checked ? [...errorList(checked), ...stepWarnings(checked.passedOver, checked.mayBeUndone, checked.putBack), ...keyChoices(checked.doubts)] : []));
     return planned.size > 0 ? `${label} ${plural(planned.size, "run", "runs")}` : "";
   };
   return {

@@ -29,10 +29,14 @@ export function fieldsOf({ label }, steps) {
   ];
 }
 
-/** Names the steps that a restart's preview warns of. @param {Iterable<string>} passedOver @param {Iterable<string>} mayBeUndone */
-export const stepWarnings = (passedOver, mayBeUndone) => Object.entries({
+/**
+ * Names the steps that a restart's preview warns of.
+ * @param {Iterable<string>} passedOver @param {Iterable<string>} mayBeUndone @param {Iterable<string>} putBack
+ */
+export const stepWarnings = (passedOver, mayBeUndone, putBack) => Object.entries({
   "The code has passed over these steps, and may do their work again under other names": [...passedOver],
   "These steps are kept, although a compensation may have undone them": [...mayBeUndone],
+  "The signals of these waits are put back, so the waits get the same values again": [...putBack],
 }).map(([text, names]) => names.length > 0 && h("p", { class: "warn" }, `${text}: ${names.join(", ")}`));
 
 const keyField = "key:";

@@ -41,11 +41,11 @@ function change({ workflow, id }, operation, run) {
   let revision = run?.revision ?? "";
   /** @param {Job} job */
   const preview = async (job) => {
-    const { repeated = [], total, mayBeUndone = [], revision: previewed = "" } = await changeRun(workflow, id, { ...formOf(operation, job.values), dryRun: "true" });
+    const { repeated = [], total, mayBeUndone = [], putBack = [], revision: previewed = "" } = await changeRun(workflow, id, { ...formOf(operation, job.values), dryRun: "true" });
     job.signal.throwIfAborted();
     revision = previewed;
     job.show(h("b", {}, `Completed steps and calls to repeat: ${total}`), h("ul", {}, ...repeated.map((s) => h("li", {}, `${s.kind} ${s.name} ${s.target ?? ""}`))),
-      ...stepWarnings(repeated.filter((s) => s.warning === "passed over").map((s) => s.name), mayBeUndone), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
+      ...stepWarnings(repeated.filter((s) => s.warning === "passed over").map((s) => s.name), mayBeUndone, putBack), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
     return operation.label;
   };
   return {
@@ -122,7 +122,7 @@ export function runPage(fields) {
   const of = { workflow, id };
   const stored = new Resource(async () => {
     /** @type {Run} */
-    const run = await json(workflowPath(workflow, "run", { id, after, steps, limit: String(pageSize) }));
+    const run = await json(workflowPath(workflow, "run", { id, after, steps, undos: "grouped", limit: String(pageSize) }));
     return { ...run, sweeps: await readSweeps(fields) };
   }, (run) => (run.ended ? 30 : 3));
   /** The steps whose details are shown. @type {Set<string>} */

@@ -125,14 +125,17 @@ export function timeline(run, open, toggle) {
   if (run.steps.length === 0) return h("p", { class: "empty" }, "No steps.");
   const bars = run.steps.map((step) => barsOf(step, run));
   const axis = axisOf(bars.flat());
+  const undoes = new Map(Object.entries(run.undoes ?? {}));
   return h("ol", { class: "steps", "aria-label": "Steps" }, ruler(axis, run), ...run.steps.map((step, i) => {
     const error = !isHandledTimeout(step, run) && (step.error ?? step.retried?.at(-1)?.error);
     const failures = step.failures ? `${plural(step.failures + (step.ended && step.error ? 1 : 0), "failed attempt", "failed attempts")}: ` : "";
-    return h("li", {},
+    const undone = undoes.get(step.name);
+    return h("li", { class: undone !== undefined && "undoing" },
       h("div", { class: "name" }, button(step.name, () => toggle(step.name), { class: "link", title: step.name, "aria-expanded": String(open.has(step.name)) }), h("small", {}, step.kind)),
       h("svg", { height: 24, "aria-hidden": "true" }, ...[...axis.breaks, ...bars[i]].map((bar) => rect(axis, bar))),
       h("small", { class: error && step.error ? "state bad" : "state" }, stateOf(step, run, bars[i][0])),
       target(step),
+      undone !== undefined && h("p", { class: "target muted" }, `Undoes ${undone}`),
       step.undo && h("p", { class: "target undo" }, `Undo: ${step.undo === "owed" ? "runs if the function fails" : step.undo}`),
       open.has(step.name) ? details(step, run) : error && h("p", { class: step.error ? "error bad" : "error warn" }, failures + error.split("\n")[0]));
   }));

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -23,15 +24,23 @@ import (
 func TestARunsPageShowsItsUndosInChromium(t *testing.T) {
 	t.Parallel()
 	p := browsertest.Open(t)
-	pay := workflow.New("pay", func(w workflow.Ctx, _ int) (int, error) {
+	paid := workflow.NewSignal[int]("charge-paid")
+	pay := workflow.New("pay", func(w workflow.Ctx, settling time.Duration) (int, error) {
 		for _, name := range []string{"reserve", "charge"} {
-			takes := map[string]time.Duration{"reserve": time.Hour}[name]
-			w.Undo(name, func(w workflow.Ctx) error { return workflow.Sleep(w, "undo "+name, takes) })
+			takes := map[string]time.Duration{"reserve": settling}[name]
+			w.Undo(name, func(w workflow.Ctx) error {
+				if _, err := workflow.Step(w, "undo "+name, func(context.Context) (int, error) { return 0, nil }); err != nil {
+					return err
+				}
+				return workflow.Sleep(w, "settle "+name, takes)
+			})
 			if _, err := workflow.Step(w, name, func(context.Context) (int, error) { return 0, nil }); err != nil {
 				return 0, err
 			}
 		}
-		return 0, entity.Error("no carrier")
+		w.OnFailure("apologize", func(w workflow.Ctx) error { return workflow.Sleep(w, "apology", 0) })
+		_, err := paid.Wait(w, "webhook", time.Hour)
+		return 0, errors.Join(err, entity.Error("no carrier"))
 	}, workflow.StrictReplay())
 	var ctx context.Context
 	c := troupetest.New(t, 1, func(n *troupe.Node) (_ http.Handler, err error) {
@@ -39,7 +48,8 @@ func TestARunsPageShowsItsUndosInChromium(t *testing.T) {
 		p.Check(err)
 		return manage.Handler(n, manage.Options{Token: pageToken})
 	}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
-	p.Check(pay.From(ctx).Start(ctx, "order", 0))
+	p.Check(paid.SendOrStart(ctx, pay.From(ctx), "order", time.Hour, 1))
+	p.Check(paid.SendOrStart(ctx, pay.From(ctx), "ended", time.Duration(0), 1))
 	server := httptest.NewServer(c.App(0))
 	defer server.Close()
 	defer p.Offline.Store(true)
@@ -47,5 +57,14 @@ func TestARunsPageShowsItsUndosInChromium(t *testing.T) {
 	p.Do(chromedp.Navigate(server.URL + "/ui/"))
 	p.Goto("workflow=pay&id=order")
 	p.Await(`text(".steps .undo") == "Undo: runs if the function fails,Undo: done"`)
-	p.Screenshot("undos")
+	p.Await(`text(".steps .name button") == "reserve,undo reserve,settle reserve,charge,undo charge,settle charge,webhook,apology,apologize"`)
+	p.Await(`text(".steps .undoing .target") == "Undoes reserve,Undoes reserve,Undoes charge,Undoes charge"`)
+	p.InBothLayouts("undos")
+
+	p.Unlock(pageToken)
+	p.Goto("workflow=pay&id=ended")
+	p.Await(`text(".heading .badge") == "failed"`)
+	p.Click(".heading", "^Restart")
+	p.Await(`text("#outcome").includes("get the same values again: webhook")`)
+	p.Screenshot("signals-put-back")
 }
