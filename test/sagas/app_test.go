@@ -84,7 +84,7 @@ func (a *app) turn(w flow, in input) ([]effect, error) {
 func (a *app) perform(w flow, e effect, parts ...*part) (all []effect, _ error) {
 	changed := a.deploy == "unversioned" || w.Version() >= 2
 	for _, p := range parts {
-		name := p.name
+		name := e.Round + p.name
 		if p.change == "add" && !changed || p.change == "remove" && changed {
 			continue
 		} else if p.change == "rename" && changed {
@@ -100,16 +100,14 @@ func (a *app) perform(w flow, e effect, parts ...*part) (all []effect, _ error) 
 	return all, nil
 }
 
-func (a *app) performOne(w flow, e effect, name string, p *part) (done []effect, err error) {
+func (a *app) performOne(w flow, e effect, name string, p *part) (_ []effect, err error) {
 	if slices.Contains([]string{"charge", "call", "child"}, p.kind) {
 		w.Undo(name, func(w flow) error {
-			if p.kind == "charge" {
-				done = []effect{{e.Order, e.Item, e.Part, w.UndoKey()}}
-			}
+			done := a.effectsToUndo(w, e, p)
 			if !p.undoneByChild {
 				return a.undo(w, done)
 			}
-			_, err := workflow.Child(w, "undo "+p.name, a.undoer, w.ChildID("undo "+p.name), input{Done: done})
+			_, err := workflow.Child(w, "undo "+e.Round+p.name, a.undoer, w.ChildID("undo "+e.Round+p.name), input{Done: done})
 			return err
 		})
 	}
@@ -120,12 +118,13 @@ func (a *app) performOne(w flow, e effect, name string, p *part) (done []effect,
 			stops = entity.Interruptible()
 		}
 		return workflow.Step(w, name, func(ctx context.Context) ([]effect, error) {
-			return []effect{{e.Order, e.Item, e.Part, entity.TaskKey(ctx)}}, a.orders[e.Order].charge(ctx, e)
+			return []effect{e.withKey(entity.TaskKey(ctx))}, a.orders[e.Order].charge(ctx, e)
 		}, stops)
 	case "call":
 		_, err = workflow.Call(w, name, a.add, e.String(), booking{e, 1})
 		return []effect{e}, err
-	case "child":
+	case "child", "parent":
+		e.Round = ""
 		return workflow.Child(w, name, a.child, w.ChildID(name), input{Of: e})
 	case "finally":
 		w.Finally(name, func(w flow) error {
@@ -153,6 +152,13 @@ func (a *app) branch(w flow, e effect, name string, p *part) (_ []effect, err er
 			return a.perform(w, effect{Order: e.Order, Item: item}, p.parts...)
 		})
 		return nil, err
+	case "loop":
+		for _, item := range items {
+			if _, err := a.perform(w, effect{Order: e.Order, Item: item, Round: item}, p.parts...); err != nil {
+				return nil, err
+			}
+		}
+		return nil, nil
 	case "race":
 		work := start(p.parts...)
 		timeout := workflow.Go(w, func(w flow) (none, error) { return none{}, workflow.Sleep(w, name+"-timeout", 2*sec) })
@@ -168,13 +174,25 @@ func (a *app) branch(w flow, e effect, name string, p *part) (_ []effect, err er
 	return rest.Get(w)
 }
 
+// effectsToUndo trusts the outcome of a part's step, so the ledger is wrong if that is.
+func (a *app) effectsToUndo(w flow, e effect, p *part) []effect {
+	if p.kind == "call" {
+		return []effect{e}
+	}
+	done, outcome, _ := workflow.UndoOutcome[[]effect](w)
+	if outcome == entity.Unknown {
+		return []effect{e.withKey(w.UndoKey())}
+	}
+	return done
+}
+
 func (a *app) undo(w flow, done []effect) (err error) {
 	for _, e := range slices.Backward(done) {
 		switch o := a.orders[e.Order]; o.named[e.Part].kind {
 		case "call":
-			_, err = workflow.Call(w, "release "+e.Part, a.add, e.String(), booking{e, -1})
+			_, err = workflow.Call(w, "release "+e.Item+e.Part, a.add, e.String(), booking{e, -1})
 		case "charge":
-			_, err = workflow.Step(w, "void "+e.Part, func(ctx context.Context) (none, error) { return none{}, o.void(ctx, e) })
+			_, err = workflow.Step(w, "void "+e.Item+e.Part, func(ctx context.Context) (none, error) { return none{}, o.void(ctx, e) })
 		}
 		if err != nil {
 			return err

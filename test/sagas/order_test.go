@@ -19,8 +19,13 @@ const errDeclined = entity.Error("declined")
 
 var errLost = errors.New("no reply")
 
-// An effect is a line of the ledger. Key is set for a charge.
-type effect struct{ Order, Item, Part, Key string }
+// An effect is a line of the ledger. Key is set for a charge. Round is the item of a loop, and begins its steps' names.
+type effect struct{ Order, Item, Part, Key, Round string }
+
+func (e effect) withKey(key string) effect {
+	e.Key = key
+	return e
+}
 
 func (e effect) String() string { return e.Order + "/" + e.Item + e.Part }
 

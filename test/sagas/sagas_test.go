@@ -218,7 +218,7 @@ func (s *site) audit(o *order, item string, parts []*part, whole span, turns int
 		switch p.kind {
 		case "continue":
 			turns -= min(max(turns, 0), 1)
-		case "each":
+		case "each", "loop":
 			for _, item := range items {
 				wrong = append(wrong, s.audit(o, item, p.parts, want, -1)...)
 			}

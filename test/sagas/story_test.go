@@ -19,6 +19,8 @@ const sec = time.Second
 //	read      a Step without an effect
 //	child     a Child that undoes its own parts if it fails; its parent undoes them after a later failure
 //	each      three items, two at a time
+//	loop      three items in a plain loop, whose steps and undos have the item in their names
+//	parent    a Child without an undo, in a saga that has no other part; only that child has undos
 //	race      its parts against a timeout, which fails the function
 //	both      its parts in parallel
 //	finally   a Finally with a Step
@@ -72,6 +74,11 @@ func (a *author) part(kind string, depth int) *part {
 		inner = append(inner, "child")
 	}
 	switch kind {
+	case "parent":
+		p.parts = []*part{a.part(pick(a.r, "charge", "call", "parent"), depth+1)}
+		if p.parts[0].kind != "parent" {
+			p.parts = append(p.parts, a.part("sleep", depth+1), a.part(pick(a.r, inner...), depth+1))
+		}
 	case "child", "race", "both":
 		for i := range 1 + a.r.IntN(2) {
 			if i > 0 && kind == "child" && a.r.IntN(3) == 0 {
@@ -80,7 +87,7 @@ func (a *author) part(kind string, depth int) *part {
 			p.parts = append(p.parts, a.part(pick(a.r, inner...), depth+1))
 		}
 		a.lists = append(a.lists, &p.parts)
-	case "each":
+	case "each", "loop":
 		p.parts = []*part{a.part(pick(a.r, inner...), depth+1)}
 	case "charge", "call", "mail", "read":
 		a.leaves = append(a.leaves, p.name)
@@ -94,17 +101,22 @@ func newStory(seed, index int) *story {
 	a := &author{story: s, r: r, lists: []*[]*part{&s.parts, &s.parts, &s.parts}}
 	kinds := []string{pick(r, "charge", "call")}
 	for range 1 + r.IntN(3) {
-		kinds = append(kinds, pick(r, "charge", "call", "child", "child", "each", "race", "both", "read", "mail", "sleep", "finally", "continue"))
+		kinds = append(kinds, pick(r, "charge", "call", "child", "child", "each", "loop", "race", "both", "read", "mail", "sleep", "finally", "continue"))
 	}
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	if r.IntN(2) == 0 {
 		kinds = slices.Insert(kinds, 1+r.IntN(len(kinds)), "wait")
 	}
+	if r.IntN(8) == 0 { // a part after it would fail the saga, and nothing would undo the child
+		kinds = []string{"parent"}
+	}
 	for _, kind := range kinds {
 		s.parts = append(s.parts, a.part(kind, 0))
 	}
 	list := pick(r, a.lists...)
-	if change := pick(r, "add", "remove", "rename"); change == "add" {
+	if change := pick(r, "add", "remove", "rename"); kinds[0] == "parent" {
+		// Its code stays as it is, because the restart of a run without undos accepts a divergence.
+	} else if change == "add" {
 		p := a.part(pick(r, "read", "read", "charge", "call"), 0)
 		p.change, *list = change, slices.Insert(*list, r.IntN(len(*list)+1), p)
 	} else if p := pick(r, *list...); p.kind != "continue" {
