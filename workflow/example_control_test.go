@@ -99,16 +99,23 @@ func ExampleEach() {
 
 func collect(w workflow.Ctx, invoice string) (string, error) {
 	w.Undo("charge", func(w workflow.Ctx) error { // the step may have its effect and still fail
-		_, err := workflow.Step(w, "void charge", func(context.Context) (entity.None, error) { return entity.None{}, void(invoice) })
+		_, err := workflow.Step(w, "void charge", func(context.Context) (entity.None, error) {
+			return entity.None{}, void(invoice, w.UndoKey())
+		})
 		return err
 	})
-	return workflow.Step(w, "charge", func(context.Context) (string, error) {
-		return "", entity.RetryAfter(time.Hour, errors.New("the bank is closed"))
+	return workflow.Step(w, "charge", func(ctx context.Context) (string, error) {
+		return debit(invoice, entity.TaskKey(ctx))
 	}, entity.Interruptible())
 }
 
-// void stands for a call that undoes a charge, and does nothing if there was none.
-func void(invoice string) error {
+// debit stands for a call that charges an invoice under an idempotency key.
+func debit(_, _ string) (string, error) {
+	return "", entity.RetryAfter(time.Hour, errors.New("the bank is closed"))
+}
+
+// void stands for a call that reverses the charge with an idempotency key, if any, and refuses later charges with that key.
+func void(invoice, _ string) error {
 	fmt.Println("voided", invoice)
 	return nil
 }
