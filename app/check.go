@@ -95,6 +95,9 @@ func (p *process) checkOnStart(ctx context.Context, start StartFunc) error {
 		return nil
 	}
 	r, err := p.runCheck(ctx, start, true)
+	if r != nil {
+		p.checkedAs = r.Build
+	}
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -171,6 +171,7 @@ type process struct {
 	api, management *server
 	tracer          *exporters.Tracer
 	node            *Node
+	checkedAs       string // the ID of the build in the check at its start, if any
 }
 
 func newProcess(c Config) (*process, error) {
@@ -267,7 +268,7 @@ func (p *process) startTracing(ctx context.Context) {
 
 // serve starts the application and both servers. The context ends when shutdown begins.
 func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)) error {
-	builds.Of(p.node.Node).Hold()
+	builds.Of(p.node.Node).Hold(p.checkedAs)
 	h, err := start(ctx, p.node)
 	if err != nil {
 		return err

@@ -415,7 +415,9 @@ func moveKeepsOpenWork(m *moving) {
 	cursors := r.leaveOpenWork(purses, runs, ids)
 	r.stop(n)
 
+	recorded := r.recordedBuild()
 	m.moveCluster(r)
+	r.equal("the recorded build", r.recordedBuild(), recorded)
 	r.gate.Store(true)
 	n, purses, runs = r.startAll(0)
 	m.check(model.join(n, purses, "behind").Resume(r.ctx))
@@ -423,6 +425,7 @@ func moveKeepsOpenWork(m *moving) {
 	r.finishOpenWork(purses, runs, ids, cursors)
 	model.wantInOrder("behind", ids, 7)
 	model.wantInOrder("rebuilt", ids, 7)
+	r.eventually("Cassandra has recorded the build without Shards", true, func() any { return r.recordedBuild() != recorded })
 }
 
 // moveErasesInEachFeed has entities with events in several feeds, after resharding or because they go on in shared

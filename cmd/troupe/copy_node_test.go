@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -26,6 +27,7 @@ func copyKeepsOpenWork(c *copying) {
 	before.wantInOrder("rebuilt", ids, 1)
 	cursors := r.leaveOpenWork(purses, runs, ids)
 	r.stop(n)
+	recorded := r.recordedBuild()
 	c.check(r.db.Close())
 
 	c.command(0)
@@ -34,6 +36,7 @@ func copyKeepsOpenWork(c *copying) {
 		CREATE TABLE main.seen AS SELECT * FROM old.seen WHERE projection = 'moved';` + projection.OffsetTable + `;
 		INSERT INTO main.troupe_offsets SELECT * FROM old.troupe_offsets WHERE projection LIKE '%/moved'; DETACH old`)
 	r.db = c.target()
+	r.equal("the recorded build", r.recordedBuild(), recorded)
 	r.gate.Store(true)
 	n, purses, runs = r.startAll(0)
 	after.join(n, purses, "moved")
@@ -41,6 +44,20 @@ func copyKeepsOpenWork(c *copying) {
 	r.finishOpenWork(purses, runs, ids, cursors)
 	after.wantInOrder("moved", ids, 6)
 	after.wantInOrder("rebuilt", ids, 6)
+}
+
+// recordedBuild returns the ID of the declarations that the latest node has stored.
+func (r *resharding) recordedBuild() string {
+	records := builds.Store{DB: r.db, Cluster: r.name}
+	v, err := records.View(r.ctx)
+	if err != nil || len(v.Entries) == 0 {
+		r.Fatalf("no build is recorded: %v", err)
+	}
+	b, err := records.Load(r.ctx, v.Entries[len(v.Entries)-1].ID)
+	if err != nil || b == nil || !b.Hosts("purse") {
+		r.Fatalf("the recorded build is %+v with the error %v, want one with the type purse", b, err)
+	}
+	return b.ID()
 }
 
 // leaveOpenWork returns where each run's stream has been read to.

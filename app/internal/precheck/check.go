@@ -79,6 +79,7 @@ func Run(ctx context.Context, cfg troupe.Config, o Options, join func(context.Co
 	}
 	c := &checker{node: node, db: db, log: cfg.Log, report: Report{Findings: []*Finding{}, Skipped: o.Skip}}
 	c.history, err = readHistory(ctx, builds.Store{DB: db, Cluster: node.Name()}, builds.Of(node), cfg)
+	c.report.Build = c.history.id
 	if err != nil || o.IfNew && c.history.isRecorded() {
 		return &c.report, err
 	}

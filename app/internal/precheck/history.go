@@ -80,8 +80,7 @@ func (h *history) divide(current []recorded, isCallOnly bool) {
 }
 
 func (h *history) isRecorded() bool {
-	_, found := h.Find(h.id)
-	return found
+	return slices.ContainsFunc(h.Entries, func(e builds.Entry) bool { return e.ID == h.id || e.CheckedAs == h.id })
 }
 
 // isRollback reports whether the candidate came before a build. A node without types records nothing, and

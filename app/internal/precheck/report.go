@@ -24,6 +24,7 @@ const (
 
 // A Report is the result of a check. Pipelines read its JSON form.
 type Report struct {
+	Build    string     `json:"build"` // the ID of the checked build
 	Findings []*Finding `json:"findings"`
 	Accepted []*Finding `json:"accepted,omitempty"`
 	Parts    []*Part    `json:"coverage"`

@@ -34,6 +34,7 @@ type Recorder struct {
 
 	mu          sync.Mutex
 	name        string
+	checkedAs   string
 	phase       phase
 	types       map[string]Joined
 	projections map[string]Projection
@@ -68,9 +69,12 @@ func Of(n *troupe.Node) *Recorder {
 func (r *Recorder) SetName(name string) { r.update(func() { r.name = name }) }
 
 // Hold delays the record until [Recorder.Complete], so that a part of a build is never taken for the whole.
-func (r *Recorder) Hold() { r.update(func() { r.phase = starting }) }
+// checkedAs is the ID that the build has had in a check of this process, or empty.
+func (r *Recorder) Hold(checkedAs string) {
+	r.update(func() { r.phase, r.checkedAs = starting, checkedAs })
+}
 
-// Complete says that the node has joined all its types.
+// Complete says that the start function has returned. Later joins are not recorded, because a check cannot see them.
 func (r *Recorder) Complete() { r.update(func() { r.phase = started }) }
 
 // AddType notes a type that the node has joined.
@@ -88,6 +92,9 @@ func (r *Recorder) AddProjection(name string, p Projection) {
 func (r *Recorder) update(change func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.phase == started {
+		return
+	}
 	change()
 	db := r.node.Store()
 	isMember := !observe.IsDryRun(db) && !observe.Of(r.node).Jobs.CallOnly
@@ -128,10 +135,11 @@ func (r *Recorder) HidesUnknownFields(typ string) bool {
 	return false
 }
 
-func (r *Recorder) isComplete() bool {
+// status reports whether the declarations are final, and returns the argument of Hold.
+func (r *Recorder) status() (isComplete bool, checkedAs string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.phase == started
+	return r.phase == started, r.checkedAs
 }
 
 // run records the build until the node ends. The pause grows with each write, so a node that joins many
@@ -144,7 +152,8 @@ func (r *Recorder) run(ctx context.Context) {
 	w := &writer{Store: Store{r.node.Store(), r.node.Name()}, node: self.UID, log: r.node.Log()}
 	for pause := firstPause; wake.Await(ctx, r.changed) && wake.Sleep(ctx, pause); pause = timing.Double(pause, settleAfter) {
 		wake.Clear(r.changed)
-		isComplete := r.isComplete()
+		isComplete, checkedAs := r.status()
+		w.checkedAs = checkedAs
 		b, err := r.Build(self.Roles)
 		if err == nil {
 			err = w.recordPatiently(ctx, b)

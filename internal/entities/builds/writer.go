@@ -22,8 +22,9 @@ const (
 // A writer stores the builds of one node. It belongs to the goroutine of [Recorder.run].
 type writer struct {
 	Store
-	node int64
-	log  *slog.Logger
+	node      int64
+	log       *slog.Logger
+	checkedAs string // see Entry.CheckedAs
 
 	before        *View             // the catalog before this node's first write; nil until it is read
 	previous      map[string]*Build // the current builds of the service in before, by ID; nil once they are compared
@@ -62,7 +63,8 @@ func (w *writer) record(ctx context.Context, b *Build) error {
 		err = w.loadPrevious(ctx, v, b)
 	}
 	if err == nil {
-		err = w.replace(ctx, v, v.with(start{w.node, id, b.Service, time.Now(), w.isProvisional}, v.Live))
+		s := start{node: w.node, id: id, checkedAs: w.checkedAs, service: b.Service, at: time.Now(), isCorrection: w.isProvisional}
+		err = w.replace(ctx, v, v.with(s, v.Live))
 	}
 	w.isProvisional = w.isProvisional || err == nil
 	return err
