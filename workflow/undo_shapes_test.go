@@ -254,3 +254,34 @@ func TestThePreviewListsTheSignalsThatARestartPutsBack(t *testing.T) {
 		l.expect(workflow.Succeeded, "charge book -child -charge charge book")
 	})
 }
+
+// An operator terminates a run, deploys code that no longer needs its child, and restarts it.
+func TestARestartDoesNotResumeAChildThatTheCodeHasDropped(t *testing.T) {
+	for _, options := range [][]workflow.Option{{strict}, nil} {
+		for _, changed := range []string{"root", "middle"} {
+			t.Run(fmt.Sprintf("%s/strict %t", changed, options != nil), func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					leaf, _ := strictChild(l, inOrder(l.paired("book"), sleepsADay, l.paired("pay")), sameInput)
+					through := func(f body) body {
+						if changed == "root" {
+							return f
+						}
+						middle := workflow.New("middle", func(w workflow.Ctx, _ int) (int, error) { return 0, f(w) }, options...)
+						ok(middle.In(l.sandbox))
+						return func(w workflow.Ctx) error {
+							_, err := workflow.Child(w, "middle", middle, "m", 0)
+							return err
+						}
+					}
+					l.start(asFunction(through(leaf)), options...)
+					check(l.Terminate(t.Context(), "a", ""))
+					l.expect(workflow.Terminated, "book")
+					l.deploy(asFunction(through(inOrder(l.doing("by hand"), func(w workflow.Ctx) error { return workflow.Sleep(w, "week", 7*24*time.Hour) }))), options...)
+					ok(l.Restart(t.Context(), "a"))
+					time.Sleep(8 * 24 * time.Hour)
+					l.expect(workflow.Succeeded, "book by hand")
+				})
+			})
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/workflows/restart"
@@ -16,6 +17,9 @@ import (
 // the run is cancelled before it gets there, it never asks, and the child stays terminated with its
 // steps in effect. So a child that has undos, itself or in a descendant, is resumed in the commit of
 // the restart, and its step stays open. A cancellation then reaches it like any running child.
+//
+// The restart of a run without undos also accepts changed code, which may no longer want the child.
+// A child is therefore resumed only if the code still fits each run that leads to it.
 
 // deliveryWait is how long a restart waits in all for the termination to reach the children. Until
 // then, a child can still store its first undo. A child that takes longer is judged as it is stored.
@@ -28,12 +32,12 @@ func (host *Host) childrenToResume(ctx context.Context, id string, p restart.Pla
 	}
 	whole := p.WholeChildren()
 	unfinished := slices.DeleteFunc(p.Children(), func(s *runlog.Step) bool { return s.Done() || whole[s] })
-	return host.childrenWithUndos(ctx, runlog.Parent{Type: host.Type.TypeName, ID: id}, unfinished, time.Now().Add(deliveryWait))
+	return host.childrenWithUndos(ctx, id, p.History, unfinished, time.Now().Add(deliveryWait))
 }
 
 // childrenWithUndos names those of a parent's open steps whose children are terminated with it, and have stored
 // an undo or wait for such a child themselves. It follows only children with a single parent, so it meets no cycle.
-func (host *Host) childrenWithUndos(ctx context.Context, parent runlog.Parent, open []*runlog.Step, waitUntil time.Time) (map[string]bool, error) {
+func (host *Host) childrenWithUndos(ctx context.Context, id string, parent *runlog.History, open []*runlog.Step, waitUntil time.Time) (map[string]bool, error) {
 	waiting, cancel := context.WithDeadline(ctx, waitUntil)
 	defer cancel()
 	found := map[string]bool{}
@@ -48,29 +52,49 @@ func (host *Host) childrenWithUndos(ctx context.Context, parent runlog.Parent, o
 		}
 		for i, s := range steps {
 			h := children[i]
-			if h == nil || !stopsWith(h, parent) {
+			if h == nil || !stopsWith(h, host.Type.TypeName, id) {
 				continue
 			}
-			if h.HasPairs() {
-				found[s.Step] = true
-				continue
-			}
-			below, err := host.childrenWithUndos(ctx, runlog.Parent{Type: s.Call().Type, ID: s.Call().ID}, openChildren(h), waitUntil)
+			has, err := host.hasUndos(ctx, s.Call(), h, waitUntil)
 			if err != nil {
 				return nil, err
-			}
-			if len(below) > 0 {
+			} else if has {
 				found[s.Step] = true
 			}
 		}
 	}
+	if len(found) == 0 || !host.fits(ctx, id, parent) {
+		return nil, nil
+	}
 	return found, nil
 }
 
+// hasUndos reports whether a child has stored an undo, or would resume a child of its own that has.
+func (host *Host) hasUndos(ctx context.Context, child runlog.Call, h *runlog.History, waitUntil time.Time) (bool, error) {
+	if h.HasPairs() {
+		return true, nil
+	}
+	its := HostOf(host.Node.Component, strings.TrimPrefix(child.Type, runlog.TypePrefix))
+	if its == nil {
+		return false, nil
+	}
+	below, err := its.childrenWithUndos(ctx, child.ID, h, openChildren(h), waitUntil)
+	return len(below) > 0, err
+}
+
+// fits reports whether this node's code replays all stored steps of a run. A function that hangs must not
+// prevent the restart, so it gets 2 s. Check passes any code for a run that has gone on after a divergence.
+func (host *Host) fits(ctx context.Context, id string, h *runlog.History) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	unchecked := h.Divergence != nil && !host.Declared().StrictReplay
+	return !unchecked && host.Check(ctx, id, h) == nil
+}
+
 // stopsWith reports whether the termination of a parent has terminated a child, or is about to.
-func stopsWith(child *runlog.History, parent runlog.Parent) bool {
+func stopsWith(child *runlog.History, parentType, parentID string) bool {
 	endedByItself := child.Status.Finished() && child.Status != runlog.StatusTerminated
-	return child.Family.OnlyFor(parent.Type, parent.ID) && !endedByItself
+	return child.Family.OnlyFor(parentType, parentID) && !endedByItself
 }
 
 // openChildren returns the steps in which a run waits for a child.
