@@ -29,7 +29,7 @@ func (e External) Allocate(s State, shard string) (region member.ID, ok bool) {
 }
 
 // Rebalance returns the shards that are not at their pinned homes, even during a rolling update. If
-// there are none, it balances the others.
+// there are none, it balances the others, but names no shard that Allocate would give back to its region.
 func (e External) Rebalance(s State, inProgress []string) []string {
 	if s.stuck() != "" {
 		return nil
@@ -37,7 +37,36 @@ func (e External) Rebalance(s State, inProgress []string) []string {
 	if moves := e.homewards(s, inProgress); len(moves) > 0 {
 		return moves
 	}
-	return e.otherwise().Rebalance(s.withoutHomes(), inProgress)
+	moves := e.otherwise().Rebalance(s.withoutHomes(), inProgress)
+	if len(s.Homes) == 0 {
+		return moves
+	}
+	return e.withoutReturns(s, moves)
+}
+
+// withoutReturns tries the moves in turn, and keeps those that change a shard's region. The moves were
+// chosen without the pinned shards, whereas Allocate counts them, so the two can disagree for ever.
+func (e External) withoutReturns(s State, moves []string) (kept []string) {
+	s.Regions = slices.Clone(s.Regions)
+	for _, shard := range moves {
+		from := slices.IndexFunc(s.Regions, func(r Region) bool { return slices.Contains(r.Shards, shard) })
+		if from < 0 {
+			continue
+		}
+		before := s.Regions[from].Shards
+		s.Regions[from].Shards = slices.DeleteFunc(slices.Clone(before), func(name string) bool { return name == shard })
+		id, _ := e.Allocate(s, shard)
+		to := slices.IndexFunc(s.Regions, func(r Region) bool { return r.ID == id })
+		if to == from {
+			s.Regions[from].Shards = before
+			continue
+		}
+		kept = append(kept, shard)
+		if to >= 0 {
+			s.Regions[to].Shards = append(slices.Clip(s.Regions[to].Shards), shard)
+		}
+	}
+	return kept
 }
 
 func (e External) homewards(s State, inProgress []string) []string {
