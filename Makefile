@@ -308,7 +308,7 @@ mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of t
 mutants: #soak# inject bugs into the library; the simulations must find each
 	$(GO) test ./test/linear -run TestBugsInTheSource -mutants -v -timeout 60m
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m
-	$(GO) test ./shard/internal/shardsim -run TestMutants -v -timeout 60m
+	$(GO) test ./shard/internal/shardsim -run TestMutants -mutants -v -timeout 60m
 	$(GO) test ./test/swarm -run TestMutants -mutants -v -timeout 3h
 
 moves: #bench# rolling restarts, kills and scale-outs under load (15 minutes); writes bin/moves.csv

@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -53,7 +54,7 @@ func (m *monitor) operate(ctx context.Context, want authority.Relocation) error 
 	}
 	switch {
 	case len(deciders) == 0:
-		return fmt.Errorf("%w: no eligible member is Up", ErrUndecided)
+		return fmt.Errorf("%w: %s", ErrUndecided, protocol.NameRole(troupe.Wait{Why: "no eligible member is Up"}, m.r.typ.Role).Why)
 	case deciders[0] == m.r.self:
 		return m.r.control.Relocate(want)
 	}

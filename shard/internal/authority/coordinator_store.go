@@ -57,11 +57,11 @@ func (n coordinatorStore) wishes(ctx context.Context) (wishes []protocol.Wish, e
 // save stores a pin, unless there is a newer one.
 func (n coordinatorStore) save(ctx context.Context, w protocol.Wish) coordinator.Saved {
 	err := n.put(ctx, w)
-	kept := err == nil || errors.Is(err, store.ErrStaleEpoch)
-	if !kept {
+	fenced := errors.Is(err, store.ErrStaleEpoch)
+	if err != nil && !fenced {
 		n.failed(ctx, "cannot store a pinned home; retrying", "home not kept", err)
 	}
-	return coordinator.Saved{Wish: w, Kept: kept}
+	return coordinator.Saved{Wish: w, Kept: err == nil, Fenced: fenced}
 }
 
 func (n coordinatorStore) put(ctx context.Context, w protocol.Wish) error {

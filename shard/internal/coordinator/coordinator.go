@@ -110,7 +110,8 @@ type (
 	// not.
 	Saved struct {
 		protocol.Wish
-		Kept bool
+		Kept   bool
+		Fenced bool // the store refuses the wish's epoch
 	}
 	// Tick: the time of Wake has come. One too many does no harm.
 	Tick struct{}

@@ -139,7 +139,14 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 		// The sender may have joined so recently that this view lacks it.
 		c.box.Add(from, protocol.HighestTerm{Term: c.heard})
 	}
-	if c.reign == nil || !c.lives(from) || !c.listens(from, word) {
+	if c.reign == nil || !c.lives(from) {
+		return
+	}
+	if _, asks := word.(protocol.GetShardHomes); asks && c.reign.parties[from] != nil && member.Stays(c.view, from) {
+		// The sender has joined the type, whatever it said before. It may not know of this term, so it is claimed again.
+		c.reign.parties[from].absent = false
+	}
+	if !c.listens(from, word) {
 		return
 	}
 	switch m := word.(type) {
@@ -158,7 +165,7 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 	case protocol.ShardsStopped:
 		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stopped(now, from, t) })
 	case protocol.GracefulShutdown:
-		c.reign.parties[from].leaving = true
+		c.setLeaving(now, from, true)
 		c.relieve(now, from)
 	case protocol.Staying:
 		c.stays(from)
@@ -214,6 +221,7 @@ func (c *Core) beat(now time.Time) {
 	}
 	c.stopAgain(now)
 	c.tellWishes(now)
+	c.followWishes(now)
 	c.placeAll(now)
 	c.rebalance(now)
 }

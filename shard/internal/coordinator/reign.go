@@ -183,15 +183,32 @@ func (c *Core) meet(now time.Time) {
 	c.survey(now)
 }
 
-// claimAgain asks those for their report who have not answered.
+// setLeaving records whether a region gives away its shards, as it has last said.
+func (c *Core) setLeaving(now time.Time, id member.ID, isLeaving bool) {
+	p := c.reign.parties[id]
+	if isLeaving && !p.leaving {
+		p.claimDue, p.claimGap = now.Add(c.set.Retry), c.set.Retry
+	}
+	p.leaving = isLeaving || member.Leaves(c.view, id)
+}
+
+// claimAgain asks those for their report who have not answered. It also asks empty drained regions, at
+// growing intervals, in case the news of their resumption was lost.
 func (c *Core) claimAgain(now time.Time) {
 	for _, m := range c.view.Members {
 		p := c.reign.parties[m.ID]
-		if p == nil || p.answered || p.absent || !c.lives(m.ID) || now.Before(p.claimDue) {
+		if p == nil || p.absent || !c.lives(m.ID) || now.Before(p.claimDue) {
+			continue
+		}
+		longestGap := c.set.Retry
+		switch isDrained := p.leaving && m.Status == member.Up && len(c.reign.state.Shards(m.ID)) == 0; {
+		case p.answered && isDrained:
+			longestGap = protocol.MaxDrainCheck
+		case p.answered:
 			continue
 		}
 		p.claimDue = now.Add(p.claimGap)
-		p.claimGap = timing.Double(p.claimGap, c.set.Retry)
+		p.claimGap = timing.Double(p.claimGap, longestGap)
 		c.say(m.ID, protocol.Claim{Header: c.reign.head()})
 	}
 }
@@ -239,7 +256,7 @@ func (c *Core) reported(now time.Time, from member.ID, m protocol.Report) {
 	}
 	first := !p.answered
 	p.answered, p.absent = true, false
-	p.leaving = p.leaving || m.Leaving
+	c.setLeaving(now, from, m.Leaving)
 	if first {
 		c.register(now, from, p, m)
 		c.preload(from, p)
@@ -267,6 +284,7 @@ func (c *Core) register(now time.Time, from member.ID, p *party, m protocol.Repo
 	if p.disagrees = m.Agree != c.set.Agree; p.disagrees {
 		c.tell(Disagrees{Region: from, Theirs: m.Agree, Ours: c.set.Agree})
 	}
+	c.learnWishes(now, from, m.Wishes) // before any shard of this report is placed
 	if p.proxy {
 		r.applied(r.state.AddProxy(from))
 	} else {
@@ -274,7 +292,6 @@ func (c *Core) register(now time.Time, from member.ID, p *party, m protocol.Repo
 		protocol.Each(m.Hosted, func(h protocol.Hosted) { c.found(now, from, h) })
 	}
 	protocol.Each(m.Released, func(t protocol.Tenure) { c.released(now, from, t) })
-	c.learnWishes(now, from, m.Wishes)
 }
 
 // preload tells a region that joins a settled reign where all shards live, before

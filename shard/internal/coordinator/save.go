@@ -3,7 +3,6 @@ package coordinator
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -27,26 +26,30 @@ func (c *Core) save(now time.Time) *protocol.Wish {
 	return &w.Wish
 }
 
-func (c *Core) unsaved() *wish {
+// unsaved returns the oldest wish that the store lacks. All pins share one fence, so the store
+// refuses a pin once it has a later one of any shard.
+func (c *Core) unsaved() (oldest *wish) {
 	if c.reign == nil || !c.set.Stored {
 		return nil
 	}
-	for _, name := range sorting.Keys(c.reign.wishes) {
-		if w := c.reign.wishes[name]; !w.saved {
-			return w
+	for _, w := range protocol.ByShard(c.reign.wishes) {
+		if !w.saved && !w.fenced && (oldest == nil || w.At.Less(oldest.At)) {
+			oldest = w
 		}
 	}
-	return nil
+	return oldest
 }
 
 func (c *Core) saved(now time.Time, in Saved) {
 	c.saving.asked = false
 	switch {
-	case !in.Kept:
+	case !in.Kept && !in.Fenced:
 		c.saving.due = now.Add(c.set.Retry)
 	case c.reign != nil:
 		if w := c.reign.wishes[in.Shard]; w != nil && !in.At.Less(w.At) {
-			w.saved = true
+			// A pin of an earlier term needs a new epoch. In this term, only a successor can have raised the fence.
+			w.fenced = in.Fenced && w.At.Term < c.reign.term
+			w.saved = !w.fenced
 		}
 	}
 }

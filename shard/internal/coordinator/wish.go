@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -28,6 +29,11 @@ type wish struct {
 	missing nodes
 	due     time.Time // when they are told again
 	saved   bool      // in the store, if there is one
+	fenced  bool      // the store has refused its epoch, because it has a later pin of another shard
+
+	followed bool          // the shard has reached the address, or no region there can take it
+	moveDue  time.Time     // no handoff begins for it before this time
+	moveGap  time.Duration // grows with each handoff, because an abandoned one holds up the shard's messages
 }
 
 // wished takes in a wish of somebody outside. It stands until another is made for
@@ -50,6 +56,9 @@ func (c *Core) wished(now time.Time, in Wish) error {
 	r.wish(&wish{Wish: protocol.Wish{Shard: in.Shard, To: in.To, At: r.epoch()}, due: now, missing: c.registered()})
 	c.tellWishes(now)
 	if s, ok := r.shards[in.Shard]; ok { // what nobody has asked for goes there when somebody does
+		if in.To.Host != "" {
+			s.shuns = member.ID{} // the pin is newer than any release
+		}
 		c.heed(now, s)
 	}
 	return nil
@@ -103,9 +112,44 @@ func (c *Core) decides(name string) error {
 func (c *Core) heed(now time.Time, s *shard) {
 	h, ok := c.home(s)
 	to, wished := c.wishedRegion(s.name)
-	if ok && wished && to != h.Node {
+	if ok && wished && to != h.Node && s.started && s.move == nil {
+		w := c.reign.wishes[s.name]
+		w.moveGap = max(2*c.set.AckTimeout, timing.Double(w.moveGap, c.set.RollOut))
+		w.moveDue = now.Add(w.moveGap)
 		c.begin(now, s)
 	}
+}
+
+// followWishes completes the pins that could not be carried out at once, whether or not rebalancing
+// is on. The shard may have been starting, its handoff abandoned, or the coordinator replaced.
+func (c *Core) followWishes(now time.Time) {
+	r := c.reign
+	for _, w := range protocol.ByShard(r.wishes) {
+		if w.fenced && r.surveyed { // all hosts have reported, so the shard has no later pin
+			w.At, w.fenced, w.missing, w.due = r.epoch(), false, c.registered(), now
+		}
+		w.followed = w.followed || c.isFollowed(w)
+		if s := r.shards[w.Shard]; s != nil && !w.followed && !now.Before(w.moveDue) && len(c.view.Unreachable) == 0 {
+			c.heed(now, s)
+		}
+	}
+}
+
+// isFollowed reports whether a pin needs no handoff any more. From then on, only a rebalance moves
+// its shard back.
+func (c *Core) isFollowed(w *wish) bool {
+	to, isMember := c.view.At(w.To)
+	if !isMember || c.unfit(to.ID) != "" {
+		mayBecomeFit := isMember && to.Status == member.Up && (c.unheard(to) || !c.view.Reachable(to.ID))
+		return !mayBecomeFit
+	}
+	s := c.reign.shards[w.Shard]
+	if s == nil {
+		return c.reign.surveyed
+	}
+	h, isSettled := c.settled(s)
+	wasPlacedKnowingly := w.At.Less(s.epoch) && s.epoch.Term < c.reign.term
+	return isSettled && (h.Node == to.ID || wasPlacedKnowingly)
 }
 
 // wishedRegion is where a shard is wished, if it can go there now.
@@ -167,10 +211,10 @@ func (c *Core) wishKept(from member.ID, k protocol.Tenure) {
 	}
 }
 
-// unkept tells whether some region has not confirmed a wish.
+// unkept tells whether some region has not confirmed a wish, or a wish has more to do.
 func (r *reign) unkept() bool {
 	for _, w := range r.wishes { // any order: only whether there is one
-		if len(w.missing) > 0 {
+		if len(w.missing) > 0 || w.fenced || !w.followed {
 			return true
 		}
 	}

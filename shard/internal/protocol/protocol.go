@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
@@ -221,6 +222,10 @@ func (Staying) toCoordinator()          {}
 func (WishesKept) toCoordinator()       {}
 func (Loads) toCoordinator()            {}
 func (Arriving) toCoordinator()         {}
+
+// MaxDrainCheck is the longest interval at which a drained region and its coordinator confirm the
+// drain to each other. Either corrects a lost or overtaken GracefulShutdown or Staying in that way.
+const MaxDrainCheck = 5 * time.Minute
 
 // StaleRoute is what a region says to another that sent it a message for a
 // shard which it does not host, or not by that epoch: forget the route and ask.

@@ -1,6 +1,10 @@
 package protocol
 
-import "github.com/troupe-go/troupe/internal/basics/member"
+import (
+	"fmt"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+)
 
 // What a shard waits for.
 const (
@@ -16,4 +20,13 @@ const (
 type Waiting struct {
 	Shard string
 	Wait  member.Wait
+}
+
+// NameRole adds the type's role, if it has one, to a wait for any host. A misspelt role is a common cause.
+func NameRole(w member.Wait, role string) member.Wait {
+	if role != "" {
+		w.Why += fmt.Sprintf(" among those with the role %q", role)
+		w.Act += fmt.Sprintf(", which needs the role %q", role)
+	}
+	return w
 }

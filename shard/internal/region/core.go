@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -17,12 +18,13 @@ type Core struct {
 	link link
 
 	leaving  bool
-	leftAt   time.Time // when that began
-	spared   bool      // gives away what it has and goes on
-	staying  bool      // is drained no more, and the coordinator has not confirmed that it knows
-	over     bool      // this node is down or removed: it owns nothing any more
-	leaveDue time.Time // when the coordinator is asked again to take all away
-	patience time.Time // how long a leave waits for those who are unreachable; zero for ever
+	leftAt   time.Time     // when that began
+	spared   bool          // gives away what it has and goes on
+	staying  bool          // is drained no more, and the coordinator has not confirmed that it knows
+	over     bool          // this node is down or removed: it owns nothing any more
+	leaveDue time.Time     // when the coordinator is asked again to take all away
+	idleGap  time.Duration // between the reminders of a drained node that hosts nothing
+	patience time.Time     // how long a leave waits for those who are unreachable; zero for ever
 
 	shards map[string]*shard
 	sorted []*shard                  // by name
@@ -179,7 +181,7 @@ func (c *Core) beat(now time.Time) {
 	switch {
 	case c.leaving:
 		c.giveAway(now)
-	case c.spared && c.hosts():
+	case c.spared:
 		c.remind(now, protocol.GracefulShutdown{})
 	case c.staying:
 		c.remind(now, protocol.Staying{})
@@ -192,6 +194,8 @@ func (c *Core) output(now time.Time) Output {
 	out.Send = c.box.Take()
 	if c.pending() && !c.over {
 		out.Wake = c.beatAt
+	} else if c.spared && c.Registered() && !c.over {
+		out.Wake = timing.Later(c.leaveDue, c.beatAt)
 	}
 	out.Left = c.over || c.leaving && c.clear(now)
 	return out

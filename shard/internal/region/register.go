@@ -254,7 +254,12 @@ func (c *Core) disagree() {
 
 // registered: the coordinator has the report; now it can be asked.
 func (c *Core) registered(now time.Time) {
-	c.link.accepted, c.staying = true, false
+	// The first confirmation of a term answers a report, which may be older than the end of a drain.
+	c.staying = c.staying && !c.link.accepted
+	c.link.accepted = true
+	if c.spared {
+		c.remind(now, protocol.GracefulShutdown{}) // a ring does not learn it from the report
+	}
 	for _, s := range c.sorted {
 		s.askDue, s.stopDue = now, now
 		c.ask(now, s)

@@ -30,7 +30,7 @@ func TestDrain(t *testing.T) {
 
 	r = registered(t)
 	r.step(Spare{On: true})
-	r.says(a)
+	r.says(a, protocol.GracefulShutdown{})
 	r.step(Spare{})
 	r.says(a, protocol.Staying{})
 	r.wait(2 * time.Second)

@@ -82,6 +82,7 @@ func (c *Core) whyHeld(s *shard) member.Wait {
 	case c.link.expected.IsZero():
 		w.Why = "there is no member that is Up and can coordinate"
 		w.Act = "start a node that may host the type"
+		w = protocol.NameRole(w, c.set.Role)
 	case !c.link.arrived():
 		w.Why = "this node has just joined the type, and asks which coordinators there have been"
 		w.On = member.Holdups(c.link.unheard, "has not answered")

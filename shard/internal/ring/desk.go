@@ -3,6 +3,7 @@ package ring
 import (
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -172,8 +173,14 @@ func (c *Core) given(now time.Time) {
 		}
 		delete(c.desk.giving, s.name)
 		s.lock, s.since = protocol.Epoch{}, now
+		if hasSuccessor := l.Epoch.Less(s.latest.epoch) && !s.reused; hasSuccessor {
+			// The answer was slow, or an earlier attempt has freed the lock. The later owner stays the known one.
+			s.wished, s.wish = false, member.ID{}
+			c.seek(now, s)
+			continue
+		}
 		s.latest = tenure{epoch: protocol.Later(l.Epoch, s.latest.epoch), node: c.self, carries: s.carrier, token: l.Token, state: given, heard: now}
-		c.bequeath(s)
+		c.bequeath(now, s)
 	}
 	c.giveAway(now) // there is room for more
 }

@@ -74,6 +74,7 @@ func (c *Core) locked(now time.Time, s *shard, epoch protocol.Epoch) {
 	c.void(now, s)
 	before := s.latest
 	s.lock, s.got, s.since, s.attempts = epoch, now, now, 0
+	s.reused = epoch.Less(before.epoch)
 	known := c.inherit(s, before)
 	if c.used(s, epoch) || c.leaving {
 		c.giveBack(s)

@@ -24,12 +24,13 @@ func (c *Core) want(now time.Time, name string) {
 		c.look(now)
 	}
 	s.asking = member.ID{}
-	c.seek(s)
+	c.seek(now, s)
 }
 
-// seek asks the node that has a wanted shard, or should have it: once, unless the
-// region asks again or the answer to who that is has changed.
-func (c *Core) seek(s *shard) {
+// seek asks the node that has a wanted shard, or should have it. It asks again when the region does,
+// or when that is another node. A region that already has a route does not ask again, so an
+// unanswered question is also repeated after two retry intervals.
+func (c *Core) seek(now time.Time, s *shard) {
 	_, taking := c.desk.taking[s.name]
 	if !s.wanted || taking || !s.lock.IsZero() || c.table.misfit != nil {
 		return
@@ -38,8 +39,8 @@ func (c *Core) seek(s *shard) {
 	case who.IsZero():
 	case who == c.self:
 		c.takeUp(s)
-	case who != s.asking:
-		s.asking = who
+	case who != s.asking || now.Sub(s.askedAt) > 2*c.set.Retry:
+		s.asking, s.askedAt = who, now
 		if s.latest.node == c.self && s.latest.state == given {
 			c.say(who, s.released())
 			return

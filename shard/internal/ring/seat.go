@@ -67,7 +67,10 @@ func (c *Core) lose(now time.Time, cause string) {
 	for _, s := range c.sorted {
 		if !s.lock.IsZero() {
 			had++
-			s.latest, s.since = tenure{epoch: s.lock, node: c.self, carries: c.self, token: c.seat.token, state: lost}, now
+			s.since = now
+		}
+		if !s.lock.IsZero() && !s.lock.Less(s.latest.epoch) { // a later owner stays the known one
+			s.latest = tenure{epoch: s.lock, node: c.self, carries: c.self, token: c.seat.token, state: lost}
 		}
 		c.void(now, s)
 	}

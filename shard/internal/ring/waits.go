@@ -31,7 +31,7 @@ func (c *Core) stay(now time.Time) {
 	if c.view == nil {
 		return
 	}
-	if self, _ := c.view.SelfMember(); c.leaving && self.Status == member.Up {
+	if c.leaving && !member.Leaves(c.view, c.self) {
 		c.leaving = false
 		c.assign()
 		c.look(now)

@@ -75,6 +75,7 @@ func (c *Core) whyHomeless(s *shard) member.Wait {
 	case who.IsZero():
 		w.Why = "no eligible node has a ring lease"
 		w.Act = "start a node that may host the type"
+		w = protocol.NameRole(w, c.set.Role)
 	case who == c.self:
 		w.Why = "it is assigned to this node, which has no ring lease at present"
 	case !c.lives(who):

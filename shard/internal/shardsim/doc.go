@@ -9,5 +9,10 @@
 // one does: buffers, carry, markers in the lane, and one entity for a shard. Where
 // there is a store an entity writes each message there, under the fence.
 //
+// Each authority runs three scripts. The first has random faults. In the second, an operator also pins
+// and releases shards and drains nodes; the cluster must then come to rest, change without a needless
+// move, and keep its pins through a restart. In the third, nodes are misled by a restored store, a
+// false answer or another declaration. The cores' invariants are checked after every step.
+//
 // Long runs: go test -tags full ./shard/internal/shardsim -run TestSeeds -seeds 50000 -timeout 3h
 package shardsim

@@ -25,12 +25,21 @@ type ledger struct {
 	perHome map[string]int // how often a shard was hosted
 
 	forgotten map[uint64]bool // terms
+	// claimedWhenDown has the terms that a node claimed after the others had taken it for dead.
+	claimedWhenDown map[uint64]bool
+
+	// misled is set where nodes get false information, such as a restored database. A shard can
+	// then have two hosts for a while, and its epochs can fall.
+	misled bool
+	// started lists the hosts on which each shard has started since the list was last cleared.
+	started map[string][]*node
 }
 
 func newLedger(w *world) ledger {
 	return ledger{
 		w: w, hosts: map[string]*node{}, epochs: map[string]protocol.Epoch{}, open: map[message]time.Time{},
 		last: map[[2]string]int{}, seen: map[string]int{}, perHome: map[string]int{}, forgotten: map[uint64]bool{},
+		started: map[string][]*node{}, claimedWhenDown: map[uint64]bool{},
 	}
 }
 
@@ -43,6 +52,23 @@ func (l *ledger) sent(n *node, p protocol.Packet) {
 			l.w.given(n, p.To, a)
 		}
 	}
+	if m, ok := p.Msg.(protocol.Released); ok && !l.misled {
+		for _, a := range m.Shards {
+			if owner := l.w.db.owners[a.Tenure]; owner != n.id.String() {
+				l.w.fail("%s says that it has released %v, which was granted to %q", n.name, a.Tenure, owner)
+			}
+		}
+	}
+}
+
+// requested checks that no lock is released before its shard has ended.
+func (l *ledger) requested(n *node, r ring.Request) {
+	release, _ := r.(ring.Give)
+	for _, lock := range release.Locks {
+		if t := n.slot(lock.Shard).tenant; t != nil && t.epoch == lock.Epoch && !l.misled {
+			l.w.fail("%s releases the lock of %s by %v while it hosts it", n.name, lock.Shard, lock.Epoch)
+		}
+	}
 }
 
 func (l *ledger) accepted(m message) {
@@ -52,7 +78,7 @@ func (l *ledger) accepted(m message) {
 
 // starts: nobody begins to work on a message whose shard has a newer owner.
 func (l *ledger) starts(n *node, e protocol.Epoch, m message) {
-	if l.w.db != nil && e.Less(l.epochs[m.shard]) {
+	if l.w.db != nil && !l.misled && e.Less(l.epochs[m.shard]) {
 		l.w.fail("%s starts to handle %v by %v, after %v was given", n.name, m, e, l.epochs[m.shard])
 	}
 }
@@ -60,7 +86,7 @@ func (l *ledger) starts(n *node, e protocol.Epoch, m message) {
 func (l *ledger) handled(n *node, e protocol.Epoch, m message) {
 	l.w.note("%s handles %v by %v", n.name, m, e)
 	l.seen["handled"]++
-	if l.w.db != nil && e.Less(l.epochs[m.shard]) {
+	if l.w.db != nil && !l.misled && e.Less(l.epochs[m.shard]) {
 		l.w.fail("%s writes to %s by %v, after %v was given", n.name, m.shard, e, l.epochs[m.shard])
 	}
 	since, ok := l.open[m.key()]
@@ -80,6 +106,11 @@ func (l *ledger) handled(n *node, e protocol.Epoch, m message) {
 func (l *ledger) hosted(n *node, a region.Host) {
 	l.seen["hosted"]++
 	l.perHome[a.Shard]++
+	n.hasHosted = true
+	l.started[a.Shard] = append(l.started[a.Shard], n)
+	if l.misled {
+		return
+	}
 	if other := l.hosts[a.Shard]; other != nil && !other.dead && other.owns() {
 		l.w.fail("%s hosts %s by %v while %s still does by %v", n.name, a.Shard, a.Epoch, other.name, l.epochs[a.Shard])
 	}
@@ -96,6 +127,9 @@ func (l *ledger) hosted(n *node, a region.Host) {
 // the last host that knew it, as in a full restart.
 func (l *ledger) remembers(term uint64) bool {
 	w := l.w
+	if l.forgotten[term] && l.claimedWhenDown[term] {
+		return false // the fence then refuses the lower epoch, and its coordinator takes a higher term
+	}
 	if !w.deploying || w.db != nil && l.seen["unraised"] == 0 {
 		return true
 	}
@@ -156,9 +190,10 @@ func (l *ledger) regionEvent(e region.Event) {
 	}
 }
 
-func (l *ledger) coordinatorEvent(e coordinator.Event) {
-	switch e.(type) {
+func (l *ledger) coordinatorEvent(n *node, e coordinator.Event) {
+	switch e := e.(type) {
 	case coordinator.Reigning:
+		l.claimedWhenDown[e.Term] = n.doomed
 		l.seen["reigns"]++
 	case coordinator.Superseded:
 		l.seen["superseded"]++

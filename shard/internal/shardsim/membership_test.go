@@ -14,6 +14,8 @@ type membership struct {
 	members     []member.Member
 	unreachable []member.ID
 	versions    bool // those who join have one of two
+	evicts      bool // fast failover evicts the nodes that have crashed unconfirmed
+	evicted     []member.ID
 	departed    []member.Departure
 	ages        int
 	changes     []func()
@@ -45,6 +47,7 @@ func (w *world) nextChange() {
 		view := &member.View{
 			Self: n.id, DataCenter: "dc",
 			Members: slices.Clone(v.members), Unreachable: slices.Clone(v.unreachable), Departed: slices.Clone(v.departed),
+			Evicted:  slices.Clone(v.evicted),
 			AllEnded: !slices.ContainsFunc(v.departed, func(d member.Departure) bool { return d.End < member.Exited }),
 		}
 		late := w.upTo(w.faults.gossip)
@@ -144,6 +147,9 @@ func (w *world) crash(n *node) {
 	if n.id.UID%2 == 1 {
 		w.bury(n, member.Crashed)
 	} else {
+		if w.views.evicts {
+			w.change(func() { w.views.evicted = append(w.views.evicted, n.id) })
+		}
 		w.bury(n, member.Downed)
 	}
 }

@@ -18,7 +18,10 @@ type node struct {
 	name string
 	view *member.View
 
-	declared string // empty unless it declares the type differently
+	declared  string // empty unless it declares the type differently
+	drained   bool   // by an operator
+	hasHosted bool   // any shard, at any time
+	alone     bool   // the region knows that its ring has no other host
 
 	election    *coordinator.Election
 	region      *region.Core
@@ -42,13 +45,20 @@ type node struct {
 	leftAt                      time.Time
 	pausedUntil                 time.Time
 	isolatedUntil               time.Time // its control messages are lost until then, in both directions
+	deniesUntil                 time.Time // until then it answers that it has not joined the type, although it has
 }
 
-func (w *world) newNode() *node {
+func (w *world) newNode() *node { return w.newNodeAt(addressOf(len(w.nodes))) }
+
+// addressOf returns the address that the node with this number has, or will have.
+func addressOf(number int) member.Address {
+	return member.Address{Host: fmt.Sprintf("n%02d", number), Port: 1}
+}
+
+func (w *world) newNodeAt(address member.Address) *node {
 	i := len(w.nodes)
-	id := member.ID{Address: member.Address{Host: fmt.Sprintf("n%02d", i), Port: 1}, UID: int64(i + 1)}
 	n := &node{
-		w: w, id: id, name: id.Host,
+		w: w, id: member.ID{Address: address, UID: int64(i + 1)}, name: addressOf(i).Host,
 		slots: map[string]*slot{}, lanes: map[string]time.Time{},
 	}
 	n.declare("")
@@ -57,17 +67,25 @@ func (w *world) newNode() *node {
 }
 
 // declare makes the cores of a node that has not joined the type yet.
-func (n *node) declare(agree string) {
+func (n *node) declare(agree string) { n.declareWith(n.w.who, agree) }
+
+func (n *node) declareWith(who authority, agree string) {
 	w := n.w
-	regionSettings, settings := w.cfg.region, w.coordinatorSettings(n.id)
-	regionSettings.Agree, settings.Agree, n.declared = agree, agree, agree
+	regionSettings, settings, ringSettings := w.cfg.region, w.coordinatorSettings(n.id), w.cfg.ring
+	regionSettings.Agree, settings.Agree, ringSettings.Agree, n.declared = agree, agree, agree, agree
+	regionSettings.Own = who == byRing
+	if agree != "" && w.ledger.misled { // it has one more shard
+		regionSettings.Exists, settings.Exists, ringSettings.Exists = nil, nil, nil
+		ringSettings.Shards++
+	}
+	n.coordinator, n.ring = nil, nil
 	n.region = region.New(n.id, regionSettings)
 	settings.Role = regionSettings.Role
-	n.election = coordinator.NewElection(n.id, settings, w.who == byRing)
-	if w.who == byCoordinator {
+	n.election = coordinator.NewElection(n.id, settings, who == byRing)
+	if who == byCoordinator {
 		n.coordinator = coordinator.New(n.id, settings)
 	} else {
-		n.ring = ring.New(n.id, w.cfg.ring)
+		n.ring = ring.New(n.id, ringSettings)
 		n.keeper = newKeeper(n)
 	}
 }
@@ -146,7 +164,11 @@ func (n *node) underway() bool {
 
 func (n *node) leave() {
 	if n.left = !n.joined; n.joined {
-		n.step(region.Leave{})
+		var leave region.Leave
+		if n.w.leavePatience > 0 {
+			leave.Until = n.w.now.Add(n.w.leavePatience)
+		}
+		n.step(leave)
 		if n.ring != nil {
 			n.step(ring.Leave{})
 		}
@@ -178,6 +200,7 @@ func (n *node) settle() {
 		case region.Received: // both get it; each takes what is for it
 			n.stepRegion(in)
 			n.stepAuthority(n.forAuthority(in))
+			n.acknowledgeRing(in)
 		case region.Input:
 			n.stepRegion(in)
 		default:
@@ -186,6 +209,20 @@ func (n *node) settle() {
 	}
 	n.stepping = false
 	n.elect()
+}
+
+// acknowledgeRing answers the handoff of a ring node on behalf of a node that has a coordinator,
+// which sends nothing to that ring.
+func (n *node) acknowledgeRing(in region.Received) {
+	begin, ok := in.Msg.(protocol.Handing)
+	if !ok || n.ring != nil {
+		return
+	}
+	var answer protocol.Handed
+	for _, move := range begin.Moves {
+		answer.Acks = append(answer.Acks, protocol.Ack{Shard: move.Shard, Next: move.Next})
+	}
+	n.transmit(protocol.Packet{To: in.From, Msg: answer})
 }
 
 // forAuthority is what the authority hears of an input that the region gets.
@@ -213,7 +250,7 @@ func (n *node) forAuthority(in any) any {
 func (n *node) stepAuthority(in any) {
 	switch in := in.(type) {
 	case coordinator.Input:
-		n.stepCoordinator(in)
+		_ = n.stepCoordinator(in) // only an operator is refused
 	case ring.Input:
 		n.stepRing(in)
 	}
@@ -221,9 +258,15 @@ func (n *node) stepAuthority(in any) {
 
 func (n *node) stepRegion(in region.Input) {
 	out := n.region.Step(n.w.now, in)
+	n.verify(n.region)
 	for _, a := range out.Do {
 		n.w.note("%s %T%+v", n.name, a, a)
 		n.act(n.w.mutant.action(a))
+	}
+	if n.region.Disagrees() {
+		for _, s := range n.slots { // any order: all are dropped, as in the real shell
+			s.buffer = nil
+		}
 	}
 	for _, e := range out.Events {
 		n.w.note("%s region: %T%+v", n.name, e, e)
@@ -234,11 +277,28 @@ func (n *node) stepRegion(in region.Input) {
 	n.left = out.Left
 }
 
-func (n *node) stepCoordinator(in coordinator.Input) {
+// verify checks a core's invariants after a step. That visits every shard, so large worlds go without.
+func (n *node) verify(core interface {
+	Check(func(bool, string, string))
+}) {
+	if len(n.w.shards) > 100 {
+		return
+	}
+	core.Check(func(holds bool, shard, invariant string) {
+		isExcused := n.w.ledger.misled && invariant == region.UnlessRestored
+		if !holds && !isExcused {
+			n.w.fail("%s, shard %q: broken invariant: %s", n.name, shard, invariant)
+		}
+	})
+}
+
+// stepCoordinator returns the error with which the coordinator refuses an operator's request.
+func (n *node) stepCoordinator(in coordinator.Input) error {
 	out := n.coordinator.Step(n.w.now, in)
+	n.verify(n.coordinator)
 	for _, e := range out.Events {
 		n.w.note("%s coordinator: %T%+v", n.name, e, e)
-		n.w.ledger.coordinatorEvent(e)
+		n.w.ledger.coordinatorEvent(n, e)
 		if n.w.watcher != nil {
 			n.w.watcher(n, e)
 		}
@@ -251,19 +311,35 @@ func (n *node) stepCoordinator(in coordinator.Input) {
 	if out.Raise != 0 {
 		n.raise(out.Raise)
 	}
+	if out.Save != nil {
+		n.save(*out.Save)
+	}
+	return out.Refused
+}
+
+// save has the store keep a pin.
+func (n *node) save(pin protocol.Wish) {
+	d := n.w.db
+	d.call(n, func() any { return d.savePin(pin) }, func(result any) {
+		saved, _ := result.(coordinator.Saved)
+		saved.Wish = pin
+		n.step(saved)
+	})
 }
 
 // raise has the store give a term for a reign.
 func (n *node) raise(least uint64) {
 	d := n.w.db
-	d.call(n, func() any { return d.raise(least) }, func(result any) {
-		term, _ := result.(uint64)
-		n.step(coordinator.Raised{Term: term})
+	raise := func() any { return coordinator.Raised{Term: d.raise(least), Wishes: protocol.ByShard(d.pins)} }
+	d.call(n, raise, func(result any) {
+		raised, _ := result.(coordinator.Raised)
+		n.step(raised)
 	})
 }
 
 func (n *node) stepRing(in ring.Input) {
 	out := n.ring.Step(n.w.now, in)
+	n.verify(n.ring)
 	n.owned = n.w.mutant.owned(out.OwnedUntil)
 	for _, e := range out.Events {
 		n.w.note("%s ring: %T%+v", n.name, e, e)
@@ -278,6 +354,10 @@ func (n *node) stepRing(in ring.Input) {
 	if out.Ask != nil {
 		n.ask(out.Ask)
 	}
+	if alone := n.ring.Alone(); alone != n.alone {
+		n.alone = alone
+		n.step(region.Alone{On: alone})
+	}
 }
 
 // ask carries a request of the ring to the store: one at a time.
@@ -286,6 +366,7 @@ func (n *node) ask(r ring.Request) {
 		n.w.fail("%s asks %T%+v before the last answer", n.name, r, r)
 	}
 	n.asking = true
+	n.w.ledger.requested(n, r)
 	n.w.db.call(n, func() any { return n.w.db.carryOut(n.id.String(), r) }, func(result any) {
 		n.asking = false
 		answer, ok := result.(ring.Input)
@@ -374,7 +455,7 @@ func (n *node) transmit(p protocol.Packet) {
 	frame := protocol.Append(nil, p.Msg)
 	copies := 1
 	switch {
-	case w.chance(w.faults.drop), n.separatedFrom(to):
+	case w.chance(w.faults.drop), n.separatedFrom(to), w.now.Before(n.deniesUntil):
 		copies = 0
 	case w.chance(w.faults.repeat):
 		copies = 2
@@ -412,7 +493,7 @@ func (n *node) inLane(lane string, arrive time.Time) time.Time {
 }
 
 func (n *node) receive(from member.ID, frame []byte) {
-	if !n.joined {
+	if !n.joined || n.w.now.Before(n.deniesUntil) {
 		sender := n.w.node(from)
 		n.w.note("%s has not joined the type, and tells %s", n.name, sender.name)
 		n.w.ledger.seen["absent"]++

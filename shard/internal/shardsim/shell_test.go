@@ -21,13 +21,19 @@ func (m message) String() string { return fmt.Sprintf("%s/%s#%d", m.from, m.shar
 
 // A slot is what a shell keeps of one shard.
 type slot struct {
-	home   member.ID // zero: buffer
-	epoch  protocol.Epoch
-	turns  int       // how often the route was changed
-	carry  []message // of an ended tenancy, goes first
-	buffer []message
-	tenant *tenant
-	n      int // of the last message told here
+	home     member.ID // zero: buffer
+	epoch    protocol.Epoch
+	turnedAt time.Time // when the route was last changed, or a late request for one was made
+	turns    int       // how often the route was changed
+	carry    []message // of an ended tenancy, goes first
+	buffer   []message
+	tenant   *tenant
+	n        int // of the last message told here
+}
+
+func (s *slot) turn(now time.Time) {
+	s.turns++
+	s.turnedAt = now
 }
 
 // A tenant is a hosted shard with its one entity.
@@ -67,14 +73,27 @@ func (n *node) route(m message) {
 		n.w.fail("%v goes round for ever", m)
 		return
 	}
+	if s.home.IsZero() && n.region.Disagrees() {
+		return // the real shell refuses it
+	}
 	if s.home.IsZero() {
 		s.buffer = append(s.buffer, m)
 		if len(s.buffer) == 1 {
-			n.step(region.Wanted{Shard: m.shard})
+			n.want(m.shard)
 		}
 		return
 	}
 	n.dispatch(s, m)
+}
+
+// want tells the region that a message waits. The real shell queues that, so a home can come first.
+func (n *node) want(shard string) {
+	if !n.w.chance(n.w.faults.lateWant) {
+		n.step(region.Wanted{Shard: shard})
+		return
+	}
+	n.slot(shard).turnedAt = n.w.now
+	n.w.at(n, n.w.now.Add(n.w.upTo(n.w.faults.delay)), func() { n.step(region.Wanted{Shard: shard}) })
 }
 
 func (n *node) dispatch(s *slot, m message) {
@@ -177,7 +196,7 @@ func (n *node) act(a region.Action) {
 func (n *node) setRoute(a region.Route) {
 	s := n.slot(a.Shard)
 	s.home = member.ID{}
-	s.turns++
+	s.turn(n.w.now)
 	if !n.w.chance(n.w.faults.full) {
 		n.flush(a)
 		return
@@ -214,7 +233,7 @@ func (n *node) host(a region.Host) {
 	if n.w.db != nil {
 		n.w.db.write(a.Shard, a.Epoch) // what was written before is final from now on
 	}
-	s.turns++
+	s.turn(n.w.now)
 	s.home, s.epoch = n.id, a.Epoch
 	s.tenant = &tenant{epoch: a.Epoch, await: a.Await, mailbox: s.carry, held: s.buffer}
 	s.carry, s.buffer = nil, nil
@@ -236,7 +255,7 @@ func (n *node) open(s *slot) {
 func (n *node) stopSending(a region.Buffer) {
 	s := n.slot(a.Shard)
 	s.home = member.ID{}
-	s.turns++
+	s.turn(n.w.now)
 	marked := region.Marked{From: n.id, Shard: a.Shard, Epoch: a.Epoch}
 	switch a.MarkTo {
 	case member.ID{}:
@@ -278,6 +297,7 @@ func (n *node) drain(a region.Drain) {
 func (n *node) kill(shard string) {
 	s := n.slot(shard)
 	s.tenant.closing, s.tenant.killed = true, true
+	n.w.ledger.seen["killed"]++
 	if n.ring != nil { // a fence refuses what the message in hand may still write
 		n.w.ledger.unhosted(n, shard)
 	}

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"fmt"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,19 +33,47 @@ func TestMain(m *testing.M) {
 // node.
 func TestSeeds(t *testing.T) {
 	t.Parallel()
-	for who, wanted := range map[authority][]string{
-		byCoordinator: {"superseded", "unraised"},
-		byRing:        {"away", "refused", "unseated", "outages"},
-	} {
-		t.Run(string(who), func(t *testing.T) {
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			playAll(t, who, append(wanted, "astray", "kept", "ahead", "slow", "markers missing", "carry missing",
-				"absent", "joins", "leaves", "crashes", "mistakes", "pauses"))
+			playAll(t, s)
 		})
 	}
 }
 
-func playAll(t *testing.T, who authority, wanted []string) {
+// A scenario is one kind of run.
+type scenario struct {
+	name   string
+	who    authority
+	script func(*world)
+	wanted string // what 200 seeds must have seen, separated by commas
+}
+
+const inStorms = "astray,kept,ahead,slow,markers missing,carry missing,absent,joins,leaves,crashes,mistakes,pauses"
+
+var scenarios = []scenario{
+	{"coordinator", byCoordinator, disrupt, "superseded,unraised," + inStorms},
+	{"ring", byRing, disrupt, "away,refused,unseated,outages," + inStorms},
+	{"operated-coordinator", byCoordinator, operate, "pins,releases,drains,resumes,kept,graceful changes,restarts"},
+	{"operated-ring", byRing, operate, "releases,drains,resumes,kept,graceful changes,restarts"},
+	{"misled-coordinator", byCoordinator, mislead, "doubled,other declarations,other authorities"},
+	{"misled-ring", byRing, mislead, "restores,other declarations,other authorities"},
+}
+
+func (s scenario) play(seed uint64, m mutant, tracing bool) *world {
+	w := newWorld(s.who, seed, 6)
+	w.scenario, w.mutant, w.tracing = s.name, m, tracing
+	w.cfg.coordinator.Role, w.cfg.region.Role, w.cfg.ring.Role = "host", "host", "host"
+	w.cfg.coordinator.RebalanceEvery = 2 * time.Second
+	s.script(w)
+	return w
+}
+
+func scenarioNamed(name string) scenario {
+	return scenarios[slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == name })]
+}
+
+func playAll(t *testing.T, sc scenario) {
 	count := max(1, *seeds/slowdown)
 	if testing.Short() {
 		count = min(count, 200)
@@ -52,20 +82,20 @@ func playAll(t *testing.T, who authority, wanted []string) {
 	seen := map[string]int{}
 	began := time.Now()
 	for s := *first; s < *first+count; s++ {
-		w := play(who, s, none, false)
+		w := sc.play(s, none, false)
 		virtual += w.now.Sub(w.start)
 		for what, n := range w.ledger.seen {
 			seen[what] += n
 		}
 		if w.failure != "" {
-			t.Fatal(play(who, s, none, true).report(*lines))
+			t.Fatal(sc.play(s, none, true).report(*lines))
 		}
 	}
 	took := max(time.Since(began), time.Millisecond)
 	t.Logf("%d seeds, %.0f virtual seconds, %.0f:1, %.0f seeds/s",
 		count, virtual.Seconds(), virtual.Seconds()/took.Seconds(), float64(count)/took.Seconds())
 	t.Logf("in all %v", seen)
-	for _, what := range wanted {
+	for _, what := range strings.Split(sc.wanted, ",") {
 		if seen[what] == 0 && count >= 200 {
 			t.Errorf("no run has seen: %s", what)
 		}
@@ -75,9 +105,9 @@ func playAll(t *testing.T, who authority, wanted []string) {
 // TestSeed replays one seed: twice, for a run must repeat itself exactly.
 func TestSeed(t *testing.T) {
 	tier.Need(t, tier.Full)
-	for _, who := range []authority{byCoordinator, byRing} {
-		t.Run(string(who), func(t *testing.T) {
-			one, two := play(who, *seed, none, true), play(who, *seed, none, false)
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			one, two := s.play(*seed, none, true), s.play(*seed, none, false)
 			if one.hash != two.hash {
 				t.Errorf("seed %d: two runs differ: %x and %x", *seed, one.hash, two.hash)
 			}
@@ -104,7 +134,7 @@ func TestMutants(t *testing.T) {
 			t.Run(string(who)+"/"+string(m), func(t *testing.T) {
 				t.Parallel()
 				for s := *first; s < *first+1000; s++ {
-					if w := play(who, s, m, false); w.failure != "" {
+					if w := scenarioNamed(string(who)).play(s, m, false); w.failure != "" {
 						t.Logf("caught by seed %d: %s", s, w.failure)
 						return
 					}
@@ -115,13 +145,10 @@ func TestMutants(t *testing.T) {
 	}
 }
 
-// play is one seed: a cluster forms, lives through a storm, and must be whole
-// again when it is over.
-func play(who authority, seed uint64, m mutant, tracing bool) *world {
-	w := newWorld(who, seed, 6)
-	w.mutant, w.tracing = m, tracing
-	w.cfg.coordinator.Role, w.cfg.region.Role, w.cfg.ring.Role = "host", "host", "host"
-	w.cfg.coordinator.RebalanceEvery = 2 * time.Second
+// disrupt is the script in which a cluster forms, lives through random faults, and must be whole
+// again when they are over.
+func disrupt(w *world) {
+	who, seed, m := w.who, w.seed, w.mutant
 	if m == skipsMargin {
 		w.cfg.coordinator.Margin = nil
 	}
@@ -148,7 +175,6 @@ func play(who authority, seed uint64, m mutant, tracing bool) *world {
 	w.run(3 * time.Second)
 	w.storm(25 * time.Second)
 	w.heal()
-	return w
 }
 
 func (w *world) drawFaults() {
@@ -224,34 +250,39 @@ func (w *world) traffic() {
 
 func (w *world) storm(d time.Duration) {
 	for end := w.now.Add(d); w.failure == "" && w.now.Before(end); w.run(w.upTo(4 * time.Second)) {
-		alive := w.alive()
-		n := alive[w.rng.IntN(len(alive))]
-		switch what := w.rng.IntN(8); {
-		case what < 3 && len(w.nodes) < 12:
-			w.join("host")
-			w.ledger.seen["joins"]++
-		case what < 5 && len(alive) > 3:
-			w.leave(n)
-			w.ledger.seen["leaves"]++
-		case what == 5 && w.faults.crash && len(alive) > 3:
-			w.crash(n)
-			w.ledger.seen["crashes"]++
-		case what == 6 && w.faults.crash && len(alive) > 3:
-			w.mistake(n)
-			w.ledger.seen["mistakes"]++
-		case what == 7 && w.faults.outage > 0 && w.chance(0.5):
-			w.db.away = w.now.Add(w.upTo(w.faults.outage))
-			w.note("the store is away")
-			w.ledger.seen["outages"]++
-		case what >= 5 && w.faults.outage > 0:
-			n.cutOff = w.now.Add(w.upTo(w.faults.outage))
-			w.note("%s is cut off from the store", n.name)
-			w.ledger.seen["outages"]++
-		case w.faults.pause > 0 && !w.now.Before(n.pausedUntil):
-			n.pausedUntil = w.now.Add(w.upTo(w.faults.pause))
-			w.note("%s stands still", n.name)
-			w.ledger.seen["pauses"]++
-		}
+		w.strike()
+	}
+}
+
+// strike causes one fault, or one change of the membership.
+func (w *world) strike() {
+	alive := w.alive()
+	n := alive[w.rng.IntN(len(alive))]
+	switch what := w.rng.IntN(8); {
+	case what < 3 && len(w.nodes) < 12:
+		w.join("host")
+		w.ledger.seen["joins"]++
+	case what < 5 && len(alive) > 3:
+		w.leave(n)
+		w.ledger.seen["leaves"]++
+	case what == 5 && w.faults.crash && len(alive) > 3:
+		w.crash(n)
+		w.ledger.seen["crashes"]++
+	case what == 6 && w.faults.crash && len(alive) > 3:
+		w.mistake(n)
+		w.ledger.seen["mistakes"]++
+	case what == 7 && w.faults.outage > 0 && w.chance(0.5):
+		w.db.away = w.now.Add(w.upTo(w.faults.outage))
+		w.note("the store is away")
+		w.ledger.seen["outages"]++
+	case what >= 5 && w.faults.outage > 0:
+		n.cutOff = w.now.Add(w.upTo(w.faults.outage))
+		w.note("%s is cut off from the store", n.name)
+		w.ledger.seen["outages"]++
+	case w.faults.pause > 0 && !w.now.Before(n.pausedUntil):
+		n.pausedUntil = w.now.Add(w.upTo(w.faults.pause))
+		w.note("%s stands still", n.name)
+		w.ledger.seen["pauses"]++
 	}
 }
 

@@ -1,9 +1,11 @@
 package shardsim
 
 import (
+	"maps"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/storage/lease"
+	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"
@@ -24,6 +26,10 @@ type database struct {
 	latches map[string]store.Latch
 	fences  map[string]store.Fence
 	away    time.Time // it answers nobody until then
+
+	pins     map[string]protocol.Wish
+	pinFence store.Fence                // all pins share one fence
+	owners   map[protocol.Tenure]string // the runner to which each lock was granted
 }
 
 type sitting struct {
@@ -32,7 +38,32 @@ type sitting struct {
 }
 
 func newDatabase(w *world) *database {
-	return &database{w: w, ttl: seatTTL, seats: map[string]*sitting{}, latches: map[string]store.Latch{}, fences: map[string]store.Fence{}}
+	return &database{
+		w: w, ttl: seatTTL, seats: map[string]*sitting{}, latches: map[string]store.Latch{}, fences: map[string]store.Fence{},
+		pins: map[string]protocol.Wish{}, owners: map[protocol.Tenure]string{},
+	}
+}
+
+// backup returns a function that restores the leases, locks and fences as they are now.
+func (d *database) backup() (restore func()) {
+	term, token, latches, fences := d.term, d.token, maps.Clone(d.latches), maps.Clone(d.fences)
+	seats := map[string]*sitting{}
+	for runner, s := range d.seats {
+		seats[runner] = new(*s)
+	}
+	return func() { d.term, d.token, d.latches, d.fences, d.seats = term, token, latches, fences, seats }
+}
+
+// savePin stores a pin as package authority does, under the pin's own epoch.
+func (d *database) savePin(pin protocol.Wish) coordinator.Saved {
+	if !d.pins[pin.Shard].At.Less(pin.At) {
+		return coordinator.Saved{Kept: true}
+	}
+	fence, err := d.pinFence.Admit(store.Tenure{Epoch: store.Epoch(pin.At)})
+	if err == nil {
+		d.pinFence, d.pins[pin.Shard] = fence, pin
+	}
+	return coordinator.Saved{Kept: err == nil, Fenced: err != nil}
 }
 
 // expire forgets the seats that have run out.
@@ -102,6 +133,9 @@ func (d *database) carryOut(runner string, r ring.Request) ring.Input {
 }
 
 func (d *database) take(runner string, r ring.Take) ring.Input {
+	if r.MinTerm != 0 {
+		d.raise(r.MinTerm)
+	}
 	if !d.sits(runner, r.Token) {
 		return ring.Failed{Cause: "lease lost"}
 	}
@@ -115,6 +149,7 @@ func (d *database) take(runner string, r ring.Take) ring.Input {
 		l, anew := before.Take(store.Token(r.Token), lasts[before.Seat], d.term, d.fences[shard].Epoch)
 		if anew {
 			d.latches[shard] = d.w.mutant.latched(before, l)
+			d.owners[protocol.Tenure{Shard: shard, Epoch: protocol.Epoch(l.Epoch)}] = runner
 		}
 		if l.Seat == store.Token(r.Token) {
 			taken.Locks = append(taken.Locks, ring.Lock{Shard: shard, Runner: runner, Token: r.Token, Epoch: protocol.Epoch(d.latches[shard].Epoch)})
@@ -188,6 +223,10 @@ func (d *database) call(n *node, do func() any, answer func(any)) {
 		return
 	case w.chance(w.faults.storeLate): // it waits somewhere, and is carried out when nobody expects it
 		there = w.upTo(3 * time.Second)
+	case w.chance(w.faults.storeSlow) && w.chance(0.5):
+		there = w.upTo(d.ttl / 6)
+	case w.chance(w.faults.storeSlow): // it is carried out at once, and answered just in time
+		back = w.upTo(d.ttl / 6)
 	}
 	lost := w.chance(w.faults.storeLost)
 	w.after(there, func() {

@@ -31,10 +31,12 @@ type faults struct {
 	store     time.Duration // mean of the way to the store and of that back
 	storeLost float64       // share of answers of the store that are lost
 	storeLate float64       // share of requests that the store carries out late
+	storeSlow float64       // share of requests or answers that are slow, but within their timeout
 	outage    time.Duration // the longest that the store is away, or a node cut off from it
 
-	full float64 // share of routes whose link has no room for a while
-	keep float64 // share of what is queued that a stopping entity leaves to its successor
+	full     float64 // share of routes whose link has no room for a while
+	lateWant float64 // share of first buffered messages of which the region hears a little later
+	keep     float64 // share of what is queued that a stopping entity leaves to its successor
 }
 
 // A world is one run. Everything in it happens in one goroutine, in the order of
@@ -67,7 +69,9 @@ type world struct {
 	ringWatcher func(*node, ring.Event)
 	given       func(coordinator *node, to member.ID, a protocol.Assignment)
 
-	deploying bool // members may lack the type for good
+	deploying     bool          // members may lack the type for good
+	scenario      string        // the name under which TestSeed replays this world
+	leavePatience time.Duration // how long a leaving node waits for unreachable successors; zero for ever
 
 	quiet   bool // nobody tells anybody anything any more
 	tracing bool
@@ -114,7 +118,7 @@ const (
 func newWorld(who authority, seed uint64, shards int) *world {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	w := &world{
-		who: who, seed: seed, rng: rand.New(rand.NewPCG(seed, seed)), start: start, now: start,
+		who: who, scenario: string(who), seed: seed, rng: rand.New(rand.NewPCG(seed, seed)), start: start, now: start,
 		faults: faults{delay: time.Millisecond, bulk: time.Millisecond, work: 4 * time.Millisecond, gossip: 5 * time.Millisecond},
 		hash:   14695981039346656037,
 		detect: 2 * time.Second,
@@ -214,7 +218,7 @@ func (w *world) identify(e event) {
 // report is what a failing seed prints.
 func (w *world) report(lines int) string {
 	tail := w.trace[max(0, len(w.trace)-lines):]
-	replay := fmt.Sprintf("-run 'TestSeed$/%s' -seed %d", w.who, w.seed)
+	replay := fmt.Sprintf("-run 'TestSeed$/^%s$' -seed %d", w.scenario, w.seed)
 	if w.deploying {
 		replay = fmt.Sprintf("-run '^TestDeployments$' -first %d -seeds 1", w.seed)
 	}
