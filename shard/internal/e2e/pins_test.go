@@ -1,0 +1,128 @@
+//go:build full || acceptance
+
+package e2e_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/store"
+)
+
+func TestShardsComeToRestBesidePins(t *testing.T) {
+	for _, strategy := range []placement.Strategy{
+		placement.LeastShards{}, placement.LeastLoad{}, placement.LeastShardsLegacy{}, placement.ConsistentHashing{},
+		placement.Together{}, placement.External{},
+	} {
+		for _, pins := range []int{6, 20} {
+			t.Run(fmt.Sprint(strategy.Name(), "/", pins), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := newFleet(t, 3, entity.Sharding{Strategy: strategy}, nil)
+					for i := range pins {
+						must(t, f.move(fmt.Sprint(i), 1))
+					}
+					f.callAll(0)
+					f.forget()
+					for range 18 {
+						time.Sleep(10 * time.Second)
+						f.callAll(0)
+					}
+					if starts := f.forget(); len(starts) > 0 {
+						t.Errorf("devices have restarted: %v", starts)
+					}
+					isEven := len(f.hosted(0)) == 20 && len(f.hosted(1)) == 20
+					if strategy == placement.Strategy(placement.LeastShards{}) && !isEven {
+						t.Errorf("the nodes have %d, %d and %d shards", len(f.hosted(0)), len(f.hosted(1)), len(f.hosted(2)))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestPinsSetInALoopSurviveARestartOfAllNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 3, entity.Sharding{}, shared(slowPuts{store.NewMemory()}))
+		for i := range 30 {
+			must(t, f.move(fmt.Sprint(i), 2))
+		}
+		time.Sleep(time.Minute)
+		for i := range 3 {
+			f.Kill(i)
+		}
+		for i := range 3 {
+			must(t, f.Restart(i))
+		}
+		time.Sleep(time.Minute)
+		f.callAll(0)
+		for i := range 30 {
+			if !slices.Contains(f.hosted(2), fmt.Sprint(i)) {
+				t.Errorf("shard %d has lost its pin", i)
+			}
+		}
+	})
+}
+
+func TestAMoveTakesEffectWithoutRebalancing(t *testing.T) {
+	for name, move := range map[string]func(f *fleet, shard string){
+		"while the shard starts": func(f *fleet, shard string) {
+			f.Network().Delay(f.Address(3), f.Address(0), 100*time.Millisecond)
+			must(f.t, f.move(shard, 3))
+			for !slices.Contains(f.hosted(3), shard) {
+				time.Sleep(time.Millisecond)
+			}
+			must(f.t, f.move(shard, 2))
+		},
+		"when its handoff is abandoned": func(f *fleet, shard string) {
+			f.Network().Delay(f.Address(3), f.Address(0), 6*time.Second)
+			must(f.t, f.move(shard, 2))
+			time.Sleep(100 * time.Millisecond)
+			f.Network().Delay(f.Address(3), f.Address(0), 0)
+		},
+		"when the coordinator leaves": func(f *fleet, shard string) {
+			f.Network().Delay(f.Address(0), f.Address(3), 500*time.Millisecond)
+			must(f.t, f.move(shard, 2))
+			must(f.t, f.Leave(0))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFleet(t, 4, entity.Sharding{RebalanceEvery: -1}, nil)
+				f.callAll(0)
+				shard := f.hosted(1)[0]
+				move(f, shard)
+				time.Sleep(time.Minute)
+				if !slices.Contains(f.hosted(2), shard) {
+					t.Errorf("shard %s has not moved", shard)
+				}
+			})
+		})
+	}
+}
+
+// Only a rebalance brings a shard back to a pinned node that has restarted.
+func TestWithoutRebalancingAShardDoesNotReturnToItsPin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 4, entity.Sharding{RebalanceEvery: -1}, nil)
+		f.callAll(0)
+		shard := f.hosted(1)[0]
+		must(t, f.move(shard, 2))
+		time.Sleep(time.Second)
+		must(t, f.Leave(2))
+		must(t, f.Restart(2))
+		time.Sleep(10 * time.Second)
+		if slices.Contains(f.hosted(0), shard) {
+			t.Fatalf("shard %s must be on a node that stays", shard)
+		}
+		must(t, f.Leave(0))
+		time.Sleep(time.Minute)
+		if slices.Contains(f.hosted(2), shard) {
+			t.Errorf("shard %s has moved back", shard)
+		}
+	})
+}
