@@ -39,7 +39,7 @@ func resolveTransactions(t *testing.T, b backend) {
 			t.Errorf("%s %s: got %q, want %q", version, flags, got, want)
 		}
 	}
-	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted", "0.10.0/interrupted"} {
+	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted", "0.10.0/interrupted", "0.11.0/interrupted"} {
 		wantHeads(b.restore(t, name), current, "-heads")
 		wantHeads(b.restore(t, name), current, "-index -heads")
 	}
@@ -50,7 +50,12 @@ func resolveTransactions(t *testing.T, b backend) {
 
 // projectWithoutFeeds adds a projection after a rollback, to a type whose events were not published.
 func projectWithoutFeeds(t *testing.T, b backend) {
-	s := b.restore(t, "0.10.0/no-feeds")
+	for _, release := range []string{"0.10.0", "0.11.0"} {
+		inParallel(t, release, func(t *testing.T) { projectAfterMigration(t, b.restore(t, release+"/no-feeds")) })
+	}
+}
+
+func projectAfterMigration(t *testing.T, s site) {
 	s.run(current, "-feeds 0 -events 1")
 	if got, _ := s.command(t.Context(), previous, "-project 1").CombinedOutput(); !strings.Contains(string(got), "troupe migrate") {
 		t.Errorf("the previous release reports %q, want a failure that names the command", got)

@@ -15,7 +15,7 @@ import (
 func TestCassandraCopyOfReleasedData(t *testing.T) {
 	b := backend{"cassandra", servertest.StartCassandra(t).Address}
 	inParallel(t, "0.2.0", func(t *testing.T) { b.moved(onSQLite.restore(t, "0.2.0/first")).run(current, "-generation 2") })
-	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"} {
+	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"} {
 		inParallel(t, release, func(t *testing.T) {
 			b.moved(onSQLite.restore(t, release+"/first")).run(current, "-generation 2 -last")
 		})
@@ -29,18 +29,19 @@ func TestCassandraCopyOfReleasedData(t *testing.T) {
 		b.moved(onPostgres.restore(t, "0.10.0/unawaited")).run(current, "-unawaited -generation 2")
 	})
 	inParallel(t, "taking turns", func(t *testing.T) {
-		s := b.moved(onSQLite.restore(t, "0.10.0/first"))
+		s := b.moved(onSQLite.restore(t, "0.11.0/first"))
 		s.run(current, "-generation 2 -ticking")
 		s.run(previous, "-generation 3 -ticking")
 		s.run(current, "-generation 4 -ticking -last")
 	})
-	inParallel(t, "closed to the previous release", func(t *testing.T) { closeToThePrevious(t, b) })
+	inParallel(t, "opened by the previous release", func(t *testing.T) { openWithThePrevious(t, b) })
+	inParallel(t, "made by 0.11.0", func(t *testing.T) { b.restore(t, "0.11.0/copied").run(current, "-generation 2") })
 }
 
 // moved returns the site after a copy to a new keyspace. The application's tables stay in its directory.
 func (b backend) moved(from site) site {
 	to := b.siteLike(from)
-	wantMove(from, to, "", "copied and verified")
+	wantMove(current, from, to, "", "copied and verified")
 	return to
 }
 
@@ -50,7 +51,7 @@ func (b backend) siteLike(from site) site {
 	return to
 }
 
-func wantMove(from, to site, parameters, want string) {
+func wantMove(version string, from, to site, parameters, want string) {
 	t, source := from.t, from.url
 	t.Helper()
 	if from.backend == onSQLite {
@@ -58,7 +59,7 @@ func wantMove(from, to site, parameters, want string) {
 	}
 	var out []byte
 	eventually(t, "stopped", func() string { // the registrations of the recording may not have expired
-		out, _ = exec.CommandContext(t.Context(), program(t, current, "troupe"), "copy", source, to.url+"&features=all"+parameters).CombinedOutput()
+		out, _ = exec.CommandContext(t.Context(), program(t, version, "troupe"), "copy", source, to.url+"&features=all"+parameters).CombinedOutput()
 		return map[bool]string{false: "stopped", true: string(out)}[strings.Contains(string(out), "stop all nodes")]
 	})
 	if !strings.Contains(string(out), want) {
@@ -66,9 +67,8 @@ func wantMove(from, to site, parameters, want string) {
 	}
 }
 
-// closeToThePrevious has an unfinished copy, and one whose entities have events in several feeds.
-func closeToThePrevious(t *testing.T, b backend) {
-	const refusal = "Undefined column name bucket"
+// openWithThePrevious has an unfinished copy, which both versions refuse, and one whose entities have events in several feeds.
+func openWithThePrevious(t *testing.T, b backend) {
 	from := onSQLite.restore(t, "0.2.0/first")
 	to := b.siteLike(from)
 	db, err := cassandra.OpenFull(t.Context(), cassandra.Config{URL: to.url})
@@ -76,12 +76,12 @@ func closeToThePrevious(t *testing.T, b backend) {
 	check(t, db.Close())
 	const stray = `INSERT INTO troupe_heads (cluster, type, slot, shard, head) VALUES ('a', 'b', 0, 'c', 1)` // which fails the verification
 	check(t, connect(to, to.keyspace).Query(stray).Exec())
-	wantMove(from, to, "", "nodes refuse an unfinished copy")
-	to.wantRefusal(previous, "-generation 2", refusal)
+	wantMove(current, from, to, "", "nodes refuse an unfinished copy")
+	to.wantRefusal(previous, "-generation 2", "was interrupted")
 	to.wantRefusal(current, "-generation 2", "was interrupted")
 
 	to = b.siteLike(from)
-	wantMove(from, to, "&feeds=account:1", "only release 0.11.0")
-	to.wantRefusal(previous, "-generation 2", refusal)
+	wantMove(current, from, to, "&feeds=account:1", "only release 0.11.0")
 	to.run(current, "-generation 2")
+	to.run(previous, "-generation 3")
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The previous release continues from offsets that have only the newest times, and that began at the end of a history.
+// Each version continues from the other's offsets, which have only the newest times, and began at the end of a history.
 func TestAcceptanceAReadModelOutlastsARollback(t *testing.T) {
 	t.Parallel()
 	onSQL(t, func(t *testing.T, b backend) {
@@ -15,5 +15,6 @@ func TestAcceptanceAReadModelOutlastsARollback(t *testing.T) {
 		for i, version := range []string{current, previous, current} {
 			s.run(version, fmt.Sprint("-read-model -generation ", i+1))
 		}
+		b.restore(t, "0.11.0/read-model").run(current, "-read-model -generation 2")
 	})
 }

@@ -75,6 +75,15 @@ var recordings = map[string]recording{
 	"0.10.0/unawaited":   {"rollback", allStores, runs("0.10.0 -unawaited")},
 	"0.10.0/no-feeds":    {"feeds", "cassandra", runs("0.10.0 -events 1", "0.10.0 -feeds 0 -events 2")},
 	"0.10.0/deferred":    {"feeds", "cassandra", runs("0.10.0 -feeds 2 -lose -events 5")},
+
+	"0.11.0/first":       {"rollback", allStores, runs("0.11.0")},
+	"0.11.0/interrupted": {"interrupt", "cassandra", runs("0.11.0")},
+	"0.11.0/lanes":       {"rollback", "cassandra", erasedLanes("0.11.0")},
+	"0.11.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.11.0 -letters -generation 2")},
+	"0.11.0/no-feeds":    {"feeds", "cassandra", runs("0.11.0 -events 1", "0.11.0 -feeds 0 -events 2")},
+	"0.11.0/undos":       {"rollback", sqlStores, runs("0.11.0 -undos")},
+	"0.11.0/read-model":  {"rollback", sqlStores, runs("0.11.0 -read-model")},
+	"0.11.0/copied":      {"ledger", "cassandra", copiedBy("0.11.0")},
 }
 
 // erasedLanes handles messages until the release has replaced and erased lanes.
@@ -83,6 +92,16 @@ func erasedLanes(release string) func(site) {
 		n := wearLanes(s, release)
 		awaitErasedLanes(s, `class = 'ready'`)
 		n.leave()
+	}
+}
+
+// copiedBy fills the keyspace with a copy of an SQLite file, in which an entity's events are in several feeds.
+func copiedBy(release string) func(site) {
+	return func(s site) {
+		from := onSQLite.newSite(s.t, s.program)
+		from.dir = s.dir // for the application's own files
+		runs(release)(from)
+		wantMove(release, from, s, "&feeds=account:1", "copied and verified")
 	}
 }
 

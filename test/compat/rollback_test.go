@@ -30,7 +30,7 @@ func finishOpenWork(t *testing.T, b backend) {
 	for name, flags := range map[string]string{
 		"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last",
 		"0.5.0/first": "-generation 2 -last", "0.6.0/first": "-generation 2 -last", "0.7.0/first": "-generation 2 -last",
-		"0.8.0/first": "-generation 2 -last", "0.9.0/first": "-generation 2 -last",
+		"0.8.0/first": "-generation 2 -last", "0.9.0/first": "-generation 2 -last", "0.10.0/first": "-generation 2 -last",
 	} {
 		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
@@ -62,6 +62,11 @@ func TestAcceptanceRunsWithUndosOutlastARollback(t *testing.T) {
 	for i, version := range []string{current, previous, current} {
 		s.run(version, fmt.Sprint("-undos -generation ", i+1))
 	}
+	onSQL(t, func(t *testing.T, b backend) {
+		recorded := b.restore(t, "0.11.0/undos")
+		recorded.run(current, "-undos -generation 2")
+		recorded.run(current, "-undos -generation 3")
+	})
 }
 
 // New nodes join through a node of the previous release, which closes their gates until it leaves. It sees their

@@ -13,7 +13,7 @@ import (
 )
 
 func init() {
-	flag.BoolFunc("undos", "only hand runs with an Undo to release 0.10.0 and back; see undos.go", func(string) error {
+	flag.BoolFunc("undos", "only hand runs with an Undo to older code and back; see undos.go", func(string) error {
 		only = playUndos
 		return nil
 	})
