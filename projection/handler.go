@@ -14,7 +14,7 @@ import (
 //
 // After an error or a panic the events are retried with backoff, in smaller batches. An event that
 // keeps failing blocks its own shard only, unless it precedes a change of the shard count. Return
-// nil to ignore it, or use [Projection.Skip].
+// nil to ignore it, or use [Projection.Skip]. If the destination asks for a pause, return [Throttled].
 type Handler struct {
 	newSink func(p *Projection, worker int) sink
 	resets  bool

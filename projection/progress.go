@@ -12,6 +12,7 @@ import (
 // A progress holds a worker's offsets and decides what it reads next. It does no I/O.
 type progress struct {
 	retries
+	fit     fit
 	cursors map[string]*cursor
 	queue   []*cursor // shards that may have unread events, longest waiting first
 	unsaved map[string]store.Offset
@@ -39,6 +40,7 @@ type read struct {
 	after  []store.Offset
 	limit  int
 	health health // of all its shards
+	probe  bool   // it has one event only because the fit wants to time one
 }
 
 func newProgress() *progress {
@@ -105,13 +107,15 @@ func (p *progress) moveBack(c *cursor, position int64) {
 
 // next returns the shard that has waited longest, and those that can share its batch.
 func (p *progress) next(now time.Time) read {
+	p.preferRecentFailure(now)
 	var r read
 	p.queue = slices.DeleteFunc(p.queue, func(c *cursor) bool {
 		fits := len(r.after) == 0 || c.health == r.health && c.health != isolated && len(r.after) < r.limit
 		if !fits || p.untilRetry(c, now) > 0 {
 			return false
 		}
-		r.health, r.limit = c.health, p.limitOf(c)
+		r.health, r.limit = c.health, min(p.limitOf(c), p.fit.limit())
+		r.probe = r.limit == 1 && p.limitOf(c) > 1
 		c.queued, r.after = false, append(r.after, c.Offset)
 		return true
 	})

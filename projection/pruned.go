@@ -62,8 +62,9 @@ func (p *Projection) findPruned(ctx context.Context, events []store.ShardEvent) 
 }
 
 // reportPruned sets Status.MissedPruned if a read shows that. A failure is only logged, because the report must not stop the projection.
+// It also checks a source without KeepEvents, because an earlier version of the program may have had that option.
 func (w *worker) reportPruned(ctx context.Context, r read, pages [][]store.ShardEvent) {
-	if !w.of.feed.Prunes() || w.status.MissedPruned {
+	if w.status.MissedPruned {
 		return
 	}
 	first := w.progress.firstAfterGap(r, pages)

@@ -1,6 +1,7 @@
 package projection
 
 import (
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
@@ -22,8 +23,9 @@ const (
 // retries has what a worker's recent batches say about the destination.
 type retries struct {
 	// Each health backs off separately, so that bad events never delay the healthy shards. Any success ends all pauses.
-	failures    [isolated + 1]int // in a row
-	pausedUntil [isolated + 1]time.Time
+	failures       [isolated + 1]int // in a row
+	pausedUntil    [isolated + 1]time.Time
+	throttledUntil time.Time // of all shards; see Throttled
 
 	suspectLimit int
 	recovered    int // events that had failed alone, and have succeeded since the last failure
@@ -44,7 +46,34 @@ func (r *retries) limitOf(c *cursor) int {
 
 // untilRetry returns how long a shard must still wait. It is not positive for one that may be read.
 func (r *retries) untilRetry(c *cursor, now time.Time) time.Duration {
-	return max(c.retryAt.Sub(now), r.pausedUntil[c.health].Sub(now))
+	return max(c.retryAt.Sub(now), r.pausedUntil[c.health].Sub(now), r.throttledUntil.Sub(now))
+}
+
+// preferRecentFailure gives the turn of an isolated shard to the one with the shortest backoff. These shards share one pause,
+// so a passing failure would otherwise wait for an attempt at every bad event. After a success the queue's own order
+// applies, so that a backlog does not keep the bad events from being retried.
+func (p *progress) preferRecentFailure(now time.Time) {
+	turn := slices.IndexFunc(p.queue, func(c *cursor) bool { return p.untilRetry(c, now) <= 0 })
+	if turn < 0 || p.queue[turn].health != isolated || p.failures[isolated] == 0 {
+		return
+	}
+	best := turn
+	for i, c := range p.queue {
+		if c.health == isolated && c.backoff < p.queue[best].backoff && p.untilRetry(c, now) <= 0 {
+			best = i
+		}
+	}
+	p.queue[turn], p.queue[best] = p.queue[best], p.queue[turn]
+}
+
+// putBack returns the shards of a batch to the front of the queue, without blaming them.
+func (p *progress) putBack(r read) {
+	others := p.queue
+	p.queue = nil
+	for _, o := range r.after {
+		p.wake(o.Shard)
+	}
+	p.queue = append(p.queue, others...)
 }
 
 func countEvents(pages [][]store.ShardEvent) (n int) {
@@ -56,6 +85,11 @@ func countEvents(pages [][]store.ShardEvent) (n int) {
 
 // failed returns the shards of a failed batch to the queue, and blames those that had events in it.
 func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now time.Time) {
+	if r.probe { // isolating its shard would cost that shard many small batches
+		p.fit.probeFailed()
+		p.putBack(r)
+		return
+	}
 	if p.cut != nil {
 		reason += beforeCut
 	}

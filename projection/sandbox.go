@@ -103,6 +103,10 @@ func (w *sandboxWorker) run(closed <-chan struct{}) {
 	var backoff time.Duration
 	for ctx.Err() == nil {
 		err := w.locked(ctx, func() error { return w.step(ctx) })
+		if pause, throttled := pauseOf(err); throttled {
+			wake.Sleep(ctx, pause)
+			continue
+		}
 		if err != nil {
 			backoff = nextBackoff(backoff)
 			wake.SleepUnless(ctx, w.changed, backoff)
@@ -124,6 +128,9 @@ func (w *sandboxWorker) step(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
 	defer cancel()
 	err := guard(func() error { return w.attempt(ctx) })
+	if _, throttled := pauseOf(err); throttled {
+		return err
+	}
 	if err == nil {
 		w.status.Failure = ""
 		return nil
@@ -199,6 +206,9 @@ func (w *sandboxWorker) catchUp(ctx context.Context) error {
 			failures = 0
 		} else if failures == maxFailures {
 			return fmt.Errorf("projection %s: %w", s.Name, failure)
+		}
+		if pause, throttled := pauseOf(failure); throttled {
+			wake.Sleep(ctx, pause)
 		}
 		s, err = w.read(ctx)
 	}

@@ -212,3 +212,24 @@ func TestChangingAnEventLosesNoRowOfAReadModel(t *testing.T) {
 		}
 	})
 }
+
+func TestASandboxWaitsForAThrottledHandler(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sandbox := entity.NewStrictSandbox()
+		defer sandbox.Close()
+		client, free := must(shops.In(sandbox)), time.Now().Add(5*time.Second)
+		for range 3 {
+			must(sell(t.Context(), client, "oslo", 1))
+		}
+		sales := must(projection.In(sandbox, client, projection.Config{Name: "sales", Handler: projection.AtLeastOnce(func(_ context.Context, events []projection.Event) error {
+			if len(events) != 3 {
+				t.Errorf("a batch has %d events, want 3", len(events))
+			}
+			if time.Now().Before(free) {
+				return projection.Throttled(time.Second)
+			}
+			return nil
+		}, nil)}))
+		check(sales.CatchUp(t.Context()))
+	})
+}

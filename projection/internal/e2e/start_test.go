@@ -210,3 +210,53 @@ func TestEventsThatArePrunedDuringACatchUpAreNotMissed(t *testing.T) {
 		equal(t, must(a.Status(t.Context())).MissedPruned, false)
 	})
 }
+
+func TestPrunedEventsAreReportedAfterKeepEventsIsRemoved(t *testing.T) {
+	for name, keeps := range map[string]bool{"pruned": true, "only erased": false} {
+		t.Run(name, func(t *testing.T) {
+			onEachStore(t, func(t *testing.T, s store.Store, _ *sql.DB) { rebuildWithoutKeepEvents(t, s, keeps) })
+		})
+	}
+}
+
+// rebuildWithoutKeepEvents rebuilds a projection and adds another, after a first version that may have had the option.
+func rebuildWithoutKeepEvents(t *testing.T, s store.Store, kept bool) {
+	unpruned := entity.EventSourced("till", func(*Shop, any) {}, entity.Event[Sold]("sold"), entity.SnapshotEvery(100))
+	ringUnpruned := entity.Method(unpruned, "ring", func(_ *Shop, c entity.Ctx, n int) (int, error) {
+		for range n {
+			c.Emit(Sold{1})
+		}
+		return 0, nil
+	})
+	typ, sell := tills, ring
+	if !kept {
+		typ, sell = unpruned, ringUnpruned
+	}
+	c := troupetest.New(t, 1, func(n *troupe.Node) (a app, err error) {
+		a.client, err = typ.Join(n, entity.Sharding{Shards: 4})
+		return a, err
+	}, func(_ int, c *troupe.Config) { c.Store = s })
+	nothing := func(context.Context) error { return nil }
+	config := projection.Config{Name: "sales", Handler: projection.AtLeastOnce(func(context.Context, []projection.Event) error { return nil }, nothing)}
+	a := joinOn(c, 0, config)
+	for i := range 50 {
+		must(sell(t.Context(), a.client, fmt.Sprint(i%10), 50))
+		if i%7 == 0 { // most of these are created again
+			check(a.client.Erase(t.Context(), fmt.Sprint(i%10)))
+		}
+	}
+	a.catchUp(t)
+	must(s.(store.Projections).ReleaseEvents(t.Context(), a.client.Feed().Ring(), 5000))
+	equal(t, must(a.Status(t.Context())).MissedPruned, false)
+
+	typ = unpruned
+	check(c.Leave(0))
+	check(c.Restart(0))
+	rebuilt := joinOn(c, 0, config)
+	check(rebuilt.Rebuild(t.Context()))
+	config.Name = "new"
+	for _, a := range []app{rebuilt, joinOn(c, 0, config)} {
+		a.catchUp(t)
+		equal(t, must(a.Status(t.Context())).MissedPruned, kept)
+	}
+}

@@ -1,0 +1,78 @@
+package projection
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	// fitGrowth is how many times larger than a successful batch the next may be. The events of a small
+	// batch may all have been cheap ones.
+	fitGrowth = 16
+	// remeasureAfter is the number of limited batches after which a single event is timed again.
+	remeasureAfter = 4
+)
+
+// A fit keeps the batches of a slow handler within Config.Timeout, because a batch that times out has usually had most of
+// its effects, and repeats them.
+//
+// An outage or a hanging event causes timeouts too, and smaller batches would then only lose time. So timeouts do not set
+// the limit. The second one has the worker time a single event, and the limit follows from how much longer the successful
+// batches take than that. A handler whose time does not depend on the size soon gets full batches again.
+type fit struct {
+	timeouts int           // since the handler has last shown that it can take a full batch
+	single   time.Duration // of the last successful batch with one event
+	size     int           // the number of events that is expected to fit; zero until single is known
+	limited  int           // batches that have reached size since single was measured
+}
+
+// limit returns the most events that the next batch may have.
+func (f *fit) limit() int {
+	switch {
+	case f.timeouts < 2:
+		return store.MaxPage
+	case f.size == 0 || f.limited >= remeasureAfter:
+		return 1
+	}
+	return f.size
+}
+
+// failed counts a batch that has run out of time. A handler may give up shortly before its deadline.
+func (f *fit) failed(events int, took, timeout time.Duration) {
+	if events > 1 && took >= timeout-timeout/10 {
+		f.timeouts++
+	}
+}
+
+// probeFailed gives up timing a single event. If no limit is known yet, the timeouts probably had the same cause.
+func (f *fit) probeFailed() {
+	f.limited = 0
+	if f.size == 0 {
+		f.timeouts = 0
+	}
+}
+
+// succeeded adjusts the limit, which never falls below the size of this batch.
+func (f *fit) succeeded(events int, took, timeout time.Duration) {
+	fullBatchFits := events >= store.MaxPage/4 && took/time.Duration(events) <= timeout/store.MaxPage
+	ignoresDeadline := took > timeout
+	switch {
+	case fullBatchFits || ignoresDeadline:
+		*f = fit{}
+	case f.timeouts < 2 || events == 0:
+	case events == 1 && took > timeout/2: // any larger batch that succeeds has a fixed cost, so small ones would be slow
+		f.single, f.size, f.limited = took, store.MaxPage, 0
+	case events == 1:
+		f.single, f.size, f.limited = took, cmp.Or(f.size, fitGrowth), 0
+	default:
+		if events >= f.size {
+			f.limited++
+		}
+		// The further events may use half of the time that the first one leaves.
+		perEvent := max((took-f.single)/time.Duration(events-1), 1)
+		expected := 1 + int(min((timeout-f.single)/2/perEvent, store.MaxPage-1))
+		f.size = max(events, min(expected, max(f.size, fitGrowth*events)))
+	}
+}
