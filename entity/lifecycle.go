@@ -20,8 +20,9 @@ func KeepOnMove() Option { return func(o *settings) { o.keepOnMove = true } }
 // cleanup, which may be nil, runs when the entity stops or is deleted, and is awaited for 5 s. A crash skips it, so it
 // should only free resources. If f fails, its cleanup is not called, no method runs, and the next call tries again.
 //
-// On a durable type f must not change the stored state, emit events or set reminders. If it sets fields that are not stored,
-// it runs again after an undone change has cleared them. Call OnActivate before the first Join, such as in an init function.
+// On a durable type f must not change the stored state, emit events or set reminders. Making an empty map or list with
+// omitempty is not such a change. If f sets fields that are not stored, it runs again after an undone change has cleared
+// them. Call OnActivate before the first Join, such as in an init function.
 func OnActivate[S any](t *Type[S], f func(*S, Ctx) (cleanup func(), err error)) {
 	if f == nil || t.activate != nil {
 		t.err = errors.Join(t.err, errors.New("the function of OnActivate is nil or declared twice"))

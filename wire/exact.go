@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"unsafe"
 
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/basics/structure"
@@ -18,6 +19,7 @@ import (
 
 var (
 	exactValues    syncmap.Map // has the layout.Data of each value that is in encodeExact
+	exactPlans     syncmap.Map // from a reflect.Type to its *plan with rules.exact
 	emptiesFinders syncmap.Map // from a described to the result of structure.Schema.EmptiesFinder
 )
 
@@ -40,9 +42,51 @@ func (v *value) encodeExact(x any) ([]byte, error) {
 	return data, nil
 }
 
+// AppendExact implements structure.ExactAppender.
+func (c *cborCodec) AppendExact(dst []byte, pointer any) []byte {
+	t := reflect.TypeOf(pointer).Elem()
+	p, ok := exactPlans.Load(t)
+	if !ok {
+		r := c.rules()
+		r.exact = true
+		p, _ = exactPlans.LoadOrStore(t, planFor(t, r, cborDepth))
+	}
+	return p.(*plan).encode(dst, layout.Data(pointer))
+}
+
+// appendIfExact returns nil unless x is in encodeExact, and a plan can encode it.
+func (c *cborCodec) appendIfExact(dst []byte, x any) []byte {
+	if !isExact(x) {
+		return nil
+	}
+	pointer := reflect.New(reflect.TypeOf(x))
+	pointer.Elem().Set(reflect.ValueOf(x))
+	return c.AppendExact(dst, pointer.Interface())
+}
+
+// library encodes the parts of an exact plan that have their own marshaler.
+var library = newCBOR()
+
+// appendOwnForm appends the t at an address, or returns nil, after which the caller's fallback reports the failure. The
+// address is a number so that the values of other plans stay on the stack. Those of an exact plan are always on the heap.
+func appendOwnForm(dst []byte, t reflect.Type, address uintptr) []byte {
+	defer func() { _ = recover() }()
+	v, err := library.times.normalize(reflect.NewAt(t, *(*unsafe.Pointer)(unsafe.Pointer(&address))).Interface())
+	out := bytes.NewBuffer(dst)
+	if err != nil || library.enc.MarshalToBuffer(v, out) != nil {
+		return nil
+	}
+	return out.Bytes()
+}
+
+func isExact(x any) bool {
+	_, found := exactValues.Load(layout.Data(x))
+	return found && layout.Data(x) != nil
+}
+
 // emptiesOf returns nil unless x is in encodeExact and has empties.
 func emptiesOf(c Codec, x any) []byte {
-	if _, isExact := exactValues.Load(layout.Data(x)); !isExact || layout.Data(x) == nil {
+	if !isExact(x) {
 		return nil
 	}
 	key := described{c.Name(), reflect.TypeOf(x)}

@@ -25,10 +25,11 @@ import (
 // A plan writes the same bytes as the library, and reads only that form. Anything else, such as a
 // message of another version or an invalid one, is left to the library.
 type plan struct {
-	kind   planKind
-	size   uintptr     // of a value in memory
-	fields []planField // of a struct, in the order of their keys on the wire
-	omits  bool        // one of them has omitempty
+	kind      planKind
+	size      uintptr     // of a value in memory
+	fields    []planField // of a struct, in the order of their keys on the wire
+	omits     bool        // one of them has omitempty
+	keepsZero bool        // it is a *time.Time, whose zero time is written as text; see rules.exact
 	*collection
 }
 
@@ -43,7 +44,8 @@ const (
 	planByteArray
 	planArray
 	planStruct
-	planHolder // the field of [Unknown], which is left to the library unless it is empty
+	planOwnForm // a type with its own marshaler, which the library calls; only with rules.exact
+	planHolder  // the field of [Unknown], which is left to the library unless it is empty
 
 	// The zero value of the following kinds is encoded as null.
 	planTime
@@ -55,11 +57,12 @@ const (
 )
 
 type planField struct {
-	name      string
-	key       []byte // encoded
-	offset    uintptr
-	plan      *plan
-	omitEmpty bool
+	name       string
+	key        []byte // encoded
+	offset     uintptr
+	plan       *plan
+	omitEmpty  bool
+	keepsEmpty bool // omitEmpty leaves the list or map out only if it is nil; see rules.exact
 }
 
 // planner is a codec that has plans.
@@ -86,6 +89,8 @@ func planFor(t reflect.Type, r rules, depth int) *plan {
 	case t == reflect.TypeFor[time.Time]():
 		return &plan{kind: planTime, size: t.Size()}
 	case t.PkgPath() == uuidPackage && t.Name() == "UUID": // marshals as its bytes
+	case r.exact && t.Kind() != reflect.Pointer && (r.builtin[t] || r.ownFormOf(t) != nil):
+		return &plan{kind: planOwnForm, size: t.Size(), collection: &collection{typ: t}}
 	case t.Kind() != reflect.Pointer && (r.builtin[t] || r.ownFormOf(t) != nil), t.PkgPath() == reflect.TypeFor[cbor.Tag]().PkgPath():
 		return nil
 	}
@@ -120,7 +125,7 @@ func planForCollection(t reflect.Type, r rules, depth int) *plan {
 	case p.elem == nil:
 		return nil
 	case t.Kind() == reflect.Pointer:
-		p.kind = planPointer
+		p.kind, p.keepsZero = planPointer, r.exact && t == reflect.TypeFor[*time.Time]()
 	case t.ConvertibleTo(reflect.TypeFor[map[string]string]()):
 		p.kind = planTextMap
 	case t.Kind() == reflect.Map:
@@ -154,6 +159,8 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 		switch {
 		case f.Name == "_" && text != "":
 			return nil // options of the whole struct
+		case r.exact && f.Tag.Get("empties") != "":
+			return nil // only structure.Restore adds the empties of an embedded value
 		case f.Name == "_" || text == "-":
 			continue
 		case f.Anonymous && f.IsExported() && text == "":
@@ -167,7 +174,7 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 			return nil
 		}
 		inner := planFor(f.Type, r, depth)
-		if inner == nil || omitEmpty && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Array) {
+		if inner == nil || omitEmpty && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Array || inner.kind == planOwnForm) {
 			return nil
 		}
 		if structure.IsHolder(f) {
@@ -182,7 +189,8 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 			key = fields.AppendHead(nil, cborUint, n)
 		}
 		p.omits = p.omits || omitEmpty
-		p.fields = append(p.fields, planField{cmp.Or(name, f.Name), key, f.Offset, inner, omitEmpty})
+		keepsEmpty := r.exact && inner.kind >= planBytes
+		p.fields = append(p.fields, planField{cmp.Or(name, f.Name), key, f.Offset, inner, omitEmpty, keepsEmpty})
 	}
 	for i, f := range p.fields {
 		if slices.ContainsFunc(p.fields[:i], func(other planField) bool { return other.name == f.name }) {
@@ -255,6 +263,8 @@ func (p *plan) append(dst []byte, v unsafe.Pointer) []byte {
 		return p.appendList(dst, v, p.typ.Len())
 	case planStruct:
 		return p.appendFields(dst, v)
+	case planOwnForm:
+		return appendOwnForm(dst, p.typ, uintptr(v))
 	case planHolder:
 		return nil
 	default:
@@ -270,6 +280,8 @@ func (p *plan) appendIndirect(dst []byte, v unsafe.Pointer) []byte {
 		return append(fields.AppendHead(dst, cborBytes, uint64(len(*(*[]byte)(v)))), *(*[]byte)(v)...)
 	case p.kind == planSlice:
 		return p.appendList(dst, target, (*sliceHeader)(v).len)
+	case p.keepsZero && (*time.Time)(target).IsZero():
+		return append(dst, structure.ZeroTime...)
 	case p.kind == planPointer:
 		return p.elem.append(dst, target)
 	case p.kind == planTextMap:
@@ -296,6 +308,9 @@ func (p *plan) appendFields(dst []byte, v unsafe.Pointer) []byte {
 }
 
 func (f *planField) omitted(in unsafe.Pointer) bool {
+	if f.keepsEmpty {
+		return f.omitEmpty && *(*unsafe.Pointer)(unsafe.Add(in, f.offset)) == nil
+	}
 	return f.omitEmpty && f.plan.empty(unsafe.Add(in, f.offset))
 }
 

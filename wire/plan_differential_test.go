@@ -4,13 +4,17 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"math/big"
 	"math/rand/v2"
+	"net/netip"
 	"reflect"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/x448/float16"
 
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
@@ -142,6 +146,58 @@ func TestPlansOfRandomTypesMatchTheLibrary(t *testing.T) {
 	}
 	if planned < types*8/10 {
 		t.Errorf("only %d of %d values took the fast path", planned, types)
+	}
+}
+
+// A day gets its marshaler from the embedded time, and a price has one with a pointer receiver.
+type (
+	day   struct{ time.Time }
+	price struct{ cents int }
+)
+
+func (p *price) MarshalText() ([]byte, error) {
+	if p.cents < 0 {
+		panic("negative")
+	}
+	return []byte(strconv.Itoa(p.cents)), nil
+}
+
+func TestExactPlansCallMarshalersAsTheLibraryDoes(t *testing.T) {
+	type line struct {
+		Big     *big.Int
+		Day     day
+		Price   price
+		Prices  map[string]price
+		Address netip.Addr
+	}
+	odd := time.Unix(1e9, 0).In(time.FixedZone("", 17))
+	for _, v := range []line{{}, {big.NewInt(-5), day{odd}, price{7}, map[string]price{"a": {8}}, netip.IPv6Loopback()}, {Price: price{-1}}} {
+		got := CBOR.(structure.ExactAppender).AppendExact(nil, &v)
+		if want, _ := appendValue(CBOR, nil, v); !bytes.Equal(got, want) {
+			t.Errorf("%v\nplan    %x\nlibrary %x", v, got, want)
+		}
+	}
+}
+
+func TestExactPlansWriteWhatRestoreGives(t *testing.T) {
+	g, restored := generator{rand.New(rand.NewPCG(5, 6))}, 0
+	for range 10_000 {
+		v := g.value(g.typ(4))
+		got := CBOR.(structure.ExactAppender).AppendExact(nil, v.Addr().Interface())
+		if got == nil {
+			continue
+		}
+		want, err := CBOR.Append(nil, v.Interface())
+		if find := describe(CBOR, v.Type()).EmptiesFinder(v.Type(), CBOR.Append); find != nil && find(v) != nil {
+			want = structure.Restore(want, find(v))
+			restored++
+		}
+		if err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%#v\nplan     %x\nrestored %x, %v", v, got, want, err)
+		}
+	}
+	if restored < 200 {
+		t.Errorf("only %d values had empties", restored)
 	}
 }
 

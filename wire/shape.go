@@ -30,6 +30,7 @@ type rules struct {
 	builtin     map[reflect.Type]bool   // types that the codec itself has a form for
 	pointerForm bool                    // methods with a pointer receiver are used for values too
 	key         func(reflect.Type) bool // tells whether a map may have such keys
+	exact       bool                    // a plan also writes the empties of a value, as a state needs; see structure.Restore
 }
 
 // An ownForm is a pair of interfaces by which a type brings its own encoding.

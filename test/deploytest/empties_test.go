@@ -5,10 +5,18 @@ package deploytest_test
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"log/slog"
+	"math/big"
 	"reflect"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -95,4 +103,112 @@ func TestOnlyStatesAreEncodedWithTheirEmptyMaps(t *testing.T) {
 	if got := must(wire.JSON.Append(nil, empty)); string(got) != "{}" {
 		t.Errorf("got %s, want {}", got)
 	}
+}
+
+func TestAMapThatOnActivateMakesIsNoChange(t *testing.T) {
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}, plainJSON{}} {
+		synctest.Test(t, func(t *testing.T) {
+			typ := entity.Stored[shelf]("shelf", entity.Codec(codec), entity.Changes())
+			entity.OnActivate(typ, func(s *shelf, _ entity.Ctx) (func(), error) {
+				if s.Items == nil {
+					s.Items = map[string]int{}
+				}
+				return nil, nil
+			})
+			run := entity.Method(typ, "run", func(s *shelf, c entity.Ctx, action string) (int, error) {
+				switch action {
+				case "put":
+					s.Items["pen"]++
+				case "reject":
+					s.Items["pen"]++
+					return 0, entity.Error("rejected")
+				case "delete":
+					c.Delete()
+				}
+				return s.Items["pen"], nil
+			})
+			client := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[shelf], error) { return typ.Join(n) }, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() }).App(0)
+			for i, step := range []struct {
+				action string
+				listed int
+			}{{"count", 0}, {"reject", 0}, {"count", 0}, {"put", 1}, {"delete", 0}, {"count", 0}, {"put", 1}} {
+				_, err := run(t.Context(), client, "a", step.action)
+				listed := 0
+				for _, err := range client.IDs(t.Context(), "") {
+					listed += must(1, err)
+				}
+				if listed != step.listed || (err != nil) != (step.action == "reject") {
+					t.Errorf("%s, step %d (%s): %d entities are listed, want %d; error %v", codec.Name(), i, step.action, listed, step.listed, err)
+				}
+			}
+		})
+	}
+}
+
+// This is the price of keeping empty maps: the state differs from the zero one, as it does without omitempty.
+func TestAMethodThatOnlyMakesAMapCreatesItsEntity(t *testing.T) {
+	s := entity.NewStrictSandbox()
+	defer s.Close()
+	deployed(s, entity.Stored[shelf]("shelf"), func(s *shelf, _ entity.Ctx) { s.Items = map[string]int{} })
+	if got := deployed(s, entity.Stored[shelf]("shelf"), nil); got.Items == nil {
+		t.Error("the map was not stored")
+	}
+}
+
+type (
+	taggedLine[P any] struct {
+		SKU   string
+		Notes []string `json:",omitempty"`
+		Price P
+	}
+	untaggedLine[P any] struct {
+		SKU   string
+		Notes []string
+		Price P
+	}
+	largeOrder[L any] struct {
+		Changes int
+		Lines   map[string]L
+	}
+)
+
+// commandOn returns a function that runs one command on an order with 2,000 lines.
+func commandOn[L any](b *testing.B, codec wire.Codec, line L) func() {
+	node := must(troupe.Start(b.Context(), troupe.Config{Store: store.NewMemory(), Log: slog.New(slog.DiscardHandler)}))
+	b.Cleanup(node.Kill)
+	typ := entity.Stored[largeOrder[L]]("order", entity.Codec(codec))
+	change := entity.Method(typ, "change", func(o *largeOrder[L], _ entity.Ctx, _ entity.None) (int, error) {
+		if o.Changes++; o.Lines == nil {
+			o.Lines = map[string]L{}
+			for i := range 2000 {
+				o.Lines[fmt.Sprint("line-", i)] = line
+			}
+		}
+		return 0, nil
+	})
+	client := must(typ.Join(node))
+	return func() { must(change(b.Context(), client, "a", entity.None{})) }
+}
+
+func compareTags[P any](codec wire.Codec, price P) func(*testing.B) {
+	return func(b *testing.B) {
+		commands := [2]func(){commandOn(b, codec, taggedLine[P]{"pen", []string{}, price}), commandOn(b, codec, untaggedLine[P]{"pen", []string{}, price})}
+		quickest := [2]time.Duration{time.Hour, time.Hour}
+		for b.Loop() {
+			for i, command := range commands {
+				began := time.Now()
+				command()
+				quickest[i] = min(quickest[i], time.Since(began))
+			}
+		}
+		b.ReportMetric(float64(quickest[0])/float64(quickest[1]), "tagged/untagged")
+	}
+}
+
+// BenchmarkEmptyListsWithOmitempty compares a command on 2,000 empty lists with the tag and without it.
+func BenchmarkEmptyListsWithOmitempty(b *testing.B) {
+	b.Run("cbor", compareTags(wire.CBOR, 100))
+	b.Run("wrapped cbor", compareTags(scrambled{wire.CBOR}, 100))
+	b.Run("cbor with a marshaler", compareTags(wire.CBOR, big.NewInt(100)))
+	b.Run("json", compareTags(wire.JSON, 100))
 }

@@ -3,6 +3,7 @@
 package erased
 
 import (
+	"bytes"
 	"reflect"
 	"sync"
 
@@ -58,6 +59,23 @@ func (c *Codec) Empties(from any) []byte {
 // Exact adds its empties to data, the encoding of what from points to. Use it only for bytes that
 // are never compared with those of another release.
 func (c *Codec) Exact(data []byte, from any) []byte { return structure.Restore(data, c.Empties(from)) }
+
+// EncodeExact is [Codec.Append] followed by [Codec.Exact], in one pass where that is possible.
+func (c *Codec) EncodeExact(from any) ([]byte, error) {
+	codec, canAppend := wire.CBOR.(structure.ExactAppender)
+	if canAppend && c.HasEmpties() && c.Fields().Codec == structure.CBOR {
+		buffer := buffers.Get().(*[]byte)
+		defer buffers.Put(buffer)
+		if data := codec.AppendExact((*buffer)[:0], from); data != nil {
+			*buffer = data
+			return bytes.Clone(data), nil
+		}
+	}
+	data, err := c.Append(nil, from)
+	return c.Exact(data, from), err
+}
+
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Inlined, its closures would be compiled for each of an application's types.
 //

@@ -21,14 +21,20 @@ import (
 //
 // CBOR writes the zero time as null, so a pointer to it would decode as nil. Its text is among the empties too.
 
-// zeroTime is the CBOR text that decodes as the zero time.
-const zeroTime = "\x740001-01-01T00:00:00Z"
+// ZeroTime is the CBOR text that decodes as the zero time.
+const ZeroTime = "\x740001-01-01T00:00:00Z"
 
 func findZeroTime(pointer reflect.Value) []byte {
 	if t := pointer.Interface().(*time.Time); t == nil || !t.IsZero() {
 		return nil
 	}
-	return []byte(zeroTime)
+	return []byte(ZeroTime)
+}
+
+// An ExactAppender is a codec that can write a value together with its empties, which is quicker than [Restore].
+type ExactAppender interface {
+	// AppendExact appends the bytes that Restore would give for what pointer points to. It returns nil if it cannot.
+	AppendExact(dst []byte, pointer any) []byte
 }
 
 // A finder returns the empties of a value, or nil if it has none.
@@ -110,19 +116,35 @@ func (b finderBuilder) entries(items []item) []byte {
 
 func (b finderBuilder) inMap(m reflect.Value, find finder) []byte {
 	var items []item
-	for key, value := range m.Seq2() {
+	value := reflect.New(m.Type().Elem()).Elem()
+	for entry := m.MapRange(); entry.Next(); {
+		value.SetIterValue(entry)
 		found := find(value)
 		if found == nil {
 			continue
 		}
-		alone := reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[bool]()))
-		alone.SetMapIndex(key, reflect.ValueOf(true))
-		data, _ := b.encode(nil, alone.Interface()) // a failure also fails the whole value
-		if entry, _, _ := b.codec.split(data); len(entry) == 1 {
-			items = append(items, item{key: entry[0].key, value: found})
+		if items == nil {
+			items = make([]item, 0, m.Len())
+		}
+		if key := b.mapKey(entry.Key()); key != nil {
+			items = append(items, item{key: key, value: found})
 		}
 	}
 	return b.entries(items)
+}
+
+// mapKey returns the encoding of a key, or nil after a failure, which also fails the whole value.
+func (b finderBuilder) mapKey(key reflect.Value) []byte {
+	if key.Type() == reflect.TypeFor[string]() {
+		return b.codec.encodeKey(key.String(), false)
+	}
+	alone := reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[bool]()))
+	alone.SetMapIndex(key, reflect.ValueOf(true))
+	data, _ := b.encode(nil, alone.Interface())
+	if entry, _, _ := b.codec.split(data); len(entry) == 1 {
+		return entry[0].key
+	}
+	return nil
 }
 
 func (b finderBuilder) ofFields(t *Type, goType reflect.Type) finder {
@@ -270,7 +292,7 @@ func (c Codec) restore(data, empties []byte, depth int) []byte {
 	if depth > maxEmptiesDepth {
 		return data
 	}
-	if c == CBOR && string(empties) == zeroTime && bytes.Equal(data, c.null()) {
+	if c == CBOR && string(empties) == ZeroTime && bytes.Equal(data, c.null()) {
 		return empties
 	}
 	if c == CBOR && len(data) > 0 && data[0]&0xe0 == cborBytes {

@@ -75,27 +75,35 @@ func cutValue(data []byte) (value, rest []byte) {
 	return data[:len(data)-len(rest)], rest
 }
 
+// splitJSON cuts at the outermost commas and colons. A json.Decoder would take several times as long.
 func splitJSON(data []byte) (items []item, isMap, ok bool) {
-	d := json.NewDecoder(bytes.NewReader(data))
-	open, _ := d.Token()
-	if isMap = open == json.Delim('{'); !isMap && open != json.Delim('[') {
+	data = bytes.TrimLeft(data, " \t\r\n")
+	isMap = bytes.HasPrefix(data, []byte("{")) && bytes.HasSuffix(data, []byte("}"))
+	isList := bytes.HasPrefix(data, []byte("[")) && bytes.HasSuffix(data, []byte("]"))
+	if !isMap && !isList || !json.Valid(data) {
 		return nil, false, false
 	}
-	for d.More() {
-		var it item
-		if from := d.InputOffset(); isMap {
-			if _, err := d.Token(); err != nil {
-				return nil, false, false
+	var key []byte
+	for i, from, depth, quoted := 1, 1, 0, false; i < len(data); i++ {
+		switch b := data[i]; {
+		case quoted && b == '\\':
+			i++
+		case quoted || b == '"':
+			quoted = quoted != (b == '"')
+		case depth == 0 && b == ':':
+			key, from = bytes.TrimSpace(data[from:i]), i+1
+		case depth == 0 && (b == ',' || i == len(data)-1):
+			if value := bytes.TrimSpace(data[from:i]); len(value) > 0 {
+				items = append(items, item{key: key, value: value})
 			}
-			it.key = bytes.TrimLeft(data[from:d.InputOffset()], ", \t\r\n")
+			from = i + 1
+		case b == '{' || b == '[':
+			depth++
+		case b == '}' || b == ']':
+			depth--
 		}
-		if d.Decode((*json.RawMessage)(&it.value)) != nil {
-			return nil, false, false
-		}
-		items = append(items, it)
 	}
-	_, err := d.Token()
-	return items, isMap, err == nil && d.InputOffset() == int64(len(data))
+	return items, isMap, true
 }
 
 // join is the inverse of split. size is a hint.

@@ -117,8 +117,7 @@ func (m *model) encodeState(state any) ([]byte, error) {
 	if m.encodeExact != nil {
 		return m.encodeExact(erased.Elem(state))
 	}
-	data, err := m.state.Append(nil, state)
-	return m.state.Exact(data, state), err
+	return m.state.EncodeExact(state)
 }
 
 // sameState compares two encoded states, also if the codec has a random nonce.
