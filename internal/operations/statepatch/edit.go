@@ -96,11 +96,22 @@ func same(a, b reflect.Value) bool { return reflect.DeepEqual(a.Interface(), b.I
 // keep gives the unedited parts their stored values, or names a part that would lose data.
 func (v versions) keep(path string) error {
 	raw, isRaw := reflect.TypeAssert[json.RawMessage](v.edited)
-	switch kind := v.edited.Kind(); {
+	switch {
 	case same(v.seen, v.stored): // JSON has expressed all of it
 	case same(v.edited, v.seen), isRaw && equal(raw, v.seen.Bytes()):
 		v.edited.Set(v.stored)
 	case isRaw:
+	case sameExceptEmpties(v.seen, v.stored):
+		v.keepEmpties()
+	default:
+		return v.keepParts(path)
+	}
+	return nil
+}
+
+// keepParts is keep for an edited value that JSON has not fully expressed.
+func (v versions) keepParts(path string) error {
+	switch kind := v.edited.Kind(); {
 	case kind == reflect.Struct:
 		return v.keepFields(path)
 	case v.edited.IsZero() && !v.seen.IsZero(): // the operator has removed all of it

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -76,6 +78,65 @@ func TestARefusalNamesTheField(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), c[2]) {
 			t.Errorf("from %s to %s: got the error %v, want %q", c[0], c[1], err, c[2])
 		}
+	}
+}
+
+type orderLine struct {
+	SKU   string
+	Price int
+	Notes []string       `json:",omitempty"`
+	Parts map[string]int `json:",omitempty"`
+	Cost  int            `cbor:"cost" json:"-"`
+}
+
+type order struct {
+	Lines []orderLine
+	ByID  map[string]*orderLine
+}
+
+// orders stores empty lists and maps, as an entity does.
+type orders struct{}
+
+func (orders) NewState() any { return new(order) }
+
+func (orders) RecordOf(state any) (store.Record, error) {
+	return store.Record{Data: wire.CBOR.(structure.ExactAppender).AppendExact(nil, state)}, nil
+}
+
+func (orders) StateOf(r store.Record) (any, error) {
+	state := new(order)
+	return state, wire.CBOR.Decode(r.Data, state)
+}
+
+func TestEmptyListsAndMapsNeitherPreventARepairNorGetLost(t *testing.T) {
+	newOrder := func() *order {
+		return &order{
+			[]orderLine{{SKU: "a", Notes: []string{}}, {SKU: "b"}, {SKU: "c", Parts: map[string]int{}}},
+			map[string]*orderLine{"x": {Notes: []string{}}, "y": {Parts: map[string]int{}}},
+		}
+	}
+	for name, change := range map[string]func(*order){
+		"two prices":         func(o *order) { o.Lines[0].Price, o.Lines[1].Price = 1, 2 },
+		"all prices":         func(o *order) { o.Lines[0].Price, o.Lines[1].Price, o.Lines[2].Price = 1, 2, 3 },
+		"reversed":           func(o *order) { slices.Reverse(o.Lines) },
+		"inserted":           func(o *order) { o.Lines = slices.Insert(o.Lines, 0, orderLine{SKU: "d"}) },
+		"removed and edited": func(o *order) { o.Lines[0].Price, o.Lines = 1, slices.Delete(o.Lines, 1, 2) },
+		"edited and moved":   func(o *order) { o.Lines[0].Price = 1; slices.Reverse(o.Lines) },
+		"filled":             func(o *order) { o.Lines[0].Notes, o.Lines[2].Parts = []string{"gift"}, map[string]int{"cap": 1} },
+		"entries":            func(o *order) { delete(o.ByID, "x"); o.ByID["y"].Price = 1 },
+	} {
+		want := newOrder()
+		change(want)
+		text, _ := Marshal(want)
+		record, err := Edit{State: text}.Apply(orders{}, newOrder())
+		if got, _ := (orders{}).StateOf(record); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %#v and error %v, want %#v", name, got, err, want)
+		}
+	}
+	hiding := newOrder()
+	hiding.Lines[1].Cost = 5
+	if _, err := (Edit{State: []byte(`{"Lines":[{"SKU":"b"},{"SKU":"a"},{"SKU":"c"}]}`)}).Apply(orders{}, hiding); err == nil {
+		t.Error("lines with a hidden value were reordered")
 	}
 }
 
