@@ -312,7 +312,8 @@ func (c *Cell[M]) fail() {
 		if c.at != nil && o.failedIn != nil {
 			ctx = *o.failedIn
 		}
-		logFailure(ctx, c.sys, c.logger().With("message", message, "restart", o.again), err)
+		f := failure{path: c.path(), name: c.name, err: err, handling: c.at != nil, restarts: o.again}
+		c.sys.failures.report(ctx, c.logger().With("message", message, "restart", o.again), f)
 	}
 	o.failedIn = nil
 	c.giveUp(ReasonFailed, err)

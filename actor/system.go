@@ -50,7 +50,7 @@ type System struct {
 	hold      Hold
 	requeued  syncmap.Map // *core to []requeued; too rare for a field in every cell
 	letters   deadLetters
-	outages   *seldom.Filter // see logFailure
+	failures  failureLog
 	start     time.Time
 	over      *scope        // of all incarnations that have ended and that nobody waited for
 	anonymous atomic.Uint64 // actors without a name
@@ -81,7 +81,7 @@ func NewSystem(cfg Config) *System {
 		roundtrip: cfg.Roundtrip,
 		hold:      Hold{shut: cfg.Shut, gate: cfg.Gate},
 		letters:   deadLetters{notify: cfg.DeadLetter},
-		outages:   seldom.New(10 * time.Second),
+		failures:  failureLog{filter: seldom.New(10 * time.Second)},
 		start:     time.Now(),
 		over:      newScope(),
 		random:    rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)),

@@ -3,6 +3,7 @@
 package overload
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -53,4 +55,56 @@ func TestAnOutageLogsFewFailedActorsAndEveryPanic(t *testing.T) {
 			t.Errorf("the log has %d failed loads and %d panics; want 1 to 6, and 60", others, panics)
 		}
 	})
+}
+
+func TestFailuresWithOneCauseAreThrottled(t *testing.T) {
+	type opened struct{ N int }
+	type closed struct{ N int }
+	letters := func(i int) string { return fmt.Sprintf("%c%c%c", 'a'+i%26, 'a'+i/26%26, 'a'+i/676) }
+	apply := func(*int, any) {}
+	for name, c := range map[string]struct {
+		next   func() *entity.Type[int] // the version of the type that fails
+		panics bool
+		most   int64
+	}{
+		"an unknown event": {most: 3, next: func() *entity.Type[int] { return entity.EventSourced("door", apply, entity.Event[closed]("closed")) }},
+		"a panic in Apply": {most: 3, next: func() *entity.Type[int] {
+			return entity.EventSourced("door", func(_ *int, e any) { panic(fmt.Sprint("no door ", e)) }, entity.Event[opened]("opened"))
+		}},
+		"an error of OnActivate": {most: 3, next: func() *entity.Type[int] {
+			typ := entity.EventSourced("door", apply, entity.Event[opened]("opened"))
+			entity.OnActivate(typ, func(_ *int, c entity.Ctx) (func(), error) { return nil, fmt.Errorf("no key for %s", c.ID()) })
+			return typ
+		}},
+		"a panic in a method": {most: 200, panics: true, next: func() *entity.Type[int] { return entity.EventSourced("door", apply, entity.Event[opened]("opened")) }},
+	} {
+		for _, idOf := range []func(int) string{nth, letters} {
+			synctest.Test(t, func(t *testing.T) {
+				var lines failureLines
+				typ, db := entity.EventSourced("door", apply, entity.Event[opened]("opened")), store.NewMemory()
+				open := entity.Method(typ, "open", func(_ *int, c entity.Ctx, n int) (none, error) { c.Emit(opened{n}); return none{}, nil })
+				cluster := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n) }, func(_ int, c *troupe.Config) {
+					c.Store, c.Log = db, slog.New(slog.NewTextHandler(&lines, nil))
+				})
+				each(t, 1000, 20, func(i int) error { return errOf(open(t.Context(), cluster.App(0), idOf(i), i)) })
+				typ = c.next()
+				knock := entity.Method(typ, "knock", func(*int, entity.Ctx, none) (none, error) {
+					if c.panics {
+						panic("stuck")
+					}
+					return none{}, nil
+				})
+				if err := cluster.Restart(0); err != nil {
+					t.Fatal(err)
+				}
+				for i := range 1000 {
+					go func() { _, _ = knock(t.Context(), cluster.App(0), idOf(i), none{}) }()
+				}
+				time.Sleep(9 * sec)
+				if got := lines.others.Load() + lines.panics.Load(); got < 1 || got > c.most {
+					t.Errorf("%s, with IDs like %s: the log has %d failures, want 1 to %d", name, idOf(7), got, c.most)
+				}
+			})
+		}
+	}
 }
