@@ -329,6 +329,47 @@ func TestAnAlertFiresWhileAllNodesAreDown(t *testing.T) {
 	})
 }
 
+func TestACallOnlyNodeDoesNotHideThatAllMembersAreDown(t *testing.T) {
+	values := map[string][]string{}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		caller, err := troupe.Start(t.Context(), troupe.Config{CallOnly: true, Store: c.db, Transport: c.Network(), Log: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer caller.Kill()
+		scraped := map[string]node{"caller": {metrics: prometheus.Handler(caller)}, "member": c.App(0)}
+		for step := range 32 {
+			if step == 12 {
+				c.Kill(0)
+				delete(scraped, "member")
+			}
+			time.Sleep(15 * time.Second)
+			for instance, n := range scraped {
+				for line := range strings.Lines(n.scrape(t)) {
+					name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+					labelled := map[string]string{`troupe_members{status="Up"}`: `troupe_members{status="Up",`, "troupe_members_unreachable": name + "{"}[name]
+					if labelled != "" {
+						labelled += fmt.Sprintf(`job="shop",instance=%q}`, instance)
+						values[labelled] = append(values[labelled], value)
+					}
+				}
+			}
+		}
+	})
+	var all, callers []object
+	for name, v := range values {
+		all = append(all, object{"series": name, "values": strings.Join(v, " ") + " stale"})
+		if strings.Contains(name, "caller") {
+			callers = append(callers, all[len(all)-1])
+		}
+	}
+	testRules(t, []object{
+		expect("", "2m45s", all), expect("TroupeClusterDown", "7m30s", all),
+		expect("", "7m30s", callers), expect("TroupeClusterDown", "11m", callers), // a job without members
+	})
+}
+
 func testRules(t *testing.T, tests []object) {
 	rules, _ := filepath.Abs("alerts.yml")
 	data, _ := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": "15s", "tests": tests})
