@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
@@ -26,6 +28,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/postgres"
+	"github.com/troupe-go/troupe/transport"
 )
 
 // A moving is a store on SQLite or PostgreSQL, and a keyspace that does not exist yet.
@@ -57,6 +60,7 @@ func TestCassandraCopy(t *testing.T) {
 	for name, test := range map[string]func(*moving){
 		"both/keeps everything":                moveKeepsEverything,
 		"both/refuses what it must":            moveRefusals,
+		"both/refuses an unused store":         moveRefusesAnUnusedStore,
 		"both/notices a write":                 moveNoticesAWrite,
 		"postgres/keeps open work":             moveKeepsOpenWork,
 		"postgres/erases in each feed":         func(m *moving) { moveErasesInEachFeed(m, "", 4, 7) },
@@ -277,6 +281,17 @@ func moveRefusals(m *moving) {
 	m.equal("the error promises a refusal", strings.Contains(out, "nodes refuse"), false)
 	m.cql(`ALTER TABLE $keyspace.troupe_archive RENAME bucket_since_release_0_11 TO bucket`)
 	m.move(0)
+}
+
+func moveRefusesAnUnusedStore(m *moving) {
+	db := m.openSource()
+	m.move(exitFailure, "no node has used the source", "--schema", "nothing was written")
+	m.wantNoKeyspace()
+
+	node, err := troupe.Start(m.ctx, troupe.Config{Store: db, Transport: transport.NewMemory(), Log: slog.New(slog.DiscardHandler)})
+	m.check(err)
+	m.check(errors.Join(node.WhenUp(m.ctx), node.Leave(m.ctx), db.Close()))
+	m.move(0, "copied and verified") // although it has no entity
 }
 
 func moveNoticesAWrite(m *moving) {

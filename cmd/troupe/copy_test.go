@@ -45,6 +45,8 @@ func TestCopy(t *testing.T) {
 		"refuses damaged data":        copyRefusesDamagedData,
 		"interrupted":                 copyInterrupted,
 		"two at once":                 copyTwiceAtOnce,
+		"reads few pages":             copyReadsFewPages,
+		"old data is deleted":         copyKeepsTheGuardOfReadModels,
 		"verifies":                    copyVerifies,
 		"PgBouncer":                   copyBehindPgBouncer,
 		"unusual settings and a role": copyIntoAnUnusualDatabase,

@@ -182,7 +182,7 @@ func (c *copyTarget) Read(ctx context.Context, t storecopy.Table, each func(stor
 		return err
 	}
 	query, fields := storecopy.Scan{Table: t}.SQL(quotedName, ""), storecopy.NewFields(t, false)
-	return streamRows(ctx, c.conn.Conn(), c.store.timeout, query, fields, func() error { return each(storecopy.RowOf(fields)) })
+	return streamRows(ctx, c.conn.Conn(), c.store.timeout, c.store.timeout, query, fields, func() error { return each(storecopy.RowOf(fields)) })
 }
 
 func (c *copyTarget) Commit(ctx context.Context) error {

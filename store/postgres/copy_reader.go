@@ -51,9 +51,13 @@ func openCopyReader(ctx context.Context, url, schema string, timeout time.Durati
 	return &copyReader{s, map[string]tableStamp{}}, nil
 }
 
-// query has a connection of its own, so any number can be under way. It reads in the order of an index, because a
-// sort would need as much disk space as the table.
-func (c *copyReader) query(ctx context.Context, sql string, fields []any, each func() error, args ...any) error {
+// sortPatience is the number of timeouts that a sort may take, because it sends no row until it has ended.
+const sortPatience = 30
+
+// query has a connection of its own, so any number can be under way. With sorts, PostgreSQL reads each page of a table once,
+// and needs as much temporary space. Otherwise, or if the session has enable_sort=off, it reads in the order of an index,
+// which can visit another page for each row.
+func (c *copyReader) query(ctx context.Context, sorts bool, sql string, fields []any, each func() error, args ...any) error {
 	starting, cancel := context.WithTimeout(ctx, c.store.timeout)
 	defer cancel()
 	pooled, err := c.store.data.conns.Acquire(starting)
@@ -65,11 +69,18 @@ func (c *copyReader) query(ctx context.Context, sql string, fields []any, each f
 	begin := script{replication: unconfirmed}
 	begin.add(`BEGIN READ ONLY`)
 	begin.add(`SELECT set_config(name, '0', true) FROM pg_settings
-		WHERE name IN ('transaction_timeout', 'idle_in_transaction_session_timeout', 'statement_timeout', 'enable_sort', 'jit', 'row_security')`)
+		WHERE name IN ('transaction_timeout', 'idle_in_transaction_session_timeout', 'statement_timeout', 'jit', 'row_security')`)
+	firstRow := c.store.timeout
+	if sorts {
+		begin.add(`SELECT set_config('enable_indexscan', 'off', true) WHERE current_setting('enable_sort')::boolean`)
+		firstRow *= sortPatience
+	} else {
+		begin.add(`SET LOCAL enable_sort = off`)
+	}
 	if err := c.store.data.exchange(starting, conn, &begin); err != nil {
 		return err
 	}
-	err = streamRows(ctx, conn, c.store.timeout, sql, fields, each, args...)
+	err = streamRows(ctx, conn, firstRow, c.store.timeout, sql, fields, each, args...)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("PostgreSQL has sent no row for %v: raise --timeout for a large table: %w", c.store.timeout, err)
 	}
@@ -77,10 +88,10 @@ func (c *copyReader) query(ctx context.Context, sql string, fields []any, each f
 }
 
 // streamRows limits the wait for each row, and neither the whole query nor the time that each takes.
-func streamRows(ctx context.Context, conn *pgx.Conn, timeout time.Duration, sql string, fields []any, each func() error, args ...any) error {
+func streamRows(ctx context.Context, conn *pgx.Conn, firstRow, timeout time.Duration, sql string, fields []any, each func() error, args ...any) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
+	silence := time.AfterFunc(firstRow, func() { cancel(context.DeadlineExceeded) })
 	defer silence.Stop()
 	rows, _ := conn.Query(ctx, sql, append([]any{pgx.QueryExecModeDescribeExec}, args...)...) // rows has the error; the mode reads binary values
 	_, err := pgx.ForEachRow(rows, fields, func() error {
@@ -99,7 +110,7 @@ func streamRows(ctx context.Context, conn *pgx.Conn, timeout time.Duration, sql 
 }
 
 func (c *copyReader) queryRow(ctx context.Context, sql string, fields []any, args ...any) error {
-	return c.query(ctx, sql, fields, func() error { return nil }, args...)
+	return c.query(ctx, false, sql, fields, func() error { return nil }, args...)
 }
 
 func (c *copyReader) CheckStopped(ctx context.Context) error {
@@ -127,9 +138,18 @@ func (c *copyReader) Count(ctx context.Context, t storecopy.Table) (int64, error
 	return s.rows, err
 }
 
+// Scan falls back to an index if a sort runs out of time or space.
 func (c *copyReader) Scan(ctx context.Context, s storecopy.Scan, each func(storecopy.Row) error) error {
-	fields := storecopy.NewFields(s.Table, false)
-	return c.query(ctx, s.SQL(quotedName, `"C"`), fields, func() error { return each(storecopy.RowOf(fields)) })
+	fields, sorts, began := storecopy.NewFields(s.Table, false), len(s.Order) > 0, false
+	deliver := func() error {
+		began = true
+		return each(storecopy.RowOf(fields))
+	}
+	err := c.query(ctx, sorts, s.SQL(quotedName, `"C"`), fields, deliver)
+	if sortFailed := err != nil && sorts && !began; sortFailed && ctx.Err() == nil {
+		return c.query(ctx, false, s.SQL(quotedName, `"C"`), fields, deliver)
+	}
+	return err
 }
 
 func quotedName(c storecopy.Column) string { return `"` + c.Name + `"` }

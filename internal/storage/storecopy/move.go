@@ -2,6 +2,7 @@ package storecopy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -56,6 +57,9 @@ func (m Move) Inspect(ctx context.Context, check func(Fields) error) (Report, er
 	report, err := countRows(ctx, m.From)
 	if err != nil {
 		return Report{}, err
+	}
+	if report.Rows == 0 { // every node leaves at least the row of its cluster
+		return Report{}, errors.New("no node has used the source: check its URL and --schema")
 	}
 	tick := m.Counter(Checked, report.Rows)
 	for _, t := range Tables {
