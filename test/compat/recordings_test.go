@@ -75,6 +75,7 @@ var recordings = map[string]recording{
 	"0.10.0/unawaited":   {"rollback", allStores, runs("0.10.0 -unawaited")},
 	"0.10.0/no-feeds":    {"feeds", "cassandra", runs("0.10.0 -events 1", "0.10.0 -feeds 0 -events 2")},
 	"0.10.0/deferred":    {"feeds", "cassandra", runs("0.10.0 -feeds 2 -lose -events 5")},
+	"0.10.0/undos":       {"rollback", "sqlite", runs("0.11.0 -undos", "0.10.0 -undos -generation 2")},
 
 	"0.11.0/first":       {"rollback", allStores, runs("0.11.0")},
 	"0.11.0/interrupted": {"interrupt", "cassandra", runs("0.11.0")},

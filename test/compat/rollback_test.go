@@ -62,6 +62,7 @@ func TestAcceptanceRunsWithUndosOutlastARollback(t *testing.T) {
 	for i, version := range []string{current, previous, current} {
 		s.run(version, fmt.Sprint("-undos -generation ", i+1))
 	}
+	onSQLite.restore(t, "0.10.0/undos").run(current, "-undos -generation 3")
 	onSQL(t, func(t *testing.T, b backend) {
 		recorded := b.restore(t, "0.11.0/undos")
 		recorded.run(current, "-undos -generation 2")

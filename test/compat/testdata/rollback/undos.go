@@ -25,7 +25,7 @@ type undoer interface {
 }
 
 // playUndos leaves two paid runs of version 1 in generation 1. Generation 2, whose code has version 0, executes
-// neither, but stores their cancellations, and rewrites the log of one. Generation 3 finds both pairs intact.
+// neither, but stores their cancellations, and release 0.10.0 rewrites the log of one. Generation 3 finds both pairs intact.
 func playUndos(ctx context.Context, node *troupe.Node) {
 	runs := must(newWorkflow("saga", func(w workflow.Ctx, _ int) (string, error) {
 		any(w).(undoer).Undo("charge", func(w workflow.Ctx) error {
@@ -44,7 +44,7 @@ func playUndos(ctx context.Context, node *troupe.Node) {
 			check(r.Start(ctx, id, 1))
 			r.awaitStatus(workflow.Waiting)
 		case 2:
-			if id == "rewritten" {
+			if id == "rewritten" && builtWith == "0.10.0" { // later releases refuse that restart
 				must(r.Restart(ctx, id))
 			}
 			check(r.Cancel(ctx, id))
