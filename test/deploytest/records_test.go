@@ -77,19 +77,18 @@ func (s *site) wantWarnings(texts ...string) {
 	}
 }
 
-func (s *site) config(service string, roles ...string) app.Config {
-	c := must(app.Service{Name: service}.Load([]string{"-store", "none", "-cluster", "site"}, nil))
+func (s *site) config(roles ...string) app.Config {
 	s.ports++
-	c.Node = troupe.Config{
+	node := troupe.Config{
 		Name: "site", Roles: roles, Store: s.db, Transport: s.network, Listen: fmt.Sprint("127.0.0.1:", 1000+s.ports),
 		Log: slog.New(slog.NewTextHandler(s, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
-	return c
+	return app.Config{Node: node}
 }
 
 // start runs a node without package app, uses it, and returns a minute later.
 func (s *site) start(p program, roles ...string) (stop func()) {
-	n := must(troupe.Start(s.Context(), s.config("", roles...).Node))
+	n := must(troupe.Start(s.Context(), s.config(roles...).Node))
 	s.Cleanup(n.Kill)
 	must(p(&app.Node{Node: n}))(s.Context())
 	time.Sleep(time.Minute)
@@ -136,11 +135,11 @@ func TestTheCheckComparesWithTheBuildsThatRun(t *testing.T) {
 	atSite(t, func(s *site) {
 		s.start(taking(purse{}, false))
 		stopCanary := s.start(taking(purseRenamed{}, false))
-		if r := wantFinding(s.T, s.config(""), taking(purse{}, false), "field balance is gone"); len(r.Compared) != 2 {
+		if r := wantFinding(s.T, s.config(), taking(purse{}, false), "field balance is gone"); len(r.Compared) != 2 {
 			t.Errorf("compared with %+v, want both builds", r.Compared)
 		}
 		stopCanary()
-		wantFinding(s.T, s.config(""), taking(purse{}, false), "")
+		wantFinding(s.T, s.config(), taking(purse{}, false), "")
 	})
 }
 
@@ -151,8 +150,8 @@ func TestWithoutARecordTheCheckNamesTheKeptFields(t *testing.T) {
 		s.wantWarnings("are not recorded")
 		stop()
 		s.db.fails.Store(false)
-		wantFinding(s.T, s.config(""), together(renamedWallets, taking(entity.None{}, true)), "")
-		wantFinding(s.T, s.config(""), together(renamedWallets, taking("sold", true)),
+		wantFinding(s.T, s.config(), together(renamedWallets, taking(entity.None{}, true)), "")
+		wantFinding(s.T, s.config(), together(renamedWallets, taking("sold", true)),
 			`(?s)stored argument of "bid".*keep the method's argument.*1 have data in "walletRenamed.cents".*No build of this service is recorded.*Findings: 1`)
 	})
 }
@@ -168,7 +167,7 @@ func TestTheRecordOutlastsAnOutageAndThenCostsNothing(t *testing.T) {
 		if idle := s.db.requests.Load() - before; idle > 0 {
 			t.Errorf("%d requests in an idle hour, want none", idle)
 		}
-		wantFinding(s.T, s.config(""), renamedWallets, "field cents is gone")
+		wantFinding(s.T, s.config(), renamedWallets, "field cents is gone")
 	})
 }
 
@@ -194,8 +193,8 @@ func TestTheTypesOfAnotherServiceAreNoFinding(t *testing.T) {
 			atSite(t, func(s *site) {
 				s.start(together(taking(purse{}, true), cards), roles...)
 				s.start(wallets)
-				wantFinding(s.T, s.config(""), grownWallets, "")
-				wantFinding(s.T, s.config(""), renamedWallets, `(?s)Left out \["auction" "card"\].*Findings: 1`)
+				wantFinding(s.T, s.config(), grownWallets, "")
+				wantFinding(s.T, s.config(), renamedWallets, `(?s)Left out \["auction" "card"\].*Findings: 1`)
 			})
 		})
 	}
@@ -206,15 +205,15 @@ func TestAServiceMayStopCallingAType(t *testing.T) {
 		s.start(hostedBy("bank", wallets), "bank")()
 		s.start(hostedBy("bank", wallets), "bank")
 		s.start(together(hostedBy("bank", wallets), hostedBy("web", cards)), "web")
-		wantFinding(s.T, s.config("", "web"), hostedBy("web", cards), "")
-		wantFinding(s.T, s.config("", "bank"), hostedBy("bank", holding("purse", wallet{})), "wallet: 1 of its entities")
+		wantFinding(s.T, s.config("web"), hostedBy("web", cards), "")
+		wantFinding(s.T, s.config("bank"), hostedBy("bank", holding("purse", wallet{})), "wallet: 1 of its entities")
 	})
 }
 
 func TestAnAcceptedFindingHidesNoOther(t *testing.T) {
 	atSite(t, func(s *site) {
 		s.start(together(grownWallets, cards))
-		c := s.config("")
+		c := s.config()
 		first := wantFinding(s.T, c, together(wallets, cards), "field Limit is gone").Findings
 		c.CheckAccept = []string{first[0].ID}
 		if r := wantFinding(s.T, c, together(wallets, cards), ""); !slices.Equal(r.Accepted, first) {
@@ -253,6 +252,45 @@ func (c *oldCode) UnmarshalText(text []byte) error {
 	return nil
 }
 
+// A fragile value is valid JSON, but cannot be described as CBOR without calling a method that panics.
+type fragile struct {
+	Any  any
+	Next *fragile
+	Hook func() `json:"-" cbor:"hook"`
+	Key  brittle
+}
+
+type brittle struct{ N int }
+
+func (brittle) MarshalBinary() ([]byte, error) { panic("not for CBOR") }
+
+type countedCodec struct {
+	bareJSON
+	calls *atomic.Int64
+}
+
+func (c countedCodec) Append(dst []byte, v any) ([]byte, error) {
+	c.calls.Add(1)
+	return c.bareJSON.Append(dst, v)
+}
+
+func TestARecordNeedsNoCallOfTheApplicationsCodec(t *testing.T) {
+	atSite(t, func(s *site) {
+		codec := countedCodec{calls: new(atomic.Int64)}
+		p := holding("t", fragile{Any: 1}, entity.Codec(codec))
+		var atJoin int64
+		s.start(func(n *app.Node) (func(context.Context), error) {
+			_, err := p(n)
+			return func(context.Context) { atJoin = codec.calls.Load() }, err
+		})
+		s.wantWarnings()
+		if later := codec.calls.Load() - atJoin; later > 0 || len(recordsOf(s.T, s.db, "site").Entries) != 1 {
+			t.Errorf("%d calls of the codec after Join, and the records %+v; want no call and one build", later, recordsOf(s.T, s.db, "site"))
+		}
+		wantFinding(s.T, s.config(), p, "")
+	})
+}
+
 func TestOtherChangesOfADeclaration(t *testing.T) {
 	type narrow = struct{ N int32 }
 	type optional = struct{ N *int32 }
@@ -287,10 +325,10 @@ func TestOtherChangesOfADeclaration(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			atSite(t, func(s *site) {
 				stop := s.start(d.from)
-				wantFinding(s.T, s.config(""), d.to, d.forward)
+				wantFinding(s.T, s.config(), d.to, d.forward)
 				stop()
 				s.start(d.to)
-				wantFinding(s.T, s.config(""), d.from, d.backward)
+				wantFinding(s.T, s.config(), d.from, d.backward)
 			})
 		})
 	}

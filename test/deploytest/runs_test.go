@@ -53,10 +53,10 @@ func TestStalledRunsAreReplayed(t *testing.T) {
 	atSite(t, func(s *site) {
 		broken := after(func(workflow.Ctx) error { panic("a bug") })
 		s.start(broken)
-		wantStalled(s.T, wantFinding(s.T, s.config(""), broken, ""), 0)
+		wantStalled(s.T, wantFinding(s.T, s.config(), broken, ""), 0)
 		hangs := after(func(workflow.Ctx) error { <-s.Context().Done(); return nil })
-		wantStalled(s.T, wantFinding(s.T, s.config(""), hangs, ""), 0)
-		wantStalled(s.T, wantFinding(s.T, s.config(""), after(func(w workflow.Ctx) error { return step(w, "pay", nil) }), ""), 3)
+		wantStalled(s.T, wantFinding(s.T, s.config(), hangs, ""), 0)
+		wantStalled(s.T, wantFinding(s.T, s.config(), after(func(w workflow.Ctx) error { return step(w, "pay", nil) }), ""), 3)
 	})
 }
 
@@ -72,8 +72,8 @@ func TestARemovedStepIsFoundInARunWhoseUndoHasFailed(t *testing.T) {
 	}
 	atSite(t, func(s *site) {
 		s.start(saga("book", "insure"))
-		wantStalled(s.T, wantFinding(s.T, s.config(""), saga("book", "insure"), ""), 0)
-		wantFinding(s.T, s.config(""), saga("book"), `3 of its open runs.*\n.*insure`)
+		wantStalled(s.T, wantFinding(s.T, s.config(), saga("book", "insure"), ""), 0)
+		wantFinding(s.T, s.config(), saga("book"), `3 of its open runs.*\n.*insure`)
 	})
 }
 
@@ -88,8 +88,8 @@ func TestAnAddedNowIsNoFinding(t *testing.T) {
 	}
 	atSite(t, func(s *site) {
 		s.start(timed(false, "book"))
-		wantFinding(s.T, s.config(""), timed(true, "book"), "")
-		wantFinding(s.T, s.config(""), timed(true, "reserve"), "diverged")
+		wantFinding(s.T, s.config(), timed(true, "book"), "")
+		wantFinding(s.T, s.config(), timed(true, "reserve"), "diverged")
 	})
 }
 
@@ -101,8 +101,35 @@ func TestAFieldOfAStepsResultIsFound(t *testing.T) {
 	atSite(t, func(s *site) {
 		type stored struct{ ID, Note string }
 		s.start(booking(stored{ID: "b-1"}))
-		wantFinding(s.T, s.config(""), booking(struct{ ID string }{}), "")
-		wantFinding(s.T, s.config(""), booking(struct{ Ref string }{}), `3 of its open runs.*\n.*a step's result .*\.ID`)
-		wantFinding(s.T, s.config(""), booking(keeps{}), `3 of its open runs.*\n.*a step's result .*keeps\.ID`)
+		wantFinding(s.T, s.config(), booking(struct{ ID string }{}), "")
+		wantFinding(s.T, s.config(), booking(struct{ Ref string }{}), `3 of its open runs.*\n.*a step's result .*\.ID`)
+		wantFinding(s.T, s.config(), booking(keeps{}), `3 of its open runs.*\n.*a step's result .*keeps\.ID`)
+	})
+}
+
+// calling has runs that call a method with a result. An entity also awaits each run.
+func calling[R any](result R) program {
+	hotels := entity.Stored[int]("hotel")
+	book := entity.Method(hotels, "book", func(*int, entity.Ctx, int) (R, error) { return result, nil })
+	trip := workflow.New("trip", func(w workflow.Ctx, _ int) (int, error) {
+		must(workflow.Call(w, "book", book, "ritz", 0))
+		return 0, workflow.Sleep(w, "travel", day)
+	})
+	done := entity.Method(hotels, "done", func(*int, entity.Ctx, entity.Result[int]) (int, error) { return 0, nil })
+	plan := entity.Method(hotels, "plan", func(n *int, c entity.Ctx, _ int) (int, error) {
+		_, err := workflow.Request(c, trip, "t", 0, done)
+		return raised(n), err
+	})
+	return func(n *app.Node) (func(context.Context), error) {
+		ctx, err := entity.Join(context.Background(), n.Node, n.Sharding, hotels, trip)
+		return func(context.Context) { must(plan(ctx, hotels.From(ctx), "savoy", 0)) }, err
+	}
+}
+
+func TestAFieldOfACallsResultIsFound(t *testing.T) {
+	atSite(t, func(s *site) {
+		s.start(calling(struct{ ID, Note string }{ID: "b-1"}))
+		wantFinding(s.T, s.config(), calling(struct{ ID string }{}), "")
+		wantFinding(s.T, s.config(), calling(struct{ Note string }{}), `1 of its open runs.*\n.*a call's result .*\.ID`)
 	})
 }

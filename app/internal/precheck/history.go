@@ -13,7 +13,7 @@ import (
 type history struct {
 	builds.View
 	candidate *builds.Build
-	id        string // of the candidate
+	id        string // under which the candidate is recorded, or would be
 	// previous has the builds of the candidate's service that run now, or else the last one.
 	previous []recorded
 	// foreign has the types that the candidate lacks, and that another service hosts.
@@ -34,6 +34,11 @@ func readHistory(ctx context.Context, from builds.Store, declared *builds.Record
 	h.id = h.candidate.ID()
 	if h.View, err = from.View(ctx); err != nil {
 		return h, fmt.Errorf("list the recorded builds: %w", err)
+	}
+	for _, e := range slices.Backward(h.Entries) {
+		if e.CheckedAs == h.id && !h.isRecorded() {
+			h.id = e.ID
+		}
 	}
 	var current []recorded
 	for _, e := range h.CurrentOfEach(h.Live) {
@@ -80,7 +85,8 @@ func (h *history) divide(current []recorded, isCallOnly bool) {
 }
 
 func (h *history) isRecorded() bool {
-	return slices.ContainsFunc(h.Entries, func(e builds.Entry) bool { return e.ID == h.id || e.CheckedAs == h.id })
+	_, found := h.Find(h.id)
+	return found
 }
 
 // isRollback reports whether the candidate came before a build. A node without types records nothing, and

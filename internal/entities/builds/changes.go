@@ -126,7 +126,8 @@ func (t Type) isMisread(old Type, b structure.Break, isRollback bool) bool {
 }
 
 func subjectOf(b structure.Break) string {
-	switch value := fmt.Sprintf("%s %q", b.Role, b.Name); {
+	value := fmt.Sprintf("%s %q", b.Role, b.Name)
+	switch {
 	case b.Role == "":
 		return "its entities"
 	case b.Kind == structure.NarrowerNumber:

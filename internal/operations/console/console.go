@@ -40,6 +40,8 @@ type Method struct {
 	Argument func(fill func(into any) error) ([]byte, error)
 	// DecodeArgument and DecodeResult return pointers.
 	DecodeArgument, DecodeResult func([]byte) (any, error)
+	// DroppedFromResult names the fields with data that DecodeResult skips.
+	DroppedFromResult func([]byte) []string
 }
 
 // An Update is an entity.Update with an encoded value.

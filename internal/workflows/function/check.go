@@ -9,10 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 )
@@ -77,10 +79,8 @@ func (d *Details) noteRead(in string, c *erased.Codec, data []byte, into any, ha
 	if d == nil {
 		return
 	}
-	if hasUnknown && d.ignored == nil {
-		if fields := c.Dropped(data); len(fields) > 0 {
-			d.ignored = fmt.Errorf("%w: %s has the unknown fields %.200q", ErrIgnoresField, in, fields)
-		}
+	if hasUnknown {
+		d.ignore(in, c.Dropped(data))
 	}
 	// The input is left out, because the declarations show whether one of its fields was renamed.
 	if t := reflect.TypeOf(into); in != theInput && structure.CanHold(t) {
@@ -88,6 +88,30 @@ func (d *Details) noteRead(in string, c *erased.Codec, data []byte, into any, ha
 		_, _ = c.Decode(data, scratch) // the function gets the same error
 		_, kept := structure.DropHeld(scratch)
 		d.Kept = slices.Compact(slices.Sorted(slices.Values(append(kept, d.Kept...))))
+	}
+}
+
+// noteCall takes the stored result of a call. It can judge that only if the node has joined the called type.
+func (d *Details) noteCall(node work.Node, call entity.Encoded, result []byte) {
+	if d == nil {
+		return
+	}
+	called := console.Find(node.Component, call.Type)
+	if called == nil {
+		return
+	}
+	m, isDeclared := called.Methods[call.Method]
+	if !isDeclared {
+		return
+	}
+	if _, err := m.DecodeResult(result); err == nil { // the replay reports a failure itself
+		d.ignore("a call's result", m.DroppedFromResult(result))
+	}
+}
+
+func (d *Details) ignore(in string, fields []string) {
+	if d.ignored == nil && len(fields) > 0 {
+		d.ignored = fmt.Errorf("%w: %s has the unknown fields %.200q", ErrIgnoresField, in, fields)
 	}
 }
 
