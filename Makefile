@@ -59,6 +59,10 @@ acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the rel
 apidiff: bin/staticcheck ## fail if the exported API is incompatible with a release
 	test/tools/apidiff
 
+.PHONY: second-reading
+second-reading: ## run the tests in DIR on the latest release and on this tree, and list those whose verdicts differ
+	.ci/second-reading '$(DIR)'
+
 .PHONY: figures bench-figures
 figures: export JAVA_HOME := $(or $(JDK25),$(firstword $(wildcard /usr/lib/jvm/*-25-*)),$(JAVA_HOME))
 figures: ## generate the manual's figures; MEASURE=all or MEASURE='SECTION...' measures them first, and TRIAL=1 only tries that
