@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"log/slog"
 	"math/big"
+	"path/filepath"
 	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -152,6 +154,30 @@ func TestAMethodThatOnlyMakesAMapCreatesItsEntity(t *testing.T) {
 	deployed(s, entity.Stored[shelf]("shelf"), func(s *shelf, _ entity.Ctx) { s.Items = map[string]int{} })
 	if got := deployed(s, entity.Stored[shelf]("shelf"), nil); got.Items == nil {
 		t.Error("the map was not stored")
+	}
+}
+
+func TestACheckReportsANewStructWithAnEmptyMapInAPrunedSnapshot(t *testing.T) {
+	type withShelf struct {
+		N     int
+		Shelf shelf
+	}
+	for _, items := range []map[string]int{nil, {}} {
+		url := "sqlite:" + filepath.Join(t.TempDir(), "a.db")
+		n, _, stop, err := app.Embed(t.Context(), app.Service{}, "-store", url, "-listen", "127.0.0.1:0", "-log", "error")
+		must(0, err)
+		newer, payNewer := accountsOf("pruned", func(s *withShelf, _ any) { s.N, s.Shelf.Items = s.N+1, items }, entity.SnapshotEvery(3), entity.KeepEvents(1))
+		client := must(newer.Join(n.Node, n.Sharding))
+		for range 4 {
+			must(payNewer(t.Context(), client, "ann", 3))
+		}
+		must(0, stop())
+		_, err = app.Check(t.Context(), settings(url), joining(pruned))
+		if items == nil {
+			must(0, err)
+			continue
+		}
+		wantText(t, err, "pruned", "ann", "Shelf", "would not load")
 	}
 }
 

@@ -163,3 +163,17 @@ func TestAnAutoscalersOldNodesGetNoNewField(t *testing.T) {
 		})
 	}
 }
+
+// The checklist for a rollback asks for a version above the last revision. Version 3 has the old code.
+func TestARollbackFromARevisionToAHigherVersionSpreadsTheShards(t *testing.T) {
+	forEachRollout(t, 4, "2.0.0+k8s.template", func(r *rollout) {
+		for i := 1; i <= 3; i++ {
+			r.start("3", 3+i)
+			must(r.t, r.Leave(i))
+			r.visitAll(0)
+		}
+		if onNewCode := r.visitAll(0); onNewCode > 200 {
+			r.t.Errorf("the last new node has %d of 600 entities, want at most a third", onNewCode)
+		}
+	})
+}
