@@ -285,3 +285,29 @@ func TestARestartDoesNotResumeAChildThatTheCodeHasDropped(t *testing.T) {
 		}
 	}
 }
+
+// The child stores its first undo while its parent's termination is still on its way.
+func TestARestartSeesAnUndoThatAChildStoresBeforeItsTermination(t *testing.T) {
+	bubble(t, "late termination", func(t *testing.T) {
+		l := &lab{t: t}
+		leg := workflow.New("leg", func(w workflow.Ctx, _ int) (int, error) {
+			return 0, inOrder(func(w workflow.Ctx) error { return pause(w, "search", 1500*time.Millisecond) }, l.paired("book"), sleepsADay)(w)
+		}, strict)
+		s := newSite(t, 1, func(w workflow.Ctx) (string, error) {
+			_, err := workflow.Child(w, "child", leg, w.ChildID("child"), 0)
+			return "", err
+		}, strict)
+		ok(leg.Join(s.Node(0), few))
+		l.Runs = s.App(0).Runs
+		s.start("a")
+		time.Sleep(time.Second)
+		s.db.undelivered.Store(true)
+		check(l.Terminate(t.Context(), "a", ""))
+		l.refusesRestart("was terminated", workflow.FromBeginning())
+		ok(l.Restart(t.Context(), "a"))
+		check(l.Cancel(t.Context(), "a"))
+		s.db.undelivered.Store(false)
+		time.Sleep(3 * time.Minute)
+		l.expect(workflow.Cancelled, "book -book")
+	})
+}

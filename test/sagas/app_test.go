@@ -124,8 +124,7 @@ func (a *app) performOne(w flow, e effect, name string, p *part) (_ []effect, er
 		_, err = workflow.Call(w, name, a.add, e.String(), booking{e, 1})
 		return []effect{e}, err
 	case "child", "parent":
-		e.Round = ""
-		return workflow.Child(w, name, a.child, w.ChildID(name), input{Of: e})
+		return workflow.Child(w, name, a.child, w.ChildID(name), input{Of: effect{Order: e.Order, Item: e.Item, Part: e.Part}})
 	case "finally":
 		w.Finally(name, func(w flow) error {
 			_, err := workflow.Step(w, "tidy "+name, func(ctx context.Context) (none, error) { return none{}, pause(ctx, sec) })

@@ -114,13 +114,16 @@ func newStory(seed, index int) *story {
 		s.parts = append(s.parts, a.part(kind, 0))
 	}
 	list := pick(r, a.lists...)
-	if change := pick(r, "add", "remove", "rename"); kinds[0] == "parent" {
-		// Its code stays as it is, because the restart of a run without undos accepts a divergence.
-	} else if change == "add" {
+	change := pick(r, "add", "remove", "rename")
+	switch {
+	case kinds[0] == "parent": // its code stays as it is, because the restart of a run without undos accepts a divergence
+	case change == "add":
 		p := a.part(pick(r, "read", "read", "charge", "call"), 0)
 		p.change, *list = change, slices.Insert(*list, r.IntN(len(*list)+1), p)
-	} else if p := pick(r, *list...); p.kind != "continue" {
-		p.change = change
+	default:
+		if p := pick(r, *list...); p.kind != "continue" {
+			p.change = change
+		}
 	}
 	s.start, s.signal, s.deadline = between(r, 0, 30*sec), between(r, 0, 50*sec), r.IntN(7) == 0
 	if r.IntN(4) == 0 {

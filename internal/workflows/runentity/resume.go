@@ -3,6 +3,7 @@ package runentity
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -25,22 +26,35 @@ import (
 // then, a child can still store its first undo. A child that takes longer is judged as it is stored.
 const deliveryWait = time.Second
 
-// childrenToResume returns the names for [restart.Plan.Resumed].
+// childrenToResume returns the names for [restart.Plan.Resumed]. It refuses a plan in which such a child must do
+// all its work again. [Host.CheckChildren] does so too, but may have read the child before its first undo.
 func (host *Host) childrenToResume(ctx context.Context, id string, p restart.Plan) (map[string]bool, error) {
 	if p.Paired() || p.History.Status != runlog.StatusTerminated {
 		return nil, nil
 	}
-	whole := p.WholeChildren()
-	unfinished := slices.DeleteFunc(p.Children(), func(s *runlog.Step) bool { return s.Done() || whole[s] })
-	return host.childrenWithUndos(ctx, id, p.History, unfinished, time.Now().Add(deliveryWait))
+	open := slices.DeleteFunc(p.Children(), (*runlog.Step).Done)
+	steps, err := host.childrenWithUndos(ctx, id, open, time.Now().Add(deliveryWait))
+	if err != nil || len(steps) == 0 {
+		return nil, err
+	}
+	whole, resumed := p.WholeChildren(), map[string]bool{}
+	for _, s := range steps {
+		if whole[s] {
+			return nil, fmt.Errorf("%w: the child of step %q has steps with an Undo, and was terminated; restart the run without naming a step, and let it end", runlog.ErrCannotRestart, s.Step)
+		}
+		resumed[s.Step] = true
+	}
+	if !host.fits(ctx, id, p.History) {
+		return nil, nil
+	}
+	return resumed, nil
 }
 
-// childrenWithUndos names those of a parent's open steps whose children are terminated with it, and have stored
+// childrenWithUndos returns those of a run's open steps whose children are terminated with it, and have stored
 // an undo or wait for such a child themselves. It follows only children with a single parent, so it meets no cycle.
-func (host *Host) childrenWithUndos(ctx context.Context, id string, parent *runlog.History, open []*runlog.Step, waitUntil time.Time) (map[string]bool, error) {
+func (host *Host) childrenWithUndos(ctx context.Context, id string, open []*runlog.Step, waitUntil time.Time) (found []*runlog.Step, _ error) {
 	waiting, cancel := context.WithDeadline(ctx, waitUntil)
 	defer cancel()
-	found := map[string]bool{}
 	for steps := range slices.Chunk(open, childrenAtOnce) {
 		for _, s := range steps {
 			_ = InboxReader{host.Node, s.Call().Type}.AwaitDelivery(waiting, s.Call().ID) // see deliveryWait
@@ -59,12 +73,9 @@ func (host *Host) childrenWithUndos(ctx context.Context, id string, parent *runl
 			if err != nil {
 				return nil, err
 			} else if has {
-				found[s.Step] = true
+				found = append(found, s)
 			}
 		}
-	}
-	if len(found) == 0 || !host.fits(ctx, id, parent) {
-		return nil, nil
 	}
 	return found, nil
 }
@@ -78,8 +89,8 @@ func (host *Host) hasUndos(ctx context.Context, child runlog.Call, h *runlog.His
 	if its == nil {
 		return false, nil
 	}
-	below, err := its.childrenWithUndos(ctx, child.ID, h, openChildren(h), waitUntil)
-	return len(below) > 0, err
+	below, err := its.childrenWithUndos(ctx, child.ID, openChildren(h), waitUntil)
+	return len(below) > 0 && its.fits(ctx, child.ID, h), err
 }
 
 // fits reports whether this node's code replays all stored steps of a run. A function that hangs must not
