@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
@@ -62,9 +63,9 @@ func (p *Projection) findPruned(ctx context.Context, events []store.ShardEvent) 
 }
 
 // reportPruned sets Status.MissedPruned if a read shows that. A failure is only logged, because the report must not stop the projection.
-// It also checks a source without KeepEvents, because an earlier version of the program may have had that option.
+// It also checks an event-sourced type without KeepEvents, because an earlier version of the program may have had that option.
 func (w *worker) reportPruned(ctx context.Context, r read, pages [][]store.ShardEvent) {
-	if w.status.MissedPruned {
+	if (*engine.Feed)(w.of.feed).HasStates() || w.status.MissedPruned {
 		return
 	}
 	first := w.progress.firstAfterGap(r, pages)

@@ -48,6 +48,9 @@ func (f *Feed) Ring() store.Ring { return f.source.address() }
 // Prunes reports whether the model deletes old events; see [Options].
 func (f *Feed) Prunes() bool { return f.prunes }
 
+// HasStates reports whether the events are the changes of a stored state, each of which replaces the earlier ones.
+func (f *Feed) HasStates() bool { return f.sparse }
+
 // Decode verifies, decodes and upcasts a stored event. A panic becomes an error.
 func (f *Feed) Decode(r store.Record) (event any, err error) {
 	defer errtree.Catch(&err)

@@ -260,3 +260,23 @@ func rebuildWithoutKeepEvents(t *testing.T, s store.Store, kept bool) {
 		equal(t, must(a.Status(t.Context())).MissedPruned, kept)
 	}
 }
+
+// The latest change of a Stored entity has its whole state, so the older ones are not missed.
+func TestTheOldChangesOfAStoredTypeAreNotMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		typ := entity.Stored[Shop]("shop", entity.Changes())
+		add := entity.Method(typ, "add", func(s *Shop, _ entity.Ctx, n int) (int, error) { s.Items += n; return 0, nil })
+		c := troupetest.New(t, 1, func(n *troupe.Node) (a app, err error) {
+			a.client, err = typ.Join(n)
+			return a, err
+		}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
+		for range 200 {
+			must(add(t.Context(), c.App(0).client, "oslo", 1))
+		}
+		var handled atomic.Int64
+		a := joinOn(c, 0, projection.Config{Name: "sales", Handler: counting(&handled)})
+		a.catchUp(t)
+		equal(t, handled.Load() < 200, true)
+		equal(t, must(a.Status(t.Context())).MissedPruned, false)
+	})
+}
