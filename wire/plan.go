@@ -173,6 +173,9 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 		case f.Anonymous || !f.IsExported() || strings.Contains(name, ","):
 			return nil
 		}
+		if r.exact && f.Type == reflect.TypeFor[time.Time]() {
+			omitEmpty = false // the library never omits a time
+		}
 		inner := planFor(f.Type, r, depth)
 		if inner == nil || omitEmpty && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Array || inner.kind == planOwnForm) {
 			return nil

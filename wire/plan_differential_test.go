@@ -169,9 +169,10 @@ func TestExactPlansCallMarshalersAsTheLibraryDoes(t *testing.T) {
 		Price   price
 		Prices  map[string]price
 		Address netip.Addr
+		Paid    time.Time `json:",omitempty"`
 	}
 	odd := time.Unix(1e9, 0).In(time.FixedZone("", 17))
-	for _, v := range []line{{}, {big.NewInt(-5), day{odd}, price{7}, map[string]price{"a": {8}}, netip.IPv6Loopback()}, {Price: price{-1}}} {
+	for _, v := range []line{{}, {big.NewInt(-5), day{odd}, price{7}, map[string]price{"a": {8}}, netip.IPv6Loopback(), odd.UTC()}, {Price: price{-1}}} {
 		got := CBOR.(structure.ExactAppender).AppendExact(nil, &v)
 		if want, _ := appendValue(CBOR, nil, v); !bytes.Equal(got, want) {
 			t.Errorf("%v\nplan    %x\nlibrary %x", v, got, want)
