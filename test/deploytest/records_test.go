@@ -314,7 +314,7 @@ func TestOtherChangesOfADeclaration(t *testing.T) {
 		"name of a Go type":       {from: taking(oldCode{"a"}, true), to: taking(newCode{oldCode{"a"}}, true)},
 		"first encrypted release": {from: wallets, to: holding("wallet", wallet{Cents: 1}, entity.Codec(adopting{wire.CBOR}))},
 		"unrelated arguments":     {from: taking(noted{}, false), to: taking(one{}, false)},
-		"emptied and added":       {from: holding("t", emptied{N: 1}), to: holding("t", replaced{N: 1}), backward: "field New is gone"},
+		"emptied and added":       {from: holding("t", emptied{N: 1}), to: holding("t", replaced{N: 1})},
 		"integer to float":        {from: holding("t", one{1}), to: holding("t", struct{ N float64 }{1}), forward: "was int64", backward: "was float64"},
 		"silent codec":            {from: holding("t", purse{1}, bare), to: holding("t", purseRenamed{1}, bare), forward: "cents is gone", backward: "balance is gone"},
 		"no longer stored":        {from: holding("wallet", purse{1}), to: inMemory, forward: "was stored and is now in memory"},

@@ -29,7 +29,7 @@ const rollbackRemedy = "the later build's data does not fit this one: deploy a b
 // parts that checkData has added, because a change is a finding only if there is data for it to harm.
 func (c *checker) checkDeclarations(ctx context.Context) error {
 	h := &c.history
-	c.report.Foreign, c.report.Compared = sorting.Keys(h.foreign), []Compared{}
+	c.report.Compared = []Compared{}
 	c.judgeKeptResults()
 	for _, old := range h.previous {
 		obstacles := h.candidate.Obstacles(old.Build)
@@ -38,27 +38,31 @@ func (c *checker) checkDeclarations(ctx context.Context) error {
 			CanRollBack: len(obstacles) == 0, Obstacles: obstacles,
 		})
 		for _, change := range h.candidate.Changes(old.Build, h.isRollback(old)) {
-			if err := c.judge(ctx, change, h.isRollback(old)); err != nil {
+			if err := c.judge(ctx, change, old); err != nil {
 				return err
 			}
 		}
 	}
+	c.report.Foreign = sorting.Keys(h.foreign)
 	return cmp.Or(c.checkShards(ctx), c.checkProjections(ctx))
 }
 
 // judge reports a change if it has the evidence of harm.
-func (c *checker) judge(ctx context.Context, change builds.Change, isRollback bool) (err error) {
+func (c *checker) judge(ctx context.Context, change builds.Change, old recorded) (err error) {
 	if c.skips(change.Type) || c.history.foreign[change.Type] || change.Harm == builds.IfLoadFails {
 		return nil
 	}
+	isRollback := c.history.isRollback(old)
 	f := Finding{Kind: kindEntities, Type: change.Type, Cause: change.Problem, Remedy: change.Advice}
 	if isRollback && change.Harm != builds.Always {
 		f.Remedy = rollbackRemedy
 	}
 	kept := c.takeKept(change.Type, change.Key)
 	switch {
-	case isRollback && change.IsReversible:
+	case isRollback && change.IsReversible, c.wereEmptied(change, kept):
 		return nil
+	case change.IsType && c.isOfAnotherMode(ctx, change.Type, old):
+		c.history.foreign[change.Type] = true
 	case change.Harm == builds.Always:
 		f.Kind, f.Cause = kindCalls, "the two builds would misread each other: "+f.Cause
 	case kept.Count > 0:
@@ -70,6 +74,45 @@ func (c *checker) judge(ctx context.Context, change builds.Change, isRollback bo
 		c.report.find(f.Type+" "+f.Cause, f)
 	}
 	return err
+}
+
+// isOfAnotherMode reports whether a type of old, which the candidate lacks, belongs to another mode of the program.
+func (c *checker) isOfAnotherMode(ctx context.Context, typ string, old recorded) bool {
+	h := &c.history
+	added := h.candidate.Added(old.Build)
+	if h.candidate.Renames(old.Build, typ) { // unless the supposed new name is in use beside the old one
+		return h.runs(func(b *builds.Build) bool { return !b.Hosts(typ) && slices.ContainsFunc(added, b.Hosts) })
+	}
+	runsWithout := h.runs(func(b *builds.Build) bool { return !b.Hosts(typ) })
+	if runsWithout || h.isRecorded() || !h.candidate.SharesType(old.Build) {
+		return true
+	}
+	// A successor of old would add only new types. One that has been in use has another mode as its host.
+	ctx, cancel := context.WithTimeout(ctx, itemLimit)
+	defer cancel()
+	return slices.ContainsFunc(added, func(name string) bool {
+		stored, _, _ := shardlayout.Read(ctx, c.db, store.Ring{Cluster: c.node.Name(), Type: name}) // checkShards reports a failure
+		return stored.Shards > 0
+	})
+}
+
+// wereEmptied reports whether the sample shows that a change's predecessors were removed, and not renamed.
+// None may have data. If the later field has data, they must also be stored with their zero values: without
+// their keys, the later build may have renamed one of them, and then have replaced every state.
+func (c *checker) wereEmptied(change builds.Change, kept group) bool {
+	at := slices.IndexFunc(c.report.Parts, func(p *Part) bool { return p.Kind == kindEntities && p.Type == change.Type })
+	if at < 0 || len(change.Predecessors) == 0 {
+		return false
+	}
+	part := c.report.Parts[at]
+	laterHasData := kept.Count > 0 || len(part.causes) > 0 // data that is not kept has caused a finding
+	for _, key := range change.Predecessors {
+		content := part.contents[key]
+		if isEmpty := content == structure.ZeroValue || content == structure.NoKey && !laterHasData; !isEmpty {
+			return false
+		}
+	}
+	return true
 }
 
 // takeKept returns the sampled entities that keep data under a key, and marks that field as judged.
@@ -136,6 +179,10 @@ func (c *checker) checkProjections(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, itemLimit)
 	defer cancel()
 	all, err := db.ListProjections(ctx, c.node.Name())
+	positions := map[string]int64{}
+	for _, stored := range all {
+		positions[stored.Name] = stored.Position
+	}
 	for _, stored := range slices.DeleteFunc(all, func(s store.ProjectionState) bool { return c.skips(s.Type) }) {
 		name := "projection " + stored.Name
 		if p, isJoined := candidate.Projections[stored.Name]; isJoined && p != (builds.Projection{Source: stored.Type, Workers: stored.Workers}) {
@@ -144,7 +191,9 @@ func (c *checker) checkProjections(ctx context.Context) error {
 		}
 		for _, old := range c.history.previous {
 			next := candidate.RenamedProjections(old.Build)[stored.Name]
-			if next != "" && stored.Mode != store.ProjectionRetired && stored.Position > 0 {
+			// A projection that runs already, or that has got as far as this one, belongs to another mode of the program.
+			isBehind := positions[next] < stored.Position && !c.history.runs(func(b *builds.Build) bool { return b.Projections[next].Source != "" })
+			if next != "" && stored.Mode != store.ProjectionRetired && isBehind {
 				c.addSetting(name, fmt.Sprintf("the build has %q in its place, which does not continue from its offsets", next),
 					"keep the name; to replace a read model, first run both projections, and remove the old one in the next release")
 			}

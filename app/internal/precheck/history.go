@@ -14,9 +14,9 @@ type history struct {
 	builds.View
 	candidate *builds.Build
 	id        string // under which the candidate is recorded, or would be
-	// previous has the builds of the candidate's service that run now, or else the last one.
+	// previous has the builds of the candidate's service that run now, or else the last one. See also addOwnMode.
 	previous []recorded
-	// foreign has the types that the candidate lacks, and that another service hosts.
+	// foreign has the types that the candidate lacks, and that another service or mode hosts.
 	foreign map[string]bool
 }
 
@@ -50,7 +50,34 @@ func readHistory(ctx context.Context, from builds.Store, declared *builds.Record
 		}
 	}
 	h.divide(current, cfg.CallOnly)
-	return h, nil
+	return h, h.addOwnMode(ctx, from)
+}
+
+// addOwnMode handles a candidate whose previous builds may all be of other modes of the program, because
+// they host types that it lacks. It adds the latest build that has hosted one of the candidate's other types.
+func (h *history) addOwnMode(ctx context.Context, from builds.Store) error {
+	hasOtherTypes := func(r recorded) bool { return len(r.Added(h.candidate)) > 0 }
+	if len(h.previous) == 0 || h.isRecorded() || slices.ContainsFunc(h.previous, func(r recorded) bool { return !hasOtherTypes(r) }) {
+		return nil
+	}
+	uncovered := h.candidate.Added(h.previous[0].Build)
+	for _, r := range h.previous {
+		uncovered = slices.DeleteFunc(uncovered, r.Hosts)
+	}
+	for _, e := range slices.Backward(h.Entries) {
+		if len(uncovered) == 0 || !e.Service.Is(h.candidate.Service) {
+			continue
+		}
+		b, err := from.Load(ctx, e.ID)
+		if err != nil {
+			return fmt.Errorf("read a recorded build: %w", err)
+		}
+		if b != nil && slices.ContainsFunc(uncovered, b.Hosts) {
+			h.previous = append(h.previous, recorded{e, b})
+			break
+		}
+	}
+	return nil
 }
 
 // divide sets previous and foreign from the current builds of all services, which are in the order of their starts.
@@ -82,6 +109,19 @@ func (h *history) divide(current []recorded, isCallOnly bool) {
 			}
 		}
 	}
+}
+
+// runs reports whether one of the previous builds runs now and meets a condition.
+func (h *history) runs(condition func(*builds.Build) bool) bool {
+	return slices.ContainsFunc(h.previous, func(r recorded) bool { return r.RunsOn(h.Live) && condition(r.Build) })
+}
+
+// hasPredecessors reports whether a change of a type has [builds.Change.Predecessors].
+func (h *history) hasPredecessors(typ string) bool {
+	concerns := func(c builds.Change) bool { return c.Type == typ && len(c.Predecessors) > 0 }
+	return slices.ContainsFunc(h.previous, func(r recorded) bool {
+		return h.isRollback(r) && slices.ContainsFunc(h.candidate.Changes(r.Build, true), concerns)
+	})
 }
 
 func (h *history) isRecorded() bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/workflows/function"
 	"github.com/troupe-go/troupe/wire"
@@ -29,7 +30,7 @@ type Report struct {
 	Accepted []*Finding `json:"accepted,omitempty"`
 	Parts    []*Part    `json:"coverage"`
 	Skipped  []string   `json:"skipped,omitempty"`       // types
-	Foreign  []string   `json:"otherServices,omitempty"` // the types that only other services host
+	Foreign  []string   `json:"otherServices,omitempty"` // the types that only other services or modes host
 	Compared []Compared `json:"compared"`                // empty without a record
 }
 
@@ -82,6 +83,8 @@ type Part struct {
 
 	remedy string // unless remedies has one
 	causes map[string]*Finding
+	// contents has the greatest content of each field in the checked entities, if the check needs that.
+	contents map[string]structure.Content
 }
 
 type keptField struct {
@@ -94,6 +97,8 @@ type outcome struct {
 	problem error    // nil if the item fits
 	kept    []string // see Part.Kept
 	resumes bool     // see Part.Resumable
+
+	contents map[string]structure.Content // see Part.contents
 }
 
 const (
@@ -118,6 +123,7 @@ var variable = regexp.MustCompile(`[\w-]*\d[\w-]*`)
 
 func (r *Report) begin(kind, typ, remedy string) *Part {
 	p := &Part{Kind: kind, Type: typ, Kept: map[string]*keptField{}, remedy: remedy, causes: map[string]*Finding{}}
+	p.contents = map[string]structure.Content{}
 	r.Parts = append(r.Parts, p)
 	return p
 }
@@ -127,6 +133,9 @@ func (r *Report) add(p *Part, typ, id string, o outcome) {
 	p.Checked++
 	if o.resumes {
 		p.Resumable++
+	}
+	for key, content := range o.contents {
+		p.contents[key] = max(p.contents[key], content)
 	}
 	for _, field := range o.kept {
 		if p.Kept[field] == nil && len(p.Kept) < maxKept {
@@ -202,7 +211,7 @@ func (r *Report) String() string {
 		fmt.Fprintf(&b, "Skipped %q.\n", r.Skipped)
 	}
 	if len(r.Foreign) > 0 {
-		fmt.Fprintf(&b, "Left out %.130q, which other services host.\n", r.Foreign)
+		fmt.Fprintf(&b, "Left out %.130q, which other services or modes host.\n", r.Foreign)
 	}
 	for _, c := range r.Compared {
 		c.print(&b)

@@ -105,12 +105,12 @@ func (r Record) Keeps(b Break) bool {
 	return r.Storage == Stored && slices.Contains(r.Holders, placeOf(b.Role, b.Name, parentOf(b.Path)))
 }
 
-// Successor looks among the fields that r has and old lacks for one that may have replaced the field
-// that a break of kind FieldGone names. It returns that field's path, or "".
+// Successors looks among the fields that r has and old lacks for those that may have replaced the field
+// that a break of kind FieldGone names. It returns their keys.
 //
 // A field with the same Go name in the same struct is certainly that field under another key. Any other
 // successor has the same kind of value, and is within the same struct or has the same key.
-func (r Record) Successor(old Record, b Break) (path string, isCertain bool) {
+func (r Record) Successors(old Record, b Break) (keys []string, isCertain bool) {
 	was, is := old.forms(b), r.forms(b)
 	known, goneKinds := map[string]bool{}, map[string]bool{}
 	for p, form := range was {
@@ -121,14 +121,14 @@ func (r Record) Successor(old Record, b Break) (path string, isCertain bool) {
 	}
 	for _, added := range slices.DeleteFunc(sorting.Keys(is), func(p string) bool { return known[fold(p)] }) {
 		if parentOf(added) == parentOf(b.Path) && r.goName(b, added) == old.goName(b, b.Path) {
-			return added, true
+			return []string{KeyOf(added)}, true
 		}
 		isNear := isBelow(added, parentOf(b.Path)) || fold(KeyOf(added)) == fold(KeyOf(b.Path))
 		if kind := scalarKind(is[added]); isNear && kind != "" && goneKinds[kind] {
-			path = cmp.Or(path, added)
+			keys = append(keys, strings.TrimRight(KeyOf(added), "[]"))
 		}
 	}
-	return path, false
+	return keys, false
 }
 
 func (r Record) goName(b Break, path string) string {

@@ -20,6 +20,9 @@ type Change struct {
 	Key string
 	// MayBeRenamed means that the reader has a new field that could take the place of that one.
 	MayBeRenamed bool
+	// Predecessors is set in a rollback, and has the keys of those fields. The writer has either renamed one of
+	// them, or removed it after it was emptied. Only the data shows which.
+	Predecessors []string
 	// IsType means that the reader lacks the whole type.
 	IsType bool
 	// IsReversible means that the data survives the reader, and that the reader has no other use for it. That
@@ -100,8 +103,11 @@ func (t Type) judgeStored(c *Change, old Type, b structure.Break, isRollback boo
 	if b.Kind != structure.FieldGone {
 		return
 	}
-	successor, isCertain := t.Successor(old.Record, b)
-	c.Key, c.MayBeRenamed = structure.KeyOf(b.Path), successor != ""
+	successors, isCertain := t.Successors(old.Record, b)
+	c.Key, c.MayBeRenamed = structure.KeyOf(b.Path), len(successors) > 0
+	if isRollback && !isCertain && b.Role == structure.State {
+		c.Predecessors = successors
+	}
 	c.IsReversible = !c.MayBeRenamed && t.Keeps(b)
 	// A state's field may have been emptied, and an unrelated one added. An event cannot be emptied. The
 	// earlier build's field is not a new one, and still has the data from before the rename.
@@ -116,8 +122,8 @@ func (t Type) judgeStored(c *Change, old Type, b structure.Break, isRollback boo
 func (t Type) isMisread(old Type, b structure.Break, isRollback bool) bool {
 	switch b.Kind {
 	case structure.FieldGone:
-		successor, _ := t.Successor(old.Record, b)
-		return successor != ""
+		successors, _ := t.Successors(old.Record, b)
+		return len(successors) > 0
 	case structure.NarrowerNumber: // widening it was no break
 		return !isRollback
 	default:

@@ -97,11 +97,11 @@ func (w *writer) warnOfDropped(b *Build, isComplete bool) {
 			continue
 		}
 		isRollback := w.before.IsRollback(own.ID, e)
-		// One program can run in several modes with different types. Those are not dropped at each restart.
+		// A restart drops no type: either the first start has warned of it, or it belongs to another mode.
 		isNewPair := own.Known < e.Number
 		for _, c := range b.Changes(w.previous[e.ID], isRollback) {
 			dropsField := c.Key != "" && (isComplete || !c.IsReversible)
-			dropsType := c.IsType && isComplete && isNewPair
+			dropsType := c.IsType && isComplete && isNewPair && !w.mayBeOfAnotherMode(b, w.previous[e.ID], c.Type)
 			isUndone := isRollback && c.IsReversible
 			if what := c.Type + ": " + c.Subject; (dropsField || dropsType) && !isUndone && !w.warned[what] {
 				w.warned[what], dropped = true, append(dropped, what)
@@ -112,6 +112,16 @@ func (w *writer) warnOfDropped(b *Build, isComplete bool) {
 		w.log.Warn("this build drops stored fields or types that the previous build declared", slog.String("dropped", printable.List(dropped, maxNamed)),
 			slog.String("advice", "nothing is wrong if they have no data; run each build with -check before you deploy it, or set -check-on-start"))
 	}
+}
+
+// mayBeOfAnotherMode reports whether the program may still host a type of old that b lacks, in another mode.
+func (w *writer) mayBeOfAnotherMode(b, old *Build, typ string) bool {
+	for _, other := range w.previous {
+		if !other.Hosts(typ) { // there are several only if they all run
+			return true
+		}
+	}
+	return len(b.Added(old)) > 0 && !b.Renames(old, typ)
 }
 
 // logFailure logs only the first failure, and none that the node's end has caused.

@@ -35,6 +35,15 @@ func (j *Journal) Check(ctx context.Context, id string) (kept []string, _ error)
 	return kept, err
 }
 
+// Contents returns the [structure.Schema.Contents] of an entity's stored state, or nil if that has another name.
+func (j *Journal) Contents(ctx context.Context, id string) (map[string]structure.Content, error) {
+	page, err := j.loadOne(ctx, store.Query{Entity: store.EntityKey(id), Limit: 1, Snapshot: true})
+	if err != nil || j.model.state == nil || page.Snapshot.Name != j.model.StateName {
+		return nil, err
+	}
+	return j.model.state.Fields().Contents(page.Snapshot.Data), nil
+}
+
 // checkedState returns nil instead of a state that is event-sourced or does not load.
 func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ error) {
 	var dropped []string

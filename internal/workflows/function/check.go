@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -31,7 +32,8 @@ var ErrIgnoresField = errors.New("the replay would ignore stored data")
 // Details has what [Check] finds out besides its error. To get them, put a pointer to them into the
 // context under [DetailsKey].
 type Details struct {
-	// Kept names the fields of steps' results that have data, and that only a wire.Unknown holds.
+	// Kept names the fields of steps' results that have data, that only a wire.Unknown holds, and
+	// that may have been renamed.
 	Kept []string
 	// UndoFails means that the replay ends at a step of a compensation that has failed.
 	UndoFails bool
@@ -83,12 +85,19 @@ func (d *Details) noteRead(in string, c *erased.Codec, data []byte, into any, ha
 		d.ignore(in, c.Dropped(data))
 	}
 	// The input is left out, because the declarations show whether one of its fields was renamed.
-	if t := reflect.TypeOf(into); in != theInput && structure.CanHold(t) {
+	if t := reflect.TypeOf(into); in != theInput && structure.CanHold(t) && mayLackField(c, data) {
 		scratch := reflect.New(t.Elem()).Interface()
 		_, _ = c.Decode(data, scratch) // the function gets the same error
 		_, kept := structure.DropHeld(scratch)
 		d.Kept = slices.Compact(slices.Sorted(slices.Values(append(kept, d.Kept...))))
 	}
+}
+
+// mayLackField reports whether a stored value may lack a field that the code declares. If it has them all,
+// its kept fields were added by a later build, or removed, but not renamed.
+func mayLackField(c *erased.Codec, data []byte) bool {
+	contents := c.Fields().Contents(data)
+	return len(contents) == 0 || slices.Contains(slices.Collect(maps.Values(contents)), structure.NoKey)
 }
 
 // noteCall takes the stored result of a call. It can judge that only if the node has joined the called type.
