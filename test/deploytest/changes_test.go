@@ -29,7 +29,7 @@ import (
 type way struct {
 	releases []release
 	finding  string // what the check must say before the first harm
-	waits    bool   // the finding is about work or data that only waits until its release is back
+	waits    bool   // the finding is about work that only waits until its release is back
 	unseen   string // the guide's words for harm that no check can see
 }
 
@@ -97,9 +97,7 @@ func changes() map[string][]way {
 			named(`unknown fields.*one\.Extra`, addsOne, addsBoth(two{Extra: 1})),
 		},
 		"Remove a field": {
-			harmless(sets, clears, plain), harmless(sets, clears, keeps),
-			{releases: []release{sets, keeps}, finding: "field Extra is gone", waits: true},
-			named(`lose .*one\.Extra`, sets, plain),
+			harmless(sets, clears, plain), harmless(sets, clears, keeps), harmless(sets, keeps), named(`lose .*one\.Extra`, sets, plain),
 		},
 		"Rename a field, or change its tags": {
 			harmless(plain, stored(func(s *tagged) counters { return counters{"n": raised(&s.Count)} })),

@@ -123,3 +123,15 @@ func TestAKeptFieldThatAStepsResultHasGainedIsNoFinding(t *testing.T) {
 		wantFinding(s.T, s.config(), booking(wallet{}), "")
 	})
 }
+
+func TestTheCheckRecognizesARecordedBuild(t *testing.T) {
+	atSite(t, func(s *site) {
+		p := together(calling(purse{1}), projecting(2, "sales"), sharded(7, wallets), func(n *app.Node) (func(context.Context), error) {
+			tasking()(n.Node)
+			return func(context.Context) {}, nil
+		})
+		s.start(p)
+		report := must(app.Check(s.Context(), s.config(), p.start))
+		wantText(s.T, string(report), `{"build":"`+recordsOf(s.T, s.db, "site").Entries[0].ID+`","findings":[]`)
+	})
+}

@@ -214,9 +214,13 @@ func TestAnAcceptedFindingHidesNoOther(t *testing.T) {
 	atSite(t, func(s *site) {
 		s.start(together(grownWallets, cards))
 		c := s.config()
-		first := wantFinding(s.T, c, together(wallets, cards), "field Limit is gone").Findings
+		capped := holding("wallet", struct {
+			wallet
+			Cap int
+		}{})
+		first := wantFinding(s.T, c, together(capped, cards), "field Limit is gone").Findings
 		c.CheckAccept = []string{first[0].ID}
-		if r := wantFinding(s.T, c, together(wallets, cards), ""); !slices.Equal(r.Accepted, first) {
+		if r := wantFinding(s.T, c, together(capped, cards), ""); !slices.Equal(r.Accepted, first) {
 			t.Errorf("accepted %v, want %v", r.Accepted, first)
 		}
 		wantFinding(s.T, c, together(renamedWallets, cards), "(?s)field cents is gone.*Accepted "+first[0].ID+".*Findings: 1")
@@ -302,6 +306,10 @@ func TestOtherChangesOfADeclaration(t *testing.T) {
 		wire.Unknown
 		N, New int
 	}
+	type spelled = struct {
+		wire.Unknown
+		Amount string
+	}
 	type noted = struct{ Note string }
 	bare := entity.Codec(bareJSON{})
 	inMemory := program(func(n *app.Node) (func(context.Context), error) {
@@ -315,6 +323,8 @@ func TestOtherChangesOfADeclaration(t *testing.T) {
 		"first encrypted release": {from: wallets, to: holding("wallet", wallet{Cents: 1}, entity.Codec(adopting{wire.CBOR}))},
 		"unrelated arguments":     {from: taking(noted{}, false), to: taking(one{}, false)},
 		"emptied and added":       {from: holding("t", emptied{N: 1}), to: holding("t", replaced{N: 1})},
+		"removed and kept":        {from: grownWallets, to: wallets},
+		"renamed to another kind": {from: wallets, to: holding("wallet", spelled{Amount: "250"}), forward: "field cents is gone"},
 		"integer to float":        {from: holding("t", one{1}), to: holding("t", struct{ N float64 }{1}), forward: "was int64", backward: "was float64"},
 		"silent codec":            {from: holding("t", purse{1}, bare), to: holding("t", purseRenamed{1}, bare), forward: "cents is gone", backward: "balance is gone"},
 		"no longer stored":        {from: holding("wallet", purse{1}), to: inMemory, forward: "was stored and is now in memory"},

@@ -74,6 +74,13 @@ func TestCheckOnStartRefusesOnlyANewBuildWithAFinding(t *testing.T) {
 	}
 	starts("a build that joins less during the check", "partly", partly, gate)
 	starts("its restart", "partly", partly, gate)
+	starts("a new mode of the program", "bank", carts, gate, "-check-skip", "auction")
+	starts("a restart whose start function panics during the check", "bank", func(n *app.Node) (func(context.Context), error) {
+		if n.Checking {
+			panic("it needs a running node")
+		}
+		return renames(n)
+	}, gate)
 	starts("a finding without the setting", "bank", holding("purse", 1))
 
 	_, _, _, err := app.Embed(t.Context(), app.Service{}, "-store", url, gate)

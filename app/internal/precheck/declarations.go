@@ -53,6 +53,9 @@ func (c *checker) judge(ctx context.Context, change builds.Change, old recorded)
 		return nil
 	}
 	isRollback := c.history.isRollback(old)
+	if change.IsOnlyRemoved && !isRollback { // the report still lists it among the kept fields
+		return nil
+	}
 	f := Finding{Kind: kindEntities, Type: change.Type, Cause: change.Problem, Remedy: change.Advice}
 	if isRollback && change.Harm != builds.Always {
 		f.Remedy = rollbackRemedy

@@ -105,6 +105,11 @@ func (r Record) Keeps(b Break) bool {
 	return r.Storage == Stored && slices.Contains(r.Holders, placeOf(b.Role, b.Name, parentOf(b.Path)))
 }
 
+// AddsFields reports whether the value that a break names has any field in r that it lacks in old.
+func (r Record) AddsFields(old Record, b Break) bool {
+	return slices.ContainsFunc(sorting.Keys(r.forms(b)), func(path string) bool { return old.forms(b)[path] == "" })
+}
+
 // Successors looks among the fields that r has and old lacks for those that may have replaced the field
 // that a break of kind FieldGone names. It returns their keys.
 //

@@ -28,6 +28,8 @@ type Change struct {
 	// IsReversible means that the data survives the reader, and that the reader has no other use for it. That
 	// holds for the kept fields and the types that the writer has only added.
 	IsReversible bool
+	// IsOnlyRemoved means that the reader keeps the field, and has no new field of any kind that could need its data.
+	IsOnlyRemoved bool
 }
 
 // A Harm is the evidence that shows a [Change] to be harmful.
@@ -109,6 +111,7 @@ func (t Type) judgeStored(c *Change, old Type, b structure.Break, isRollback boo
 		c.Predecessors = successors
 	}
 	c.IsReversible = !c.MayBeRenamed && t.Keeps(b)
+	c.IsOnlyRemoved = c.IsReversible && !t.AddsFields(old.Record, b)
 	// A state's field may have been emptied, and an unrelated one added. An event cannot be emptied. The
 	// earlier build's field is not a new one, and still has the data from before the rename.
 	isRename := isCertain || c.MayBeRenamed && (isRollback || b.Role == structure.Event)
