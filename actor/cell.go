@@ -208,6 +208,7 @@ func (c *Cell[M]) Drain() {
 	c.mu.Lock()
 	ready := c.drainLocked(nil)
 	c.mu.Unlock()
+	c.cancelDrainContext()
 	c.enqueue(ready)
 }
 
@@ -216,6 +217,7 @@ func (c *Cell[M]) DrainWith(last M) {
 	c.mu.Lock()
 	ready := c.drainLocked(&last)
 	c.mu.Unlock()
+	c.cancelDrainContext()
 	c.enqueue(ready)
 }
 
@@ -267,6 +269,9 @@ func (c *Cell[M]) PassivateWith(last M) bool {
 		ready = c.drainLocked(&last)
 	}
 	c.mu.Unlock()
+	if idle {
+		c.cancelDrainContext()
+	}
 	c.enqueue(ready)
 	return idle
 }

@@ -80,6 +80,8 @@ type kin struct {
 	names    map[string]*core
 	watchers list.List // of func()
 	line     list.List // of *waiter: for room in the mailbox
+
+	drain *drainContext // nil until UntilDrain is called
 }
 
 func (c *core) family() *kin {

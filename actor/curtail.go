@@ -22,6 +22,7 @@ func (c *Cell[M]) Curtail(t Triage[M]) {
 		c.owner.backlog.CompareAndSwap(nil, &backlog[M]{triage: t})
 	}
 	c.owner.flags.Or(flagDraining)
+	c.cancelDrainContext()
 	c.mu.Lock()
 	phase, empty := c.phase, c.box.first == nil
 	c.mu.Unlock()

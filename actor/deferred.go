@@ -81,7 +81,8 @@ func (c *Cell[M]) stashRequeued() {
 }
 
 // Background is [Ctx.Go] without a result message. An error or a panic fails the actor, after the
-// messages that are in its mailbox by then. f must return soon after c is done.
+// messages that are in its mailbox by then. f must return soon after c is done. A handoff waits
+// for f, so work without an end of its own should use the context of [Ctx.UntilDrain].
 func (c *Ctx[M]) Background(f func() error) { c.base.core.background(f, c.EndBackground) }
 
 func (c *core) background(f func() error, end func(error)) {

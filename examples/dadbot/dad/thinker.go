@@ -14,7 +14,6 @@ import (
 const (
 	generatorTimeout = time.Minute // in addition to Config.Think
 	notebookTimeout  = 2 * time.Second
-	handoffPoll      = 50 * time.Millisecond
 )
 
 // A thinker does the slow work of one Dad beside his actor: it calls the generator and the notebook.
@@ -133,15 +132,11 @@ func (t *thinker) generate(ctx context.Context, about batch, told []string) (str
 }
 
 // untilHandoff returns a context that ends when a handoff begins, which would otherwise wait for Ctx.Go.
+// It derives from ctx to keep the trace of the message that started the job.
 func untilHandoff(ctx context.Context, c *actor.Ctx[Msg]) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		defer cancel()
-		for ctx.Err() == nil && !c.Draining() {
-			sleep(ctx, handoffPoll)
-		}
-	}()
-	return ctx, cancel
+	stop := context.AfterFunc(c.UntilDrain(), cancel)
+	return ctx, func() { stop(); cancel() }
 }
 
 func sleep(ctx context.Context, d time.Duration) {
