@@ -90,7 +90,7 @@ func Drained(n *troupe.Node) bool { return joinedOn(n).isDrained() }
 
 func (m *monitor) setDrained(on bool) {
 	m.drained.Store(on)
-	m.r.control.Post(region.Spare{On: on})
+	m.r.control.Post(region.SetDrained{On: on})
 }
 
 // An admin is the actor on each node that answers status queries and operators' requests.

@@ -321,7 +321,7 @@ func (h *host) finish() {
 	h.gone.Store(true)
 	s.host = nil
 	s.requestHomeLocked()
-	s.r.control.Post(region.Drained{Shard: s.shard, Epoch: h.epoch})
+	s.r.control.Post(region.EntitiesEnded{Shard: s.shard, Epoch: h.epoch})
 }
 
 // remaining names some of the entities that have not ended yet.

@@ -76,7 +76,7 @@ func (rx *receiver) dispatch(from troupe.ID, e envelope.Header, payload, frame [
 	case e.Kind == envelope.CarryDone:
 		heirs, err := window.DecodeHeirs(payload) // without them, the senders redeliver
 		s.in.inherit(e.Epoch, heirs)
-		rx.r.control.Mark(region.CarryDone{From: from, Shard: s.shard, Epoch: e.Epoch})
+		rx.r.control.Mark(region.BacklogDone{From: from, Shard: s.shard, Epoch: e.Epoch})
 		return err
 	default:
 		return fmt.Errorf("frame of kind %d: %w", e.Kind, ErrEnvelope)

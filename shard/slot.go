@@ -179,7 +179,7 @@ func (s *slot) flushLocked(now time.Time) {
 		to.host.release(now)
 	}
 	s.route.open()
-	s.r.control.Post(region.Emptied{Shard: s.shard, Epoch: to.epoch})
+	s.r.control.Post(region.Flushed{Shard: s.shard, Epoch: to.epoch})
 }
 
 // notifyLocked sends a notice, and reports false if the lane is full. A peer that is gone needs none.

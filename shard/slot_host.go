@@ -16,7 +16,7 @@ func (s *slot) end(graceful bool) *host {
 	h := s.host
 	if h == nil {
 		s.mu.Unlock()
-		s.r.control.Post(region.Drained{Shard: s.shard})
+		s.r.control.Post(region.EntitiesEnded{Shard: s.shard})
 		return nil
 	}
 	h.graceful = graceful
@@ -61,7 +61,7 @@ func (s *slot) entities() []*entity {
 func (s *slot) disown(epoch, highest protocol.Epoch) {
 	var cells []cell
 	s.mu.Lock()
-	s.r.control.Post(region.Disowned{Shard: s.shard, Epoch: epoch, Highest: highest})
+	s.r.control.Post(region.Fenced{Shard: s.shard, Epoch: epoch, Highest: highest})
 	if h := s.host; h != nil && h.epoch == epoch {
 		h.graceful = false
 		cells = h.close()

@@ -42,7 +42,7 @@ const (
 var swarmMutants = []mutant{
 	{"both-sides-of-a-partition-survive", "split brain|owner", "sbr/resolver.go", "if acquired {", "if acquired || ON {"},
 	{"evicted-node-keeps-its-entities", "owner", "internal/cluster/node/pause/guard.go", "expiry != 0 &&", "$0 !ON &&"},
-	{"shard-skips-the-downing-margin", "owner", "shard/internal/coordinator/coordinator.go", "if s.Margin == nil", "$0 || ON"},
+	{"shard-skips-the-downing-margin", "owner", "shard/internal/coordinator/settings.go", "if s.Margin == nil", "$0 || ON"},
 	{"shard-moves-before-its-entities-stop", "owner", "shard/host.go", "!h.ending || len(h.entities) > 0", "$0 && !ON"},
 	{"singleton-starts-without-consent", "owner", "singleton/internal/owner/claim.go", "!c.claim.granted[m.ID]", "$0 && !ON"},
 	{"projection-skips-a-failed-batch", "projection|stuck", "projection/handler.go", "return false, guard(", "if ON { _ = guard(func() error { return s.handle(ctx, events) }); return false, nil }; $0"},

@@ -37,9 +37,9 @@ func (a *coordinatorAuthority) step(now time.Time, in coordinator.Input) Output 
 
 // after does what a step asks for.
 func (a *coordinatorAuthority) after(out coordinator.Output) Output {
-	if out.Raise != 0 {
+	if out.Reserve != 0 {
 		a.caller.do(func(ctx context.Context) Completion {
-			raised := a.store.raise(ctx, out.Raise)
+			raised := a.store.raise(ctx, out.Reserve)
 			return func(now time.Time) Output { return a.step(now, raised) }
 		})
 	}
@@ -70,8 +70,8 @@ func (a *coordinatorAuthority) View(now time.Time, v *troupe.View) Output {
 
 func (a *coordinatorAuthority) Receive(now time.Time, from troupe.ID, m protocol.Message) Output {
 	s := a.step(now, coordinator.Received{From: from, Msg: m})
-	if handoff, ok := m.(protocol.Handing); ok { // of a ring, to which this node sends nothing
-		var ack protocol.Handed
+	if handoff, ok := m.(protocol.BeginPeerHandOff); ok { // of a ring, to which this node sends nothing
+		var ack protocol.BeginPeerHandOffAck
 		for _, move := range handoff.Moves {
 			ack.Acks = append(ack.Acks, protocol.Ack{Shard: move.Shard, Next: move.Next})
 		}
@@ -109,7 +109,7 @@ func (a *coordinatorAuthority) Deciders(string) []troupe.ID {
 }
 
 func (a *coordinatorAuthority) Relocate(now time.Time, want Relocation) (Output, error) {
-	var in coordinator.Input = coordinator.Wish{Shard: want.Shard, To: want.To, Now: want.Now}
+	var in coordinator.Input = coordinator.Pin{Shard: want.Shard, To: want.To, Now: want.Now}
 	if want.Release {
 		in = coordinator.Release{Shard: want.Shard}
 	}

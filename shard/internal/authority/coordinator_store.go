@@ -24,25 +24,25 @@ type coordinatorStore struct {
 func (n coordinatorStore) homes() store.Shard { return n.ring.Shard(shardlayout.PinsShard) }
 
 // raise obtains a term and reads the pins. It returns zero if either fails, and the core retries.
-func (n coordinatorStore) raise(ctx context.Context, atLeast uint64) coordinator.Raised {
+func (n coordinatorStore) raise(ctx context.Context, atLeast uint64) coordinator.TermReserved {
 	term, err := n.store.RaiseTerm(ctx, n.ring, atLeast)
-	var wishes []protocol.Wish
+	var wishes []protocol.Pin
 	if err == nil {
 		wishes, err = n.wishes(ctx)
 	}
 	if err != nil {
 		n.failed(ctx, "cannot raise the coordinator's term in the store; retrying", "term", err)
-		return coordinator.Raised{}
+		return coordinator.TermReserved{}
 	}
-	return coordinator.Raised{Term: term, Wishes: wishes}
+	return coordinator.TermReserved{Term: term, Pins: wishes}
 }
 
-func (n coordinatorStore) wishes(ctx context.Context) (wishes []protocol.Wish, err error) {
+func (n coordinatorStore) wishes(ctx context.Context) (wishes []protocol.Pin, err error) {
 	for e, err := range store.Entries(ctx, n.store, n.homes()) {
 		if err != nil {
 			return nil, err
 		}
-		w := protocol.Wish{Shard: e.Key, At: protocol.Epoch(e.Epoch)}
+		w := protocol.Pin{Shard: e.Key, At: protocol.Epoch(e.Epoch)}
 		if len(e.Value) > 0 {
 			if w.To, err = member.ParseAddress(string(e.Value)); err != nil { // written by a person, perhaps
 				n.warnings.Warn("ignoring a pinned home in the store that is not an address", "home", slog.String("shard", e.Key), slog.Any("error", err))
@@ -55,16 +55,16 @@ func (n coordinatorStore) wishes(ctx context.Context) (wishes []protocol.Wish, e
 }
 
 // save stores a pin, unless there is a newer one.
-func (n coordinatorStore) save(ctx context.Context, w protocol.Wish) coordinator.Saved {
+func (n coordinatorStore) save(ctx context.Context, w protocol.Pin) coordinator.PinSaved {
 	err := n.put(ctx, w)
 	fenced := errors.Is(err, store.ErrStaleEpoch)
 	if err != nil && !fenced {
 		n.failed(ctx, "cannot store a pinned home; retrying", "home not kept", err)
 	}
-	return coordinator.Saved{Wish: w, Kept: err == nil, Fenced: fenced}
+	return coordinator.PinSaved{Pin: w, Kept: err == nil, Fenced: fenced}
 }
 
-func (n coordinatorStore) put(ctx context.Context, w protocol.Wish) error {
+func (n coordinatorStore) put(ctx context.Context, w protocol.Pin) error {
 	old, err := n.store.Get(ctx, n.homes(), w.Shard)
 	if err != nil {
 		return err

@@ -53,13 +53,13 @@ func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tel
 }
 
 // setDesired records the lease state that the core wants. The loop calls it after each step.
-func (s *leaseRenewer) setDesired(w ring.Wish) {
-	if !bytes.Equal(w.Note, s.note) {
-		s.note = w.Note
-		_ = s.handle.Tell(w.Note) // too long only if Join has let pass what it must refuse
+func (s *leaseRenewer) setDesired(w ring.DesiredLease) {
+	if !bytes.Equal(w.Metadata, s.note) {
+		s.note = w.Metadata
+		_ = s.handle.Tell(w.Metadata) // too long only if Join has let pass what it must refuse
 	}
 	spent := s.spent.Swap(w.Spent) != w.Spent
-	if s.desired.Swap(w.Sit) != w.Sit || spent {
+	if s.desired.Swap(w.Wanted) != w.Wanted || spent {
 		wake.Signal(s.changed)
 	}
 }
@@ -69,7 +69,7 @@ func (s *leaseRenewer) run() {
 	for s.wanted() {
 		token, err := s.acquire()
 		if err != nil {
-			s.report(ring.SeatLost{Cause: err.Error()})
+			s.report(ring.LeaseLost{Cause: err.Error()})
 			continue
 		}
 		s.watch(uint64(token))
@@ -111,7 +111,7 @@ func (s *leaseRenewer) watch(token uint64) {
 	for {
 		select {
 		case cause := <-s.lost:
-			s.report(ring.SeatLost{Cause: cause})
+			s.report(ring.LeaseLost{Cause: cause})
 			return
 		case <-look.C:
 			if later := s.handle.Until(); later.After(until) {
@@ -132,14 +132,14 @@ func (s *leaseRenewer) watch(token uint64) {
 // trust lets entities run under a lease until a time.
 func (s *leaseRenewer) trust(token uint64, until time.Time) {
 	s.locks.trusted.Store(&until)
-	s.report(ring.Seated{Token: token, Until: until})
+	s.report(ring.LeaseGranted{Token: token, Until: until})
 }
 
 func (s *leaseRenewer) release() {
 	ctx, cancel := context.WithTimeout(s.ctx, s.lease)
 	defer cancel()
 	_ = s.handle.Rise(ctx) // else it runs out
-	s.report(ring.SeatLost{Cause: "given up"})
+	s.report(ring.LeaseLost{Cause: "given up"})
 }
 
 // close releases the lease, and acquires no other. If the node is busy, its entities may still run.

@@ -49,24 +49,24 @@ func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config)
 
 func (a *ringAuthority) step(now time.Time, in ring.Input) Output {
 	if table, ok := in.(ring.Table); ok {
-		a.holders.Record(now, a.locks.ring.Type, runnersOf(table.Seats))
+		a.holders.Record(now, a.locks.ring.Type, runnersOf(table.Leases))
 	}
 	switch in.(type) {
 	case ring.Failed:
 		a.failures++
-	case ring.Table, ring.Taken, ring.Given:
+	case ring.Table, ring.LocksAcquired, ring.LocksReleased:
 		a.failures = 0
 	default:
 	}
 	out := a.core.Step(now, in)
 	a.valid.extend(out.OwnedUntil)
-	if _, held := a.core.Seated(); held {
+	if _, held := a.core.LeaseToken(); held {
 		a.leased.Store(true)
 	}
-	a.lease.setDesired(out.Seat)
-	if out.Ask != nil {
+	a.lease.setDesired(out.Lease)
+	if out.Request != nil {
 		view := a.view
-		a.caller.doWithin(a.timeout(out.Ask), func(ctx context.Context) Completion { return a.completion(a.locks.ask(ctx, out.Ask, view)) })
+		a.caller.doWithin(a.timeout(out.Request), func(ctx context.Context) Completion { return a.completion(a.locks.ask(ctx, out.Request, view)) })
 	}
 	for _, e := range out.Events {
 		a.log(e)
@@ -77,7 +77,7 @@ func (a *ringAuthority) step(now time.Time, in ring.Input) Output {
 // timeout grows up to the lease for a change of locks that keeps failing. On a busy store, a large one would
 // otherwise never finish, and its repetitions would keep the store busy.
 func (a *ringAuthority) timeout(r ring.Request) time.Duration {
-	if _, reads := r.(ring.Look); reads {
+	if _, reads := r.(ring.ReadTable); reads {
 		return a.caller.limit
 	}
 	return a.caller.limit * time.Duration(min(1+2*a.failures, tries))
@@ -136,7 +136,7 @@ func (a *ringAuthority) Relocate(now time.Time, want Relocation) (Output, error)
 	if waits := a.core.Why(want.Shard); len(waits) > 0 {
 		return a.Tick(now), fmt.Errorf("%w: shard %s: %s", ErrUnsettled, want.Shard, waits[0])
 	}
-	return a.step(now, ring.Release{Shard: want.Shard}), nil
+	return a.step(now, ring.ReleaseShard{Shard: want.Shard}), nil
 }
 
 // End gives up the lease, or leaves it to run out if something may still run here
@@ -165,22 +165,22 @@ func (l ringLocks) ask(ctx context.Context, r ring.Request, view *troupe.View) r
 
 func (l ringLocks) carryOut(ctx context.Context, r ring.Request, view *troupe.View) (ring.Input, error) {
 	switch r := r.(type) {
-	case ring.Look:
+	case ring.ReadTable:
 		seats, locks, err := l.store.Table(ctx, l.ring)
 		if err == nil && l.releaseCrashed(ctx, seats, view) {
 			seats, locks, err = l.store.Table(ctx, l.ring)
 		}
-		return ring.Table{Seats: seatsOf(seats), Locks: locksOf(locks)}, err
-	case ring.Take:
+		return ring.Table{Leases: seatsOf(seats), Locks: locksOf(locks)}, err
+	case ring.AcquireLocks:
 		if r.MinTerm != 0 {
 			if _, err := l.store.RaiseTerm(ctx, l.ring, r.MinTerm); err != nil {
 				return nil, err
 			}
 		}
 		locks, err := l.store.Take(ctx, l.ring, l.runner, store.Token(r.Token), r.Shards)
-		return ring.Taken{Locks: locksOf(locks)}, err
-	case ring.Give:
-		return ring.Given{}, l.store.Give(ctx, l.ring, l.runner, store.Token(r.Token), locksFor(r.Locks))
+		return ring.LocksAcquired{Locks: locksOf(locks)}, err
+	case ring.ReleaseLocks:
+		return ring.LocksReleased{}, l.store.Give(ctx, l.ring, l.runner, store.Token(r.Token), locksFor(r.Locks))
 	default:
 		return nil, fmt.Errorf("ask the store for %T: there is no such request", r)
 	}
@@ -190,7 +190,7 @@ func (l ringLocks) carryOut(ctx context.Context, r ring.Request, view *troupe.Vi
 // and reports whether there were any. After an error a lease expires as usual.
 func (l ringLocks) releaseCrashed(ctx context.Context, seats []store.TakenSeat, view *troupe.View) (released bool) {
 	for _, s := range seats {
-		note, err := ring.ParseNote(s.Note)
+		note, err := ring.ParseMetadata(s.Note)
 		if err != nil || view == nil {
 			continue
 		}
@@ -204,15 +204,15 @@ func (l ringLocks) releaseCrashed(ctx context.Context, seats []store.TakenSeat, 
 	return released
 }
 
-func seatsOf(seats []store.TakenSeat) []ring.Seat {
-	out := make([]ring.Seat, len(seats))
+func seatsOf(seats []store.TakenSeat) []ring.Lease {
+	out := make([]ring.Lease, len(seats))
 	for i, s := range seats {
-		out[i] = ring.Seat{Runner: s.Runner, Token: uint64(s.Token), Note: s.Note}
+		out[i] = ring.Lease{Runner: s.Runner, Token: uint64(s.Token), Metadata: s.Note}
 	}
 	return out
 }
 
-func runnersOf(seats []ring.Seat) []string {
+func runnersOf(seats []ring.Lease) []string {
 	out := make([]string, len(seats))
 	for i, s := range seats {
 		out[i] = s.Runner

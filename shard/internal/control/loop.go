@@ -192,7 +192,7 @@ func (c *Loop) dispatch(now time.Time, w received) {
 	case nil:
 		c.stepRegion(now, region.NoPort{From: w.from})
 		c.apply(now, c.authority.Absent(now, w.from))
-	case protocol.Order, protocol.StaleRoute, protocol.HighestTerm:
+	case protocol.Command, protocol.StaleRoute, protocol.HighestTerm:
 		c.stepRegion(now, region.Received{From: w.from, Msg: w.msg})
 		if _, stale := w.msg.(protocol.StaleRoute); !stale && w.from != c.self {
 			c.apply(now, c.authority.Receive(now, w.from, w.msg)) // learns of terms and of a second authority
@@ -203,7 +203,7 @@ func (c *Loop) dispatch(now time.Time, w received) {
 }
 
 func (c *Loop) stepRegion(now time.Time, in region.Input) {
-	if _, over := in.(region.Drained); over {
+	if _, over := in.(region.EntitiesEnded); over {
 		c.executor.FlushAcks() // before others hear of it, so that they do not send again what was handled here
 	}
 	out := c.region.Step(now, in)
@@ -425,10 +425,10 @@ func (c *Loop) logRegion(e region.Event) {
 	case region.MarkersMissing:
 		c.warnings.Warn("timed out waiting for other nodes' last messages; stopping shard", "markers missing",
 			slog.String("shard", e.Shard), slog.Any("nodes", e.From))
-	case region.TenureDenied:
+	case region.ShardFenced:
 		c.warnings.Warn("shard fenced: the store has a newer owner", "tenure denied",
 			slog.String("shard", e.Shard), slog.Any("epoch", e.Epoch), slog.Any("highest", e.Highest))
-	case region.CarryMissing:
+	case region.BacklogMissing:
 		c.warnings.Warn("timed out waiting for the previous host's handoff backlog; opening shard", "carry missing",
 			slog.String("shard", e.Shard), slog.Any("host", e.From))
 	}

@@ -72,13 +72,13 @@ func (c *Core) Step(now time.Time, in Input) Output {
 		c.received(now, in.From, in.Msg)
 	case NoPort:
 		c.noPort(now, in.From)
-	case Wish:
+	case Pin:
 		refused = c.wished(now, in)
 	case Release:
 		refused = c.release(now, in.Shard)
-	case Raised:
+	case TermReserved:
 		c.raised(now, in)
-	case Saved:
+	case PinSaved:
 		c.saved(now, in)
 	case Recorded:
 		c.recorded(now, in)
@@ -87,7 +87,7 @@ func (c *Core) Step(now time.Time, in Input) Output {
 	c.settle(now)
 	c.beat(now)
 	record := c.record(now)
-	out := Output{Record: record, Send: c.box.Take(), Events: c.events, Wake: c.wake(), Raise: c.raising.take(), Refused: refused, Save: c.save(now)}
+	out := Output{Record: record, Send: c.box.Take(), Events: c.events, Wake: c.wake(), Reserve: c.raising.take(), Refused: refused, Save: c.save(now)}
 	c.events = nil
 	return out
 }
@@ -130,12 +130,12 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 	if m, ok := msg.(protocol.HighestTerm); ok {
 		c.heard = max(c.heard, m.Term)
 	}
-	word, ok := msg.(protocol.Word)
+	word, ok := msg.(protocol.RegionMessage)
 	if !ok {
 		return
 	}
 	c.hear(word)
-	if _, ok := word.(protocol.Arriving); ok && c.view != nil {
+	if _, ok := word.(protocol.GetHighestTerm); ok && c.view != nil {
 		// The sender may have joined so recently that this view lacks it.
 		c.box.Add(from, protocol.HighestTerm{Term: c.heard})
 	}
@@ -167,20 +167,20 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 	case protocol.GracefulShutdown:
 		c.setLeaving(now, from, true)
 		c.relieve(now, from)
-	case protocol.Staying:
+	case protocol.Resumed:
 		c.stays(from)
-	case protocol.WishesKept:
+	case protocol.PinsKept:
 		protocol.Each(m.Kept, func(t protocol.Tenure) { c.wishKept(from, t) })
 	case protocol.Loads:
 		protocol.Each(m.Loads, func(l protocol.Load) { c.measured(from, l) })
-	case protocol.Arriving: // every node has answered, coordinator or not
+	case protocol.GetHighestTerm: // every node has answered, coordinator or not
 	}
 }
 
 // listens tells whether a word counts: before its report a region is not heard
 // on anything else, for the claim to it is repeated. One that disagrees may say
 // what it lets go of, and wants nothing: its shards are not ours.
-func (c *Core) listens(from member.ID, word protocol.Word) bool {
+func (c *Core) listens(from member.ID, word protocol.RegionMessage) bool {
 	p := c.reign.parties[from]
 	switch word.(type) {
 	case protocol.Report, protocol.Refused:
@@ -194,7 +194,7 @@ func (c *Core) listens(from member.ID, word protocol.Word) bool {
 
 // hear keeps the highest term, whoever speaks of it: the next one of this node
 // must be above it.
-func (c *Core) hear(word protocol.Word) {
+func (c *Core) hear(word protocol.RegionMessage) {
 	if m, ok := word.(protocol.Report); ok {
 		c.heard = max(c.heard, m.Term)
 	}

@@ -257,7 +257,7 @@ func TestOnlyTheFirstReportOfATermCounts(t *testing.T) {
 	for _, id := range []member.ID{a, b, c} {
 		r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: "1", Next: epoch(1, 1), Marked: true}}})
 	}
-	r.says(b, protocol.HandOff{From: []member.ID{a, b, c}, Moves: []protocol.Leaving{{Tenure: at("1", 0, 5), Next: epoch(1, 1)}}})
+	r.says(b, protocol.HandOff{From: []member.ID{a, b, c}, Moves: []protocol.Attempt{{Tenure: at("1", 0, 5), Next: epoch(1, 1)}}})
 	r.from(b, protocol.ShardsStopped{Shards: []protocol.Tenure{at("1", 0, 5)}})
 	if got := r.home("1"); got != a {
 		t.Fatalf("moved to %s, want a", got.Host)
@@ -312,11 +312,11 @@ func TestSilentRegionKeepsARebalanceButNotALeave(t *testing.T) {
 		}
 		r.wait(3 * time.Second)
 		if must {
-			r.tells(GoneAhead{Home: h, Silent: []member.ID{c}})
-			r.says(a, protocol.HandOff{From: []member.ID{a, b}, Moves: []protocol.Leaving{{Tenure: h.Tenure, Next: epoch(1, 2)}}})
+			r.tells(HandoffForced{Home: h, Silent: []member.ID{c}})
+			r.says(a, protocol.HandOff{From: []member.ID{a, b}, Moves: []protocol.Attempt{{Tenure: h.Tenure, Next: epoch(1, 2)}}})
 			continue
 		}
-		r.tells(Kept{Home: h, Silent: []member.ID{c}})
+		r.tells(HandoffAbandoned{Home: h, Silent: []member.ID{c}})
 		r.says(b, protocol.ShardHomes{Homes: []protocol.Home{h}})
 		r.from(c, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: "1", Next: epoch(1, 2)}}})
 		r.says(a) // too late
@@ -337,9 +337,9 @@ func TestLeaversThatHaveEndedAreNotWaitedFor(t *testing.T) {
 	begin("1")
 	r.says(a) // waits for c
 	r.step(NoPort{From: c})
-	r.says(a, protocol.HandOff{Moves: []protocol.Leaving{{Tenure: at("1", 1, 1), Next: epoch(1, 3)}}})
+	r.says(a, protocol.HandOff{Moves: []protocol.Attempt{{Tenure: at("1", 1, 1), Next: epoch(1, 3)}}})
 	begin("2")
-	r.says(b, protocol.HandOff{Moves: []protocol.Leaving{{Tenure: at("2", 1, 2), Next: epoch(1, 4)}}})
+	r.says(b, protocol.HandOff{Moves: []protocol.Attempt{{Tenure: at("2", 1, 2), Next: epoch(1, 4)}}})
 
 	next := newRig(t, Settings{}) // who comes to reign later
 	next.view("b Up", "a Up", "c Exiting")
@@ -347,7 +347,7 @@ func TestLeaversThatHaveEndedAreNotWaitedFor(t *testing.T) {
 	next.view("b Leaving", "a Up", "c Exiting")
 	next.report(a)
 	next.report(b)
-	next.tells(Surveyed{Term: next.core.Term()})
+	next.tells(Recovered{Term: next.core.Term()})
 }
 
 func TestDeadRegionsAreNotWaitedFor(t *testing.T) {
@@ -358,7 +358,7 @@ func TestDeadRegionsAreNotWaitedFor(t *testing.T) {
 		r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: "1", Next: epoch(1, 2)}}})
 	}
 	r.view("a Up", "b Up", "c Down")
-	r.says(a, protocol.HandOff{Moves: []protocol.Leaving{{Tenure: at("1", 1, 1), Next: epoch(1, 2)}}})
+	r.says(a, protocol.HandOff{Moves: []protocol.Attempt{{Tenure: at("1", 1, 1), Next: epoch(1, 2)}}})
 }
 
 func TestShardsOfADownedHostRestForTheMargin(t *testing.T) {

@@ -65,7 +65,7 @@ func TestShardsOfOtherSettingsMove(t *testing.T) {
 	for _, id := range []member.ID{a, b, c} {
 		r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: "1", Next: epoch(1, 1)}}})
 	}
-	r.says(c, protocol.HandOff{Moves: []protocol.Leaving{{Tenure: at("1", 0, 5), Next: epoch(1, 1)}}})
+	r.says(c, protocol.HandOff{Moves: []protocol.Attempt{{Tenure: at("1", 0, 5), Next: epoch(1, 1)}}})
 	r.from(c, protocol.ShardsStopped{Shards: []protocol.Tenure{at("1", 0, 5), at("12", 0, 6)}})
 	if home := r.home("1"); home != a && home != b {
 		t.Errorf("shard 1 went to %v, want one that agrees", home)

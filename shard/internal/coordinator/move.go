@@ -100,7 +100,7 @@ func (c *Core) sayHandOff(now time.Time, s *shard) {
 	s.move.due = now.Add(c.set.Retry)
 	c.say(h.Node, protocol.HandOff{
 		Header: c.reign.head(), From: slices.Clone(s.move.marked),
-		Moves: []protocol.Leaving{{Tenure: h.Tenure, Next: s.move.next}},
+		Moves: []protocol.Attempt{{Tenure: h.Tenure, Next: s.move.next}},
 	})
 }
 
@@ -136,7 +136,7 @@ func (c *Core) moveOn(now time.Time, s *shard) {
 	case m.Stage() == Stopping && late && !m.slow:
 		h, _ := c.home(s)
 		m.slow = true
-		c.tell(Slow{Home: h, Since: s.since})
+		c.tell(HandoffSlow{Home: h, Since: s.since})
 	}
 	if s.move == nil || now.Before(m.due) {
 		return
@@ -160,11 +160,11 @@ func (c *Core) withoutTheSilent(now time.Time, s *shard) {
 	if !c.evicted(s) {
 		s.move.TimedOut()
 		s.move, s.since = nil, now
-		c.tell(Kept{Home: h, Silent: silent})
+		c.tell(HandoffAbandoned{Home: h, Silent: silent})
 		c.publish(s)
 		return
 	}
-	c.tell(GoneAhead{Home: h, Silent: silent})
+	c.tell(HandoffForced{Home: h, Silent: silent})
 	for _, id := range silent {
 		c.notWaitedFor(now, s, id)
 	}

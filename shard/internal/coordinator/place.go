@@ -256,7 +256,7 @@ func (c *Core) released(now time.Time, from member.ID, t protocol.Tenure) {
 
 // stopCopy has one of two owners stopped.
 func (c *Core) stopCopy(now time.Time, stays, stops protocol.Home) {
-	c.tell(DoubleHosted{Stays: stays, Stops: stops})
+	c.tell(DuplicateHost{Stays: stays, Stops: stops})
 	c.stop(now, stops)
 }
 

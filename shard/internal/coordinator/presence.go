@@ -44,7 +44,7 @@ func (p *presence) hear(from member.ID, msg protocol.Message, coordinated bool) 
 		}
 		p.states[from] = absent
 		return true
-	case protocol.Arriving, protocol.HighestTerm, protocol.Acceptance, protocol.Declaration:
+	case protocol.GetHighestTerm, protocol.HighestTerm, protocol.Acceptance, protocol.Declaration:
 		if coordinated && p.lacks(from) {
 			p.states[from] = arriving
 			return false

@@ -10,7 +10,7 @@ import (
 // Raising a term in the store before it is claimed makes sure that no two reigns
 // have one term, also if nobody lives who has heard of the earlier one, and that
 // the terms of coordinators and of a ring are one order. The store is asked until
-// it answers. After RaiseWithin the reign begins without it, by what this node has
+// it answers. After ReserveWithin the reign begins without it, by what this node has
 // heard, for a store that is away must not stop what needs none: its epochs are
 // then kept apart from those of any other reign that might have the same term by
 // counting from a number of this node's own. As soon as the store answers, a reign
@@ -56,7 +56,7 @@ func (r *raising) wake() time.Time {
 
 // raised is the store's answer. A term that is not above all that was heard of by
 // now does not help.
-func (c *Core) raised(now time.Time, in Raised) {
+func (c *Core) raised(now time.Time, in TermReserved) {
 	r, term := &c.raising, in.Term
 	r.asked = false
 	switch {
@@ -70,7 +70,7 @@ func (c *Core) raised(now time.Time, in Raised) {
 		c.heard = term
 		r.stop()
 		c.begins(now, 0)
-		c.recall(now, in.Wishes)
+		c.recall(now, in.Pins)
 	}
 }
 
@@ -81,7 +81,7 @@ func (c *Core) raiseAgain(now time.Time) {
 	if r.on && !now.Before(r.until) {
 		r.on = false
 		c.heard = max(c.heard, r.least)
-		c.tell(Unraised{Term: c.heard})
+		c.tell(TermUnconfirmed{Term: c.heard})
 		c.begins(now, uint64(c.self.UID)<<(protocol.CountBits+1)>>1) // the highest bit stays clear
 		r.least = c.heard + 1
 	}

@@ -56,7 +56,7 @@ func TestDrainedNodeTakesShardsAgainWhenItStays(t *testing.T) {
 	if got := r.core.reign.state.Shards(b); len(got) > 0 {
 		t.Fatalf("the drained node has %v", got)
 	}
-	r.from(b, protocol.Staying{})
+	r.from(b, protocol.Resumed{})
 	r.says(b, protocol.Registered{})
 	r.place("7")
 	if r.home("7") != b {

@@ -59,7 +59,7 @@ func (c *Core) crown(now time.Time) {
 	c.heard = max(c.heard+1, uint64(self.UpNumber))
 	c.claimAt, c.yields = time.Time{}, member.ID{}
 	if c.set.Stored {
-		c.raising.begin(c.heard, now.Add(c.set.RaiseWithin))
+		c.raising.begin(c.heard, now.Add(c.set.ReserveWithin))
 		return
 	}
 	c.begins(now, 0)
@@ -82,7 +82,7 @@ func (c *Core) begins(now time.Time, n uint64) {
 	if c.set.RebalanceEvery > 0 {
 		c.reign.rebalanceAt = now.Add(c.set.RebalanceEvery)
 	}
-	c.tell(Reigning{Term: c.heard})
+	c.tell(TermBegan{Term: c.heard})
 	c.meet(now)
 }
 
@@ -284,7 +284,7 @@ func (c *Core) register(now time.Time, from member.ID, p *party, m protocol.Repo
 	if p.disagrees = m.Agree != c.set.Agree; p.disagrees {
 		c.tell(Disagrees{Region: from, Theirs: m.Agree, Ours: c.set.Agree})
 	}
-	c.learnWishes(now, from, m.Wishes) // before any shard of this report is placed
+	c.learnWishes(now, from, m.Pins) // before any shard of this report is placed
 	if p.proxy {
 		r.applied(r.state.AddProxy(from))
 	} else {
@@ -330,7 +330,7 @@ func (c *Core) survey(now time.Time) {
 		return
 	}
 	r.surveyed, r.ledger.clean, c.gap = true, false, 0
-	c.tell(Surveyed{Term: r.term, Shards: len(r.state.homes)})
+	c.tell(Recovered{Term: r.term, Shards: len(r.state.homes)})
 }
 
 // unheard tells whether m may host something that this reign does not know of.

@@ -37,7 +37,7 @@ func TestClaimIsRepeatedUntilAnswered(t *testing.T) {
 	r.says(a, protocol.Registered{})
 	r.report(b)
 	r.step(NoPort{From: c})
-	r.tells(Surveyed{Term: 1})
+	r.tells(Recovered{Term: 1})
 	r.wait(time.Minute)
 	for _, id := range []member.ID{a, b, c} {
 		r.says(id)
@@ -51,7 +51,7 @@ func TestClaimIsRepeatedUntilAnswered(t *testing.T) {
 func TestRefusedCoordinatorClaimsAHigherTerm(t *testing.T) {
 	r := newRig(t, Settings{})
 	r.from(b, protocol.Refused{Highest: 7})
-	r.tells(Superseded{Term: 1, By: 7}, Reigning{Term: 8})
+	r.tells(Superseded{Term: 1, By: 7}, TermBegan{Term: 8})
 	r.says(b, protocol.Claim{})
 	r.from(b, protocol.Refused{Highest: 7}) // late
 	r.tells()
@@ -61,17 +61,17 @@ func TestRefusedCoordinatorClaimsAHigherTerm(t *testing.T) {
 		t.Errorf("claims again at %v, want %v", r.out.Wake, want)
 	}
 	r.wait(250 * time.Millisecond)
-	r.tells(Reigning{Term: 10})
+	r.tells(TermBegan{Term: 10})
 }
 
 // Who arrives hears the highest term from everybody, coordinator or not.
 func TestEveryNodeTellsTheHighestTerm(t *testing.T) {
 	r := newRig(t, Settings{})
 	r.from(b, protocol.Refused{Highest: 6}) // claims 7
-	r.from(c, protocol.Arriving{})
+	r.from(c, protocol.GetHighestTerm{})
 	r.says(c, protocol.HighestTerm{Term: 7})
 	r.view("b Up", "a Up", "c Up")
-	r.from(c, protocol.Arriving{})
+	r.from(c, protocol.GetHighestTerm{})
 	r.says(c, protocol.HighestTerm{Term: 7})
 }
 
@@ -79,7 +79,7 @@ func TestEveryNodeTellsTheHighestTerm(t *testing.T) {
 func TestHighestTermIsToldToAnUnknownNode(t *testing.T) {
 	r := newRig(t, Settings{})
 	r.view("b Up", "a Up")
-	r.from(c, protocol.Arriving{})
+	r.from(c, protocol.GetHighestTerm{})
 	r.says(c, protocol.HighestTerm{Term: 1})
 }
 

@@ -14,7 +14,7 @@ type saving struct {
 }
 
 // save puts out a wish that the store does not keep yet, if none is on the way.
-func (c *Core) save(now time.Time) *protocol.Wish {
+func (c *Core) save(now time.Time) *protocol.Pin {
 	if c.saving.asked || now.Before(c.saving.due) {
 		return nil
 	}
@@ -23,7 +23,7 @@ func (c *Core) save(now time.Time) *protocol.Wish {
 		return nil
 	}
 	c.saving = saving{asked: true}
-	return &w.Wish
+	return &w.Pin
 }
 
 // unsaved returns the oldest wish that the store lacks. All pins share one fence, so the store
@@ -40,7 +40,7 @@ func (c *Core) unsaved() (oldest *wish) {
 	return oldest
 }
 
-func (c *Core) saved(now time.Time, in Saved) {
+func (c *Core) saved(now time.Time, in PinSaved) {
 	c.saving.asked = false
 	switch {
 	case !in.Kept && !in.Fenced:
@@ -62,10 +62,10 @@ func (c *Core) saveWake() time.Time {
 }
 
 // recall takes in the wishes that the store keeps, at the beginning of a reign.
-func (c *Core) recall(now time.Time, kept []protocol.Wish) {
+func (c *Core) recall(now time.Time, kept []protocol.Pin) {
 	for _, k := range kept {
 		if c.set.Exists(k.Shard) {
-			c.reign.wish(&wish{Wish: k, due: now, saved: true})
+			c.reign.wish(&wish{Pin: k, due: now, saved: true})
 		}
 	}
 }

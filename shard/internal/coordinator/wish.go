@@ -10,22 +10,9 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// The reasons for which an operator's word is not followed; the error that has
-// them says more.
-const (
-	// ErrNotCoordinator: another node decides, or none does yet.
-	ErrNotCoordinator = protocol.Error("shard coordinator: this node is not the coordinator")
-	// ErrNoShard: the type has no such shard.
-	ErrNoShard = protocol.Error("shard coordinator: no such shard")
-	// ErrUnfit: the node cannot take the shard.
-	ErrUnfit = protocol.Error("shard coordinator: the node cannot take it")
-	// ErrUnsettled: the shard has no home yet, or is on its way.
-	ErrUnsettled = protocol.Error("shard coordinator: the shard has no home to leave")
-)
-
 // A wish is that of somebody outside, and which regions may not know of it yet.
 type wish struct {
-	protocol.Wish
+	protocol.Pin
 	missing nodes
 	due     time.Time // when they are told again
 	saved   bool      // in the store, if there is one
@@ -38,8 +25,8 @@ type wish struct {
 
 // wished takes in a wish of somebody outside. It stands until another is made for
 // the shard, over changes of the coordinator and restarts of nodes: see
-// [protocol.Wish]. What can be moved at once is.
-func (c *Core) wished(now time.Time, in Wish) error {
+// [protocol.Pin]. What can be moved at once is.
+func (c *Core) wished(now time.Time, in Pin) error {
 	r := c.reign
 	if err := c.decides(in.Shard); err != nil {
 		return err
@@ -53,7 +40,7 @@ func (c *Core) wished(now time.Time, in Wish) error {
 			return fmt.Errorf("%w: %s %s", ErrUnfit, to.ID, why)
 		}
 	}
-	r.wish(&wish{Wish: protocol.Wish{Shard: in.Shard, To: in.To, At: r.epoch()}, due: now, missing: c.registered()})
+	r.wish(&wish{Pin: protocol.Pin{Shard: in.Shard, To: in.To, At: r.epoch()}, due: now, missing: c.registered()})
 	c.tellWishes(now)
 	if s, ok := r.shards[in.Shard]; ok { // what nobody has asked for goes there when somebody does
 		if in.To.Host != "" {
@@ -87,7 +74,7 @@ func (c *Core) release(now time.Time, name string) error {
 		return fmt.Errorf("%w: shard %s: no node can take it", ErrUnfit, name)
 	}
 	if _, wished := r.wishes[name]; wished {
-		if err := c.wished(now, Wish{Shard: name}); err != nil {
+		if err := c.wished(now, Pin{Shard: name}); err != nil {
 			return err
 		}
 	}
@@ -172,13 +159,13 @@ func (c *Core) registered() []member.ID {
 
 // learnWishes takes in what a region keeps, in its first report of the term. Of
 // what it does not know it is told, and so are the others of what they may not.
-func (c *Core) learnWishes(now time.Time, from member.ID, kept []protocol.Wish) {
+func (c *Core) learnWishes(now time.Time, from member.ID, kept []protocol.Pin) {
 	r := c.reign
 	has := make(map[string]protocol.Epoch, len(kept))
 	for _, k := range kept {
 		has[k.Shard] = k.At
 		if w := r.wishes[k.Shard]; c.set.Exists(k.Shard) && (w == nil || w.At.Less(k.At)) {
-			r.wish(&wish{Wish: k, due: now, missing: c.registered()})
+			r.wish(&wish{Pin: k, due: now, missing: c.registered()})
 		}
 	}
 	for name, w := range r.wishes { // any order: nothing is put out
@@ -200,7 +187,7 @@ func (c *Core) tellWishes(now time.Time) {
 		}
 		w.due = now.Add(c.set.Retry)
 		for _, id := range w.missing {
-			c.say(id, protocol.Wishes{Header: c.reign.head(), Wishes: []protocol.Wish{w.Wish}})
+			c.say(id, protocol.KeepPins{Header: c.reign.head(), Pins: []protocol.Pin{w.Pin}})
 		}
 	}
 }

@@ -35,12 +35,12 @@ func TestWishIsRefusedWithTheReason(t *testing.T) {
 		in   Input
 		want error
 	}{
-		{"no such shard", nil, Wish{Shard: "no", To: b.Address, Now: true}, ErrNoShard},
-		{"no member there", nil, Wish{Shard: "1", To: node("z").Address, Now: true}, ErrUnfit},
-		{"unreachable", func(r *rig) { r.view("a Up", "b Up unreachable", "c Up") }, Wish{Shard: "1", To: b.Address, Now: true}, ErrUnfit},
-		{"leaving", func(r *rig) { r.from(b, protocol.GracefulShutdown{}) }, Wish{Shard: "1", To: b.Address, Now: true}, ErrUnfit},
-		{"not the coordinator", func(r *rig) { r.view("a Leaving", "b Up", "c Up") }, Wish{Shard: "1", To: b.Address, Now: true}, ErrNotCoordinator},
-		{"without hurry", func(r *rig) { r.view("a Up", "b Up unreachable", "c Up") }, Wish{Shard: "1", To: b.Address}, nil},
+		{"no such shard", nil, Pin{Shard: "no", To: b.Address, Now: true}, ErrNoShard},
+		{"no member there", nil, Pin{Shard: "1", To: node("z").Address, Now: true}, ErrUnfit},
+		{"unreachable", func(r *rig) { r.view("a Up", "b Up unreachable", "c Up") }, Pin{Shard: "1", To: b.Address, Now: true}, ErrUnfit},
+		{"leaving", func(r *rig) { r.from(b, protocol.GracefulShutdown{}) }, Pin{Shard: "1", To: b.Address, Now: true}, ErrUnfit},
+		{"not the coordinator", func(r *rig) { r.view("a Leaving", "b Up", "c Up") }, Pin{Shard: "1", To: b.Address, Now: true}, ErrNotCoordinator},
+		{"without hurry", func(r *rig) { r.view("a Up", "b Up unreachable", "c Up") }, Pin{Shard: "1", To: b.Address}, nil},
 		{"release of what has no home", nil, Release{Shard: "2"}, ErrUnsettled},
 		{"release of what moves", func(r *rig) { r.step(Release{Shard: "1"}) }, Release{Shard: "1"}, ErrUnsettled},
 	} {
@@ -61,7 +61,7 @@ func TestWishIsRefusedWithTheReason(t *testing.T) {
 // about it: else the node would be degraded for good, and say that none can host.
 func TestWishForAShardOfNobodyLeavesNothingWaiting(t *testing.T) {
 	for name, in := range map[string]Input{
-		"move":    Wish{Shard: "2", To: b.Address, Now: true},
+		"move":    Pin{Shard: "2", To: b.Address, Now: true},
 		"release": Release{Shard: "2"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestWishMovesAShardAndKeepsItThere(t *testing.T) {
 			r := surveyed(t, Settings{Strategy: s, RebalanceEvery: time.Second})
 			r.place("1", "2", "3")
 			for _, shard := range []string{"1", "2", "3"} {
-				r.step(Wish{Shard: shard, To: c.Address, Now: true})
+				r.step(Pin{Shard: shard, To: c.Address, Now: true})
 				if r.out.Refused != nil {
 					t.Fatal(r.out.Refused)
 				}
@@ -102,7 +102,7 @@ func TestWishMovesAShardAndKeepsItThere(t *testing.T) {
 func TestReleaseEndsAWishAndGivesTheShardToAnother(t *testing.T) {
 	r := surveyed(t, Settings{})
 	r.place("1")
-	r.step(Wish{Shard: "1", To: b.Address, Now: true})
+	r.step(Pin{Shard: "1", To: b.Address, Now: true})
 	if r.home("1") != b {
 		r.handOver("1")
 	}
@@ -117,17 +117,17 @@ func TestReleaseEndsAWishAndGivesTheShardToAnother(t *testing.T) {
 // coordinator learns from any of them, and tells the others.
 func TestWishOutlivesTheCoordinator(t *testing.T) {
 	r := surveyed(t, Settings{})
-	r.step(Wish{Shard: "1", To: b.Address})
-	w := protocol.Wish{Shard: "1", To: b.Address, At: epoch(1, 1)}
+	r.step(Pin{Shard: "1", To: b.Address})
+	w := protocol.Pin{Shard: "1", To: b.Address, At: epoch(1, 1)}
 	for _, id := range []member.ID{a, b, c} {
-		r.says(id, protocol.Wishes{Wishes: []protocol.Wish{w}})
+		r.says(id, protocol.KeepPins{Pins: []protocol.Pin{w}})
 	}
-	kept := protocol.WishesKept{Kept: []protocol.Tenure{at("1", 1, 1)}}
+	kept := protocol.PinsKept{Kept: []protocol.Tenure{at("1", 1, 1)}}
 	r.from(a, kept)
 	r.from(b, kept)
 	r.wait(2 * time.Second)
 	r.says(b)
-	r.says(c, protocol.Wishes{Wishes: []protocol.Wish{w}})
+	r.says(c, protocol.KeepPins{Pins: []protocol.Pin{w}})
 	r.from(c, kept)
 	if r.core.reign.unkept() {
 		t.Error("it goes on telling what all have confirmed")
@@ -135,13 +135,13 @@ func TestWishOutlivesTheCoordinator(t *testing.T) {
 
 	r = newRig(t, Settings{})
 	r.report(a)
-	r.from(b, protocol.Report{Term: 1, Coordinator: a, Agree: "x", Wishes: []protocol.Wish{w}})
+	r.from(b, protocol.Report{Term: 1, Coordinator: a, Agree: "x", Pins: []protocol.Pin{w}})
 	r.wait(250 * time.Millisecond)
-	r.says(a, protocol.Wishes{Wishes: []protocol.Wish{w}})
-	newer := protocol.Wish{Shard: "1", To: c.Address, At: epoch(1, 2)}
-	r.from(c, protocol.Report{Term: 1, Coordinator: a, Agree: "x", Wishes: []protocol.Wish{newer}})
+	r.says(a, protocol.KeepPins{Pins: []protocol.Pin{w}})
+	newer := protocol.Pin{Shard: "1", To: c.Address, At: epoch(1, 2)}
+	r.from(c, protocol.Report{Term: 1, Coordinator: a, Agree: "x", Pins: []protocol.Pin{newer}})
 	r.wait(2 * time.Second)
-	r.says(b, protocol.Wishes{Wishes: []protocol.Wish{newer}})
+	r.says(b, protocol.KeepPins{Pins: []protocol.Pin{newer}})
 	r.place("1")
 	if r.home("1") != c {
 		t.Errorf("the shard is at %s, want c, by the newer wish", r.home("1"))
@@ -152,7 +152,7 @@ func TestWishOutlivesTheCoordinator(t *testing.T) {
 // it is back.
 func TestWishWaitsForItsNode(t *testing.T) {
 	r := surveyed(t, Settings{RebalanceEvery: time.Second})
-	r.step(Wish{Shard: "1", To: node("d").Address})
+	r.step(Pin{Shard: "1", To: node("d").Address})
 	r.place("1")
 	if r.home("1").IsZero() {
 		t.Fatal("the shard has no home")

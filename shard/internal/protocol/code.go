@@ -11,37 +11,37 @@ import (
 // A kind is the first byte of a message on the wire. Numbers are never reused.
 type kind byte
 
-func (Claim) kind() kind            { return 1 }
-func (Registered) kind() kind       { return 2 }
-func (Mismatch) kind() kind         { return 3 }
-func (ShardHomes) kind() kind       { return 4 }
-func (HostShards) kind() kind       { return 5 }
-func (BeginHandOff) kind() kind     { return 6 }
-func (HandOff) kind() kind          { return 7 }
-func (StopShards) kind() kind       { return 8 }
-func (Report) kind() kind           { return 9 }
-func (Refused) kind() kind          { return 10 }
-func (GetShardHomes) kind() kind    { return 11 }
-func (ShardsStarted) kind() kind    { return 12 }
-func (BeginHandOffAck) kind() kind  { return 13 }
-func (ShardsStopped) kind() kind    { return 14 }
-func (GracefulShutdown) kind() kind { return 15 }
-func (StaleRoute) kind() kind       { return 16 }
-func (Arriving) kind() kind         { return 17 }
-func (HighestTerm) kind() kind      { return 18 }
-func (Wishes) kind() kind           { return 19 }
-func (Staying) kind() kind          { return 20 }
-func (WishesKept) kind() kind       { return 21 }
-func (Loads) kind() kind            { return 22 }
-func (Look) kind() kind             { return 23 }
-func (WhereIs) kind() kind          { return 24 }
-func (Housed) kind() kind           { return 25 }
-func (Elsewhere) kind() kind        { return 26 }
-func (Handing) kind() kind          { return 27 }
-func (Handed) kind() kind           { return 28 }
-func (Released) kind() kind         { return 29 }
-func (Declaration) kind() kind      { return 30 }
-func (Acceptance) kind() kind       { return 31 }
+func (Claim) kind() kind               { return 1 }
+func (Registered) kind() kind          { return 2 }
+func (Mismatch) kind() kind            { return 3 }
+func (ShardHomes) kind() kind          { return 4 }
+func (HostShards) kind() kind          { return 5 }
+func (BeginHandOff) kind() kind        { return 6 }
+func (HandOff) kind() kind             { return 7 }
+func (StopShards) kind() kind          { return 8 }
+func (Report) kind() kind              { return 9 }
+func (Refused) kind() kind             { return 10 }
+func (GetShardHomes) kind() kind       { return 11 }
+func (ShardsStarted) kind() kind       { return 12 }
+func (BeginHandOffAck) kind() kind     { return 13 }
+func (ShardsStopped) kind() kind       { return 14 }
+func (GracefulShutdown) kind() kind    { return 15 }
+func (StaleRoute) kind() kind          { return 16 }
+func (GetHighestTerm) kind() kind      { return 17 }
+func (HighestTerm) kind() kind         { return 18 }
+func (KeepPins) kind() kind            { return 19 }
+func (Resumed) kind() kind             { return 20 }
+func (PinsKept) kind() kind            { return 21 }
+func (Loads) kind() kind               { return 22 }
+func (TableChanged) kind() kind        { return 23 }
+func (LocateShards) kind() kind        { return 24 }
+func (ShardsHosted) kind() kind        { return 25 }
+func (ShardsElsewhere) kind() kind     { return 26 }
+func (BeginPeerHandOff) kind() kind    { return 27 }
+func (BeginPeerHandOffAck) kind() kind { return 28 }
+func (ShardsOffered) kind() kind       { return 29 }
+func (Declaration) kind() kind         { return 30 }
+func (Acceptance) kind() kind          { return 31 }
 
 // An Error is a fixed reason, to be compared with errors.Is.
 type Error string
@@ -102,19 +102,19 @@ var forms = [...]form{
 	formOf[ShardsStopped](),
 	formOf[GracefulShutdown](),
 	formOf[StaleRoute](),
-	formOf[Arriving](),
+	formOf[GetHighestTerm](),
 	formOf[HighestTerm](),
-	formOf[Wishes](),
-	formOf[Staying](),
-	formOf[WishesKept](),
+	formOf[KeepPins](),
+	formOf[Resumed](),
+	formOf[PinsKept](),
 	formOf[Loads](),
-	formOf[Look](),
-	formOf[WhereIs](),
-	formOf[Housed](),
-	formOf[Elsewhere](),
-	formOf[Handing](),
-	formOf[Handed](),
-	formOf[Released](),
+	formOf[TableChanged](),
+	formOf[LocateShards](),
+	formOf[ShardsHosted](),
+	formOf[ShardsElsewhere](),
+	formOf[BeginPeerHandOff](),
+	formOf[BeginPeerHandOffAck](),
+	formOf[ShardsOffered](),
 	formOf[Declaration](),
 	formOf[Acceptance](),
 }
@@ -144,18 +144,18 @@ func (m *ShardsStarted) code(c *coder)    { list(c, &m.Shards, (*coder).tenure) 
 func (m *BeginHandOffAck) code(c *coder)  { list(c, &m.Acks, (*coder).ack) }
 func (m *ShardsStopped) code(c *coder)    { list(c, &m.Shards, (*coder).tenure) }
 func (m *GracefulShutdown) code(c *coder) {}
-func (m *Arriving) code(c *coder)         {}
+func (m *GetHighestTerm) code(c *coder)   {}
 func (m *HighestTerm) code(c *coder)      { c.uint(&m.Term) }
-func (m *Wishes) code(c *coder)           { c.header(&m.Header); list(c, &m.Wishes, (*coder).wish) }
-func (m *Staying) code(c *coder)          {}
-func (m *WishesKept) code(c *coder)       { list(c, &m.Kept, (*coder).tenure) }
+func (m *KeepPins) code(c *coder)         { c.header(&m.Header); list(c, &m.Pins, (*coder).pin) }
+func (m *Resumed) code(c *coder)          {}
+func (m *PinsKept) code(c *coder)         { list(c, &m.Kept, (*coder).tenure) }
 func (m *Loads) code(c *coder)            { list(c, &m.Loads, (*coder).load) }
 func (m *StaleRoute) code(c *coder)       { c.text(&m.Shard); c.epoch(&m.Epoch) }
 
 func (m *HandOff) code(c *coder) {
 	c.header(&m.Header)
 	list(c, &m.From, (*coder).node)
-	list(c, &m.Moves, (*coder).leaving)
+	list(c, &m.Moves, (*coder).attempt)
 }
 
 func (m *Report) code(c *coder) {
@@ -166,7 +166,7 @@ func (m *Report) code(c *coder) {
 	c.flag(&m.Leaving)
 	list(c, &m.Hosted, (*coder).hosted)
 	list(c, &m.Released, (*coder).tenure)
-	list(c, &m.Wishes, (*coder).wish)
+	list(c, &m.Pins, (*coder).pin)
 }
 
 func (c *coder) header(h *Header)         { c.uint(&h.Term); c.uint(&h.Seq) }
@@ -175,10 +175,10 @@ func (c *coder) tenure(t *Tenure)         { c.text(&t.Shard); c.epoch(&t.Epoch) 
 func (c *coder) home(h *Home)             { c.tenure(&h.Tenure); c.node(&h.Node) }
 func (c *coder) assignment(a *Assignment) { c.tenure(&a.Tenure); c.node(&a.Previous) }
 func (c *coder) move(m *Move)             { c.tenure(&m.Tenure); c.node(&m.Host); c.epoch(&m.Next) }
-func (c *coder) leaving(l *Leaving)       { c.tenure(&l.Tenure); c.epoch(&l.Next) }
+func (c *coder) attempt(l *Attempt)       { c.tenure(&l.Tenure); c.epoch(&l.Next) }
 func (c *coder) ack(a *Ack)               { c.text(&a.Shard); c.epoch(&a.Next); c.flag(&a.Marked) }
 func (c *coder) hosted(h *Hosted)         { c.tenure(&h.Tenure); c.flag(&h.Draining) }
-func (c *coder) wish(w *Wish)             { c.text(&w.Shard); c.address(&w.To); c.epoch(&w.At) }
+func (c *coder) pin(w *Pin)               { c.text(&w.Shard); c.address(&w.To); c.epoch(&w.At) }
 func (c *coder) load(l *Load) {
 	c.text(&l.Shard)
 	c.uint(&l.Messages)

@@ -45,8 +45,8 @@ func (o *Outbox) Take() []Packet {
 }
 
 func sameKindAndTerm(a, b Message) bool {
-	order, isOrder := a.(Order)
-	return a.kind() == b.kind() && (!isOrder || order.Head().Term == b.(Order).Head().Term)
+	order, isOrder := a.(Command)
+	return a.kind() == b.kind() && (!isOrder || order.Head().Term == b.(Command).Head().Term)
 }
 
 // A joiner is a message that can take in the next one, which must have the same kind and term.
@@ -99,10 +99,10 @@ func (m ShardsStopped) join(next Message) (Message, bool) {
 	return m, extend(&m.Shards, next.(ShardsStopped).Shards)
 }
 
-func (m Wishes) join(next Message) (Message, bool) {
-	return m, extend(&m.Wishes, next.(Wishes).Wishes)
+func (m KeepPins) join(next Message) (Message, bool) {
+	return m, extend(&m.Pins, next.(KeepPins).Pins)
 }
 
-func (m WishesKept) join(next Message) (Message, bool) {
-	return m, extend(&m.Kept, next.(WishesKept).Kept)
+func (m PinsKept) join(next Message) (Message, bool) {
+	return m, extend(&m.Kept, next.(PinsKept).Kept)
 }

@@ -1,83 +1,84 @@
 package protocol
 
-// A Peer is what the nodes of a ring say to each other: each speaks for the shards
-// that it has itself, so a tenure is always one of the sender's.
+// A PeerMessage is a message between the members of a ring. Each member speaks only for the shards
+// that it owns, so every tenure in such a message is the sender's.
 //
 //sumtype:decl
-type Peer interface {
+type PeerMessage interface {
 	Message
 	toPeer()
 }
 
 type (
-	// Look: the table of seats and locks has changed. Read it.
-	Look struct{}
+	// TableChanged makes the recipient read the ring's leases and locks.
+	TableChanged struct{}
 
-	// WhereIs: messages wait here for these, and you have them or should. Repeated
-	// until Housed or Elsewhere comes.
-	WhereIs struct{ Shards []string }
+	// LocateShards asks the owner of shards, or the node to which they are assigned, to confirm that
+	// it hosts them. It is repeated until ShardsHosted or ShardsElsewhere arrives.
+	LocateShards struct{ Shards []string }
 
-	// Housed: these live here. Answers WhereIs; also ends a hand-over for everybody
-	// who was told of its begin. Next names the newest hand-over that was begun by
-	// then, so that a Housed which was overtaken by the next one is told apart.
-	Housed struct{ Shards []Leaving }
+	// ShardsHosted says that the sender hosts shards. It answers LocateShards, and ends a handoff for
+	// the nodes that got BeginPeerHandOff. Next identifies the latest handoff that had begun, so that
+	// the recipient can ignore a ShardsHosted which a later handoff has overtaken.
+	ShardsHosted struct{ Shards []Attempt }
 
-	// Elsewhere: these are not here, and will not be. Read the table again.
-	Elsewhere struct{ Shards []string }
+	// ShardsElsewhere says that the sender neither owns the shards nor expects to. The recipient
+	// reads the table again.
+	ShardsElsewhere struct{ Shards []string }
 
-	// Handing: I am about to give these away: send nothing more, then put a marker
-	// behind your last message to me. Repeated until acknowledged.
-	Handing struct{ Moves []Leaving }
+	// BeginPeerHandOff says that the sender is about to hand off shards. The recipient passes it to
+	// its region as BeginHandOff. It is repeated until BeginPeerHandOffAck arrives.
+	BeginPeerHandOff struct{ Moves []Attempt }
 
-	// Handed acknowledges Handing.
-	Handed struct{ Acks []Ack }
+	// BeginPeerHandOffAck passes on the BeginHandOffAck of the sender's region.
+	BeginPeerHandOffAck struct{ Acks []Ack }
 
-	// Released: these tenures of mine are over and their locks are free: take them.
-	// What their entities left over waits for you at Previous, which is me, unless the
-	// tenure was over before anything was hosted. Repeated until Housed comes.
-	Released struct{ Shards []Assignment }
+	// ShardsOffered says that the sender has released the locks of shards, and that the recipient
+	// should acquire them. Previous is the node with the backlog. That is the sender, unless it has
+	// released the lock without hosting the shard. It is repeated until ShardsHosted arrives.
+	ShardsOffered struct{ Shards []Assignment }
 )
 
-func (Look) toPeer()      {}
-func (WhereIs) toPeer()   {}
-func (Housed) toPeer()    {}
-func (Elsewhere) toPeer() {}
-func (Handing) toPeer()   {}
-func (Handed) toPeer()    {}
-func (Released) toPeer()  {}
+func (TableChanged) toPeer()        {}
+func (LocateShards) toPeer()        {}
+func (ShardsHosted) toPeer()        {}
+func (ShardsElsewhere) toPeer()     {}
+func (BeginPeerHandOff) toPeer()    {}
+func (BeginPeerHandOffAck) toPeer() {}
+func (ShardsOffered) toPeer()       {}
 
-// The forms of these on the wire.
+// These methods define the wire format.
 
-func (m *Look) code(c *coder)      {}
-func (m *WhereIs) code(c *coder)   { list(c, &m.Shards, (*coder).text) }
-func (m *Housed) code(c *coder)    { list(c, &m.Shards, (*coder).leaving) }
-func (m *Elsewhere) code(c *coder) { list(c, &m.Shards, (*coder).text) }
-func (m *Handing) code(c *coder)   { list(c, &m.Moves, (*coder).leaving) }
-func (m *Handed) code(c *coder)    { list(c, &m.Acks, (*coder).ack) }
-func (m *Released) code(c *coder)  { list(c, &m.Shards, (*coder).assignment) }
+func (m *TableChanged) code(c *coder)        {}
+func (m *LocateShards) code(c *coder)        { list(c, &m.Shards, (*coder).text) }
+func (m *ShardsHosted) code(c *coder)        { list(c, &m.Shards, (*coder).attempt) }
+func (m *ShardsElsewhere) code(c *coder)     { list(c, &m.Shards, (*coder).text) }
+func (m *BeginPeerHandOff) code(c *coder)    { list(c, &m.Moves, (*coder).attempt) }
+func (m *BeginPeerHandOffAck) code(c *coder) { list(c, &m.Acks, (*coder).ack) }
+func (m *ShardsOffered) code(c *coder)       { list(c, &m.Shards, (*coder).assignment) }
 
-// They join in an Outbox.
+// These methods let an [Outbox] merge consecutive messages.
 
-func (m WhereIs) join(next Message) (Message, bool) {
-	return m, extend(&m.Shards, next.(WhereIs).Shards)
+func (m LocateShards) join(next Message) (Message, bool) {
+	return m, extend(&m.Shards, next.(LocateShards).Shards)
 }
 
-func (m Housed) join(next Message) (Message, bool) {
-	return m, extend(&m.Shards, next.(Housed).Shards)
+func (m ShardsHosted) join(next Message) (Message, bool) {
+	return m, extend(&m.Shards, next.(ShardsHosted).Shards)
 }
 
-func (m Elsewhere) join(next Message) (Message, bool) {
-	return m, extend(&m.Shards, next.(Elsewhere).Shards)
+func (m ShardsElsewhere) join(next Message) (Message, bool) {
+	return m, extend(&m.Shards, next.(ShardsElsewhere).Shards)
 }
 
-func (m Handing) join(next Message) (Message, bool) {
-	return m, extend(&m.Moves, next.(Handing).Moves)
+func (m BeginPeerHandOff) join(next Message) (Message, bool) {
+	return m, extend(&m.Moves, next.(BeginPeerHandOff).Moves)
 }
 
-func (m Handed) join(next Message) (Message, bool) {
-	return m, extend(&m.Acks, next.(Handed).Acks)
+func (m BeginPeerHandOffAck) join(next Message) (Message, bool) {
+	return m, extend(&m.Acks, next.(BeginPeerHandOffAck).Acks)
 }
 
-func (m Released) join(next Message) (Message, bool) {
-	return m, extend(&m.Shards, next.(Released).Shards)
+func (m ShardsOffered) join(next Message) (Message, bool) {
+	return m, extend(&m.Shards, next.(ShardsOffered).Shards)
 }

@@ -1,13 +1,25 @@
-// Package protocol has the words that the regions and the coordinator of one
-// entity type say to each other, and their form on the wire.
+// Package protocol defines the control messages of one entity type, and their wire format.
 //
-// Every message may be lost, repeated or late: whoever wants an answer asks
-// again, and whoever answers can be asked twice. What makes that safe is
-// numbers: a [Header] orders what a coordinator says, an [Epoch] names one
-// tenure of one shard and never returns. Shard ids are opaque.
+// Each node runs a region, which routes messages and hosts shards. A region obeys an authority, which
+// decides where shards live. The authority is either the type's coordinator, or the node's own member
+// of a ring. A [Command] goes from an authority to a region, and a [RegionMessage] the other way. The
+// members of a ring exchange a [PeerMessage].
 //
-// Values are plain data; nothing here blocks or keeps state. [Decode] trusts
-// no length and never panics.
+// Any message can be lost, repeated or late. A node that needs an answer therefore repeats its
+// message, and every handler is idempotent. Two numbers make that safe: a [Header] orders an
+// authority's commands, and an [Epoch] identifies one ownership of one shard.
+//
+// A handoff moves a shard without losing or reordering its messages. It has the steps of Pekko's
+// cluster sharding, and adds markers:
+//
+//  1. [BeginHandOff] makes each region buffer the shard's messages. A region that has sent any to the
+//     host sends a marker behind the last one. It answers with [BeginHandOffAck].
+//  2. [HandOff] makes the host wait for those markers, and then stop the entities. The messages that
+//     the entities leave unhandled are the shard's backlog. The host answers with [ShardsStopped].
+//  3. [HostShards] starts the shard on its next host, which first handles the backlog.
+//  4. [ShardHomes] tells the regions the new home, and they send what they have buffered.
+//
+// All values are plain data. [Decode] trusts no length and never panics.
 package protocol
 
 import (
@@ -20,8 +32,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
-// An Epoch numbers the tenures of a shard: the coordinator's term, and a count
-// within it. Each new owner gets a higher one. The zero Epoch is before all.
+// An Epoch is the fencing token of a shard's owner. It consists of the authority's term and a count
+// within that term. Each new owner gets a higher one. The zero Epoch is lower than all others.
 type Epoch struct {
 	Term, N uint64
 }
@@ -36,179 +48,174 @@ func (e Epoch) Compare(o Epoch) int {
 	return cmp.Or(cmp.Compare(e.Term, o.Term), cmp.Compare(e.N, o.N))
 }
 
-// Less tells whether e is older than o.
+// Less reports whether e is older than o.
 func (e Epoch) Less(o Epoch) bool { return e.Compare(o) < 0 }
 
-// IsZero tells whether e is no epoch at all.
+// IsZero reports whether e is the zero Epoch, which stands for none.
 func (e Epoch) IsZero() bool { return e == Epoch{} }
 
-// String gives term.count, such as 3.17.
+// String returns the term and the count, such as 3.17.
 func (e Epoch) String() string {
 	return strconv.FormatUint(e.Term, 10) + "." + strconv.FormatUint(e.N, 10)
 }
 
-// A Tenure is one ownership of one shard.
+// A Tenure is the period in which one node owns a shard. The shard's epoch identifies it.
 type Tenure struct {
 	Shard string
 	Epoch Epoch
 }
 
-// A Message is an [Order], a [Word], a [Peer], a [StaleRoute], a [Declaration], an [Acceptance]
-// or a [HighestTerm].
+// A Message is a [Command], a [RegionMessage], a [PeerMessage], a [StaleRoute], a [Declaration], an
+// [Acceptance] or a [HighestTerm].
 type Message interface {
 	kind() kind
 }
 
-// An Order is what a coordinator says to regions.
+// A Command is a message from an authority to a region.
 //
 //sumtype:decl
-type Order interface {
+type Command interface {
 	Message
 	Head() Header
 }
 
-// A Word is what a region says to a coordinator.
+// A RegionMessage is a message from a region to an authority.
 //
 //sumtype:decl
-type Word interface {
+type RegionMessage interface {
 	Message
 	toCoordinator()
 }
 
-// A Packet is a message on its way; it is sent best effort. One to the own node
-// is stepped there before any other input: a coordinator must learn at once
-// when its own region has accepted another.
+// A Packet is a message with its recipient. Delivery is best effort. A packet to the sender's own
+// node must be handled before any other input, because a coordinator must learn at once that its own
+// region has accepted another coordinator.
 type Packet struct {
 	To  member.ID
 	Msg Message
 }
 
-// A Header stands in front of all that a coordinator says. Term is its reign: a
-// region obeys the first coordinator that claims a term higher than all it has
-// heard, and refuses everybody else. Seq counts the coordinator's messages: a
-// region drops one that was overtaken, for a newer one may contradict it.
+// A Header precedes each command. A region obeys the first authority that claims a term above all
+// that the region knows, and refuses every other one. Seq numbers the commands of a term. A region
+// drops a command that has been overtaken, because the later one may contradict it.
 type Header struct {
 	Term, Seq uint64
 }
 
-// Head is how a region finds the header of whatever a coordinator says.
+// Head returns the header of a command.
 func (h Header) Head() Header { return h }
 
-// What a coordinator says to regions.
+// These are the commands.
 type (
-	// Claim: I am the coordinator of this term. What do you host? Repeated until
-	// a Report or a Refused comes.
+	// Claim announces the authority of a term, and asks for a Report. It is repeated until a Report
+	// or Refused arrives.
 	Claim struct{ Header }
 
-	// Registered: your Report was taken in; ask for homes now.
+	// Registered confirms a Report or Resumed. The region can now ask for homes.
 	Registered struct{ Header }
 
-	// Mismatch: your Report was taken in, but you get no shards, because your
-	// Settings.Agree is not mine.
+	// Mismatch confirms a Report whose Agree differs from the authority's. The region gets neither
+	// shards nor homes.
 	Mismatch struct {
 		Header
-		Agree string // the coordinator's
+		Agree string // the authority's
 	}
 
-	// ShardHomes: these shards live there. Answers GetShardHomes; also ends a
-	// hand-over for everybody who was told of its begin.
+	// ShardHomes says where shards live. It answers GetShardHomes, and ends a handoff for the
+	// regions that got BeginHandOff.
 	ShardHomes struct {
 		Header
 		Homes []Home
 	}
 
-	// HostShards: host these from now on. Repeated until ShardsStarted or
-	// ShardsStopped comes.
+	// HostShards makes the region host shards. It is repeated until ShardsStarted or ShardsStopped
+	// arrives.
 	HostShards struct {
 		Header
 		Shards []Assignment
 	}
 
-	// BeginHandOff: send nothing more to the hosts of these shards, then put a
-	// marker behind your last message to each. Repeated until acknowledged.
+	// BeginHandOff makes the region buffer the messages of shards, and send a marker behind its last
+	// message to each host. It is repeated until BeginHandOffAck arrives.
 	BeginHandOff struct {
 		Header
 		Moves []Move
 	}
 
-	// HandOff: when the markers of these nodes have come, let the shards work off
-	// what they have and stop. Repeated until ShardsStopped comes.
+	// HandOff makes the host stop shards gracefully, once it has the markers of the nodes in From. It
+	// is repeated until ShardsStopped arrives.
 	HandOff struct {
 		Header
 		From  []member.ID // sorted
-		Moves []Leaving
+		Moves []Attempt
 	}
 
-	// StopShards: these are copies of what others own by a higher epoch. Stop
-	// them at once. Repeated until ShardsStopped comes.
+	// StopShards makes the host cancel shards at once, because it no longer owns them. It is
+	// repeated until ShardsStopped arrives.
 	StopShards struct {
 		Header
 		Shards []Tenure
 	}
 
-	// Wishes: keep these, and name them in every Report, so that the next
-	// coordinator knows them. Repeated until WishesKept comes.
-	Wishes struct {
+	// KeepPins makes the region remember pins, and include them in its reports to later
+	// coordinators. It is repeated until PinsKept arrives.
+	KeepPins struct {
 		Header
-		Wishes []Wish
+		Pins []Pin
 	}
 )
 
-// What regions say to a coordinator.
+// These are the messages of a region.
 type (
-	// Report: all that a coordinator must know of a region. It answers a Claim;
-	// unasked it says that somebody waits for a coordinator there. Only the
-	// first of a term counts for what is hosted: later changes are the
-	// coordinator's own doing.
+	// Report is all that an authority must know of a region. It answers a Claim. A region also sends
+	// it unasked, to show that it waits for an authority. Only the first report of a term counts for
+	// the hosted shards, because the authority itself causes all later changes.
 	Report struct {
 		Term        uint64    // the highest that the region has accepted
-		Coordinator member.ID // whose term that is
-		Agree       string    // what all regions of a type must have in common, such as the number of shards
-		Proxy       bool      // routes, never hosts
-		Leaving     bool      // wants to hand over all it hosts, and gets no more
+		Coordinator member.ID // the authority of that term
+		Agree       string    // the settings that all regions of a type must share, such as the shard count
+		Proxy       bool      // the region routes, but never hosts
+		Leaving     bool      // the region is leaving or drained, so it hands off its shards and takes none
 		Hosted      []Hosted
-		Released    []Tenure // stopped here, but what was left over still waits here for a new home
-		Wishes      []Wish   // all that were heard of, sorted by shard
+		Released    []Tenure // these have stopped here, and their backlogs wait for a new home
+		Pins        []Pin    // all that the region knows, sorted by shard
 	}
 
-	// Refused: I obey a higher term, or another coordinator of the same.
+	// Refused says that the region obeys a higher term, or another authority of the same term.
 	Refused struct {
 		Highest     uint64
-		Coordinator member.ID // whose term that is; zero if the region does not know
+		Coordinator member.ID // the authority of that term; zero if the region does not know it
 	}
 
-	// GetShardHomes: messages wait for these. Repeated until ShardHomes comes.
+	// GetShardHomes asks where shards live. It is repeated until ShardHomes arrives.
 	GetShardHomes struct{ Shards []string }
 
-	// ShardsStarted: hosted here.
+	// ShardsStarted confirms HostShards.
 	ShardsStarted struct{ Shards []Tenure }
 
-	// BeginHandOffAck: forgotten, and marked where need was.
+	// BeginHandOffAck confirms BeginHandOff.
 	BeginHandOffAck struct{ Acks []Ack }
 
-	// ShardsStopped: these tenures are over here, or never began and never will.
-	// Repeated until a new home is known.
+	// ShardsStopped says that tenures have ended here, or have not begun and never will. It is
+	// repeated until the region knows the next home.
 	ShardsStopped struct{ Shards []Tenure }
 
-	// GracefulShutdown: this node leaves, or is drained; take all its shards away.
-	// Repeated.
+	// GracefulShutdown asks the authority to hand off all shards of a region that is leaving or
+	// drained, and to give it no more. It is repeated for as long as that holds.
 	GracefulShutdown struct{}
 
-	// Staying: the node that was drained takes shards again. Repeated until
-	// Registered comes.
-	Staying struct{}
+	// Resumed says that a drained region takes shards again. It is repeated until Registered arrives.
+	Resumed struct{}
 
-	// WishesKept: these wishes, or newer ones, are kept here.
-	WishesKept struct{ Kept []Tenure }
+	// PinsKept confirms KeepPins. Each entry has the epoch of the shard's latest pin in the region.
+	PinsKept struct{ Kept []Tenure }
 
-	// Loads: what was measured of shards that live here. Each one replaces what
-	// was said of the shard before.
+	// Loads has the measurements of hosted shards. Each replaces the shard's previous one.
 	Loads struct{ Loads []Load }
 
-	// Arriving: I have just joined the type, and may have told you before that I
-	// had not. Which is the highest term you have heard of? It is for every node
-	// that may have been a coordinator, and repeated until HighestTerm comes.
-	Arriving struct{}
+	// GetHighestTerm asks for the highest term that a node knows. A region that joins the type sends
+	// it to every node that may have been a coordinator, and repeats it until HighestTerm arrives.
+	GetHighestTerm struct{}
 )
 
 func (Report) toCoordinator()           {}
@@ -218,84 +225,80 @@ func (ShardsStarted) toCoordinator()    {}
 func (BeginHandOffAck) toCoordinator()  {}
 func (ShardsStopped) toCoordinator()    {}
 func (GracefulShutdown) toCoordinator() {}
-func (Staying) toCoordinator()          {}
-func (WishesKept) toCoordinator()       {}
+func (Resumed) toCoordinator()          {}
+func (PinsKept) toCoordinator()         {}
 func (Loads) toCoordinator()            {}
-func (Arriving) toCoordinator()         {}
+func (GetHighestTerm) toCoordinator()   {}
 
 // MaxDrainCheck is the longest interval at which a drained region and its coordinator confirm the
-// drain to each other. Either corrects a lost or overtaken GracefulShutdown or Staying in that way.
+// drain to each other. That corrects a GracefulShutdown or Resumed which was lost or overtaken.
 const MaxDrainCheck = 5 * time.Minute
 
-// StaleRoute is what a region says to another that sent it a message for a
-// shard which it does not host, or not by that epoch: forget the route and ask.
+// StaleRoute goes from one region to another. The recipient has sent a message for a tenure that is
+// not hosted here, so it must drop its route and ask for the shard's home.
 type StaleRoute struct {
 	Shard string
 	Epoch Epoch
 }
 
-// HighestTerm answers Arriving: obey no older one.
+// HighestTerm answers GetHighestTerm. The region must obey no lower term.
 type HighestTerm struct{ Term uint64 }
 
-// A Home is where a shard lives.
+// A Home is the node on which a shard lives during one tenure.
 type Home struct {
 	Tenure
 	Node member.ID
 }
 
-// An Assignment makes a region host a shard. Previous is the node where the
-// shard lived before and which may carry messages over; zero for none.
+// An Assignment makes a region host a shard. Previous is the node that may have the shard's backlog,
+// or zero if there is none.
 type Assignment struct {
 	Tenure
 	Previous member.ID
 }
 
-// A Move announces that a tenure at Host is about to end. Next, drawn afresh
-// for each attempt, is the epoch towards which the shard moves: it is stamped on
-// markers and acks, so that those of an abandoned attempt are told apart.
+// A Move announces that a tenure on Host is about to end. Next identifies this attempt at a handoff.
+// Markers and acknowledgements carry it, so that those of an abandoned attempt can be ignored.
 type Move struct {
 	Tenure
 	Host member.ID
 	Next Epoch
 }
 
-// Leaving is the part of a Move that the host needs.
-type Leaving struct {
+// An Attempt is a [Move] without its host, which is the message's sender or recipient.
+type Attempt struct {
 	Tenure
 	Next Epoch
 }
 
-// An Ack answers a Move. Marked tells that the region had sent messages to the
-// host, so that a marker is on its way behind them.
+// An Ack acknowledges a [Move]. Marked says that the region has sent a marker to the host.
 type Ack struct {
 	Shard  string
 	Next   Epoch
 	Marked bool
 }
 
-// Hosted is a tenure that a region reports; Draining that its entities are
-// already being stopped, which nothing can undo.
+// Hosted is a tenure in a [Report]. Draining says that its entities are already being stopped, which
+// cannot be undone.
 type Hosted struct {
 	Tenure
 	Draining bool
 }
 
-// A Wish is that of somebody outside for a shard to live at an address, as far as
-// a region there can take it; the zero address takes an earlier one back. Of two
-// wishes for a shard the one with the higher At counts.
-type Wish struct {
+// A Pin is an operator's request that a shard live at an address, whenever a region there can host
+// it. The zero address removes an earlier pin. Of two pins for one shard, the higher At wins.
+type Pin struct {
 	Shard string
 	To    member.Address
 	At    Epoch
 }
 
-// A Load is what was measured of a shard. Rates are in thousandths, so that what
-// travels has one form.
+// A Load is the measured traffic of a shard. Rates are integers, so that each has one encoding.
 type Load struct {
 	Shard    string
 	Messages uint64 // handled in a thousand seconds
 	Bytes    uint64 // of these messages, in a thousand seconds
-	Seconds  uint64 // for how long this was measured
+	Seconds  uint64 // the duration of the measurement
 }
 
 // Later returns the higher of two epochs.

@@ -58,7 +58,7 @@ func (c *Core) arriveAgain(now time.Time) {
 	a.gap = timing.Double(a.gap, c.set.Retry)
 	for _, id := range a.unheard {
 		if c.lives(id) {
-			c.say(id, protocol.Arriving{})
+			c.say(id, protocol.GetHighestTerm{})
 		}
 	}
 }

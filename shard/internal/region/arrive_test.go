@@ -11,8 +11,8 @@ import (
 // on its node, and then no term that is older than what they know.
 func TestArrivingRegionObeysNoTermThatIsOver(t *testing.T) {
 	r := arriving(t)
-	r.says(a, protocol.Arriving{})
-	r.says(c, protocol.Arriving{})
+	r.says(a, protocol.GetHighestTerm{})
+	r.says(c, protocol.GetHighestTerm{})
 	r.claim(a, 1)
 	r.says(a)
 	r.from(c, protocol.HighestTerm{Term: 2})
@@ -42,7 +42,7 @@ func TestArrivingRegionWaitsForMembersOnly(t *testing.T) {
 		{"one has not joined the type", func(r *rig) { r.step(NoPort{From: c}) }, true},
 		{"one answers the question when it is repeated", func(r *rig) {
 			r.wait(250 * time.Millisecond)
-			r.says(c, protocol.Arriving{})
+			r.says(c, protocol.GetHighestTerm{})
 			r.says(a)
 			r.from(c, protocol.HighestTerm{})
 		}, true},
@@ -70,7 +70,7 @@ func TestFirstRegionArrivesAtOnce(t *testing.T) {
 func TestArrivingRegionAsksJoiningMembers(t *testing.T) {
 	r := &rig{t: t, core: New(b, Settings{Agree: "x"}), now: time.Unix(0, 0), seq: map[uint64]uint64{}}
 	r.view("b Up", "c Joining")
-	r.says(c, protocol.Arriving{})
+	r.says(c, protocol.GetHighestTerm{})
 	r.says(b)
 	r.from(c, protocol.HighestTerm{})
 	r.says(b, protocol.Report{Agree: "x"})

@@ -12,7 +12,7 @@ func owing(t *testing.T) *rig {
 	r := registered(t)
 	r.host(at(3, 1), nobody)
 	r.handOff(at(3, 1), epoch(3, 2))
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	return r
 }
 
@@ -25,10 +25,10 @@ func TestRouteKeepsItsMarkUntilTheCarryIsGone(t *testing.T) {
 	r.does(route)
 	r.step(Wanted{Shard: "1"}) // was on its way
 	r.does(route)
-	r.step(Emptied{Shard: "1", Epoch: epoch(3, 1)}) // of an older route
+	r.step(Flushed{Shard: "1", Epoch: epoch(3, 1)}) // of an older route
 	r.step(Wanted{Shard: "1"})
 	r.does(route)
-	r.step(Emptied{Shard: "1", Epoch: epoch(3, 3)})
+	r.step(Flushed{Shard: "1", Epoch: epoch(3, 3)})
 	r.step(Wanted{Shard: "1"})
 	route.Mark = false
 	r.does(route)
@@ -57,7 +57,7 @@ func TestRegionSendsWhatItOwesBeforeItAcknowledges(t *testing.T) {
 			r.begin(at(3, 3), c, epoch(3, 4)) // repeated
 			r.does()
 			r.says(a)
-			r.step(Emptied{Shard: "1", Epoch: epoch(3, 3)})
+			r.step(Flushed{Shard: "1", Epoch: epoch(3, 3)})
 			r.does(Buffer{Shard: "1", MarkTo: c, Epoch: epoch(3, 4)})
 			r.says(a, ack)
 		})
@@ -72,7 +72,7 @@ func TestRegionThatOwesFollowsWhatTheCoordinatorDecided(t *testing.T) {
 	r.begin(at(3, 3), c, epoch(3, 4))
 	r.home(at(3, 5), a) // it did not wait any longer
 	r.does(Route{Shard: "1", Home: a, Epoch: epoch(3, 5), Mark: true})
-	r.step(Emptied{Shard: "1", Epoch: epoch(3, 5)})
+	r.step(Flushed{Shard: "1", Epoch: epoch(3, 5)})
 	r.does()
 	r.says(a)
 
@@ -80,7 +80,7 @@ func TestRegionThatOwesFollowsWhatTheCoordinatorDecided(t *testing.T) {
 	r.home(at(3, 3), c)
 	r.begin(at(3, 3), c, epoch(3, 4))
 	r.home(at(3, 3), c) // it stays
-	r.step(Emptied{Shard: "1", Epoch: epoch(3, 3)})
+	r.step(Flushed{Shard: "1", Epoch: epoch(3, 3)})
 	r.does()
 	r.says(a)
 	r.wait(time.Second)

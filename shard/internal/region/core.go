@@ -32,8 +32,8 @@ type Core struct {
 	routes map[member.ID]int         // the number of shards with each home
 	hosted int                       // the number of shards with a tenancy
 
-	wishes map[string]protocol.Wish // of operators, kept for the next coordinator
-	beatAt time.Time                // when what is pending is looked at next
+	wishes map[string]protocol.Pin // of operators, kept for the next coordinator
+	beatAt time.Time               // when what is pending is looked at next
 
 	box protocol.Outbox
 	out Output
@@ -77,7 +77,7 @@ type stray struct {
 
 // New makes the machine of a node. The zero fields of set get their defaults.
 func New(self member.ID, set Settings) *Core {
-	return &Core{self: self, set: set.withDefaults(), shards: map[string]*shard{}, routes: map[member.ID]int{}, wishes: map[string]protocol.Wish{}}
+	return &Core{self: self, set: set.withDefaults(), shards: map[string]*shard{}, routes: map[member.ID]int{}, wishes: map[string]protocol.Pin{}}
 }
 
 // Step feeds one input to the machine and returns what the shell must do. Time
@@ -98,20 +98,20 @@ func (c *Core) Step(now time.Time, in Input) Output {
 		c.want(now, c.shard(in.Shard))
 	case Marked:
 		c.markedBy(now, in)
-	case CarryDone:
+	case BacklogDone:
 		c.carryDone(now, in)
 	case StaleRoute:
 		c.strayed(now, in)
-	case Disowned:
+	case Fenced:
 		c.disowned(now, in)
-	case Drained:
+	case EntitiesEnded:
 		c.drained(now, in)
-	case Emptied:
+	case Flushed:
 		c.emptied(now, in)
 	case Leave:
 		c.patience = in.Until
 		c.leave(now)
-	case Spare:
+	case SetDrained:
 		c.spare(now, in.On)
 	case Alone:
 		c.link.deserted(now, in.On)
@@ -136,7 +136,7 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 		c.answered(now, from)
 		return
 	}
-	order, ok := msg.(protocol.Order)
+	order, ok := msg.(protocol.Command)
 	if !ok || !c.lives(from) || !c.obeys(now, from, order) {
 		return
 	}
@@ -157,11 +157,11 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 	case protocol.BeginHandOff:
 		protocol.Each(m.Moves, func(move protocol.Move) { c.begin(now, move) })
 	case protocol.HandOff:
-		protocol.Each(m.Moves, func(l protocol.Leaving) { c.handOff(now, l, m.From) })
+		protocol.Each(m.Moves, func(l protocol.Attempt) { c.handOff(now, l, m.From) })
 	case protocol.StopShards:
 		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stop(now, t) })
-	case protocol.Wishes:
-		protocol.Each(m.Wishes, c.keep)
+	case protocol.KeepPins:
+		protocol.Each(m.Pins, c.keep)
 	}
 }
 
@@ -184,7 +184,7 @@ func (c *Core) beat(now time.Time) {
 	case c.spared:
 		c.remind(now, protocol.GracefulShutdown{})
 	case c.staying:
-		c.remind(now, protocol.Staying{})
+		c.remind(now, protocol.Resumed{})
 	}
 }
 

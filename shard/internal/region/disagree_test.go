@@ -49,7 +49,7 @@ func TestRegionOfOtherSettingsLeavesAlone(t *testing.T) {
 	if r.out.Left {
 		t.Error("it is clear while it hosts")
 	}
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	if !r.out.Left {
 		t.Error("it waits for others to take what is left")
 	}

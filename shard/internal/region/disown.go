@@ -14,14 +14,14 @@ import (
 // coordinator nobody here has heard of, such as that of the cluster's life before
 // all nodes were stopped. No term below it can own anything, so the coordinator is
 // told, and claims a higher one.
-func (c *Core) disowned(now time.Time, in Disowned) {
+func (c *Core) disowned(now time.Time, in Fenced) {
 	s := c.shard(in.Shard)
 	t := s.tenancy
 	if t == nil || t.epoch != in.Epoch || t.stage == killed {
 		return
 	}
 	s.hear(in.Highest)
-	c.tell(TenureDenied(in))
+	c.tell(ShardFenced(in))
 	c.kill(now, s)
 	c.link.floor = max(c.link.floor, in.Highest.Term)
 	c.refuseLow()

@@ -10,17 +10,17 @@ import (
 func TestRegionStopsWhatTheStoreDenies(t *testing.T) {
 	r := registered(t)
 	r.host(at(3, 1), nobody)
-	r.step(Disowned{Shard: "1", Epoch: epoch(3, 0), Highest: epoch(3, 7)}) // of another tenure
+	r.step(Fenced{Shard: "1", Epoch: epoch(3, 0), Highest: epoch(3, 7)}) // of another tenure
 	r.does()
-	r.step(Disowned{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(3, 7)})
+	r.step(Fenced{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(3, 7)})
 	r.does(Buffer{Shard: "1"}, Kill{Shard: "1"})
 	r.says(a)
-	if want := []Event{TenureDenied{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(3, 7)}}; !reflect.DeepEqual(r.out.Events, want) {
+	if want := []Event{ShardFenced{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(3, 7)}}; !reflect.DeepEqual(r.out.Events, want) {
 		t.Errorf("tells %+v, want %+v", r.out.Events, want)
 	}
-	r.step(Disowned{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(3, 7)}) // another entity's write
+	r.step(Fenced{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(3, 7)}) // another entity's write
 	r.does()
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	r.says(a, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 1)}})
 
 	r.host(at(3, 2), nobody) // older than what the store knows
@@ -34,9 +34,9 @@ func TestRegionStopsWhatTheStoreDenies(t *testing.T) {
 func TestRegionTellsOfTheStoresTerm(t *testing.T) {
 	r := registered(t)
 	r.host(at(3, 1), nobody)
-	r.step(Disowned{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(9, 4)})
+	r.step(Fenced{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(9, 4)})
 	r.says(a, protocol.Refused{Highest: 9})
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	r.host(at(3, 2), nobody) // the word was lost
 	r.says(a, protocol.Refused{Highest: 9}, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 2)}})
 	r.claim(a, 8)

@@ -67,7 +67,7 @@ func (c *Core) host(now time.Time, a protocol.Assignment) {
 	}
 	t := &tenancy{epoch: a.Epoch, since: now}
 	if a.Previous != c.self && c.lives(a.Previous) {
-		t.await, t.awaitUntil = a.Previous, now.Add(c.set.CarryTimeout)
+		t.await, t.awaitUntil = a.Previous, now.Add(c.set.BacklogTimeout)
 	}
 	s.tenancy = t
 	c.hosted++
@@ -80,7 +80,7 @@ func (c *Core) host(now time.Time, a protocol.Assignment) {
 	c.say(c.link.obeyed, protocol.ShardsStarted{Shards: []protocol.Tenure{a.Tenure}})
 }
 
-func (c *Core) carryDone(now time.Time, in CarryDone) {
+func (c *Core) carryDone(now time.Time, in BacklogDone) {
 	s := c.shard(in.Shard)
 	if t := s.tenancy; t != nil && t.epoch == in.Epoch && t.await == in.From {
 		c.open(now, s)
@@ -97,7 +97,7 @@ func (c *Core) open(now time.Time, s *shard) {
 }
 
 // handOff is the second step of a hand-over, at the host.
-func (c *Core) handOff(now time.Time, l protocol.Leaving, from []member.ID) {
+func (c *Core) handOff(now time.Time, l protocol.Attempt, from []member.ID) {
 	s := c.shard(l.Shard)
 	t := s.tenancy
 	switch {
@@ -177,7 +177,7 @@ func (c *Core) kill(now time.Time, s *shard) {
 	c.do(Kill{Shard: s.name})
 }
 
-func (c *Core) drained(now time.Time, in Drained) {
+func (c *Core) drained(now time.Time, in EntitiesEnded) {
 	s := c.shard(in.Shard)
 	if t := s.tenancy; t == nil || t.epoch != in.Epoch || t.stage < draining {
 		return
@@ -212,7 +212,7 @@ func (c *Core) outwait(now time.Time, s *shard) {
 		c.drainIfReady(now, s)
 	}
 	if !t.await.IsZero() && !now.Before(t.awaitUntil) {
-		c.tell(CarryMissing{Shard: s.name, From: t.await})
+		c.tell(BacklogMissing{Shard: s.name, From: t.await})
 		c.open(now, s)
 	}
 }

@@ -11,7 +11,7 @@ func (c *Core) Moving(name string, now time.Time) bool {
 		return false
 	case s.announced():
 		// The waits for acknowledgements and for markers, that for an earlier backlog, and the drain.
-		limit := 2*c.set.MarkTimeout + c.set.CarryTimeout + c.set.HandOffTimeout
+		limit := 2*c.set.MarkTimeout + c.set.BacklogTimeout + c.set.HandOffTimeout
 		return now.Sub(s.leavingSince) < limit && c.lives(s.leaving.Node) && c.view.Reachable(s.leaving.Node)
 	case s.home == c.self:
 		return s.tenancy != nil && !s.tenancy.await.IsZero()

@@ -87,7 +87,7 @@ func (r *rig) begin(t protocol.Tenure, host member.ID, next protocol.Epoch) {
 }
 
 func (r *rig) handOff(t protocol.Tenure, next protocol.Epoch, from ...member.ID) {
-	r.from(a, protocol.HandOff{Header: r.head(r.core.Term()), From: from, Moves: []protocol.Leaving{{Tenure: t, Next: next}}})
+	r.from(a, protocol.HandOff{Header: r.head(r.core.Term()), From: from, Moves: []protocol.Attempt{{Tenure: t, Next: next}}})
 }
 
 // does fails unless exactly these actions came out.
@@ -187,7 +187,7 @@ func TestRegionAsksOnceAndThenWithEachRetry(t *testing.T) {
 	}
 	r.home(at(3, 1), c)
 	r.does(Route{Shard: "1", Home: c, Epoch: epoch(3, 1)})
-	r.step(Emptied{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(Flushed{Shard: "1", Epoch: epoch(3, 1)})
 	if !r.out.Wake.IsZero() {
 		t.Error("nothing waits, and it wants to be woken")
 	}
@@ -222,7 +222,7 @@ func TestRegionHandsOver(t *testing.T) {
 	r.step(Marked{From: b, Shard: "1", Epoch: epoch(3, 2)})
 	r.does(Drain{Shard: "1", Epoch: epoch(3, 1), Deadline: r.now.Add(time.Minute)})
 
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	r.says(a, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 1)}})
 	r.home(at(3, 2), c)
 	r.does(Route{Shard: "1", Home: c, Epoch: epoch(3, 2), Mark: true})
@@ -281,10 +281,10 @@ func TestRegionHoldsOthersUntilThePreviousHostIsDone(t *testing.T) {
 	r := registered(t)
 	r.host(at(3, 2), c)
 	r.does(Host{Shard: "1", Epoch: epoch(3, 2), Await: c})
-	r.step(CarryDone{From: a, Shard: "1", Epoch: epoch(3, 2)})
-	r.step(CarryDone{From: c, Shard: "1", Epoch: epoch(3, 1)})
+	r.step(BacklogDone{From: a, Shard: "1", Epoch: epoch(3, 2)})
+	r.step(BacklogDone{From: c, Shard: "1", Epoch: epoch(3, 1)})
 	r.does()
-	r.step(CarryDone{From: c, Shard: "1", Epoch: epoch(3, 2)})
+	r.step(BacklogDone{From: c, Shard: "1", Epoch: epoch(3, 2)})
 	r.does(Open{Shard: "1", Epoch: epoch(3, 2)})
 
 	r = registered(t)
@@ -296,7 +296,7 @@ func TestRegionHoldsOthersUntilThePreviousHostIsDone(t *testing.T) {
 	r.host(at(3, 2), c)
 	r.view("a Up", "b Up", "c Removed exited") // what it carried over may come later than this news
 	r.does()
-	r.step(CarryDone{From: c, Shard: "1", Epoch: epoch(3, 2)})
+	r.step(BacklogDone{From: c, Shard: "1", Epoch: epoch(3, 2)})
 	r.does(Open{Shard: "1", Epoch: epoch(3, 2)})
 
 	r = registered(t)
@@ -326,7 +326,7 @@ func TestRegionThatLeavesGivesAllAway(t *testing.T) {
 	}
 	r.begin(at(3, 1), b, epoch(3, 2))
 	r.handOff(at(3, 1), epoch(3, 2))
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	if r.out.Left {
 		t.Error("it left with carry")
 	}
@@ -334,7 +334,7 @@ func TestRegionThatLeavesGivesAllAway(t *testing.T) {
 	if r.out.Left {
 		t.Error("it left before the carry had")
 	}
-	r.step(Emptied{Shard: "1", Epoch: epoch(3, 2)})
+	r.step(Flushed{Shard: "1", Epoch: epoch(3, 2)})
 	if !r.out.Left {
 		t.Error("it is clear, and has not left")
 	}
@@ -345,7 +345,7 @@ func TestLastRegionEndsItsShardsItself(t *testing.T) {
 	r.host(at(3, 1), nobody)
 	r.view("a Leaving", "b Leaving", "c Exiting")
 	r.does(Buffer{Shard: "1"}, Drain{Shard: "1", Epoch: epoch(3, 1), Deadline: r.now.Add(time.Minute)})
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	if !r.out.Left {
 		t.Error("nobody could take anything, and it has not left")
 	}
@@ -400,7 +400,7 @@ func TestRegionStopsACopy(t *testing.T) {
 	r.home(at(4, 1), c)
 	r.from(a, protocol.StopShards{Header: r.head(3), Shards: []protocol.Tenure{at(3, 1)}})
 	r.does(Kill{Shard: "1"})
-	r.step(Drained{Shard: "1", Epoch: epoch(3, 1)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
 	r.does(Route{Shard: "1", Home: c, Epoch: epoch(4, 1), Mark: true})
 	r.from(a, protocol.StopShards{Header: r.head(3), Shards: []protocol.Tenure{at(3, 1)}})
 	r.says(a, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 1)}})

@@ -145,7 +145,7 @@ func (c *Core) lives(id member.ID) bool { return member.Lives(c.view, id) }
 
 // obeys decides whether a coordinator's message counts: terms make that safe,
 // whatever the membership says about who should be coordinator.
-func (c *Core) obeys(now time.Time, from member.ID, order protocol.Order) bool {
+func (c *Core) obeys(now time.Time, from member.ID, order protocol.Command) bool {
 	l, h := &c.link, order.Head()
 	switch {
 	case c.set.Own && from != c.self:
@@ -174,7 +174,7 @@ func (c *Core) obeys(now time.Time, from member.ID, order protocol.Order) bool {
 // disagreeWith tells a coordinator of a type that has a ring here that it need not
 // wait for this region, and that the two declare the type differently. As long as
 // anything is hosted here it has to wait.
-func (c *Core) disagreeWith(coordinator member.ID, order protocol.Order) {
+func (c *Core) disagreeWith(coordinator member.ID, order protocol.Command) {
 	if _, claim := order.(protocol.Claim); claim && !c.hosts() {
 		c.say(coordinator, protocol.Report{Term: order.Head().Term, Coordinator: coordinator, Agree: c.set.Agree, Proxy: true})
 	}
@@ -216,7 +216,7 @@ func (c *Core) report(now time.Time, to member.ID) {
 	self, _ := c.view.SelfMember()
 	r := protocol.Report{
 		Term: l.term, Coordinator: l.obeyed,
-		Agree: c.set.Agree, Proxy: !self.HasRole(c.set.Role), Leaving: c.leaving || c.spared, Wishes: protocol.ByShard(c.wishes),
+		Agree: c.set.Agree, Proxy: !self.HasRole(c.set.Role), Leaving: c.leaving || c.spared, Pins: protocol.ByShard(c.wishes),
 	}
 	for _, s := range c.sorted {
 		switch t := s.tenancy; {

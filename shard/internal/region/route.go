@@ -58,7 +58,7 @@ func (c *Core) learn(now time.Time, h protocol.Home) {
 		return
 	}
 	if s.announced() && s.known.Less(h.Epoch) {
-		s.opensBy = now.Add(c.set.CarryTimeout)
+		s.opensBy = now.Add(c.set.BacklogTimeout)
 	}
 	s.hear(h.Epoch)
 	s.next = nil // over, or given up
@@ -188,7 +188,7 @@ func (c *Core) strayed(now time.Time, in StaleRoute) {
 	}
 }
 
-func (c *Core) emptied(now time.Time, in Emptied) {
+func (c *Core) emptied(now time.Time, in Flushed) {
 	s := c.shard(in.Shard)
 	if s.home.IsZero() || s.sent.Epoch != in.Epoch {
 		return // buffered again meanwhile, or routed elsewhere

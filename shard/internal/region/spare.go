@@ -23,7 +23,7 @@ func (c *Core) hosts() bool { return c.hosted > 0 }
 // remind tells the coordinator that this node gives its shards away, or that it takes shards again.
 // It does so at most once in each retry interval. A completed drain can last for days, so its
 // reminders become rare.
-func (c *Core) remind(now time.Time, word protocol.Word) {
+func (c *Core) remind(now time.Time, word protocol.RegionMessage) {
 	if !c.Registered() || now.Before(c.leaveDue) {
 		return
 	}

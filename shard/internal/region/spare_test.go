@@ -12,7 +12,7 @@ import (
 func TestDrain(t *testing.T) {
 	r := registered(t)
 	r.host(at(3, 1), nobody)
-	r.step(Spare{On: true})
+	r.step(SetDrained{On: true})
 	r.says(a, protocol.GracefulShutdown{})
 	r.does()
 	r.wait(2 * time.Second)
@@ -29,12 +29,12 @@ func TestDrain(t *testing.T) {
 	r.does()
 
 	r = registered(t)
-	r.step(Spare{On: true})
+	r.step(SetDrained{On: true})
 	r.says(a, protocol.GracefulShutdown{})
-	r.step(Spare{})
-	r.says(a, protocol.Staying{})
+	r.step(SetDrained{})
+	r.says(a, protocol.Resumed{})
 	r.wait(2 * time.Second)
-	r.says(a, protocol.Staying{})
+	r.says(a, protocol.Resumed{})
 	r.from(a, protocol.Registered{Header: r.head(3)})
 	r.wait(2 * time.Second)
 	r.says(a)
@@ -43,13 +43,13 @@ func TestDrain(t *testing.T) {
 // A region keeps the newest wish for a shard, and names it to the next coordinator.
 func TestWishesAreKeptForTheNextCoordinator(t *testing.T) {
 	r := registered(t)
-	old, wish := protocol.Wish{Shard: "1", To: c.Address, At: epoch(3, 1)}, protocol.Wish{Shard: "1", To: a.Address, At: epoch(3, 2)}
-	for _, w := range []protocol.Wish{wish, old} {
-		r.from(a, protocol.Wishes{Header: r.head(3), Wishes: []protocol.Wish{w}})
-		r.says(a, protocol.WishesKept{Kept: []protocol.Tenure{{Shard: "1", Epoch: wish.At}}})
+	old, wish := protocol.Pin{Shard: "1", To: c.Address, At: epoch(3, 1)}, protocol.Pin{Shard: "1", To: a.Address, At: epoch(3, 2)}
+	for _, w := range []protocol.Pin{wish, old} {
+		r.from(a, protocol.KeepPins{Header: r.head(3), Pins: []protocol.Pin{w}})
+		r.says(a, protocol.PinsKept{Kept: []protocol.Tenure{{Shard: "1", Epoch: wish.At}}})
 	}
 	r.claim(c, 4)
-	r.says(c, protocol.Report{Term: 4, Coordinator: c, Agree: "x", Wishes: []protocol.Wish{wish}})
+	r.says(c, protocol.Report{Term: 4, Coordinator: c, Agree: "x", Pins: []protocol.Pin{wish}})
 }
 
 func TestLoadsGoToTheCoordinator(t *testing.T) {

@@ -4,7 +4,7 @@ import "github.com/troupe-go/troupe/shard/internal/protocol"
 
 // keep notes where somebody outside wants a shard, for the next coordinator, and
 // confirms it: only what all regions keep outlasts the coordinator's node.
-func (c *Core) keep(w protocol.Wish) {
+func (c *Core) keep(w protocol.Pin) {
 	if !c.set.Exists(w.Shard) {
 		return // and so the wishes are bounded
 	}
@@ -12,5 +12,5 @@ func (c *Core) keep(w protocol.Wish) {
 		c.wishes[w.Shard] = w
 	}
 	kept := c.wishes[w.Shard]
-	c.say(c.link.obeyed, protocol.WishesKept{Kept: []protocol.Tenure{{Shard: w.Shard, Epoch: kept.At}}})
+	c.say(c.link.obeyed, protocol.PinsKept{Kept: []protocol.Tenure{{Shard: w.Shard, Epoch: kept.At}}})
 }

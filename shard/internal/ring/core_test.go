@@ -40,7 +40,7 @@ func TestWeightAndLeavingCount(t *testing.T) {
 	heavy.step(Leave{})
 	st.pass(2 * time.Second)
 	st.mustCount(90, map[string]int{"n0": 90})
-	if heavy.wish.Sit {
+	if heavy.wish.Wanted {
 		t.Error("who has left still wants to have a seat")
 	}
 }
@@ -78,10 +78,10 @@ func TestLazyTakesOverAfterALateDenial(t *testing.T) {
 	if st.owner("3") == other {
 		owner, other = other, owner
 	}
-	other.step(Received{From: owner.id, Msg: protocol.Look{}})
+	other.step(Received{From: owner.id, Msg: protocol.TableChanged{}})
 	owner.mute = true
 	other.region(ask)
-	other.step(Received{From: owner.id, Msg: protocol.Elsewhere(ask)})
+	other.step(Received{From: owner.id, Msg: protocol.ShardsElsewhere(ask)})
 	other.step(Received{From: owner.id, Msg: owner.core.shard("3").housed()})
 	owner.away = true
 	st.store.rise(owner.id.String())
@@ -110,7 +110,7 @@ func TestClientsOnlyRoute(t *testing.T) {
 	client := st.add("client", Settings{Shards: 4, Role: "host"}) // which it has not
 	st.view(nil)
 	st.pass(2 * time.Second)
-	if client.wish.Sit {
+	if client.wish.Wanted {
 		t.Error("a client wants to have a seat")
 	}
 	client.region(protocol.GetShardHomes{Shards: []string{"2"}})
@@ -171,10 +171,10 @@ func TestOldSeatIsNotTakenUp(t *testing.T) {
 	a := st.actors[0]
 	st.view(nil)
 	st.pass(time.Second)
-	token, _ := a.core.Seated()
-	a.step(SeatLost{})
-	a.step(Seated{Token: token, Until: st.now.Add(time.Minute)})
-	if got, ok := a.core.Seated(); ok {
+	token, _ := a.core.LeaseToken()
+	a.step(LeaseLost{})
+	a.step(LeaseGranted{Token: token, Until: st.now.Add(time.Minute)})
+	if got, ok := a.core.LeaseToken(); ok {
 		t.Errorf("it sits by token %d again", got)
 	}
 }
@@ -189,13 +189,13 @@ func TestLostAnswersAreAskedForAgain(t *testing.T) {
 	st.pass(3 * time.Second)
 	st.mustCount(2, map[string]int{"n0": 1, "n1": 1})
 	for _, a := range st.actors {
-		if !happened[Away](a) || !happened[Back](a) {
+		if !happened[StoreUnavailable](a) || !happened[StoreRecovered](a) {
 			t.Errorf("%s tells %+v", a.id, a.events)
 		}
 	}
 	giver := st.owner("0")
 	giver.deaf = 1
-	giver.step(Release{Shard: "0"}) // and the first lock that is given back
+	giver.step(ReleaseShard{Shard: "0"}) // and the first lock that is given back
 	st.pass(time.Second)
 	if got := st.owner("0"); got == nil || got.hosts["0"].N != 2 {
 		t.Errorf("it is at %v, want it to have got a second owner", got)
@@ -255,7 +255,7 @@ func TestStaleReleasedIsNotBelieved(t *testing.T) {
 	old := protocol.Tenure{Shard: "0", Epoch: protocol.Epoch{Term: 0, N: 1}}
 	for _, a := range st.actors {
 		for _, from := range st.actors {
-			a.step(Received{From: from.id, Msg: protocol.Released{Shards: []protocol.Assignment{{Tenure: old, Previous: from.id}}}})
+			a.step(Received{From: from.id, Msg: protocol.ShardsOffered{Shards: []protocol.Assignment{{Tenure: old, Previous: from.id}}}})
 		}
 	}
 	st.pass(time.Second)
@@ -303,18 +303,18 @@ func TestSilentNodesHoldUpNothing(t *testing.T) {
 	st.pass(3 * time.Second)
 	st.actors[2].mute = true
 	giver := st.actors[0]
-	giver.step(Release{Shard: "0"})
+	giver.step(ReleaseShard{Shard: "0"})
 	for name := range giver.hosts {
-		giver.step(Release{Shard: name, To: st.actors[1].id})
+		giver.step(ReleaseShard{Shard: name, To: st.actors[1].id})
 		break
 	}
 	st.pass(2 * time.Second)
-	if !happened[Kept](giver) || len(giver.hosts) != 10 {
+	if !happened[HandoffAbandoned](giver) || len(giver.hosts) != 10 {
 		t.Errorf("it has %d shards and says %+v, want all kept", len(giver.hosts), giver.events)
 	}
 	st.view(map[member.ID]member.Status{giver.id: member.Leaving})
 	st.pass(3 * time.Second)
-	if !happened[GoneAhead](giver) || len(giver.hosts) != 0 {
+	if !happened[HandoffForced](giver) || len(giver.hosts) != 0 {
 		t.Errorf("it leaves with %d shards and says %+v", len(giver.hosts), giver.events)
 	}
 }
@@ -335,7 +335,7 @@ func TestReleaseGivesAShardAway(t *testing.T) {
 	st.pass(3 * time.Second)
 	from := st.owner("1")
 	before := from.hosts["1"]
-	from.step(Release{Shard: "1"})
+	from.step(ReleaseShard{Shard: "1"})
 	st.pass(2 * time.Second)
 	if got := st.owner("1"); got == nil || !before.Less(got.hosts["1"]) {
 		t.Errorf("it is at %v, want a tenure after %v", got, before)
@@ -370,17 +370,17 @@ func TestWhyNamesWhoMustAct(t *testing.T) {
 		break
 	}
 	other.mute = true
-	giver.step(Release{Shard: name, To: other.id})
+	giver.step(ReleaseShard{Shard: name, To: other.id})
 	if w := giver.core.Why(name); len(w) != 1 || len(w[0].On) != 1 || w[0].On[0].Node != other.id {
 		t.Errorf("while it is announced: %v", w)
 	}
 	other.mute, giver.stuck = false, true
-	giver.step(Received{From: other.id, Msg: protocol.Handed{Acks: []protocol.Ack{{Shard: name, Next: giver.core.shards[name].move.next}}}})
+	giver.step(Received{From: other.id, Msg: protocol.BeginPeerHandOffAck{Acks: []protocol.Ack{{Shard: name, Next: giver.core.shards[name].move.next}}}})
 	if w := giver.core.Why(name); len(w) != 1 || !strings.Contains(w[0].Why, "ended here") {
 		t.Errorf("while it stops: %v", w)
 	}
 	st.pass(5 * time.Second)
-	if !happened[Slow](giver) {
+	if !happened[HandoffSlow](giver) {
 		t.Errorf("it is not reported as slow: %+v", giver.events)
 	}
 	if w := giver.core.Why(name); len(w) != 1 || w[0].What != protocol.WaitHandOver {
@@ -395,11 +395,11 @@ func BenchmarkRead(b *testing.B) {
 	st.view(nil)
 	st.pass(3 * time.Second)
 	a := st.actors[0]
-	table := st.store.answer(a, Look{})
+	table := st.store.answer(a, ReadTable{})
 	b.ReportAllocs()
 	for b.Loop() {
 		st.now = st.now.Add(time.Millisecond)
-		a.core.desk.out = Look{}
+		a.core.desk.out = ReadTable{}
 		a.core.Step(st.now, table)
 	}
 }
@@ -410,7 +410,7 @@ func BenchmarkWhereIs(b *testing.B) {
 	st.view(nil)
 	st.pass(3 * time.Second)
 	a := st.actors[0]
-	in := Received{From: st.actors[1].id, Msg: protocol.WhereIs{Shards: []string{"7"}}}
+	in := Received{From: st.actors[1].id, Msg: protocol.LocateShards{Shards: []string{"7"}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		a.core.Step(st.now, in)

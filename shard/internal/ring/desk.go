@@ -57,16 +57,16 @@ func (c *Core) next(now time.Time) Request {
 		d.out = c.nextGive()
 	case c.seat.token != 0 && len(d.taking) > 0:
 		names := sorting.Keys(d.taking)
-		d.out = Take{Token: c.seat.token, Shards: names[:min(len(names), maxBatch)], MinTerm: d.minTerm}
+		d.out = AcquireLocks{Token: c.seat.token, Shards: names[:min(len(names), maxBatch)], MinTerm: d.minTerm}
 	case timing.Due(d.lookDue, now):
 		d.lookDue, d.lookedAt = time.Time{}, now
-		d.out = Look{}
+		d.out = ReadTable{}
 	}
 	return d.out
 }
 
-func (c *Core) nextGive() Give {
-	g := Give{Token: c.seat.token}
+func (c *Core) nextGive() ReleaseLocks {
+	g := ReleaseLocks{Token: c.seat.token}
 	names := sorting.Keys(c.desk.giving)
 	for _, name := range names[:min(len(names), maxBatch)] {
 		s := c.desk.giving[name]
@@ -95,7 +95,7 @@ func (c *Core) answered(now time.Time) Request {
 	out := d.out
 	d.out, d.retryAt, d.gap = nil, time.Time{}, 0
 	if d.away {
-		c.tell(Back{After: now.Sub(d.failing)})
+		c.tell(StoreRecovered{After: now.Sub(d.failing)})
 	}
 	d.failing, d.away, d.cause = time.Time{}, false, ""
 	return out
@@ -105,7 +105,7 @@ func (c *Core) answered(now time.Time) Request {
 // believed of it. It is asked again, after longer and longer gaps.
 func (c *Core) failed(now time.Time, cause string) {
 	d := &c.desk
-	if _, ok := d.out.(Look); ok {
+	if _, ok := d.out.(ReadTable); ok {
 		c.look(now)
 	}
 	d.out, d.cause = nil, cause
@@ -116,7 +116,7 @@ func (c *Core) failed(now time.Time, cause string) {
 		d.failing = now // one answer that is lost is no outage
 	case !d.away:
 		d.away = true
-		c.tell(Away{Cause: cause})
+		c.tell(StoreUnavailable{Cause: cause})
 	}
 }
 
@@ -129,8 +129,8 @@ func (c *Core) takeUp(s *shard) {
 
 // taken takes in the locks that this node has. Those that it did not get have
 // another owner, of whom the table tells.
-func (c *Core) taken(now time.Time, in Taken) {
-	req, ok := c.answered(now).(Take)
+func (c *Core) taken(now time.Time, in LocksAcquired) {
+	req, ok := c.answered(now).(AcquireLocks)
 	if !ok || req.Token != c.seat.token {
 		return // they hang on a seat that is over
 	}
@@ -162,7 +162,7 @@ func (c *Core) giveBack(s *shard) {
 }
 
 func (c *Core) given(now time.Time) {
-	req, ok := c.answered(now).(Give)
+	req, ok := c.answered(now).(ReleaseLocks)
 	if !ok || req.Token != c.seat.token {
 		return
 	}

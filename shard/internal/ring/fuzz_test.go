@@ -24,7 +24,7 @@ func FuzzStep(f *testing.F) {
 		for range 300 {
 			now = now.Add(time.Duration(rng.Int64N(int64(time.Second))))
 			in := anyInput(rng, st, now, asked)
-			if taken, ok := in.(Taken); ok {
+			if taken, ok := in.(LocksAcquired); ok {
 				for _, l := range taken.Locks {
 					locks[protocol.Tenure{Shard: l.Shard, Epoch: l.Epoch}] = true
 				}
@@ -33,13 +33,13 @@ func FuzzStep(f *testing.F) {
 				asked = nil
 			}
 			out := core.Step(now, in)
-			if out.Ask != nil && asked != nil {
-				t.Fatalf("it asks %+v before %+v was answered", out.Ask, asked)
+			if out.Request != nil && asked != nil {
+				t.Fatalf("it asks %+v before %+v was answered", out.Request, asked)
 			}
-			if out.Ask != nil {
-				asked = out.Ask
+			if out.Request != nil {
+				asked = out.Request
 			}
-			if _, sits := core.Seated(); !sits && !out.OwnedUntil.IsZero() || !out.OwnedUntil.IsZero() && !now.Before(out.OwnedUntil) {
+			if _, sits := core.LeaseToken(); !sits && !out.OwnedUntil.IsZero() || !out.OwnedUntil.IsZero() && !now.Before(out.OwnedUntil) {
 				t.Fatalf("at %v it has a seat %v and owns until %v", now, sits, out.OwnedUntil)
 			}
 			for _, p := range out.Send {
@@ -59,9 +59,9 @@ func FuzzStep(f *testing.F) {
 
 func answers(in Input) bool {
 	switch in.(type) {
-	case Table, Taken, Given, Failed:
+	case Table, LocksAcquired, LocksReleased, Failed:
 		return true
-	case ViewChanged, Received, NoPort, Seated, SeatLost, Release, Leave, Tick:
+	case ViewChanged, Received, NoPort, LeaseGranted, LeaseLost, ReleaseShard, Leave, Tick:
 	}
 	return false
 }
@@ -78,22 +78,22 @@ func anyInput(rng *rand.Rand, st *stage, now time.Time, asked Request) Input {
 	inputs := []Input{
 		Tick{},
 		NoPort{from},
-		SeatLost{},
-		Release{Shard: shard, To: from},
-		Seated{Token: uint64(rng.IntN(9)), Until: now.Add(time.Duration(rng.Int64N(int64(9 * time.Second))))},
+		LeaseLost{},
+		ReleaseShard{Shard: shard, To: from},
+		LeaseGranted{Token: uint64(rng.IntN(9)), Until: now.Add(time.Duration(rng.Int64N(int64(9 * time.Second))))},
 		Received{from, protocol.Report{Term: e.N, Coordinator: from}},
 		Received{from, protocol.Refused{Highest: e.N}},
 		Received{from, protocol.GetShardHomes{Shards: []string{shard}}},
 		Received{from, protocol.ShardsStarted{Shards: tenures}},
 		Received{from, protocol.ShardsStopped{Shards: tenures}},
 		Received{from, protocol.BeginHandOffAck{Acks: acks}},
-		Received{from, protocol.Look{}},
-		Received{from, protocol.WhereIs{Shards: []string{shard}}},
-		Received{from, protocol.Housed{Shards: []protocol.Leaving{{Tenure: tenures[0], Next: e}}}},
-		Received{from, protocol.Elsewhere{Shards: []string{shard}}},
-		Received{from, protocol.Handing{Moves: []protocol.Leaving{{Tenure: tenures[0], Next: e}}}},
-		Received{from, protocol.Handed{Acks: acks}},
-		Received{from, protocol.Released{Shards: []protocol.Assignment{{Tenure: tenures[0], Previous: from}}}},
+		Received{from, protocol.TableChanged{}},
+		Received{from, protocol.LocateShards{Shards: []string{shard}}},
+		Received{from, protocol.ShardsHosted{Shards: []protocol.Attempt{{Tenure: tenures[0], Next: e}}}},
+		Received{from, protocol.ShardsElsewhere{Shards: []string{shard}}},
+		Received{from, protocol.BeginPeerHandOff{Moves: []protocol.Attempt{{Tenure: tenures[0], Next: e}}}},
+		Received{from, protocol.BeginPeerHandOffAck{Acks: acks}},
+		Received{from, protocol.ShardsOffered{Shards: []protocol.Assignment{{Tenure: tenures[0], Previous: from}}}},
 		Received{from, protocol.Claim{}},
 	}
 	if rng.IntN(200) == 0 {
@@ -109,25 +109,25 @@ func anyAnswer(rng *rand.Rand, st *stage, asked Request) Input {
 	switch r := asked.(type) {
 	case nil:
 		return Tick{}
-	case Take:
-		var taken Taken
+	case AcquireLocks:
+		var taken LocksAcquired
 		for _, name := range r.Shards {
 			if rng.IntN(2) == 0 {
 				taken.Locks = append(taken.Locks, Lock{Shard: name, Runner: self, Token: r.Token, Epoch: protocol.Epoch{N: uint64(rng.IntN(9))}})
 			}
 		}
 		return taken
-	case Give:
-		return Given{}
-	case Look:
+	case ReleaseLocks:
+		return LocksReleased{}
+	case ReadTable:
 	}
 	if rng.IntN(4) == 0 {
 		return Failed{}
 	}
 	var t Table
 	for i, a := range st.actors {
-		note := Note{Node: a.id, Leaving: rng.IntN(9) == 0, Agree: []string{"", "x"}[rng.IntN(9)/8]}
-		t.Seats = append(t.Seats, Seat{Runner: a.id.String(), Token: uint64(i + 1), Note: note.Append(nil)})
+		note := Metadata{Node: a.id, Leaving: rng.IntN(9) == 0, Agree: []string{"", "x"}[rng.IntN(9)/8]}
+		t.Leases = append(t.Leases, Lease{Runner: a.id.String(), Token: uint64(i + 1), Metadata: note.Append(nil)})
 	}
 	for n := range 3 {
 		a := st.actors[rng.IntN(3)]

@@ -18,10 +18,10 @@ func (l *link) head() protocol.Header {
 	return protocol.Header{Term: l.term, Seq: l.seq}
 }
 
-func (c *Core) order(m protocol.Order) { c.box.Add(c.self, m) }
+func (c *Core) order(m protocol.Command) { c.box.Add(c.self, m) }
 
 // heard takes in what the region says.
-func (c *Core) heard(now time.Time, word protocol.Word) {
+func (c *Core) heard(now time.Time, word protocol.RegionMessage) {
 	switch m := word.(type) {
 	case protocol.Report:
 		c.reported(m)
@@ -39,7 +39,7 @@ func (c *Core) heard(now time.Time, word protocol.Word) {
 		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stopped(now, t) })
 	case protocol.GracefulShutdown:
 		c.leave(now)
-	case protocol.Staying:
+	case protocol.Resumed:
 		c.stay(now)
 	default: // what only a coordinator has to know
 	}
@@ -162,8 +162,8 @@ func (c *Core) publish(s *shard) {
 	s.audience = nil
 }
 
-func (s *shard) housed() protocol.Housed {
-	return protocol.Housed{Shards: []protocol.Leaving{{Tenure: s.at(s.lock), Next: s.attempt()}}}
+func (s *shard) housed() protocol.ShardsHosted {
+	return protocol.ShardsHosted{Shards: []protocol.Attempt{{Tenure: s.at(s.lock), Next: s.attempt()}}}
 }
 
 // stopAgain has the region end what hangs on no lock, until it confirms.

@@ -67,9 +67,9 @@ func (c *Core) meetAgain(now time.Time) {
 
 // addressed answers another node that takes this one for a coordinator, or wants to
 // know what it is.
-func (c *Core) addressed(now time.Time, from member.ID, word protocol.Word) {
+func (c *Core) addressed(now time.Time, from member.ID, word protocol.RegionMessage) {
 	switch w := word.(type) {
-	case protocol.Arriving:
+	case protocol.GetHighestTerm:
 		c.say(from, protocol.HighestTerm{})
 	case protocol.Report:
 		if !c.meeting.met && len(w.Hosted) > 0 {
@@ -79,7 +79,7 @@ func (c *Core) addressed(now time.Time, from member.ID, word protocol.Word) {
 		h := c.link.head()
 		switch w.Coordinator {
 		case from:
-			c.say(from, protocol.Look{})
+			c.say(from, protocol.TableChanged{})
 		case c.self:
 			c.say(from, protocol.Mismatch{Header: protocol.Header{Term: w.Term, Seq: h.Seq}, Agree: c.set.Agree})
 		default:
@@ -108,7 +108,7 @@ func (c *Core) claimed(now time.Time, by member.ID) {
 func (c *Core) overruled(now time.Time, by member.ID) {
 	c.meeting.by, c.meeting.met = by, false
 	c.lose(now, "another node has the type with a coordinator")
-	c.disagree(Note{Node: by, Agree: declares})
+	c.disagree(Metadata{Node: by, Agree: declares})
 }
 
 // unopposed: nobody overrules this node, or nobody does any more.
@@ -122,7 +122,7 @@ func (c *Core) unopposed(now time.Time) {
 	c.look(now)
 }
 
-func (c *Core) disagree(with Note) {
+func (c *Core) disagree(with Metadata) {
 	before := c.table.misfit
 	c.table.misfit = &with
 	if before == nil || before.Node != with.Node {

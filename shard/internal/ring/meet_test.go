@@ -35,12 +35,12 @@ func TestSeatOnlyBesideRings(t *testing.T) {
 		{"the oldest", []Input{view(2, 2, 3)}, 0, true},
 		{"no answer yet", []Input{view(2, 1, 2)}, time.Second, false},
 		{"no answer", []Input{view(2, 1, 2)}, 2 * time.Second, true},
-		{"a ring", []Input{view(2, 1, 2), said(1, protocol.Look{})}, 0, true},
-		{"not the oldest's answer", []Input{view(3, 1, 2, 3), said(2, protocol.Look{})}, 0, false},
+		{"a ring", []Input{view(2, 1, 2), said(1, protocol.TableChanged{})}, 0, true},
+		{"not the oldest's answer", []Input{view(3, 1, 2, 3), said(2, protocol.TableChanged{})}, 0, false},
 		{"not joined the type", []Input{view(2, 1, 2), NoPort{From: id(1)}}, 0, true},
 		{"a coordinator", []Input{view(2, 1, 2), said(1, claim)}, time.Minute, false},
-		{"a coordinator that comes late", []Input{view(2, 1, 2), said(1, protocol.Look{}), said(1, claim)}, time.Minute, false},
-		{"a younger one that coordinates", []Input{view(2, 1, 2, 3), said(1, protocol.Look{}), said(3, claim)}, 0, true},
+		{"a coordinator that comes late", []Input{view(2, 1, 2), said(1, protocol.TableChanged{}), said(1, claim)}, time.Minute, false},
+		{"a younger one that coordinates", []Input{view(2, 1, 2, 3), said(1, protocol.TableChanged{}), said(3, claim)}, 0, true},
 		{"the coordinator has gone", []Input{view(2, 1, 2), said(1, claim), view(2, 2)}, 2 * time.Second, true},
 		{"it was not the last that hosts", []Input{view(2, 1, 2, 3), said(1, claim), view(2, 2, 3), said(3, hosting)}, time.Minute, false},
 		{"the last that hosts has gone", []Input{view(2, 1, 2, 3), said(1, claim), view(2, 2, 3), said(3, hosting), view(2, 2)}, 2 * time.Second, true},
@@ -56,8 +56,8 @@ func TestSeatOnlyBesideRings(t *testing.T) {
 				now = now.Add(250 * time.Millisecond)
 				out = c.Step(now, Tick{})
 			}
-			if out.Seat.Sit != tt.want {
-				t.Errorf("after %v and %v it wants a seat: %v, want %v", tt.then[1:], tt.wait, out.Seat.Sit, tt.want)
+			if out.Lease.Wanted != tt.want {
+				t.Errorf("after %v and %v it wants a seat: %v, want %v", tt.then[1:], tt.wait, out.Lease.Wanted, tt.want)
 			}
 		})
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // A Note is what a node writes on its seat for the others to read.
-type Note struct {
+type Metadata struct {
 	Node    member.ID
 	Agree   string   // its Settings.Agree
 	Weight  float64  // its Settings.Weight
@@ -25,13 +25,13 @@ type Note struct {
 
 // ErrNote: the bytes are no note of this version. Such a seat is left out of the
 // assignment.
-const ErrNote = protocol.Error("shard ring: not a note of this version")
+const ErrMetadata = protocol.Error("shard ring: not a note of this version")
 
 const noteVersion = 1
 
 // Append adds the form in which a note is stored to dst: a version, then the
 // fields, lengths and numbers as uvarints, the weight as eight bytes.
-func (n Note) Append(dst []byte) []byte {
+func (n Metadata) Append(dst []byte) []byte {
 	dst = append(dst, noteVersion)
 	dst = fields.AppendBytes(dst, n.Node.Host)
 	dst = binary.AppendUvarint(dst, uint64(n.Node.Port))
@@ -47,10 +47,10 @@ func (n Note) Append(dst []byte) []byte {
 }
 
 // ParseNote reads what [Note.Append] writes, and nothing else.
-func ParseNote(data []byte) (Note, error) {
+func ParseMetadata(data []byte) (Metadata, error) {
 	r := fields.Reader{Data: data, Shortest: true}
 	version := r.Fixed(1)
-	n := Note{Node: member.ID{Address: member.Address{Host: string(r.Bytes())}}}
+	n := Metadata{Node: member.ID{Address: member.Address{Host: string(r.Bytes())}}}
 	port := r.Uint()
 	n.Node.Port, n.Node.UID = int(port&math.MaxUint16), int64(r.Uint())
 	n.Agree = string(r.Bytes())
@@ -61,11 +61,11 @@ func ParseNote(data []byte) (Note, error) {
 	n.Version = string(r.Bytes())
 	n.Leaving, n.Impatient = r.Bool(), r.Bool()
 	if r.Err != nil || version != noteVersion || port > math.MaxUint16 || len(r.Data) > 0 {
-		return Note{}, fmt.Errorf("%w: %.16x", ErrNote, data)
+		return Metadata{}, fmt.Errorf("%w: %.16x", ErrMetadata, data)
 	}
 	return n, nil
 }
 
-func (n Note) runner() placement.Runner {
+func (n Metadata) runner() placement.Runner {
 	return placement.Runner{Address: n.Node.Address, Weight: n.Weight, Groups: n.Groups, Version: n.Version}
 }

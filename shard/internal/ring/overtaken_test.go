@@ -20,12 +20,12 @@ func TestOvertakenHousedIsDropped(t *testing.T) {
 	before := host.core.shards["0"].housed()
 	next := before.Shards[0].Next
 	next.N++
-	hear := func(m protocol.Peer) { other.step(Received{From: host.id, Msg: m}) }
-	hear(protocol.Handing{Moves: []protocol.Leaving{{Tenure: before.Shards[0].Tenure, Next: next}}})
+	hear := func(m protocol.PeerMessage) { other.step(Received{From: host.id, Msg: m}) }
+	hear(protocol.BeginPeerHandOff{Moves: []protocol.Attempt{{Tenure: before.Shards[0].Tenure, Next: next}}})
 	if hear(before); !other.homes["0"].Node.IsZero() {
 		t.Errorf("after the late word the region sends to %v", other.homes["0"])
 	}
-	kept := protocol.Housed{Shards: []protocol.Leaving{{Tenure: before.Shards[0].Tenure, Next: next}}}
+	kept := protocol.ShardsHosted{Shards: []protocol.Attempt{{Tenure: before.Shards[0].Tenure, Next: next}}}
 	if hear(kept); other.homes["0"].Node != host.id {
 		t.Errorf("when the shard has stayed the region sends to %v, want %v", other.homes["0"], host.id)
 	}

@@ -28,7 +28,7 @@ func (c *Core) revoke(now time.Time, s *shard, l Lock, owner member.ID) {
 		return
 	}
 	next := protocol.Epoch{Term: s.latest.epoch.Term, N: s.latest.epoch.N + 1}
-	c.say(owner, protocol.Released{Shards: []protocol.Assignment{{Tenure: s.at(next)}}})
+	c.say(owner, protocol.ShardsOffered{Shards: []protocol.Assignment{{Tenure: s.at(next)}}})
 }
 
 // used reports whether the store has granted an epoch that is not new. Locking again only counts

@@ -45,7 +45,7 @@ func (c *Core) seek(now time.Time, s *shard) {
 			c.say(who, s.released())
 			return
 		}
-		c.say(who, protocol.WhereIs{Shards: []string{s.name}})
+		c.say(who, protocol.LocateShards{Shards: []string{s.name}})
 	}
 }
 
@@ -89,7 +89,7 @@ func (c *Core) mistaken(now time.Time, from member.ID, name string) {
 }
 
 // learn takes in where another node has a shard.
-func (c *Core) learn(now time.Time, from member.ID, l protocol.Leaving) {
+func (c *Core) learn(now time.Time, from member.ID, l protocol.Attempt) {
 	if !c.set.Exists(l.Shard) {
 		return
 	}

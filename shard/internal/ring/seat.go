@@ -17,9 +17,9 @@ type seat struct {
 }
 
 // Seated tells whether this node has a seat, and by which token.
-func (c *Core) Seated() (token uint64, ok bool) { return c.seat.token, c.seat.token != 0 }
+func (c *Core) LeaseToken() (token uint64, ok bool) { return c.seat.token, c.seat.token != 0 }
 
-func (c *Core) seated(now time.Time, in Seated) {
+func (c *Core) seated(now time.Time, in LeaseGranted) {
 	if in.Token < c.seat.token || in.Token <= c.seat.spent || !now.Before(in.Until) {
 		return // of a seat that is over
 	}
@@ -33,7 +33,7 @@ func (c *Core) seated(now time.Time, in Seated) {
 		c.seat.regained = now
 	}
 	c.desk.retryAt = time.Time{} // the store answers
-	c.tell(Sat{Token: in.Token})
+	c.tell(LeaseAcquired{Token: in.Token})
 	c.lookAround(now)
 }
 
@@ -45,7 +45,7 @@ func (c *Core) lookAround(now time.Time) {
 	}
 	for _, id := range c.others() {
 		if id != c.self {
-			c.say(id, protocol.Look{})
+			c.say(id, protocol.TableChanged{})
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (c *Core) lose(now time.Time, cause string) {
 		}
 		c.void(now, s)
 	}
-	c.tell(Unseated{Token: c.seat.token, Shards: had, Cause: cause})
+	c.tell(LeaseEnded{Token: c.seat.token, Shards: had, Cause: cause})
 	c.seat = seat{spent: c.seat.token}
 	c.busy, c.ended = true, true
 	c.look(now)
@@ -101,22 +101,22 @@ func (c *Core) leave(now time.Time) {
 
 // wish is whether this node should have a seat. One that leaves keeps it until
 // nothing is here any more: who has a seat may still carry something over.
-func (c *Core) wish() Wish {
-	w := Wish{Spent: c.seat.spent, Note: c.staying}
+func (c *Core) wish() DesiredLease {
+	w := DesiredLease{Spent: c.seat.spent, Metadata: c.staying}
 	if c.leaving {
-		w.Note = c.going
+		w.Metadata = c.going
 	}
 	switch {
 	case c.over:
-		w.Sit = true // until the shell has ended what was hosted here
+		w.Wanted = true // until the shell has ended what was hosted here
 	case c.view == nil:
 	case c.leaving:
-		w.Sit = c.seat.token != 0 && !c.idle()
+		w.Wanted = c.seat.token != 0 && !c.idle()
 	case c.ending:
-		w.Sit = c.seat.token != 0 // what is here goes on until this node leaves
+		w.Wanted = c.seat.token != 0 // what is here goes on until this node leaves
 	default:
 		self, _ := c.view.SelfMember()
-		w.Sit = self.Status == member.Up && self.HasRole(c.set.Role) && c.meeting.met
+		w.Wanted = self.Status == member.Up && self.HasRole(c.set.Role) && c.meeting.met
 	}
 	return w
 }
@@ -128,6 +128,6 @@ func (c *Core) idle() bool {
 			return false
 		}
 	}
-	_, taking := c.desk.out.(Take)
+	_, taking := c.desk.out.(AcquireLocks)
 	return !taking
 }

@@ -33,13 +33,13 @@ type actor struct {
 	deaf   int                      // how many answers of the store are lost
 	events []Event
 	owned  time.Time
-	wish   Wish
+	wish   DesiredLease
 }
 
 // A shelf is the store of a stage.
 type shelf struct {
 	term, token uint64
-	seats       map[string]Seat
+	seats       map[string]Lease
 	locks       map[string]Lock
 	last        map[string]protocol.Epoch
 }
@@ -48,7 +48,7 @@ func newStage(t testing.TB, nodes int, set Settings) *stage {
 	t.Helper()
 	st := &stage{
 		t: t, now: time.Unix(1_000_000, 0),
-		store: shelf{seats: map[string]Seat{}, locks: map[string]Lock{}, last: map[string]protocol.Epoch{}},
+		store: shelf{seats: map[string]Lease{}, locks: map[string]Lock{}, last: map[string]protocol.Epoch{}},
 	}
 	for i := range nodes {
 		st.add(fmt.Sprint("n", i), set)
@@ -102,21 +102,21 @@ func (a *actor) keep() {
 	seat, ok := a.st.store.seats[runner]
 	switch {
 	case a.away:
-	case a.wish.Sit && !ok:
+	case a.wish.Wanted && !ok:
 		if len(a.st.store.seats) == 0 {
 			a.st.store.term++
 		}
 		a.st.store.token++
-		seat = Seat{Runner: runner, Token: a.st.store.token, Note: a.wish.Note}
+		seat = Lease{Runner: runner, Token: a.st.store.token, Metadata: a.wish.Metadata}
 		a.st.store.seats[runner] = seat
-		a.step(Seated{Token: seat.Token, Until: a.st.now.Add(3 * time.Second)})
-	case a.wish.Sit:
-		seat.Note = a.wish.Note
+		a.step(LeaseGranted{Token: seat.Token, Until: a.st.now.Add(3 * time.Second)})
+	case a.wish.Wanted:
+		seat.Metadata = a.wish.Metadata
 		a.st.store.seats[runner] = seat
-		a.step(Seated{Token: seat.Token, Until: a.st.now.Add(3 * time.Second)})
+		a.step(LeaseGranted{Token: seat.Token, Until: a.st.now.Add(3 * time.Second)})
 	case ok:
 		a.st.store.rise(runner)
-		a.step(SeatLost{})
+		a.step(LeaseLost{})
 	}
 }
 
@@ -132,7 +132,7 @@ func (s *shelf) rise(runner string) {
 func (a *actor) step(in Input) {
 	out := a.core.Step(a.st.now, in)
 	a.events = append(a.events, out.Events...)
-	a.owned, a.wish = out.OwnedUntil, out.Seat
+	a.owned, a.wish = out.OwnedUntil, out.Lease
 	for _, p := range out.Send {
 		switch to := a.st.actor(p.To); {
 		case to == a:
@@ -141,8 +141,8 @@ func (a *actor) step(in Input) {
 			to.step(Received{From: a.id, Msg: p.Msg})
 		}
 	}
-	if out.Ask != nil {
-		answer := a.st.store.answer(a, out.Ask)
+	if out.Request != nil {
+		answer := a.st.store.answer(a, out.Request)
 		if a.deaf > 0 {
 			a.deaf--
 			answer = Failed{Cause: "it was lost"}
@@ -157,8 +157,8 @@ func (s *shelf) answer(a *actor, r Request) Input {
 	}
 	runner := a.id.String()
 	switch r := r.(type) {
-	case Take:
-		var taken Taken
+	case AcquireLocks:
+		var taken LocksAcquired
 		if s.seats[runner].Token != r.Token {
 			return Failed{Cause: "no such seat"}
 		}
@@ -172,18 +172,18 @@ func (s *shelf) answer(a *actor, r Request) Input {
 			}
 		}
 		return taken
-	case Give:
+	case ReleaseLocks:
 		for _, l := range r.Locks {
 			if s.locks[l.Shard] == l {
 				delete(s.locks, l.Shard)
 			}
 		}
-		return Given{}
-	case Look:
+		return LocksReleased{}
+	case ReadTable:
 	}
 	var t Table
 	for _, seat := range s.seats {
-		t.Seats = append(t.Seats, seat)
+		t.Leases = append(t.Leases, seat)
 	}
 	for _, l := range s.locks {
 		t.Locks = append(t.Locks, l)
@@ -200,7 +200,7 @@ func (st *stage) actor(id member.ID) *actor {
 }
 
 // region has the region of the node say something.
-func (a *actor) region(m protocol.Word) { a.step(Received{From: a.id, Msg: m}) }
+func (a *actor) region(m protocol.RegionMessage) { a.step(Received{From: a.id, Msg: m}) }
 
 // obey is what a region does, all of it at once.
 func (a *actor) obey(m protocol.Message) {

@@ -46,7 +46,7 @@ func TestUnknownPredecessorMaySpeak(t *testing.T) {
 		st.actors[1].mute, st.actors[1].away = true, true
 		st.view(nil)
 		owner, other := st.actors[0], st.actors[1]
-		st.store.seats[other.id.String()] = Seat{Runner: other.id.String(), Token: 1, Note: other.wish.Note}
+		st.store.seats[other.id.String()] = Lease{Runner: other.id.String(), Token: 1, Metadata: other.wish.Metadata}
 		st.store.term, st.store.token = 1, 1
 		owner.core.meeting.met = true
 		owner.keep()
@@ -61,7 +61,7 @@ func TestUnknownPredecessorMaySpeak(t *testing.T) {
 			t.Fatalf("it hosts %v at once", owner.hosts)
 		}
 		if speaks {
-			owner.step(Received{From: other.id, Msg: protocol.Released{Shards: []protocol.Assignment{{Tenure: protocol.Tenure{Shard: name, Epoch: protocol.Epoch{Term: 1, N: 6}}, Previous: other.id}}}})
+			owner.step(Received{From: other.id, Msg: protocol.ShardsOffered{Shards: []protocol.Assignment{{Tenure: protocol.Tenure{Shard: name, Epoch: protocol.Epoch{Term: 1, N: 6}}, Previous: other.id}}}})
 			if got := owner.core.shards[name].heirOf; got != other.id || len(owner.hosts) == 0 {
 				t.Errorf("after the word of %v it hosts %v as the heir of %v", other.id, owner.hosts, got)
 			}
@@ -86,7 +86,7 @@ func TestOldTableGivesNothingOn(t *testing.T) {
 		break
 	}
 	other.core.desk.lookDue, other.core.desk.lookedAt = time.Time{}, st.now.Add(time.Second) // it looks later
-	giver.step(Release{Shard: name, To: other.id})
+	giver.step(ReleaseShard{Shard: name, To: other.id})
 	if st.owner(name) != other || happened[Moving](other) {
 		t.Errorf("it is at %v, and told on: %v", st.owner(name), happened[Moving](other))
 	}
@@ -98,8 +98,8 @@ func TestNewSeatOwnsNothingInTheSameStep(t *testing.T) {
 	st.view(nil)
 	st.pass(2 * time.Second)
 	a := st.actors[0]
-	token, _ := a.core.Seated()
-	out := a.core.Step(st.now, Seated{Token: token + 1, Until: st.now.Add(3 * time.Second)})
+	token, _ := a.core.LeaseToken()
+	out := a.core.Step(st.now, LeaseGranted{Token: token + 1, Until: st.now.Add(3 * time.Second)})
 	if !out.OwnedUntil.IsZero() || !out.Wake.Equal(st.now) {
 		t.Errorf("it owns until %v and wakes at %v, want nothing, and now", out.OwnedUntil, out.Wake)
 	}
@@ -127,19 +127,19 @@ func TestUnusedTenureNamesWhoCarries(t *testing.T) {
 			between = st.actors[1]
 		}
 		if heard {
-			between.core.desk.out = Look{} // what it asks for waits
+			between.core.desk.out = ReadTable{} // what it asks for waits
 		} else {
 			between.deaf = 1 // it gets the lock, and does not hear so
 		}
-		host.step(Release{Shard: "0", To: between.id})
+		host.step(ReleaseShard{Shard: "0", To: between.id})
 		if heard {
-			between.core.desk.out = Take{Token: between.core.seat.token, Shards: []string{"0"}}
+			between.core.desk.out = AcquireLocks{Token: between.core.seat.token, Shards: []string{"0"}}
 		}
 		between.step(Leave{})
 		if heard {
 			l := Lock{Shard: "0", Runner: between.id.String(), Token: between.core.seat.token, Epoch: protocol.Epoch{Term: 1, N: 2}}
 			st.store.locks["0"], st.store.last["0"] = l, l.Epoch
-			between.step(Taken{Locks: []Lock{l}})
+			between.step(LocksAcquired{Locks: []Lock{l}})
 		}
 		st.pass(time.Second)
 		now := st.owner("0")

@@ -46,7 +46,7 @@ func TestNodeThatWasAbsentObeysNoOlderTerm(t *testing.T) {
 		t.Errorf("before anybody has answered it does %+v", out.Do)
 	}
 	for id, c := range map[member.ID]*coordinator.Core{c1: old, c2: next} {
-		for _, p := range c.Step(now, coordinator.Received{From: x, Msg: protocol.Arriving{}}).Send {
+		for _, p := range c.Step(now, coordinator.Received{From: x, Msg: protocol.GetHighestTerm{}}).Send {
 			if answer, ok := p.Msg.(protocol.HighestTerm); ok && p.To == x {
 				joining.Step(now, region.Received{From: id, Msg: answer})
 			}

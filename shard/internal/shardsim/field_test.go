@@ -83,7 +83,7 @@ func TestSHD02LateStopStillFreesTheShard(t *testing.T) {
 	w.stopTakes = 2 * time.Second
 	var slow, moving int
 	w.watch(func(_ *node, e coordinator.Event) {
-		if _, ok := e.(coordinator.Slow); ok {
+		if _, ok := e.(coordinator.HandoffSlow); ok {
 			slow++
 		}
 		if _, ok := e.(coordinator.Moving); ok {
@@ -115,7 +115,7 @@ func TestSHD03RebalanceStepsToCrashedRegions(t *testing.T) {
 	var begun, ended time.Time
 	w.watch(func(_ *node, e coordinator.Event) {
 		_, moving := e.(coordinator.Moving)
-		_, isKept := e.(coordinator.Kept)
+		_, isKept := e.(coordinator.HandoffAbandoned)
 		_, isPlaced := e.(coordinator.Placed)
 		if moving {
 			moves++

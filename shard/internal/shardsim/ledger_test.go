@@ -52,7 +52,7 @@ func (l *ledger) sent(n *node, p protocol.Packet) {
 			l.w.given(n, p.To, a)
 		}
 	}
-	if m, ok := p.Msg.(protocol.Released); ok && !l.misled {
+	if m, ok := p.Msg.(protocol.ShardsOffered); ok && !l.misled {
 		for _, a := range m.Shards {
 			if owner := l.w.db.owners[a.Tenure]; owner != n.id.String() {
 				l.w.fail("%s says that it has released %v, which was granted to %q", n.name, a.Tenure, owner)
@@ -63,7 +63,7 @@ func (l *ledger) sent(n *node, p protocol.Packet) {
 
 // requested checks that no lock is released before its shard has ended.
 func (l *ledger) requested(n *node, r ring.Request) {
-	release, _ := r.(ring.Give)
+	release, _ := r.(ring.ReleaseLocks)
 	for _, lock := range release.Locks {
 		if t := n.slot(lock.Shard).tenant; t != nil && t.epoch == lock.Epoch && !l.misled {
 			l.w.fail("%s releases the lock of %s by %v while it hosts it", n.name, lock.Shard, lock.Epoch)
@@ -184,51 +184,51 @@ func (l *ledger) regionEvent(e region.Event) {
 	switch e.(type) {
 	case region.MarkersMissing:
 		l.seen["markers missing"]++
-	case region.CarryMissing:
+	case region.BacklogMissing:
 		l.seen["carry missing"]++
-	case region.Disagrees, region.TenureDenied:
+	case region.Disagrees, region.ShardFenced:
 	}
 }
 
 func (l *ledger) coordinatorEvent(n *node, e coordinator.Event) {
 	switch e := e.(type) {
-	case coordinator.Reigning:
+	case coordinator.TermBegan:
 		l.claimedWhenDown[e.Term] = n.doomed
 		l.seen["reigns"]++
 	case coordinator.Superseded:
 		l.seen["superseded"]++
-	case coordinator.Unraised:
+	case coordinator.TermUnconfirmed:
 		l.seen["unraised"]++
-	case coordinator.Slow:
+	case coordinator.HandoffSlow:
 		l.seen["slow"]++
-	case coordinator.Kept:
+	case coordinator.HandoffAbandoned:
 		l.seen["kept"]++
-	case coordinator.GoneAhead:
+	case coordinator.HandoffForced:
 		l.seen["ahead"]++
-	case coordinator.DoubleHosted:
+	case coordinator.DuplicateHost:
 		l.seen["doubled"]++
 	case coordinator.Moving:
 		l.seen["moves"]++
-	case coordinator.Surveyed, coordinator.Resigned, coordinator.Placed, coordinator.Disagrees:
+	case coordinator.Recovered, coordinator.Resigned, coordinator.Placed, coordinator.Disagrees:
 	}
 }
 
 func (l *ledger) ringEvent(n *node, e ring.Event) {
 	switch e.(type) {
-	case ring.Unseated:
+	case ring.LeaseEnded:
 		l.seen["unseated"]++
 		n.unseated, l.strict = true, false // what is stopped at once is not waited for
-	case ring.Away:
+	case ring.StoreUnavailable:
 		l.seen["away"]++
-	case ring.Slow:
+	case ring.HandoffSlow:
 		l.seen["slow"]++
-	case ring.Kept:
+	case ring.HandoffAbandoned:
 		l.seen["kept"]++
-	case ring.GoneAhead:
+	case ring.HandoffForced:
 		l.seen["ahead"]++
 	case ring.Moving:
 		l.seen["moves"]++
-	case ring.Sat, ring.Back, ring.Disagrees, ring.Hosting, ring.Gave:
+	case ring.LeaseAcquired, ring.StoreRecovered, ring.Disagrees, ring.Hosting, ring.Offered:
 	}
 }
 

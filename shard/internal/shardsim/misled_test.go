@@ -88,7 +88,7 @@ func (o *operator) addStranger(who authority, agree string) {
 		extra := strconv.Itoa(len(o.shards))
 		n.tell(extra)
 		if o.chance(0.1) {
-			o.request(coordinator.Wish{Shard: extra, To: n.id.Address})
+			o.request(coordinator.Pin{Shard: extra, To: n.id.Address})
 		}
 		o.at(n, o.now.Add(o.upTo(4*time.Second)), ask)
 	}

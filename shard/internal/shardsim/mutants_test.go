@@ -82,9 +82,9 @@ func (m mutant) sent(n *node, p protocol.Packet) {
 			n.step(region.Received{From: p.To, Msg: protocol.ShardsStopped{Shards: []protocol.Tenure{l.Tenure}}})
 		}
 	}
-	if handing, ok := p.Msg.(protocol.Handing); ok && m == forgetsAudience {
+	if handing, ok := p.Msg.(protocol.BeginPeerHandOff); ok && m == forgetsAudience {
 		for _, l := range handing.Moves {
-			n.step(region.Received{From: p.To, Msg: protocol.Handed{Acks: []protocol.Ack{{Shard: l.Shard, Next: l.Next}}}})
+			n.step(region.Received{From: p.To, Msg: protocol.BeginPeerHandOffAck{Acks: []protocol.Ack{{Shard: l.Shard, Next: l.Next}}}})
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (m mutant) received(n *node, from member.ID, msg protocol.Message) (member.
 		acceptance.Accepted = false
 		return from, acceptance
 	}
-	if released, ok := msg.(protocol.Released); ok && m == believesReleased {
+	if released, ok := msg.(protocol.ShardsOffered); ok && m == believesReleased {
 		for _, t := range released.Shards {
 			n.w.db.latches[t.Shard] = store.Latch{Epoch: n.w.db.latches[t.Shard].Epoch}
 		}

@@ -214,11 +214,11 @@ func (n *node) settle() {
 // acknowledgeRing answers the handoff of a ring node on behalf of a node that has a coordinator,
 // which sends nothing to that ring.
 func (n *node) acknowledgeRing(in region.Received) {
-	begin, ok := in.Msg.(protocol.Handing)
+	begin, ok := in.Msg.(protocol.BeginPeerHandOff)
 	if !ok || n.ring != nil {
 		return
 	}
-	var answer protocol.Handed
+	var answer protocol.BeginPeerHandOffAck
 	for _, move := range begin.Moves {
 		answer.Acks = append(answer.Acks, protocol.Ack{Shard: move.Shard, Next: move.Next})
 	}
@@ -314,8 +314,8 @@ func (n *node) stepCoordinator(in coordinator.Input) error {
 	if out.Record != nil {
 		n.record(*out.Record)
 	}
-	if out.Raise != 0 {
-		n.raise(out.Raise)
+	if out.Reserve != 0 {
+		n.raise(out.Reserve)
 	}
 	if out.Save != nil {
 		n.save(*out.Save)
@@ -324,11 +324,11 @@ func (n *node) stepCoordinator(in coordinator.Input) error {
 }
 
 // save has the store keep a pin.
-func (n *node) save(pin protocol.Wish) {
+func (n *node) save(pin protocol.Pin) {
 	d := n.w.db
 	d.call(n, func() any { return d.savePin(pin) }, func(result any) {
-		saved, _ := result.(coordinator.Saved)
-		saved.Wish = pin
+		saved, _ := result.(coordinator.PinSaved)
+		saved.Pin = pin
 		n.step(saved)
 	})
 }
@@ -336,9 +336,9 @@ func (n *node) save(pin protocol.Wish) {
 // raise has the store give a term for a reign.
 func (n *node) raise(least uint64) {
 	d := n.w.db
-	raise := func() any { return coordinator.Raised{Term: d.raise(least), Wishes: protocol.ByShard(d.pins)} }
+	raise := func() any { return coordinator.TermReserved{Term: d.raise(least), Pins: protocol.ByShard(d.pins)} }
 	d.call(n, raise, func(result any) {
-		raised, _ := result.(coordinator.Raised)
+		raised, _ := result.(coordinator.TermReserved)
 		n.step(raised)
 	})
 }
@@ -359,9 +359,9 @@ func (n *node) stepRing(in ring.Input) {
 	}
 	n.send(out.Send)
 	n.tick(1, out.Wake, ring.Tick{})
-	n.keeper.want(out.Seat)
-	if out.Ask != nil {
-		n.ask(out.Ask)
+	n.keeper.want(out.Lease)
+	if out.Request != nil {
+		n.ask(out.Request)
 	}
 	if alone := n.ring.Alone(); alone != n.alone {
 		n.alone = alone
@@ -396,7 +396,7 @@ func brief(in ring.Input) string {
 		return fmt.Sprintf("%T%+v", in, in)
 	}
 	text := "seats"
-	for _, s := range t.Seats {
+	for _, s := range t.Leases {
 		text += fmt.Sprintf(" %s (%d)", s.Runner, s.Token)
 	}
 	text += ", locks"

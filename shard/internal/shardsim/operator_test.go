@@ -220,7 +220,7 @@ func (o *operator) request(in coordinator.Input) (accepted *node) {
 }
 
 func (o *operator) move(shard string, to *node) (accepted bool) {
-	by := o.request(coordinator.Wish{Shard: shard, To: to.id.Address, Now: true})
+	by := o.request(coordinator.Pin{Shard: shard, To: to.id.Address, Now: true})
 	if by == nil {
 		return false
 	}
@@ -234,7 +234,7 @@ func (o *operator) move(shard string, to *node) (accepted bool) {
 }
 
 func (o *operator) setHome(shard string, to member.Address) {
-	if by := o.request(coordinator.Wish{Shard: shard, To: to}); by != nil {
+	if by := o.request(coordinator.Pin{Shard: shard, To: to}); by != nil {
 		o.pins[shard] = pin{to: to, by: by}
 	}
 }
@@ -253,7 +253,7 @@ func (o *operator) release(shard string) {
 		}
 		if home, ok := n.ring.Home(shard); ok && home.Node == n.id {
 			o.note("the operator asks %s to release %s", n.name, shard)
-			n.step(ring.Release{Shard: shard})
+			n.step(ring.ReleaseShard{Shard: shard})
 			o.ledger.seen["releases"]++
 		}
 	}
@@ -267,7 +267,7 @@ func (o *operator) drain(n *node, on bool) {
 	}
 	o.note("the operator drains %s: %v", n.name, on)
 	n.drained = on
-	n.step(region.Spare{On: on})
+	n.step(region.SetDrained{On: on})
 	if !on {
 		o.ledger.seen["resumes"]++
 		return

@@ -59,7 +59,7 @@ func (n *node) inspectShard(shard string, waits []protocol.Waiting) {
 }
 
 func (n *node) inspectRing() {
-	if _, hasLease := n.ring.Seated(); !hasLease && n.owns() {
+	if _, hasLease := n.ring.LeaseToken(); !hasLease && n.owns() {
 		n.w.fail("the entities of %s may run, although it has no lease", n.name)
 	}
 	for _, shard := range n.w.shards {

@@ -169,7 +169,7 @@ func (n *node) store(t *tenant) bool {
 	if !ok {
 		n.w.note("%s may not write to %s by %v", n.name, shard, t.epoch)
 		n.w.ledger.seen["refused"]++
-		n.step(region.Disowned{Shard: shard, Epoch: t.epoch, Highest: highest})
+		n.step(region.Fenced{Shard: shard, Epoch: t.epoch, Highest: highest})
 	}
 	return ok
 }
@@ -182,7 +182,7 @@ func (n *node) act(a region.Action) {
 		n.host(a)
 	case region.Open:
 		n.open(n.slot(a.Shard))
-		n.step(region.Emptied(a))
+		n.step(region.Flushed(a))
 	case region.Buffer:
 		n.stopSending(a)
 	case region.Drain:
@@ -219,9 +219,9 @@ func (n *node) flush(a region.Route) {
 	}
 	if a.Mark {
 		to := n.w.node(a.Home)
-		n.frame(to, a.Shard, func() { to.step(region.CarryDone{From: n.id, Shard: a.Shard, Epoch: a.Epoch}) })
+		n.frame(to, a.Shard, func() { to.step(region.BacklogDone{From: n.id, Shard: a.Shard, Epoch: a.Epoch}) })
 	}
-	n.step(region.Emptied{Shard: a.Shard, Epoch: a.Epoch})
+	n.step(region.Flushed{Shard: a.Shard, Epoch: a.Epoch})
 }
 
 func (n *node) host(a region.Host) {
@@ -241,7 +241,7 @@ func (n *node) host(a region.Host) {
 		n.open(s)
 	}
 	n.work(s)
-	n.step(region.Emptied{Shard: a.Shard, Epoch: a.Epoch})
+	n.step(region.Flushed{Shard: a.Shard, Epoch: a.Epoch})
 }
 
 func (n *node) open(s *slot) {
@@ -314,5 +314,5 @@ func (n *node) finish(shard string, s *slot) {
 	s.carry = append(s.carry, append(t.mailbox, t.held...)...)
 	s.tenant = nil
 	n.w.ledger.unhosted(n, shard)
-	n.step(region.Drained{Shard: shard, Epoch: t.epoch})
+	n.step(region.EntitiesEnded{Shard: shard, Epoch: t.epoch})
 }

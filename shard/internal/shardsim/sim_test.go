@@ -163,7 +163,7 @@ func disrupt(w *world) {
 	}
 	w.drawFaults()
 	if !w.ledger.strict && w.chance(0.5) {
-		w.cfg.region.MarkTimeout, w.cfg.region.CarryTimeout = 100*time.Millisecond, 100*time.Millisecond
+		w.cfg.region.MarkTimeout, w.cfg.region.BacklogTimeout = 100*time.Millisecond, 100*time.Millisecond
 	}
 	for range 2 + w.rng.IntN(3) {
 		w.join("host")
@@ -210,7 +210,7 @@ func (w *world) drawFaults() {
 		f.storeLost, f.storeLate = some(0.4, 0.2), some(0.3, 0.1)
 		if w.chance(0.4) {
 			f.outage = between(500*time.Millisecond, 8*time.Second)
-			w.cfg.coordinator.RaiseWithin = between(100*time.Millisecond, 5*time.Second)
+			w.cfg.coordinator.ReserveWithin = between(100*time.Millisecond, 5*time.Second)
 		}
 	}
 	if w.who == byRing {

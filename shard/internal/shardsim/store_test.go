@@ -27,20 +27,20 @@ type database struct {
 	fences  map[string]store.Fence
 	away    time.Time // it answers nobody until then
 
-	pins     map[string]protocol.Wish
+	pins     map[string]protocol.Pin
 	pinFence store.Fence                // all pins share one fence
 	owners   map[protocol.Tenure]string // the runner to which each lock was granted
 }
 
 type sitting struct {
-	seat  ring.Seat
+	seat  ring.Lease
 	until time.Time
 }
 
 func newDatabase(w *world) *database {
 	return &database{
 		w: w, ttl: seatTTL, seats: map[string]*sitting{}, latches: map[string]store.Latch{}, fences: map[string]store.Fence{},
-		pins: map[string]protocol.Wish{}, owners: map[protocol.Tenure]string{},
+		pins: map[string]protocol.Pin{}, owners: map[protocol.Tenure]string{},
 	}
 }
 
@@ -55,15 +55,15 @@ func (d *database) backup() (restore func()) {
 }
 
 // savePin stores a pin as package authority does, under the pin's own epoch.
-func (d *database) savePin(pin protocol.Wish) coordinator.Saved {
+func (d *database) savePin(pin protocol.Pin) coordinator.PinSaved {
 	if !d.pins[pin.Shard].At.Less(pin.At) {
-		return coordinator.Saved{Kept: true}
+		return coordinator.PinSaved{Kept: true}
 	}
 	fence, err := d.pinFence.Admit(store.Tenure{Epoch: store.Epoch(pin.At)})
 	if err == nil {
 		d.pinFence, d.pins[pin.Shard] = fence, pin
 	}
-	return coordinator.Saved{Kept: err == nil, Fenced: err != nil}
+	return coordinator.PinSaved{Kept: err == nil, Fenced: err != nil}
 }
 
 // expire forgets the seats that have run out.
@@ -89,10 +89,10 @@ func (d *database) sit(runner string, note []byte) uint64 {
 	s := d.seats[runner]
 	if s == nil {
 		d.token++
-		s = &sitting{seat: ring.Seat{Runner: runner, Token: d.token}}
+		s = &sitting{seat: ring.Lease{Runner: runner, Token: d.token}}
 		d.seats[runner] = s
 	}
-	s.seat.Note, s.until = note, d.w.now.Add(d.ttl)
+	s.seat.Metadata, s.until = note, d.w.now.Add(d.ttl)
 	return s.seat.Token
 }
 
@@ -100,7 +100,7 @@ func (d *database) keep(runner string, token uint64, note []byte) bool {
 	if !d.sits(runner, token) {
 		return false
 	}
-	d.seats[runner].seat.Note, d.seats[runner].until = note, d.w.now.Add(d.ttl)
+	d.seats[runner].seat.Metadata, d.seats[runner].until = note, d.w.now.Add(d.ttl)
 	return true
 }
 
@@ -122,17 +122,17 @@ func (d *database) raise(least uint64) uint64 {
 // carryOut does what a core asks, at this moment.
 func (d *database) carryOut(runner string, r ring.Request) ring.Input {
 	switch r := r.(type) {
-	case ring.Take:
+	case ring.AcquireLocks:
 		return d.take(runner, r)
-	case ring.Give:
+	case ring.ReleaseLocks:
 		d.give(runner, r)
-		return ring.Given{}
-	case ring.Look:
+		return ring.LocksReleased{}
+	case ring.ReadTable:
 	}
 	return d.table()
 }
 
-func (d *database) take(runner string, r ring.Take) ring.Input {
+func (d *database) take(runner string, r ring.AcquireLocks) ring.Input {
 	if r.MinTerm != 0 {
 		d.raise(r.MinTerm)
 	}
@@ -143,7 +143,7 @@ func (d *database) take(runner string, r ring.Take) ring.Input {
 	for _, s := range d.seats {
 		lasts[store.Token(s.seat.Token)] = true
 	}
-	var taken ring.Taken
+	var taken ring.LocksAcquired
 	for _, shard := range r.Shards {
 		before := d.latches[shard]
 		l, anew := before.Take(store.Token(r.Token), lasts[before.Seat], d.term, d.fences[shard].Epoch)
@@ -158,7 +158,7 @@ func (d *database) take(runner string, r ring.Take) ring.Input {
 	return taken
 }
 
-func (d *database) give(runner string, r ring.Give) {
+func (d *database) give(runner string, r ring.ReleaseLocks) {
 	for _, l := range r.Locks {
 		had := store.Latch{Seat: store.Token(r.Token), Epoch: store.Epoch(l.Epoch)}
 		if d.sits(runner, r.Token) && d.latches[l.Shard] == had || d.w.mutant == givesByName {
@@ -172,9 +172,9 @@ func (d *database) table() ring.Table {
 	var seats []store.TakenSeat
 	notes := map[string][]byte{}
 	for _, s := range d.seats {
-		notes[s.seat.Runner] = s.seat.Note
+		notes[s.seat.Runner] = s.seat.Metadata
 		seats = append(seats, store.TakenSeat{
-			Seat: store.Seat{Runner: s.seat.Runner, Note: s.seat.Note}, Token: store.Token(s.seat.Token), Left: s.until.Sub(d.w.now),
+			Seat: store.Seat{Runner: s.seat.Runner, Note: s.seat.Metadata}, Token: store.Token(s.seat.Token), Left: s.until.Sub(d.w.now),
 		})
 	}
 	var locks []store.Lock
@@ -184,7 +184,7 @@ func (d *database) table() ring.Table {
 	var t ring.Table
 	seats, locks = store.Seated(seats, locks)
 	for _, s := range seats {
-		t.Seats = append(t.Seats, ring.Seat{Runner: s.Runner, Token: uint64(s.Token), Note: s.Note})
+		t.Leases = append(t.Leases, ring.Lease{Runner: s.Runner, Token: uint64(s.Token), Metadata: s.Note})
 	}
 	for _, l := range locks {
 		t.Locks = append(t.Locks, ring.Lock{Shard: l.Shard, Runner: l.Runner, Token: uint64(l.Token), Epoch: protocol.Epoch(l.Epoch)})
@@ -241,7 +241,7 @@ func (d *database) call(n *node, do func() any, answer func(any)) {
 type keeper struct {
 	n       *node
 	machine *lease.Machine
-	wish    ring.Wish
+	wish    ring.DesiredLease
 	until   time.Time // that the core was told
 	tick    time.Time
 }
@@ -252,19 +252,19 @@ func newKeeper(n *node) *keeper {
 }
 
 // want brings the seat nearer to what the core wishes.
-func (k *keeper) want(wish ring.Wish) {
+func (k *keeper) want(wish ring.DesiredLease) {
 	before := k.wish
 	k.wish = wish
 	token, _, held := k.machine.Holding()
 	switch {
-	case wish.Sit && held && token <= wish.Spent:
+	case wish.Wanted && held && token <= wish.Spent:
 		k.step(lease.Drop{})
 		k.step(lease.Want{})
-	case wish.Sit && !before.Sit:
+	case wish.Wanted && !before.Wanted:
 		k.step(lease.Want{})
-	case !wish.Sit && before.Sit:
+	case !wish.Wanted && before.Wanted:
 		k.step(lease.Drop{})
-	case wish.Sit && string(wish.Note) != string(before.Note):
+	case wish.Wanted && string(wish.Metadata) != string(before.Metadata):
 		k.step(lease.Touch{})
 	}
 }
@@ -281,14 +281,14 @@ func (k *keeper) step(in lease.Input) {
 	}
 	if token, until, held := k.machine.Holding(); held && !until.Equal(k.until) {
 		k.until = until
-		n.step(ring.Seated{Token: token, Until: w.mutant.trusted(w.now, until)})
+		n.step(ring.LeaseGranted{Token: token, Until: w.mutant.trusted(w.now, until)})
 	}
 	for _, e := range out.Events {
 		if _, ok := e.(lease.Lost); ok {
 			if !w.mutant.trustsItself() {
-				n.step(ring.SeatLost{Cause: "the store has not confirmed it"})
+				n.step(ring.LeaseLost{Cause: "the store has not confirmed it"})
 			}
-			if k.wish.Sit {
+			if k.wish.Wanted {
 				k.step(lease.Want{})
 			}
 		}
@@ -297,7 +297,7 @@ func (k *keeper) step(in lease.Input) {
 
 func (k *keeper) ask(r lease.Request) {
 	n, d := k.n, k.n.w.db
-	runner, note := n.id.String(), k.wish.Note
+	runner, note := n.id.String(), k.wish.Metadata
 	refused := lease.Answer{Outcome: lease.Refused}
 	do := func() any {
 		switch r.Op {
