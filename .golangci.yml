@@ -41,6 +41,8 @@ linters:
             - "**/shard/internal/protocol/*.go"
             - "**/shard/internal/coordinator/*.go"
             - "**/shard/internal/region/*.go"
+            - "**/shard/internal/ring/*.go"
+            - "**/shard/internal/handoff/*.go"
           deny:
             - { pkg: context$, desc: a pure package does not wait }
             - { pkg: crypto/rand, desc: take the source of randomness as an argument }
@@ -114,7 +116,7 @@ linters:
       - std-error-handling # Close, Flush, Fprint and the like, where nothing can be done
     rules:
       - linters: [forbidigo]
-        path-except: ^(internal/(basics/member|cluster/(gossip|membership|phi)|storage/lease)|placement|sbr|shard/internal/(coordinator|protocol|region))/
+        path-except: ^(internal/(basics/member|cluster/(gossip|membership|phi)|storage/lease)|placement|sbr|shard/internal/(coordinator|handoff|protocol|region|ring))/
       - linters: [forbidigo]
         path: _test\.go$
       # In a group of declarations a comment may say it without the name.

@@ -125,9 +125,10 @@ var rules = []rule{
 
 	{at: "shard/internal/protocol", pure: true, may: "internal/basics/fields internal/basics/member placement"},
 	{at: "shard/internal/versions", pure: true, may: "internal/basics/member placement"},
-	{at: "shard/internal/coordinator", pure: true, may: "internal/basics/timing internal/basics/member internal/cluster/margin placement shard/internal/protocol shard/internal/versions"},
+	{at: "shard/internal/handoff", pure: true, may: "internal/basics/member shard/internal/protocol"},
+	{at: "shard/internal/coordinator", pure: true, may: "shard/internal/handoff internal/basics/timing internal/basics/member internal/cluster/margin placement shard/internal/protocol shard/internal/versions"},
 	{at: "shard/internal/region", pure: true, may: "internal/basics/timing internal/basics/member placement shard/internal/protocol"},
-	{at: "shard/internal/ring", pure: true, may: "internal/basics/fields internal/basics/timing internal/basics/member placement shard/internal/protocol shard/internal/versions"},
+	{at: "shard/internal/ring", pure: true, may: "shard/internal/handoff internal/basics/fields internal/basics/timing internal/basics/member placement shard/internal/protocol shard/internal/versions"},
 	{at: "shard/internal/evict", pure: true},
 	{at: "internal/cluster/window", pure: true, may: "internal/basics/fields internal/basics/timing internal/basics/member"},
 	{at: "shard/internal/entity", pure: true, may: "internal/basics/fields internal/basics/minheap internal/basics/timing"},

@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"fmt"
 	"maps"
 	"reflect"
 	"strings"
@@ -82,7 +83,7 @@ func TestLazyTakesOverAfterALateDenial(t *testing.T) {
 	owner.mute = true
 	other.region(ask)
 	other.step(Received{From: owner.id, Msg: protocol.ShardsElsewhere(ask)})
-	other.step(Received{From: owner.id, Msg: owner.core.shard("3").housed()})
+	other.step(Received{From: owner.id, Msg: owner.hosted("3")})
 	owner.away = true
 	st.store.rise(owner.id.String())
 	st.pass(5 * time.Second)
@@ -96,7 +97,7 @@ func TestLazyTakesWhatNeedNotBeAskedFor(t *testing.T) {
 	st.view(nil)
 	st.pass(2 * time.Second)
 	for n := range 10 {
-		name := nameOf(n)
+		name := fmt.Sprint(n)
 		if owner, want := st.owner(name) != nil, n == 3 || n == 7; owner != want {
 			t.Errorf("shard %s has an owner: %t, want %t", name, owner, want)
 		}
@@ -352,8 +353,8 @@ func TestMovesAreBounded(t *testing.T) {
 	st.add("n1", Settings{Shards: 100})
 	st.view(nil)
 	st.pass(3 * time.Second)
-	if giver.core.moving != 7 {
-		t.Errorf("it gives %d shards away at a time, want 7", giver.core.moving)
+	if giver.core.node.handoffs != 7 {
+		t.Errorf("it gives %d shards away at a time, want 7", giver.core.node.handoffs)
 	}
 	giver.stuck = false
 	st.pass(20 * time.Second)
@@ -375,7 +376,7 @@ func TestWhyNamesWhoMustAct(t *testing.T) {
 		t.Errorf("while it is announced: %v", w)
 	}
 	other.mute, giver.stuck = false, true
-	giver.step(Received{From: other.id, Msg: protocol.BeginPeerHandOffAck{Acks: []protocol.Ack{{Shard: name, Next: giver.core.shards[name].move.next}}}})
+	giver.step(Received{From: other.id, Msg: protocol.BeginPeerHandOffAck{Acks: []protocol.Ack{{Shard: name, Next: giver.core.shards.find(name).mov.handoff.Move().Next}}}})
 	if w := giver.core.Why(name); len(w) != 1 || !strings.Contains(w[0].Why, "ended here") {
 		t.Errorf("while it stops: %v", w)
 	}
@@ -399,7 +400,7 @@ func BenchmarkRead(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		st.now = st.now.Add(time.Millisecond)
-		a.core.desk.out = ReadTable{}
+		a.core.node.store.inFlight = ReadTable{}
 		a.core.Step(st.now, table)
 	}
 }

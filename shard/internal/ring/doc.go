@@ -1,22 +1,62 @@
-// Package ring decides where the shards of one entity type live when nobody is
-// in charge: every node computes the same assignment from a table of seats and
-// locks in the store, and whoever holds a shard's lock owns it.
+// Package ring places the shards of one entity type without a coordinator, as a pure state machine.
 //
-// A [Core] is a pure machine on every node. It is the only authority that its own
-// node's region obeys; it asks the store for locks, and agrees with the cores of
-// other nodes on how a shard that is given away gets to its next owner. It promises
+// Each node that hosts the type holds a lease in the store. A node owns a shard while it holds the
+// shard's lock, which is valid only as long as that node's lease. The leases and locks together are
+// the ring's table. Every node reads the table, and computes from it which node should have each
+// shard. That assignment is only advice, because nodes read at different times. The lock decides.
 //
-//   - that its region hosts a shard only under a lock of the seat that it has, and
-//     is told to end all it hosts when that seat is lost or can no longer be
-//     trusted, which is before anybody else can have a lock of it;
-//   - that a lock is given back only when the region has confirmed the end of the
-//     shard, and at once then;
-//   - that a shard given away loses, repeats and reorders nothing on the way, as
-//     under the coordinator;
-//   - that nothing waits without a time at which it is tried again.
+// A [Core] is the only authority of its node's region, which routes messages and hosts shards. It
+// gives the region the same commands as a coordinator would; package protocol describes them.
 //
-// The assignment is advice, for two nodes may have looked at different moments:
-// the lock decides.
+// # Where to read
 //
-// It reads no clock and starts nothing; no answer depends on the order of a map.
+// Start at [Core.Step]. The core dispatches each input to the parts that it concerns. A part owns its
+// fields and timers, and never calls the core. These parts exist once:
+//
+//	lease.go       this node's lease, and the metadata that it publishes there
+//	requests.go    the queue of requests to the store
+//	table.go       the leases as last read
+//	assignment.go  which node should have each shard, also while versions differ
+//	modecheck.go   the check that no other node runs the type with a coordinator
+//	agreement.go   whether this node's settings are the ring's
+//
+// node.go groups them, and has the view and the outbox. Each shard has its own state machine in
+// shard.go, which combines three parts:
+//
+//	ownership.go   this node's lock, and what its region hosts
+//	location.go    the latest known owner, and the nodes that wait to learn it
+//	mover.go       the handoff from this node to another
+//
+// To follow a lease, read leaseGranted, loseLease and desiredLease in core.go, and lease.go.
+//
+// To follow a lock, read acquire, lockAcquired, stopped and lockReleased in shard.go. They change its
+// state in ownership.go, which queues their requests in requests.go.
+//
+// To follow a move, read mover.go with package handoff, and then shard.go:
+//
+//  1. The owner sends BeginPeerHandOff to all nodes (mover.begin). Each passes it to its region as
+//     BeginHandOff, and returns the acknowledgement (location.hearHandoff and shard.regionAcked).
+//  2. The owner sends HandOff to its own region (mover.stopHost), which answers with ShardsStopped
+//     (shard.stopped).
+//  3. The owner releases the lock, and sends ShardsOffered to the successor (shard.lockReleased).
+//  4. The successor acquires the lock (shard.offered), starts the shard, and sends ShardsHosted to all
+//     nodes (shard.started).
+//
+// GetShardHomes from the region arrives at shard.requestHome, which asks the owner with LocateShards.
+//
+// # Guarantees
+//
+// The region hosts a shard only under a lock of the node's current lease. It is told to stop all its
+// shards when that lease ends or can no longer be trusted, which is before another node can acquire
+// their locks. A lock is released as soon as the region has stopped its shard, and not earlier. A
+// handoff loses, repeats and reorders no message. Every wait has a time at which it is retried.
+//
+// A restored store can show an earlier owner, and grant an epoch for the second time. Regions ignore
+// such an epoch. Its owner therefore releases the lock, and the shard is locked again until its epoch
+// exceeds every one that a node has seen.
+//
+// # Order and concurrency
+//
+// The core is deterministic: time is an argument, and no output depends on map order. It belongs to
+// one goroutine and never blocks. The shell is the code that runs it, and carries out its [Output].
 package ring

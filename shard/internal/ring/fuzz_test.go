@@ -50,7 +50,7 @@ func FuzzStep(f *testing.F) {
 					}
 				}
 			}
-			for _, s := range core.sorted {
+			for _, s := range core.shards.sorted {
 				_ = core.Why(s.name)
 			}
 		}

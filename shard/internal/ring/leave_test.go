@@ -15,18 +15,18 @@ func TestLeaveRightAfterANewVersionHasJoined(t *testing.T) {
 	leaver, fresh := st.actors[1], st.actors[2]
 	fresh.away = true
 	st.view(nil)
-	view := *fresh.core.view
+	view := *fresh.core.node.members.view
 	view.Members = slices.Clone(view.Members)
 	view.Members[2].AppVersion = "2.0.0"
 	fresh.step(ViewChanged{View: &view})
 	st.pass(5 * time.Second)
-	for !leaver.core.desk.lookedAt.Equal(st.now) {
+	for !leaver.core.node.store.lastReadAt.Equal(st.now) {
 		st.pass(50 * time.Millisecond)
 	}
 
 	fresh.away = false
 	fresh.keep()
-	leaving := *leaver.core.view
+	leaving := *leaver.core.node.members.view
 	leaving.Members = slices.Clone(leaving.Members)
 	leaving.Members[1].Status = member.Leaving
 	leaver.step(ViewChanged{View: &leaving})

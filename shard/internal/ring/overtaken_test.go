@@ -17,7 +17,7 @@ func TestOvertakenHousedIsDropped(t *testing.T) {
 	if host == other {
 		other = st.actors[1]
 	}
-	before := host.core.shards["0"].housed()
+	before := host.hosted("0")
 	next := before.Shards[0].Next
 	next.N++
 	hear := func(m protocol.PeerMessage) { other.step(Received{From: host.id, Msg: m}) }

@@ -16,20 +16,20 @@ func TestShardsAreTakenWhenNodesRememberDifferentHosts(t *testing.T) {
 	st.view(nil)
 	st.pass(10 * time.Second)
 	old, canary := st.actors[0], st.actors[5]
-	view := *canary.core.view
+	view := *canary.core.node.members.view
 	view.Members = slices.Clone(view.Members)
 	view.Members[5].AppVersion = "2"
 	canary.step(ViewChanged{View: &view})
 	st.pass(3 * time.Second)
 
 	for _, a := range st.actors[2:5] {
-		a.away, a.mute, a.core.over = true, true, true
+		a.away, a.mute, a.core.isRemoved = true, true, true
 		clear(a.hosts)
 		st.store.rise(a.id.String())
 	}
 	for _, a := range st.actors[:2] {
-		for _, s := range a.core.sorted {
-			s.lastHost.Member = member.Member{}
+		for i := range a.core.node.assignment.history {
+			a.core.node.assignment.history[i].lastHost.Member = member.Member{}
 		}
 	}
 	st.pass(2 * time.Second)

@@ -267,3 +267,9 @@ func (st *stage) count(shards int) map[string]int {
 	}
 	return count
 }
+
+// hosted returns the message with which the node says that it hosts a shard.
+func (a *actor) hosted(name string) protocol.ShardsHosted {
+	s := a.core.shards.find(name)
+	return protocol.ShardsHosted{Shards: []protocol.Attempt{s.mov.latestAttempt(s.own.tenure())}}
+}

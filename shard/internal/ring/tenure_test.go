@@ -23,15 +23,15 @@ func TestCarrierIsTheTenureJustBefore(t *testing.T) {
 	}{
 		{"the first ever", tenure{}, at(3, 1), member.ID{}, true},
 		{"nobody is known", tenure{}, at(1, 2), member.ID{}, false},
-		{"given back", tenure{epoch: at(1, 4), node: a, carries: a, state: given, heard: then}, at(1, 5), a, true},
-		{"given back, in the term before", tenure{epoch: at(1, 4), node: a, carries: a, state: given, heard: then}, at(2, 5), a, true},
-		{"given back a moment ago", tenure{epoch: at(1, 4), node: a, carries: a, heard: then}, at(1, 5), a, true},
-		{"given back before anything was hosted", tenure{epoch: at(1, 4), node: a, carries: b, state: given, heard: then}, at(1, 5), b, true},
-		{"given back, as a table tells", tenure{epoch: at(1, 4), node: a, carries: a, state: given}, at(1, 5), a, false},
-		{"lost", tenure{epoch: at(1, 4), node: a, state: lost}, at(1, 5), member.ID{}, true},
-		{"another was in between", tenure{epoch: at(1, 4), node: a, state: given}, at(1, 6), member.ID{}, false},
+		{"given back", tenure{epoch: at(1, 4), owner: a, backlogHolder: a, state: tenureReleased, heardAt: then}, at(1, 5), a, true},
+		{"given back, in the term before", tenure{epoch: at(1, 4), owner: a, backlogHolder: a, state: tenureReleased, heardAt: then}, at(2, 5), a, true},
+		{"given back a moment ago", tenure{epoch: at(1, 4), owner: a, backlogHolder: a, heardAt: then}, at(1, 5), a, true},
+		{"given back before anything was hosted", tenure{epoch: at(1, 4), owner: a, backlogHolder: b, state: tenureReleased, heardAt: then}, at(1, 5), b, true},
+		{"given back, as a table tells", tenure{epoch: at(1, 4), owner: a, backlogHolder: a, state: tenureReleased}, at(1, 5), a, false},
+		{"lost", tenure{epoch: at(1, 4), owner: a, state: tenureLost}, at(1, 5), member.ID{}, true},
+		{"another was in between", tenure{epoch: at(1, 4), owner: a, state: tenureReleased}, at(1, 6), member.ID{}, false},
 	} {
-		if node, ok := tt.known.carrier(tt.taken); node != tt.node || ok != tt.ok {
+		if node, ok := tt.known.backlogFor(tt.taken); node != tt.node || ok != tt.ok {
 			t.Errorf("%s: got %v %v, want %v %v", tt.name, node, ok, tt.node, tt.ok)
 		}
 	}
@@ -48,7 +48,7 @@ func TestUnknownPredecessorMaySpeak(t *testing.T) {
 		owner, other := st.actors[0], st.actors[1]
 		st.store.seats[other.id.String()] = Lease{Runner: other.id.String(), Token: 1, Metadata: other.wish.Metadata}
 		st.store.term, st.store.token = 1, 1
-		owner.core.meeting.met = true
+		owner.core.mode.state = modeClear
 		owner.keep()
 		for len(st.store.locks) == 0 && st.now.Before(time.Unix(1_000_001, 0)) {
 			st.pass(50 * time.Millisecond)
@@ -62,13 +62,13 @@ func TestUnknownPredecessorMaySpeak(t *testing.T) {
 		}
 		if speaks {
 			owner.step(Received{From: other.id, Msg: protocol.ShardsOffered{Shards: []protocol.Assignment{{Tenure: protocol.Tenure{Shard: name, Epoch: protocol.Epoch{Term: 1, N: 6}}, Previous: other.id}}}})
-			if got := owner.core.shards[name].heirOf; got != other.id || len(owner.hosts) == 0 {
+			if got := owner.core.shards.find(name).own.predecessor; got != other.id || len(owner.hosts) == 0 {
 				t.Errorf("after the word of %v it hosts %v as the heir of %v", other.id, owner.hosts, got)
 			}
 			continue
 		}
 		st.pass(500 * time.Millisecond)
-		if got := owner.core.shards[name].heirOf; !got.IsZero() || owner.hosts[name].N != 7 {
+		if got := owner.core.shards.find(name).own.predecessor; !got.IsZero() || owner.hosts[name].N != 7 {
 			t.Errorf("after the moment it hosts %v as the heir of %v", owner.hosts, got)
 		}
 	}
@@ -85,7 +85,7 @@ func TestOldTableGivesNothingOn(t *testing.T) {
 	for name = range giver.hosts {
 		break
 	}
-	other.core.desk.lookDue, other.core.desk.lookedAt = time.Time{}, st.now.Add(time.Second) // it looks later
+	other.core.node.store.readDue, other.core.node.store.lastReadAt = time.Time{}, st.now.Add(time.Second) // it looks later
 	giver.step(ReleaseShard{Shard: name, To: other.id})
 	if st.owner(name) != other || happened[Moving](other) {
 		t.Errorf("it is at %v, and told on: %v", st.owner(name), happened[Moving](other))
@@ -127,17 +127,17 @@ func TestUnusedTenureNamesWhoCarries(t *testing.T) {
 			between = st.actors[1]
 		}
 		if heard {
-			between.core.desk.out = ReadTable{} // what it asks for waits
+			between.core.node.store.inFlight = ReadTable{} // what it asks for waits
 		} else {
 			between.deaf = 1 // it gets the lock, and does not hear so
 		}
 		host.step(ReleaseShard{Shard: "0", To: between.id})
 		if heard {
-			between.core.desk.out = AcquireLocks{Token: between.core.seat.token, Shards: []string{"0"}}
+			between.core.node.store.inFlight = AcquireLocks{Token: between.core.node.lease.token, Shards: []string{"0"}}
 		}
 		between.step(Leave{})
 		if heard {
-			l := Lock{Shard: "0", Runner: between.id.String(), Token: between.core.seat.token, Epoch: protocol.Epoch{Term: 1, N: 2}}
+			l := Lock{Shard: "0", Runner: between.id.String(), Token: between.core.node.lease.token, Epoch: protocol.Epoch{Term: 1, N: 2}}
 			st.store.locks["0"], st.store.last["0"] = l, l.Epoch
 			between.step(LocksAcquired{Locks: []Lock{l}})
 		}
@@ -146,7 +146,7 @@ func TestUnusedTenureNamesWhoCarries(t *testing.T) {
 		if now == nil || now == between || now.hosts["0"].N != 3 {
 			t.Fatalf("it is at %v, want it on by two tenures, not at %v", now, between.id)
 		}
-		if got := now.core.shards["0"].heirOf; got != host.id {
+		if got := now.core.shards.find("0").own.predecessor; got != host.id {
 			t.Errorf("%v waits for %v, want for %v, which has hosted it", now.id, got, host.id)
 		}
 	}

@@ -22,19 +22,19 @@ type sourceMutant struct {
 
 var formerFaults = []sourceMutant{
 	{"pinned shards keep others moving", "operated-coordinator", "../../placement/external.go", "if to == from {", "if false {"},
-	{"a late answer to a release hides the successor", "operated-ring", "ring/desk.go", "l.Epoch.Less(s.latest.epoch) && !s.reused", "false"},
+	{"a late answer to a release hides the successor", "operated-ring", "ring/shard.go", "lock.Epoch.Less(s.loc.latest.epoch) && !s.own.isOutdated", "false"},
 	{"pins are saved in the order of their shards", "operated-coordinator", "coordinator/save.go", "(oldest == nil || w.At.Less(oldest.At))", "oldest == nil"},
 	{"an inherited pin is lost at the fence", "operated-coordinator", "coordinator/save.go", "in.Fenced && w.At.Term < c.reign.term", "false"},
-	{"a drain begins before the lease announces it", "operated-ring", "ring/move.go", "c.leaving && c.takes(c.self)", "false"},
+	{"a drain begins before the lease announces it", "operated-ring", "ring/mover.go", "n.lease.isLeaving() && n.canTake(n.self)", "false"},
 	{"the coordinator misses a resumption", "operated-coordinator", "coordinator/reign.go", "p.leaving && m.Status == member.Up", "false"},
-	{"a joining ring node misses its resumption", "operated-ring", "ring/waits.go", "!member.Leaves(c.view, c.self)", "member.StatusIn(c.view, c.self) == member.Up"},
+	{"a joining ring node misses its resumption", "operated-ring", "ring/core.go", "!member.Leaves(n.members.view, n.self)", "n.members.isAvailable(n.self)"},
 	{"an empty region keeps its drain to itself", "operated-coordinator", "region/spare.go", "if !c.Registered() ||", "if c.spared && !c.leaving && !c.hosts() || !c.Registered() ||"},
-	{"an abandoned handoff leaves a wait", "operated-ring", "ring/move.go", "s.wanted = false", ""},
+	{"an abandoned handoff leaves a wait", "operated-ring", "ring/shard.go", "s.loc.staysHere()", ""},
 	{"a pin is tried only once", "operated-coordinator", "coordinator/wish.go", "w.followed || c.isFollowed(w)", "true"},
-	{"a lost question leaves a wait", "operated-ring", "ring/route.go", " || now.Sub(s.askedAt) > 2*c.set.Retry", ""},
-	{"a restored store leaves two owners", "misled-ring", "ring/table.go", "token != c.seat.token {", "token == 0 {"},
-	{"a resumed node uses the lease that it has given up", "operated-ring", "ring/core.go", `c.lose(now, "given up")`, ""},
-	{"a revoked lock is handed off", "misled-ring", "ring/table.go", "s.started = false", ""},
+	{"a lost question leaves a wait", "operated-ring", "ring/location.go", " && now.Sub(l.askedAt) <= patience", ""},
+	{"a restored store leaves two owners", "misled-ring", "ring/shard.go", "token != n.lease.token {", "token == 0 {"},
+	{"a resumed node uses the lease that it has given up", "operated-ring", "ring/core.go", `c.loseLease(now, "given up")`, ""},
+	{"a revoked lock is handed off", "misled-ring", "ring/ownership.go", "o.hosting, o.retryAt = hostingStale, now", "o.retryAt = now"},
 }
 
 // TestMutantsOfTheSource checks that each mutant still applies. With -mutants, the seeds must find it.

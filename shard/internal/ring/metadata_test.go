@@ -41,7 +41,7 @@ func FuzzParseMetadata(f *testing.F) {
 	for _, n := range notes() {
 		f.Add(n.Append(nil))
 	}
-	f.Add([]byte{noteVersion, 0xff, 0xff, 0xff, 0xff, 0x0f, 'a'})
+	f.Add([]byte{metadataFormat, 0xff, 0xff, 0xff, 0xff, 0x0f, 'a'})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n, err := ParseMetadata(data)
 		switch again := n.Append(nil); {
