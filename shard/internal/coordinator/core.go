@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -10,259 +9,229 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// Core is one node's readiness to coordinate one type. Only one goroutine may
-// use it.
+// A Core is one node's candidate for the coordinator of one type. Only one goroutine may use it.
 type Core struct {
-	self member.ID
-	set  Settings
-	view *member.View // nil before the first
+	self      member.ID
+	set       Settings
+	members   members
+	candidacy candidacy
+	term      *term // nil unless this node leads
+	out       outbox
 
-	heard   uint64        // the highest term that was spoken of
-	reign   *reign        // nil when this node is not the coordinator
-	gone    margin.Watch  // who was removed and may still run what it hosted
-	claimAt time.Time     // when a refused coordinator claims again; zero when none is
-	yields  member.ID     // to whom it yields until then; zero for nobody
-	gap     time.Duration // how long it waits the next time
-	beatAt  time.Time
-	raising raising
-	saving  saving
-	retired nodes // leaving members that have ended their part, for a later reign too
-
-	recording *Record       // in flight
-	crashed   member.Member // stands for the last host of the shards of which a term knows none; may be zero
-
-	box    protocol.Outbox
-	events []Event
+	// A request can outlast the term that has made it.
+	saver          pinSaver
+	recordInFlight *Record
 }
 
-// New makes the machine of a node. The zero fields of set get their defaults.
+// New returns the core of a node. The zero fields of set get their defaults.
 func New(self member.ID, set Settings) *Core {
-	set = set.withDefaults()
-	gone := margin.NewWatch(set.Margin)
-	gone.FastFailover = set.FastFailover
-	return &Core{self: self, set: set, gone: gone}
+	c := &Core{self: self, set: set.withDefaults()}
+	c.members.removed = margin.NewWatch(c.set.Margin)
+	c.members.removed.FastFailover = set.FastFailover
+	c.candidacy = candidacy{self: self, set: &c.set}
+	c.out = outbox{members: &c.members}
+	return c
 }
 
-// Term is that of the present reign; zero when this node is not the coordinator.
-func (c *Core) Term() uint64 {
-	if c.reign == nil {
-		return 0
-	}
-	return c.reign.term
-}
-
-// Coordinator is the node that coordinates by this node's view of the membership;
-// zero for nobody.
-func (c *Core) Coordinator() member.ID {
-	if c.view == nil {
-		return member.ID{}
-	}
-	oldest, _ := c.view.Oldest(c.set.Role, member.Up)
-	return oldest.ID
-}
-
-// Step feeds one input to the machine and returns what the shell must do. Time
-// must not run backwards.
+// Step applies one input, and returns what the shell must do. Time must not run backwards.
 func (c *Core) Step(now time.Time, in Input) Output {
-	var refused error
+	refused := c.dispatch(now, in)
+	c.endMargins(now)
+	c.beginTerm(now, c.candidacy.tick(now, c.members.view, &c.out))
+	out := Output{Refused: refused, Wake: c.candidacy.wake(), Reserve: c.candidacy.takeRequest()}
+	if c.term != nil {
+		c.term.tick(now)
+		c.addTermOutput(now, &out)
+	}
+	out.Send, out.Events = c.out.packets.Take(), c.out.takeEvents()
+	return out
+}
+
+// dispatch returns the error with which an operator's request is refused.
+func (c *Core) dispatch(now time.Time, in Input) error {
 	switch in := in.(type) {
 	case ViewChanged:
 		c.viewChanged(now, in.View)
 	case Received:
 		c.received(now, in.From, in.Msg)
 	case NoPort:
-		c.noPort(now, in.From)
+		c.absent(now, in.From)
 	case Pin:
-		refused = c.wished(now, in)
+		if c.term == nil {
+			return ErrNotCoordinator
+		}
+		return c.term.pin(now, in)
 	case Release:
-		refused = c.release(now, in.Shard)
+		if c.term == nil {
+			return ErrNotCoordinator
+		}
+		return c.term.release(now, in.Shard)
 	case TermReserved:
-		c.raised(now, in)
+		c.termReserved(now, in)
 	case PinSaved:
-		c.saved(now, in)
+		c.pinSaved(now, in)
 	case Recorded:
 		c.recorded(now, in)
-	case Tick: // beat does all there is
+	case Tick: // every step ends with a tick, if one is due
 	}
-	c.settle(now)
-	c.beat(now)
-	record := c.record(now)
-	out := Output{Record: record, Send: c.box.Take(), Events: c.events, Wake: c.wake(), Reserve: c.raising.take(), Refused: refused, Save: c.save(now)}
-	c.events = nil
-	return out
+	return nil
+}
+
+// addTermOutput adds the current term's requests and its next tick to the output of a step.
+func (c *Core) addTermOutput(now time.Time, out *Output) {
+	t := c.term
+	if t.regions.isRecovered {
+		c.candidacy.recovered()
+	}
+	if c.recordInFlight == nil {
+		out.Record = t.nextRecord(now)
+		c.recordInFlight = out.Record
+	}
+	out.Wake = timing.Earliest(out.Wake, t.wake(c.recordInFlight == nil), c.saver.wake(&t.pins))
+	out.Save = c.saver.next(now, &t.pins)
 }
 
 func (c *Core) viewChanged(now time.Time, v *member.View) {
-	c.gone.See(now, c.view, v) // for a later reign too: the next coordinator may be made by the same removal
-	c.view = v
-	c.crashed = newestCrashed(c.crashed, c.gone.Gone(), v)
-	c.retired = slices.DeleteFunc(c.retired, func(id member.ID) bool { return !c.lives(id) })
-	oldest, ok := v.Oldest(c.set.Role, member.Up)
-	switch reigns := ok && oldest.ID == c.self; {
-	case !reigns && c.reign != nil:
-		c.tell(Resigned{Term: c.reign.term})
-		fallthrough
-	case !reigns:
-		c.reign, c.claimAt, c.yields, c.gap = nil, time.Time{}, member.ID{}, 0
-		c.raising.stop()
-	case c.reign != nil:
-		c.meet(now)
-	case c.raising.on:
-	case c.claimAt.IsZero(), !c.yields.IsZero() && !c.lives(c.yields):
-		c.crown(now)
+	c.members.see(now, v)
+	switch {
+	case c.Coordinator() != c.self:
+		c.resign()
+	case c.term != nil:
+		c.term.seeMembers(now)
+	default:
+		c.beginTerm(now, c.candidacy.stand(now, v))
 	}
 }
 
-// settle lets go of removed nodes whose margin has passed.
-func (c *Core) settle(now time.Time) {
-	over := c.gone.Settle(now)
-	if c.reign == nil || len(over) == 0 {
+// beginTerm replaces the current term, unless start is zero.
+func (c *Core) beginTerm(now time.Time, start termStart) {
+	if start.number == 0 {
 		return
 	}
-	for _, d := range over {
-		c.terminate(now, d.ID)
+	c.out.beginTerm(start.number)
+	c.out.emit(TermBegan{Term: start.number})
+	c.term = newTerm(now, start, c.self, &c.set, &c.members, &c.out)
+	c.term.seeMembers(now)
+}
+
+// resign ends this node's term, if it has one, because it is not the oldest eligible member.
+func (c *Core) resign() {
+	if c.term != nil {
+		c.out.emit(Resigned{Term: c.term.number})
 	}
-	c.survey(now)
-	c.placeAll(now)
+	c.term = nil
+	c.candidacy.follow()
+}
+
+// supersede ends this node's term, because a rival has the same one or a higher one.
+func (c *Core) supersede(now time.Time, rival member.ID) {
+	c.out.emit(Superseded{Term: c.term.number, By: c.candidacy.highestTerm})
+	c.term = nil
+	c.candidacy.superseded(now, c.members.view, rival)
 }
 
 func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
-	if m, ok := msg.(protocol.HighestTerm); ok {
-		c.heard = max(c.heard, m.Term)
-	}
-	word, ok := msg.(protocol.RegionMessage)
-	if !ok {
+	c.exchangeTerms(from, msg)
+	m, isFromRegion := msg.(protocol.RegionMessage)
+	if !isFromRegion || c.term == nil || !c.members.lives(from) {
 		return
 	}
-	c.hear(word)
-	if _, ok := word.(protocol.GetHighestTerm); ok && c.view != nil {
-		// The sender may have joined so recently that this view lacks it.
-		c.box.Add(from, protocol.HighestTerm{Term: c.heard})
+	if _, asksForHomes := m.(protocol.GetShardHomes); asksForHomes {
+		c.term.regions.markPresent(from)
 	}
-	if c.reign == nil || !c.lives(from) {
+	if !c.term.regions.accepts(from, m) {
 		return
 	}
-	if _, asks := word.(protocol.GetShardHomes); asks && c.reign.parties[from] != nil && member.Stays(c.view, from) {
-		// The sender has joined the type, whatever it said before. It may not know of this term, so it is claimed again.
-		c.reign.parties[from].absent = false
-	}
-	if !c.listens(from, word) {
+	if rival, isSuperseded := c.rivalIn(m); isSuperseded {
+		c.supersede(now, rival)
 		return
 	}
-	switch m := word.(type) {
+	c.term.receive(now, from, m)
+}
+
+// exchangeTerms records the term in a message, and answers a request for the highest one. Every node
+// does that, because its own next term must be higher.
+func (c *Core) exchangeTerms(from member.ID, msg protocol.Message) {
+	switch m := msg.(type) {
+	case protocol.HighestTerm:
+		c.candidacy.hear(m.Term)
 	case protocol.Report:
-		c.reported(now, from, m)
+		c.candidacy.hear(m.Term)
 	case protocol.Refused:
-		if m.Highest >= c.reign.term {
-			c.supersede(now, m.Coordinator)
+		c.candidacy.hear(m.Highest)
+	case protocol.GetHighestTerm:
+		if c.members.view != nil { // the sender may have joined so recently that the view lacks it
+			c.out.packets.Add(from, protocol.HighestTerm{Term: c.candidacy.highestTerm})
 		}
-	case protocol.GetShardHomes:
-		protocol.Each(m.Shards, func(name string) { c.asked(now, from, name) })
-	case protocol.ShardsStarted:
-		protocol.Each(m.Shards, func(t protocol.Tenure) { c.started(now, from, t) })
-	case protocol.BeginHandOffAck:
-		protocol.Each(m.Acks, func(a protocol.Ack) { c.acked(now, from, a) })
-	case protocol.ShardsStopped:
-		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stopped(now, from, t) })
-	case protocol.GracefulShutdown:
-		c.setLeaving(now, from, true)
-		c.relieve(now, from)
-	case protocol.Resumed:
-		c.stays(from)
-	case protocol.PinsKept:
-		protocol.Each(m.Kept, func(t protocol.Tenure) { c.wishKept(from, t) })
-	case protocol.Loads:
-		protocol.Each(m.Loads, func(l protocol.Load) { c.measured(from, l) })
-	case protocol.GetHighestTerm: // every node has answered, coordinator or not
 	}
 }
 
-// listens tells whether a word counts: before its report a region is not heard
-// on anything else, for the claim to it is repeated. One that disagrees may say
-// what it lets go of, and wants nothing: its shards are not ours.
-func (c *Core) listens(from member.ID, word protocol.RegionMessage) bool {
-	p := c.reign.parties[from]
-	switch word.(type) {
-	case protocol.Report, protocol.Refused:
-		return true
-	case protocol.BeginHandOffAck, protocol.ShardsStopped:
-		return p != nil && p.answered
+// rivalIn reports whether a message shows that its region does not obey the current term, and returns
+// the coordinator that it obeys, if it names one.
+func (c *Core) rivalIn(msg protocol.RegionMessage) (rival member.ID, isSuperseded bool) {
+	switch m := msg.(type) {
+	case protocol.Report:
+		return m.Coordinator, m.Term > c.term.number || m.Term == c.term.number && m.Coordinator != c.self
+	case protocol.Refused:
+		return m.Coordinator, m.Highest >= c.term.number
 	default:
-		return p != nil && p.answered && !p.disagrees
+		return member.ID{}, false
 	}
 }
 
-// hear keeps the highest term, whoever speaks of it: the next one of this node
-// must be above it.
-func (c *Core) hear(word protocol.RegionMessage) {
-	if m, ok := word.(protocol.Report); ok {
-		c.heard = max(c.heard, m.Term)
-	}
-	if m, ok := word.(protocol.Refused); ok {
-		c.heard = max(c.heard, m.Highest)
-	}
-}
-
-// beat looks at all that waits, a few times per Retry and not more often.
-func (c *Core) beat(now time.Time) {
-	if timing.Due(c.claimAt, now) {
-		c.crown(now)
-	}
-	c.raiseAgain(now)
-	if c.reign == nil || now.Before(c.beatAt) {
+// absent takes a node's answer that it has no part in the type.
+func (c *Core) absent(now time.Time, id member.ID) {
+	if c.members.view == nil {
 		return
 	}
-	c.beatAt = now.Add(c.set.Retry / 8)
-	c.claimAgain(now)
-	c.survey(now)
-	for _, s := range c.reign.unsettled() {
-		c.hostAgain(now, s)
-		c.moveOn(now, s)
+	c.members.noteAbsent(id)
+	if c.term != nil {
+		c.term.absent(now, id)
 	}
-	c.stopAgain(now)
-	c.tellWishes(now)
-	c.followWishes(now)
-	c.placeAll(now)
-	c.rebalance(now)
 }
 
-func (c *Core) wake() time.Time {
-	return timing.Earliest(c.raising.wake(), c.claimAt, c.reignWake(), c.saveWake())
+// endMargins frees the shards of the removed members whose downing margin has passed.
+func (c *Core) endMargins(now time.Time) {
+	stopped := c.members.removed.Settle(now)
+	if c.term == nil || len(stopped) == 0 {
+		return
+	}
+	for _, d := range stopped {
+		c.term.terminate(now, d.ID)
+	}
+	c.term.completeRecovery(now)
+	c.term.placeAll(now)
 }
 
-func (c *Core) reignWake() time.Time {
-	switch {
-	case c.reign == nil:
-		return time.Time{}
-	case c.mustRecord(), c.pending():
-		return c.beatAt
-	case c.set.RebalanceEvery > 0:
-		return timing.Later(c.reign.rebalanceAt, c.beatAt) // not before the next beat, which is what rebalances
+func (c *Core) termReserved(now time.Time, in TermReserved) {
+	start := c.candidacy.reserved(now, in.Term)
+	if start.number != 0 {
+		c.beginTerm(now, start)
+		c.term.pins.load(now, in.Pins)
 	}
-	return time.Time{}
 }
 
-// pending tells whether the next beat has anything to do but to rebalance.
-func (c *Core) pending() bool {
-	r := c.reign
-	if !r.surveyed || len(c.gone.Gone()) > 0 || len(r.copies) > 0 || len(r.wanted) > 0 || len(r.state.orphans) > 0 || r.unkept() {
-		return true
+func (c *Core) pinSaved(now time.Time, in PinSaved) {
+	isAnswered := c.saver.answered(now, in, c.set.Retry)
+	if isAnswered && c.term != nil {
+		c.term.pins.stored(in, c.term.number)
 	}
-	for id, p := range r.parties { // any order: only whether there is one
-		if p.leaving || p.disagrees && len(r.state.Shards(id)) > 0 || !p.answered && !p.absent && c.lives(id) {
-			return true
-		}
-	}
-	return r.active.Any(r.inTransit)
 }
 
-func (c *Core) lives(id member.ID) bool { return member.Lives(c.view, id) }
-
-func (c *Core) tell(e Event) { c.events = append(c.events, e) }
-
-// say sends best effort; nothing is said to the dead.
-func (c *Core) say(to member.ID, m protocol.Message) {
-	if c.lives(to) {
-		c.box.Add(to, m)
+func (c *Core) recorded(now time.Time, answer Recorded) {
+	sent := c.recordInFlight
+	c.recordInFlight = nil
+	c.candidacy.hear(answer.Term)
+	if c.term == nil || sent == nil || sent.Term != c.term.number {
+		return
 	}
+	if !answer.OK {
+		c.term.replication.failed(now)
+		return
+	}
+	if rival, isSuperseded := c.term.replication.rivalIn(answer); isSuperseded {
+		c.supersede(now, rival)
+		return
+	}
+	c.term.recorded(now, sent, answer)
 }

@@ -77,8 +77,8 @@ func (r *rig) view(members ...string) { r.step(ViewChanged{View: membertest.View
 func (r *rig) place(shards ...string) {
 	for _, shard := range shards {
 		r.from(b, protocol.GetShardHomes{Shards: []string{shard}})
-		s := r.core.reign.shards[shard]
-		h, ok := r.core.home(s)
+		s := r.core.term.shards.find(shard)
+		h, ok := homeOf(s)
 		if !ok {
 			r.t.Fatalf("%s was not placed: %v", shard, r.core.Why(shard))
 		}
@@ -87,7 +87,7 @@ func (r *rig) place(shards ...string) {
 }
 
 func (r *rig) home(shard string) member.ID {
-	id, _ := r.core.reign.state.Home(shard)
+	id, _ := r.core.term.shards.state.Home(shard)
 	return id
 }
 
@@ -129,7 +129,7 @@ func TestShardsThatAlwaysHaveAHome(t *testing.T) {
 		t.Helper()
 		got := 0
 		for _, name := range []string{"3", "7"} {
-			if _, ok := r.core.home(r.core.reign.shard(name)); ok {
+			if _, ok := homeOf(r.core.term.shards.get(name)); ok {
 				got++
 			}
 		}
@@ -142,15 +142,15 @@ func TestShardsThatAlwaysHaveAHome(t *testing.T) {
 	homes(0)
 	r.report(c, at("7", 0, 1)) // which a coordinator before had given it
 	homes(2)
-	if h, _ := r.core.home(r.core.reign.shard("7")); h.Node != c {
+	if h, _ := homeOf(r.core.term.shards.get("7")); h.Node != c {
 		t.Errorf("7 is at %v, want where it is hosted", h.Node)
 	}
-	h, _ := r.core.home(r.core.reign.shard("3"))
+	h, _ := homeOf(r.core.term.shards.get("3"))
 	r.from(h.Node, protocol.ShardsStopped{Shards: []protocol.Tenure{h.Tenure}}) // refused
 	homes(2)
 	r.view("a Up", "b Up")
 	homes(2)
-	if _, ok := r.core.reign.shards["5"]; ok {
+	if r.core.term.shards.find("5") != nil {
 		t.Error("another shard is known that nobody has asked for")
 	}
 }
@@ -298,9 +298,9 @@ func TestSilentRegionKeepsARebalanceButNotALeave(t *testing.T) {
 	for _, must := range []bool{false, true} {
 		r := surveyed(t, Settings{})
 		r.place("1")
-		s := r.core.reign.shards["1"]
-		r.core.begin(r.now, s)
-		r.core.reign.parties[a].leaving = must
+		s := r.core.term.shards.find("1")
+		r.core.term.mover.begin(r.now, s)
+		r.core.term.regions.byID[a].isLeaving = must
 		h := protocol.Home{Tenure: at("1", 1, 1), Node: a}
 		for _, id := range []member.ID{a, b} {
 			r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: "1", Next: epoch(1, 2), Marked: true}}})
@@ -329,9 +329,9 @@ func TestLeaversThatHaveEndedAreNotWaitedFor(t *testing.T) {
 	r.place("1", "2")
 	r.view("a Up", "b Up", "c Exiting")
 	begin := func(shard string) {
-		r.core.begin(r.now, r.core.reign.shards[shard])
+		r.core.term.mover.begin(r.now, r.core.term.shards.find(shard))
 		for _, id := range []member.ID{a, b} {
-			r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: shard, Next: r.core.reign.shards[shard].move.next}}})
+			r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: shard, Next: r.core.term.shards.find(shard).handoff.Move().Next}}})
 		}
 	}
 	begin("1")
@@ -353,7 +353,7 @@ func TestLeaversThatHaveEndedAreNotWaitedFor(t *testing.T) {
 func TestDeadRegionsAreNotWaitedFor(t *testing.T) {
 	r := surveyed(t, Settings{})
 	r.place("1")
-	r.core.begin(r.now, r.core.reign.shards["1"])
+	r.core.term.mover.begin(r.now, r.core.term.shards.find("1"))
 	for _, id := range []member.ID{a, b} {
 		r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: "1", Next: epoch(1, 2)}}})
 	}
@@ -433,3 +433,5 @@ func TestDrainingShardIsNobodysHome(t *testing.T) {
 
 // on tells whether a wait is for that node alone.
 func on(w member.Wait, id member.ID) bool { return len(w.On) == 1 && w.On[0].Node == id }
+
+func homeOf(s *shard) (h protocol.Home, ok bool) { return s.home(), s.phase != unallocated }

@@ -47,7 +47,7 @@ func TestUnknownShardIsNeverGivenOut(t *testing.T) {
 			t.Errorf("shard %q was placed at %v", shard, home)
 		}
 	}
-	if n := len(r.core.reign.shards); n != 0 {
+	if n := len(r.core.term.shards.byName); n != 0 {
 		t.Errorf("%d shards are remembered that do not exist", n)
 	}
 }
@@ -70,7 +70,7 @@ func TestShardsOfOtherSettingsMove(t *testing.T) {
 	if home := r.home("1"); home != a && home != b {
 		t.Errorf("shard 1 went to %v, want one that agrees", home)
 	}
-	if len(r.core.reign.copies) != 0 {
-		t.Errorf("still to be stopped: %v", r.core.reign.copies)
+	if len(r.core.term.shards.duplicates) != 0 {
+		t.Errorf("still to be stopped: %v", r.core.term.shards.duplicates)
 	}
 }

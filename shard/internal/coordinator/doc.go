@@ -1,12 +1,50 @@
-// Package coordinator decides where the shards of one entity type live.
+// Package coordinator decides where the shards of one entity type live, as a pure state machine.
 //
-// A [Core] is a pure machine on every node; it acts only while this node is the
-// oldest Up member with the type's role in the view of its [Election], and is
-// nothing but memory of removed nodes otherwise. What it knows of homes it asked from the regions that host
-// them, so a new coordinator needs nobody's notes. It promises, with any number
-// of coordinators at a time, that a shard is given out only when its last owner
-// has confirmed its stop, or was removed long enough ago, and that each owner
-// has a higher epoch than the one before.
+// Every node has a [Core]. It acts as the coordinator only while its node is the oldest Up member with
+// the type's role, in the view that the node's [Election] provides. A coordinator inherits no state. It
+// takes a new term, which is a number above that of every earlier coordinator, and asks each node's
+// region which shards it hosts. That is called recovery. Package protocol describes the messages.
 //
-// It reads no clock and starts nothing; no answer depends on the order of a map.
+// # Where to read
+//
+// Start at [Core.Step]. The core decides whether this node leads, and passes the other inputs to the
+// current term, in term.go. A part owns its fields and timers, and never calls the core or the term.
+// These parts outlast a term:
+//
+//	candidacy.go    whether this node leads, and with which term
+//	members.go      the view, and the removed members that may still be running
+//	election.go     which members may lead at all, with eligibility.go, admission.go and presence.go
+//
+// These parts start empty in each term:
+//
+//	regions.go      each member's registration, and the end of recovery
+//	allocations.go  each shard's home, epoch and phase, on top of state.go
+//	mover.go        the handoffs
+//	pins.go         operators' pins, and their way to the regions and the store
+//	balancer.go     the calls of the strategy, for a new home and for a rebalance
+//	replication.go  the record of allocations in replicated data
+//
+// Pekko's messages are handled in these places:
+//
+//	Register          Claim and Report   regions.claim, term.reported
+//	GetShardHome      GetShardHomes      term.requestHome, which calls term.place
+//	HostShard         HostShards         term.sendHostCommand
+//	ShardStarted      ShardsStarted      term.started
+//	BeginHandOff      BeginHandOff       mover.begin
+//	BeginHandOffAck   BeginHandOffAck    mover.acked
+//	HandOff           HandOff            mover.stopHost
+//	ShardStopped      ShardsStopped      mover.stopped, after which term.place finds the next home
+//
+// To follow a handoff, read mover.go, package handoff, and shard.go in package region.
+//
+// # Guarantees
+//
+// These hold with any number of simultaneous coordinators. A shard gets a new home only after its last
+// owner has confirmed that it has stopped, or was removed and has had time to notice that. Each owner
+// has a higher epoch than the previous one.
+//
+// # Order and concurrency
+//
+// The core is deterministic: time is an argument, and no output depends on map order. It belongs to
+// one goroutine and never blocks. The shell is the code that runs it, and carries out its [Output].
 package coordinator

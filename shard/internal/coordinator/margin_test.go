@@ -35,7 +35,7 @@ func TestMarginIsThatOfTheClusterBeforeTheRemovals(t *testing.T) {
 				}
 				r.view(members...)
 			}
-			for _, m := range r.core.view.Members {
+			for _, m := range r.core.members.view.Members {
 				r.report(m.ID)
 			}
 			r.from(b, protocol.GetShardHomes{Shards: []string{"1"}})

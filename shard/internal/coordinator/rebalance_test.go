@@ -12,8 +12,8 @@ import (
 )
 
 func (r *rig) moving() (n int) {
-	for _, s := range r.core.reign.shards {
-		if s.move != nil {
+	for _, s := range r.core.term.shards.byName {
+		if s.handoff != nil {
 			n++
 		}
 	}
@@ -51,9 +51,9 @@ func TestDrainedNodeTakesShardsAgainWhenItStays(t *testing.T) {
 	r := surveyed(t, Settings{RebalanceEvery: time.Second})
 	r.place("1", "2", "3")
 	r.from(b, protocol.GracefulShutdown{})
-	r.handOver(r.core.reign.state.Shards(b)[0])
+	r.handOver(r.core.term.shards.state.Shards(b)[0])
 	r.place("4", "5", "6")
-	if got := r.core.reign.state.Shards(b); len(got) > 0 {
+	if got := r.core.term.shards.state.Shards(b); len(got) > 0 {
 		t.Fatalf("the drained node has %v", got)
 	}
 	r.from(b, protocol.Resumed{})
@@ -68,7 +68,7 @@ func TestMixedVersionsHoldBackForABoundedTimeOnly(t *testing.T) {
 	r := surveyed(t, Settings{RebalanceEvery: time.Second, RollOut: time.Minute})
 	r.view("a Up", "b Up")
 	r.place("1", "2", "3", "4", "5", "6")
-	mixed := *r.core.view
+	mixed := *r.core.members.view
 	mixed.Members = slices.Clone(mixed.Members)
 	mixed.Members[1].AppVersion = "2.0"
 	mixed.Members = append(mixed.Members, member.Member{ID: c, Status: member.Up, UpNumber: 3, DataCenter: "dc"})
@@ -90,7 +90,7 @@ func TestMixedVersionsHoldBackForABoundedTimeOnly(t *testing.T) {
 
 func TestNoShardMovesOnlyToReturnToTheNewestVersion(t *testing.T) {
 	r := surveyed(t, Settings{RebalanceEvery: time.Second, RollOut: time.Second})
-	mixed := *r.core.view
+	mixed := *r.core.members.view
 	mixed.Members = slices.Clone(mixed.Members)
 	mixed.Members[2].AppVersion = "2.0"
 	r.step(ViewChanged{View: &mixed})
@@ -98,7 +98,7 @@ func TestNoShardMovesOnlyToReturnToTheNewestVersion(t *testing.T) {
 	for range 10 {
 		r.wait(time.Second)
 	}
-	if has := len(r.core.reign.state.Shards(c)); has <= 2 || r.moving() > 0 {
+	if has := len(r.core.term.shards.state.Shards(c)); has <= 2 || r.moving() > 0 {
 		t.Errorf("the canary has %d shards, and %d move; want more than its share, and no move", has, r.moving())
 	}
 }
@@ -115,13 +115,13 @@ func TestLoadsReachTheStrategy(t *testing.T) {
 	r.from(home, protocol.Loads{Loads: []protocol.Load{{Shard: "1", Messages: 2_500, Bytes: 1_000_000, Seconds: 60}}})
 	r.from(other, protocol.Loads{Loads: []protocol.Load{{Shard: "1", Messages: 1}}})
 	want := placement.Load{Messages: 2.5, Bytes: 1000, Over: time.Minute}
-	if got := r.core.placementState(nil).Loads["1"]; got != want {
+	if got := r.core.term.balancer.stateOf(nil).Loads["1"]; got != want {
 		t.Errorf("load %+v, want %+v", got, want)
 	}
 	r.step(Release{Shard: "1"})
 	r.handOver("1")
 	want.Over = 0
-	if got := r.core.placementState(nil).Loads["1"]; got != want {
+	if got := r.core.term.balancer.stateOf(nil).Loads["1"]; got != want {
 		t.Errorf("load after a move %+v, want %+v", got, want)
 	}
 }
@@ -153,8 +153,8 @@ func TestSHD13RebalanceSettlesWithTheFewestMoves(t *testing.T) {
 				}
 				r.wait(10 * time.Second)
 				quiet++
-				for name, sh := range r.core.reign.shards { // any order: counted
-					if sh.move != nil {
+				for name, sh := range r.core.term.shards.byName { // any order: counted
+					if sh.handoff != nil {
 						moves[name]++
 						r.handOver(name)
 						quiet = 0
@@ -169,7 +169,7 @@ func TestSHD13RebalanceSettlesWithTheFewestMoves(t *testing.T) {
 			if n := len(moves); n > 109 { // 1.2 times 91
 				t.Errorf("%d moves, want 109 at most", n)
 			}
-			t.Logf("%d moves; the new node has %d", len(moves), len(r.core.reign.state.Shards(newest)))
+			t.Logf("%d moves; the new node has %d", len(moves), len(r.core.term.shards.state.Shards(newest)))
 		})
 	}
 }

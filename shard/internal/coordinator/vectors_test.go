@@ -5,9 +5,12 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/testing/vectortest"
+	"github.com/troupe-go/troupe/shard/internal/handoff"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 func TestVectorsHandoff(t *testing.T) {
@@ -139,27 +142,28 @@ func checkWorker(t *testing.T, in workerInput, want workerWant) {
 		regions = append(regions, node(r))
 		sent = append(sent, [2]string{"begin_hand_off", r})
 	}
-	w := NewWorker(node(in.From), regions)
+	var now time.Time
+	w := handoff.Begin(now, protocol.Move{Host: node(in.From)}, regions, handoff.Timeouts{})
 	done, after := "", -1
 	for i, input := range in.Inputs {
 		handOff := false
 		switch input.Type {
 		case "ack":
-			handOff = w.Acked(node(input.Region))
+			handOff = w.Ack(now, node(input.Region), protocol.Ack{})
 		case "region_terminated":
-			handOff = w.Terminated(node(input.Region))
+			handOff = w.Terminated(now, node(input.Region))
 		case "shard_stopped":
-			w.Stopped()
+			w.HostStopped()
 		case "timeout":
-			w.TimedOut()
+			w.Abandon()
 		default:
 			t.Fatalf("unknown input %q", input.Type)
 		}
 		if handOff {
 			sent = append(sent, [2]string{"hand_off", in.From})
 		}
-		if w.Stage() >= Moved && after < 0 {
-			done, after = fmt.Sprint(w.Stage() == Moved), i
+		if w.Stage() >= handoff.Stopped && after < 0 {
+			done, after = fmt.Sprint(w.Stage() == handoff.Stopped), i
 		}
 	}
 	if !slices.Equal(sent, want.Sent) {

@@ -51,7 +51,7 @@ func TestReignGoesOnWithoutAStoreThatIsAway(t *testing.T) {
 	if r.core.Term() != 1 || !slices.Contains(r.out.Events, Event(TermUnconfirmed{Term: 1})) {
 		t.Fatalf("term %d, events %v", r.core.Term(), r.out.Events)
 	}
-	if e := r.core.reign.epoch(); e.N != 1<<32+1 { // by the incarnation of a, 1
+	if e := r.core.term.epochs.next(); e.N != 1<<32+1 { // by the incarnation of a, 1
 		t.Errorf("epoch %v, want one that no other node would give", e)
 	}
 	r.step(TermReserved{})
@@ -60,7 +60,7 @@ func TestReignGoesOnWithoutAStoreThatIsAway(t *testing.T) {
 		t.Errorf("asks for %d, want 2", r.out.Reserve)
 	}
 	r.step(TermReserved{Term: 5})
-	if e := r.core.reign.epoch(); r.core.Term() != 5 || e != epoch(5, 1) {
+	if e := r.core.term.epochs.next(); r.core.Term() != 5 || e != epoch(5, 1) {
 		t.Errorf("term %d, epoch %v; want 5, 5.1", r.core.Term(), e)
 	}
 }

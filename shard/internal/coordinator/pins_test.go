@@ -14,17 +14,17 @@ import (
 // handOver confirms all that the move of a shard waits for.
 func (r *rig) handOver(shard string) {
 	r.t.Helper()
-	s := r.core.reign.shards[shard]
-	if s.move == nil {
+	s := r.core.term.shards.find(shard)
+	if s.handoff == nil {
 		r.t.Fatalf("shard %s does not move", shard)
 	}
-	h, _ := r.core.home(s)
-	next := s.move.next
-	for _, id := range slices.Clone(s.move.Waiting()) {
+	h, _ := homeOf(s)
+	next := s.handoff.Move().Next
+	for _, id := range slices.Clone(s.handoff.Unacknowledged()) {
 		r.from(id, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: shard, Next: next}}})
 	}
 	r.from(h.Node, protocol.ShardsStopped{Shards: []protocol.Tenure{h.Tenure}})
-	h, _ = r.core.home(s)
+	h, _ = homeOf(s)
 	r.from(h.Node, protocol.ShardsStarted{Shards: []protocol.Tenure{h.Tenure}})
 }
 
@@ -91,7 +91,7 @@ func TestWishMovesAShardAndKeepsItThere(t *testing.T) {
 			}
 			r.wait(time.Second)
 			for _, shard := range []string{"1", "2", "3"} {
-				if moves := r.core.reign.shards[shard].move != nil; r.home(shard) != c || moves {
+				if moves := r.core.term.shards.find(shard).handoff != nil; r.home(shard) != c || moves {
 					t.Errorf("shard %s is at %s, moves: %t; want it to stay at c", shard, r.home(shard), moves)
 				}
 			}
@@ -108,8 +108,8 @@ func TestReleaseEndsAWishAndGivesTheShardToAnother(t *testing.T) {
 	}
 	r.step(Release{Shard: "1"})
 	r.handOver("1")
-	if r.out.Refused != nil || r.home("1") == b || len(r.core.reign.homes) > 0 {
-		t.Errorf("the shard is at %s, wishes %v (%v)", r.home("1"), r.core.reign.homes, r.out.Refused)
+	if r.out.Refused != nil || r.home("1") == b || len(r.core.term.pins.homes) > 0 {
+		t.Errorf("the shard is at %s, wishes %v (%v)", r.home("1"), r.core.term.pins.homes, r.out.Refused)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestWishOutlivesTheCoordinator(t *testing.T) {
 	r.says(b)
 	r.says(c, protocol.KeepPins{Pins: []protocol.Pin{w}})
 	r.from(c, kept)
-	if r.core.reign.unkept() {
+	if r.core.term.pins.needsTick() {
 		t.Error("it goes on telling what all have confirmed")
 	}
 
