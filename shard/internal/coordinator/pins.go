@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -32,6 +33,10 @@ type pin struct {
 	isDone  bool          // it needs no handoff any more; only a rebalance then moves the shard back
 	moveAt  time.Time     // no further handoff begins for it before this time
 	moveGap time.Duration // this grows, because an abandoned handoff holds up the shard's messages
+}
+
+func (p *pin) isOlderThan(other *pin) bool {
+	return cmp.Or(p.At.Compare(other.At), cmp.Compare(p.Shard, other.Shard)) < 0
 }
 
 type storageState uint8
@@ -114,8 +119,8 @@ func (ps *pins) oldestUnsaved() (oldest *pin) {
 	if !ps.set.Stored {
 		return nil
 	}
-	for _, p := range protocol.ByShard(ps.byShard) {
-		if p.storage == unsaved && (oldest == nil || p.At.Less(oldest.At)) {
+	for _, p := range ps.byShard { // the result does not depend on the order
+		if p.storage == unsaved && (oldest == nil || p.isOlderThan(oldest)) {
 			oldest = p
 		}
 	}
