@@ -53,7 +53,7 @@ func TestArrivingRegionWaitsForMembersOnly(t *testing.T) {
 			tt.then(r)
 			r.claim(a, 1)
 			if got := r.core.Term() == 1; got != tt.want {
-				t.Errorf("it obeys: %v, want %v; %v", got, tt.want, r.core.link.unheard)
+				t.Errorf("it obeys: %v, want %v; %v", got, tt.want, r.core.node.registration.arrival.unanswered)
 			}
 		})
 	}

@@ -1,8 +1,6 @@
 package region
 
 import (
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -10,231 +8,292 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// Core is one node's part in one type. Only one goroutine may use it.
+// A Core is one node's region of one type. Only one goroutine may use it.
 type Core struct {
-	self member.ID
-	set  Settings
-	view *member.View // nil before the first
-	link link
+	node   node
+	shards shardSet
+	pins   map[string]protocol.Pin // kept for the next coordinator
 
-	leaving  bool
-	leftAt   time.Time     // when that began
-	spared   bool          // gives away what it has and goes on
-	staying  bool          // is drained no more, and the coordinator has not confirmed that it knows
-	over     bool          // this node is down or removed: it owns nothing any more
-	leaveDue time.Time     // when the coordinator is asked again to take all away
-	idleGap  time.Duration // between the reminders of a drained node that hosts nothing
-	patience time.Time     // how long a leave waits for those who are unreachable; zero for ever
-
-	shards map[string]*shard
-	sorted []*shard                  // by name
-	active protocol.Worklist[*shard] // includes all that wait
-	routes map[member.ID]int         // the number of shards with each home
-	hosted int                       // the number of shards with a tenancy
-
-	wishes map[string]protocol.Pin // of operators, kept for the next coordinator
-	beatAt time.Time               // when what is pending is looked at next
-
-	box protocol.Outbox
-	out Output
+	isRemoved bool      // this node is downed or removed, so it owns nothing and ignores all inputs
+	tickAt    time.Time // the earliest time of the next tick
 }
 
-// A shard is what this region knows and owes of one shard.
-type shard struct {
-	name  string
-	known protocol.Epoch // the newest tenure heard of, anywhere
-	ended protocol.Epoch // the newest that ended here or was refused
-
-	home member.ID     // where its messages go; zero while they are buffered
-	sent protocol.Home // the last route: a marker must follow what was sent there
-
-	move   protocol.Epoch // the newest hand-over that was acknowledged
-	marked bool           // and whether with a marker
-	next   *protocol.Move // one that is acknowledged as soon as what is owed to its host has gone there
-
-	leaving      protocol.Home // the tenure that this hand-over ends
-	leavingSince time.Time
-	opensBy      time.Time // when the next host stops waiting for the backlog
-
-	wanted   bool      // messages wait for a home
-	stale    bool      // its route has proved stale, so a home is asked for even without messages
-	flushing bool      // a home is known, and the shell still works off what had waited
-	askDue   time.Time // when the home is asked for again
-
-	tenancy *tenancy  // not nil while hosted here
-	owed    bool      // the last tenure here ended, and its carry has not left yet
-	stopDue time.Time // when the end is told again
-
-	since time.Time // of the present wait, for Why
-	stray stray     // the last stale route that was told
-}
-
-type stray struct {
-	protocol.Tenure
-	from member.ID
-	at   time.Time
-}
-
-// New makes the machine of a node. The zero fields of set get their defaults.
+// New returns the core of a node. The zero fields of set get their defaults.
 func New(self member.ID, set Settings) *Core {
-	return &Core{self: self, set: set.withDefaults(), shards: map[string]*shard{}, routes: map[member.ID]int{}, wishes: map[string]protocol.Pin{}}
+	c := &Core{
+		node:   node{self: self, set: set.withDefaults(), homes: map[member.ID]int{}},
+		shards: shardSet{byName: map[string]*shard{}},
+		pins:   map[string]protocol.Pin{},
+	}
+	c.node.registration = registration{self: self, set: &c.node.set}
+	return c
 }
 
-// Step feeds one input to the machine and returns what the shell must do. Time
-// must not run backwards.
+// Step applies one input, and returns what the shell must do. Time must not run backwards.
 func (c *Core) Step(now time.Time, in Input) Output {
-	if c.over {
+	if c.isRemoved {
 		return Output{Left: true}
 	}
+	c.dispatch(now, in)
+	c.tick(now)
+	out := c.node.out.take()
+	out.Wake, out.Left = c.wake(), c.hasLeft(now)
+	return out
+}
+
+func (c *Core) dispatch(now time.Time, in Input) {
+	n := &c.node
 	switch in := in.(type) {
 	case ViewChanged:
 		c.viewChanged(now, in.View)
 	case Received:
 		c.received(now, in.From, in.Msg)
 	case NoPort:
-		c.answered(now, in.From)
-		c.link.absent(now, in.From)
+		c.termAnswered(now, in.From, 0)
+		n.registration.noteAbsent(now, in.From)
 	case Wanted:
-		c.want(now, c.shard(in.Shard))
+		c.shards.get(in.Shard).wanted(now, n)
 	case Marked:
-		c.markedBy(now, in)
+		c.shards.get(in.Shard).marked(now, n, in)
 	case BacklogDone:
-		c.carryDone(now, in)
+		c.shards.get(in.Shard).backlogDone(now, n, in)
 	case StaleRoute:
-		c.strayed(now, in)
+		c.shards.get(in.Shard).misrouted(now, n, in)
 	case Fenced:
-		c.disowned(now, in)
+		c.shards.get(in.Shard).fenced(now, n, in)
 	case EntitiesEnded:
-		c.drained(now, in)
+		c.shards.get(in.Shard).entitiesEnded(now, n, in.Epoch)
 	case Flushed:
-		c.emptied(now, in)
+		c.shards.get(in.Shard).flushed(now, n, in.Epoch)
 	case Leave:
-		c.patience = in.Until
-		c.leave(now)
+		n.departure.limitPatience(in.Until)
+		n.departure.leave(now)
 	case SetDrained:
-		c.spare(now, in.On)
-	case Alone:
-		c.link.deserted(now, in.On)
-	case Measured:
-		if c.Registered() && len(in.Loads) > 0 {
-			c.say(c.link.obeyed, protocol.Loads{Loads: in.Loads})
+		hasChanged := n.departure.setDrained(now, in.On)
+		if hasChanged {
+			c.tickAt = now
 		}
-	case Tick: // beat does all there is
+	case Alone:
+		n.registration.setUnserved(now, in.On)
+	case Measured:
+		if n.registration.isRegistered() && len(in.Loads) > 0 {
+			n.sendToAuthority(protocol.Loads{Loads: in.Loads})
+		}
+	case Tick: // every step ends with a tick, if one is due
 	}
-	c.beat(now)
-	return c.output(now)
+}
+
+func (c *Core) viewChanged(now time.Time, v *member.View) {
+	n := &c.node
+	wasMember := member.StatusIn(n.members.view, n.self) != member.Removed
+	crashed := n.members.see(v)
+	self, isMember := v.SelfMember()
+	if self.Status == member.Down || wasMember && !isMember {
+		c.removed()
+		return
+	}
+	if self.Status == member.Leaving || self.Status == member.Exiting {
+		n.departure.leave(now)
+	}
+	if len(crashed) > 0 || c.routesToGoneNode() {
+		for _, s := range c.shards.sorted {
+			s.forgetGone(now, n, crashed)
+		}
+	}
+	for _, s := range c.shards.active.Listed() {
+		s.shortenBacklogWait(now, n)
+	}
+	n.registration.see(now, v)
+	c.tickAt = now // a report may be due, or this node may have become the last host
+}
+
+func (c *Core) routesToGoneNode() bool {
+	for id := range c.node.homes { // the result does not depend on the order
+		if !c.node.members.lives(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// removed cancels all hosted shards, because other nodes may start them after the downing margin.
+func (c *Core) removed() {
+	c.isRemoved = true
+	for _, s := range c.shards.sorted {
+		if s.hosting != nil {
+			c.node.out.do(Kill{Shard: s.name})
+		}
+	}
 }
 
 func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
-	c.link.present(from, c.set.Own)
+	n := &c.node
+	n.registration.notePresent(from)
 	switch m := msg.(type) {
 	case protocol.StaleRoute:
-		c.staleAt(now, from, m)
-		return
+		if c.shards.find(m.Shard) != nil {
+			c.shards.get(m.Shard).route.markStale(now, from, m.Epoch, n)
+		}
 	case protocol.HighestTerm:
-		c.link.floor = max(c.link.floor, m.Term)
-		c.answered(now, from)
+		c.termAnswered(now, from, m.Term)
+	case protocol.Command:
+		c.commanded(now, from, m)
+	}
+}
+
+// termAnswered takes a member's answer to GetHighestTerm.
+func (c *Core) termAnswered(now time.Time, from member.ID, term uint64) {
+	c.node.registration.raiseMinTerm(term)
+	hasArrived := c.node.registration.arrival.answered(from)
+	if hasArrived {
+		c.tickAt = now // the first report is due
+	}
+}
+
+// commanded carries out a command, if its sender is the authority that this region must obey.
+func (c *Core) commanded(now time.Time, from member.ID, command protocol.Command) {
+	n := &c.node
+	if !n.members.lives(from) {
 		return
 	}
-	order, ok := msg.(protocol.Command)
-	if !ok || !c.lives(from) || !c.obeys(now, from, order) {
+	if n.set.Own && from != n.self {
+		c.answerCoordinator(from, command)
 		return
 	}
-	switch m := order.(type) {
+	switch n.registration.judge(now, from, command, &n.out) {
+	case obeyNewTerm:
+		isProxy := n.isProxy()
+		for _, s := range c.shards.sorted {
+			s.beginTerm(isProxy)
+		}
+		c.obey(now, command)
+	case obey:
+		c.obey(now, command)
+	case ignore:
+	}
+}
+
+// answerCoordinator answers another node's coordinator, although this region belongs to a ring. It says
+// that the two declare the type differently, and that the coordinator need not wait for this region.
+// While shards are hosted here, the coordinator must wait, and gets no answer.
+func (c *Core) answerCoordinator(from member.ID, command protocol.Command) {
+	n := &c.node
+	if _, isClaim := command.(protocol.Claim); isClaim && n.hosted == 0 {
+		n.out.send(from, protocol.Report{Term: command.Head().Term, Coordinator: from, Agree: n.set.Agree, Proxy: true})
+	}
+}
+
+func (c *Core) obey(now time.Time, command protocol.Command) {
+	n := &c.node
+	switch m := command.(type) {
 	case protocol.Claim:
-		c.report(now, from)
+		n.sendToAuthority(c.report())
+		n.registration.reported(now, false)
 	case protocol.Registered:
-		c.link.disagrees = false
-		c.registered(now)
+		c.confirmed(now, false)
 	case protocol.Mismatch:
-		c.disagree()
-		c.registered(now)
-		c.tell(Disagrees{Coordinator: from, Ours: c.set.Agree, Coordinated: m.Agree})
+		c.confirmed(now, true)
+		n.out.emit(Disagrees{Coordinator: n.registration.obeyed, Ours: n.set.Agree, Coordinated: m.Agree})
 	case protocol.ShardHomes:
-		protocol.Each(m.Homes, func(h protocol.Home) { c.learn(now, h) })
+		protocol.Each(m.Homes, func(h protocol.Home) { c.shards.get(h.Shard).learnHome(now, n, h) })
 	case protocol.HostShards:
-		protocol.Each(m.Shards, func(a protocol.Assignment) { c.host(now, a) })
+		protocol.Each(m.Shards, func(a protocol.Assignment) { c.shards.get(a.Shard).start(now, n, a) })
 	case protocol.BeginHandOff:
-		protocol.Each(m.Moves, func(move protocol.Move) { c.begin(now, move) })
+		protocol.Each(m.Moves, func(move protocol.Move) { c.shards.get(move.Shard).beginHandOff(now, n, move) })
 	case protocol.HandOff:
-		protocol.Each(m.Moves, func(l protocol.Attempt) { c.handOff(now, l, m.From) })
+		protocol.Each(m.Moves, func(a protocol.Attempt) { c.shards.get(a.Shard).handOff(now, n, a, m.From) })
 	case protocol.StopShards:
-		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stop(now, t) })
+		protocol.Each(m.Shards, func(t protocol.Tenure) { c.shards.get(t.Shard).stop(now, n, t.Epoch) })
 	case protocol.KeepPins:
-		protocol.Each(m.Pins, c.keep)
+		protocol.Each(m.Pins, c.keepPin)
 	}
 }
 
-// beat looks at all that waits, a few times per Retry and not more often.
-func (c *Core) beat(now time.Time) {
-	if c.view == nil || c.over || now.Before(c.beatAt) {
+// report returns all that an authority must know of this region.
+func (c *Core) report() protocol.Report {
+	n := &c.node
+	report := protocol.Report{
+		Term: n.registration.term, Coordinator: n.registration.obeyed, Agree: n.set.Agree,
+		Proxy: n.isProxy(), Leaving: n.departure.refusesShards(), Pins: protocol.ByShard(c.pins),
+	}
+	for _, s := range c.shards.sorted {
+		switch {
+		case s.hosting != nil:
+			report.Hosted = append(report.Hosted, s.hosting.describe())
+		case s.route.hasBacklog:
+			report.Released = append(report.Released, protocol.Tenure{Shard: s.name, Epoch: s.ended})
+		}
+	}
+	return report
+}
+
+// confirmed takes the authority's answer to a report, and sends it the questions that have waited for that.
+func (c *Core) confirmed(now time.Time, isMismatch bool) {
+	n := &c.node
+	isFirst := n.registration.confirm(isMismatch)
+	n.departure.confirmed(now, isFirst, n)
+	for _, s := range c.shards.sorted {
+		if isMismatch {
+			s.route.stopAsking()
+		}
+		s.route.repeatNow(now)
+		s.repeatQuestions(now, n)
+	}
+}
+
+// keepPin remembers a pin, and confirms it. Only shards that exist have one, which bounds their number.
+func (c *Core) keepPin(pin protocol.Pin) {
+	if !c.node.set.Exists(pin.Shard) {
 		return
 	}
-	c.beatAt = now.Add(c.set.Retry / 8)
-	c.arriveAgain(now)
-	c.reportAgain(now)
-	for _, s := range c.active.Sorted((*shard).waits, byName) {
-		c.ask(now, s)
-		c.tellStopped(now, s)
-		c.outwait(now, s)
+	if c.pins[pin.Shard].At.Less(pin.At) {
+		c.pins[pin.Shard] = pin
 	}
+	c.node.sendToAuthority(protocol.PinsKept{Kept: []protocol.Tenure{{Shard: pin.Shard, Epoch: c.pins[pin.Shard].At}}})
+}
+
+// tick runs the timers, at most once in each tick interval.
+func (c *Core) tick(now time.Time) {
+	n := &c.node
+	if n.members.view == nil || c.isRemoved || now.Before(c.tickAt) {
+		return
+	}
+	c.tickAt = now.Add(n.set.tickInterval())
+	n.registration.arrival.ask(now, &n.members, n.set.Retry, &n.out)
+	if n.registration.isReportDue(now) {
+		n.out.send(n.registration.expected, c.report())
+		n.registration.reported(now, true)
+	}
+	for _, s := range c.shards.waiting() {
+		s.tick(now, n)
+	}
+	if !n.departure.isLastHost(now, n) {
+		n.departure.remind(now, n)
+		return
+	}
+	for _, s := range c.shards.sorted {
+		s.drainAlone(now, n)
+	}
+}
+
+// wake returns when the next tick is needed, or zero.
+func (c *Core) wake() time.Time {
+	n := &c.node
+	isRegistering := n.registration.mustRegister() || len(n.registration.arrival.unanswered) > 0
 	switch {
-	case c.leaving:
-		c.giveAway(now)
-	case c.spared:
-		c.remind(now, protocol.GracefulShutdown{})
-	case c.staying:
-		c.remind(now, protocol.Resumed{})
+	case c.isRemoved:
+		return time.Time{}
+	case isRegistering || n.departure.needsTick(n.hosted) || c.shards.needsTick():
+		return c.tickAt
+	case n.departure.drain == drained && n.registration.isRegistered():
+		return timing.Later(n.departure.remindAt, c.tickAt)
 	}
+	return time.Time{}
 }
 
-func (c *Core) output(now time.Time) Output {
-	out := c.out
-	c.out = Output{}
-	out.Send = c.box.Take()
-	if c.pending() && !c.over {
-		out.Wake = c.beatAt
-	} else if c.spared && c.Registered() && !c.over {
-		out.Wake = timing.Later(c.leaveDue, c.beatAt)
-	}
-	out.Left = c.over || c.leaving && c.clear(now)
-	return out
+// hasLeft reports whether a leave is complete. The last host has no node to pass its messages to.
+func (c *Core) hasLeft(now time.Time) bool {
+	n := &c.node
+	isEmpty := n.departure.isLeaving && n.hosted == 0
+	return c.isRemoved || isEmpty && (n.departure.isLastHost(now, n) || !c.shards.holdsMessages())
 }
-
-// pending tells whether a later beat has anything to do.
-func (c *Core) pending() bool {
-	if c.leaving || c.spared && c.hosts() || c.staying || c.unregistered() || len(c.link.unheard) > 0 {
-		return true
-	}
-	return c.active.Any((*shard).waits)
-}
-
-func (s *shard) waits() bool { return s.holdsMessages() || s.stale || s.tenancy.waits() }
-
-func (s *shard) holdsMessages() bool { return s.owed || s.wanted || s.flushing }
-
-// clear tells whether nothing is left here that another node should get.
-func (c *Core) clear(now time.Time) bool {
-	return !c.hosts() && (c.alone(now) || !slices.ContainsFunc(c.active.Listed(), (*shard).holdsMessages))
-}
-
-// shard returns a shard that the caller may change.
-func (c *Core) shard(name string) *shard {
-	s, ok := c.shards[name]
-	if !ok {
-		s = &shard{name: name}
-		c.shards[name] = s
-		at, _ := slices.BinarySearchFunc(c.sorted, s, byName)
-		c.sorted = slices.Insert(c.sorted, at, s)
-	}
-	c.active.Add(s)
-	return s
-}
-
-func byName(a, b *shard) int { return strings.Compare(a.name, b.name) }
-
-func (c *Core) do(a Action)                          { c.out.Do = append(c.out.Do, a) }
-func (c *Core) tell(e Event)                         { c.out.Events = append(c.out.Events, e) }
-func (c *Core) say(to member.ID, m protocol.Message) { c.box.Add(to, m) }
-func (s *shard) at(e protocol.Epoch) protocol.Tenure { return protocol.Tenure{Shard: s.name, Epoch: e} }
-func (s *shard) hear(e protocol.Epoch)               { s.known = protocol.Later(s.known, e) }

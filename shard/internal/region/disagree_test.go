@@ -57,7 +57,7 @@ func TestRegionOfOtherSettingsLeavesAlone(t *testing.T) {
 
 func TestRegionRefusesAShardThatDoesNotExist(t *testing.T) {
 	r := registered(t)
-	r.core.set.Exists = func(shard string) bool { return shard != "1" }
+	r.core.node.set.Exists = func(shard string) bool { return shard != "1" }
 	r.host(at(3, 1), nobody)
 	r.does()
 	r.says(a, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 1)}})

@@ -31,20 +31,20 @@ func TestMoving(t *testing.T) {
 		"a new host after a loss": {then: home(2, next), at: 31 * time.Second},
 	} {
 		core := New(self, Settings{})
-		core.view = &member.View{Self: self}
+		core.node.members.view = &member.View{Self: self}
 		for _, id := range []member.ID{self, old, next} {
 			m := member.Member{ID: id, Status: member.Up}
 			if id == c.down {
 				m.Status = member.Down
 			}
-			core.view.Members = append(core.view.Members, m)
+			core.node.members.view.Members = append(core.node.members.view.Members, m)
 		}
-		core.learn(began, home(1, old))
+		core.shards.get("0").learnHome(began, &core.node, home(1, old))
 		if c.announced {
-			core.begin(began, protocol.Move{Tenure: home(1, old).Tenure, Host: old, Next: protocol.Epoch{Term: 1, N: 2}})
+			core.shards.get("0").beginHandOff(began, &core.node, protocol.Move{Tenure: home(1, old).Tenure, Host: old, Next: protocol.Epoch{Term: 1, N: 2}})
 		}
 		if !c.then.Node.IsZero() {
-			core.learn(began.Add(30*time.Second), c.then)
+			core.shards.get("0").learnHome(began.Add(30*time.Second), &core.node, c.then)
 		}
 		if got := core.Moving("0", began.Add(c.at)); got != c.want {
 			t.Errorf("%s: Moving after %v = %v, want %v", name, c.at, got, c.want)

@@ -1,201 +1,277 @@
 package region
 
 import (
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// Leaving returns the other node that is handing a shard off and since when, if there is one.
-func (c *Core) Leaving(name string) (home protocol.Home, since time.Time, ok bool) {
-	s := c.shards[name]
-	if s == nil || !s.announced() {
-		return home, since, false
-	}
-	return s.leaving, s.leavingSince, s.leaving.Node != c.self && c.lives(s.leaving.Node)
-}
-
-// want notes that messages wait for a home. A home that was learnt while the
-// input was on its way is said again.
-func (c *Core) want(now time.Time, s *shard) {
-	switch {
-	case s.home.IsZero() && c.link.disagrees:
-		return // nobody will name one
-	case s.home.IsZero():
-		if !s.wanted {
-			s.since = now
-		}
-		s.wanted, s.askDue = true, now
-		c.ask(now, s)
-	case s.home == c.self && s.tenancy != nil && !s.tenancy.await.IsZero():
-		s.flushing = true // held until the previous host has carried all over
-	default:
-		s.flushing = true
-		c.do(Route{Shard: s.name, Home: s.home, Epoch: s.sent.Epoch, Mark: s.owed})
-	}
-}
-
-func (c *Core) ask(now time.Time, s *shard) {
-	if (s.wanted || s.stale) && c.Registered() && !now.Before(s.askDue) {
-		s.askDue = now.Add(c.set.Retry)
-		c.say(c.link.obeyed, protocol.GetShardHomes{Shards: []string{s.name}})
-	}
-}
-
-// learn takes in where a shard lives.
-func (c *Core) learn(now time.Time, h protocol.Home) {
-	s := c.shard(h.Shard)
-	switch {
-	case h.Epoch.Less(s.known):
-		return // from before something that is known
-	case h.Node == c.self && (s.tenancy == nil || s.tenancy.epoch != h.Epoch || s.tenancy.stage >= draining):
-		c.deny(h.Tenure)
-		return
-	case h.Node != c.self && !c.lives(h.Node):
-		s.askDue = now.Add(c.set.Retry / 8) // our view is behind, or the coordinator's
-		return
-	}
-	if s.announced() && s.known.Less(h.Epoch) {
-		s.opensBy = now.Add(c.set.BacklogTimeout)
-	}
-	s.hear(h.Epoch)
-	s.next = nil // over, or given up
-	if s.home == h.Node && s.sent.Epoch == h.Epoch {
-		return
-	}
-	c.setHome(s, h.Node)
-	s.sent = h
-	s.flushing = s.flushing || s.wanted || s.owed
-	s.wanted, s.stale = false, false
-	c.do(Route{Shard: s.name, Home: h.Node, Epoch: h.Epoch, Mark: s.owed})
-}
-
-// setHome changes where a shard's messages go. With the zero ID, they are buffered.
-func (c *Core) setHome(s *shard, home member.ID) {
-	c.routes[s.home]--
-	if c.routes[s.home] <= 0 {
-		delete(c.routes, s.home)
-	}
-	s.home = home
-	if !home.IsZero() {
-		c.routes[home]++
-	}
-}
-
-// deny tells the coordinator that a tenure which it believes in is not here, and
-// never will be. In a ring the next owner follows one that it takes for real, and waits
-// for what it has to carry over: so it must be told, behind what waits here, that
-// this was all.
-func (c *Core) deny(t protocol.Tenure) {
-	s := c.shard(t.Shard)
-	if s.tenancy != nil && s.tenancy.epoch == t.Epoch {
-		return
-	}
-	s.ended = protocol.Later(s.ended, t.Epoch)
-	s.owed = s.owed || c.set.Own && s.tenancy == nil && s.home.IsZero()
-	c.say(c.link.obeyed, protocol.ShardsStopped{Shards: []protocol.Tenure{t}})
-}
-
-// begin is the first step of a hand-over: nothing more goes to the host, and a
-// marker follows the last that went. A region that never sent there has none.
+// A route says where this node's messages for one shard go. It has these invariants:
 //
-// A host that waits for what this region carries over must get it before it is
-// relieved: it would go to the next host otherwise, which does not wait for it
-// from here, and come there behind what is newer. So the acknowledgement waits, as
-// long as the coordinator waits for that.
-func (c *Core) begin(now time.Time, m protocol.Move) {
-	s := c.shard(m.Shard)
-	if s.owed && m.Host != c.self {
-		c.learn(now, protocol.Home{Tenure: m.Tenure, Node: m.Host})
-		if s.sent == (protocol.Home{Tenure: m.Tenure, Node: m.Host}) && !s.home.IsZero() {
-			s.next = &m
-			return
-		}
+//   - Only a shard without a home asks for one, and only a shard with a home is flushed.
+//   - A route to this node implies a hosted shard that has not begun to drain.
+//   - A handoff is acknowledged only after a marker has followed the last message to its host.
+type route struct {
+	shard string
+
+	state    routeState
+	home     member.ID      // zero unless it is flushing or open
+	lastHome protocol.Home  // the latest home that it has had; a marker must follow what was sent there
+	known    protocol.Epoch // the latest epoch that this node has heard of, on any node
+	askAt    time.Time      // when GetShardHomes is repeated
+
+	hasBacklog bool      // a tenure has ended here, and its backlog and marker have not gone to the next home
+	confirmAt  time.Time // when ShardsStopped is repeated
+
+	acked    ackedHandoff
+	deferred *protocol.Move // a handoff that is acknowledged once the backlog has gone to its host
+	opensBy  time.Time      // after a handoff, the new host stops waiting for the backlog by this time
+
+	lastStale staleNotice
+	since     time.Time // when the current wait began, for Why
+}
+
+type routeState uint8
+
+const (
+	unknown    routeState = iota // there is no home, and no message waits for one
+	refreshing                   // the route has proved stale, so a home is asked for even without messages
+	resolving                    // messages wait for a home
+	flushing                     // the home is known, and the shell is still sending what had waited
+	open                         // messages go straight to the home
+)
+
+// An ackedHandoff is the latest handoff that this region has acknowledged.
+type ackedHandoff struct {
+	attempt  protocol.Epoch
+	from     protocol.Home // the tenure that it ends
+	isMarked bool          // a marker went to that host
+	beganAt  time.Time
+}
+
+// A staleNotice is the latest StaleRoute that this region has sent.
+type staleNotice struct {
+	to    member.ID
+	epoch protocol.Epoch
+	at    time.Time
+}
+
+// holdsMessages reports whether messages or a backlog wait on this node.
+func (r *route) holdsMessages() bool {
+	return r.hasBacklog || r.state == resolving || r.state == flushing
+}
+
+func (r *route) needsTick() bool { return r.holdsMessages() || r.state == refreshing }
+
+// isHandedOff reports whether the shard has no home because its latest host is handing it off.
+func (r *route) isHandedOff() bool {
+	return r.home.IsZero() && r.acked.from.Epoch == r.known && !r.acked.from.Node.IsZero()
+}
+
+func (r *route) hear(e protocol.Epoch) { r.known = protocol.Later(r.known, e) }
+
+// resolve records that messages wait for a home, and asks for one.
+func (r *route) resolve(now time.Time, n *node) {
+	if r.state != resolving {
+		r.state, r.since = resolving, now
 	}
-	if s.move.Less(m.Next) {
-		s.move, s.marked = m.Next, s.sent == protocol.Home{Tenure: m.Tenure, Node: m.Host}
-		s.leaving, s.leavingSince = protocol.Home{Tenure: m.Tenure, Node: m.Host}, now
-		s.hear(m.Epoch)
+	r.askAt = now
+	r.askForHome(now, n)
+}
+
+// askForHome sends GetShardHomes, if that is due.
+func (r *route) askForHome(now time.Time, n *node) {
+	needsHome := r.state == resolving || r.state == refreshing
+	if needsHome && n.registration.isRegistered() && !now.Before(r.askAt) {
+		r.askAt = now.Add(n.set.Retry)
+		n.sendToAuthority(protocol.GetShardHomes{Shards: []string{r.shard}})
+	}
+}
+
+// askLater delays the next question.
+func (r *route) askLater(at time.Time) { r.askAt = at }
+
+// stopAsking ends the wait for a home, because a mismatched authority will name none.
+func (r *route) stopAsking() {
+	if r.home.IsZero() {
+		r.state = unknown
+	}
+}
+
+// learn takes a home that is not older than the known epoch, and routes the shard's messages there.
+func (r *route) learn(now time.Time, h protocol.Home, n *node) {
+	if r.isHandedOff() && r.known.Less(h.Epoch) {
+		r.opensBy = now.Add(n.set.BacklogTimeout)
+	}
+	r.hear(h.Epoch)
+	r.deferred = nil // that handoff is over, or abandoned
+	if r.home != h.Node || r.lastHome.Epoch != h.Epoch {
+		r.connect(h, n)
+		r.sendRoute(&n.out)
+	}
+}
+
+// connectHere routes the shard to this node, which starts to host it. The Host action delivers a
+// backlog that is still here.
+func (r *route) connectHere(t protocol.Tenure, n *node) {
+	r.hear(t.Epoch)
+	r.connect(protocol.Home{Tenure: t, Node: n.self}, n)
+	r.hasBacklog = false
+}
+
+func (r *route) connect(h protocol.Home, n *node) {
+	mustFlush := r.holdsMessages()
+	r.setHome(h.Node, n)
+	r.state, r.lastHome = open, h
+	if mustFlush {
+		r.state = flushing
+	}
+}
+
+// hold records that the shell holds messages for the current home, and will report when they have gone.
+func (r *route) hold() { r.state = flushing }
+
+// flush makes the shell send what waits to the current home.
+func (r *route) flush(out *outbox) {
+	r.hold()
+	r.sendRoute(out)
+}
+
+func (r *route) sendRoute(out *outbox) {
+	out.do(Route{Shard: r.shard, Home: r.home, Epoch: r.lastHome.Epoch, Mark: r.hasBacklog})
+}
+
+// flushed takes the shell's Flushed, and returns a handoff that has waited for it, or nil. It ignores
+// the answer for an earlier route.
+func (r *route) flushed(epoch protocol.Epoch) (deferred *protocol.Move) {
+	if r.home.IsZero() || r.lastHome.Epoch != epoch {
+		return nil
+	}
+	deferred = r.deferred
+	r.state, r.hasBacklog, r.deferred = open, false, nil
+	return deferred
+}
+
+// disconnect makes the shell buffer the shard's messages, if it has a home.
+func (r *route) disconnect(now time.Time, n *node) {
+	if !r.home.IsZero() {
+		r.clearHome(now, n)
+		n.out.do(Buffer{Shard: r.shard})
+	}
+}
+
+// clearHome removes the home. The messages that had not gone out yet wait for the next one.
+func (r *route) clearHome(now time.Time, n *node) {
+	r.setHome(member.ID{}, n)
+	switch r.state {
+	case flushing:
+		r.state, r.askAt, r.since = resolving, now, now
+	case open:
+		r.state = unknown
+	default:
+	}
+	if n.registration.isMismatched {
+		r.stopAsking()
+	}
+}
+
+// setHome also keeps the node's count of shards for each home.
+func (r *route) setHome(home member.ID, n *node) {
+	n.homes[r.home]--
+	if n.homes[r.home] <= 0 {
+		delete(n.homes, r.home)
+	}
+	r.home = home
+	if !home.IsZero() {
+		n.homes[home]++
+	}
+}
+
+// acknowledge stops sending to the host of a handoff, and acknowledges it. If this node has had a route
+// to that tenure, a marker follows its last message. A repeated BeginHandOff gets the same answer.
+func (r *route) acknowledge(now time.Time, m protocol.Move, n *node) {
+	if r.acked.attempt.Less(m.Next) {
+		from := protocol.Home{Tenure: m.Tenure, Node: m.Host}
+		r.acked = ackedHandoff{attempt: m.Next, from: from, isMarked: r.lastHome == from, beganAt: now}
+		r.hear(m.Epoch)
 		switch {
-		case s.marked:
-			c.unroute(now, s, m.Host, m.Next)
-		case s.sent.Epoch.Less(m.Epoch):
-			c.unroute(now, s, member.ID{}, protocol.Epoch{})
+		case r.acked.isMarked:
+			r.clearHome(now, n)
+			n.out.do(Buffer{Shard: r.shard, MarkTo: m.Host, Epoch: m.Next})
+		case r.lastHome.Epoch.Less(m.Epoch):
+			r.disconnect(now, n)
 		}
 	}
-	if s.move == m.Next {
-		c.say(c.link.obeyed, protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: s.name, Next: m.Next, Marked: s.marked}}})
+	if r.acked.attempt == m.Next {
+		n.sendToAuthority(protocol.BeginHandOffAck{Acks: []protocol.Ack{{Shard: r.shard, Next: m.Next, Marked: r.acked.isMarked}}})
 	}
 }
 
-// unroute stops sending. What had not gone out yet waits for the next home.
-func (c *Core) unroute(now time.Time, s *shard, markTo member.ID, next protocol.Epoch) {
-	if s.home.IsZero() && markTo.IsZero() {
+// deferIfRouted postpones a handoff until the route to its host has been flushed, and reports whether
+// there is such a route.
+func (r *route) deferIfRouted(m protocol.Move) (isDeferred bool) {
+	if r.home.IsZero() || r.lastHome != (protocol.Home{Tenure: m.Tenure, Node: m.Host}) {
+		return false
+	}
+	r.deferred = &m
+	return true
+}
+
+// beginTerm forgets a handoff that the previous authority has left unfinished.
+//
+// A proxy also forgets its epochs. A coordinator does not wait for proxies, so if all hosts have ended
+// together with their term, it can issue epochs below those that a proxy remembers.
+func (r *route) beginTerm(isProxy bool) {
+	r.deferred = nil
+	if isProxy {
+		r.known, r.acked.attempt = protocol.Epoch{}, protocol.Epoch{}
+	}
+}
+
+// markStale takes another region's StaleRoute. If that concerns the current route, a new one is needed.
+func (r *route) markStale(now time.Time, from member.ID, epoch protocol.Epoch, n *node) {
+	if r.home != from || epoch.Less(r.lastHome.Epoch) {
 		return
 	}
-	c.setHome(s, member.ID{})
-	if s.flushing {
-		s.wanted, s.flushing, s.askDue, s.since = !c.link.disagrees, false, now, now
-	}
-	c.do(Buffer{Shard: s.name, MarkTo: markTo, Epoch: next})
-}
-
-// forgetTheDead drops routes to all who were downed or removed, and waits for
-// those who crashed.
-func (c *Core) forgetTheDead(now time.Time, dead []member.ID) {
-	isGone := func(id member.ID) bool { return c.routes[id] > 0 && !c.lives(id) }
-	if len(dead) == 0 && !slices.ContainsFunc(c.Peers(), isGone) {
-		return
-	}
-	for _, s := range c.sorted {
-		if !s.home.IsZero() && s.home != c.self && !c.lives(s.home) {
-			c.unroute(now, s, member.ID{}, protocol.Epoch{})
-		}
-		if s.tenancy != nil {
-			c.outlive(now, s, dead)
-		}
+	r.disconnect(now, n)
+	if r.state == unknown && !n.registration.isMismatched {
+		r.state = refreshing
 	}
 }
 
-// staleAt is another region's word that our route to it leads nowhere.
-func (c *Core) staleAt(now time.Time, from member.ID, m protocol.StaleRoute) {
-	s, ok := c.shards[m.Shard]
-	if ok && s.home == from && !m.Epoch.Less(s.sent.Epoch) {
-		c.unroute(now, s, member.ID{}, protocol.Epoch{})
-		s.stale = !c.link.disagrees
-		c.active.Add(s)
+// notifyStale tells a sender that its route is stale, and reports whether it has done so. Each of that
+// sender's messages leads here, so one notice is repeated at most once in a tick interval.
+func (r *route) notifyStale(now time.Time, sender member.ID, epoch protocol.Epoch, n *node) (isSent bool) {
+	last := r.lastStale
+	isRepetition := last.to == sender && last.epoch == epoch && now.Before(last.at.Add(n.set.tickInterval()))
+	if sender == n.self || isRepetition {
+		return false
+	}
+	r.lastStale = staleNotice{to: sender, epoch: epoch, at: now}
+	n.out.send(sender, protocol.StaleRoute{Shard: r.shard, Epoch: epoch})
+	return true
+}
+
+// oweMarker records that the next host waits for a marker from this node, although there is no backlog.
+func (r *route) oweMarker() { r.hasBacklog = true }
+
+// addBacklog records that a tenure has ended here. If another owner is already known, its home gets
+// the backlog at once.
+func (r *route) addBacklog(now time.Time, out *outbox) {
+	r.hasBacklog, r.confirmAt, r.since = true, now, now
+	if !r.home.IsZero() {
+		r.flush(out)
 	}
 }
 
-// strayed handles a message that came here by a route which is not, or no more,
-// or not yet known to be true.
-func (c *Core) strayed(now time.Time, in StaleRoute) {
-	s := c.shard(in.Shard)
-	told := stray{Tenure: s.at(in.Epoch), from: in.From}
-	again := s.stray.Tenure == told.Tenure && s.stray.from == told.from && now.Before(s.stray.at.Add(c.set.Retry/8))
-	if in.From == c.self || again {
-		return
-	}
-	told.at = now
-	s.stray = told
-	c.say(in.From, protocol.StaleRoute{Shard: in.Shard, Epoch: in.Epoch})
-	// A route is told only after its host has confirmed to host, so what is not
-	// hosted here by now has ended, and its coordinator does not know.
-	if c.Registered() && !in.Epoch.Less(s.known) && s.ended.Less(in.Epoch) {
-		c.deny(s.at(in.Epoch))
+// confirmStop sends ShardsStopped for a backlog without a home, if that is due.
+func (r *route) confirmStop(now time.Time, ended protocol.Epoch, n *node) {
+	if r.hasBacklog && r.home.IsZero() && n.registration.isRegistered() && !now.Before(r.confirmAt) {
+		r.confirmAt = now.Add(n.set.Retry)
+		n.sendToAuthority(protocol.ShardsStopped{Shards: []protocol.Tenure{{Shard: r.shard, Epoch: ended}}})
 	}
 }
 
-func (c *Core) emptied(now time.Time, in Flushed) {
-	s := c.shard(in.Shard)
-	if s.home.IsZero() || s.sent.Epoch != in.Epoch {
-		return // buffered again meanwhile, or routed elsewhere
-	}
-	s.flushing, s.owed = false, false
-	if m := s.next; m != nil {
-		s.next = nil
-		c.begin(now, *m)
-	}
-}
+// repeatNow makes the route's questions due, for an authority that has just confirmed this region.
+func (r *route) repeatNow(now time.Time) { r.askAt, r.confirmAt = now, now }

@@ -60,7 +60,7 @@ func TestRegionAsksForATermWhenCountingCannotHelp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := registered(t)
-			r.core.shard("1").hear(tt.known)
+			r.core.shards.get("1").route.hear(tt.known)
 			r.host(at(3, 2), nobody)
 			r.says(a, append(tt.says, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 2)}})...)
 		})
