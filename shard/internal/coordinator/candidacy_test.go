@@ -15,7 +15,8 @@ func TestReignBeginsByTheTermThatTheStoreGives(t *testing.T) {
 	if r.out.Reserve != 1 || len(r.out.Send) > 0 {
 		t.Fatalf("asks for %d and sends %v, want it to ask for 1", r.out.Reserve, r.out.Send)
 	}
-	if r.step(Tick{}); r.out.Reserve != 0 {
+	r.step(Tick{})
+	if r.out.Reserve != 0 {
 		t.Errorf("asks again while the store has not answered")
 	}
 	r.step(TermReserved{Term: 7})

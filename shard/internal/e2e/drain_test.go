@@ -34,7 +34,7 @@ func TestARingNodeMovesOnlyItsOwnShardsOnASlowStore(t *testing.T) {
 				db := store.NewMemory()
 				stores := []*slowLocks{{Memory: db}, {Memory: db}, {Memory: db}}
 				f := newFleet(t, 3, entity.Sharding{Ring: &shard.Ring{}}, func(i int) store.Store { return stores[i] })
-				stop := f.traffic(0)
+				stop := f.traffic()
 				time.Sleep(time.Second)
 				own := f.hosted(1)
 				f.forget()
@@ -61,7 +61,7 @@ func TestANodeThatIsResumedWhileItRegistersGetsItsShare(t *testing.T) {
 	for resumeAfter := time.Duration(0); resumeAfter < time.Second; resumeAfter += 100 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t, 3, entity.Sharding{}, nil)
-			f.callAll(0)
+			f.callAll()
 			must(t, shard.Drain(t.Context(), f.Node(2), f.Node(2).ID()))
 			time.Sleep(5 * time.Second)
 			f.Network().Delay(f.Address(1), f.Address(2), 300*time.Millisecond)
@@ -82,7 +82,7 @@ func TestDrainingAnEmptyNodeStopsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 4, entity.Sharding{}, nil)
 		must(t, f.Leave(3))
-		f.callAll(0)
+		f.callAll()
 		must(t, f.Restart(3))
 		time.Sleep(time.Second)
 		must(t, shard.Drain(t.Context(), f.Node(0), f.Node(3).ID()))
@@ -92,7 +92,7 @@ func TestDrainingAnEmptyNodeStopsNothing(t *testing.T) {
 			t.Errorf("a move to the drained node returns %v, want ErrUnfit", err)
 		}
 		time.Sleep(time.Minute)
-		f.callAll(0)
+		f.callAll()
 		if starts := f.forget(); len(starts) > 0 {
 			t.Errorf("devices have restarted: %v", starts)
 		}
@@ -102,7 +102,7 @@ func TestDrainingAnEmptyNodeStopsNothing(t *testing.T) {
 func TestAnAbandonedReleaseLeavesNoWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 3, entity.Sharding{Ring: &shard.Ring{}}, shared(store.NewMemory()))
-		stop := f.traffic(0)
+		stop := f.traffic()
 		f.Network().Delay(f.Address(2), f.Address(0), 6*time.Second)
 		must(t, f.App(0).Region().Release(t.Context(), f.hosted(0)[0]))
 		time.Sleep(100 * time.Millisecond)

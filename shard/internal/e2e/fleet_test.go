@@ -72,23 +72,23 @@ func newFleet(t *testing.T, nodes int, sharding entity.Sharding, storeOf func(no
 
 func shared(db store.Store) func(int) store.Store { return func(int) store.Store { return db } }
 
-// callAll calls every device through a node.
-func (f *fleet) callAll(via int) {
+// callAll calls every device through the first node.
+func (f *fleet) callAll() {
 	f.t.Helper()
 	for i := range fleetShards {
-		_, err := f.work(f.t.Context(), f.App(via), fmt.Sprint(i), 0)
+		_, err := f.work(f.t.Context(), f.App(0), fmt.Sprint(i), 0)
 		must(f.t, err)
 	}
 }
 
-// traffic calls every device through a node again and again, until the returned function is called.
-func (f *fleet) traffic(via int) (stop func()) {
+// traffic calls every device through the first node again and again, until the returned function is called.
+func (f *fleet) traffic() (stop func()) {
 	var callers sync.WaitGroup
 	var stopped atomic.Bool
 	for i := range fleetShards {
 		callers.Go(func() {
 			for !stopped.Load() {
-				if _, err := f.work(f.t.Context(), f.App(via), fmt.Sprint(i), 50*time.Millisecond); err != nil {
+				if _, err := f.work(f.t.Context(), f.App(0), fmt.Sprint(i), 50*time.Millisecond); err != nil {
 					f.t.Errorf("device %d: %v", i, err)
 					return
 				}

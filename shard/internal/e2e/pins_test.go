@@ -16,8 +16,12 @@ import (
 
 func TestShardsComeToRestBesidePins(t *testing.T) {
 	for _, strategy := range []placement.Strategy{
-		placement.LeastShards{}, placement.LeastLoad{}, placement.LeastShardsLegacy{}, placement.ConsistentHashing{},
-		placement.Together{}, placement.External{},
+		placement.LeastShards{},
+		placement.LeastLoad{},
+		placement.LeastShardsLegacy{},
+		placement.ConsistentHashing{},
+		placement.Together{},
+		placement.External{},
 	} {
 		for _, pins := range []int{6, 20} {
 			t.Run(fmt.Sprint(strategy.Name(), "/", pins), func(t *testing.T) {
@@ -26,11 +30,11 @@ func TestShardsComeToRestBesidePins(t *testing.T) {
 					for i := range pins {
 						must(t, f.move(fmt.Sprint(i), 1))
 					}
-					f.callAll(0)
+					f.callAll()
 					f.forget()
 					for range 18 {
 						time.Sleep(10 * time.Second)
-						f.callAll(0)
+						f.callAll()
 					}
 					if starts := f.forget(); len(starts) > 0 {
 						t.Errorf("devices have restarted: %v", starts)
@@ -59,7 +63,7 @@ func TestPinsSetInALoopSurviveARestartOfAllNodes(t *testing.T) {
 			must(t, f.Restart(i))
 		}
 		time.Sleep(time.Minute)
-		f.callAll(0)
+		f.callAll()
 		for i := range 30 {
 			if !slices.Contains(f.hosted(2), fmt.Sprint(i)) {
 				t.Errorf("shard %d has lost its pin", i)
@@ -93,7 +97,7 @@ func TestAMoveTakesEffectWithoutRebalancing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFleet(t, 4, entity.Sharding{RebalanceEvery: -1}, nil)
-				f.callAll(0)
+				f.callAll()
 				shard := f.hosted(1)[0]
 				move(f, shard)
 				time.Sleep(time.Minute)
@@ -109,7 +113,7 @@ func TestAMoveTakesEffectWithoutRebalancing(t *testing.T) {
 func TestWithoutRebalancingAShardDoesNotReturnToItsPin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 4, entity.Sharding{RebalanceEvery: -1}, nil)
-		f.callAll(0)
+		f.callAll()
 		shard := f.hosted(1)[0]
 		must(t, f.move(shard, 2))
 		time.Sleep(time.Second)

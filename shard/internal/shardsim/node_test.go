@@ -259,9 +259,6 @@ func (n *node) stepAuthority(in any) {
 func (n *node) stepRegion(in region.Input) {
 	out := n.region.Step(n.w.now, in)
 	n.verify(n.region)
-	if stepped != nil {
-		stepped(n, out)
-	}
 	for _, a := range out.Do {
 		n.w.note("%s %T%+v", n.name, a, a)
 		n.act(n.w.mutant.action(a))
@@ -280,10 +277,13 @@ func (n *node) stepRegion(in region.Input) {
 	n.left = out.Left
 }
 
+// A checker is a core that can check its invariants.
+type checker interface {
+	Check(require func(holds bool, shard, invariant string))
+}
+
 // verify checks a core's invariants after a step. That visits every shard, so large worlds go without.
-func (n *node) verify(core interface {
-	Check(func(bool, string, string))
-}) {
+func (n *node) verify(core checker) {
 	if len(n.w.shards) > 100 {
 		return
 	}
@@ -299,9 +299,6 @@ func (n *node) verify(core interface {
 func (n *node) stepCoordinator(in coordinator.Input) error {
 	out := n.coordinator.Step(n.w.now, in)
 	n.verify(n.coordinator)
-	if stepped != nil {
-		stepped(n, out)
-	}
 	for _, e := range out.Events {
 		n.w.note("%s coordinator: %T%+v", n.name, e, e)
 		n.w.ledger.coordinatorEvent(n, e)
@@ -346,9 +343,6 @@ func (n *node) raise(least uint64) {
 func (n *node) stepRing(in ring.Input) {
 	out := n.ring.Step(n.w.now, in)
 	n.verify(n.ring)
-	if stepped != nil {
-		stepped(n, out)
-	}
 	n.owned = n.w.mutant.owned(out.OwnedUntil)
 	for _, e := range out.Events {
 		n.w.note("%s ring: %T%+v", n.name, e, e)
@@ -532,6 +526,3 @@ func (n *node) clutter() string {
 	}
 	return text
 }
-
-// stepped gets the output of each step while digests are recorded.
-var stepped func(*node, any)
