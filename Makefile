@@ -93,8 +93,9 @@ chaos-quick: ## six of the network fault tests, with two strategies (needs root)
 	test/chaos/run -run 'TestOneSideSurvives|TestOutcomes' -parallel 6 -timeout 10m
 
 .PHONY: bench-replica bench-replica-large soak-replica
-bench-replica: #bench# replicated data with 100,000 keys on five nodes
+bench-replica: #bench# replicated data with 100,000 keys on five nodes, and confirmed writes to a large value
 	$(GO) test ./replica -run '^$$' -bench 'Scale/=100000$$' -benchtime 1x
+	$(GO) test ./replica -run '^$$' -bench ConfirmedWrite -benchtime 1x
 
 bench-replica-large: #bench# the same with 1,000,000 keys (needs 4 GB of memory)
 	$(GO) test ./replica -run '^$$' -bench 'Scale/=1000000$$' -benchtime 1x

@@ -186,7 +186,7 @@ func (k *Key[T]) Get(ctx context.Context, level Level) (T, error) {
 
 func (k *Key[T]) state(ctx context.Context, level Level) (s lattice.State, err error) {
 	err = k.call(ctx, "get", level, func(ctx context.Context) error {
-		if err := k.s.request(ctx, k.name, k.typ, level, true); err != nil {
+		if err := k.s.request(ctx, k.name, k.typ, level, true, nil); err != nil {
 			return err
 		}
 		e, err := k.s.get(k.name, k.typ)
@@ -209,7 +209,9 @@ func (k *Key[T]) state(ctx context.Context, level Level) (s lattice.State, err e
 // keep the Writer.
 func (k *Key[T]) Update(ctx context.Context, level Level, change func(*crdt.Writer, T) T) error {
 	return k.call(ctx, "update", level, func(ctx context.Context) error {
+		var update *replicator.Edit
 		err := k.s.edit(ctx, k.name, k.typ, func(e *replicator.Edit) error {
+			update = e
 			v, err := k.apply(change, e)
 			e.State, e.Delta, e.TTL, e.Durable, e.Gossip = v.State, v.Delta, k.ttl, k.durable, level == Local
 			return err
@@ -217,7 +219,7 @@ func (k *Key[T]) Update(ctx context.Context, level Level, change func(*crdt.Writ
 		if err != nil {
 			return err
 		}
-		return k.confirm(ctx, level)
+		return k.confirm(ctx, level, update)
 	})
 }
 
@@ -246,18 +248,18 @@ func (k *Key[T]) Delete(ctx context.Context, level Level) error {
 		if unlessDeleted(err) != nil {
 			return err
 		}
-		return unlessDeleted(k.confirm(ctx, level))
+		return unlessDeleted(k.confirm(ctx, level, nil))
 	})
 }
 
-func (k *Key[T]) confirm(ctx context.Context, level Level) error {
+func (k *Key[T]) confirm(ctx context.Context, level Level, update *replicator.Edit) error {
 	e, err := k.s.get(k.name, k.typ)
 	// Another handle may have made the key durable.
 	if err = unlessDeleted(err); e != nil && e.Durable && k.s.node.Store() != nil {
 		err = k.s.storage.save(ctx, k.name, k.typ)
 	}
 	if err == nil {
-		err = k.s.request(ctx, k.name, k.typ, level, false)
+		err = k.s.request(ctx, k.name, k.typ, level, false, update)
 	}
 	if err == nil && level != Local {
 		_, err = k.s.get(k.name, k.typ) // a reply may have brought a tombstone

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -37,6 +38,7 @@ type service struct {
 	storage  *storage
 	drops    drops.Counter[string]
 	warnings *drops.Log
+	releases *release.Gate
 
 	mu       sync.Mutex
 	port     *troupe.Port
@@ -63,6 +65,7 @@ func serviceOf(n *troupe.Node) (*service, error) {
 			node: n, wake: make(chan struct{}, 1), warnings: drops.NewLog(n.Log()), core: replicator.New(n.ID(), n.MaxPayload()),
 			requests: map[uint64]chan error{}, watchers: map[string]map[chan struct{}]struct{}{},
 		}
+		s.releases = release.GateOf(n)
 		s.storage = &storage{s: s, rescan: make(chan struct{}, 1)}
 		if sl.err = s.start(); sl.err == nil {
 			sl.service.Store(s)
@@ -204,7 +207,9 @@ func (s *service) edit(ctx context.Context, key string, t *lattice.Type, change 
 	return s.do(func(c *replicator.Core) error { return c.Commit(e) })
 }
 
-func (s *service) request(ctx context.Context, key string, t *lattice.Type, level Level, read bool) error {
+// request waits for the replicas that level requires. For a write, update is the committed edit whose
+// delta may be sent in place of the value, or nil.
+func (s *service) request(ctx context.Context, key string, t *lattice.Type, level Level, read bool, update *replicator.Edit) error {
 	if level == Local {
 		return nil
 	}
@@ -214,7 +219,11 @@ func (s *service) request(ctx context.Context, key string, t *lattice.Type, leve
 		if len(s.requests) >= maxRequests {
 			return fmt.Errorf("%w: %d calls are waiting for other nodes", actor.ErrFull, maxRequests)
 		}
-		id = c.Request(key, t, int(level), read)
+		if update != nil && s.releases.AllHave(release.V012) {
+			id = c.RequestDelta(update, int(level))
+		} else {
+			id = c.Request(key, t, int(level), read)
+		}
 		s.requests[id] = done
 		return nil
 	}); err != nil {

@@ -83,12 +83,19 @@ func (d Delta) Join(later Delta) Delta {
 		return later
 	}
 	ops := slices.Concat(d.ops, later.ops)
-	if last := d.Len() - 1; later.Len() == 1 {
+	if last := d.Len() - 1; later.Len() == 1 && !d.skipsTo(later) {
 		if o := coalesce(ops[last], later.ops[0]); o != nil {
 			ops = append(ops[:last], o)
 		}
 	}
 	return Delta{ops, d.needs.Merge(later.needs.Subtract(d.gives)), d.gives.Merge(later.gives)}
+}
+
+// skipsTo reports whether a writer made changes between d and later that are in neither. Operations
+// must not be coalesced across such changes: the result would claim to have seen their additions
+// without holding them, which makes a replica remove them.
+func (d Delta) skipsTo(later Delta) bool {
+	return slices.ContainsFunc(d.gives, func(given Dot) bool { return later.needs.At(given.Node) > given.N })
 }
 
 // coalesce returns one operation with the effect of a and then b, or nil.
@@ -117,6 +124,49 @@ func coalesce(a, b *op) *op {
 	}
 	o.keys = a.keys.overlay(b.keys)
 	return &o
+}
+
+// Superseding returns d, which has led from before to after, extended so that it also removes the
+// dots of other nodes that its additions have replaced. A replica that held before then holds exactly
+// after, whereas d alone leaves those dots until the next merge of whole states.
+//
+// The result needs the replaced dots, so applying it never claims a version that has not arrived.
+func (d Delta) Superseding(before, after State) Delta {
+	d.ops = slices.Clone(d.ops)
+	for i, o := range d.ops {
+		if o.kind == opMerge || o.kind == opRemove {
+			continue
+		}
+		if replaced := o.keys.replacedDots(keysOf(before), keysOf(after)); len(replaced) > 0 {
+			wider := *o
+			wider.keys.Seen = o.keys.Seen.Merge(replaced)
+			d.ops[i], d.needs = &wider, d.needs.Merge(replaced)
+		}
+	}
+	return d
+}
+
+// replacedDots returns the latest dots of other writers that the added elements had before. It
+// returns nil if those cover a dot that one of the elements still has afterwards.
+func (s Set) replacedDots(before, after Set) (replaced Vector) {
+	for e := range s.All() {
+		replaced = replaced.Merge(before.Dots(e).drop(func(d Dot) bool { return s.Seen.At(d.Node) > 0 }))
+	}
+	for e := range s.All() {
+		if slices.ContainsFunc(after.Dots(e), func(d Dot) bool { return d.N <= replaced.At(d.Node) }) {
+			return nil
+		}
+	}
+	return replaced
+}
+
+// keysOf returns a Set itself, or the keys of a Map.
+func keysOf(s State) Set {
+	if m, ok := s.(Map); ok {
+		return m.keys
+	}
+	set, _ := s.(Set)
+	return set
 }
 
 // Follows reports whether s has seen the earlier additions of d's writers. If it has not, applying

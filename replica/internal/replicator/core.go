@@ -185,10 +185,8 @@ func (c *Core) deltaRecord(b batch) []byte {
 	if e == nil || !c.peers.fits(e) {
 		return nil
 	}
-	if e.Size > smallEntry && e.State != nil && b.delta.Len() > 0 {
-		if record := b.delta.Append(e.appendHeader(nil, bodyDelta)); len(record) < int(e.Size) {
-			return record
-		}
+	if record := e.deltaRecord(b.delta); record != nil {
+		return record
 	}
 	return e.record()
 }
@@ -238,6 +236,8 @@ func (c *Core) Receive(from member.ID, payload []byte) {
 		if c.merge(from, m.records) {
 			c.quorums.replied(from, m)
 		}
+	case kindDeltaAck:
+		c.quorums.deltaReplied(p, m)
 	}
 }
 
@@ -307,6 +307,9 @@ type Edit struct {
 	Delta  lattice.Delta
 	TTL    time.Duration
 	Gossip bool // false if a Request will send the result
+
+	before    lattice.State // at Begin
+	committed *Entry        // the local copy just after Commit, unless Gossip is set
 }
 
 // Begin starts an update. Other calls may intervene until End, except Begin for the same key.
@@ -322,7 +325,7 @@ func (c *Core) Begin(key string, t *lattice.Type) (*Edit, error) {
 	}
 	c.sweeper.editing[key] = true
 	c.writer.Now = max(c.writer.Now+1, c.peers.now.UnixNano())
-	return &Edit{Entry: *e, Writer: *c.writer}, nil
+	return &Edit{Entry: *e, Writer: *c.writer, before: e.State}, nil
 }
 
 // End ends an update, whether or not it was committed.
@@ -343,8 +346,12 @@ func (c *Core) Commit(e *Edit) error {
 		e.Expires = Never
 	}
 	e.Expires = max(e.Expires, e.Created+1) // the creator's clock may be ahead
-	if err := c.data.merge(e.Entry, min(MaxValue, c.peers.maxPayload/4)); err != nil || !e.Gossip {
+	if err := c.data.merge(e.Entry, min(MaxValue, c.peers.maxPayload/4)); err != nil {
 		return err
+	}
+	if !e.Gossip {
+		e.committed = c.data.find(&e.Entry)
+		return nil
 	}
 	if len(c.selector.logs) >= maxDeltaKeys && c.selector.logs[e.Key] == nil {
 		c.out.drop(DropBacklog, e.Key, nil) // anti-entropy delivers it
@@ -378,6 +385,18 @@ func (c *Core) Load(record []byte, want *lattice.Type) (expired bool, err error)
 // A Result with the returned ID ends it.
 func (c *Core) Request(key string, t *lattice.Type, level int, read bool) uint64 {
 	return c.quorums.start(probe(key, t), level, read)
+}
+
+// RequestDelta is Request for the write of a committed update. It sends the update's delta first, if
+// that is smaller than the value. All members must have release 0.12.0 or a later one.
+func (c *Core) RequestDelta(e *Edit, level int) uint64 {
+	if e.committed != nil {
+		delta := e.Delta.Superseding(e.before, e.committed.State)
+		if record := e.committed.deltaRecord(delta); record != nil {
+			return c.quorums.startDelta(e.committed, record, level)
+		}
+	}
+	return c.Request(e.Key, e.Type, level, false)
 }
 
 // Cancel abandons a request and returns what it was waiting for, unless it has ended.

@@ -144,15 +144,21 @@ func (d *data) replace(old, sealed *Entry) {
 func (d *data) receive(record []byte) (e Entry, gap bool, err error) {
 	defer recoverTo(&err)
 	e, delta, err := d.types.decode(record)
-	if err != nil {
-		return e, false, err
+	if err == nil {
+		gap, err = d.apply(e, delta)
 	}
+	return e, gap, err
+}
+
+// apply is receive for a decoded record.
+func (d *data) apply(e Entry, delta *lattice.Delta) (gap bool, err error) {
+	defer recoverTo(&err)
 	if delta != nil {
 		old := d.find(&e)
 		if old == nil || old.State == nil || old.Created != e.Created || !old.marks.equal(e.marks) || !delta.Follows(old.State) {
-			return e, true, nil
+			return true, nil
 		}
 		e.State = delta.Apply(old.State)
 	}
-	return e, false, d.merge(e, 0)
+	return false, d.merge(e, 0)
 }

@@ -36,6 +36,17 @@ func (e *Entry) Append(b []byte) []byte {
 
 func (e *Entry) record() []byte { return e.Append(make([]byte, 0, e.Size)) }
 
+// deltaRecord returns a record of the change that led to e, or nil if the whole record is to be sent.
+func (e *Entry) deltaRecord(d lattice.Delta) []byte {
+	if e.Size <= smallEntry || e.State == nil || d.Len() == 0 {
+		return nil
+	}
+	if record := d.Append(e.appendHeader(nil, bodyDelta)); len(record) < int(e.Size) {
+		return record
+	}
+	return nil
+}
+
 var errUnknownType = errors.New("the type is not opened on this node")
 
 const maxTypes = 4096
@@ -95,11 +106,12 @@ const (
 	kindHello     kind = iota // asks for an empty kindRecords
 	kindRecords               // records; for a pull, also the spans to examine next
 	kindPull                  // spans of the table called name
-	kindWrite                 // one record
+	kindWrite                 // one record, which may hold a delta from release 0.12.0 on
 	kindRead                  // the header of one record, and the digest of the reader's copy
 	kindAck                   // digest; for a read, the record if it differs
 	kindNoType                // the receiver has not opened the type
 	kindOtherType             // the key holds the type called name
+	kindDeltaAck              // digest after a write's delta; the record's header if the delta was unusable
 )
 
 type message struct {
@@ -157,7 +169,7 @@ func decodeMessage(data []byte) (message, error) {
 		r.Require(len(record) > 0, "empty record")
 		m.records = append(m.records, record)
 	}
-	r.Require(m.kind <= kindOtherType, "unknown message")
+	r.Require(m.kind <= kindDeltaAck, "unknown message")
 	r.Require(m.kind != kindWrite && m.kind != kindRead || len(m.records) == 1, "request without one record")
 	return m, r.Err
 }

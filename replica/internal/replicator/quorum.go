@@ -27,6 +27,7 @@ type request struct {
 	read    bool // what the caller asked for
 	writing bool
 	since   time.Time
+	written uint64               // the digest of the copy whose delta was sent, if one was
 	digests map[member.ID]uint64 // of the replicas that have acknowledged
 	excused map[member.ID]bool   // members that have answered that they hold no replica
 }
@@ -52,13 +53,70 @@ func (r *request) acked(p *peer) bool {
 	return ok
 }
 
-func (q *quorums) start(like *Entry, level int, read bool) uint64 {
+func (q *quorums) add(like *Entry, level int, read bool) (id uint64, r *request) {
 	q.last++
-	r := &request{like, level, read, !read, q.peers.now, map[member.ID]uint64{}, map[member.ID]bool{}}
+	r = &request{
+		like: like, level: level, read: read, writing: !read, since: q.peers.now,
+		digests: map[member.ID]uint64{}, excused: map[member.ID]bool{},
+	}
 	q.pending[q.last] = r
-	q.ask(q.last, r, q.peers.list)
-	q.check(q.last, r)
-	return q.last
+	return q.last, r
+}
+
+func (q *quorums) start(like *Entry, level int, read bool) uint64 {
+	id, r := q.add(like, level, read)
+	q.ask(id, r, q.peers.list)
+	q.check(id, r)
+	return id
+}
+
+// startDelta starts the write of a copy by sending the record of its latest change. Only this first
+// message holds a delta: every repetition sends the whole value.
+func (q *quorums) startDelta(written *Entry, record []byte, level int) uint64 {
+	id, r := q.add(probe(written.Key, written.Type), level, false)
+	r.written = written.digest
+	for _, p := range q.peers.list {
+		if p.contactable() {
+			q.peers.send(p.ID, message{kind: kindWrite, id: r.wireID(id), digest: r.written, records: [][]byte{record}})
+		}
+	}
+	q.check(id, r)
+	return id
+}
+
+// deltaReplied handles a peer's answer to a delta. Applying a delta does not prove that the peer has
+// all that this node had merged before. The answer therefore counts only if the peer's digest is that
+// of the written copy, or of the current copy, which includes it. Otherwise the peer gets the whole value.
+func (q *quorums) deltaReplied(from *peer, m message) {
+	id := m.id / 2
+	r, applied := q.pending[id], len(m.records) == 0
+	switch {
+	case r == nil && !applied:
+		q.sendWhole(from, m.records[0])
+	case r == nil:
+	case applied && q.includesWritten(r, m.digest):
+		q.replied(from.ID, m)
+	default:
+		q.ask(id, r, []*peer{from})
+	}
+}
+
+func (q *quorums) includesWritten(r *request, digest uint64) bool {
+	current := q.data.find(r.like)
+	return digest == r.written || current != nil && digest == current.digest
+}
+
+// sendWhole updates a peer that could not apply the delta of a write which has ended without it.
+// Otherwise that peer could apply none of the following deltas until its next pull.
+func (q *quorums) sendWhole(to *peer, header []byte) {
+	like, _, err := q.data.types.decode(header)
+	if err != nil {
+		q.peers.out.drop(DropInvalid, like.Key, err)
+		return
+	}
+	if e := q.data.find(&like); e != nil && q.peers.fits(e) {
+		q.peers.send(to.ID, message{kind: kindRecords, records: [][]byte{e.record()}})
+	}
 }
 
 func (q *quorums) ask(id uint64, r *request, to []*peer) {
@@ -207,17 +265,18 @@ func (q *quorums) describe(r *request) member.Wait {
 func answerRequest(d *data, m message) (reply message, err error) {
 	reply = message{kind: kindAck, id: m.id}
 	theirs, delta, err := d.types.decode(m.records[0])
+	gap := false
 	switch {
 	case errors.Is(err, errUnknownType):
 		reply.kind = kindNoType
 	case err != nil:
 		return reply, err
-	case delta != nil:
-		return reply, errors.New("a request holds a delta")
 	case m.kind == kindWrite:
-		if err := d.merge(theirs, 0); err != nil {
+		if gap, err = d.apply(theirs, delta); err != nil {
 			return reply, err
 		}
+	case delta != nil:
+		return reply, errors.New("a read holds a delta")
 	}
 	if reply.name = d.conflict(&theirs); reply.name != "" {
 		reply.kind = kindOtherType
@@ -225,10 +284,18 @@ func answerRequest(d *data, m message) (reply message, err error) {
 	if reply.kind != kindAck {
 		return reply, nil
 	}
-	if e := d.find(&theirs); e != nil {
-		if reply.digest = e.digest; e.digest != m.digest && (m.kind == kindRead || e.State == nil) {
-			reply.records = [][]byte{e.record()}
-		}
+	e := d.find(&theirs)
+	if e != nil {
+		reply.digest = e.digest
+	}
+	if delta != nil {
+		reply.kind = kindDeltaAck
+	}
+	switch {
+	case gap:
+		reply.records = [][]byte{theirs.appendHeader(nil, bodyNone)}
+	case e != nil && e.digest != m.digest && (m.kind == kindRead || e.State == nil):
+		reply.records = [][]byte{e.record()}
 	}
 	return reply, nil
 }
