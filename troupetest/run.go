@@ -226,6 +226,9 @@ func unfinished(c *fleet) (work string) {
 	}
 	for i := range c.Size() {
 		for _, wait := range c.Node(i).Why().Waits {
+			if wait.About.Group == observe.FlowGroup { // A consumer may hold a delivery for as long as it likes.
+				continue
+			}
 			if wait.What != "dead letters" && wait.What != observe.WaitUnknownField && wait.What != observe.WaitDiverged {
 				return wait.String()
 			}

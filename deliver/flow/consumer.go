@@ -100,6 +100,8 @@ func (c *consumerLoop[T]) work(ctx context.Context, work <-chan packet, handled 
 }
 
 func (c *consumerLoop[T]) deliver(ctx context.Context, m Message[T], data []byte) (acknowledged bool) {
+	c.end.oldest.Store(&unacknowledged{stream: c.stream.Name, seq: m.Seq, since: time.Now()})
+	defer c.end.oldest.Store(nil)
 	for backoff := nextBackoff(0); ; backoff = nextBackoff(backoff) {
 		m.Attempt++
 		err := c.call(ctx, m, data)

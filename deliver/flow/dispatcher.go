@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 )
@@ -88,6 +89,17 @@ func (d *dispatcher) tick(now time.Time) (out []packet) {
 		}
 	}
 	return out
+}
+
+// oldestRemote returns the oldest delivery to a consumer on another node, or nil. Consumers on this
+// node report their own. Call it right after tick, which records the times.
+func (d *dispatcher) oldestRemote(stream string, self troupe.ID) (oldest *unacknowledged) {
+	for _, s := range d.sessions {
+		if k := s.out.First(); k != nil && s.consumer.node != self {
+			oldest = older(oldest, &unacknowledged{stream, k.Item.seq, k.Accepted(), s.consumer.node})
+		}
+	}
+	return oldest
 }
 
 func (d *dispatcher) active() []*session {

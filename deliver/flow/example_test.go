@@ -3,6 +3,7 @@ package flow_test
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
@@ -71,6 +72,36 @@ func Example_actors() {
 	must(actor.Spawn(node, "sink", sink(node, func(n int) { got <- n })))
 	fmt.Println(<-got, <-got, <-got)
 	// Output: 1 4 9
+}
+
+// withTimeout makes a delivery fail, and so be repeated, if it is not acknowledged in time.
+func withTimeout[T any](limit time.Duration, handle flow.Handler[T]) flow.Handler[T] {
+	return func(ctx context.Context, m flow.Message[T]) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return handle(ctx, m)
+	}
+}
+
+func ExampleTo_timeout() {
+	node := must(troupe.Start(context.Background(), troupe.Config{}))
+	defer node.Kill()
+	got := make(chan square)
+	must(actor.Spawn(node, "source", source(node, 1)))
+	must(actor.Spawn(node, "sink", func(c *actor.Ctx[square]) (actor.Behavior[square], error) {
+		toSelf := flow.To(c.Self(), func(d square) square { return d })
+		_, err := squares.Consume(c, node, withTimeout(100*time.Millisecond, toSelf))
+		return func(_ *actor.Ctx[square], d square) error {
+			if d.Attempt == 2 { // The first delivery is lost.
+				d.Ack()
+				got <- d
+			}
+			return nil
+		}, err
+	}))
+	d := <-got
+	fmt.Println("message", d.Seq, "attempt", d.Attempt)
+	// Output: message 1 attempt 2
 }
 
 func must[T any](v T, err error) T {

@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/transport"
@@ -67,6 +69,7 @@ type port struct {
 	codec    *wire.Value[frame]
 	err      error // of opening it
 	warnings *drops.Log
+	reported sync.Once // registers waits, which cannot be done while the component is created
 
 	mu   sync.RWMutex
 	ends map[string][]*endpoint
@@ -117,10 +120,12 @@ type endpoint struct {
 	inbox      chan packet
 	stop       context.CancelFunc
 	done       chan struct{}
+	oldest     atomic.Pointer[unacknowledged] // for /why; nil if there is none
 }
 
 func newEndpoint(n *troupe.Node, stream string, producer bool) (*endpoint, error) {
 	p := portOf(n)
+	p.reported.Do(func() { observe.Of(n).Reporters.Add(p.waits) })
 	return &endpoint{
 		port: p, stream: stream, id: rand.Text(), producer: producer,
 		inbox: make(chan packet, inboxFrames), done: make(chan struct{}),

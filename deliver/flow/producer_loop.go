@@ -111,6 +111,7 @@ func (l *producerLoop) step(ctx context.Context, tick <-chan time.Time) error {
 		f()
 	case now := <-tick:
 		l.end.send(l.dispatcher.tick(now)...)
+		l.end.oldest.Store(l.dispatcher.oldestRemote(l.end.stream, l.end.port.node.ID()))
 	case s := <-sends:
 		l.last++
 		s.seq, l.count, l.bytes, l.signalled = l.last, l.count+1, l.bytes+len(s.data), false

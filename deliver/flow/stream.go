@@ -102,6 +102,9 @@ type Delivery[T any] struct {
 // To returns a handler that tells a local actor each message and waits for its Ack. Start the
 // consumer in the actor's Start, so that a restart redelivers the unacknowledged messages. For an
 // entity or a remote actor, write a handler that calls [actor.Ask].
+//
+// The wait has no timeout, and shows in troupe.Node.Why after a second. To have a lost delivery
+// repeated, call the handler with a context that has a timeout.
 func To[T, M any](ref actor.Ref[M], wrap func(Delivery[T]) M) Handler[T] {
 	return func(ctx context.Context, m Message[T]) error {
 		var acked atomic.Bool

@@ -11,6 +11,9 @@ import (
 // WaitRunning is documented in package entity.
 const WaitRunning member.WaitKind = "running"
 
+// FlowGroup is the group of the WaitRunning entries for the deliveries of package flow.
+const FlowGroup = "flow"
+
 // WaitHanging is the kind of the wait for attempts that have stopped finishing.
 const WaitHanging member.WaitKind = "hanging"
 

@@ -42,6 +42,9 @@ type Kept[P any] struct {
 	Item     P
 }
 
+// Accepted returns the time of the first Tick after the message was added. Call it only after that Tick.
+func (k *Kept[P]) Accepted() time.Time { return time.Unix(0, k.at) }
+
 // Add keeps a message that is being sent to a tenure, and numbers it. after is what
 // the owner must have seen before.
 func (o *Out[P]) Add(e Epoch, item P) (n, after uint64) {
