@@ -83,7 +83,8 @@ func (d Delta) Join(later Delta) Delta {
 		return later
 	}
 	ops := slices.Concat(d.ops, later.ops)
-	if last := d.Len() - 1; later.Len() == 1 && !d.skipsTo(later) {
+	last := d.Len() - 1
+	if later.Len() == 1 && !d.skipsTo(later) {
 		if o := coalesce(ops[last], later.ops[0]); o != nil {
 			ops = append(ops[:last], o)
 		}
