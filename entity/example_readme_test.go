@@ -9,10 +9,10 @@ import (
 
 type Purse struct{ Cents int }
 
-var Purses = entity.Stored[Purse]("purse") // one for each ID, on some node
+var Purses = entity.Stored[Purse]("purse")
 
 var Fill = entity.Method(Purses, "fill", func(p *Purse, _ entity.Ctx, cents int) (int, error) {
-	p.Cents += cents // one call at a time, and stored before the reply
+	p.Cents += cents // one call at a time, so it needs no lock
 	return p.Cents, nil
 })
 
@@ -21,6 +21,12 @@ func Example_smallestEntity() {
 	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	purses := ok(Purses.In(sandbox))
-	fmt.Println(Fill(ctx, purses, "ann", 250))
-	// Output: 250 <nil>
+	for range 2 {
+		// On any node, with the client from Purses.Join. A retry with the same key is applied once, even after a crash.
+		cents, err := Fill(entity.WithKey(ctx, "payment-17"), purses, "ann", 250)
+		fmt.Println(cents, err)
+	}
+	// Output:
+	// 250 <nil>
+	// 250 <nil>
 }

@@ -37,15 +37,15 @@ var comparisons = []comparison{
 	},
 	{
 		"Memory of an idle entity", "One of a million in memory", "performance.md#memory-of-an-entity", "Hand-tuned Pekko",
-		"memory/idle-entity-bytes troupe", "memory/idle-entity-bytes pekko-lean", "value", " B", true,
+		"memory/idle-entity-bytes troupe", "memory/idle-entity-bytes pekko-lean", "value", " B", false,
 	},
 	{
 		"Durable commands", "1,000 callers and warm entities on one node; no idempotency keys", "durable.md", "Pekko",
-		"durable/1,000 entities, unkeyed", "durable/1,000 entities, keyed: peer", "value", "/s", true,
+		"durable/1,000 entities, unkeyed", "durable/1,000 entities, keyed: peer", "value", "/s", false,
 	},
 	{
 		"Durable commands with idempotency keys", "1,000 callers and warm entities on one node", "durable.md", "Pekko, without keys",
-		"durable/1,000 entities, keyed", "durable/1,000 entities, keyed: peer", "value", "/s", false,
+		"durable/1,000 entities, keyed", "durable/1,000 entities, keyed: peer", "value", "/s", true,
 	},
 	// Features at a moderate rate.
 	{
@@ -62,7 +62,7 @@ var comparisons = []comparison{
 	},
 	{
 		"New entity with a unique key", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
-		"features/signup troupe", "features/signup peer", "median-ms", " ms", true,
+		"features/signup troupe", "features/signup peer", "median-ms", " ms", false,
 	},
 	{
 		"Durable message", "100 a second on three nodes; median latency", "features.md", "River, default intervals",
@@ -103,7 +103,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Payments to one merchant", "64 callers on three nodes", "indexes.md#transactions", "Hand-written SQL",
-		"transactions/near: payments to one merchant", "transactions/near: SQL in one request", "rate", "/s", false,
+		"transactions/near: payments to one merchant", "transactions/near: SQL in one request", "rate", "/s", true,
 	},
 	{
 		"Transfers among 1,000 accounts", "64 callers on one node", "indexes.md#transactions", "Hand-written SQL",
@@ -143,7 +143,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Successful calls under overload", "Five times the database's capacity", "overload.md", "An untuned pgx service",
-		"overload/troupe 5", "overload/pgx 5", "rate", "/s", false,
+		"overload/troupe 5", "overload/pgx 5", "rate", "/s", true,
 	},
 	// Cassandra and sockets.
 	{
