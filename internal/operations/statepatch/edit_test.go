@@ -140,6 +140,32 @@ func TestEmptyListsAndMapsNeitherPreventARepairNorGetLost(t *testing.T) {
 	}
 }
 
+// An edit that also adds or removes lines does not show which line has become which.
+func TestAnEditedLineKeepsItsEmptyMapIfItMayHaveMoved(t *testing.T) {
+	stored := &order{Lines: []orderLine{{SKU: "a", Parts: map[string]int{"cap": 1}}, {SKU: "b", Parts: map[string]int{}}, {SKU: "c"}}}
+	for _, lines := range []string{
+		`{"SKU":"b","Price":1},{"SKU":"c"}`,
+		`{"SKU":"b","Price":1}`,
+		`{"SKU":"b","Price":1},{"SKU":"c","Price":1}`,
+		`{"SKU":"a","Parts":{"cap":1}},{"SKU":"new"},{"SKU":"b","Price":1},{"SKU":"c"}`,
+		`{"SKU":"new"},{"SKU":"a","Price":1},{"SKU":"b","Price":1},{"SKU":"c","Price":1}`,
+	} {
+		record, err := Edit{State: []byte(`{"Lines":[` + lines + `]}`)}.Apply(orders{}, stored)
+		got, _ := orders{}.StateOf(record)
+		hasMap := func(l orderLine) bool { return l.SKU == "b" && l.Parts != nil }
+		if !slices.ContainsFunc(got.(*order).Lines, hasMap) {
+			t.Errorf("%s: got %#v and error %v, want an empty map in line b", lines, got, err)
+		}
+	}
+}
+
+func TestAListThatIsSetToNullBecomesNil(t *testing.T) {
+	record, err := Edit{State: []byte(`{"Lines":null}`)}.Apply(orders{}, &order{Lines: []orderLine{{Notes: []string{}}}})
+	if got, _ := (orders{}).StateOf(record); err != nil || got.(*order).Lines != nil {
+		t.Errorf("got %#v and error %v, want no list", got, err)
+	}
+}
+
 func FuzzPatch(f *testing.F) {
 	f.Add([]byte(`{"Owner":{"Name":"ann"}}`), []byte(`{"Owner":{},"Raw":{"y":null}}`))
 	f.Fuzz(func(t *testing.T, base, state []byte) {

@@ -41,45 +41,62 @@ func sameExceptEmpties(seen, stored reflect.Value) bool {
 
 // keepEmpties is keep for a value that JSON has expressed except for its empty lists and maps.
 func (v versions) keepEmpties() {
-	if kind := v.edited.Kind(); kind != reflect.Slice && kind != reflect.Array {
-		_ = v.keepParts("") // its refusals protect data
+	isList := v.edited.Kind() == reflect.Array || v.edited.Kind() == reflect.Slice && !v.edited.IsNil()
+	if !isList {
+		_ = v.keepParts("") // it refuses only to protect data, and empty values hold none
 		return
 	}
 	if remaining, ok := v.remainingElements(); ok {
 		v.edited.Set(remaining)
 		return
 	}
-	for to, from := range v.pairElements() {
-		_ = versions{v.edited.Index(to), v.seen.Index(from), v.stored.Index(from)}.keep("")
+	for to, origins := range v.origins() {
+		for _, from := range origins {
+			_ = versions{v.edited.Index(to), v.seen.Index(from), v.stored.Index(from)}.keep("")
+		}
 	}
 }
 
-// pairElements maps the positions of edited elements to those that they had. It pairs the elements that are unchanged in
-// their place, then the unchanged ones that have moved, and then the others in their order.
-func (v versions) pairElements() map[int]int {
-	pairs, paired := map[int]int{}, map[int]bool{}
+// origins returns, for each element of the edited list, the positions that it may have had. An unchanged element has
+// one. The changed ones are assumed to keep their order, which leaves several positions if elements were also added or
+// removed. Such an element gets the empty values of all of them, because a map that is nil by mistake makes code panic.
+func (v versions) origins() [][]int {
+	origins, taken := make([][]int, v.edited.Len()), make([]bool, v.seen.Len())
+	for i := range min(len(origins), len(taken)) {
+		if same(v.edited.Index(i), v.seen.Index(i)) {
+			origins[i], taken[i] = []int{i}, true
+		}
+	}
 	text := func(element reflect.Value) string {
 		data, _ := Marshal(element.Interface()) // after an error, the elements are paired in their order
 		return string(data)
 	}
-	for _, keyOf := range []func(list reflect.Value, i int) [2]any{
-		func(list reflect.Value, i int) [2]any { return [2]any{i, text(list.Index(i))} },
-		func(list reflect.Value, i int) [2]any { return [2]any{text(list.Index(i))} },
-		func(reflect.Value, int) [2]any { return [2]any{} },
-	} {
-		candidates := map[[2]any][]int{}
-		for from := range v.seen.Len() {
-			if key := keyOf(v.seen, from); !paired[from] {
-				candidates[key] = append(candidates[key], from)
-			}
-		}
-		for to := range v.edited.Len() {
-			key := keyOf(v.edited, to)
-			if _, done := pairs[to]; !done && len(candidates[key]) > 0 {
-				from := candidates[key][0]
-				pairs[to], paired[from], candidates[key] = from, true, candidates[key][1:]
-			}
+	byText := map[string][]int{}
+	for from := range taken {
+		if key := text(v.seen.Index(from)); !taken[from] {
+			byText[key] = append(byText[key], from)
 		}
 	}
-	return pairs
+	var changed, rest []int
+	for to := range origins {
+		if origins[to] != nil {
+			continue
+		}
+		key := text(v.edited.Index(to))
+		if moved := byText[key]; len(moved) > 0 {
+			origins[to], taken[moved[0]], byText[key] = moved[:1], true, moved[1:]
+		} else {
+			changed = append(changed, to)
+		}
+	}
+	for from := range taken {
+		if !taken[from] {
+			rest = append(rest, from)
+		}
+	}
+	added, removed := max(len(changed)-len(rest), 0), max(len(rest)-len(changed), 0)
+	for i, to := range changed {
+		origins[to] = rest[max(i-added, 0):min(i+removed+1, len(rest))]
+	}
+	return origins
 }
