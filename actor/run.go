@@ -312,7 +312,7 @@ func (c *Cell[M]) fail() {
 		if c.at != nil && o.failedIn != nil {
 			ctx = *o.failedIn
 		}
-		f := failure{path: c.path(), name: c.name, err: err, handling: c.at != nil, restarts: o.again}
+		f := failure{path: c.path(), name: c.name, err: err, isEntity: c.address() != "", handling: c.at != nil, restarts: o.again}
 		c.sys.failures.report(ctx, c.logger().With("message", message, "restart", o.again), f)
 	}
 	o.failedIn = nil

@@ -81,7 +81,7 @@ func NewSystem(cfg Config) *System {
 		roundtrip: cfg.Roundtrip,
 		hold:      Hold{shut: cfg.Shut, gate: cfg.Gate},
 		letters:   deadLetters{notify: cfg.DeadLetter},
-		failures:  failureLog{filter: seldom.New(10 * time.Second)},
+		failures:  failureLog{filter: seldom.New(failurePeriod)},
 		start:     time.Now(),
 		over:      newScope(),
 		random:    rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)),

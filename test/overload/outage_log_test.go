@@ -78,7 +78,7 @@ func TestFailuresWithOneCauseAreThrottled(t *testing.T) {
 		}},
 		"a panic in a method": {most: 200, panics: true, next: func() *entity.Type[int] { return entity.EventSourced("door", apply, entity.Event[opened]("opened")) }},
 	} {
-		for _, idOf := range []func(int) string{nth, letters} {
+		for _, idOf := range []func(int) string{nth, letters, func(i int) string { return letters(i) + "/" + letters(i+1) }} {
 			synctest.Test(t, func(t *testing.T) {
 				var lines failureLines
 				typ, db := entity.EventSourced("door", apply, entity.Event[opened]("opened")), store.NewMemory()
@@ -106,5 +106,67 @@ func TestFailuresWithOneCauseAreThrottled(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Each cause follows a flood of failures that resemble it.
+func TestAFloodOfFailuresHidesNoOtherCause(t *testing.T) {
+	var missing *int
+	refuse := func(format string, args ...any) func() error { return func() error { return fmt.Errorf(format, args...) } }
+	type cause struct {
+		typ  string
+		fail func() error
+	}
+	var many []cause
+	for i := range 500 {
+		many = append(many, cause{"door", refuse("no %s key", strings.Map(func(r rune) rune { return r - '0' + 'a' }, fmt.Sprint(i*i*7919)))})
+	}
+	for name, causes := range map[string][]cause{
+		"types with digits":  {{"door-v2", refuse("no key")}, {"door-v3", refuse("no key")}, {"gate-v2", refuse("no key")}},
+		"events with digits": {{"door", refuse("unknown event opened.v2")}, {"door", refuse("unknown event closed.v2")}},
+		"places of a panic": {
+			{"door", func() error { return fmt.Errorf("key %d", *missing) }},
+			{"door", func() error { return fmt.Errorf("lock %d", *missing) }},
+		},
+		"many causes": many,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var lines failureLines
+			var current atomic.Int64
+			knocks := map[string]func(id string){}
+			troupetest.New(t, 1, func(n *troupe.Node) (none, error) {
+				for _, c := range causes {
+					if knocks[c.typ] != nil {
+						continue
+					}
+					typ := entity.Stored[int](c.typ)
+					entity.OnActivate(typ, func(*int, entity.Ctx) (func(), error) { return nil, causes[current.Load()].fail() })
+					knock := entity.Method(typ, "knock", func(*int, entity.Ctx, none) (none, error) { return none{}, nil })
+					client, err := typ.Join(n)
+					if err != nil {
+						return none{}, err
+					}
+					knocks[c.typ] = func(id string) { _, _ = knock(t.Context(), client, id, none{}) }
+				}
+				return none{}, nil
+			}, func(_ int, c *troupe.Config) {
+				c.Store, c.Log = store.NewMemory(), slog.New(slog.NewTextHandler(&lines, nil))
+			})
+			logged := func() int64 {
+				synctest.Wait()
+				return lines.others.Load() + lines.panics.Load()
+			}
+			for i := range 200 {
+				knocks[causes[0].typ](fmt.Sprint("flood-", i))
+			}
+			for i := 1; i < len(causes); i++ {
+				before := logged()
+				current.Store(int64(i))
+				knocks[causes[i].typ](fmt.Sprint("single-", i))
+				if logged() == before {
+					t.Errorf("%s: cause %d is not in the log", name, i)
+				}
+			}
+		})
 	}
 }
