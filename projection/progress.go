@@ -41,6 +41,7 @@ type read struct {
 	limit  int
 	health health // of all its shards
 	probe  bool   // it has one event only because the fit wants to time one
+	extra  bool   // it is out of turn; see untilExtra
 }
 
 func newProgress() *progress {
@@ -48,7 +49,7 @@ func newProgress() *progress {
 }
 
 func nextBackoff(d time.Duration) time.Duration {
-	return max(100*time.Millisecond, timing.Double(d, 5*time.Second))
+	return max(100*time.Millisecond, timing.Double(d, maxBackoff))
 }
 
 // wake queues a shard. One that no scan has seen is new, and starts at position 0.
@@ -107,11 +108,22 @@ func (p *progress) moveBack(c *cursor, position int64) {
 
 // next returns the shard that has waited longest, and those that can share its batch.
 func (p *progress) next(now time.Time) read {
-	p.preferRecentFailure(now)
+	r := p.take(func(c *cursor) bool { return p.untilRetry(c, now) <= 0 })
+	if len(r.after) > 0 {
+		return r
+	}
+	extra := p.nextExtra(now)
+	r = p.take(func(c *cursor) bool { return c == extra })
+	r.extra = extra != nil
+	return r
+}
+
+// take removes the first ready shard from the queue, and the ready ones that can share its batch.
+func (p *progress) take(ready func(*cursor) bool) read {
 	var r read
 	p.queue = slices.DeleteFunc(p.queue, func(c *cursor) bool {
 		fits := len(r.after) == 0 || c.health == r.health && c.health != isolated && len(r.after) < r.limit
-		if !fits || p.untilRetry(c, now) > 0 {
+		if !fits || !ready(c) {
 			return false
 		}
 		r.health, r.limit = c.health, min(p.limitOf(c), p.fit.limit())
@@ -126,6 +138,9 @@ func (p *progress) next(now time.Time) read {
 func (p *progress) delay(now time.Time, longest time.Duration) time.Duration {
 	for _, c := range p.queue {
 		longest = min(longest, p.untilRetry(c, now))
+		if wait, ok := p.untilExtra(c, now); ok {
+			longest = min(longest, wait)
+		}
 	}
 	return max(longest, 0)
 }

@@ -1,7 +1,6 @@
 package projection
 
 import (
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
@@ -20,12 +19,18 @@ const (
 	isolated               // has failed by itself; alone, with its own limit and backoff
 )
 
+const (
+	maxPause   = 2 * time.Second // of the shards of one health
+	maxBackoff = 5 * time.Second // of one shard
+)
+
 // retries has what a worker's recent batches say about the destination.
 type retries struct {
 	// Each health backs off separately, so that bad events never delay the healthy shards. Any success ends all pauses.
-	failures       [isolated + 1]int // in a row
-	pausedUntil    [isolated + 1]time.Time
-	throttledUntil time.Time // of all shards; see Throttled
+	failures         [isolated + 1]int // in a row
+	pausedUntil      [isolated + 1]time.Time
+	throttledUntil   time.Time // of all shards; see Throttled
+	extraPausedUntil time.Time // see untilExtra
 
 	suspectLimit int
 	recovered    int // events that had failed alone, and have succeeded since the last failure
@@ -49,21 +54,26 @@ func (r *retries) untilRetry(c *cursor, now time.Time) time.Duration {
 	return max(c.retryAt.Sub(now), r.pausedUntil[c.health].Sub(now), r.throttledUntil.Sub(now))
 }
 
-// preferRecentFailure gives the turn of an isolated shard to the one with the shortest backoff. These shards share one pause,
-// so a passing failure would otherwise wait for an attempt at every bad event. After a success the queue's own order
-// applies, so that a backlog does not keep the bad events from being retried.
-func (p *progress) preferRecentFailure(now time.Time) {
-	turn := slices.IndexFunc(p.queue, func(c *cursor) bool { return p.untilRetry(c, now) <= 0 })
-	if turn < 0 || p.queue[turn].health != isolated || p.failures[isolated] == 0 {
-		return
-	}
-	best := turn
-	for i, c := range p.queue {
-		if c.health == isolated && c.backoff < p.queue[best].backoff && p.untilRetry(c, now) <= 0 {
-			best = i
+// The isolated shards share one pause and take turns, so a passing failure could wait for an attempt at every bad event.
+// While they pause, the one with the fewest failures therefore gets an extra attempt. That attempt has its own pause, so
+// that many new failures cannot delay the turn of an older one.
+
+// untilExtra is untilRetry for an extra attempt. It reports false if the shard gets none.
+func (r *retries) untilExtra(c *cursor, now time.Time) (time.Duration, bool) {
+	outage := min(r.pausedUntil[healthy].Sub(now), r.pausedUntil[suspect].Sub(now)) // all other batches fail too
+	wait := max(c.retryAt.Sub(now), r.extraPausedUntil.Sub(now), r.throttledUntil.Sub(now), outage)
+	return wait, c.health == isolated && c.backoff < maxBackoff
+}
+
+// nextExtra returns the shard that may have an extra attempt now, or nil.
+func (p *progress) nextExtra(now time.Time) (best *cursor) {
+	for _, c := range p.queue {
+		wait, ok := p.untilExtra(c, now)
+		if ok && wait <= 0 && (best == nil || c.backoff < best.backoff) {
+			best = c
 		}
 	}
-	p.queue[turn], p.queue[best] = p.queue[best], p.queue[turn]
+	return best
 }
 
 // putBack returns the shards of a batch to the front of the queue, without blaming them.
@@ -94,8 +104,12 @@ func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now
 		reason += beforeCut
 	}
 	events := countEvents(pages)
-	p.pausedUntil[r.health] = now.Add(timing.Backoff(p.failures[r.health], 10*time.Millisecond, 2*time.Second))
-	p.failures[r.health]++
+	if r.extra {
+		p.extraPausedUntil = now.Add(maxPause)
+	} else {
+		p.pausedUntil[r.health] = now.Add(timing.Backoff(p.failures[r.health], 10*time.Millisecond, maxPause))
+		p.failures[r.health]++
+	}
 	p.recovered = 0
 	for i, o := range r.after {
 		if len(pages[i]) > 0 {

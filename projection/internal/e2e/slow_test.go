@@ -183,17 +183,45 @@ func TestAPassingFailureIsSoonRetriedBesideLastingOnes(t *testing.T) {
 				}
 				return m.handle(ctx, events)
 			}, nil)}).App(0)
-			shards := map[string]bool{a.client.Region().ShardOf("good"): true}
-			for i := 0; len(shards) <= 100; i++ {
-				if shard := a.client.Region().ShardOf(fmt.Sprint(i)); !shards[shard] {
-					shards[shard] = true
-					must(sellEach(t.Context(), a.client, fmt.Sprint(i), 1))
-				}
-			}
+			a.sellInOtherShards(t, "good", 100)
 			time.Sleep(10 * time.Minute)
 			must(sellEach(t.Context(), a.client, "good", c.events))
 			m.await(int64(c.events), 5*time.Second)
 		})
+	}
+}
+
+// A turn of all 101 shards takes at most 202 s.
+func TestNewFailuresDoNotDelayTheRetryOfAnOlderOne(t *testing.T) {
+	for _, lead := range []time.Duration{2 * time.Second, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			var recovered atomic.Bool
+			m := newTally(t)
+			a := start(t, 1, store.NewMemory(), projection.Config{Workers: 1, Handler: projection.AtLeastOnce(func(ctx context.Context, events []projection.Event) error {
+				isBad := slices.ContainsFunc(events, func(e projection.Event) bool { return e.Entity != "good" })
+				if isBad || !recovered.Load() {
+					return errors.New("refused")
+				}
+				return m.handle(ctx, events)
+			}, nil)}).App(0)
+			must(sellEach(t.Context(), a.client, "good", 1))
+			time.Sleep(lead)
+			a.sellInOtherShards(t, "good", 100)
+			time.Sleep(time.Minute)
+			recovered.Store(true)
+			m.await(1, 202*time.Second)
+		})
+	}
+}
+
+// sellInOtherShards writes one event to each of n shards, none of which has the given shop.
+func (a app) sellInOtherShards(t *testing.T, shop string, n int) {
+	shards := map[string]bool{a.client.Region().ShardOf(shop): true}
+	for i := 0; len(shards) <= n; i++ {
+		if shard := a.client.Region().ShardOf(fmt.Sprint(i)); !shards[shard] {
+			shards[shard] = true
+			must(sellEach(t.Context(), a.client, fmt.Sprint(i), 1))
+		}
 	}
 }
 
