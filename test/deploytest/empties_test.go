@@ -204,7 +204,8 @@ func commandOn[L any](b *testing.B, codec wire.Codec, line L) func() {
 	b.Cleanup(node.Kill)
 	typ := entity.Stored[largeOrder[L]]("order", entity.Codec(codec))
 	change := entity.Method(typ, "change", func(o *largeOrder[L], _ entity.Ctx, _ entity.None) (int, error) {
-		if o.Changes++; o.Lines == nil {
+		o.Changes++
+		if o.Lines == nil {
 			o.Lines = map[string]L{}
 			for i := range 2000 {
 				o.Lines[fmt.Sprint("line-", i)] = line

@@ -112,7 +112,9 @@ func TestFailuresWithOneCauseAreThrottled(t *testing.T) {
 // Each cause follows a flood of failures that resemble it.
 func TestAFloodOfFailuresHidesNoOtherCause(t *testing.T) {
 	var missing *int
-	refuse := func(format string, args ...any) func() error { return func() error { return fmt.Errorf(format, args...) } }
+	refuse := func(format string, args ...any) func() error {
+		return func() error { return fmt.Errorf(format, args...) }
+	}
 	type cause struct {
 		typ  string
 		fail func() error

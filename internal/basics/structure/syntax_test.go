@@ -15,7 +15,8 @@ func splitByDecoder(data []byte) (items []item, isMap, ok bool) {
 	}
 	for d.More() {
 		var it item
-		if from := d.InputOffset(); isMap {
+		from := d.InputOffset()
+		if isMap {
 			if _, err := d.Token(); err != nil {
 				return nil, false, false
 			}

@@ -73,7 +73,8 @@ func (v versions) origins() [][]int {
 	}
 	byText := map[string][]int{}
 	for from := range taken {
-		if key := text(v.seen.Index(from)); !taken[from] {
+		key := text(v.seen.Index(from))
+		if !taken[from] {
 			byText[key] = append(byText[key], from)
 		}
 	}

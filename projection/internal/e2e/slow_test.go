@@ -143,7 +143,8 @@ func TestAHandlerThatSucceedsAfterItsTimeoutKeepsFullBatches(t *testing.T) {
 			m, requests := newTally(t), 0
 			startBacklog(t, 1, 2000, func(ctx context.Context, events []projection.Event) error {
 				time.Sleep(40*time.Second + time.Duration(len(events))*time.Millisecond)
-				if requests++; requests <= failures {
+				requests++
+				if requests <= failures {
 					return ctx.Err()
 				}
 				return m.handle(ctx, events)
@@ -234,7 +235,8 @@ func TestAThrottledHandlerGetsWholeBatches(t *testing.T) {
 			a := start(t, 1, store.NewMemory(), projection.Config{Handler: projection.AtLeastOnce(func(ctx context.Context, events []projection.Event) error {
 				mu.Lock()
 				defer mu.Unlock()
-				if requests++; time.Now().Before(free) {
+				requests++
+				if time.Now().Before(free) {
 					return fmt.Errorf("status 429: %w", projection.Throttled(retryAfter))
 				}
 				free = time.Now().Add(time.Second)
