@@ -6,6 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -20,7 +21,12 @@ type pins struct {
 
 	byShard map[string]*pin
 	homes   map[string]member.Address // the addresses of the pins that have one, for the strategy
+
+	inheritedMoves int // how many handoffs this term has begun for the pins of earlier terms
 }
+
+// defaultLimit is the default of [placement.External.Limit].
+const defaultLimit = 100
 
 // A pin is the latest pin of a shard, with its progress.
 type pin struct {
@@ -29,6 +35,8 @@ type pin struct {
 	unconfirmed member.Set // the regions that may not have it
 	sendAt      time.Time  // when it is sent to them again
 	storage     storageState
+
+	isInherited bool // an earlier term has set it, and this one has begun no handoff for it
 
 	isDone  bool          // it needs no handoff any more; only a rebalance then moves the shard back
 	moveAt  time.Time     // no further handoff begins for it before this time
@@ -60,7 +68,7 @@ func (ps *pins) add(now time.Time, p protocol.Pin) {
 func (ps *pins) load(now time.Time, stored []protocol.Pin) {
 	for _, p := range stored {
 		if ps.set.Exists(p.Shard) {
-			ps.put(&pin{Pin: p, sendAt: now, storage: saved})
+			ps.put(&pin{Pin: p, sendAt: now, storage: saved, isInherited: true})
 		}
 	}
 }
@@ -81,6 +89,7 @@ func (ps *pins) learn(now time.Time, from member.ID, reported []protocol.Pin) {
 		regionHas[p.Shard] = p.At
 		if known := ps.byShard[p.Shard]; ps.set.Exists(p.Shard) && (known == nil || known.At.Less(p.At)) {
 			ps.add(now, p)
+			ps.byShard[p.Shard].isInherited = true
 		}
 	}
 	for name, p := range ps.byShard { // each pin changes by itself, so the order does not matter
@@ -185,9 +194,25 @@ func (ps *pins) scheduleMove(now time.Time, s *shard) (mustBegin bool) {
 		return false
 	}
 	p := ps.byShard[s.name]
+	if p.isInherited {
+		if ps.hasMovedOneRound() {
+			p.isDone = true // a rebalance will move it
+			return false
+		}
+		p.isInherited = false
+		ps.inheritedMoves++
+	}
 	p.moveGap = max(2*ps.set.AckTimeout, timing.Double(p.moveGap, ps.set.RollOut))
 	p.moveAt = now.Add(p.moveGap)
 	return true
+}
+
+// hasMovedOneRound reports whether the remaining inherited pins must be left to rebalancing. They may
+// have been set before their node joined, and then only External.Limit of them may move in a round.
+// Without rebalancing there is no limit, because nothing else would complete an interrupted move.
+func (ps *pins) hasMovedOneRound() bool {
+	external, _ := ps.set.Strategy.(placement.External)
+	return ps.set.RebalanceEvery > 0 && ps.inheritedMoves >= cmp.Or(external.Limit, defaultLimit)
 }
 
 // needsTick reports whether a pin must still be sent, renewed or carried out.

@@ -5,13 +5,19 @@ package e2e_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/wire"
 )
 
 func TestShardsComeToRestBesidePins(t *testing.T) {
@@ -127,6 +133,42 @@ func TestWithoutRebalancingAShardDoesNotReturnToItsPin(t *testing.T) {
 		time.Sleep(time.Minute)
 		if slices.Contains(f.hosted(2), shard) {
 			t.Errorf("shard %s has moved back", shard)
+		}
+	})
+}
+
+// Shards that are pinned to an absent node go there at the pace of External.Limit once it has joined,
+// even if the coordinator changes meanwhile.
+func TestANewCoordinatorKeepsTheLimitOfMovesToPins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const pins, limit = 30, 2
+		workers := shard.Type[any]{
+			Name: "worker", Protocol: wire.MustProtocol[any](wire.Message("job", "")), Strategy: placement.External{Limit: limit},
+			Shards: pins, ShardOf: func(id string, _ int) int { return len(id) % pins },
+			Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
+				return func(*actor.Ctx[any], any) error { return nil }, nil
+			},
+		}
+		for i := range pins {
+			workers.Always = append(workers.Always, strings.Repeat("w", 1+i))
+		}
+		c := troupetest.New(t, 3, func(n *troupe.Node) (*shard.Entities[any], error) { return shard.Join(n, workers) })
+		hosted := func(node int) int { return len(shard.Regions(c.Node(node))[0].Hosted()) }
+		must(t, c.Leave(2))
+		time.Sleep(time.Minute)
+		for i := range pins {
+			must(t, c.App(1).SetHome(t.Context(), fmt.Sprint(i), c.Address(2)))
+		}
+		must(t, c.Restart(2))
+		allowed := hosted(0) + hosted(2) + limit // the coordinator's own shards must move in any case
+		must(t, c.Leave(0))
+		time.Sleep(5 * time.Second)
+		if got := hosted(2); got > allowed {
+			t.Errorf("%d shards have moved at once, want at most %d", got, allowed)
+		}
+		time.Sleep(3 * time.Minute)
+		if got := hosted(2); got != pins {
+			t.Errorf("%d of %d shards have reached their pin", got, pins)
 		}
 	})
 }
