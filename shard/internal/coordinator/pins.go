@@ -92,7 +92,7 @@ func (ps *pins) learn(now time.Time, from member.ID, reported []protocol.Pin) {
 			ps.byShard[p.Shard].isInherited = true
 		}
 	}
-	for name, p := range ps.byShard { // each pin changes by itself, so the order does not matter
+	for name, p := range ps.byShard { // any order: each pin changes by itself
 		if regionHas[name].Less(p.At) {
 			p.unconfirmed.Add(from)
 			p.sendAt = now
@@ -128,7 +128,7 @@ func (ps *pins) oldestUnsaved() (oldest *pin) {
 	if !ps.set.Stored {
 		return nil
 	}
-	for _, p := range ps.byShard { // the result does not depend on the order
+	for _, p := range ps.byShard { // any order: the result does not depend on it
 		if p.storage == unsaved && (oldest == nil || p.isOlderThan(oldest)) {
 			oldest = p
 		}
@@ -217,7 +217,7 @@ func (ps *pins) hasMovedOneRound() bool {
 
 // needsTick reports whether a pin must still be sent, renewed or carried out.
 func (ps *pins) needsTick() bool {
-	for _, p := range ps.byShard { // the result does not depend on the order
+	for _, p := range ps.byShard { // any order: the result does not depend on it
 		if len(p.unconfirmed) > 0 || p.storage == fenced || !p.isDone {
 			return true
 		}

@@ -279,7 +279,7 @@ func (rs *regions) whyUnfit(id member.ID) string {
 
 // anyMustGiveUp reports whether a region has shards that it may not keep.
 func (rs *regions) anyMustGiveUp(state *State) bool {
-	for id, r := range rs.byID { // the result does not depend on the order
+	for id, r := range rs.byID { // any order: the result does not depend on it
 		if r.mustGiveUpShards() && len(state.Shards(id)) > 0 {
 			return true
 		}
@@ -289,7 +289,7 @@ func (rs *regions) anyMustGiveUp(state *State) bool {
 
 // needsTick reports whether a later tick may have to claim a region, or to hand off its shards.
 func (rs *regions) needsTick(state *State) bool {
-	for id, r := range rs.byID { // the result does not depend on the order
+	for id, r := range rs.byID { // any order: the result does not depend on it
 		if r.isLeaving || r.registration == awaited && rs.members.lives(id) {
 			return true
 		}

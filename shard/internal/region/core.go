@@ -108,7 +108,7 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 }
 
 func (c *Core) routesToGoneNode() bool {
-	for id := range c.node.homes { // the result does not depend on the order
+	for id := range c.node.homes { // any order: the result does not depend on it
 		if !c.node.members.lives(id) {
 			return true
 		}
