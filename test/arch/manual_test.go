@@ -41,11 +41,20 @@ func testNames(code map[string]string) map[string]bool {
 }
 
 func TestEveryGuaranteeHasTests(t *testing.T) {
-	const list, page = "test/arch/testdata/guarantees.txt", "docs/reference/guarantees.md"
+	const list, index = "test/arch/testdata/guarantees.txt", "docs/reference/guarantees.md"
 	tests := testNames(sources(t, "_test.go"))
 	var stated, tested []string
-	for _, m := range regexp.MustCompile(`(?m)^### (\d+)\. `).FindAllStringSubmatch(sources(t, page)[page], -1) {
-		stated = append(stated, m[1])
+	pages, guarantee := sources(t, ".md"), regexp.MustCompile(`(?m)^### (\d+)\. `)
+	for page, text := range pages {
+		if path.Dir(page) != path.Dir(index) {
+			continue
+		}
+		for _, m := range guarantee.FindAllStringSubmatch(text, -1) {
+			stated = append(stated, m[1])
+			if page != index && !strings.Contains(pages[index], "("+path.Base(page)+"#"+m[1]+"-") {
+				t.Errorf("%s has no link to guarantee %s in %s", index, m[1], page)
+			}
+		}
 	}
 	for _, m := range regexp.MustCompile(`(?m)^(\d+) (Test.*)`).FindAllStringSubmatch(sources(t, list)[list], -1) {
 		tested = append(tested, m[1])
@@ -58,7 +67,7 @@ func TestEveryGuaranteeHasTests(t *testing.T) {
 	slices.Sort(stated)
 	slices.Sort(tested)
 	if len(stated) == 0 || !slices.Equal(stated, tested) {
-		t.Errorf("%s has the guarantees\n%v\nand %s has tests for\n%v", page, stated, list, tested)
+		t.Errorf("%s has the guarantees\n%v\nand %s has tests for\n%v", path.Dir(index), stated, list, tested)
 	}
 }
 
@@ -83,18 +92,17 @@ var indentation = regexp.MustCompile(`(?m)^\t+`)
 // unindented lets a page show the inside of a function without its indentation.
 func unindented(code string) string { return indentation.ReplaceAllString(code, "") }
 
-// Only the part before "Details" has a limit, and code does not count, so the remedy never loses a fact.
-func TestGuidesKeepRareCasesOutOfTheirFirstPart(t *testing.T) {
+// A reference page has no limit, and code does not count, so the remedy never loses a fact.
+func TestGuidesLeaveRareCasesToTheReference(t *testing.T) {
 	const limit = 1250
 	word := regexp.MustCompile(`\S*\w\S*`)
 	for page, text := range sources(t, ".md") {
 		if path.Dir(page) != "docs/guides" {
 			continue
 		}
-		first, _, _ := strings.Cut(text, "\n## Details\n")
-		words := len(word.FindAllString(codeBlock.ReplaceAllString(first, ""), -1))
+		words := len(word.FindAllString(codeBlock.ReplaceAllString(text, ""), -1))
 		if words > limit {
-			t.Errorf(`%s has %d words of prose before "Details", want at most %d: move rare cases there`, page, words, limit)
+			t.Errorf("%s has %d words of prose, want at most %d: move rare cases to its page in docs/reference", page, words, limit)
 		}
 	}
 }
