@@ -12,22 +12,32 @@ import (
 
 // go doc does not show the fields and methods of an alias, so its comment must list them.
 func TestAliasCommentsListEveryField(t *testing.T) {
-	for alias, file := range map[reflect.Type]string{
-		reflect.TypeFor[troupe.Member](): "node.go", reflect.TypeFor[troupe.View](): "node.go", reflect.TypeFor[troupe.Times](): "config.go",
-	} {
-		source, err := os.ReadFile(file)
+	var source []byte
+	for _, file := range []string{"config.go", "events.go", "membership.go", "node.go", "why.go"} {
+		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		comment := string(regexp.MustCompile(`(\t?//.*\n)+(\t|type )` + alias.Name() + ` = `).Find(source))
+		source = append(source, text...)
+	}
+	for _, value := range []any{
+		troupe.ID{}, troupe.Address{}, troupe.Member{}, troupe.View{}, troupe.Times{}, troupe.Wait{}, troupe.Holdup{},
+		troupe.OtherCluster{}, troupe.Suspicion{}, troupe.Downing{}, troupe.MemberRemoved{}, troupe.MemberChanged{},
+		troupe.UnreachableMember{}, troupe.ReachableMember{}, troupe.UnreachableDataCenter{}, troupe.ReachableDataCenter{},
+		troupe.LeaderChanged{}, troupe.RoleLeaderChanged{}, troupe.SeenChanged{}, troupe.ReachabilityChanged{}, troupe.Stalled{},
+		troupe.CrashVoted{}, troupe.CrashConfirmed{}, troupe.AnotherCluster{}, troupe.JoinerRefused{}, troupe.Ignored{},
+	} {
+		alias := reflect.TypeOf(value)
+		comment := string(regexp.MustCompile(`(\t?//.*\n)+(\t|type )\w+ = ` + regexp.QuoteMeta(alias.String()) + `\n`).Find(source))
 		for _, f := range reflect.VisibleFields(alias) {
-			if f.IsExported() && !strings.Contains(comment, "//\t"+f.Name+" ") {
-				t.Errorf("%s does not document %v.%s", file, alias, f.Name)
+			hasNoData := f.Anonymous && f.Type.Size() == 0
+			if f.IsExported() && !hasNoData && !strings.Contains(comment, "//\t"+f.Name+" ") {
+				t.Errorf("the comment of %v lacks the field %s", alias, f.Name)
 			}
 		}
 		for m := range reflect.PointerTo(alias).Methods() {
 			if !strings.Contains(comment, "//\t"+m.Name+"(") {
-				t.Errorf("%s does not document %v.%s", file, alias, m.Name)
+				t.Errorf("the comment of %v lacks the method %s", alias, m.Name)
 			}
 		}
 	}

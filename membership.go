@@ -42,6 +42,11 @@ func newCore(s settings, id ID) *membership.Core {
 }
 
 // An OtherCluster is a cluster with the name of this one.
+//
+//	From   ID         its node that was heard last
+//	ID     ClusterID
+//	Since  time.Time  when it was first heard
+//	Last   time.Time  when it was last heard
 type OtherCluster = gossip.Alien
 
 // OtherClusters lists other clusters of the same name seen in the last minute. If there are any,
@@ -161,6 +166,13 @@ func (n *Node) changeLevel(m Member) slog.Level {
 
 // A Suspicion is the evidence that a member has crashed: broken links, refused connections and
 // votes.
+//
+//	Node     ID
+//	Broke    time.Time  when this node's link to it broke; zero if the link is up
+//	Heard    time.Time  its last sign of life since then, or else Broke
+//	Refused  int        how many connections it has refused in a row
+//	Votes    []ID       the members that vote that it has crashed, sorted
+//	Needed   int        how many votes confirm the crash
 type Suspicion = membership.Suspicion
 
 // Suspicions lists members suspected of a crash, ordered by ID. For missed heartbeats, see
@@ -189,6 +201,8 @@ func (n *Node) logCrash(e Event) {
 }
 
 // Downing is the [Event] that carries an [sbr.Event] of the split brain resolver.
+//
+//	News  sbr.Event
 type Downing = membership.Downing
 
 // WhatIf reports which side would survive each split of the cluster as this node sees it, and how

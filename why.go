@@ -15,8 +15,24 @@ import (
 // Names for what a node waits for.
 type (
 	// A Wait is something that a node waits for, or a state that lasts until an operator acts.
+	//
+	//	What   WaitKind
+	//	Why    string     what is missing, in plain words
+	//	Since  time.Time  zero if that is unknown
+	//	Until  time.Time  when it ends by itself at the latest; zero if it has no such time
+	//	On     []Holdup   the nodes that it waits for, if any
+	//	Act    string     who must do what; empty if it ends by itself
+	//	About  About      the work that it concerns, for tools: Type, ID, QueryID, Status, Held, Group and Actions
+	//
+	// Its methods are:
+	//
+	//	Text(at time.Time) string  describes it in several lines, for a reader at that time
+	//	String() string
 	Wait = member.Wait
 	// A Holdup is a node for which something waits, and why.
+	//
+	//	Node  ID      its UID is zero if only the address is known
+	//	Why   string
 	Holdup = member.Holdup
 	// A WaitKind names what is waited for.
 	WaitKind = member.WaitKind
