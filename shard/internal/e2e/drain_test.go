@@ -132,3 +132,28 @@ func TestAMisspeltRoleIsNamed(t *testing.T) {
 		})
 	}
 }
+
+// An operator may drain a node because it has lost its database. It then cannot announce the drain.
+func TestARingNodeThatCannotRenewItsLeaseStillDrainsGracefully(t *testing.T) {
+	for _, lease := range []time.Duration{time.Second, 3 * time.Second, 20 * time.Second} {
+		for drainAfter := time.Duration(0); drainAfter < lease/2; drainAfter += lease / 10 {
+			synctest.Test(t, func(t *testing.T) {
+				db := store.NewMemory()
+				stores := []*slowLocks{{Memory: db}, {Memory: db}, {Memory: db}}
+				f := newFleet(t, 3, entity.Sharding{Ring: &shard.Ring{Lease: lease}}, func(i int) store.Store { return stores[i] })
+				f.callAll()
+				stop := f.traffic()
+				stores[1].renewalTakes.Store(int64(lease))
+				time.Sleep(drainAfter)
+				must(t, shard.Drain(t.Context(), f.Node(0), f.Node(1).ID()))
+				time.Sleep(2 * lease)
+				stop()
+				if left, cancelled := f.hosted(1), f.cancelled.Load(); len(left) > 0 || cancelled > 0 {
+					t.Errorf("lease %v, drain after %v: %d shards remain, and %d handlers were cancelled", lease, drainAfter, len(left), cancelled)
+				}
+				stores[1].renewalTakes.Store(0)
+				time.Sleep(2 * lease)
+			})
+		}
+	}
+}

@@ -68,9 +68,7 @@ func (m *mover) begin(now time.Time, n *node, own *ownership, assigned member.ID
 	if !n.lease.isLeaving() && n.handoffs >= n.set.Moves {
 		return
 	}
-	if isUnannounced := n.lease.isLeaving() && n.canTake(n.self); isUnannounced {
-		// The others learn of a drain only from this node's lease. Until then, they would see that it
-		// lacks shards, and hand off their own to it. A leave is announced by the membership instead.
+	if n.awaitsAnnouncement(now) {
 		n.store.readBy(now)
 		return
 	}

@@ -2,6 +2,7 @@ package ring
 
 import (
 	"slices"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -30,6 +31,17 @@ func (n *node) mayAcquire() bool {
 
 // canTake reports whether a node can be given a shard now.
 func (n *node) canTake(id member.ID) bool { return n.members.isAvailable(id) && n.table.isServing(id) }
+
+// awaitsAnnouncement reports whether this node is drained, and must not hand off its shards yet.
+//
+// The others learn of a drain only from this node's lease. Until then, they would see that it lacks
+// shards, and hand off their own to it. A leave is announced by the membership instead. The wait ends
+// when a third of the lease remains, which means that renewals are failing. The entities can then
+// still stop gracefully, whereas the end of the lease would cancel their handlers.
+func (n *node) awaitsAnnouncement(now time.Time) bool {
+	isUnannounced := n.lease.isLeaving() && n.canTake(n.self)
+	return isUnannounced && n.lease.validUntil.Sub(now) > n.set.Lease/3
+}
 
 // members is what this node knows of the cluster. It decides to which nodes messages go, whereas the
 // table decides which nodes may own a shard.

@@ -25,7 +25,7 @@ var formerFaults = []sourceMutant{
 	{"a late answer to a release hides the successor", "operated-ring", "ring/shard.go", "lock.Epoch.Less(s.loc.latest.epoch) && !s.own.isOutdated", "false"},
 	{"pins are saved in the order of their shards", "operated-coordinator", "coordinator/pins.go", "p.At.Compare(other.At), ", ""},
 	{"an inherited pin is lost at the fence", "operated-coordinator", "coordinator/pins.go", "answer.Fenced && p.At.Term < term", "false"},
-	{"a drain begins before the lease announces it", "operated-ring", "ring/mover.go", "n.lease.isLeaving() && n.canTake(n.self)", "false"},
+	{"a drain begins before the lease announces it", "operated-ring", "ring/node.go", "n.lease.isLeaving() && n.canTake(n.self)", "false"},
 	{"the coordinator misses a resumption", "operated-coordinator", "coordinator/regions.go", "r.isLeaving && m.Status == member.Up", "false"},
 	{"a joining ring node misses its resumption", "operated-ring", "ring/core.go", "!member.Leaves(n.members.view, n.self)", "n.members.isAvailable(n.self)"},
 	{"an empty region keeps its drain to itself", "operated-coordinator", "region/departure.go", "d.drain == serving\n", "(d.drain == serving || d.drain == drained && n.hosted == 0)\n"},
