@@ -311,3 +311,97 @@ func TestARestartSeesAnUndoThatAChildStoresBeforeItsTermination(t *testing.T) {
 		l.expect(workflow.Cancelled, "book -book")
 	})
 }
+
+// childOf returns a step that runs a new workflow as a child. Both have the given name.
+func (l *lab) childOf(name string, f body, options ...workflow.Option) body {
+	child := workflow.New(name, func(w workflow.Ctx, _ int) (int, error) { return 0, f(w) }, options...)
+	ok(child.In(l.sandbox))
+	return func(w workflow.Ctx) error {
+		_, err := workflow.Child(w, name, child, w.ChildID(name), 0)
+		return err
+	}
+}
+
+// A descendant with undos must not change what a restart does to the runs that have none.
+func TestARunBetweenAParentAndASagaRestartsLikeAnyChild(t *testing.T) {
+	leg := func(l *lab) body { return l.childOf("leg", inOrder(l.paired("book"), sleepsADay), strict) }
+	beside := func(first, second body) body {
+		return func(w workflow.Ctx) error {
+			other := workflow.Go(w, asFunction(second))
+			if err := first(w); err != nil {
+				return err
+			}
+			_, err := other.Get(w)
+			return err
+		}
+	}
+	needsFourAttempts := func() body {
+		var attempts atomic.Int64
+		return func(w workflow.Ctx) error {
+			return writing(w, "flaky", func(context.Context) error {
+				if attempt := attempts.Add(1); attempt < 4 {
+					return entity.RetryAfter(50*time.Second, errors.New("down"))
+				}
+				return nil
+			}, entity.Attempts(3))
+		}
+	}
+	for name, c := range map[string]struct {
+		middle    func(*lab) body
+		cancelled bool
+	}{
+		"its step gets all attempts": {middle: func(l *lab) body { return beside(needsFourAttempts(), leg(l)) }},
+		"the step of its other child gets all attempts": {middle: func(l *lab) body {
+			return beside(l.childOf("other", needsFourAttempts()), leg(l))
+		}},
+		"its failure is taken back": {middle: func(l *lab) body {
+			apology := leg(l)
+			return inOrder(func(w workflow.Ctx) error { w.OnFailure("apology", apology); return nil }, shipFailsOnce(errDeclined))
+		}},
+		"its cancellation is taken back": {cancelled: true, middle: func(l *lab) body {
+			slow := func(w workflow.Ctx) error {
+				return writing(w, "book", func(ctx context.Context) error {
+					select {
+					case <-time.After(5 * time.Minute):
+						return nil
+					case <-ctx.Done():
+						return ctx.Err()
+					}
+				}, entity.Timeout(time.Hour))
+			}
+			return inOrder(l.childOf("leg", inOrder(l.undoOf("book"), slow), strict), l.doing("book"))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				l.start(asFunction(l.childOf("middle", c.middle(l))))
+				if c.cancelled {
+					check(l.Cancel(t.Context(), "a"))
+					time.Sleep(time.Second)
+				}
+				check(l.Terminate(t.Context(), "a", ""))
+				time.Sleep(time.Minute)
+				ok(l.Restart(t.Context(), "a"))
+				time.Sleep(25 * time.Hour)
+				l.expect(workflow.Succeeded, "book")
+			})
+		})
+	}
+}
+
+func TestAResumedChildThatHasLostARaceIsStillUndone(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		slowUndo := func(w workflow.Ctx) error { w.Undo("book", inOrder(sleepsADay, l.doing("-book"))); return nil }
+		waits := func(d time.Duration) body { return func(w workflow.Ctx) error { return workflow.Sleep(w, "wait", d) } }
+		leg := l.childOf("leg", inOrder(slowUndo, l.doing("book"), waits(time.Hour)), strict)
+		l.start(func(w workflow.Ctx) (string, error) {
+			workflow.Race(w, "race", workflow.Go(w, asFunction(leg)), workflow.Go(w, asFunction(waits(time.Second))))
+			return "", sleepsADay(w)
+		})
+		check(l.Terminate(t.Context(), "a", ""))
+		time.Sleep(time.Minute)
+		ok(l.Restart(t.Context(), "a"))
+		time.Sleep(25 * time.Hour)
+		l.expect(workflow.Succeeded, "book -book")
+	})
+}
