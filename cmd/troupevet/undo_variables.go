@@ -31,7 +31,7 @@ func (c *checker) checkUndoVariables(function ast.Node, body *ast.BlockStmt) {
 	for _, undo := range undos {
 		for _, read := range c.capturedReads(function, undo.FuncLit) {
 			v := c.object(root(read)).(*types.Var)
-			if at := c.overwritingReturn(body, read); at != nil {
+			if at := c.overwritingReturn(body, undo.call, read); at != nil {
 				c.reportf(read, "the undo reads the named result %s, which the return at %s overwrites; get the step's result from workflow.UndoOutcome", v.Name(), c.lineOf(at))
 			}
 			for _, other := range undos {
@@ -124,25 +124,52 @@ func mayRunBefore(body *ast.BlockStmt, first, second closureUndo, v *types.Var) 
 	return found
 }
 
-// overwritingReturn returns a statement that overwrites a named result after the function has assigned it, or nil.
-// A named error is left alone, because an undo may want to know why the function has failed.
-func (c *checker) overwritingReturn(body *ast.BlockStmt, read ast.Expr) (found *ast.ReturnStmt) {
+// overwritingReturn returns a statement that overwrites a named result after the function has assigned it, and
+// then has an undo run. It returns nil if there is none. A named error is left alone, because an undo may want
+// to know why the function has failed.
+func (c *checker) overwritingReturn(body *ast.BlockStmt, undo *ast.CallExpr, read ast.Expr) (found *ast.ReturnStmt) {
 	v := c.object(root(read)).(*types.Var)
 	if v.Kind() != types.ResultVar || v.Pos() > body.Pos() || isError(v.Type()) {
 		return nil
 	}
+	owed := c.whileOwed(body, undo)
 	eachOwn(body, func(assignment *ast.AssignStmt) {
 		if !c.isPartOfAny(read, assignment.Lhs) {
 			return
 		}
 		later := c.afterSuccess(assignment, statementsAfter(body, assignment))
 		eachOwn(&ast.BlockStmt{List: later}, func(r *ast.ReturnStmt) {
-			if found == nil && c.failsWithout(r, v) {
+			runsUndo := slices.ContainsFunc(owed, func(s ast.Stmt) bool { return encloses(s, r) })
+			if found == nil && runsUndo && c.failsWithout(r, v) {
 				found = r
 			}
 		})
 	})
 	return found
+}
+
+// whileOwed returns the statements in which a failure has an undo run. For a Step, those are all that follow
+// the undo. The undo of any other kind of step runs only if that step has succeeded.
+func (c *checker) whileOwed(body *ast.BlockStmt, undo *ast.CallExpr) []ast.Stmt {
+	later := statementsAfter(body, undo)
+	if len(later) == 0 {
+		return nil
+	}
+	first := later[0]
+	if check, ok := first.(*ast.IfStmt); ok && check.Init != nil {
+		first = check.Init
+	}
+	assignment, assigns := first.(*ast.AssignStmt)
+	step, _ := c.firstWorkflowCall(first)
+	if !assigns || step == nil || !undoable.MatchString(c.callee(step)) || c.callee(step) == workflowPkg+".Step" {
+		return later
+	}
+	if check, ok := later[0].(*ast.IfStmt); ok { // treat its initializer as a statement of its own
+		withoutInit := *check
+		withoutInit.Init = nil
+		return c.afterSuccess(assignment, slices.Concat([]ast.Stmt{&withoutInit}, later[1:]))
+	}
+	return c.afterSuccess(assignment, later[1:])
 }
 
 // afterSuccess removes from the statements after an assignment those that handle its error, up to the next

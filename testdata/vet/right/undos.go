@@ -176,3 +176,36 @@ func onlyTheStepsOwnErrorsClearItsResult(w workflow.Ctx) (receipt int, err error
 	}
 	return 0, err
 }
+
+// The first return precedes the undo, so that undo never sees its zero.
+func aReturnBeforeTheUndo(w workflow.Ctx) (price int, err error) {
+	if price, err = workflow.Step(w, "quote", shop.Pay); err != nil {
+		return 0, err
+	}
+	if price > 1000 {
+		return 0, errors.New("too expensive")
+	}
+	w.Undo("charge", func(w workflow.Ctx) error { return payBack(w, "refund", price) })
+	_, err = workflow.Step(w, "charge", shop.Pay)
+	return price, err
+}
+
+// The undo of a child does not run after that child's own error.
+func aReturnAfterAFailedChild(w workflow.Ctx, book *workflow.Workflow[string, int]) (price int, err error) {
+	price = 1000
+	w.Undo("book", func(w workflow.Ctx) error { return payBack(w, "refund", price) })
+	if _, err := workflow.Child(w, "book", book, w.ChildID("book"), ""); err != nil {
+		return 0, err
+	}
+	return price, workflow.Sleep(w, "rest", 0)
+}
+
+func aLaterReturnAfterAFailedChild(w workflow.Ctx, book *workflow.Workflow[string, int]) (price int, err error) {
+	price = 1000
+	w.Undo("book", func(w workflow.Ctx) error { return payBack(w, "refund", price) })
+	_, err = workflow.Child(w, "book", book, w.ChildID("book"), "")
+	if err != nil {
+		return 0, err
+	}
+	return price, workflow.Sleep(w, "rest", 0)
+}

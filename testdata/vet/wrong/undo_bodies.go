@@ -109,3 +109,21 @@ func undosOfALoopShareATotal(w workflow.Ctx, guests []string) error {
 	}
 	return nil
 }
+
+// A Step that has failed may have had its effect, so its undo runs.
+func aReturnAfterAFailedStep(w workflow.Ctx) (price int, err error) {
+	price = 1000
+	w.Undo("charge", func(w workflow.Ctx) error { return payBack(w, "refund", price) }) // want `reads the named result price`
+	if _, err := workflow.Step(w, "charge", shop.Pay); err != nil {
+		return 0, err
+	}
+	return price, nil
+}
+
+func aReturnAfterASuccessfulChild(w workflow.Ctx, book *workflow.Workflow[string, int]) (price int, err error) {
+	w.Undo("book", func(w workflow.Ctx) error { return payBack(w, "refund", price) }) // want `reads the named result price`
+	if price, err = workflow.Child(w, "book", book, w.ChildID("book"), ""); err != nil {
+		return 0, err
+	}
+	return 0, workflow.Sleep(w, "rest", 0)
+}
