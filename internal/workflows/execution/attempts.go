@@ -82,7 +82,7 @@ func (a *attempts) start(f *function.Function, b *scheduler.Branch) {
 		a.pages = append(a.pages, o)
 	}
 	do := runentity.NewStepOutput(host, a.run, h, o.Name, e.Attempt).Around(o.Do)
-	repeated := o.HasUndo && f.MayHaveAttempted(o.Name)
+	fresh := o.HasUndo && !f.MayHaveAttempted(o.Name)
 	a.running++
 	go func() {
 		defer interrupt(nil)
@@ -93,7 +93,7 @@ func (a *attempts) start(f *function.Function, b *scheduler.Branch) {
 			if misuse := f.Misuse.Load(); misuse != nil { // the step may have lost one of its goroutines
 				value, err = nil, misuse
 			}
-			e.Result, e.Repeated = value, repeated && err != nil
+			e.Result, e.Fresh = value, fresh && err != nil
 			if !isPage { // a sweep records its items
 				host.MeasureStep(ctx, a.run.ID, o.Name, began, attempt, err)
 			}

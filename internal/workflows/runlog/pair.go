@@ -114,11 +114,12 @@ func (s *Step) MayHaveEffect() bool {
 // Outcome returns what is known of the effect of a stored step. The step counts as rejected only
 // if its one attempt was refused for good. The refusal of a later attempt says nothing about an earlier
 // one, whose reply may have been lost, and a timeout stays a timeout if the step marks it as permanent.
+// A refusal that release 0.11.0 has stored is never Fresh, because an interrupted attempt may have preceded it.
 func (s *Step) Outcome() entity.Outcome {
 	if s.Succeeded() {
 		return entity.Succeeded
 	}
-	onlyAttempt := s.Done() && s.Failures() == 0 && !s.End.Repeated
+	onlyAttempt := s.Done() && s.Failures() == 0 && s.End.Fresh
 	unanswered := errtree.IsAny(s.Err(), context.DeadlineExceeded, context.Canceled, entity.ErrTemporary, ErrInterrupted)
 	if onlyAttempt && s.End.Permanent && !unanswered {
 		return entity.Rejected
