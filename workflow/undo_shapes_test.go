@@ -90,8 +90,10 @@ func TestAnUndoKeepsItsStepsWhenADeploymentAddsACompensation(t *testing.T) {
 func TestNewKeysRenewsAStepWithoutAnUndoOnlyIfSomethingWasUndone(t *testing.T) {
 	declinedCall := func(w workflow.Ctx) error {
 		_, err := workflow.Child(w, "order", decliningChild, "d", 0)
-		is(t, err, errDeclined)
-		return nil
+		if errors.Is(err, errDeclined) {
+			return nil
+		}
+		return fmt.Errorf("the child was not declined: %w", err)
 	}
 	for name, c := range map[string]struct {
 		undone   bool
