@@ -131,6 +131,21 @@ func TestTheRelease011GetsWholeValues(t *testing.T) {
 	}, releasetest.OldNodes(1))
 }
 
+// Node 0 has merged a removal that the others lack, so its delta alone must not confirm a write.
+func TestAConfirmedWriteIncludesARemovalThatTheWriterHadSeen(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c cluster) {
+		write := workloads[0].open(t, c.Node(0))
+		check(t, write(t.Context(), replica.All, 0, 1000))
+		c.Network().Delay(c.Address(1), c.Address(2), 400*time.Millisecond)
+		remover := open[table](t, c.Node(1), workloads[0].name)
+		check(t, remover.Update(t.Context(), replica.Majority, func(w *crdt.Writer, m table) table { return m.Remove(w, "7") }))
+		check(t, write(t.Context(), replica.All, 1000, 1001))
+		if get(t, open[table](t, c.Node(2), workloads[0].name), replica.Local).Contains("7") {
+			t.Error("node 2 has confirmed the write without the removal")
+		}
+	})
+}
+
 // Node 0 has merged an entry that the others lack, so its delta alone must not confirm a write.
 func TestAConfirmedWriteIncludesWhatTheWriterHadMerged(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c cluster) {
@@ -148,6 +163,63 @@ func TestAConfirmedWriteIncludesWhatTheWriterHadMerged(t *testing.T) {
 		}
 		if waited := time.Since(began); waited > 0 {
 			t.Errorf("the write waited for %v, as if for a retry", waited)
+		}
+	})
+}
+
+// delayLinks makes every message between nodes take the time that delay returns for them.
+func delayLinks(c cluster, delay func(from, to int) time.Duration) {
+	for from := range c.Size() {
+		for to := range c.Size() {
+			c.Network().Delay(c.Address(from), c.Address(to), delay(from, to))
+		}
+	}
+}
+
+// Node 0 writes after it has seen a write of node 1, which reaches node 2 much later.
+func TestAConfirmedWriteDoesNotOvertakeAnAdditionThatItsWriterSaw(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c cluster) {
+		first, second := workloads[0].open(t, c.Node(1)), workloads[0].open(t, c.Node(0))
+		check(t, second(t.Context(), replica.All, 0, 100))
+		time.Sleep(time.Second)
+		delayLinks(c, func(from, to int) time.Duration {
+			switch {
+			case from == 1 && to == 2:
+				return 900 * time.Millisecond
+			case from == 2 || to == 2:
+				return 10 * time.Millisecond
+			}
+			return time.Millisecond
+		})
+		check(t, first(t.Context(), replica.Majority, 100, 101))
+		check(t, second(t.Context(), replica.Majority, 101, 102))
+		reader := open[table](t, c.Node(2), workloads[0].name)
+		for range 10 {
+			time.Sleep(5 * time.Millisecond)
+			if m := get(t, reader, replica.Local); m.Contains("101") && !m.Contains("100") {
+				t.Fatal("node 2 has the second entry without the first")
+			}
+		}
+		if n := get(t, reader, replica.Local).Len(); n != 102 {
+			t.Errorf("node 2 has %d entries after two round trips, want 102", n)
+		}
+	})
+}
+
+func TestAConfirmedWriteAfterALocalOneTakesOneRoundTrip(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c cluster) {
+		write := workloads[0].open(t, c.Node(0))
+		check(t, write(t.Context(), replica.All, 0, 100))
+		const oneWay = 2 * time.Millisecond
+		delayLinks(c, func(int, int) time.Duration { return oneWay })
+		for i := 100; i < 120; i += 2 {
+			check(t, write(t.Context(), replica.Local, i, i+1))
+			synctest.Wait() // Gossip that is due has now been sent. The rest waits for the next round.
+			began := time.Now()
+			check(t, write(t.Context(), replica.Majority, i+1, i+2))
+			if took := time.Since(began); took > 2*oneWay {
+				t.Errorf("the write of entry %d took %v, want %v", i+1, took, 2*oneWay)
+			}
 		}
 	})
 }

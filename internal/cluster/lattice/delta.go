@@ -131,9 +131,11 @@ func coalesce(a, b *op) *op {
 // dots of other nodes that its additions have replaced. A replica that held before then holds exactly
 // after, whereas d alone leaves those dots until the next merge of whole states.
 //
-// The result needs the replaced dots, so applying it never claims a version that has not arrived.
+// The result needs every addition that before has seen, which includes the replaced dots. So applying
+// it never claims a version that has not arrived, and never shows a change ahead of an addition that
+// its writer had seen.
 func (d Delta) Superseding(before, after State) Delta {
-	d.ops = slices.Clone(d.ops)
+	d.ops, d.needs = slices.Clone(d.ops), d.needs.Merge(keysOf(before).Seen)
 	for i, o := range d.ops {
 		if o.kind == opMerge || o.kind == opRemove {
 			continue
@@ -141,7 +143,7 @@ func (d Delta) Superseding(before, after State) Delta {
 		if replaced := o.keys.replacedDots(keysOf(before), keysOf(after)); len(replaced) > 0 {
 			wider := *o
 			wider.keys.Seen = o.keys.Seen.Merge(replaced)
-			d.ops[i], d.needs = &wider, d.needs.Merge(replaced)
+			d.ops[i] = &wider
 		}
 	}
 	return d

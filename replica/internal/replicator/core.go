@@ -389,8 +389,12 @@ func (c *Core) Request(key string, t *lattice.Type, level int, read bool) uint64
 
 // RequestDelta is Request for the write of a committed update. It sends the update's delta first, if
 // that is smaller than the value. All members must have release 0.12.0 or a later one.
+//
+// While local updates of the key wait for gossip, the whole value is sent at once. Peers that lack those
+// updates could not confirm the delta, so sending it would only add a round trip.
 func (c *Core) RequestDelta(e *Edit, level int) uint64 {
-	if e.committed != nil {
+	awaitsGossip := c.selector.logs[e.Key] != nil
+	if e.committed != nil && !awaitsGossip {
 		delta := e.Delta.Superseding(e.before, e.committed.State)
 		if record := e.committed.deltaRecord(delta); record != nil {
 			return c.quorums.startDelta(e.committed, record, level)
