@@ -257,7 +257,7 @@ func (r *router) init(n node, t config) (err error) {
 	r.authority, err = r.newAuthority(ours)
 	r.control = control.New(control.Config{
 		Self: r.self, Type: t.Name, Overdue: t.Overdue, Authority: r.authority, Warnings: r.warnings,
-		Region: region.Settings{Role: t.Role, Agree: ours.text, Own: t.Ring != nil, Exists: ours.exists, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout},
+		Region: region.Settings{Role: t.Role, Agree: ours.text, InRing: t.Ring != nil, Exists: ours.exists, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout},
 		Drop:   func(reason string) { r.drops.Add(Drop(reason)) }, Observe: x.overdue,
 	}, x)
 	return err

@@ -97,7 +97,7 @@ func New(cfg Config, executor Executor) *Loop {
 	c := &Loop{
 		executor: executor, self: cfg.Self, warnings: cfg.Warnings, drop: cfg.Drop, observe: cfg.Observe,
 		region: region.New(cfg.Self, set), authority: cfg.Authority, role: set.Role,
-		election: coordinator.NewElection(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own),
+		election: coordinator.NewElection(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.InRing),
 		watch:    newWatch(cfg.Type, cfg.Overdue, set.HandOffTimeout),
 		markers:  make(chan region.Input, InboxSize), inbox: make(chan received, InboxSize), queries: make(chan func()),
 		views: wake.NewLatest[troupe.View](), posts: wake.NewList[region.Input](),

@@ -39,7 +39,7 @@ func TestRaisedTermThatIsOverIsRaisedAgain(t *testing.T) {
 	}
 }
 
-// A store that is away holds a reign up for a bounded time. Its epochs are then its
+// A store that is away holds a term up for a bounded time. Its epochs are then its
 // own, and a term of the store follows as soon as there is one.
 func TestReignGoesOnWithoutAStoreThatIsAway(t *testing.T) {
 	r := newRig(t, Settings{Stored: true})
@@ -75,7 +75,7 @@ func TestRaisedTermOfOneWhoDoesNotReignAnyMoreIsForgotten(t *testing.T) {
 	}
 }
 
-// What the store keeps of wishes a new reign knows; what it does not keep is put out
+// What the store keeps of pins a new term knows; what it does not keep is put out
 // until it does, one at a time.
 func TestWishesAreKeptInTheStore(t *testing.T) {
 	r := newRig(t, Settings{Stored: true})
@@ -94,7 +94,7 @@ func TestWishesAreKeptInTheStore(t *testing.T) {
 	r.step(Pin{Shard: "2", To: c.Address})
 	first := r.out.Save
 	if first == nil || first.Shard != "2" {
-		t.Fatalf("saves %v, want the wish for 2", first)
+		t.Fatalf("saves %v, want the pin for 2", first)
 	}
 	r.step(Pin{Shard: "3", To: c.Address})
 	if r.out.Save != nil {

@@ -341,7 +341,7 @@ func TestLeaversThatHaveEndedAreNotWaitedFor(t *testing.T) {
 	begin("2")
 	r.says(b, protocol.HandOff{Moves: []protocol.Attempt{{Tenure: at("2", 1, 2), Next: epoch(1, 4)}}})
 
-	next := newRig(t, Settings{}) // who comes to reign later
+	next := newRig(t, Settings{}) // a later coordinator
 	next.view("b Up", "a Up", "c Exiting")
 	next.step(NoPort{From: c})
 	next.view("b Leaving", "a Up", "c Exiting")

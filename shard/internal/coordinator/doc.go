@@ -3,7 +3,8 @@
 // Every node has a [Core]. It acts as the coordinator only while its node is the oldest Up member with
 // the type's role, in the view that the node's [Election] provides. A coordinator inherits no state. It
 // takes a new term, which is a number above that of every earlier coordinator, and asks each node's
-// region which shards it hosts. That is called recovery. Package protocol describes the messages.
+// region which shards it hosts. That is called recovery. Package protocol describes the messages, and
+// defines the terms epoch, tenure and backlog.
 //
 // # Where to read
 //
@@ -24,6 +25,8 @@
 //	balancer.go     the calls of the strategy, for a new home and for a rebalance
 //	replication.go  the record of allocations in replicated data
 //
+// io.go has the inputs and outputs, and queries.go explains what each shard waits for.
+//
 // Pekko's messages are handled in these places:
 //
 //	Register          Claim and Report   regions.claim, term.reported
@@ -35,7 +38,13 @@
 //	HandOff           HandOff            mover.stopHost
 //	ShardStopped      ShardsStopped      mover.stopped, after which term.place finds the next home
 //
-// To follow a handoff, read mover.go, package handoff, and shard.go in package region.
+// To see how a new coordinator learns the homes, read regions.claim, which asks each region for its
+// report, and term.adoptReport, which takes the shards from it. Once regions.completeRecovery has ended
+// the recovery, the shards that no region has reported can be placed.
+//
+// To follow a handoff, read mover.go, package handoff, and shard.go in package region. If the
+// acknowledgements time out, mover.giveUpOnAcks abandons the handoff, or forces it if the host cannot
+// keep the shard. The wait for the host's stop is never given up; mover.tick only reports it as slow.
 //
 // # Guarantees
 //

@@ -207,8 +207,9 @@ func (ps *pins) scheduleMove(now time.Time, s *shard) (mustBegin bool) {
 	return true
 }
 
-// hasMovedOneRound reports whether the remaining inherited pins must be left to rebalancing. They may
-// have been set before their node joined, and then only External.Limit of them may move in a round.
+// hasMovedOneRound reports whether the remaining inherited pins must be left to rebalancing. A new
+// coordinator cannot tell an interrupted move from a shard that was waiting its turn to move to a node
+// that has joined. The latter must keep to External.Limit for each round, so the limit applies to both.
 // Without rebalancing there is no limit, because nothing else would complete an interrupted move.
 func (ps *pins) hasMovedOneRound() bool {
 	external, _ := ps.set.Strategy.(placement.External)

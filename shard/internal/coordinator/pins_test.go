@@ -109,11 +109,11 @@ func TestReleaseEndsAWishAndGivesTheShardToAnother(t *testing.T) {
 	r.step(Release{Shard: "1"})
 	r.handOver("1")
 	if r.out.Refused != nil || r.home("1") == b || len(r.core.term.pins.homes) > 0 {
-		t.Errorf("the shard is at %s, wishes %v (%v)", r.home("1"), r.core.term.pins.homes, r.out.Refused)
+		t.Errorf("the shard is at %s, pins %v (%v)", r.home("1"), r.core.term.pins.homes, r.out.Refused)
 	}
 }
 
-// Each region is told of a wish until it confirms that it keeps it; and a new
+// Each region is told of a pin until it confirms that it keeps it; and a new
 // coordinator learns from any of them, and tells the others.
 func TestWishOutlivesTheCoordinator(t *testing.T) {
 	r := surveyed(t, Settings{})
@@ -144,7 +144,7 @@ func TestWishOutlivesTheCoordinator(t *testing.T) {
 	r.says(b, protocol.KeepPins{Pins: []protocol.Pin{newer}})
 	r.place("1")
 	if r.home("1") != c {
-		t.Errorf("the shard is at %s, want c, by the newer wish", r.home("1"))
+		t.Errorf("the shard is at %s, want c, by the newer pin", r.home("1"))
 	}
 }
 

@@ -1,9 +1,12 @@
 // Package handoff tracks one attempt to move a shard away from its host. The coordinator and the ring
-// both use it. It is pure: its owner sends the messages, which package protocol describes.
+// both use it. It is pure: the caller sends the messages, which package protocol describes.
 //
 // An attempt has two waits. While it is [Announcing], each region gets BeginHandOff, and must
 // acknowledge that it has stopped sending to the host. While it is [Stopping], the host gets HandOff,
 // and must confirm with ShardsStopped that the shard's entities have ended.
+//
+// The first wait times out in [Handoff.Tick], and the caller then forces or abandons the attempt. The
+// second has no limit, because the entities may still run. [Handoff.BecameSlow] reports its delay.
 //
 // The invariant is that the host is told to stop only after each region has acknowledged, has ended,
 // or has been given up on.
@@ -25,10 +28,10 @@ const (
 	Announcing Stage = iota // some regions have not acknowledged
 	Stopping                // the host has been told to stop the shard
 	Stopped                 // the host no longer runs the shard
-	Abandoned               // the owner has given up
+	Abandoned               // the caller has given up
 )
 
-// An Action is what the owner must do after [Handoff.Tick].
+// An Action is what the caller must do after [Handoff.Tick].
 type Action uint8
 
 // These are the actions.

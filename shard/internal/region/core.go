@@ -156,7 +156,7 @@ func (c *Core) commanded(now time.Time, from member.ID, command protocol.Command
 	if !n.members.lives(from) {
 		return
 	}
-	if n.set.Own && from != n.self {
+	if n.set.InRing && from != n.self {
 		c.answerCoordinator(from, command)
 		return
 	}

@@ -40,16 +40,16 @@ func TestDrain(t *testing.T) {
 	r.says(a)
 }
 
-// A region keeps the newest wish for a shard, and names it to the next coordinator.
+// A region keeps the newest pin for a shard, and names it to the next coordinator.
 func TestWishesAreKeptForTheNextCoordinator(t *testing.T) {
 	r := registered(t)
-	old, wish := protocol.Pin{Shard: "1", To: c.Address, At: epoch(3, 1)}, protocol.Pin{Shard: "1", To: a.Address, At: epoch(3, 2)}
-	for _, w := range []protocol.Pin{wish, old} {
+	old, newest := protocol.Pin{Shard: "1", To: c.Address, At: epoch(3, 1)}, protocol.Pin{Shard: "1", To: a.Address, At: epoch(3, 2)}
+	for _, w := range []protocol.Pin{newest, old} {
 		r.from(a, protocol.KeepPins{Header: r.head(3), Pins: []protocol.Pin{w}})
-		r.says(a, protocol.PinsKept{Kept: []protocol.Tenure{{Shard: "1", Epoch: wish.At}}})
+		r.says(a, protocol.PinsKept{Kept: []protocol.Tenure{{Shard: "1", Epoch: newest.At}}})
 	}
 	r.claim(c, 4)
-	r.says(c, protocol.Report{Term: 4, Coordinator: c, Agree: "x", Pins: []protocol.Pin{wish}})
+	r.says(c, protocol.Report{Term: 4, Coordinator: c, Agree: "x", Pins: []protocol.Pin{newest}})
 }
 
 func TestLoadsGoToTheCoordinator(t *testing.T) {

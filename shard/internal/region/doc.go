@@ -22,6 +22,8 @@
 //	route.go         where the shard's messages go, and whether a backlog must follow them
 //	hosting.go       the shard's entities on this node, from their start to their end
 //
+// io.go has the inputs and outputs, and queries.go explains what each shard waits for.
+//
 // Pekko's messages are handled in these places:
 //
 //	GetShardHome   GetShardHomes   sent by route.askForHome
@@ -30,6 +32,9 @@
 //	BeginHandOff   BeginHandOff    shard.beginHandOff
 //	HandOff        HandOff         shard.handOff, then shard.drainIfReady
 //	ShardStopped   ShardsStopped   sent after shard.entitiesEnded
+//
+// The waits for both kinds of marker time out in hosting.expire. The shell cancels the entities that
+// have not stopped by the deadline of a [Drain].
 //
 // # Guarantees
 //

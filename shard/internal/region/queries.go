@@ -118,7 +118,7 @@ func whyShard(n *node, s *shard) (waits []member.Wait) {
 	if s.hosting != nil {
 		waits = s.hosting.why()
 	}
-	isExplainedByRing := n.set.Own && s.route.home.IsZero() // the ring knows more about a missing home
+	isExplainedByRing := n.set.InRing && s.route.home.IsZero() // the ring knows more about a missing home
 	if (s.route.state == resolving || s.route.hasBacklog) && !isExplainedByRing {
 		waits = append(waits, whyHeld(n, &s.route))
 	}
@@ -156,7 +156,7 @@ func whyHeld(n *node, r *route) member.Wait {
 // whyUnregistered completes a wait for the expected authority.
 func whyUnregistered(n *node, w member.Wait) member.Wait {
 	state := "should coordinate, and has not confirmed"
-	if !n.set.Own && !n.registration.unservedSince.IsZero() {
+	if !n.set.InRing && !n.registration.unservedSince.IsZero() {
 		state = "should coordinate, and has not joined the type"
 		w.Act = "start a node that hosts the type"
 	}

@@ -50,7 +50,7 @@ func (r *registration) mustRegister() bool { return !r.expected.IsZero() && !r.i
 func (r *registration) see(now time.Time, view *member.View) {
 	r.arrival.see(now, view, r.set)
 	expected, _ := view.Oldest(r.set.Role, member.Up)
-	if r.set.Own {
+	if r.set.InRing {
 		expected, _ = view.SelfMember()
 	}
 	if expected.ID == r.expected {
@@ -136,7 +136,8 @@ func (r *registration) isReportDue(now time.Time) bool {
 	return r.mustRegister() && r.arrival.isComplete() && !now.Before(r.reportAt)
 }
 
-// reported schedules the next report. Each repetition doubles the interval after it.
+// reported schedules the next report. A repetition is a report that no Claim has asked for, and
+// doubles the interval.
 func (r *registration) reported(now time.Time, isRepetition bool) {
 	r.reportAt = now.Add(r.reportGap)
 	if isRepetition {
@@ -153,7 +154,7 @@ func (r *registration) noteAbsent(now time.Time, id member.ID) {
 
 // notePresent records that a node has joined the type, because it has sent a control message.
 func (r *registration) notePresent(id member.ID) {
-	if id == r.expected && !r.set.Own {
+	if id == r.expected && !r.set.InRing {
 		r.unservedSince = time.Time{}
 	}
 }
@@ -194,7 +195,7 @@ func (a *arrival) see(now time.Time, view *member.View, set *Settings) {
 		return
 	}
 	*a = arrival{hasBegun: true, askAt: now, askGap: set.tickInterval()}
-	if !self.HasRole(set.Role) || set.Own {
+	if !self.HasRole(set.Role) || set.InRing {
 		return
 	}
 	// A member that is still joining in this view may be Up in its own.

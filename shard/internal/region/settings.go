@@ -10,9 +10,9 @@ type Settings struct {
 	Role  string // the role of the members that host the type; the others are proxies, which only route
 	Agree string // the settings that all regions must share; it is compared, but never parsed
 
-	// Own says that the authority is always on this node, as in a ring. Otherwise it is the
+	// InRing says that the authority is this node's own member of a ring. Otherwise it is the
 	// coordinator, which is the oldest Up member with the role.
-	Own bool
+	InRing bool
 
 	Exists func(string) bool // reports whether a shard exists; nil if all do
 

@@ -109,7 +109,7 @@ func (s *shard) disclaim(n *node, epoch protocol.Epoch) {
 		return // it is still stopping, and its end will be reported
 	}
 	s.ended = protocol.Later(s.ended, epoch)
-	if n.set.Own && s.hosting == nil && s.route.home.IsZero() {
+	if n.set.InRing && s.hosting == nil && s.route.home.IsZero() {
 		// In a ring, the next owner cannot know that this tenure never began, and waits for its backlog.
 		s.route.oweMarker()
 	}

@@ -63,7 +63,7 @@ func (a *assignment) timeRollout(t *table, limit time.Duration) (isOverdue bool)
 func (a *assignment) compute(n *node, shards iter.Seq2[int, occupancy]) {
 	candidates := candidatesOf(n)
 	isRecovering := isRecovering(n)
-	between := choice{
+	options := choice{
 		members: candidates.members,
 		holders: make([]member.Address, len(a.history)),
 		hosts:   make([]lastHost, len(a.history)),
@@ -71,7 +71,7 @@ func (a *assignment) compute(n *node, shards iter.Seq2[int, occupancy]) {
 	for number, o := range shards {
 		h := &a.history[number]
 		if o.state == tenureHeld {
-			between.holders[number] = o.owner.Address
+			options.holders[number] = o.owner.Address
 		}
 		if host, hasLease := candidates.withLease[o.owner]; hasLease {
 			h.recordHost(host)
@@ -80,11 +80,11 @@ func (a *assignment) compute(n *node, shards iter.Seq2[int, occupancy]) {
 		// vacant therefore gets the assigner's own answer, which is the same on all nodes of all releases.
 		vacancy := h.timeVacancy(n.table.readAt, o, isRecovering)
 		if vacancy <= n.set.Lease {
-			between.hosts[number] = h.lastHost
+			options.hosts[number] = h.lastHost
 		}
 	}
 	a.homes = a.homes[:0]
-	for _, address := range a.chooseByVersion(n, candidates.runners, between) {
+	for _, address := range a.chooseByVersion(n, candidates.runners, options) {
 		a.homes = append(a.homes, candidates.byAddress[address])
 	}
 	if isRecovering {
@@ -94,21 +94,21 @@ func (a *assignment) compute(n *node, shards iter.Seq2[int, occupancy]) {
 
 // chooseByVersion calls the assigner. While versions differ, it calls it once more without them, and
 // chooses between the two results.
-func (a *assignment) chooseByVersion(n *node, runners []placement.Runner, between choice) []member.Address {
+func (a *assignment) chooseByVersion(n *node, runners []placement.Runner, options choice) []member.Address {
 	group := placement.Group{Name: n.set.Group, Shards: n.set.Shards}
-	between.preferred = n.set.Assign.Assign(group, runners, between.holders)
+	options.preferred = n.set.Assign.Assign(group, runners, options.holders)
 	if a.mixedSince.IsZero() {
-		return between.preferred
+		return options.preferred
 	}
 	versionless := slices.Clone(runners)
 	for i := range versionless {
 		versionless[i].Version = ""
 	}
-	between.even = n.set.Assign.Assign(group, versionless, between.holders)
+	options.even = n.set.Assign.Assign(group, versionless, options.holders)
 	if n.table.ignoresVersions() {
-		return between.even
+		return options.even
 	}
-	return between.homes()
+	return options.homes()
 }
 
 // restoreHomes assigns each shard to its last owner, if that node can be expected back. After an

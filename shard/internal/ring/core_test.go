@@ -41,8 +41,8 @@ func TestWeightAndLeavingCount(t *testing.T) {
 	heavy.step(Leave{})
 	st.pass(2 * time.Second)
 	st.mustCount(90, map[string]int{"n0": 90})
-	if heavy.wish.Wanted {
-		t.Error("who has left still wants to have a seat")
+	if heavy.desired.Wanted {
+		t.Error("a node that has left still wants a lease")
 	}
 }
 
@@ -104,15 +104,15 @@ func TestLazyTakesWhatNeedNotBeAskedFor(t *testing.T) {
 	}
 }
 
-// A node without the role takes no seat, reads the table only when somebody waits,
+// A node without the role takes no lease, reads the table only when somebody waits,
 // and finds its way.
 func TestClientsOnlyRoute(t *testing.T) {
 	st := newStage(t, 1, Settings{Shards: 4})
 	client := st.add("client", Settings{Shards: 4, Role: "host"}) // which it has not
 	st.view(nil)
 	st.pass(2 * time.Second)
-	if client.wish.Wanted {
-		t.Error("a client wants to have a seat")
+	if client.desired.Wanted {
+		t.Error("a client wants to have a lease")
 	}
 	client.region(protocol.GetShardHomes{Shards: []string{"2"}})
 	if got, want := client.homes["2"].Node, st.actors[0].id; got != want {
@@ -135,7 +135,7 @@ func TestNegativeShards(t *testing.T) {
 	}
 }
 
-// A seat that could not be kept in time ends everything here, whether or not the
+// A lease that could not be kept in time ends everything here, whether or not the
 // store or the clock of another node says so.
 func TestUnconfirmedSeatEndsAll(t *testing.T) {
 	st := newStage(t, 1, Settings{Shards: 8})
@@ -166,7 +166,7 @@ func TestUnconfirmedSeatEndsAll(t *testing.T) {
 	}
 }
 
-// The token of a seat that is over is never taken up again.
+// The token of a lease that is over is never taken up again.
 func TestOldSeatIsNotTakenUp(t *testing.T) {
 	st := newStage(t, 1, Settings{Shards: 1})
 	a := st.actors[0]
@@ -222,7 +222,7 @@ func TestStrayLockIsGivenBack(t *testing.T) {
 }
 
 // DWN-04, of the ring: the lock is free as soon as the shard has stopped, however
-// long the seat still lasts, and the next owner does not wait for anything.
+// long the lease still lasts, and the next owner does not wait for anything.
 func TestDWN04LockIsFreeWhenTheShardHasStopped(t *testing.T) {
 	st := newStage(t, 2, Settings{Shards: 2})
 	st.view(nil)

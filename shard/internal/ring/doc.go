@@ -6,17 +6,18 @@
 // shard. That assignment is only advice, because nodes read at different times. The lock decides.
 //
 // A [Core] is the only authority of its node's region, which routes messages and hosts shards. It
-// gives the region the same commands as a coordinator would; package protocol describes them.
+// gives the region the same commands as a coordinator would. Package protocol describes them, and
+// defines the terms epoch, tenure and backlog.
 //
 // # Where to read
 //
 // Start at [Core.Step]. The core dispatches each input to the parts that it concerns. A part owns its
 // fields and timers, and never calls the core. These parts exist once:
 //
-//	lease.go       this node's lease, and the metadata that it publishes there
+//	lease.go       this node's lease, and what it publishes there, which metadata.go encodes
 //	requests.go    the queue of requests to the store
 //	table.go       the leases as last read
-//	assignment.go  which node should have each shard, also while versions differ
+//	assignment.go  which node should have each shard, with preference.go while versions differ
 //	modecheck.go   the check that no other node runs the type with a coordinator
 //	agreement.go   whether this node's settings are the ring's
 //
@@ -27,10 +28,13 @@
 //	location.go    the latest known owner, and the nodes that wait to learn it
 //	mover.go       the handoff from this node to another
 //
+// io.go has the inputs and outputs, and queries.go explains what each shard waits for.
+//
 // To follow a lease, read leaseGranted, loseLease and desiredLease in core.go, and lease.go.
 //
-// To follow a lock, read acquire, lockAcquired, stopped and lockReleased in shard.go. They change its
-// state in ownership.go, which queues their requests in requests.go.
+// To follow a lock, read shard.go. There, acquire asks the store for it, and lockAcquired takes the
+// answer. When the region has stopped the shard, stopped asks the store to release the lock, and
+// lockReleased takes that answer. The lock's state is in ownership.go.
 //
 // To follow a move, read mover.go with package handoff, and then shard.go:
 //
@@ -41,6 +45,9 @@
 //  3. The owner releases the lock, and sends ShardsOffered to the successor (shard.lockReleased).
 //  4. The successor acquires the lock (shard.offered), starts the shard, and sends ShardsHosted to all
 //     nodes (shard.started).
+//
+// If the acknowledgements of step 1 time out, mover.giveUpOnAcks abandons the handoff, or forces it
+// if this node is leaving or drained. Step 2 is never given up; mover.tick only reports it as slow.
 //
 // GetShardHomes from the region arrives at shard.requestHome, which asks the owner with LocateShards.
 //

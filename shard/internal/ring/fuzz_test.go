@@ -10,7 +10,7 @@ import (
 )
 
 // FuzzStep feeds random inputs, forged ones included: the core must not panic, ask
-// the store for two things at a time, own anything without a seat, or have its
+// the store for two things at a time, own anything without a lease, or have its
 // region host what it has no lock of.
 func FuzzStep(f *testing.F) {
 	f.Add(uint64(1))
@@ -40,7 +40,7 @@ func FuzzStep(f *testing.F) {
 				asked = out.Request
 			}
 			if _, sits := core.LeaseToken(); !sits && !out.OwnedUntil.IsZero() || !out.OwnedUntil.IsZero() && !now.Before(out.OwnedUntil) {
-				t.Fatalf("at %v it has a seat %v and owns until %v", now, sits, out.OwnedUntil)
+				t.Fatalf("at %v it has a lease %v and owns until %v", now, sits, out.OwnedUntil)
 			}
 			for _, p := range out.Send {
 				host, _ := p.Msg.(protocol.HostShards)
@@ -102,7 +102,7 @@ func anyInput(rng *rand.Rand, st *stage, now time.Time, asked Request) Input {
 	return inputs[rng.IntN(len(inputs))]
 }
 
-// anyAnswer answers what was asked, and says of the seats and locks of others what
+// anyAnswer answers what was asked, and says of the leases and locks of others what
 // it likes.
 func anyAnswer(rng *rand.Rand, st *stage, asked Request) Input {
 	self := st.actors[0].id.String()

@@ -20,11 +20,11 @@ type modeCheck struct {
 	agree string
 	retry time.Duration
 
-	state      modeState
-	oldest     member.ID // zero if that is this node, or if there is none
-	previous   member.ID // the previous value of oldest
-	giveUpAt   time.Time // without an answer by this time, the check becomes clear
-	overruleBy member.ID // the node that uses a coordinator; set only while overruled
+	state       modeState
+	oldest      member.ID // zero if that is this node, or if there is none
+	previous    member.ID // the previous value of oldest
+	giveUpAt    time.Time // without an answer by this time, the check becomes clear
+	overruledBy member.ID // the node that uses a coordinator; set only while overruled
 }
 
 type modeState uint8
@@ -59,8 +59,8 @@ func (m *modeCheck) see(now time.Time, view *member.View, out *outbox) modeChang
 	change := modeUnchanged
 	hasNeverAsked := m.giveUpAt.IsZero()
 	switch {
-	case m.state == modeOverruled && !member.Lives(view, m.overruleBy):
-		m.state, m.overruleBy, m.giveUpAt = modeAsking, member.ID{}, now.Add(m.retry)
+	case m.state == modeOverruled && !member.Lives(view, m.overruledBy):
+		m.state, m.overruledBy, m.giveUpAt = modeAsking, member.ID{}, now.Add(m.retry)
 	case m.state != modeOverruled && oldest.ID.IsZero() && hasNeverAsked:
 		change = m.clear()
 	}
@@ -98,7 +98,7 @@ func (m *modeCheck) ask(out *outbox) {
 func (m *modeCheck) heardNoCoordinator(from member.ID) modeChange {
 	// An answer that the node lacks the type can already have made this node the oldest.
 	wasAsked := from == m.oldest || m.oldest.IsZero() && from == m.previous
-	isOverruledByAnother := m.state == modeOverruled && m.overruleBy != from
+	isOverruledByAnother := m.state == modeOverruled && m.overruledBy != from
 	if !wasAsked || isOverruledByAnother {
 		return modeUnchanged
 	}
@@ -141,11 +141,11 @@ func (m *modeCheck) clear() modeChange {
 	if m.state == modeClear {
 		return modeUnchanged
 	}
-	m.state, m.overruleBy = modeClear, member.ID{}
+	m.state, m.overruledBy = modeClear, member.ID{}
 	return modeCleared
 }
 
 func (m *modeCheck) overrule(by member.ID) modeChange {
-	m.state, m.overruleBy = modeOverruled, by
+	m.state, m.overruledBy = modeOverruled, by
 	return modeRefused
 }

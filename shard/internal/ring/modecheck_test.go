@@ -8,7 +8,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// A node takes no seat before the oldest has said that it has a ring, or nothing of
+// A node takes no lease before the oldest has said that it has a ring, or nothing of
 // the type, or nothing for a while; and gives it up when the oldest coordinates.
 func TestSeatOnlyBesideRings(t *testing.T) {
 	id := func(n int) member.ID {
@@ -57,7 +57,7 @@ func TestSeatOnlyBesideRings(t *testing.T) {
 				out = c.Step(now, Tick{})
 			}
 			if out.Lease.Wanted != tt.want {
-				t.Errorf("after %v and %v it wants a seat: %v, want %v", tt.then[1:], tt.wait, out.Lease.Wanted, tt.want)
+				t.Errorf("after %v and %v it wants a lease: %v, want %v", tt.then[1:], tt.wait, out.Lease.Wanted, tt.want)
 			}
 		})
 	}

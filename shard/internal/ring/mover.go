@@ -69,7 +69,7 @@ func (m *mover) begin(now time.Time, n *node, own *ownership, assigned member.ID
 		return
 	}
 	if n.awaitsAnnouncement(now) {
-		n.store.readBy(now)
+		n.store.readBy(now) // a later table will show the announcement
 		return
 	}
 	m.attempts++

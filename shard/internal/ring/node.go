@@ -35,9 +35,10 @@ func (n *node) canTake(id member.ID) bool { return n.members.isAvailable(id) && 
 // awaitsAnnouncement reports whether this node is drained, and must not hand off its shards yet.
 //
 // The others learn of a drain only from this node's lease. Until then, they would see that it lacks
-// shards, and hand off their own to it. A leave is announced by the membership instead. The wait ends
-// when a third of the lease remains, which means that renewals are failing. The entities can then
-// still stop gracefully, whereas the end of the lease would cancel their handlers.
+// shards, and hand off their own to it. A leave is announced by the membership instead.
+//
+// The wait also ends when only a third of the lease remains, which means that renewals are slow or
+// failing. The entities can then still stop gracefully, whereas the end of the lease would cancel them.
 func (n *node) awaitsAnnouncement(now time.Time) bool {
 	isUnannounced := n.lease.isLeaving() && n.canTake(n.self)
 	return isUnannounced && n.lease.validUntil.Sub(now) > n.set.Lease/3

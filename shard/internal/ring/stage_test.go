@@ -21,25 +21,25 @@ type stage struct {
 
 // An actor is a node on the stage.
 type actor struct {
-	st     *stage
-	id     member.ID
-	core   *Core
-	hosts  map[string]protocol.Epoch
-	homes  map[string]protocol.Home // that the region was told of
-	leaves map[string]bool          // shards that it has something left over of
-	stuck  bool                     // the region does not stop what it hosts
-	mute   bool                     // nobody hears what it says, nor it what others say
-	away   bool                     // the store does not answer it
-	deaf   int                      // how many answers of the store are lost
-	events []Event
-	owned  time.Time
-	wish   DesiredLease
+	st      *stage
+	id      member.ID
+	core    *Core
+	hosts   map[string]protocol.Epoch
+	homes   map[string]protocol.Home // that the region was told of
+	leaves  map[string]bool          // shards that it has something left over of
+	stuck   bool                     // the region does not stop what it hosts
+	mute    bool                     // nobody hears what it says, nor it what others say
+	away    bool                     // the store does not answer it
+	deaf    int                      // how many answers of the store are lost
+	events  []Event
+	owned   time.Time
+	desired DesiredLease
 }
 
 // A shelf is the store of a stage.
 type shelf struct {
 	term, token uint64
-	seats       map[string]Lease
+	leases      map[string]Lease
 	locks       map[string]Lock
 	last        map[string]protocol.Epoch
 }
@@ -48,7 +48,7 @@ func newStage(t testing.TB, nodes int, set Settings) *stage {
 	t.Helper()
 	st := &stage{
 		t: t, now: time.Unix(1_000_000, 0),
-		store: shelf{seats: map[string]Lease{}, locks: map[string]Lock{}, last: map[string]protocol.Epoch{}},
+		store: shelf{leases: map[string]Lease{}, locks: map[string]Lock{}, last: map[string]protocol.Epoch{}},
 	}
 	for i := range nodes {
 		st.add(fmt.Sprint("n", i), set)
@@ -85,7 +85,7 @@ func (st *stage) view(status map[member.ID]member.Status) {
 	}
 }
 
-// pass lets time pass, a tick each 50 ms, with seats kept.
+// pass lets time pass, a tick each 50 ms, with leases kept.
 func (st *stage) pass(d time.Duration) {
 	for end := st.now.Add(d); st.now.Before(end); {
 		st.now = st.now.Add(50 * time.Millisecond)
@@ -96,24 +96,24 @@ func (st *stage) pass(d time.Duration) {
 	}
 }
 
-// keep does what the keeper of the seat would.
+// keep does what the keeper of the lease would.
 func (a *actor) keep() {
 	runner := a.id.String()
-	seat, ok := a.st.store.seats[runner]
+	held, ok := a.st.store.leases[runner]
 	switch {
 	case a.away:
-	case a.wish.Wanted && !ok:
-		if len(a.st.store.seats) == 0 {
+	case a.desired.Wanted && !ok:
+		if len(a.st.store.leases) == 0 {
 			a.st.store.term++
 		}
 		a.st.store.token++
-		seat = Lease{Runner: runner, Token: a.st.store.token, Metadata: a.wish.Metadata}
-		a.st.store.seats[runner] = seat
-		a.step(LeaseGranted{Token: seat.Token, Until: a.st.now.Add(3 * time.Second)})
-	case a.wish.Wanted:
-		seat.Metadata = a.wish.Metadata
-		a.st.store.seats[runner] = seat
-		a.step(LeaseGranted{Token: seat.Token, Until: a.st.now.Add(3 * time.Second)})
+		held = Lease{Runner: runner, Token: a.st.store.token, Metadata: a.desired.Metadata}
+		a.st.store.leases[runner] = held
+		a.step(LeaseGranted{Token: held.Token, Until: a.st.now.Add(3 * time.Second)})
+	case a.desired.Wanted:
+		held.Metadata = a.desired.Metadata
+		a.st.store.leases[runner] = held
+		a.step(LeaseGranted{Token: held.Token, Until: a.st.now.Add(3 * time.Second)})
 	case ok:
 		a.st.store.rise(runner)
 		a.step(LeaseLost{})
@@ -121,7 +121,7 @@ func (a *actor) keep() {
 }
 
 func (s *shelf) rise(runner string) {
-	delete(s.seats, runner)
+	delete(s.leases, runner)
 	for name, l := range s.locks {
 		if l.Runner == runner {
 			delete(s.locks, name)
@@ -132,7 +132,7 @@ func (s *shelf) rise(runner string) {
 func (a *actor) step(in Input) {
 	out := a.core.Step(a.st.now, in)
 	a.events = append(a.events, out.Events...)
-	a.owned, a.wish = out.OwnedUntil, out.Lease
+	a.owned, a.desired = out.OwnedUntil, out.Lease
 	for _, p := range out.Send {
 		switch to := a.st.actor(p.To); {
 		case to == a:
@@ -159,8 +159,8 @@ func (s *shelf) answer(a *actor, r Request) Input {
 	switch r := r.(type) {
 	case AcquireLocks:
 		var taken LocksAcquired
-		if s.seats[runner].Token != r.Token {
-			return Failed{Cause: "no such seat"}
+		if s.leases[runner].Token != r.Token {
+			return Failed{Cause: "no such lease"}
 		}
 		for _, name := range r.Shards {
 			if _, locked := s.locks[name]; !locked {
@@ -182,8 +182,8 @@ func (s *shelf) answer(a *actor, r Request) Input {
 	case ReadTable:
 	}
 	var t Table
-	for _, seat := range s.seats {
-		t.Leases = append(t.Leases, seat)
+	for _, held := range s.leases {
+		t.Leases = append(t.Leases, held)
 	}
 	for _, l := range s.locks {
 		t.Locks = append(t.Locks, l)

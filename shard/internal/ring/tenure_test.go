@@ -46,7 +46,7 @@ func TestUnknownPredecessorMaySpeak(t *testing.T) {
 		st.actors[1].mute, st.actors[1].away = true, true
 		st.view(nil)
 		owner, other := st.actors[0], st.actors[1]
-		st.store.seats[other.id.String()] = Lease{Runner: other.id.String(), Token: 1, Metadata: other.wish.Metadata}
+		st.store.leases[other.id.String()] = Lease{Runner: other.id.String(), Token: 1, Metadata: other.desired.Metadata}
 		st.store.term, st.store.token = 1, 1
 		owner.core.mode.state = modeClear
 		owner.keep()
@@ -63,13 +63,13 @@ func TestUnknownPredecessorMaySpeak(t *testing.T) {
 		if speaks {
 			owner.step(Received{From: other.id, Msg: protocol.ShardsOffered{Shards: []protocol.Assignment{{Tenure: protocol.Tenure{Shard: name, Epoch: protocol.Epoch{Term: 1, N: 6}}, Previous: other.id}}}})
 			if got := owner.core.shards.find(name).own.predecessor; got != other.id || len(owner.hosts) == 0 {
-				t.Errorf("after the word of %v it hosts %v as the heir of %v", other.id, owner.hosts, got)
+				t.Errorf("after the offer of %v it hosts %v as the successor of %v", other.id, owner.hosts, got)
 			}
 			continue
 		}
 		st.pass(500 * time.Millisecond)
 		if got := owner.core.shards.find(name).own.predecessor; !got.IsZero() || owner.hosts[name].N != 7 {
-			t.Errorf("after the moment it hosts %v as the heir of %v", owner.hosts, got)
+			t.Errorf("after the moment it hosts %v as the successor of %v", owner.hosts, got)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestOldTableGivesNothingOn(t *testing.T) {
 	}
 }
 
-// What hung on the seat before is stopped before anything is owned by the next.
+// What hung on the lease before is stopped before anything is owned by the next.
 func TestNewSeatOwnsNothingInTheSameStep(t *testing.T) {
 	st := newStage(t, 1, Settings{Shards: 3})
 	st.view(nil)

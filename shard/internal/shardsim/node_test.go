@@ -73,7 +73,7 @@ func (n *node) declareWith(who authority, agree string) {
 	w := n.w
 	regionSettings, settings, ringSettings := w.cfg.region, w.coordinatorSettings(n.id), w.cfg.ring
 	regionSettings.Agree, settings.Agree, ringSettings.Agree, n.declared = agree, agree, agree, agree
-	regionSettings.Own = who == byRing
+	regionSettings.InRing = who == byRing
 	if agree != "" && w.ledger.misled { // it has one more shard
 		regionSettings.Exists, settings.Exists, ringSettings.Exists = nil, nil, nil
 		ringSettings.Shards++

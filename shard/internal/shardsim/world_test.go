@@ -146,7 +146,7 @@ func (w *world) enthrone(shards int) {
 	w.cfg.ring = ring.Settings{
 		Shards: shards, Exists: func(name string) bool { return name == "-1" }, HandOffTimeout: 4 * time.Second,
 	}
-	w.cfg.region.Own = true
+	w.cfg.region.InRing = true
 	w.faults.store = time.Millisecond
 }
 

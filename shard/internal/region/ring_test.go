@@ -16,7 +16,7 @@ func TestOwnAuthorityIsTheOnlyOne(t *testing.T) {
 	view := &member.View{Self: self, Members: []member.Member{
 		{ID: self, Status: member.Up, UpNumber: 2}, {ID: other, Status: member.Up, UpNumber: 1},
 	}}
-	c := New(self, Settings{Own: true, Agree: "ours"})
+	c := New(self, Settings{InRing: true, Agree: "ours"})
 	now := time.Unix(0, 0)
 	out := c.Step(now, ViewChanged{View: view})
 	if len(out.Send) != 1 || out.Send[0].To != self {
@@ -46,7 +46,7 @@ func TestOwnAuthorityIsTheOnlyOne(t *testing.T) {
 func TestOwnTenureThatNeverBeganIsFollowedByAWord(t *testing.T) {
 	self := member.ID{Address: member.Address{Host: "a", Port: 1}, UID: 1}
 	next := member.ID{Address: member.Address{Host: "b", Port: 1}, UID: 1}
-	c := New(self, Settings{Own: true})
+	c := New(self, Settings{InRing: true})
 	now := time.Unix(0, 0)
 	c.Step(now, ViewChanged{View: &member.View{Self: self, Members: []member.Member{
 		{ID: self, Status: member.Up, UpNumber: 1}, {ID: next, Status: member.Up, UpNumber: 2},
