@@ -21,11 +21,32 @@ func TestAliasCommentsListEveryField(t *testing.T) {
 		source = append(source, text...)
 	}
 	for _, value := range []any{
-		troupe.ID{}, troupe.Address{}, troupe.Member{}, troupe.View{}, troupe.Times{}, troupe.Wait{}, troupe.Holdup{},
-		troupe.OtherCluster{}, troupe.Suspicion{}, troupe.Downing{}, troupe.MemberRemoved{}, troupe.MemberChanged{},
-		troupe.UnreachableMember{}, troupe.ReachableMember{}, troupe.UnreachableDataCenter{}, troupe.ReachableDataCenter{},
-		troupe.LeaderChanged{}, troupe.RoleLeaderChanged{}, troupe.SeenChanged{}, troupe.ReachabilityChanged{}, troupe.Stalled{},
-		troupe.CrashVoted{}, troupe.CrashConfirmed{}, troupe.AnotherCluster{}, troupe.JoinerRefused{}, troupe.Ignored{},
+		troupe.ID{},
+		troupe.Address{},
+		troupe.Member{},
+		troupe.View{},
+		troupe.Times{},
+		troupe.Wait{},
+		troupe.Holdup{},
+		troupe.OtherCluster{},
+		troupe.Suspicion{},
+		troupe.Downing{},
+		troupe.MemberRemoved{},
+		troupe.MemberChanged{},
+		troupe.UnreachableMember{},
+		troupe.ReachableMember{},
+		troupe.UnreachableDataCenter{},
+		troupe.ReachableDataCenter{},
+		troupe.LeaderChanged{},
+		troupe.RoleLeaderChanged{},
+		troupe.SeenChanged{},
+		troupe.ReachabilityChanged{},
+		troupe.Stalled{},
+		troupe.CrashVoted{},
+		troupe.CrashConfirmed{},
+		troupe.AnotherCluster{},
+		troupe.JoinerRefused{},
+		troupe.Ignored{},
 	} {
 		alias := reflect.TypeOf(value)
 		comment := string(regexp.MustCompile(`(\t?//.*\n)+(\t|type )\w+ = ` + regexp.QuoteMeta(alias.String()) + `\n`).Find(source))
