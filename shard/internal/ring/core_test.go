@@ -104,8 +104,8 @@ func TestLazyTakesWhatNeedNotBeAskedFor(t *testing.T) {
 	}
 }
 
-// A node without the role takes no lease, reads the table only when somebody waits,
-// and finds its way.
+// A node without the role takes no lease, reads the table only when a message waits for a shard,
+// and still routes that message to the owner.
 func TestClientsOnlyRoute(t *testing.T) {
 	st := newStage(t, 1, Settings{Shards: 4})
 	client := st.add("client", Settings{Shards: 4, Role: "host"}) // which it has not

@@ -96,7 +96,7 @@ func (st *stage) pass(d time.Duration) {
 	}
 }
 
-// keep does what the keeper of the lease would.
+// keep acquires and renews the lease, as the shell does.
 func (a *actor) keep() {
 	runner := a.id.String()
 	held, ok := a.st.store.leases[runner]

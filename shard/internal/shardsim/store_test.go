@@ -241,7 +241,7 @@ func (d *database) call(n *node, do func() any, answer func(any)) {
 type keeper struct {
 	n       *node
 	machine *lease.Machine
-	wish    ring.DesiredLease
+	desired ring.DesiredLease
 	until   time.Time // that the core was told
 	tick    time.Time
 }
@@ -251,20 +251,20 @@ func newKeeper(n *node) *keeper {
 	return &keeper{n: n, machine: lease.New(lease.Config{TTL: ttl, Renew: ttl / 5, Try: ttl / 5, Margin: ttl / 8})}
 }
 
-// want brings the seat nearer to what the core wishes.
-func (k *keeper) want(wish ring.DesiredLease) {
-	before := k.wish
-	k.wish = wish
+// want acquires, renews or releases the lease, as the core has asked.
+func (k *keeper) want(desired ring.DesiredLease) {
+	before := k.desired
+	k.desired = desired
 	token, _, held := k.machine.Holding()
 	switch {
-	case wish.Wanted && held && token <= wish.Spent:
+	case desired.Wanted && held && token <= desired.Spent:
 		k.step(lease.Drop{})
 		k.step(lease.Want{})
-	case wish.Wanted && !before.Wanted:
+	case desired.Wanted && !before.Wanted:
 		k.step(lease.Want{})
-	case !wish.Wanted && before.Wanted:
+	case !desired.Wanted && before.Wanted:
 		k.step(lease.Drop{})
-	case wish.Wanted && string(wish.Metadata) != string(before.Metadata):
+	case desired.Wanted && string(desired.Metadata) != string(before.Metadata):
 		k.step(lease.Touch{})
 	}
 }
@@ -288,7 +288,7 @@ func (k *keeper) step(in lease.Input) {
 			if !w.mutant.trustsItself() {
 				n.step(ring.LeaseLost{Cause: "the store has not confirmed it"})
 			}
-			if k.wish.Wanted {
+			if k.desired.Wanted {
 				k.step(lease.Want{})
 			}
 		}
@@ -297,7 +297,7 @@ func (k *keeper) step(in lease.Input) {
 
 func (k *keeper) ask(r lease.Request) {
 	n, d := k.n, k.n.w.db
-	runner, note := n.id.String(), k.wish.Metadata
+	runner, note := n.id.String(), k.desired.Metadata
 	refused := lease.Answer{Outcome: lease.Refused}
 	do := func() any {
 		switch r.Op {
