@@ -35,6 +35,7 @@ type Election struct {
 	skipped  []member.ID  // absent members older than elected, and this node before its admission
 	changed  bool         // skipped may be out of date
 	accepted bool         // an authority has accepted this node's declaration
+	obeyed   member.ID    // the other node with which this node's region is registered, or zero
 	answers  []protocol.Packet
 }
 
@@ -83,10 +84,28 @@ func (e *Election) Hear(from member.ID, msg protocol.Message) {
 	// A ring has no coordinator that could go on working while the sender arrives.
 	changed := e.presence.hear(from, msg, e.accepted && !e.ring)
 	e.changed = e.changed || changed
-	if m, ok := msg.(protocol.Acceptance); ok && m.Query {
-		answer := protocol.Acceptance{Agree: e.agree, Accepted: e.accepted}
+	if answer := e.answerTo(msg); answer != nil {
 		e.answers = append(e.answers, protocol.Packet{To: from, Msg: answer})
 	}
+}
+
+// answerTo returns the election's answer to a message, or nil.
+//
+// A region that reports to this node may have skipped the real coordinator as absent. If that one takes
+// the region for absent too, neither would ever send the other a message. So this node names the
+// coordinator that it obeys. The refusal has no term, so that it cannot end one.
+func (e *Election) answerTo(msg protocol.Message) protocol.Message {
+	switch m := msg.(type) {
+	case protocol.Acceptance:
+		if m.Query {
+			return protocol.Acceptance{Agree: e.agree, Accepted: e.accepted}
+		}
+	case protocol.Report:
+		if !e.obeyed.IsZero() && e.obeyed != m.Coordinator {
+			return protocol.Refused{Coordinator: e.obeyed}
+		}
+	}
+	return nil
 }
 
 // Step returns the packets to send. If the result has changed, it also returns the present view,
@@ -106,6 +125,10 @@ func (e *Election) Step(now time.Time, s Standing) (send []protocol.Packet, agai
 	}
 	inGoodStanding := e.admission.complete && !e.eligible.IsRefused()
 	e.accepted = inGoodStanding && (e.accepted || s.Registered)
+	e.obeyed = member.ID{}
+	if s.Registered && s.Coordinator != e.self {
+		e.obeyed = s.Coordinator
+	}
 
 	send, again = e.eligible.Step(now)
 	send = slices.Concat(send, e.answers, e.admission.ask(now))

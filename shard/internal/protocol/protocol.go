@@ -181,7 +181,8 @@ type (
 		Pins        []Pin    // all that the region knows, sorted by shard
 	}
 
-	// Refused says that the region obeys a higher term, or another authority of the same term.
+	// Refused says that the region obeys a higher term, or another authority of the same term. Without
+	// a term, it only names the coordinator to a region that has reported to the wrong node.
 	Refused struct {
 		Highest     uint64
 		Coordinator member.ID // the authority of that term; zero if the region does not know it

@@ -3,6 +3,7 @@ package shardsim
 import (
 	"slices"
 	"strconv"
+	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
@@ -114,4 +115,25 @@ func (o *operator) endDeclarations() {
 	}
 	o.run(70 * time.Second)
 	o.join("host")
+}
+
+// A proxy and the next coordinator each take the other for absent, so that neither has a reason to
+// send the other a message. The proxy must learn of the coordinator from the node that it reports to.
+func TestProxyFindsTheCoordinatorThatItTakesForAbsent(t *testing.T) {
+	t.Parallel()
+	w := newWorld(byCoordinator, 1, 6)
+	w.tracing = true
+	w.cfg.coordinator.Role, w.cfg.region.Role = "host", "host"
+	w.join("host")
+	w.join("edge")
+	w.run(3 * time.Second)
+	first, proxy := w.nodes[0], w.nodes[1]
+	w.join("host")
+	w.join("host")
+	w.run(3 * time.Second)
+	proxy.hear(w.nodes[2].id, nil)
+	proxy.deniesUntil = w.now.Add(5 * time.Second)
+	w.leave(first)
+	w.run(10 * time.Second)
+	w.mustAnswer(t)
 }
