@@ -25,7 +25,7 @@ type shard struct {
 
 	previous  protocol.Home // the tenure whose backlog may wait for the next home; zero for none
 	lastHost  member.Member // the latest member that has run it; zero if this term knows of none
-	avoided   member.ID     // after a release, this node gets it back only if no other can take it
+	avoided   member.ID     // after a release, or a rebalance beside pins, this node gets it back only if no other can take it
 	inquirers member.Set    // the regions that must be told its next home
 }
 

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -120,6 +121,14 @@ func (b *balancer) wouldReturn(name string, candidates []placement.Region) bool 
 	return next == s.host
 }
 
+// mayReturnByOrder reports whether the order in which a round's handoffs end could send a shard back to
+// its host. With pins, [placement.External] checks the moves in the order of the proposal, and a move
+// may be useful only after an earlier one has filled the gap that it leaves. While versions are mixed,
+// the host may be the only node that the shard is allowed to run on.
+func (b *balancer) mayReturnByOrder() bool {
+	return len(b.pins.homes) > 0 && b.mixedSince.IsZero() && evensOut(b.set.Strategy)
+}
+
 // seeMembers notes when the possible hosts change.
 func (b *balancer) seeMembers(now time.Time) {
 	hosts := member.SelectIDs(b.members.view.Members, func(m member.Member) bool {
@@ -207,8 +216,19 @@ func (b *balancer) strategy() placement.Strategy {
 
 // followsVersions reports whether [versions.Lowest] applies to a strategy. The others keep their own answers.
 func followsVersions(s placement.Strategy) bool {
+	return evensOut(s) || innerName(s) == placement.Together{}.Name()
+}
+
+// evensOut reports whether a strategy is known to choose a shard's home by where the other shards are.
+func evensOut(s placement.Strategy) bool {
+	name := innerName(s)
+	return name == placement.LeastShards{}.Name() || name == placement.LeastLoad{}.Name()
+}
+
+// innerName returns the name of the strategy that places the unpinned shards.
+func innerName(s placement.Strategy) string {
 	if external, ok := s.(placement.External); ok {
-		return external.Otherwise == nil || followsVersions(external.Otherwise)
+		return innerName(cmp.Or[placement.Strategy](external.Otherwise, placement.LeastShards{}))
 	}
-	return slices.Contains([]string{placement.LeastShards{}.Name(), placement.LeastLoad{}.Name(), placement.Together{}.Name()}, s.Name())
+	return s.Name()
 }

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -164,4 +165,51 @@ func TestWishWaitsForItsNode(t *testing.T) {
 	if r.home("1") != node("d") {
 		t.Errorf("the shard is at %s, want d", r.home("1"))
 	}
+}
+
+// The handoffs of each round end in the reverse of the order in which they began. No shard may restart
+// on its old host because of that, and the rounds must come to an end.
+func TestRebalanceBesidePinsReturnsNoShard(t *testing.T) {
+	const most = 8
+	for n := range most * most * most {
+		onA, onB, pinned := n%most, n/most%most, n/most/most
+		r := newRig(t, Settings{Strategy: placement.LeastShards{RelativeLimit: 1}, RebalanceEvery: time.Second})
+		r.report(a, tenures("a", onA)...)
+		r.report(b, tenures("b", onB)...)
+		r.report(c, tenures("c", pinned)...)
+		for _, at := range tenures("c", pinned) {
+			r.step(Pin{Shard: at.Shard, To: c.Address})
+		}
+		var round []Moving
+		for range 10 {
+			round = r.nextRound()
+			for _, m := range slices.Backward(round) {
+				r.handOver(m.Home.Shard)
+				if r.home(m.Home.Shard) == m.Home.Node {
+					t.Fatalf("with %d, %d and %d pinned shards, %s has returned to its host", onA, onB, pinned, m.Home.Shard)
+				}
+			}
+		}
+		if len(round) > 0 {
+			t.Fatalf("with %d, %d and %d pinned shards, the tenth round still moves %v", onA, onB, pinned, round)
+		}
+	}
+}
+
+func tenures(prefix string, count int) (all []protocol.Tenure) {
+	for i := range count {
+		all = append(all, at(prefix+strconv.Itoa(i), 0, 1))
+	}
+	return all
+}
+
+// nextRound waits for a rebalance, and returns the handoffs that it begins.
+func (r *rig) nextRound() (round []Moving) {
+	r.wait(time.Second)
+	for _, e := range r.out.Events {
+		if m, ok := e.(Moving); ok {
+			round = append(round, m)
+		}
+	}
+	return round
 }

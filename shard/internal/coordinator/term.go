@@ -304,7 +304,7 @@ func (t *term) pin(now time.Time, in Pin) error {
 	}
 	t.setPin(now, in.Shard, in.To)
 	if s := t.shards.find(in.Shard); s != nil && in.To.Host != "" {
-		s.avoided = member.ID{} // the pin is newer than any release
+		s.avoided = member.ID{} // the pin is newer than any release or rebalance
 		t.moveToPin(now, s)
 	}
 	return nil
@@ -392,8 +392,17 @@ func (t *term) tick(now time.Time) {
 	t.pins.distribute(now, t.out)
 	t.followPins(now)
 	t.placeAll(now)
+	t.rebalance(now)
+}
+
+// rebalance begins the handoffs of a round, if one is due.
+func (t *term) rebalance(now time.Time) {
 	for _, name := range t.balancer.propose(now) {
-		t.mover.begin(now, t.shards.get(name))
+		s := t.shards.get(name)
+		if t.balancer.mayReturnByOrder() {
+			s.avoided = s.host
+		}
+		t.mover.begin(now, s)
 	}
 }
 

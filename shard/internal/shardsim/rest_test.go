@@ -242,14 +242,10 @@ func (o *operator) checkMoves(shard string, host, giver *node) {
 	if othersStay && host != giver && len(started) > 0 {
 		o.fail("%s has moved from %s, although only %s had to give up its shards", shard, host.name, giver.name)
 	}
-	// Pinned shards count when a shard is placed. If a round of handoffs ends in another order than it
-	// began, the last shard can therefore find that its old host has become the best one.
-	mayReturn := o.who == byCoordinator && giver == nil && len(o.pins) > 0
 	for _, next := range started {
-		if next == host && !mayReturn {
+		if next == host {
 			o.fail("%s was stopped on %s, and started there again", shard, host.name)
 		}
-		mayReturn = mayReturn && next != host
 		host = next
 	}
 }
