@@ -115,9 +115,17 @@ func (l *lifetime) sendTicks(random *rand.Rand) {
 		if n == 2 {
 			l.clients.Go(disturb)
 		}
-		if err := s.tick.Send(ctx, s.tickers.Client, id, n); err != nil {
+		if err := l.sendTick(s, id, n); err != nil {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
+}
+
+// sendTick gives each message its own deadline. With a context that has already ended, a call-only node
+// would send it at most once, and guarantee 6 then promises its order only while one member forwards.
+func (l *lifetime) sendTick(s *shop, id string, n int) error {
+	ctx, cancel := context.WithTimeout(l.ctx, 5*time.Second)
+	defer cancel()
+	return s.tick.Send(ctx, s.tickers.Client, id, n)
 }
