@@ -61,8 +61,14 @@ func (p *Proxy) accept() {
 
 // forward serves one connection. After any error it closes both sides, so the client reports it.
 func (p *Proxy) forward(client net.Conn) {
+	timer, err := newAlarm()
+	if err != nil {
+		_ = client.Close()
+		return
+	}
 	server, err := net.Dial("tcp", p.server)
 	if err != nil {
+		timer.close()
 		_ = client.Close()
 		return
 	}
@@ -71,7 +77,7 @@ func (p *Proxy) forward(client net.Conn) {
 		_ = client.Close()
 	}()
 	line := delayLine{p.delay, make(chan packet, 256)}
-	go line.deliver(server)
+	go line.deliver(server, timer)
 	_ = p.count(bufio.NewReaderSize(io.TeeReader(client, line), 64<<10))
 	close(line.packets)
 }
@@ -112,10 +118,14 @@ func (l delayLine) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-func (l delayLine) deliver(to net.Conn) {
+func (l delayLine) deliver(to net.Conn, timer alarm) {
 	defer to.Close()
+	defer timer.close()
 	for p := range l.packets {
-		time.Sleep(time.Until(p.due))
+		err := timer.sleep(time.Until(p.due))
+		if err != nil {
+			_ = to.Close() // no packet may arrive early
+		}
 		_, _ = to.Write(p.data) // reading from the server fails too, which closes the client
 	}
 }
