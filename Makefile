@@ -68,7 +68,7 @@ figures: export JAVA_HOME := $(or $(JDK25),$(firstword $(wildcard /usr/lib/jvm/*
 figures: ## generate the manual's figures; MEASURE=all or MEASURE='SECTION...' measures them first, and TRIAL=1 only tries that
 	$(GO) run ./bench/figures -measure '$(MEASURE)' $(if $(TRIAL),-trial)
 
-bench-figures: #bench# measure the manual's headline figures, and rewrite its pages (Linux, Maven, JDK 25, about an hour)
+bench-figures: #bench# measure the manual's headline figures, and rewrite its pages (Linux, Maven, JDK 25, about 90 minutes)
 	$(MAKE) figures MEASURE=all
 
 bench: #bench# benchmark beside plain Go and Pekko (needs Maven); writes bin/bench.json

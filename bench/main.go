@@ -158,18 +158,16 @@ func (o options) write(r *report.Report) error {
 	return os.WriteFile(o.json, append(text, '\n'), 0o644)
 }
 
-// printFigures passes the medians to bench/figures.
+// printFigures passes each round to bench/figures.
 func printFigures(cells []report.Cell) {
 	for _, c := range cells {
-		value, measured := c.Median(report.Value)
-		if !measured {
-			continue
+		for _, run := range c.Runs {
+			values := figure.Values{"value": run.Value}
+			if p99, ok := run.Extra[string(report.P99)]; ok {
+				values["p99-ms"] = p99 / 1e6
+			}
+			figure.Print(c.Work+" "+c.System, values)
 		}
-		values := figure.Values{"value": value}
-		if p99, ok := c.Median(report.P99); ok {
-			values["p99-ms"] = p99 / 1e6
-		}
-		figure.Print(c.Work+" "+c.System, values)
 	}
 }
 

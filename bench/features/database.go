@@ -7,9 +7,13 @@ import (
 	"net/url"
 	"os"
 	"runtime"
+	"slices"
 	"syscall"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/troupe-go/troupe/bench/internal/arrivals"
 )
 
 // A database belongs to one side of one work.
@@ -33,6 +37,20 @@ func (d database) vacuum() {
 	conn := must(pgx.Connect(bg, d.url))
 	must(conn.Exec(bg, `VACUUM ANALYZE`))
 	check(conn.Close(bg))
+}
+
+// roundTrip returns the median time of an empty request, in milliseconds.
+func roundTrip(databaseURL string) float64 {
+	conn := must(pgx.Connect(bg, databaseURL))
+	took := make([]time.Duration, 51)
+	for i := range took {
+		began := time.Now()
+		check(conn.Ping(bg))
+		took[i] = time.Since(began)
+	}
+	check(conn.Close(bg))
+	slices.Sort(took)
+	return arrivals.Quantile(took, 0.5)
 }
 
 // A usage has CPU times in microseconds, and WAL in bytes. Only commits that write are counted.

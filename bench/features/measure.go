@@ -6,32 +6,45 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"runtime"
 	"runtime/pprof"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/bench/internal/arrivals"
+	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 )
 
 // A plan has the settings that all measurements share. The flags describe them.
 type plan struct {
 	url, profile            string
 	nodes, accounts, warmUp int
+	rounds                  int
 	rate                    float64
 	length, webhookAfter    time.Duration
 	statements              bool
 }
 
+// A setting is the distance of the database.
+type setting struct {
+	name  string
+	delay time.Duration // added to each round trip; without one there is no proxy, whose own cost would distort the result
+}
+
 // A result has latencies in milliseconds, and the usage of one operation.
 type result struct {
 	median, p99 float64
+	requests    float64 // 0 without a proxy, which counts them
 	usage
 }
 
-// A service is all instances of one side.
+// A service is all instances of one side, with their database.
 type service struct {
+	plan       plan
+	work       work
+	db         database
+	proxy      *pgmeter.Proxy // nil on loopback
+	url        string         // by which the instances reach db
 	instances  []instance
 	operations atomic.Int64
 }
@@ -49,47 +62,75 @@ func (s *service) timedRun(time.Time) time.Duration {
 }
 
 // total returns the sum of all balances. It creates and activates the accounts.
-func (s *service) total(accounts int) int64 {
+func (s *service) total() int64 {
 	var sum atomic.Int64
-	inParallel(accounts, 100, func(i int) { sum.Add(s.instances[i%len(s.instances)].balance(accountID(i))) })
+	inParallel(s.plan.accounts, 100, func(i int) { sum.Add(s.instances[i%len(s.instances)].balance(accountID(i))) })
 	return sum.Load()
 }
 
-// measure runs one side of a work in a new database. It panics if an operation is lost or repeated.
-func (p plan) measure(w work, name string, start side) result {
-	runtime.GC() // of the previous side
-	db := createDatabase(p.url, w.name+"_"+name)
-	defer db.close()
-	var s service
+func (s *service) requests() int64 {
+	if s.proxy == nil {
+		return 0
+	}
+	return s.proxy.Requests()
+}
+
+// deploy starts one side of a work in a new database, and warms it up.
+func (p plan) deploy(w work, in setting, name string, start side) *service {
+	db := createDatabase(p.url, in.name+"_"+w.name+"_"+name)
+	s := &service{plan: p, work: w, db: db, url: db.url}
+	if in.delay > 0 {
+		s.proxy = must(pgmeter.NewProxy(db.url, in.delay))
+		s.url = s.proxy.URL
+	}
 	for range p.nodes {
-		started := start(db.url)
-		defer started.stop()
-		s.instances = append(s.instances, started)
+		s.instances = append(s.instances, start(s.url))
 	}
 	time.Sleep(min(2*time.Second, p.length)) // all nodes register before the first shard is placed
-	s.total(p.accounts)
+	s.total()
 	inParallel(p.warmUp, 30+int(w.pause.Milliseconds())/2, func(int) { s.run() })
 	db.vacuum()
-	arrivals.Offer(p.rate, p.length/4, s.timedRun) // lets the adaptive settings follow the rate
+	return s
+}
 
+// measure runs the service's turn in one round.
+func (s *service) measure() result {
+	p := s.plan
+	arrivals.Offer(p.rate, p.length/8, s.timedRun) // lets the adaptive settings follow the rate
 	if p.statements {
-		db.resetStatements()
+		s.db.resetStatements()
 	}
-	stopProfile := p.startProfile(db.name)
-	before := db.read()
+	stopProfile := p.startProfile(s.db.name)
+	before, requestsBefore := s.db.read(), s.requests()
 	latencies := arrivals.Offer(p.rate, p.length, s.timedRun)
-	after := db.read()
+	requests := s.requests() - requestsBefore
+	after := s.db.read()
 	stopProfile()
 	if p.statements {
-		db.printStatements(len(latencies))
+		s.db.printStatements(len(latencies))
 	}
+	pause := s.work.pause.Seconds() * 1000
+	return result{
+		median:   arrivals.Quantile(latencies, 0.5) - pause,
+		p99:      arrivals.Quantile(latencies, 0.99) - pause,
+		requests: float64(requests) / float64(len(latencies)),
+		usage:    after.since(before, len(latencies)),
+	}
+}
 
-	got, want := s.total(p.accounts), s.operations.Load()*w.credits
+// finish stops the service. It panics if an operation was lost or repeated.
+func (s *service) finish() {
+	got, want := s.total(), s.operations.Load()*s.work.credits
 	if got != want {
-		panic(fmt.Sprintf("%s: the balances add up to %d, want %d", db.name, got, want))
+		panic(fmt.Sprintf("%s: the balances add up to %d, want %d", s.db.name, got, want))
 	}
-	pause := w.pause.Seconds() * 1000
-	return result{arrivals.Quantile(latencies, 0.5) - pause, arrivals.Quantile(latencies, 0.99) - pause, after.since(before, len(latencies))}
+	for _, running := range s.instances {
+		running.stop()
+	}
+	if s.proxy != nil {
+		check(s.proxy.Close())
+	}
+	s.db.close()
 }
 
 func (p plan) startProfile(name string) (stop func()) {

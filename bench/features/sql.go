@@ -18,7 +18,7 @@ const (
 func onSQL(join func(*pgxpool.Pool) (run, stop func())) side {
 	return func(url string) instance {
 		config := must(pgxpool.ParseConfig(url))
-		config.MaxConns = 8
+		config.MaxConns = 20 // the default of DBOS, which keeps one for notifications, as River does
 		db := must(pgxpool.NewWithConfig(bg, config))
 		must(db.Exec(bg, tables))
 		run, stop := join(db)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// chart draws the ratios on a logarithmic axis from a quarter to four.
+// chart draws the median ratios on a logarithmic axis from a quarter to four.
 func chart(all []outcome) string {
 	const width, top, pitch, even, doubling = 970, 50, 24, 730, 85
 	x := func(ratio float64) int { return even + int(math.Round(doubling*math.Log2(ratio))) }

@@ -1,6 +1,32 @@
 package main
 
-// comparisons are the rows of the overview, in its order.
+const (
+	oneStatement = "One SQL statement"
+	defaultRiver = "River, default intervals"
+)
+
+// distant and loopback compare the work of bench/features that has the given name.
+func distant(work, name, peer string) comparison {
+	return feature(work, "Database 1 ms away", "distant "+name, peer)
+}
+
+func loopback(work, name, peer string) comparison {
+	return feature(work, "Database on loopback", "loopback "+name, peer)
+}
+
+func feature(work, database, row, peer string) comparison {
+	return comparison{
+		work, database + "; median latency at 50 a second on three nodes", "features.md", peer,
+		"features/" + row + " troupe", "features/" + row + " peer", "median-ms", " ms", false,
+	}
+}
+
+func (c comparison) inReadme() comparison {
+	c.headline = true
+	return c
+}
+
+// comparisons are the rows of the overview, in its order. At most nine may be headlines, since the README adds the worst result.
 var comparisons = []comparison{
 	// The cluster.
 	{
@@ -24,12 +50,20 @@ var comparisons = []comparison{
 		"asks/ask-actors-64 troupe", "asks/ask-actors-64 pekko-lean", "value", "/s", false,
 	},
 	{
-		"Recovery after kill -9", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko",
-		"recovery/killed", "pekko-recovery/kill-oldest", "seconds", " s", false,
+		"Recovery after kill -9", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
+		"recovery/in memory: killed", "recovery/Pekko: kill-oldest", "seconds", " s", false,
 	},
 	{
-		"Recovery after a host goes silent", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko",
-		"recovery/silent", "pekko-recovery/kill-silent", "seconds", " s", true,
+		"Recovery after kill -9, with a store", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko, in memory",
+		"recovery/killed", "recovery/Pekko: kill-oldest", "seconds", " s", false,
+	},
+	{
+		"Recovery after a host goes silent", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
+		"recovery/in memory: silent", "recovery/Pekko: kill-silent", "seconds", " s", true,
+	},
+	{
+		"Recovery after a host goes silent, with a store", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko, in memory",
+		"recovery/silent", "recovery/Pekko: kill-silent", "seconds", " s", false,
 	},
 	{
 		"Memory of an idle entity", "One of a million in memory", "performance.md#memory-of-an-entity", "Pekko",
@@ -48,42 +82,24 @@ var comparisons = []comparison{
 		"durable/1,000 entities, keyed", "durable/1,000 entities, keyed: peer", "value", "/s", true,
 	},
 	// Features at a moderate rate.
-	{
-		"Command with an idempotency key", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
-		"features/command troupe", "features/command peer", "median-ms", " ms", true,
-	},
-	{
-		"Transfer between two entities", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
-		"features/transfer troupe", "features/transfer peer", "median-ms", " ms", false,
-	},
-	{
-		"Command that resets a reminder", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
-		"features/reminder troupe", "features/reminder peer", "median-ms", " ms", false,
-	},
-	{
-		"New entity with a unique key", "100 a second on three nodes; median latency", "features.md", "One SQL statement",
-		"features/signup troupe", "features/signup peer", "median-ms", " ms", false,
-	},
-	{
-		"Durable message", "100 a second on three nodes; median latency", "features.md", "River, default intervals",
-		"features/message troupe", "features/message peer", "median-ms", " ms", false,
-	},
-	{
-		"Task", "100 a second on three nodes; median latency beyond the task's own time", "features.md", "River, default intervals",
-		"features/task troupe", "features/task peer", "median-ms", " ms", false,
-	},
-	{
-		"Workflow of three steps", "100 a second on three nodes; median latency beyond the steps' own time", "features.md", "DBOS",
-		"features/steps troupe", "features/steps peer", "median-ms", " ms", true,
-	},
-	{
-		"Workflow with a webhook", "100 a second on three nodes; median latency beyond the waits", "features.md", "DBOS",
-		"features/webhook troupe", "features/webhook peer", "median-ms", " ms", false,
-	},
-	{
-		"Workflow of three calls to entities", "100 a second on three nodes; median latency", "features.md", "DBOS, three SQL steps",
-		"features/calls troupe", "features/calls peer", "median-ms", " ms", true,
-	},
+	distant("Command with an idempotency key", "command", oneStatement).inReadme(),
+	loopback("Command with an idempotency key", "command", oneStatement),
+	distant("Transfer between two entities", "transfer", oneStatement),
+	loopback("Transfer between two entities", "transfer", oneStatement),
+	distant("Command that resets a reminder", "reminder", oneStatement),
+	loopback("Command that resets a reminder", "reminder", oneStatement),
+	distant("New entity with a unique key", "signup", oneStatement),
+	loopback("New entity with a unique key", "signup", oneStatement),
+	distant("Durable message", "message", defaultRiver),
+	loopback("Durable message", "message", defaultRiver),
+	distant("Task, beyond its own time", "task", defaultRiver),
+	loopback("Task, beyond its own time", "task", defaultRiver),
+	distant("Workflow of three steps, beyond their own time", "steps", "DBOS"),
+	loopback("Workflow of three steps, beyond their own time", "steps", "DBOS"),
+	distant("Workflow with a webhook, beyond its waits", "webhook", "DBOS"),
+	loopback("Workflow with a webhook, beyond its waits", "webhook", "DBOS"),
+	distant("Workflow of three calls to entities", "calls", "DBOS, three SQL steps").inReadme(),
+	loopback("Workflow of three calls to entities", "calls", "DBOS, three SQL steps").inReadme(),
 	{
 		"Deposits", "1,000 a second on three nodes; median latency", "everyday.md", "One SQL statement",
 		"everyday/events 1000", "everyday/sql 1000", "median-ms", " ms", false,
@@ -102,7 +118,7 @@ var comparisons = []comparison{
 		"workflows/Troupe, 64 callers, 3 steps", "workflows/DBOS, 64 callers, 3 steps", "rate", "/s", false,
 	},
 	{
-		"Payments to one merchant", "64 callers on three nodes", "indexes.md#transactions", "Hand-written SQL",
+		"Payments to one merchant", "One hot entity; 64 callers on three nodes", "indexes.md#transactions", "Hand-written SQL",
 		"transactions/near: payments to one merchant", "transactions/near: SQL in one request", "rate", "/s", true,
 	},
 	{
@@ -135,7 +151,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Checkouts across nodes", "Large transactions on three nodes, without `placement.Together`", "orders.md#a-marketplace", "Batched SQL",
-		"market/plain 3", "market/batched 3", "rate", "/s", true,
+		"market/plain 3", "market/batched 3", "rate", "/s", false,
 	},
 	{
 		"Checkouts with Together", "Large transactions on three nodes", "orders.md#a-marketplace", "Batched SQL",

@@ -23,6 +23,8 @@ type result struct {
 	Commit  string                            `json:"commit"`
 	Machine string                            `json:"machine"`
 	Rows    map[string]map[string]json.Number `json:"rows"`
+	// Rounds has the value of each round, in order, for the figures that the overview compares.
+	Rounds map[string]map[string][]json.Number `json:"rounds,omitempty"`
 }
 
 func readData(path string) (data dataSet, err error) {
@@ -74,28 +76,62 @@ func (d dataSet) number(row, column string) (float64, error) {
 	return n.Float64()
 }
 
-// medians rounds the measured figures. One that was measured repeatedly gets its median.
-func medians(measured []figure.Row) map[string]map[string]json.Number {
-	samples := map[[2]string][]float64{}
+// rounds returns the values of a compared figure, one for each round.
+func (d dataSet) rounds(row, column string) (values []float64) {
+	section, name, _ := strings.Cut(row, "/")
+	for _, n := range d[section].Rounds[name][column] {
+		value, _ := n.Float64() // the decoder accepts only numbers
+		values = append(values, value)
+	}
+	return values
+}
+
+// samples returns the finite values of each figure in the order of their measurement, by row and column.
+func samples(measured []figure.Row) map[[2]string][]float64 {
+	all := map[[2]string][]float64{}
 	for _, row := range measured {
 		for column, value := range row.Values {
 			if !math.IsNaN(value) && !math.IsInf(value, 0) {
 				key := [2]string{row.Name, column}
-				samples[key] = append(samples[key], value)
+				all[key] = append(all[key], value)
 			}
 		}
 	}
+	return all
+}
+
+// medians rounds the measured figures. One that was measured repeatedly gets its median.
+func medians(measured []figure.Row) map[string]map[string]json.Number {
 	rows := map[string]map[string]json.Number{}
-	for key, values := range samples {
+	for key, values := range samples(measured) {
 		name, column := key[0], key[1]
 		if rows[name] == nil {
 			rows[name] = map[string]json.Number{}
 		}
-		slices.Sort(values)
-		rows[name][column] = significant(3, values[len(values)/2])
+		rows[name][column] = significant(3, median(values))
 	}
 	return rows
 }
+
+// comparedRounds returns each value of those figures of a section that the overview compares.
+func comparedRounds(section string, measured []figure.Row) map[string]map[string][]json.Number {
+	rows := map[string]map[string][]json.Number{}
+	for key, values := range samples(measured) {
+		name, column := key[0], key[1]
+		if !isCompared(section+"/"+name, column) {
+			continue
+		}
+		if rows[name] == nil {
+			rows[name] = map[string][]json.Number{}
+		}
+		for _, value := range values {
+			rows[name][column] = append(rows[name][column], significant(3, value))
+		}
+	}
+	return rows
+}
+
+func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 // significant rounds to a number of digits, and keeps trailing zeros unless the value is a whole number.
 func significant(digits int, value float64) json.Number {

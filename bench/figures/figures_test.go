@@ -72,8 +72,8 @@ func TestTheReadmeShowsItsShareOfLosses(t *testing.T) {
 	if got, want := losses(shown), losses(all); got < want-halfRow {
 		t.Errorf("Troupe loses %.0f %% of the rows in README.md and %.0f %% in the overview: make more losses headlines", 100*got, 100*want)
 	}
-	if len(shown) > 11 {
-		t.Errorf("README.md has %d headlines, want at most ten and the worst result", len(shown))
+	if len(shown) > 10 {
+		t.Errorf("README.md has %d headlines, want at most ten with the worst result", len(shown))
 	}
 }
 
@@ -84,11 +84,56 @@ func TestTheWorstResultIsAHeadline(t *testing.T) {
 	}
 }
 
+// inRounds returns the first comparison, which is of rates, and a data set with the given rounds of it.
+func inRounds(ours, theirs []float64) (comparison, dataSet) {
+	c := comparisons[0]
+	section, _, _ := strings.Cut(c.ours, "/")
+	var measured []figure.Row
+	for row, values := range map[string][]float64{c.ours: ours, c.theirs: theirs} {
+		for _, value := range values {
+			measured = append(measured, figure.Row{Name: strings.TrimPrefix(row, section+"/"), Values: figure.Values{c.column: value}})
+		}
+	}
+	return c, dataSet{section: {Rows: medians(measured), Rounds: comparedRounds(section, measured)}}
+}
+
+func TestARatioIsTheMedianOfItsRounds(t *testing.T) {
+	for _, tt := range []struct {
+		ours, theirs []float64
+		want         string
+	}{
+		{[]float64{30, 11, 24}, []float64{10, 10, 20}, "1.2 1.1–3.0 Better"}, // the medians have a ratio of 2.4
+		{[]float64{50, 30, 9}, []float64{10, 10, 10}, "3.0 0.90–5.0 Within noise"},
+		{[]float64{103, 120, 130}, []float64{100, 100, 100}, "1.2 1.0–1.3 Within noise"},
+		{[]float64{97, 98, 99}, []float64{100, 100, 100}, "0.98 0.97–0.99 Worse"},
+		{[]float64{439, 439, 439}, []float64{0, 34, 3}, "150 13–∞ Better"},
+	} {
+		c, data := inRounds(tt.ours, tt.theirs)
+		o, err := c.evaluate(data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := o.Ratio() + " " + o.Range() + " " + o.Verdict(); got != tt.want {
+			t.Errorf("%v beside %v is shown as %q, want %q", tt.ours, tt.theirs, got, tt.want)
+		}
+	}
+}
+
+func TestTooFewRoundsAreRefused(t *testing.T) {
+	for _, rounds := range [][2][]float64{{{1, 2}, {1, 2}}, {{1, 2, 3, 4}, {1, 2, 3}}} {
+		c, data := inRounds(rounds[0], rounds[1])
+		_, err := c.evaluate(data)
+		if err == nil {
+			t.Errorf("%v was compared with %v, want an error", rounds[0], rounds[1])
+		}
+	}
+}
+
 func TestEachSectionIsMeasuredAndShown(t *testing.T) {
 	data := published(t)
 	names := strings.Join(slices.Sorted(maps.Keys(data)), " ")
 	selected, err := selectSections(names)
-	if err != nil || len(selected) != len(sections)+len(specialSections) {
+	if err != nil || len(selected) != len(sections) {
 		t.Errorf("the data has the sections %s, which select %d (%v); want all sections", names, len(selected), err)
 	}
 	for name, r := range data {
@@ -140,6 +185,11 @@ func TestOutputIsRead(t *testing.T) {
 			step{read: readTables},
 			"round 0: [1.00]\n| | CPU, ms | CPU, ms |\n|---|--:|--:|\n| Troupe, `feeds=TYPE:0` | 4.25 | 1.73 |\n",
 			rows{"Troupe, `feeds=TYPE:0`": {"1": "4.25", "2": "1.73"}},
+		},
+		{
+			step{read: readPasses},
+			"round -1, pass 1, A, b: [9.00 9.00]\nround 0, pass 0, A, b: [1.00 2.00]\nround 0, pass 1, A, b: [3.00 4.25]\n| A, b | 7 |\n",
+			rows{"A, b": {"1": "1", "2": "2", "3": "3", "4": "4.25"}},
 		},
 		{step{read: readPekko}, "noise\n" + `{"work":"kill-oldest","value":48.04}`, rows{"kill-oldest": {"seconds": "48.0"}}},
 	} {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -24,6 +25,26 @@ func readTables(output string) (rows []figure.Row) {
 		if len(cells) > 1 && len(row.Values) == len(cells)-1 {
 			rows = append(rows, row)
 		}
+	}
+	return rows
+}
+
+// passLine matches the costs of one pass in a round of the Cassandra benchmarks. Those of the warm-up have negative numbers.
+var passLine = regexp.MustCompile(`round \d+, pass ([01]), (.+): \[(.+)\]`)
+
+// readPasses reads each round of the Cassandra benchmarks. It names the columns as readTables names those of their summary.
+func readPasses(output string) (rows []figure.Row) {
+	for _, line := range passLine.FindAllStringSubmatch(output, -1) {
+		pass, _ := strconv.Atoi(line[1]) // it has matched a digit
+		row := figure.Row{Name: line[2], Values: figure.Values{}}
+		costs := strings.Fields(line[3])
+		for i, cost := range costs {
+			value, err := strconv.ParseFloat(cost, 64)
+			if err == nil {
+				row.Values[strconv.Itoa(pass*len(costs)+i+1)] = value
+			}
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }

@@ -15,6 +15,7 @@ func functions(data dataSet) template.FuncMap {
 		"product":  product,
 		"quotient": func(a, b float64) float64 { return a / b },
 		"rounded":  func(value float64) string { return grouped(significant(2, value)) },
+		"asShown":  asShown,
 	}
 }
 
@@ -23,6 +24,10 @@ func (d dataSet) show(row, columns string) (string, error) {
 	var cells []string
 	for column := range strings.FieldsSeq(columns) {
 		n, err := d.figure(row, column)
+		if err != nil && d.predatesRounds(row) {
+			cells = append(cells, "–")
+			continue
+		}
 		if err != nil {
 			return "", err
 		}

@@ -2,32 +2,57 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/troupe-go/troupe/bench/internal/figure"
 	"github.com/troupe-go/troupe/bench/internal/report"
 )
+
+// trialCommit stands for the commit in the result of a trial.
+const trialCommit = "trial"
 
 func (s section) measure(ctx context.Context, trial bool) (result, error) {
 	commit, err := measuredCommit(ctx, trial)
 	if err != nil {
 		return result{}, err
 	}
+	passes := s.passes
+	if trial {
+		passes = 1
+	}
 	var measured []figure.Row
-	for _, st := range s.steps {
-		output, err := shell(st.commandLine(trial))
+	for _, st := range slices.Repeat(s.steps, passes) {
+		output, err := st.run(trial)
 		if err != nil {
 			return result{}, err
 		}
 		measured = append(measured, st.rows(output)...)
 	}
 	machine := fmt.Sprintf("%d cores of %s", runtime.NumCPU(), report.CPUName())
-	return result{commit, machine, medians(measured)}, nil
+	return result{commit, machine, medians(measured), comparedRounds(s.name, measured)}, nil
+}
+
+// run returns the output of the step's command, or those of its concurrent variants one after the other.
+func (s step) run(trial bool) (string, error) {
+	if s.concurrent == nil {
+		return shell(s.commandLine(trial))
+	}
+	outputs := make([]string, len(s.concurrent))
+	failures := make([]error, len(s.concurrent))
+	var running sync.WaitGroup
+	for i, arguments := range s.concurrent {
+		running.Go(func() { outputs[i], failures[i] = shell(s.commandLine(trial) + " " + arguments) })
+	}
+	running.Wait()
+	return strings.Join(outputs, "\n"), errors.Join(failures...)
 }
 
 func (s step) commandLine(trial bool) string {
@@ -53,7 +78,7 @@ func (s step) rows(output string) []figure.Row {
 // identify the measured code.
 func measuredCommit(ctx context.Context, trial bool) (string, error) {
 	if trial {
-		return "trial", nil
+		return trialCommit, nil
 	}
 	changes, err := exec.CommandContext(ctx, "git", "status", "--porcelain", "--", ":!docs", ":!*.md").Output()
 	if err != nil {

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 )
 
-// noise is the factor by which two results can differ without either being better.
-const noise = 1.2
+// minRounds is the least number of rounds from which a ratio is published.
+const minRounds = 3
 
 // A comparison defines a row of the overview.
 type comparison struct {
@@ -23,11 +25,23 @@ type comparison struct {
 type outcome struct {
 	comparison
 	Ours, Theirs string
-	ratio        float64 // above 1 if Troupe is better
+	// The median, the least and the greatest of the rounds' ratios, which are above 1 if Troupe is better.
+	ratio, low, high float64
+	unjudged         bool // see norounds.go
+}
+
+func isCompared(row, column string) bool {
+	return slices.ContainsFunc(comparisons, func(c comparison) bool {
+		return c.column == column && (c.ours == row || c.theirs == row)
+	})
 }
 
 func compareAll(data dataSet) (all []outcome, err error) {
 	for _, c := range comparisons {
+		if data.predatesRounds(c.ours) {
+			all = append(all, c.withoutRounds(data)...)
+			continue
+		}
 		o, err := c.evaluate(data)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Work, err)
@@ -38,24 +52,53 @@ func compareAll(data dataSet) (all []outcome, err error) {
 }
 
 func (c comparison) evaluate(data dataSet) (outcome, error) {
-	var values [2]float64
-	var texts [2]string
-	for i, row := range []string{c.ours, c.theirs} {
-		n, err := data.figure(row, c.column)
-		if err != nil {
-			return outcome{}, err
+	ratios, err := c.ratios(data)
+	if err != nil {
+		return outcome{}, err
+	}
+	return c.summarize(data, ratios)
+}
+
+// ratios returns the ratio of each round. Dividing within a round cancels the drift of a shared machine's speed.
+func (c comparison) ratios(data dataSet) (ratios []float64, err error) {
+	ours, theirs := data.rounds(c.ours, c.column), data.rounds(c.theirs, c.column)
+	needed := minRounds
+	section, _, _ := strings.Cut(c.ours, "/")
+	if data[section].Commit == trialCommit {
+		needed = 1
+	}
+	if len(ours) < needed || len(ours) != len(theirs) {
+		return nil, fmt.Errorf("%q has %d rounds and %q has %d, want the same number and at least %d", c.ours, len(ours), c.theirs, len(theirs), needed)
+	}
+	for round := range ours {
+		if ours[round] <= 0 || theirs[round] < 0 { // an overloaded peer can have a rate of zero
+			return nil, fmt.Errorf("cannot compare %v with %v", ours[round], theirs[round])
 		}
-		values[i], _ = n.Float64() // the decoder accepts only numbers
-		texts[i] = grouped(n) + c.unit
+		ratios = append(ratios, c.advantage(ours[round], theirs[round]))
 	}
-	if values[0] <= 0 || values[1] < 0 { // an overloaded peer can have a rate of zero
-		return outcome{}, fmt.Errorf("cannot compare %s with %s", texts[0], texts[1])
-	}
-	ratio := values[1] / values[0]
+	return ratios, nil
+}
+
+func (c comparison) advantage(ours, theirs float64) float64 {
 	if c.unit == "/s" {
-		ratio = values[0] / values[1]
+		return ours / theirs
 	}
-	return outcome{c, texts[0], texts[1], ratio}, nil
+	return theirs / ours
+}
+
+func (c comparison) summarize(data dataSet, ratios []float64) (outcome, error) {
+	ours, err := data.figure(c.ours, c.column)
+	if err != nil {
+		return outcome{}, err
+	}
+	theirs, err := data.figure(c.theirs, c.column)
+	if err != nil {
+		return outcome{}, err
+	}
+	return outcome{
+		comparison: c, Ours: grouped(ours) + c.unit, Theirs: grouped(theirs) + c.unit,
+		ratio: median(ratios), low: slices.Min(ratios), high: slices.Max(ratios),
+	}, nil
 }
 
 // headlines returns the README's rows, which always include Troupe's worst result.
@@ -64,24 +107,43 @@ func headlines(all []outcome) []outcome {
 	return slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !o.headline && o != worst })
 }
 
-func (o outcome) won() bool  { return o.ratio > noise }
-func (o outcome) lost() bool { return o.ratio < 1/noise }
+// The verdict follows from the range as it is shown, so "1.0–1.3" is within noise.
+func (o outcome) won() bool  { return asShown(o.low) > 1 }
+func (o outcome) lost() bool { return asShown(o.high) < 1 }
 
-// Ratio returns the ratio as the tables show it.
-func (o outcome) Ratio() string {
+// asShown rounds to two significant digits.
+func asShown(value float64) float64 {
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(value, 'e', 1, 64), 64) // FormatFloat has written it
+	return rounded
+}
+
+func showRatio(ratio float64) string {
 	switch {
-	case math.IsInf(o.ratio, 1):
+	case math.IsInf(ratio, 1):
 		return "∞"
-	case o.ratio >= 10:
-		return fmt.Sprintf("%.0f", o.ratio)
+	case ratio < 10 && ratio == math.Trunc(ratio):
+		return fmt.Sprintf("%.1f", ratio)
 	default:
-		return fmt.Sprintf("%.2f", o.ratio)
+		return grouped(significant(2, ratio))
 	}
+}
+
+// Ratio returns the median ratio with two significant digits.
+func (o outcome) Ratio() string { return showRatio(o.ratio) }
+
+// Range returns the least and the greatest ratio.
+func (o outcome) Range() string {
+	if o.unjudged {
+		return "range not kept"
+	}
+	return showRatio(o.low) + "–" + showRatio(o.high)
 }
 
 // Verdict completes the sentence "Troupe is".
 func (o outcome) Verdict() string {
 	switch {
+	case o.unjudged:
+		return "Not yet judged"
 	case o.won():
 		return "Better"
 	case o.lost():

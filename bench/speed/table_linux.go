@@ -87,12 +87,11 @@ func printTable(rows []row, results map[work][]sample) {
 	}
 }
 
-// printFigures passes the median round of each row, and of its peer, to bench/figures.
+// printFigures passes every round of each row, and of its peer, to bench/figures.
 func printFigures(rows []row, results map[work][]sample) {
 	for _, r := range rows {
 		for name, all := range map[string][]sample{r.name: results[r.troupe], r.name + ": peer": results[r.peer]} {
-			if len(all) > 0 {
-				s := median(all)
+			for _, s := range all {
 				figure.Print(name, figure.Values{"value": s.value, "go-us": s.client, "postgres-us": s.server, "wal-B": s.wal})
 			}
 		}

@@ -48,10 +48,11 @@ func compare(ctx context.Context, all ...contender) {
 	for i, row := range rows {
 		fmt.Printf("%-44s %6.0f/s  ratio %.2f  p99 %5.1f ms  CPU %4.0f µs here and %4.0f µs in PostgreSQL\n",
 			all[i].name, median(row.rate), median(row.rate)/median(rows[0].rate), median(row.p99), median(row.node), median(row.server))
-		figure.Print(all[i].name, figure.Values{
-			"rate": median(row.rate), "ratio": median(row.rate) / median(rows[0].rate), "p99-ms": median(row.p99),
-			"go-us": median(row.node), "postgres-us": median(row.server),
-		})
+		for round, rate := range row.rate {
+			figure.Print(all[i].name, figure.Values{
+				"rate": rate, "ratio": rate / rows[0].rate[round], "p99-ms": row.p99[round], "go-us": row.node[round], "postgres-us": row.server[round],
+			})
+		}
 	}
 }
 

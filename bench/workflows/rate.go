@@ -74,6 +74,12 @@ func (s *samples) measure(c *cluster, postmaster int, l load) {
 	s.server = append(s.server, float64(server.Microseconds())/runs)
 }
 
+func (s *samples) printFigures(name string) {
+	for round, rate := range s.rate {
+		figure.Print(name, figure.Values{"rate": rate, "go-us": s.nodes[round], "postgres-us": s.server[round]})
+	}
+}
+
 func (s *samples) cpu() float64 { return median(s.nodes) + median(s.server) }
 
 func (s *samples) String() string {
@@ -113,8 +119,7 @@ func compare(ctx context.Context, databaseURL string, sides []side, shapes ...sh
 		fmt.Printf("%d callers, %d steps\n", work.callers, work.steps)
 		for i, s := range sides {
 			fmt.Printf("  %s: %v, %.2f requests\n", s.name, &results[i], requests[i][work])
-			figure.Print(fmt.Sprintf("%s, %d callers, %d steps", s.name, work.callers, work.steps),
-				figure.Values{"rate": median(results[i].rate), "go-us": median(results[i].nodes), "postgres-us": median(results[i].server)})
+			results[i].printFigures(fmt.Sprintf("%s, %d callers, %d steps", s.name, work.callers, work.steps))
 		}
 		if len(sides) == 2 {
 			a, b := &results[0], &results[1]

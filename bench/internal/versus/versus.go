@@ -149,11 +149,13 @@ func (w Workload) compare(sides []*side, size string) {
 	cpu := func(i int) float64 { return sums[i].per("go") + sums[i].per("postgres") }
 	for i, s := range sides {
 		fmt.Printf("%s on %d, rounds %.0f: %v\n", s.name, len(s.processes), rates[i], sums[i])
-		values := figure.Values{"rate": rate(i), "go-us": sums[i].per("go"), "postgres-us": sums[i].per("postgres"), "wal-kB": sums[i].per("wal") / 1e3}
+		name := s.name + " " + size
+		figure.Print(name, figure.Values{"go-us": sums[i].per("go"), "postgres-us": sums[i].per("postgres"), "wal-kB": sums[i].per("wal") / 1e3})
+		for _, inRound := range rates[i] {
+			figure.Print(name, figure.Values{"rate": inRound})
+		}
 		for j := 0; j < len(w.SQLSides) && !s.sql; j++ {
-			values["to-"+sides[j].name] = rate(i) / rate(j)
 			fmt.Printf("  to %s: rate %.2f; work for each CPU second %.2f\n", sides[j].name, rate(i)/rate(j), cpu(j)/cpu(i))
 		}
-		figure.Print(s.name+" "+size, values)
 	}
 }
