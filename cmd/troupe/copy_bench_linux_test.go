@@ -6,8 +6,11 @@ import (
 	"database/sql"
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -45,14 +48,16 @@ func BenchmarkCassandraCopy(b *testing.B) {
 		_, err := db.ExecContext(b.Context(), fmt.Sprintf(copiedSource, name, events/1000*100))
 		noError(b, err)
 		cmd := exec.CommandContext(b.Context(), troupe, "copy", source, "cassandra://"+server.Address+"/"+name+"?features=all&replication=1", "--schema", name)
-		began := time.Now()
+		began, serverBefore := time.Now(), cpuTimeOf(b, server.PID())
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			b.Fatalf("%v\n%s", err, out[max(0, len(out)-2000):])
 		}
 		took[i], megabytes = time.Since(began), cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss>>10
-		fmt.Printf("%d events: %v, of which the command has used %v of CPU time, and %d MiB\n",
-			events, took[i].Round(time.Second), (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Round(time.Second), megabytes)
+		commandCPU := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+		serverCPU := cpuTimeOf(b, server.PID()) - serverBefore
+		fmt.Printf("%d events: %v and %d MiB; CPU time for each: %v in the command, %v in Cassandra\n",
+			events, took[i].Round(time.Second), megabytes, commandCPU/time.Duration(events), serverCPU/time.Duration(events))
 	}
 	ratio := took[2].Seconds() / took[1].Seconds()
 	b.ReportMetric(ratio, "times-as-long")
@@ -60,4 +65,16 @@ func BenchmarkCassandraCopy(b *testing.B) {
 	if ratio > 12 || megabytes<<20 >= 512e6 {
 		b.Errorf("ten times the events take %.1f times as long, and %d MiB; want at most 12, and under 512 MB", ratio, megabytes)
 	}
+}
+
+// cpuTimeOf returns the user and system time of a running process.
+func cpuTimeOf(b *testing.B, pid int) (total time.Duration) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	noError(b, err)
+	for _, field := range strings.Fields(string(stat))[13:15] {
+		ticks, err := strconv.Atoi(field)
+		noError(b, err)
+		total += time.Duration(ticks) * 10 * time.Millisecond
+	}
+	return total
 }
