@@ -407,3 +407,114 @@ func TestAResumedChildThatHasLostARaceIsStillUndone(t *testing.T) {
 		l.expect(workflow.Succeeded, "book -book")
 	})
 }
+
+// undoneInADay is a step whose undo takes a day.
+func (l *lab) undoneInADay(name string) body {
+	return func(w workflow.Ctx) error {
+		w.Undo(name, inOrder(sleepsADay, l.doing("-"+name)))
+		return l.do(w, name)
+	}
+}
+
+// The child has outlived its parent's termination, so the restart has no termination to take back.
+func TestARestartRepeatsAChildThatIsStillUndoing(t *testing.T) {
+	for name, prepare := range map[string]func(*lab, *workflow.Runs[int, int]){
+		"the child was restarted": func(l *lab, children *workflow.Runs[int, int]) {
+			check(l.Terminate(l.t.Context(), "a", ""))
+			time.Sleep(time.Minute)
+			ok(children.Restart(l.t.Context(), "c"))
+		},
+		"the parent's request was queued": func(l *lab, _ *workflow.Runs[int, int]) {
+			ok(l.Restart(l.t.Context(), "a", workflow.From("child")))
+			time.Sleep(time.Minute)
+			check(l.Terminate(l.t.Context(), "a", ""))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				child, children := strictChild(l, inOrder(l.undoneInADay("book"), shipFailsOnce(errDeclined)), sameInput)
+				l.start(asFunction(child))
+				prepare(l, children)
+				time.Sleep(time.Minute)
+				ok(l.Restart(t.Context(), "a"))
+				time.Sleep(25 * time.Hour)
+				l.expect(workflow.Succeeded, "book -book book")
+			})
+		})
+	}
+}
+
+func TestATerminatedRunAboveASagaTakesAnotherInput(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		leg := l.childOf("leg", inOrder(l.paired("book"), sleepsADay), strict)
+		middle := workflow.New("middle", func(w workflow.Ctx, byHand bool) (int, error) {
+			if byHand {
+				return 0, l.do(w, "by hand")
+			}
+			return 0, leg(w)
+		})
+		ok(middle.In(l.sandbox))
+		asks := func(byHand bool) function {
+			return func(w workflow.Ctx) (string, error) {
+				_, err := workflow.Child(w, "middle", middle, "m", byHand)
+				return "", err
+			}
+		}
+		l.start(asks(false))
+		check(l.Terminate(t.Context(), "a", ""))
+		l.expect(workflow.Terminated, "book")
+		l.deploy(asks(true))
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Succeeded, "book by hand")
+	})
+}
+
+// A restart leaves the compensations of a child, just as it leaves those of the run itself.
+func TestASagaInACompensationDoesNotPreventARestart(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		apology := l.childOf("apology", inOrder(l.paired("voucher"), sleepsADay), strict)
+		registers := func(w workflow.Ctx) error { w.OnFailure("on failure", apology); return nil }
+		l.start(asFunction(l.childOf("middle", inOrder(registers, shipFailsOnce(errDeclined)))))
+		check(l.Terminate(t.Context(), "a", ""))
+		l.expect(workflow.Terminated, "voucher")
+		ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
+		l.expect(workflow.Succeeded, "voucher")
+	})
+}
+
+// quotes returns a step whose result is q.
+func quotes[Q any](q Q) body {
+	return func(w workflow.Ctx) error {
+		_, err := workflow.Step(w, "quote", func(context.Context) (Q, error) { return q, nil })
+		return err
+	}
+}
+
+// Check reports a stored field that the code lacks. That is no divergence, so it changes no restart.
+func TestARemovedFieldDoesNotChangeARestart(t *testing.T) {
+	before, after := quotes(struct{ Price, Tax int }{1, 2}), quotes(struct{ Price int }{1})
+	t.Run("a saga that had diverged", func(t *testing.T) {
+		inLab(t, func(t *testing.T, l *lab) {
+			l.start(asFunction(inOrder(before, l.paired("book"), sleepsADay)), strict)
+			l.deploy(asFunction(l.doing("other")), strict)
+			time.Sleep(25 * time.Hour)
+			l.expect(workflow.Stalled, "book")
+			check(l.Terminate(t.Context(), "a", ""))
+			l.deploy(asFunction(inOrder(after, l.paired("book"), sleepsADay)), strict)
+			ok(l.Restart(t.Context(), "a"))
+			l.expect(workflow.Succeeded, "book")
+		})
+	})
+	t.Run("the parent of a saga", func(t *testing.T) {
+		inLab(t, func(t *testing.T, l *lab) {
+			child, _ := strictChild(l, inOrder(l.paired("book"), sleepsADay), sameInput)
+			l.start(asFunction(inOrder(before, child)))
+			check(l.Terminate(t.Context(), "a", ""))
+			l.deploy(asFunction(inOrder(after, child)))
+			ok(l.Restart(t.Context(), "a"))
+			equal(t, fmt.Sprint(names(ok(l.Status(t.Context(), "a")).Pending)), "[child]")
+			check(l.Cancel(t.Context(), "a"))
+			l.expect(workflow.Cancelled, "book -book")
+		})
+	})
+}

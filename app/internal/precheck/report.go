@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/workflows/function"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -107,12 +107,12 @@ const (
 )
 
 var remedies = map[error]string{
-	engine.ErrLosesField:     keepKey + "; to remove a field, first clear it in every entity",
-	engine.ErrIgnoresField:   keepKey + ", or read the event with an entity.Upcast that leaves it out",
-	engine.ErrStale:          "give the state a new entity.StateName, so that it is rebuilt from its events; with KeepEvents, add an entity.Upcast that sets the field",
-	function.ErrIgnoresField: runsRemedy,
-	errNotJoined:             "join the type until this work has ended; if another service hosts it, name it in -check-skip",
-	errOverdue:               "look for code that blocks outside a step, in Apply or in the codec, and check that the database answers",
+	engine.ErrLosesField:   keepKey + "; to remove a field, first clear it in every entity",
+	engine.ErrIgnoresField: keepKey + ", or read the event with an entity.Upcast that leaves it out",
+	engine.ErrStale:        "give the state a new entity.StateName, so that it is rebuilt from its events; with KeepEvents, add an entity.Upcast that sets the field",
+	runlog.ErrIgnoresField: runsRemedy,
+	errNotJoined:           "join the type until this work has ended; if another service hosts it, name it in -check-skip",
+	errOverdue:             "look for code that blocks outside a step, in Apply or in the codec, and check that the database answers",
 }
 
 // argumentRemedy is for a stored message whose method is declared.

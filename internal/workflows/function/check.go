@@ -26,9 +26,6 @@ import (
 // theInput names a run's input in messages.
 const theInput = "the input"
 
-// ErrIgnoresField means that a replay would go on without some of the run's stored data.
-var ErrIgnoresField = errors.New("the replay would ignore stored data")
-
 // Details has what [Check] finds out besides its error. To get them, put a pointer to them into the
 // context under [DetailsKey].
 type Details struct {
@@ -120,7 +117,7 @@ func (d *Details) noteCall(node work.Node, call entity.Encoded, result []byte) {
 
 func (d *Details) ignore(in string, fields []string) {
 	if d.ignored == nil && len(fields) > 0 {
-		d.ignored = fmt.Errorf("%w: %s has the unknown fields %.200q", ErrIgnoresField, in, fields)
+		d.ignored = fmt.Errorf("%w: %s has the unknown fields %.200q", runlog.ErrIgnoresField, in, fields)
 	}
 }
 

@@ -29,7 +29,9 @@ const deliveryWait = time.Second
 // childrenToResume returns the names for [restart.Plan.Resumed]. It refuses a plan in which such a child must do
 // all its work again. [Host.CheckChildren] does so too, but may have read the child before its first undo.
 func (host *Host) childrenToResume(ctx context.Context, id string, p restart.Plan) (map[string]bool, error) {
-	if p.Paired() || p.History.Status != runlog.StatusTerminated {
+	// The parent's restart has been accepted by now, and with another input the run may not want its children.
+	repeatedByParent := p.All && !p.Chosen
+	if p.Paired() || p.History.Status != runlog.StatusTerminated || repeatedByParent {
 		return nil, nil
 	}
 	open := slices.DeleteFunc(p.Children(), (*runlog.Step).Done)
@@ -66,7 +68,7 @@ func (host *Host) childrenWithUndos(ctx context.Context, id string, open []*runl
 		}
 		for i, s := range steps {
 			h := children[i]
-			if h == nil || !stopsWith(h, host.Type.TypeName, id) {
+			if h == nil || !stopsWith(h, host.Type.TypeName, id) || endsByItself(h, s) {
 				continue
 			}
 			has, err := host.hasUndos(ctx, s.Call(), h, waitUntil)
@@ -89,7 +91,9 @@ func (host *Host) hasUndos(ctx context.Context, child runlog.Call, h *runlog.His
 	if its == nil {
 		return false, nil
 	}
-	below, err := its.childrenWithUndos(ctx, child.ID, openChildren(h), waitUntil)
+	// The child's restart leaves its compensations, and so resumes none of their children.
+	open := slices.DeleteFunc(openChildren(h), func(s *runlog.Step) bool { return s.Compensating })
+	below, err := its.childrenWithUndos(ctx, child.ID, open, waitUntil)
 	return len(below) > 0 && its.fits(ctx, child.ID, h), err
 }
 
@@ -99,13 +103,22 @@ func (host *Host) fits(ctx context.Context, id string, h *runlog.History) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	unchecked := h.Divergence != nil && !host.Declared().StrictReplay
-	return !unchecked && host.Check(ctx, id, h) == nil
+	return !unchecked && host.checkReplay(ctx, id, h) == nil
 }
 
 // stopsWith reports whether the termination of a parent has terminated a child, or is about to.
 func stopsWith(child *runlog.History, parentType, parentID string) bool {
 	endedByItself := child.Status.Finished() && child.Status != runlog.StatusTerminated
 	return child.Family.OnlyFor(parentType, parentID) && !endedByItself
+}
+
+// endsByItself reports whether a child is failing, and the termination of a step's run does not stop it: an operator
+// has restarted the child since, or the step's request was only queued. Such a child undoes its steps in any case.
+// Its failure is no answer to the step, so the function must ask again, which restarts the child after its end.
+func endsByItself(child *runlog.History, s *runlog.Step) bool {
+	isFailing := !child.Status.Finished() && (child.Failure != nil || child.Cancel != nil)
+	isRequestOfStep := func(p *runlog.Attached) bool { return p.Repeats == s.Call().Repeats }
+	return isFailing && !slices.ContainsFunc(child.Family.Parents, isRequestOfStep)
 }
 
 // openChildren returns the steps in which a run waits for a child.

@@ -16,6 +16,7 @@ package runlog
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -93,6 +94,9 @@ const (
 	ErrCannotRestart = entity.Error("workflow: the run cannot be restarted there")
 	ErrFull          = entity.Error("workflow: the run is full")
 )
+
+// ErrIgnoresField means that a replay would go on without some of the run's stored data.
+var ErrIgnoresField = errors.New("the replay would ignore stored data")
 
 // ErrCancelledByDeadline is the error of the steps of a run whose deadline has passed.
 var ErrCancelledByDeadline = fmt.Errorf("%w; %w", ErrCancelled, ErrDeadline)
