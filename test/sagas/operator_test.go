@@ -5,6 +5,7 @@ package sagas
 import (
 	"context"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
@@ -91,12 +92,26 @@ func (o operator) restart(how string, options ...workflow.RestartOption) {
 		_, err := r.Restart(ctx, id, options...)
 		return err
 	})
+	o.lastRestart = err
 	if err != nil {
 		o.refusals++
 		return
 	}
 	o.restarts++
 	o.approve()
+}
+
+// restartIfPostponed follows the advice of a restart that was refused because a child was still undoing its steps.
+// It reports whether it has done so. A run that stays terminated for any other reason is left to fail the test.
+func (o operator) restartIfPostponed() bool {
+	run, err := o.site.App(0).runsOf(o.order).Status(o.site.t.Context(), o.id)
+	o.site.must(err)
+	awaitedChild := o.lastRestart != nil && strings.Contains(o.lastRestart.Error(), "has not ended")
+	if run.Status != workflow.Terminated || !awaitedChild {
+		return false
+	}
+	o.restart("after the child's end")
+	return true
 }
 
 func cancelRun(ctx context.Context, r runs, id string) error { return r.Cancel(ctx, id) }

@@ -43,6 +43,7 @@ type order struct {
 	id, operator       string
 	began              time.Time
 	restarts, refusals int
+	lastRestart        error
 
 	mu       sync.Mutex
 	diary    []string

@@ -176,6 +176,12 @@ func (s *site) retryAll() map[string]bool {
 func (s *site) judge(sums map[string]int) {
 	stalled, restarts := s.retryAll(), 0
 	for _, o := range s.orders {
+		restarted := operator{order: o, site: s}.restartIfPostponed()
+		if restarted {
+			stalled = s.retryAll()
+		}
+	}
+	for _, o := range s.orders {
 		run, err := s.App(0).runsOf(o).Status(s.t.Context(), o.id)
 		s.must(err)
 		ended := run.Status.Finished() && run.Status != workflow.Terminated
