@@ -11,7 +11,7 @@ const (
 	// fitGrowth is how many times larger than a successful batch the next may be. The events of a small
 	// batch may all have been cheap ones.
 	fitGrowth = 16
-	// remeasureAfter is the number of limited batches after which a single event is timed again.
+	// remeasureAfter is the number of limited batches after which half a batch is timed, and then a single event.
 	remeasureAfter = 4
 )
 
@@ -21,11 +21,15 @@ const (
 // An outage or a hanging event causes timeouts too, and smaller batches would then only lose time. So timeouts do not set
 // the limit. The second one has the worker time a single event, and the limit follows from how much longer the successful
 // batches take than that. A handler whose time does not depend on the size soon gets full batches again.
+//
+// A single event can be untypically quick, as when a handler ignores most events and makes one slow request for the others.
+// So the worker also times half a batch. If that saves almost no time, the limit is useless, and is lifted.
 type fit struct {
 	timeouts int           // since the handler has last shown that it can take a full batch
 	single   time.Duration // of the last successful batch with one event
-	size     int           // the number of events that is expected to fit; zero until single is known
-	limited  int           // batches that have reached size since single was measured
+	size     int           // the number of events that is expected to fit; zero until single is known, and then at least 2
+	limited  int           // batches that have reached size since single was measured; half a batch counts too
+	atLimit  time.Duration // of the last of those batches
 }
 
 // limit returns the most events that the next batch may have.
@@ -33,8 +37,10 @@ func (f *fit) limit() int {
 	switch {
 	case f.timeouts < 2:
 		return store.MaxPage
-	case f.size == 0 || f.limited >= remeasureAfter:
+	case f.size == 0 || f.limited > remeasureAfter:
 		return 1
+	case f.limited == remeasureAfter:
+		return f.size / 2
 	}
 	return f.size
 }
@@ -58,8 +64,10 @@ func (f *fit) probeFailed() {
 func (f *fit) succeeded(events int, took, timeout time.Duration) {
 	fullBatchFits := events >= store.MaxPage/4 && took/time.Duration(events) <= timeout/store.MaxPage
 	ignoresDeadline := took > timeout
+	isHalf := f.limited == remeasureAfter && events > 0
+	halvingIsUseless := isHalf && took >= f.atLimit-f.atLimit/8
 	switch {
-	case fullBatchFits || ignoresDeadline:
+	case fullBatchFits || ignoresDeadline || halvingIsUseless:
 		*f = fit{}
 	case f.timeouts < 2 || events == 0:
 	case events == 1 && took > timeout/2: // any larger batch that succeeds has a fixed cost, so small ones would be slow
@@ -67,8 +75,8 @@ func (f *fit) succeeded(events int, took, timeout time.Duration) {
 	case events == 1:
 		f.single, f.size, f.limited = took, cmp.Or(f.size, fitGrowth), 0
 	default:
-		if events >= f.size {
-			f.limited++
+		if isHalf || events >= f.size {
+			f.limited, f.atLimit = f.limited+1, took
 		}
 		// The further events may use half of the time that the first one leaves.
 		perEvent := max((took-f.single)/time.Duration(events-1), 1)
