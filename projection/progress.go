@@ -29,8 +29,9 @@ type cursor struct {
 	queued       bool
 	hasGap       bool // positions were missing since the shard was last read to its end
 	health       health
-	limit        int  // of a read, while the shard is isolated
-	failedAlone  bool // its last batch had one event, and has failed
+	limit        int           // of a read, while the shard is isolated
+	failedAlone  bool          // its last batch had one event, and has failed
+	failedAfter  time.Duration // how long its last failed batch took
 	backoff      time.Duration
 	retryAt      time.Time
 }

@@ -56,13 +56,15 @@ func (r *retries) untilRetry(c *cursor, now time.Time) time.Duration {
 
 // The isolated shards share one pause and take turns, so a passing failure could wait for an attempt at every bad event.
 // While they pause, the one with the fewest failures therefore gets an extra attempt. That attempt has its own pause, so
-// that many new failures cannot delay the turn of an older one.
+// that many new failures cannot delay the turn of an older one. It must also be expected to end before the next turn,
+// because a healthy shard would otherwise wait for two slow failures in a row.
 
 // untilExtra is untilRetry for an extra attempt. It reports false if the shard gets none.
 func (r *retries) untilExtra(c *cursor, now time.Time) (time.Duration, bool) {
 	outage := min(r.pausedUntil[healthy].Sub(now), r.pausedUntil[suspect].Sub(now)) // all other batches fail too
 	wait := max(c.retryAt.Sub(now), r.extraPausedUntil.Sub(now), r.throttledUntil.Sub(now), outage)
-	return wait, c.health == isolated && c.backoff < maxBackoff
+	endsInPause := max(wait, 0)+c.failedAfter <= r.pausedUntil[isolated].Sub(now)
+	return wait, c.health == isolated && c.backoff < maxBackoff && endsInPause
 }
 
 // nextExtra returns the shard that may have an extra attempt now, or nil.
@@ -94,7 +96,7 @@ func countEvents(pages [][]store.ShardEvent) (n int) {
 }
 
 // failed returns the shards of a failed batch to the queue, and blames those that had events in it.
-func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now time.Time) {
+func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, took time.Duration, now time.Time) {
 	if r.probe { // isolating its shard would cost that shard many small batches
 		p.fit.probeFailed()
 		p.putBack(r)
@@ -114,7 +116,7 @@ func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now
 	for i, o := range r.after {
 		if len(pages[i]) > 0 {
 			c := p.cursors[o.Shard]
-			c.Failure, c.failedAlone = reason, events == 1
+			c.Failure, c.failedAlone, c.failedAfter = reason, events == 1, took
 			p.unsaved[c.Shard] = c.Offset
 			if len(pages[i]) < events {
 				c.health, p.suspectLimit = suspect, events/2

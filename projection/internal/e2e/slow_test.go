@@ -137,6 +137,33 @@ func TestTimeoutsDoNotShrinkBatchesWhoseSizeCostsNoTime(t *testing.T) {
 	}
 }
 
+// The outage takes a minute, and eight full batches take 160 s. With 16 events in each, the backlog would need almost three hours.
+func TestAQuickSingleEventDoesNotKeepBatchesSmallAfterAnOutage(t *testing.T) {
+	for name, isSlow := range map[string]func([]projection.Event) bool{
+		"a bulk request": func(events []projection.Event) bool { return len(events) > 1 },
+		"a filter": func(events []projection.Event) bool {
+			return slices.ContainsFunc(events, func(e projection.Event) bool { return e.Seq%10 == 7 })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, requests := newTally(t), 0
+				startBacklog(t, 1, 80, func(ctx context.Context, events []projection.Event) error {
+					var delay time.Duration
+					requests++
+					if requests <= 2 {
+						delay = time.Hour
+					} else if isSlow(events) {
+						delay = 20 * time.Second
+					}
+					return m.inGroups(store.MaxPage, always(delay))(ctx, events)
+				})
+				m.await(8000, 10*time.Minute)
+			})
+		})
+	}
+}
+
 func TestAHandlerThatSucceedsAfterItsTimeoutKeepsFullBatches(t *testing.T) {
 	for _, failures := range []int{0, 3} {
 		synctest.Test(t, func(t *testing.T) {
@@ -213,6 +240,27 @@ func TestNewFailuresDoNotDelayTheRetryOfAnOlderOne(t *testing.T) {
 			m.await(1, 202*time.Second)
 		})
 	}
+}
+
+func TestAHealthyShardWaitsForAtMostOneSlowFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slow = 1500 * time.Millisecond
+		m := newTally(t)
+		a := start(t, 1, store.NewMemory(), projection.Config{Workers: 1, Handler: projection.AtLeastOnce(func(ctx context.Context, events []projection.Event) error {
+			if slices.ContainsFunc(events, func(e projection.Event) bool { return e.Entity != "good" }) {
+				wake.Sleep(ctx, slow)
+				return errors.New("refused")
+			}
+			return m.handle(ctx, events)
+		}, nil)}).App(0)
+		a.sellInOtherShards(t, "good", 20)
+		time.Sleep(90 * time.Second)
+		for i := range int64(20) {
+			must(sellEach(t.Context(), a.client, "good", 1))
+			m.await(i+1, slow+slow/4)
+			time.Sleep(time.Duration(i) * slow / 7)
+		}
+	})
 }
 
 // sellInOtherShards writes one event to each of n shards, none of which has the given shop.
