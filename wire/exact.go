@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"runtime"
 	"unsafe"
 
 	"github.com/troupe-go/troupe/internal/basics/layout"
@@ -51,7 +52,9 @@ func (c *cborCodec) AppendExact(dst []byte, pointer any) []byte {
 		r.exact = true
 		p, _ = exactPlans.LoadOrStore(t, planFor(t, r, cborDepth))
 	}
-	return p.(*plan).encode(dst, layout.Data(pointer))
+	dst = p.(*plan).encode(dst, layout.Data(pointer))
+	runtime.KeepAlive(pointer) // appendOwnForm gets only a number, which does not protect the value from the garbage collector
+	return dst
 }
 
 // appendIfExact returns nil unless x is in encodeExact, and a plan can encode it.
