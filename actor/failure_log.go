@@ -27,6 +27,8 @@ const (
 	panicLines = 100
 	// causeFrames is the number of stack frames that tell panics apart. The first few are those of the runtime.
 	causeFrames = 12
+	// causeBytes is how much of each end of a long error tells causes apart. A wrapped error has its root cause at the end.
+	causeBytes = 1000
 )
 
 // A failureLog logs one failure of an actor for each cause in a period, because one cause, such as a database outage or an
@@ -89,7 +91,11 @@ func (f failure) cause(p *panicked) string {
 	if errors.Is(f.err, errStoreUnknown) && p == nil {
 		return string(errStoreUnknown)
 	}
-	text := strings.ReplaceAll(fmt.Sprintf("%.1000v", f.err), fmt.Sprintf("%.80q", f.name), "#")
+	text := fmt.Sprint(f.err)
+	if len(text) > 2*causeBytes {
+		text = text[:causeBytes] + text[len(text)-causeBytes:]
+	}
+	text = strings.ReplaceAll(text, fmt.Sprintf("%.80q", f.name), "#")
 	if isShortWord := len(f.name) <= 8 && word.FindString(f.name) == f.name; !isShortWord { // such a name also occurs within other words
 		text = strings.ReplaceAll(text, f.name, "#")
 	}

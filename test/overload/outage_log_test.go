@@ -130,6 +130,10 @@ func TestAFloodOfFailuresHidesNoOtherCause(t *testing.T) {
 			{"door", func() error { return fmt.Errorf("key %d", *missing) }},
 			{"door", func() error { return fmt.Errorf("lock %d", *missing) }},
 		},
+		"ends of long errors": {
+			{"door", refuse("%s: denied", strings.Repeat("select key ", 500))},
+			{"door", refuse("%s: missing", strings.Repeat("select key ", 500))},
+		},
 		"many causes": many,
 	} {
 		synctest.Test(t, func(t *testing.T) {
