@@ -102,7 +102,7 @@ func (v versions) keep(path string) error {
 		v.edited.Set(v.stored)
 	case isRaw:
 	case sameExceptEmpties(v.seen, v.stored):
-		v.keepEmpties()
+		return v.keepEmpties(path)
 	default:
 		return v.keepParts(path)
 	}
@@ -158,7 +158,8 @@ func (v versions) keepEntries(path string) (err error) {
 		}
 		settable := reflect.New(entry.edited.Type()).Elem()
 		settable.Set(entry.edited)
-		err = cmp.Or(err, versions{settable, entry.seen, entry.stored}.keep(fmt.Sprint(path, ".", key)))
+		inEntry := versions{settable, entry.seen, entry.stored}.keep(fmt.Sprint(path, ".", key))
+		err = cmp.Or(inEntry, err) // keepEmpties ignores the other refusals, so they must not hide this one
 		v.edited.SetMapIndex(key, settable)
 	}
 	return err

@@ -2,6 +2,7 @@ package statepatch
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -156,6 +157,30 @@ func TestAnEditedLineKeepsItsEmptyMapIfItMayHaveMoved(t *testing.T) {
 		if !slices.ContainsFunc(got.(*order).Lines, hasMap) {
 			t.Errorf("%s: got %#v and error %v, want an empty map in line b", lines, got, err)
 		}
+	}
+}
+
+func TestALongListIsEditedAndShortenedInSeparateRepairs(t *testing.T) {
+	var stored, edited, shortened, both order
+	for i := range 2000 {
+		line := orderLine{SKU: fmt.Sprint(i), Notes: []string{}}
+		priced := orderLine{SKU: line.SKU, Notes: line.Notes, Price: 1}
+		stored.Lines, edited.Lines = append(stored.Lines, line), append(edited.Lines, priced)
+		if i%2 == 0 {
+			shortened.Lines, both.Lines = append(shortened.Lines, line), append(both.Lines, priced)
+		}
+	}
+	for _, want := range []*order{&edited, &shortened, {Lines: edited.Lines[1:]}} {
+		text, _ := Marshal(want)
+		record, err := Edit{State: text}.Apply(orders{}, &stored)
+		if got, _ := (orders{}).StateOf(record); !reflect.DeepEqual(got, want) {
+			t.Errorf("the state with %d lines was not stored; error %v", len(want.Lines), err)
+		}
+	}
+	text, _ := Marshal(both)
+	_, err := Edit{State: text}.Apply(orders{}, &stored)
+	if !errors.Is(err, store.ErrBadArgument) || !strings.Contains(err.Error(), "state.Lines") {
+		t.Errorf("got the error %v, want a refusal that names state.Lines", err)
 	}
 }
 

@@ -1,9 +1,13 @@
 package statepatch
 
-import "reflect"
+import (
+	"errors"
+	"reflect"
+)
 
 // JSON does not show an empty list or map that has omitempty, but a state stores it, and code may rely on a map that is not
-// nil. It holds no data, so it never prevents an edit, and is kept wherever its place in the edited state can be found.
+// nil. It holds no data, so it is kept wherever its place in the edited state can be found. It prevents an edit only if
+// that search would take too long.
 
 // sameExceptEmpties reports whether two values differ at most in whether their empty lists and maps are nil.
 func sameExceptEmpties(seen, stored reflect.Value) bool {
@@ -39,22 +43,47 @@ func sameExceptEmpties(seen, stored reflect.Value) bool {
 	return true
 }
 
-// keepEmpties is keep for a value that JSON has expressed except for its empty lists and maps.
-func (v versions) keepEmpties() {
+// maxExtraOrigins bounds the work on a list beyond one comparison for each element. That work grows with the square of the
+// list's length, and the entity handles no call meanwhile.
+const maxExtraOrigins = 20_000
+
+var errTooManyOrigins = errors.New("edit the elements in one repair, and add or remove elements in another")
+
+// keepEmpties is keep for a value that JSON has expressed except for its empty lists and maps. It refuses only with
+// errTooManyOrigins.
+func (v versions) keepEmpties(path string) error {
 	isList := v.edited.Kind() == reflect.Array || v.edited.Kind() == reflect.Slice && !v.edited.IsNil()
-	if !isList {
-		_ = v.keepParts("") // it refuses only to protect data, and empty values hold none
-		return
+	if isList {
+		return v.keepEmptiesOfElements(path)
 	}
+	err := v.keepParts(path)
+	if errors.Is(err, errTooManyOrigins) {
+		return err
+	}
+	return nil // the other refusals protect data, and empty values hold none
+}
+
+func (v versions) keepEmptiesOfElements(path string) error {
 	if remaining, ok := v.remainingElements(); ok {
 		v.edited.Set(remaining)
-		return
+		return nil
 	}
-	for to, origins := range v.origins() {
+	all, extra := v.origins(), 0
+	for _, origins := range all {
+		extra += max(len(origins)-1, 0)
+	}
+	if extra > maxExtraOrigins {
+		return refusal("too many elements of %.200s may have moved: %w", path, errTooManyOrigins)
+	}
+	for to, origins := range all {
 		for _, from := range origins {
-			_ = versions{v.edited.Index(to), v.seen.Index(from), v.stored.Index(from)}.keep("")
+			err := versions{v.edited.Index(to), v.seen.Index(from), v.stored.Index(from)}.keep(path)
+			if errors.Is(err, errTooManyOrigins) {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 // origins returns, for each element of the edited list, the positions that it may have had. An unchanged element has
