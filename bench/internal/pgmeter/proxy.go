@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"sync/atomic"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // A Proxy forwards connections to a server. It counts their requests, and can delay them.
@@ -18,24 +20,32 @@ type Proxy struct {
 	URL string // of the database through the proxy
 
 	listener net.Listener
+	network  string // of server
 	server   string
 	delay    time.Duration
 	requests atomic.Int64
 }
 
-// NewProxy starts a proxy that adds delay to each round trip. The URL must have a host and a port.
+// NewProxy starts a proxy that adds delay to each round trip. The server may be on a Unix socket.
 // TLS is turned off, because the proxy reads the messages.
 func NewProxy(databaseURL string, delay time.Duration) (*Proxy, error) {
 	u, err := url.Parse(databaseURL)
-	if err != nil || u.Port() == "" {
+	if err != nil || u.Scheme == "" {
 		return nil, errors.New("the proxy needs a URL such as postgres://user@127.0.0.1:5432/database")
+	}
+	config, err := pgconn.ParseConfig(databaseURL)
+	if err != nil {
+		return nil, err
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: listener, server: u.Host, delay: delay}
+	p := &Proxy{listener: listener, delay: delay}
+	p.network, p.server = pgconn.NetworkAddress(config.Host, config.Port)
 	query := u.Query()
+	query.Del("host")
+	query.Del("port")
 	query.Set("sslmode", "disable")
 	u.Host, u.RawQuery = listener.Addr().String(), query.Encode()
 	p.URL = u.String()
@@ -66,7 +76,7 @@ func (p *Proxy) forward(client net.Conn) {
 		_ = client.Close()
 		return
 	}
-	server, err := net.Dial("tcp", p.server)
+	server, err := net.Dial(p.network, p.server)
 	if err != nil {
 		timer.close()
 		_ = client.Close()
