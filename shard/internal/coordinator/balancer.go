@@ -34,14 +34,22 @@ type balancer struct {
 	isOverdue      bool        // at the last rebalance, versions had differed for longer than RollOut
 }
 
-// chooseHome returns the region that should get an unallocated shard, if there is one.
+// chooseHome returns the region that should get an unallocated shard, if there is one. A custom strategy
+// may accept only the avoided node. The shard then returns there, because it would otherwise have no home.
 func (b *balancer) chooseHome(s *shard) (id member.ID, ok bool) {
 	candidates := b.regions.candidates(b.shards.state)
+	others := slices.DeleteFunc(slices.Clone(candidates), func(r placement.Region) bool { return r.ID == s.avoided })
+	id, ok = b.chooseAmong(s, others)
+	if ok || len(others) == len(candidates) {
+		return id, ok
+	}
+	return b.chooseAmong(s, candidates)
+}
+
+// chooseAmong returns the strategy's choice, if that is one of the candidates.
+func (b *balancer) chooseAmong(s *shard, candidates []placement.Region) (id member.ID, ok bool) {
 	if len(candidates) == 0 {
 		return member.ID{}, false
-	}
-	if len(candidates) > 1 {
-		candidates = slices.DeleteFunc(candidates, func(r placement.Region) bool { return r.ID == s.avoided })
 	}
 	id, ok = b.allocate(s, candidates)
 	return id, ok && slices.ContainsFunc(candidates, func(r placement.Region) bool { return r.ID == id })

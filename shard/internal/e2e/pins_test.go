@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -171,4 +172,56 @@ func TestANewCoordinatorKeepsTheLimitOfMovesToPins(t *testing.T) {
 			t.Errorf("%d of %d shards have reached their pin", got, pins)
 		}
 	})
+}
+
+// allButOne is a custom strategy that keeps shards off one node. It inherits the name of LeastShards.
+type allButOne struct {
+	placement.LeastShards
+	excluded *atomic.Value // a troupe.Address
+}
+
+func (a allButOne) allowed(s placement.State) placement.State {
+	isExcluded := func(r placement.Region) bool { return a.excluded.Load() == r.ID.Address }
+	s.Regions = slices.DeleteFunc(slices.Clone(s.Regions), isExcluded)
+	return s
+}
+
+func (a allButOne) Allocate(s placement.State, name string) (troupe.ID, bool) {
+	return a.LeastShards.Allocate(a.allowed(s), name)
+}
+
+func (a allButOne) Rebalance(s placement.State, inProgress []string) []string {
+	return a.LeastShards.Rebalance(a.allowed(s), inProgress)
+}
+
+func TestAShardReturnsToItsHostIfTheStrategyAllowsNoOther(t *testing.T) {
+	for name, handOff := range map[string]func(*fleet){
+		"its target is drained during a rebalance beside pins": func(f *fleet) {
+			f.Network().Delay(f.Address(1), f.Address(0), 500*time.Millisecond)
+			must(f.t, shard.Resume(f.t.Context(), f.Node(0), f.Node(2).ID()))
+			for len(f.hosted(1)) == fleetShards-1 {
+				time.Sleep(20 * time.Millisecond)
+			}
+			must(f.t, shard.Drain(f.t.Context(), f.Node(0), f.Node(2).ID()))
+		},
+		"it is released": func(f *fleet) { must(f.t, f.App(0).Region().Release(f.t.Context(), "1")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				strategy := allButOne{excluded: new(atomic.Value)}
+				f := newFleet(t, 3, entity.Sharding{Strategy: strategy}, nil)
+				strategy.excluded.Store(f.Address(0))
+				must(t, shard.Drain(t.Context(), f.Node(0), f.Node(2).ID()))
+				time.Sleep(time.Second)
+				must(t, f.move("0", 0))
+				f.callAll()
+				handOff(f)
+				time.Sleep(time.Minute)
+				if got := len(f.hosted(1)); got != fleetShards-1 {
+					t.Fatalf("the only allowed node has %d of the %d unpinned shards", got, fleetShards-1)
+				}
+				f.callAll()
+			})
+		})
+	}
 }
