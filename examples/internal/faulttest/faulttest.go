@@ -117,12 +117,23 @@ func (p *process) waits(ctx context.Context) ([]byte, error) {
 
 var lastPort atomic.Int32
 
+// portLocks keeps a UDP socket open for each address of this process. The ranges of two test processes can
+// overlap, and the TCP port alone looks free until its node has started.
+var portLocks sync.Map
+
 // freeAddress avoids ephemeral ports, which a connection might take while a node restarts.
 func freeAddress() string {
 	for {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 11000+os.Getpid()%173*50+int(lastPort.Add(1)))); err == nil {
+		address := fmt.Sprint("127.0.0.1:", 11000+os.Getpid()%173*50+int(lastPort.Add(1)))
+		lock, err := net.ListenPacket("udp", address)
+		if err != nil {
+			continue
+		}
+		portLocks.Store(address, lock)
+		l, err := net.Listen("tcp", address)
+		if err == nil {
 			_ = l.Close() // nothing was written
-			return l.Addr().String()
+			return address
 		}
 	}
 }
