@@ -25,7 +25,7 @@ type shard struct {
 
 	previous  protocol.Home // the tenure whose backlog may wait for the next home; zero for none
 	lastHost  member.Member // the latest member that has run it; zero if this term knows of none
-	avoided   member.ID     // after a release, or a rebalance beside pins, this node gets it back only if no other can take it
+	avoidance avoidance     // after a release, or a rebalance beside pins
 	inquirers member.Set    // the regions that must be told its next home
 }
 
@@ -139,7 +139,7 @@ func (a *allocations) addRegion(id member.ID, isProxy bool) {
 // allocate gives a new home to an unallocated shard.
 func (a *allocations) allocate(now time.Time, s *shard, to member.ID, epoch protocol.Epoch) {
 	a.setHome(now, s, to, epoch)
-	s.phase, s.startAt, s.avoided = starting, now, member.ID{}
+	s.phase, s.startAt, s.avoidance = starting, now, avoidance{}
 }
 
 // started takes a region's ShardsStarted, and reports whether the shard was waiting for it.

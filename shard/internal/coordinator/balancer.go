@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -34,11 +33,28 @@ type balancer struct {
 	isOverdue      bool        // at the last rebalance, versions had differed for longer than RollOut
 }
 
+// An avoidance names a node that gets a shard back only if no other can take it. The zero value names none.
+type avoidance struct {
+	node member.ID
+	// among has the regions for which a rebalance was planned, and is nil after a release. If they
+	// change, the old host may rightly be the strategy's choice again.
+	among []member.ID
+}
+
+// nodeAmong returns the node to avoid, given the current regions, or zero.
+func (a avoidance) nodeAmong(rs *regions) member.ID {
+	if a.among != nil && !slices.Equal(a.among, rs.fit()) {
+		return member.ID{}
+	}
+	return a.node
+}
+
 // chooseHome returns the region that should get an unallocated shard, if there is one. A custom strategy
 // may accept only the avoided node. The shard then returns there, because it would otherwise have no home.
 func (b *balancer) chooseHome(s *shard) (id member.ID, ok bool) {
 	candidates := b.regions.candidates(b.shards.state)
-	others := slices.DeleteFunc(slices.Clone(candidates), func(r placement.Region) bool { return r.ID == s.avoided })
+	avoided := s.avoidance.nodeAmong(b.regions)
+	others := slices.DeleteFunc(slices.Clone(candidates), func(r placement.Region) bool { return r.ID == avoided })
 	id, ok = b.chooseAmong(s, others)
 	if ok || len(others) == len(candidates) {
 		return id, ok
@@ -116,7 +132,7 @@ func (b *balancer) propose(now time.Time) []string {
 // wouldReturn reports whether mixed versions would send a shard straight back to its host.
 func (b *balancer) wouldReturn(name string, candidates []placement.Region) bool {
 	s := b.shards.find(name)
-	if s == nil || b.mixedSince.IsZero() || !followsVersions(b.set.Strategy) {
+	if s == nil || b.mixedSince.IsZero() {
 		return false
 	}
 	i := slices.IndexFunc(candidates, func(r placement.Region) bool { return r.ID == s.host })
@@ -129,12 +145,17 @@ func (b *balancer) wouldReturn(name string, candidates []placement.Region) bool 
 	return next == s.host
 }
 
-// mayReturnByOrder reports whether the order in which a round's handoffs end could send a shard back to
-// its host. With pins, [placement.External] checks the moves in the order of the proposal, and a move
-// may be useful only after an earlier one has filled the gap that it leaves. While versions are mixed,
-// the host may be the only node that the shard is allowed to run on.
-func (b *balancer) mayReturnByOrder() bool {
-	return len(b.pins.homes) > 0 && b.mixedSince.IsZero() && evensOut(b.set.Strategy)
+// avoidanceInRound returns what a shard avoids if the current round hands it off from this host.
+//
+// With pins, [placement.External] has dropped the moves that would return. It has tried them in one
+// order, however, and the handoffs may end in another. The host must not get the shard back merely
+// because another one has not arrived there yet. While versions are mixed, the host may be the only
+// node that the shard is allowed to run on.
+func (b *balancer) avoidanceInRound(host member.ID) avoidance {
+	if len(b.pins.homes) == 0 || !b.mixedSince.IsZero() {
+		return avoidance{}
+	}
+	return avoidance{node: host, among: b.regions.fit()}
 }
 
 // seeMembers notes when the possible hosts change.
@@ -222,21 +243,10 @@ func (b *balancer) strategy() placement.Strategy {
 	return placement.External{Otherwise: b.set.Strategy}
 }
 
-// followsVersions reports whether [versions.Lowest] applies to a strategy. The others keep their own answers.
+// followsVersions reports whether [versions.Lowest] applies to a strategy. The others choose their own homes.
 func followsVersions(s placement.Strategy) bool {
-	return evensOut(s) || innerName(s) == placement.Together{}.Name()
-}
-
-// evensOut reports whether a strategy is known to choose a shard's home by where the other shards are.
-func evensOut(s placement.Strategy) bool {
-	name := innerName(s)
-	return name == placement.LeastShards{}.Name() || name == placement.LeastLoad{}.Name()
-}
-
-// innerName returns the name of the strategy that places the unpinned shards.
-func innerName(s placement.Strategy) string {
 	if external, ok := s.(placement.External); ok {
-		return innerName(cmp.Or[placement.Strategy](external.Otherwise, placement.LeastShards{}))
+		return external.Otherwise == nil || followsVersions(external.Otherwise)
 	}
-	return s.Name()
+	return slices.Contains([]string{placement.LeastShards{}.Name(), placement.LeastLoad{}.Name(), placement.Together{}.Name()}, s.Name())
 }

@@ -241,6 +241,11 @@ func (rs *regions) candidates(state *State) []placement.Region {
 	return slices.DeleteFunc(state.Regions(), func(r placement.Region) bool { return !rs.isFit(r.ID) })
 }
 
+// fit returns the nodes that may get a shard, in order.
+func (rs *regions) fit() []member.ID {
+	return member.SelectIDs(rs.members.view.Members, func(m member.Member) bool { return rs.isFit(m.ID) })
+}
+
 func (rs *regions) anyFit() bool {
 	return slices.ContainsFunc(rs.members.view.Members, func(m member.Member) bool { return rs.isFit(m.ID) })
 }

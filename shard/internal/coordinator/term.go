@@ -304,7 +304,7 @@ func (t *term) pin(now time.Time, in Pin) error {
 	}
 	t.setPin(now, in.Shard, in.To)
 	if s := t.shards.find(in.Shard); s != nil && in.To.Host != "" {
-		s.avoided = member.ID{} // the pin is newer than any release or rebalance
+		s.avoidance = avoidance{} // the pin is newer than any release or rebalance
 		t.moveToPin(now, s)
 	}
 	return nil
@@ -351,7 +351,7 @@ func (t *term) release(now time.Time, name string) error {
 	if t.pins.byShard[name] != nil {
 		t.setPin(now, name, member.Address{})
 	}
-	s.avoided = s.host
+	s.avoidance = avoidance{node: s.host}
 	t.mover.begin(now, s)
 	return nil
 }
@@ -399,8 +399,8 @@ func (t *term) tick(now time.Time) {
 func (t *term) rebalance(now time.Time) {
 	for _, name := range t.balancer.propose(now) {
 		s := t.shards.get(name)
-		if t.balancer.mayReturnByOrder() {
-			s.avoided = s.host
+		if s.canBeginHandoff() {
+			s.avoidance = t.balancer.avoidanceInRound(s.host)
 		}
 		t.mover.begin(now, s)
 	}

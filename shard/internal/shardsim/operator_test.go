@@ -90,6 +90,7 @@ func (o *operator) configure() {
 	o.numberShards(12 + o.rng.IntN(13))
 	c, r := &o.cfg.coordinator, &o.cfg.ring
 	c.Strategy = pick(o.world, strategies)
+	o.note("the strategy is %T%+v", c.Strategy, c.Strategy)
 	if o.chance(0.3) {
 		c.RebalanceEvery = -1
 	}
