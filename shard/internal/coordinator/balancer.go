@@ -41,9 +41,11 @@ type avoidance struct {
 	among []member.ID
 }
 
+func (a avoidance) isFromRebalance() bool { return a.among != nil }
+
 // nodeAmong returns the node to avoid, given the current regions, or zero.
 func (a avoidance) nodeAmong(rs *regions) member.ID {
-	if a.among != nil && !slices.Equal(a.among, rs.fit()) {
+	if a.isFromRebalance() && !slices.Equal(a.among, rs.fit()) {
 		return member.ID{}
 	}
 	return a.node
@@ -54,6 +56,14 @@ func (a avoidance) nodeAmong(rs *regions) member.ID {
 func (b *balancer) chooseHome(s *shard) (id member.ID, ok bool) {
 	candidates := b.regions.candidates(b.shards.state)
 	avoided := s.avoidance.nodeAmong(b.regions)
+	if s.avoidance.isFromRebalance() {
+		// The strategy has planned the move with all regions. With one fewer it may choose differently, as a
+		// hash modulo their number does, and it would then move the shard again in every round.
+		id, ok = b.chooseAmong(s, candidates)
+		if !ok || id != avoided {
+			return id, ok
+		}
+	}
 	others := slices.DeleteFunc(slices.Clone(candidates), func(r placement.Region) bool { return r.ID == avoided })
 	id, ok = b.chooseAmong(s, others)
 	if ok || len(others) == len(candidates) {
