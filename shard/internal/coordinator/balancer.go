@@ -139,10 +139,11 @@ func (b *balancer) propose(now time.Time) []string {
 	return slices.DeleteFunc(moves, func(name string) bool { return b.wouldReturn(name, candidates) })
 }
 
-// wouldReturn reports whether mixed versions would send a shard straight back to its host.
+// wouldReturn reports whether mixed versions would send a shard straight back to its host. It tries each
+// move alone, so it does not judge a custom strategy, in which one shard may follow another of the round.
 func (b *balancer) wouldReturn(name string, candidates []placement.Region) bool {
 	s := b.shards.find(name)
-	if s == nil || b.mixedSince.IsZero() {
+	if s == nil || b.mixedSince.IsZero() || !followsVersions(b.set.Strategy) {
 		return false
 	}
 	i := slices.IndexFunc(candidates, func(r placement.Region) bool { return r.ID == s.host })
@@ -253,7 +254,7 @@ func (b *balancer) strategy() placement.Strategy {
 	return placement.External{Otherwise: b.set.Strategy}
 }
 
-// followsVersions reports whether [versions.Lowest] applies to a strategy. The others choose their own homes.
+// followsVersions reports whether [versions.Lowest] applies to a strategy. The others keep their own answers.
 func followsVersions(s placement.Strategy) bool {
 	if external, ok := s.(placement.External); ok {
 		return external.Otherwise == nil || followsVersions(external.Otherwise)
