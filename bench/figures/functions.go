@@ -24,10 +24,6 @@ func (d dataSet) show(row, columns string) (string, error) {
 	var cells []string
 	for column := range strings.FieldsSeq(columns) {
 		n, err := d.figure(row, column)
-		if err != nil && d.predatesRounds(row) {
-			cells = append(cells, "–")
-			continue
-		}
 		if err != nil {
 			return "", err
 		}

@@ -27,7 +27,6 @@ type outcome struct {
 	Ours, Theirs string
 	// The median, the least and the greatest of the rounds' ratios, which are above 1 if Troupe is better.
 	ratio, low, high float64
-	unjudged         bool // see norounds.go
 }
 
 func isCompared(row, column string) bool {
@@ -38,10 +37,6 @@ func isCompared(row, column string) bool {
 
 func compareAll(data dataSet) (all []outcome, err error) {
 	for _, c := range comparisons {
-		if data.predatesRounds(c.ours) {
-			all = append(all, c.withoutRounds(data)...)
-			continue
-		}
 		o, err := c.evaluate(data)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Work, err)
@@ -132,18 +127,11 @@ func showRatio(ratio float64) string {
 func (o outcome) Ratio() string { return showRatio(o.ratio) }
 
 // Range returns the least and the greatest ratio.
-func (o outcome) Range() string {
-	if o.unjudged {
-		return "range not kept"
-	}
-	return showRatio(o.low) + "–" + showRatio(o.high)
-}
+func (o outcome) Range() string { return showRatio(o.low) + "–" + showRatio(o.high) }
 
 // Verdict completes the sentence "Troupe is".
 func (o outcome) Verdict() string {
 	switch {
-	case o.unjudged:
-		return "Not yet judged"
 	case o.won():
 		return "Better"
 	case o.lost():
