@@ -90,11 +90,7 @@ func TestMixedVersionsHoldBackForABoundedTimeOnly(t *testing.T) {
 
 func TestNoShardMovesOnlyToReturnToTheNewestVersion(t *testing.T) {
 	r := surveyed(t, Settings{RebalanceEvery: time.Second, RollOut: time.Second})
-	mixed := *r.core.members.view
-	mixed.Members = slices.Clone(mixed.Members)
-	mixed.Members[2].AppVersion = "2.0"
-	r.step(ViewChanged{View: &mixed})
-	r.place("1", "2", "3", "4", "5", "6")
+	r.placeBesideCanary()
 	for range 10 {
 		r.wait(time.Second)
 	}
@@ -183,11 +179,7 @@ func (renamed) Name() string { return "renamed" }
 // that delegates to it must not restart the canary's shards in every round because of that.
 func TestCustomStrategyRestartsNoShardOnACanary(t *testing.T) {
 	r := surveyed(t, Settings{Strategy: renamed{}, RebalanceEvery: time.Second, RollOut: time.Second})
-	mixed := *r.core.members.view
-	mixed.Members = slices.Clone(mixed.Members)
-	mixed.Members[2].AppVersion = "2.0"
-	r.step(ViewChanged{View: &mixed})
-	r.place("1", "2", "3", "4", "5", "6")
+	r.placeBesideCanary()
 	for range 10 {
 		for _, m := range r.nextRound() {
 			r.handOver(m.Home.Shard)
@@ -196,4 +188,13 @@ func TestCustomStrategyRestartsNoShardOnACanary(t *testing.T) {
 			}
 		}
 	}
+}
+
+// placeBesideCanary gives node c a newer version than the others, and then places six shards.
+func (r *rig) placeBesideCanary() {
+	mixed := *r.core.members.view
+	mixed.Members = slices.Clone(mixed.Members)
+	mixed.Members[2].AppVersion = "2.0"
+	r.step(ViewChanged{View: &mixed})
+	r.place("1", "2", "3", "4", "5", "6")
 }
