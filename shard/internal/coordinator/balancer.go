@@ -135,24 +135,15 @@ func (b *balancer) propose(now time.Time) []string {
 	b.timeVersions(now, candidates)
 	state := b.stateOf(candidates)
 	state.Impatient = b.isOverdue
-	return b.withoutReturns(b.strategy().Rebalance(state, inProgress), candidates)
+	moves := slices.Clone(b.strategy().Rebalance(state, inProgress))
+	return slices.DeleteFunc(moves, func(name string) bool { return b.wouldReturn(name, candidates) })
 }
 
-// withoutReturns drops the moves that mixed versions would make useless. In a custom strategy, one shard
-// may follow another of the round. Such a round is therefore dropped only if no shard would be the first
-// to leave its host, so that it could change nothing.
-func (b *balancer) withoutReturns(moves []string, candidates []placement.Region) []string {
-	leaving := slices.DeleteFunc(slices.Clone(moves), func(name string) bool { return b.wouldReturn(name, candidates) })
-	if len(leaving) == 0 || followsVersions(b.set.Strategy) {
-		return leaving
-	}
-	return moves
-}
-
-// wouldReturn reports whether mixed versions would send a shard straight back to its host.
+// wouldReturn reports whether mixed versions would send a shard straight back to its host. It tries each
+// move alone, so it does not judge a custom strategy, in which one shard may follow another of the round.
 func (b *balancer) wouldReturn(name string, candidates []placement.Region) bool {
 	s := b.shards.find(name)
-	if s == nil || b.mixedSince.IsZero() {
+	if s == nil || b.mixedSince.IsZero() || !followsVersions(b.set.Strategy) {
 		return false
 	}
 	i := slices.IndexFunc(candidates, func(r placement.Region) bool { return r.ID == s.host })
@@ -263,7 +254,7 @@ func (b *balancer) strategy() placement.Strategy {
 	return placement.External{Otherwise: b.set.Strategy}
 }
 
-// followsVersions reports whether [versions.Lowest] applies to a strategy. The others choose their own homes.
+// followsVersions reports whether [versions.Lowest] applies to a strategy. The others keep their own answers.
 func followsVersions(s placement.Strategy) bool {
 	if external, ok := s.(placement.External); ok {
 		return external.Otherwise == nil || followsVersions(external.Otherwise)

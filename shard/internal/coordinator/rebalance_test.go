@@ -90,7 +90,11 @@ func TestMixedVersionsHoldBackForABoundedTimeOnly(t *testing.T) {
 
 func TestNoShardMovesOnlyToReturnToTheNewestVersion(t *testing.T) {
 	r := surveyed(t, Settings{RebalanceEvery: time.Second, RollOut: time.Second})
-	r.placeBesideCanary()
+	mixed := *r.core.members.view
+	mixed.Members = slices.Clone(mixed.Members)
+	mixed.Members[2].AppVersion = "2.0"
+	r.step(ViewChanged{View: &mixed})
+	r.place("1", "2", "3", "4", "5", "6")
 	for range 10 {
 		r.wait(time.Second)
 	}
@@ -168,33 +172,4 @@ func TestSHD13RebalanceSettlesWithTheFewestMoves(t *testing.T) {
 			t.Logf("%d moves; the new node has %d", len(moves), len(r.core.term.shards.state.Shards(newest)))
 		})
 	}
-}
-
-// renamed is a user's strategy that delegates to the default one.
-type renamed struct{ placement.LeastShards }
-
-func (renamed) Name() string { return "renamed" }
-
-// LeastShards prefers the newest version when it places a shard, but not when it rebalances. A strategy
-// that delegates to it must not restart the canary's shards in every round because of that.
-func TestCustomStrategyRestartsNoShardOnACanary(t *testing.T) {
-	r := surveyed(t, Settings{Strategy: renamed{}, RebalanceEvery: time.Second, RollOut: time.Second})
-	r.placeBesideCanary()
-	for range 10 {
-		for _, m := range r.nextRound() {
-			r.handOver(m.Home.Shard)
-			if r.home(m.Home.Shard) == m.Home.Node {
-				t.Fatalf("%s has returned to its host", m.Home.Shard)
-			}
-		}
-	}
-}
-
-// placeBesideCanary gives node c a newer version than the others, and then places six shards.
-func (r *rig) placeBesideCanary() {
-	mixed := *r.core.members.view
-	mixed.Members = slices.Clone(mixed.Members)
-	mixed.Members[2].AppVersion = "2.0"
-	r.step(ViewChanged{View: &mixed})
-	r.place("1", "2", "3", "4", "5", "6")
 }
