@@ -42,8 +42,7 @@ func TestShardsOfADownedSilentNodeSkipTheMargin(t *testing.T) {
 				if took > tt.limit {
 					t.Fatalf("recovered in %v, want at most %v", took, tt.limit)
 				}
-				acts := func(n *troupe.Node) bool { return n.Err() == nil && !n.Paused() }
-				if slices.ContainsFunc(silent, acts) {
+				if slices.ContainsFunc(silent, mayAct) {
 					t.Error("a silent node may still act after its shards have moved")
 				}
 
@@ -60,6 +59,8 @@ func TestShardsOfADownedSilentNodeSkipTheMargin(t *testing.T) {
 		})
 	}
 }
+
+func mayAct(n *troupe.Node) bool { return n.Err() == nil && !n.Paused() }
 
 func setFault(stores []*storetest.Faulty, fault storetest.Fault) {
 	for _, s := range stores {
@@ -101,6 +102,14 @@ func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
 				setFault(f.stores, storetest.None)
 				f.callDurable(tt.downed)
 				f.callVolatile(tt.downed)
+				if slices.ContainsFunc(downed, mayAct) {
+					t.Error("a downed node may still act after its shards have moved")
+				}
+				if tt.outage > 0 {
+					// The outage has expired the node's liveness lease, so the others may evict it before it renews.
+					// Its shards then move while it is paused, and it ends once it has read of its eviction.
+					time.Sleep(3 * time.Second)
+				}
 				for _, n := range downed {
 					if !errors.Is(n.Err(), troupe.ErrDowned) {
 						t.Errorf("after its shards have moved, a downed node has the error %v, want ErrDowned", n.Err())
