@@ -30,6 +30,10 @@ type app struct {
 	read     entity.Op[notes, entity.None, []string]
 	sharding entity.Sharding
 	on       func(c entity.Ctx, text string) error // runs in add
+
+	// awaitFounding is set if the store has its own clock. Each start founds the cluster, which no other
+	// node may then do for 400 ms on that clock.
+	awaitFounding func()
 }
 
 // A slowStore takes a millisecond before and after each commit and read, so that they overlap.

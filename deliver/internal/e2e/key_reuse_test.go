@@ -25,7 +25,7 @@ import (
 func withHourlyKeys(t *testing.T, f func(ctx context.Context, a *app)) {
 	for name, codec := range map[string]wire.Codec{"memory": wire.JSON, "encrypted": saltedCodec{wire.JSON}, "sqlite": wire.JSON} {
 		t.Run(name, func(t *testing.T) {
-			awaitFounding := func() {}
+			var awaitFounding func()
 			if name == "sqlite" {
 				tier.Need(t, tier.Long)
 				awaitFounding = realPause(t, 500*time.Millisecond)
@@ -38,32 +38,41 @@ func withHourlyKeys(t *testing.T, f func(ctx context.Context, a *app)) {
 					a.t.Cleanup(func() { a.is(file.Close(), nil) })
 					db = file
 				}
+				a.awaitFounding = awaitFounding
 				a.startOn(db)
-				awaitFounding() // for 400 ms on SQLite's own clock, no other node may found the cluster
 				f(entity.WithKey(a.t.Context(), "rent"), a)
 			}, entity.KeyTTL(time.Hour), entity.Codec(codec))
 		})
 	}
 }
 
-// realPause returns a function with which a bubble can wait once in real time. Call it outside the bubble.
+// realPause returns a function with which a bubble can wait in real time. Call it outside the bubble.
 func realPause(t *testing.T, d time.Duration) func() {
 	begin, end := make(chan struct{}), make(chan struct{})
 	go func() {
-		select {
-		case <-begin:
-			time.Sleep(d)
-			close(end)
-		case <-t.Context().Done():
+		for {
+			select {
+			case <-begin:
+				time.Sleep(d)
+				end <- struct{}{}
+			case <-t.Context().Done():
+				return
+			}
 		}
 	}()
-	return func() { close(begin); <-end }
+	return func() {
+		begin <- struct{}{}
+		<-end
+	}
 }
 
 // skip lets time pass cheaply. The node runs at both ends, long enough for a cleanup.
 func (a *app) skip(d time.Duration) {
 	end := time.Now().Add(d)
 	time.Sleep(time.Second)
+	if a.awaitFounding != nil {
+		a.awaitFounding()
+	}
 	a.is(a.Node(0).Leave(a.t.Context()), nil) // the leases of SQLite would expire in real time
 	a.restartAll(d - 4*time.Minute)
 	time.Sleep(time.Until(end))
