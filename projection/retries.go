@@ -20,10 +20,8 @@ const (
 )
 
 const (
-	minPause     = 10 * time.Millisecond  // of the shards of one health
-	maxPause     = 2 * time.Second        // of the shards of one health
-	maxBackoff   = 5 * time.Second        // of one shard
-	quickFailure = 250 * time.Millisecond // see untilExtra
+	maxPause   = 2 * time.Second // of the shards of one health
+	maxBackoff = 5 * time.Second // of one shard
 )
 
 // retries has what a worker's recent batches say about the destination.
@@ -58,16 +56,15 @@ func (r *retries) untilRetry(c *cursor, now time.Time) time.Duration {
 
 // The isolated shards share one pause and take turns, so a passing failure could wait for an attempt at every bad event.
 // While they pause, the one with the fewest failures therefore gets an extra attempt. That attempt has its own pause, so
-// that many new failures cannot delay the turn of an older one. For the same reason, a slow attempt must be expected to end
-// before the next turn. A quick one need not, because the successes of other shards can keep the pause very short.
+// that many new failures cannot delay the turn of an older one. It must also be expected to end before the next turn,
+// because a healthy shard would otherwise wait for two slow failures in a row.
 
 // untilExtra is untilRetry for an extra attempt. It reports false if the shard gets none.
 func (r *retries) untilExtra(c *cursor, now time.Time) (time.Duration, bool) {
 	outage := min(r.pausedUntil[healthy].Sub(now), r.pausedUntil[suspect].Sub(now)) // all other batches fail too
 	wait := max(c.retryAt.Sub(now), r.extraPausedUntil.Sub(now), r.throttledUntil.Sub(now), outage)
 	endsInPause := max(wait, 0)+c.failedAfter <= r.pausedUntil[isolated].Sub(now)
-	costsLittle := endsInPause || c.failedAfter <= quickFailure
-	return wait, c.health == isolated && c.backoff < maxBackoff && costsLittle
+	return wait, c.health == isolated && c.backoff < maxBackoff && endsInPause
 }
 
 // nextExtra returns the shard that may have an extra attempt now, or nil.
@@ -111,11 +108,8 @@ func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, too
 	events := countEvents(pages)
 	if r.extra {
 		p.extraPausedUntil = now.Add(maxPause)
-		if p.pausedUntil[isolated].Sub(now) < minPause { // a healthy shard must not wait for two failures in a row
-			p.pausedUntil[isolated] = now.Add(minPause)
-		}
 	} else {
-		p.pausedUntil[r.health] = now.Add(timing.Backoff(p.failures[r.health], minPause, maxPause))
+		p.pausedUntil[r.health] = now.Add(timing.Backoff(p.failures[r.health], 10*time.Millisecond, maxPause))
 		p.failures[r.health]++
 	}
 	p.recovered = 0

@@ -271,46 +271,6 @@ func checkHealthyShardWaitsOnce(t *testing.T, shards int, slow, after time.Durat
 	})
 }
 
-// Each success ends the pause of the failing shards, and a turn of all of them takes over 10 s.
-func TestAQuickFailureIsSoonRetriedWhileOtherEventsSucceed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var attempts atomic.Int64
-		m := newTally(t)
-		a := start(t, 1, store.NewMemory(), projection.Config{Workers: 1, Handler: projection.AtLeastOnce(func(ctx context.Context, events []projection.Event) error {
-			isBad := slices.ContainsFunc(events, func(e projection.Event) bool { return e.Entity != "good" && e.Entity != "busy" })
-			hasGood := slices.ContainsFunc(events, func(e projection.Event) bool { return e.Entity == "good" })
-			if hasGood {
-				attempts.Add(1)
-			}
-			if isBad || hasGood && attempts.Load() == 1 {
-				wake.Sleep(ctx, 100*time.Millisecond)
-				return errors.New("refused")
-			}
-			return m.handle(ctx, events)
-		}, nil)}).App(0)
-		shardOf := a.client.Region().ShardOf
-		for i := range 150 {
-			if shard := shardOf(fmt.Sprint(i)); shard != shardOf("good") && shard != shardOf("busy") {
-				must(sellEach(t.Context(), a.client, fmt.Sprint(i), 1))
-			}
-		}
-		time.Sleep(20 * time.Minute)
-		traffic := func(events int) {
-			for range events {
-				must(sellEach(t.Context(), a.client, "busy", 1))
-				time.Sleep(300 * time.Millisecond)
-			}
-		}
-		traffic(30)
-		must(sellEach(t.Context(), a.client, "good", 1))
-		time.Sleep(150 * time.Millisecond) // it fails alone
-		traffic(10)
-		if got := attempts.Load(); got != 2 {
-			t.Errorf("the event had %d attempts within 3 s, want 2", got)
-		}
-	})
-}
-
 // sellInOtherShards writes one event to each of n shards, none of which has the given shop.
 func (a app) sellInOtherShards(t *testing.T, shop string, n int) {
 	shards := map[string]bool{a.client.Region().ShardOf(shop): true}
