@@ -22,7 +22,8 @@ func Example_smallestEntity() {
 	defer sandbox.Close()
 	purses := ok(Purses.In(sandbox))
 	for range 2 {
-		// On any node, with the client from Purses.Join. A retry with the same key is applied once, even after a crash.
+		// On any node, with the client from Purses.Join.
+		// A retry with the same key is applied once, even after a crash.
 		cents, err := Fill(entity.WithKey(ctx, "payment-17"), purses, "ann", 250)
 		fmt.Println(cents, err)
 	}
