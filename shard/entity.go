@@ -142,6 +142,9 @@ func (e *entity) ended(left []actor.Leftover[body], leftStop bool, reason actor.
 		}
 		h.remove(e)
 		s.route.backlog.push(q.take()...)
+		if !h.graceful {
+			s.releaseBacklogLocked()
+		}
 		h.finish()
 	case reason == actor.Failed, e.always:
 		h.backOff(e, q)

@@ -84,6 +84,18 @@ func (s *slot) pauseLocked() {
 	s.r.control.Retry()
 }
 
+// releaseBacklogLocked sends the backlog of a cancelled host on, without waiting for the host's other entities.
+// If the route is already open, it pauses, so that no new message overtakes the backlog.
+func (s *slot) releaseBacklogLocked() {
+	if s.route.backlog.len() == 0 {
+		return
+	}
+	if s.route.direct.Load() != nil {
+		s.pauseLocked()
+	}
+	s.requestHomeLocked()
+}
+
 // setBuffer applies region.Buffer. No message can follow the marker, because every sender checks the
 // route under the lock.
 func (s *slot) setBuffer(a region.Buffer) {

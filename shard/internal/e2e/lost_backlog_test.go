@@ -1,0 +1,145 @@
+//go:build full || acceptance
+
+package e2e_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/storetest"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+// A numberedJob occupies its entity, and ignores cancellation.
+type numberedJob struct {
+	Number int
+	Takes  time.Duration
+}
+
+// A lostShard is a ring of two nodes with one shard. All jobs are sent from the shard's first host.
+type lostShard struct {
+	t      *testing.T
+	node   *troupe.Node
+	store  *storetest.Faulty // of that node
+	client *entity.Client[int]
+	work   entity.Op[int, numberedJob, entity.None]
+
+	mu      sync.Mutex
+	handled map[string][]int
+}
+
+const hangs = 10 * time.Minute
+
+func newLostShard(t *testing.T, delivery shard.Delivery) *lostShard {
+	t.Cleanup(func() { time.Sleep(hangs) })
+	l := &lostShard{t: t, handled: map[string][]int{}}
+	typ := entity.InMemory[int]("device")
+	l.work = entity.Method(typ, "work", func(_ *int, c entity.Ctx, job numberedJob) (none entity.None, _ error) {
+		l.mu.Lock()
+		l.handled[c.ID()] = append(l.handled[c.ID()], job.Number)
+		l.mu.Unlock()
+		time.Sleep(job.Takes)
+		return none, nil
+	})
+	db := store.NewMemory()
+	stores := []*storetest.Faulty{storetest.NewFaulty(db), storetest.NewFaulty(db)}
+	cluster := troupetest.New(t, len(stores), func(n *troupe.Node) (*entity.Client[int], error) {
+		return typ.Join(n, entity.Sharding{Shards: 1, Ring: &shard.Ring{}, Delivery: delivery})
+	}, func(i int, c *troupe.Config) { c.Store, c.NoFastFailover = stores[i], true })
+	time.Sleep(10 * time.Second)
+	_, err := l.work(t.Context(), cluster.App(0), "first", numberedJob{})
+	must(t, err)
+	region := cluster.App(0).Region()
+	home, _ := region.Home(region.ShardOf("first"))
+	host := cluster.Index(home)
+	l.node, l.store, l.client = cluster.Node(host), stores[host], cluster.App(host)
+	return l
+}
+
+func (l *lostShard) send(id string, job numberedJob) {
+	must(l.t, l.work.Send(l.t.Context(), l.client, id, job))
+}
+
+// cutOff makes the node lose its lease. Unless it is drained, it gets the shard back soon after the outage.
+func (l *lostShard) cutOff(isDrained bool) {
+	l.store.Set(storetest.LoseRequest)
+	time.Sleep(6 * time.Second)
+	if isDrained {
+		if err := shard.Drain(l.t.Context(), l.node, l.node.ID()); err != nil {
+			l.t.Error(err)
+		}
+	}
+	l.store.Set(storetest.None)
+}
+
+// want checks that an entity has begun the jobs 1 to last, in order.
+func (l *lostShard) want(id string, last int) {
+	l.t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var want []int
+	for n := range last {
+		want = append(want, n+1)
+	}
+	if !slices.Equal(l.handled[id], want) {
+		l.t.Errorf("%s has handled %v, want 1 to %d", id, l.handled[id], last)
+	}
+}
+
+// A method outlasts its node's lease, with messages in its mailbox, while the same sender goes on sending.
+func TestMessagesDoNotOvertakeTheMailboxOfALostShard(t *testing.T) {
+	for _, delivery := range []shard.Delivery{shard.AtLeastOnce, shard.AtMostOnce} {
+		for _, takes := range []time.Duration{4 * time.Second, 6500 * time.Millisecond, 9 * time.Second, time.Minute} {
+			for _, isDrained := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%v, %v, drained %t", delivery, takes, isDrained), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						const last = 120
+						l := newLostShard(t, delivery)
+						l.send("slow", numberedJob{Number: 1, Takes: takes})
+						go l.cutOff(isDrained)
+						for n := 2; n <= last; n++ {
+							l.send("slow", numberedJob{Number: n})
+							time.Sleep(100 * time.Millisecond)
+						}
+						time.Sleep(takes + 30*time.Second)
+						l.want("slow", last)
+					})
+				})
+			}
+		}
+	}
+}
+
+// Two entities are busy when the lease is lost. One returns before or after its node has learned the next owner,
+// and the other hangs.
+func TestAHungEntityDoesNotHoldTheOtherMessagesOfALostShard(t *testing.T) {
+	for _, takes := range []time.Duration{4 * time.Second, 15 * time.Second} {
+		for _, traffic := range []int{0, 5} {
+			t.Run(fmt.Sprintf("%v, %d other messages", takes, traffic), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					l := newLostShard(t, shard.AtLeastOnce)
+					l.send("hung", numberedJob{Takes: hangs})
+					l.send("slow", numberedJob{Number: 1, Takes: takes})
+					l.send("slow", numberedJob{Number: 2})
+					l.send("slow", numberedJob{Number: 3})
+					l.cutOff(true)
+					for n := range traffic {
+						l.send("healthy", numberedJob{Number: n + 1})
+						time.Sleep(time.Second)
+					}
+					l.want("healthy", traffic)
+					time.Sleep(20 * time.Second)
+					l.want("slow", 3)
+				})
+			})
+		}
+	}
+}
