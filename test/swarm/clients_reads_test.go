@@ -15,18 +15,26 @@ func (sim *simulation) view(ctx context.Context, a *app, o *op) error {
 	k := &a.kinds[o.n%2]
 	client, least := k.client, sim.floor(o.n, 0)
 	for i := 0; i == 0 || o.kind == "cached" && i < 6; i++ {
+		var shownHere int
 		if o.kind == "cached" {
 			time.Sleep(time.Duration(i) * 50 * time.Millisecond)
 			client, least = k.client.WithMaxAge(maxAge), sim.floor(o.n, maxAge)
-			sim.locked(func() { least = max(least, a.cached[o.n]) })
+			sim.locked(func() { shownHere = a.cached[o.n] })
 		}
 		p, err := k.summary(ctx, client, idOf(o.n), entity.None{})
 		if err != nil {
 			return err
 		}
 		sim.observe(o.n, p.Len, p.Last, "a "+o.kind)
+		// Under the exception of guarantee 13, a process cannot know what a second cluster has committed. It must
+		// still show everything from before it lost the store.
 		if p.Len < least {
-			sim.failf("stale %s: a%d shows %d entries through node %d, after %d", o.kind, o.n, p.Len, a.index, least)
+			if at := a.leftBehindAt(); !at.IsZero() {
+				least = min(least, sim.floor(o.n, time.Since(at)))
+			}
+		}
+		if want := max(least, shownHere); p.Len < want {
+			sim.failf("stale %s: a%d shows %d entries through node %d, after %d", o.kind, o.n, p.Len, a.index, want)
 		}
 		if o.kind == "cached" {
 			sim.locked(func() { a.cached[o.n] = max(a.cached[o.n], p.Len) })

@@ -60,6 +60,7 @@
 //   - 5 to 8: A plain message is first handled in the order sent, also after a sent transaction. It is
 //     lost only if that is reported or its sender fails, and a graceful move never repeats it.
 //   - 13: A second cluster forms only beside members that have lost both their links and the store.
+//     Only the views of those members may lack its changes.
 //   - 14: A node is downed only after a link or a process has failed. While the store answers, no member
 //     stays unreachable for more than a minute.
 //   - 18, 40: At the moment of a reply, a message or an after-commit effect, the database has the change.

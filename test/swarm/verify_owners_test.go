@@ -60,7 +60,10 @@ func (a *app) mayBeReplaced() bool {
 
 // isLeftBehind reports whether a second cluster has formed under the bootstrap conditions of guarantee 13: links have failed, and
 // this process has been unable to renew its registration for 18 s. It must end as soon as it reaches the store again.
-func (a *app) isLeftBehind() bool {
+func (a *app) isLeftBehind() bool { return !a.leftBehindAt().IsZero() }
+
+// leftBehindAt returns when a process that is left behind lost the store, and zero for any other process.
+func (a *app) leftBehindAt() time.Time {
 	const expiry, renewal = 18 * time.Second, 4 * time.Second
 	var cutOff []failure
 	a.locked(func() {
@@ -70,14 +73,14 @@ func (a *app) isLeftBehind() bool {
 		})
 	})
 	if len(cutOff) == 0 || !a.failedIn(cutOff[0].period, network) {
-		return false
+		return time.Time{}
 	}
 	for i := range a.nodes {
 		if id := a.cluster.App(i).node.View().Cluster; id != 0 && id != a.node.View().Cluster {
-			return true
+			return cutOff[0].from
 		}
 	}
-	return false
+	return time.Time{}
 }
 
 func (a *app) activate(c entity.Ctx) (cleanup func(), _ error) { return a.startInstance(c, c.ID()) }
