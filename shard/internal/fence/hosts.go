@@ -19,8 +19,8 @@ import (
 // hostsKey is the key, beside a type's layout, of the nodes that access its state.
 const hostsKey = "hosts"
 
-// Hosts keeps a type's state to one data center at a time. Each data center has its own coordinator, so
-// two would give an entity two owners.
+// Hosts keeps a type's state to one cluster, and to one data center at a time. Each has its own
+// coordinator, so two would give an entity two owners.
 type Hosts struct {
 	Store store.Store
 	View  func() *member.View
@@ -59,8 +59,51 @@ func admit(self host, hosts []host, view *member.View, live []store.LiveRunner) 
 	return append(hosts, self), nil
 }
 
-// enter records this node as a host, unless one in another data center may still run.
+// checkCluster fails if another cluster has been bootstrapped in place of this node's. The store gives terms
+// to any caller, so a replaced cluster could otherwise fence its successor, whose entities would then show
+// stale states until their next writes. One check after a term was reserved covers that whole term,
+// because a cluster that is bootstrapped later gets a higher one.
+//
+// The error counts as an outage of the store, because this node ends at its next registration.
+func (h *Hosts) checkCluster(ctx context.Context, name string) error {
+	ids, err := h.registeredClusters(ctx, name)
+	own := h.View().Cluster.String()
+	if err != nil || len(ids) == 0 || slices.Contains(ids, own) {
+		return err
+	}
+	return fmt.Errorf("%w: %w: %q is %s, not %s", store.ErrUnknown, store.ErrOtherCluster, name, ids[0], own)
+}
+
+// registeredClusters returns the cluster IDs of the live registrations, or else of the expired ones, since
+// an outage of the store expires all of them.
+func (h *Hosts) registeredClusters(ctx context.Context, name string) ([]string, error) {
+	ids, err := h.liveClusters(ctx, name)
+	if err != nil || len(ids) > 0 {
+		return ids, err
+	}
+	lapsed, err := h.Store.Lapsed(ctx, name)
+	for _, r := range lapsed {
+		ids = append(ids, r.ClusterID)
+	}
+	if err != nil || len(ids) > 0 {
+		return ids, err
+	}
+	return h.liveClusters(ctx, name) // a registration may have been renewed between the two reads
+}
+
+func (h *Hosts) liveClusters(ctx context.Context, name string) (ids []string, _ error) {
+	live, err := h.Store.Live(ctx, name)
+	for _, r := range live {
+		ids = append(ids, r.ClusterID)
+	}
+	return ids, err
+}
+
+// enter records this node as a host, unless its cluster was replaced or a host in another data center may still run.
 func (h *Hosts) enter(ctx context.Context, r store.Ring) error {
+	if err := h.checkCluster(ctx, r.Cluster); err != nil {
+		return err
+	}
 	for attempt := 0; ; attempt++ {
 		err := h.tryEnter(ctx, r)
 		if !errors.Is(err, store.ErrConflict) {
