@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,9 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
+	"github.com/troupe-go/troupe/sbr"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -77,5 +81,59 @@ func replaceACluster(t *testing.T, outage time.Duration) {
 	}
 	if n, err := count(t.Context(), cluster.App(successor), "c", entity.None{}); err != nil || n != acknowledged {
 		t.Errorf("the remaining cluster shows %d, %v, want %d", n, err, acknowledged)
+	}
+}
+
+// The first node with a store joins a running cluster, and is Up before it has registered. Its database
+// still has the expired registration of an earlier cluster. The delays vary the time between those two steps.
+func TestAnExpiredRegistrationOfAnotherClusterRefusesNoCall(t *testing.T) {
+	for delay := time.Duration(0); delay < 3*time.Second; delay += 300 * time.Millisecond {
+		t.Run(fmt.Sprint(delay), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { joinWithAUsedDatabase(t, delay) })
+		})
+	}
+}
+
+func joinWithAUsedDatabase(t *testing.T, delay time.Duration) {
+	network, db := transport.NewMemory(), store.NewMemory()
+	start := func(name string, c troupe.Config) *troupe.Node {
+		c.Listen, c.Transport, c.Insecure, c.Log = name+":2552", network, true, slog.New(slog.DiscardHandler)
+		c.Downing.Strategy = sbr.KeepMajority{}
+		n, err := troupe.Start(t.Context(), c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(n.Kill)
+		return n
+	}
+	awaitUp := func(n *troupe.Node) {
+		if err := n.WhenUp(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	at := func(name string) troupe.Address { return troupe.Address{Host: name, Port: 2552} }
+	earlier := start("earlier", troupe.Config{Store: db})
+	awaitUp(earlier)
+	earlier.Kill()
+	network.Cut(at("late"), at("earlier"))
+	time.Sleep(time.Minute)
+	awaitUp(start("seed", troupe.Config{}))
+	time.Sleep(10 * time.Second)
+
+	network.Cut(at("late"), at("seed"))
+	time.AfterFunc(delay, func() { network.Heal(at("late"), at("seed")) })
+	late := start("late", troupe.Config{Store: db, Seeds: []string{"seed:2552"}, Roles: []string{"db"}})
+	typ := entity.Stored[int]("counter")
+	add := entity.Method(typ, "add", func(n *int, _ entity.Ctx, _ entity.None) (int, error) {
+		*n++
+		return *n, nil
+	})
+	client, err := typ.Join(late, entity.Sharding{Shards: 1, Role: "db"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitUp(late)
+	if n, err := add(t.Context(), client, "c", entity.None{}); n != 1 || err != nil {
+		t.Errorf("the first call returns %d, %v, want 1", n, err)
 	}
 }

@@ -64,39 +64,16 @@ func admit(self host, hosts []host, view *member.View, live []store.LiveRunner) 
 // stale states until their next writes. One check after a term was reserved covers that whole term,
 // because a cluster that is bootstrapped later gets a higher one.
 //
-// The error counts as an outage of the store, because this node ends at its next registration.
+// Only live registrations count. Expired ones may be left from an earlier cluster, and this node replaces them
+// when it first registers. The error counts as an outage of the store, because a node that finds another
+// cluster's live registrations ends at its own next one.
 func (h *Hosts) checkCluster(ctx context.Context, name string) error {
-	ids, err := h.registeredClusters(ctx, name)
+	live, err := h.Store.Live(ctx, name)
 	own := h.View().Cluster.String()
-	if err != nil || len(ids) == 0 || slices.Contains(ids, own) {
+	if err != nil || len(live) == 0 || live[0].ClusterID == own { // all registrations have the same ID
 		return err
 	}
-	return fmt.Errorf("%w: %w: %q is %s, not %s", store.ErrUnknown, store.ErrOtherCluster, name, ids[0], own)
-}
-
-// registeredClusters returns the cluster IDs of the live registrations, or else of the expired ones, since
-// an outage of the store expires all of them.
-func (h *Hosts) registeredClusters(ctx context.Context, name string) ([]string, error) {
-	ids, err := h.liveClusters(ctx, name)
-	if err != nil || len(ids) > 0 {
-		return ids, err
-	}
-	lapsed, err := h.Store.Lapsed(ctx, name)
-	for _, r := range lapsed {
-		ids = append(ids, r.ClusterID)
-	}
-	if err != nil || len(ids) > 0 {
-		return ids, err
-	}
-	return h.liveClusters(ctx, name) // a registration may have been renewed between the two reads
-}
-
-func (h *Hosts) liveClusters(ctx context.Context, name string) (ids []string, _ error) {
-	live, err := h.Store.Live(ctx, name)
-	for _, r := range live {
-		ids = append(ids, r.ClusterID)
-	}
-	return ids, err
+	return fmt.Errorf("%w: %w: %q is %s, not %s", store.ErrUnknown, store.ErrOtherCluster, name, live[0].ClusterID, own)
 }
 
 // enter records this node as a host, unless its cluster was replaced or a host in another data center may still run.
