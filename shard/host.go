@@ -269,15 +269,6 @@ func (h *host) caller(ctx context.Context, id string) *entity {
 	return nil
 }
 
-// holds reports whether h, which may be nil, still has an instance of this entity. That matters after a shard
-// was lost without a handoff, when the route can lead to the next owner before a handler has returned here. The
-// instance's mailbox is out of reach until then, and may have the only copies of this node's messages. Later
-// messages to that entity therefore wait behind it, while those to the shard's other entities go on.
-func (h *host) holds(id string) bool { return h != nil && h.find(id) != nil }
-
-// queueBehind returns the queue that follows the mailbox of an ending entity into the route's backlog.
-func (h *host) queueBehind(id string) *queue { return &h.find(id).shut(true).wait }
-
 // close prevents further starts and returns the cells to stop after unlocking.
 func (h *host) close() []cell {
 	s := h.s

@@ -66,7 +66,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.route.direct.Load() != to, s.r.departure.sealed.Load(), s.r.reliable && forwarded, s.host.holds(p.id):
+	case s.route.direct.Load() != to, s.r.departure.sealed.Load(), s.r.reliable && forwarded:
 		p.bind(encoded.clone())
 		return s.placeLocked(ctx, p)
 	case s.r.reliable:
@@ -110,11 +110,6 @@ func (s *slot) placeLocked(ctx context.Context, p *message) (err error) {
 		return s.bufferLocked(p)
 	case to.local():
 		return to.host.tell(p)
-	case s.host.holds(p.id):
-		if err := s.r.encode(p); err != nil {
-			return s.r.refuse(p.id, err)
-		}
-		return s.r.enqueue(s.host.queueBehind(p.id), p)
 	case s.r.reliable:
 		if err := s.r.charge(p); err != nil {
 			return err
@@ -190,9 +185,6 @@ func (s *slot) passLocked(to *destination, p *message, now time.Time) bool {
 		return true
 	case to.local():
 		to.host.resume(p)
-		return true
-	case s.host.holds(p.id):
-		s.host.queueBehind(p.id).push(*p)
 		return true
 	case p.receipt != nil && p.receipt.from.sender == s.r.self: // redelivery has already sent its copy
 	case p.receipt != nil, p.isMove(), !s.r.reliable:

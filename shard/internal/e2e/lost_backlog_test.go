@@ -38,7 +38,7 @@ type lostShard struct {
 
 const hangs = 10 * time.Minute
 
-func newLostShard(t *testing.T, delivery shard.Delivery) *lostShard {
+func newLostShard(t *testing.T) *lostShard {
 	t.Cleanup(func() { time.Sleep(hangs) })
 	l := &lostShard{t: t, handled: map[string][]int{}}
 	typ := entity.InMemory[int]("device")
@@ -52,7 +52,7 @@ func newLostShard(t *testing.T, delivery shard.Delivery) *lostShard {
 	db := store.NewMemory()
 	stores := []*storetest.Faulty{storetest.NewFaulty(db), storetest.NewFaulty(db)}
 	cluster := troupetest.New(t, len(stores), func(n *troupe.Node) (*entity.Client[int], error) {
-		return typ.Join(n, entity.Sharding{Shards: 1, Ring: &shard.Ring{}, Delivery: delivery})
+		return typ.Join(n, entity.Sharding{Shards: 1, Ring: &shard.Ring{}})
 	}, func(i int, c *troupe.Config) { c.Store, c.NoFastFailover = stores[i], true })
 	time.Sleep(10 * time.Second)
 	_, err := l.work(t.Context(), cluster.App(0), "first", numberedJob{})
@@ -68,15 +68,11 @@ func (l *lostShard) send(id string, job numberedJob) {
 	must(l.t, l.work.Send(l.t.Context(), l.client, id, job))
 }
 
-// cutOff makes the node lose its lease. Unless it is drained, it gets the shard back soon after the outage.
-func (l *lostShard) cutOff(isDrained bool) {
+// cutOff makes the node lose its lease, and drains it so that it does not get the shard back.
+func (l *lostShard) cutOff() {
 	l.store.Set(storetest.LoseRequest)
 	time.Sleep(6 * time.Second)
-	if isDrained {
-		if err := shard.Drain(l.t.Context(), l.node, l.node.ID()); err != nil {
-			l.t.Error(err)
-		}
-	}
+	must(l.t, shard.Drain(l.t.Context(), l.node, l.node.ID()))
 	l.store.Set(storetest.None)
 }
 
@@ -94,30 +90,6 @@ func (l *lostShard) want(id string, last int) {
 	}
 }
 
-// A method outlasts its node's lease, with messages in its mailbox, while the same sender goes on sending.
-func TestMessagesDoNotOvertakeTheMailboxOfALostShard(t *testing.T) {
-	for _, delivery := range []shard.Delivery{shard.AtLeastOnce, shard.AtMostOnce} {
-		for _, takes := range []time.Duration{4 * time.Second, 6500 * time.Millisecond, 9 * time.Second, time.Minute} {
-			for _, isDrained := range []bool{false, true} {
-				t.Run(fmt.Sprintf("%v, %v, drained %t", delivery, takes, isDrained), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) {
-						const last = 120
-						l := newLostShard(t, delivery)
-						l.send("slow", numberedJob{Number: 1, Takes: takes})
-						go l.cutOff(isDrained)
-						for n := 2; n <= last; n++ {
-							l.send("slow", numberedJob{Number: n})
-							time.Sleep(100 * time.Millisecond)
-						}
-						time.Sleep(takes + 30*time.Second)
-						l.want("slow", last)
-					})
-				})
-			}
-		}
-	}
-}
-
 // Two entities are busy when the lease is lost. One returns before or after its node has learned the next owner,
 // and the other hangs.
 func TestAHungEntityDoesNotHoldTheOtherMessagesOfALostShard(t *testing.T) {
@@ -125,12 +97,12 @@ func TestAHungEntityDoesNotHoldTheOtherMessagesOfALostShard(t *testing.T) {
 		for _, traffic := range []int{0, 5} {
 			t.Run(fmt.Sprintf("%v, %d other messages", takes, traffic), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					l := newLostShard(t, shard.AtLeastOnce)
-					l.send("hung", numberedJob{Takes: hangs})
+					l := newLostShard(t)
+					l.send("hung", numberedJob{Number: 1, Takes: hangs})
 					l.send("slow", numberedJob{Number: 1, Takes: takes})
 					l.send("slow", numberedJob{Number: 2})
 					l.send("slow", numberedJob{Number: 3})
-					l.cutOff(true)
+					l.cutOff()
 					for n := range traffic {
 						l.send("healthy", numberedJob{Number: n + 1})
 						time.Sleep(time.Second)
@@ -138,6 +110,9 @@ func TestAHungEntityDoesNotHoldTheOtherMessagesOfALostShard(t *testing.T) {
 					l.want("healthy", traffic)
 					time.Sleep(20 * time.Second)
 					l.want("slow", 3)
+					l.send("hung", numberedJob{Number: 2}) // it goes to the next owner, and does not wait for the old instance
+					time.Sleep(time.Second)
+					l.want("hung", 2)
 				})
 			})
 		}
