@@ -78,3 +78,66 @@ func cutOffABusyHost(t *testing.T, outage time.Duration) {
 	must(t, cluster.Restart(late))
 	callers.Wait()
 }
+
+// A transaction waits for the lock of a busy entity when its node loses the ring lease. The next owner may start
+// the entity once the margin has passed, so the wait must not keep the old instance alive.
+func TestAWaitForALockEndsWithTheRingLease(t *testing.T) {
+	for after := 1500 * time.Millisecond; after < 2600*time.Millisecond; after += 100 * time.Millisecond {
+		t.Run(fmt.Sprint(after), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { cutOffAWaitingTransaction(t, after) })
+		})
+	}
+}
+
+func cutOffAWaitingTransaction(t *testing.T, after time.Duration) {
+	const lease, busyFor = 3 * time.Second, 8 * time.Second
+	t.Cleanup(func() { time.Sleep(busyFor) })
+	var payers atomic.Int32
+	typ := entity.Stored[int]("account")
+	add := entity.Method(typ, "add", func(n *int, _ entity.Ctx, _ entity.None) (int, error) {
+		*n++
+		return *n, nil
+	})
+	hold := entity.Transaction(typ, "hold", func(n *int, _ entity.Ctx, takes time.Duration) (int, error) {
+		time.Sleep(takes)
+		return *n, nil
+	})
+	pay := entity.Transaction(typ, "pay", func(n *int, c entity.Ctx, to string) (int, error) {
+		*n--
+		return add(c, typ.From(c), to, entity.None{})
+	})
+	entity.OnActivate(typ, func(_ *int, c entity.Ctx) (func(), error) {
+		if c.ID() != "payer" {
+			return nil, nil
+		}
+		payers.Add(1)
+		return func() { payers.Add(-1) }, nil
+	})
+	var conn *faulty.Conn
+	client := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) {
+		return typ.Join(n, entity.Sharding{Shards: 1, Ring: &shard.Ring{}})
+	}, func(_ int, c *troupe.Config) {
+		conn = faulty.New(1).Connect(func() {})
+		c.Store = conn.Store()
+	}).App(0)
+	_, err := add(t.Context(), client, "payer", entity.None{})
+	must(t, err)
+	_, err = add(t.Context(), client, "busy", entity.None{})
+	must(t, err)
+	conn.CutOff(time.Now().Add(lease + time.Second))
+	time.AfterFunc(lease, func() {
+		if payers.Load() != 0 {
+			t.Error("the payer is still active after its node's lease has expired")
+		}
+	})
+	time.Sleep(after)
+	go func() { _, _ = hold(t.Context(), client, "busy", busyFor) }() // it only occupies the lock
+	time.Sleep(10 * time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err = pay(entity.WithKey(ctx, "rent"), client, "payer", "busy")
+	must(t, err)
+	if n, err := add(t.Context(), client, "payer", entity.None{}); n != 1 || err != nil {
+		t.Errorf("the payer has %d, %v after two additions and one payment", n, err)
+	}
+}
