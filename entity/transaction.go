@@ -66,7 +66,11 @@ func admitTransactions(c *command, a *actor.Ctx[Message], m *Message) {
 	h := c.of.host
 	own := txn.Key{Type: h.name, ID: a.Name()}
 	if isTransaction(h.of, m.Method) {
-		c.transaction = h.transactions.Begin(a, own, m.MessageName(), participant{c.of, c.live, a, m.timer, false})
+		var life context.Context = a
+		if m.Timer { // it has no sender that would repeat it at the next owner, so it keeps its chance to commit here
+			life = context.Background()
+		}
+		c.transaction = h.transactions.Begin(life, own, m.MessageName(), participant{c.of, c.live, a, m.timer, false})
 		c.of.entity.ExpectUndo()
 	} else if woken := m.Method == lockMethod; woken || h.lockRequests.Load() > 0 && !m.Timer { // they could no longer cancel that timer
 		h.transactions.Locks.Serve(own, participant{c.of, c.live, a, nil, woken}, woken)

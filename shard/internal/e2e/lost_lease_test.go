@@ -141,3 +141,55 @@ func cutOffAWaitingTransaction(t *testing.T, after time.Duration) {
 		t.Errorf("the payer has %d, %v after two additions and one payment", n, err)
 	}
 }
+
+// A forced handoff cancels the payer while its timer's transaction waits for a lock. Nobody would repeat that
+// transaction, and its method ignores the cancellation, so it must still commit.
+func TestATimersTransactionOutlastsAForcedHandoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		typ := entity.Stored[int]("account")
+		add := entity.Method(typ, "add", func(n *int, _ entity.Ctx, by int) (int, error) {
+			*n += by
+			return *n, nil
+		})
+		hold := entity.Transaction(typ, "hold", func(n *int, _ entity.Ctx, takes time.Duration) (int, error) {
+			time.Sleep(takes)
+			return *n, nil
+		})
+		pay := entity.Transaction(typ, "pay", func(n *int, c entity.Ctx, to string) (int, error) {
+			*n--
+			return add(context.WithoutCancel(c), typ.From(c), to, 1)
+		})
+		paySoon := entity.Method(typ, "pay-soon", func(n *int, c entity.Ctx, to string) (int, error) {
+			pay.After(c, "pay", time.Millisecond, to)
+			return *n, nil
+		})
+		db := faulty.New(1)
+		cluster := troupetest.New(t, 2, func(n *troupe.Node) (*entity.Client[int], error) {
+			return typ.Join(n, entity.Sharding{Shards: 8, Ring: &shard.Ring{}, HandOffTimeout: 100 * time.Millisecond})
+		}, func(_ int, c *troupe.Config) { c.Store = db.Connect(func() {}).Store() })
+		time.Sleep(15 * time.Second)
+		client := cluster.App(0)
+		accountOn := func(node int, prefix string) string {
+			for i := 0; ; i++ {
+				id := fmt.Sprint(prefix, i)
+				_, err := add(t.Context(), client, id, 0)
+				must(t, err)
+				if home, _ := client.Locate(id); cluster.Index(home) == node {
+					return id
+				}
+			}
+		}
+		payee, payer := accountOn(0, "a"), accountOn(1, "z")
+
+		go func() { _, _ = hold(t.Context(), client, payee, 900*time.Millisecond) }() // it only occupies the lock
+		time.Sleep(10 * time.Millisecond)
+		_, err := paySoon(t.Context(), client, payer, payee)
+		must(t, err)
+		time.Sleep(100 * time.Millisecond)
+		must(t, cluster.Leave(1))
+		time.Sleep(time.Minute)
+		if n, err := add(t.Context(), client, payee, 0); n != 1 || err != nil {
+			t.Errorf("the payee has %d, %v, want 1", n, err)
+		}
+	})
+}
