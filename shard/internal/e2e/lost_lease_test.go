@@ -174,7 +174,7 @@ func TestATimersTransactionOutlastsAForcedHandoff(t *testing.T) {
 				id := fmt.Sprint(prefix, i)
 				_, err := add(t.Context(), client, id, 0)
 				must(t, err)
-				if home, _ := client.Locate(id); cluster.Index(home) == node {
+				if home, _ := client.Region().Home(client.Region().ShardOf(id)); cluster.Index(home) == node {
 					return id
 				}
 			}
