@@ -65,8 +65,10 @@ func admit(self host, hosts []host, view *member.View, live []store.LiveRunner) 
 // because a cluster that is bootstrapped later gets a higher one.
 //
 // Only live registrations count. Expired ones may be left from an earlier cluster, and this node replaces them
-// when it first registers. The error counts as an outage of the store, because a node that finds another
-// cluster's live registrations ends at its own next one.
+// when it first registers. The check therefore misses a successor whose registrations have expired too.
+//
+// The error counts as an outage of the store, because a node that finds another cluster's live registrations
+// ends at its own next one.
 func (h *Hosts) checkCluster(ctx context.Context, name string) error {
 	live, err := h.Store.Live(ctx, name)
 	own := h.View().Cluster.String()
