@@ -92,7 +92,10 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 		p = sim.starting[slices.IndexFunc(sim.starting, func(p *process) bool { return p.conn.Store() == n.Store() })]
 	})
 	p.node = n
-	n.Events(sim.countDecision)
+	n.Events(func(e troupe.Event) {
+		sim.countDecision(e)
+		sim.noteRemoval(e)
+	})
 	sim.background.Go(func() {
 		<-n.Done()
 		p.conn.Dead.Store(true)
@@ -124,6 +127,12 @@ func (sim *simulation) countDecision(e troupe.Event) {
 	sim.count("downing decisions")
 	if d.Lease == sbr.LeaseDenied {
 		sim.count("leases denied")
+	}
+}
+
+func (sim *simulation) noteRemoval(e troupe.Event) {
+	if removed, isRemoval := e.(troupe.MemberRemoved); isRemoval {
+		sim.locked(func() { sim.removals = append(sim.removals, removal{removed.Member.ID, time.Now()}) })
 	}
 }
 

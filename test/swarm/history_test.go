@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 )
 
@@ -28,6 +29,7 @@ type history struct {
 	dropped      [][]byte            // the arguments of the plain messages that nodes have reported as dropped
 
 	failures       []failure
+	removals       []removal
 	handlings      map[string][]handling // of each message to a probe
 	lastSaid       map[string]handling   // of each room
 	newestInstance map[string]int64      // of each beacon
@@ -42,6 +44,12 @@ func newHistory() history {
 		handlings: map[string][]handling{}, lastSaid: map[string]handling{},
 		newestInstance: map[string]int64{}, hostings: map[hosting]period{}, deadSince: map[int64]time.Time{},
 	}
+}
+
+// A removal says when one node saw that a member was removed. The member itself may learn of that much later.
+type removal struct {
+	member troupe.ID
+	at     time.Time
 }
 
 // A handling says where and when an in-memory entity has handled a message.
@@ -117,10 +125,23 @@ type permit struct {
 	key string
 }
 
-// An excess is a moment at which a limit was exceeded. That is allowed if one of the holders was about to be removed.
+// An excess is a moment at which an attempt began and exceeded the limit. Guarantee 56 allows that for
+// the attempts of removed nodes.
 type excess struct {
 	at      time.Time
+	key     string // of the attempt that began
 	holders []permit
+}
+
+// exceedsLimit reports whether there are too many holders, in total or of one key.
+func exceedsLimit(holders []permit, key string) bool {
+	ofKey := 0
+	for _, p := range holders {
+		if p.key == key {
+			ofKey++
+		}
+	}
+	return ofKey > permitsPerKey || len(holders) > totalPermits
 }
 
 // hold records that a limited job runs, until release is called.
@@ -128,17 +149,14 @@ func (sim *simulation) hold(of *process, key string) (release func()) {
 	p := &permit{of, key}
 	sim.locked(func() {
 		sim.holds = append(sim.holds, p)
-		e, same := excess{at: time.Now()}, 0
+		e := excess{at: time.Now(), key: key}
 		for _, h := range sim.holds {
 			if !h.of.conn.Dead.Load() {
 				e.holders = append(e.holders, *h)
-				if h.key == key {
-					same++
-				}
 			}
 		}
 		sim.counts["permits"]++
-		if same > permitsPerKey || len(e.holders) > totalPermits {
+		if exceedsLimit(e.holders, key) {
 			sim.excesses = append(sim.excesses, e)
 		}
 	})

@@ -121,12 +121,8 @@ func (v *verifier) checkStream(f *flow, run workflow.Run) {
 // checkLimit checks that the limit was kept, and that all its permits are free.
 func (v *verifier) checkLimit() {
 	for _, e := range v.excesses {
-		excused := slices.ContainsFunc(e.holders, func(p permit) bool {
-			// A frozen node learns of its removal only when it runs again.
-			endedSoon := min(p.of.ended.Sub(e.at), p.of.ended.Sub(p.of.frozen)) < time.Minute
-			return p.of.conn.Dead.Load() && p.of.node.Err() != nil && endedSoon
-		})
-		if !excused {
+		counted := slices.DeleteFunc(slices.Clone(e.holders), func(p permit) bool { return v.mayExceedLimit(p.of, e.at) })
+		if exceedsLimit(counted, e.key) {
 			v.failf("limit: %d attempts ran at %v", len(e.holders), e.at.Sub(v.began))
 		}
 	}
@@ -151,6 +147,22 @@ func (v *verifier) checkLimit() {
 	if time.Since(began) >= 2*probeTakes {
 		v.failf("permit: %d steps of %v have taken %v; %s", totalPermits, probeTakes, time.Since(began), v.why())
 	}
+}
+
+// mayExceedLimit reports whether the attempts that a process ran at a time are excepted from guarantee 56.
+// The process must have failed, either soon afterwards or because it had been removed while it was cut off.
+func (v *verifier) mayExceedLimit(p *process, at time.Time) bool {
+	var removals []removal
+	v.locked(func() { removals = slices.Clone(v.removals) })
+	hasFailed := p.conn.Dead.Load() && p.node.Err() != nil
+	// A frozen node learns of its removal only when it runs again.
+	endedSoon := min(p.ended.Sub(at), p.ended.Sub(p.frozen)) < time.Minute
+	// A node that is cut off may learn of its removal only when the fault ends, so this case has no time limit.
+	removedWhileCutOff := slices.ContainsFunc(removals, func(r removal) bool {
+		wasRemoved := r.member == p.node.ID() && !r.at.After(at)
+		return wasRemoved && v.failedIn(period{r.at, r.at}, network|database, p.index)
+	})
+	return hasFailed && (endedSoon || removedWhileCutOff)
 }
 
 func (v *verifier) checkSchedule() {
