@@ -14,7 +14,8 @@ import (
 //	waiting  Join to that member     its Welcome
 //
 // A request is repeated every Times.JoinRetry. If a phase times out, the joiner starts over, or
-// bootstraps a cluster if it is the first seed.
+// bootstraps a cluster if it is the first seed. It accepts a provisional offer only if no seed is Up, and
+// does not bootstrap while it has one.
 //
 // Invariant: it accepts a Welcome only from its current target, and only for this incarnation.
 type joiner struct {
@@ -24,6 +25,9 @@ type joiner struct {
 
 	phase  joinPhase
 	target joinTarget // valid while waiting
+
+	provisional   joinTarget // the member that has made the last provisional offer
+	provisionalAt time.Time
 
 	wanted       member.ClusterID // the cluster that the store lists; zero for any
 	firstOtherAt time.Time        // when a cluster other than that first made an offer
@@ -133,7 +137,10 @@ func (j *joiner) receive(now time.Time, in Received) joinResult {
 
 // tick runs the timers that are due, until one ends the handshake.
 func (j *joiner) tick(now time.Time) (result joinResult) {
-	if timing.Due(j.retryAt, now) {
+	if j.hasProvisional(now) && j.contacts.noneIsUp(now, timing.Due(j.phaseEndAt, now)) {
+		result = j.startWaiting(now, j.provisional)
+	}
+	if result == nil && timing.Due(j.retryAt, now) {
 		result = j.sendRequest(now)
 	}
 	if result == nil && timing.Due(j.phaseEndAt, now) {
@@ -144,6 +151,11 @@ func (j *joiner) tick(now time.Time) (result joinResult) {
 			j.contacts.addresses(), j.cfg.Cluster, j.cfg.Times.GiveUp)
 	}
 	return result
+}
+
+// hasProvisional reports whether this node looks for a better offer than the one that it has.
+func (j *joiner) hasProvisional(now time.Time) bool {
+	return j.phase == asking && j.contacts.isRecent(now, j.provisionalAt)
 }
 
 func (j *joiner) nextTimer() time.Time { return timing.Earliest(j.retryAt, j.phaseEndAt, j.giveUpAt) }
@@ -216,7 +228,7 @@ func (j *joiner) sendRequest(now time.Time) joinResult {
 		return nil
 	}
 	won := j.contacts.updateVote(now)
-	if won {
+	if won && !j.hasProvisional(now) {
 		return j.newCluster(j.contacts.quorum())
 	}
 	request := InitJoin{Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Choice: j.contacts.choice(now)}
@@ -292,7 +304,12 @@ func (j *joiner) receiveOffer(now time.Time, from member.ID, msg InitJoinAck, ot
 		if stop := incompatible(j.cfg, from, msg); stop != nil {
 			return stop
 		}
-		return j.startWaiting(now, joinTarget{from.Address, msg.ID, msg.Closing})
+		target := joinTarget{from.Address, msg.ID, msg.Closing}
+		if !msg.Provisional {
+			return j.startWaiting(now, target)
+		}
+		j.provisional, j.provisionalAt = target, now
+		j.contacts.recordProvisional(now, from.Address)
 	}
 	return nil
 }
