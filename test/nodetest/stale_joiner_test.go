@@ -4,14 +4,12 @@ package nodetest
 
 import (
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -129,11 +127,8 @@ func (s *staleJoin) wantOneCluster(nodes ...*troupe.Node) {
 	}
 }
 
-func eachDiscovery(t *testing.T, test func(*testing.T, *staleJoin), except ...string) {
+func eachDiscovery(t *testing.T, test func(*testing.T, *staleJoin)) {
 	for name, discovery := range discoveries {
-		if slices.Contains(except, name) {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) { test(t, newStaleJoin(w, discovery())) })
 		})
@@ -142,12 +137,8 @@ func eachDiscovery(t *testing.T, test func(*testing.T, *staleJoin), except ...st
 
 // After the cluster has grown, n1 restarts, and n2 is the first to answer it.
 func TestRestartThroughAStaleJoinerDoesNotSplitTheCluster(t *testing.T) {
-	for _, apart := range []time.Duration{300 * time.Millisecond, 3 * time.Second, time.Minute} {
-		var except []string
-		if apart == time.Minute { // The first seed bootstraps if it reaches no member that is Up.
-			except = []string{"seeds"}
-		}
-		t.Run(fmt.Sprint("apart for ", apart), func(t *testing.T) {
+	for _, apart := range []time.Duration{50 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond} {
+		t.Run(fmt.Sprint("the others answer after ", apart), func(t *testing.T) {
 			eachDiscovery(t, func(_ *testing.T, s *staleJoin) {
 				later := s.grow()
 				s.crashN1()
@@ -155,7 +146,7 @@ func TestRestartThroughAStaleJoinerDoesNotSplitTheCluster(t *testing.T) {
 				time.AfterFunc(apart, func() { s.links(s.net.Heal, "n1", "n3", "n4", "n5") })
 				time.AfterFunc(20*apart, func() { s.links(s.net.Heal, "n2", "n3", "n4", "n5") })
 				s.wantOneCluster(append(later, s.n2, s.launch("n1"))...)
-			}, except...)
+			})
 		})
 	}
 }
@@ -170,31 +161,23 @@ func TestStaleJoinerLearnsFromMembersThatItDoesNotKnow(t *testing.T) {
 	})
 }
 
-// No other member exists here, so the two must go on in the same cluster.
+// No other member exists here, so the two must go on in the same cluster. They do so although the other
+// seeds are absent, or too few nodes are left to bootstrap.
 func TestOnlyMemberThatIsUpRestartsThroughAJoiner(t *testing.T) {
-	check := func(t *testing.T, s *staleJoin, within time.Duration) {
+	check := func(t *testing.T, s *staleJoin) {
 		cluster := s.n1.View().Cluster
 		s.crashN1()
 		members := []*troupe.Node{s.launch("n1"), s.n2}
-		s.sees(within, members, members)
+		s.sees(4*time.Second, members, members)
 		if got := members[0].View().Cluster; got != cluster {
 			t.Errorf("the cluster is %v, want %v", got, cluster)
 		}
 	}
-	t.Run("store", func(t *testing.T) {
-		eachDiscovery(t, func(t *testing.T, s *staleJoin) { check(t, s, 3*time.Second) }, "seeds", "contacts")
-	})
-	t.Run("all answer", func(t *testing.T) {
+	eachDiscovery(t, check)
+	t.Run("the first seed asks only once before it would bootstrap", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
-			check(t, newStaleJoin(w, withSeeds("n1:2552", "n2:2552")), 3*time.Second)
-		})
-	})
-	t.Run("a seed is absent", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) { check(t, newStaleJoin(w, discoveries["seeds"]()), 8*time.Second) })
-	})
-	t.Run("a majority of contacts answers", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
-			check(t, newStaleJoin(w, withContacts(discover.Static(fiveContacts[:3]))), 8*time.Second)
+			impatient := func(cfg *troupe.Config) { cfg.Times.SeedTimeout = time.Second }
+			check(t, newStaleJoin(w, withAll(discoveries["seeds"](), impatient)))
 		})
 	})
 }

@@ -31,8 +31,7 @@ func answerInitJoin(cfg *Config, s Summary, from member.ID, msg InitJoin) (answe
 //
 // Members become Up once those that are Up already agree. A member that is still joining may therefore
 // not know all that are Up. If restarted nodes replace the ones that it knows, nothing connects it to
-// the others, and it becomes Up beside them. Such a node thus looks for a member that is Up first, as
-// it would before a bootstrap.
+// the others, and it becomes Up beside them. Such a node thus prefers a member that is Up.
 func isProvisional(s Summary, node member.ID) bool {
 	predecessor, occupied := s.at(node.Address)
 	return occupied && predecessor.ID != node && settled(predecessor.Status) && !s.cameUp(s.Self)

@@ -25,8 +25,6 @@ type contacts struct {
 	rules     voteRules // for byDiscovery
 	electedAt time.Time // since when this node has had enough votes; zero while it has not
 
-	registered []member.Address // the members that the store lists, if there is one
-
 	inviteAt time.Time
 }
 
@@ -55,7 +53,6 @@ type seed struct {
 	choice   member.Address // its vote at that time, if any
 	refusal  string         // why it refuses links for good, if it does
 	lockedAt time.Time      // when it last ran but failed the transport's handshake
-	offerAt  time.Time      // when it last made a provisional offer
 }
 
 const (
@@ -84,7 +81,6 @@ func (c *contacts) discovered(in JoinContacts) {
 		unanimous:    in.Unanimous,
 		selfUnlisted: !slices.Contains(in.Contacts, c.cfg.Self.Address),
 	}
-	c.registered = in.Registered
 	c.list(in.Contacts)
 }
 
@@ -159,42 +155,6 @@ func (c *contacts) recordLocked(now time.Time, a member.Address) {
 	}
 }
 
-func (c *contacts) recordProvisional(now time.Time, a member.Address) {
-	if s := findSeed(c.seeds, a); s != nil {
-		s.offerAt, s.refusal = now, ""
-	}
-}
-
-// isRecent reports whether an answer that was given at a time still counts.
-func (c *contacts) isRecent(now, at time.Time) bool {
-	return !at.IsZero() && now.Sub(at) < voteRounds*c.cfg.Times.JoinRetry
-}
-
-// mayBeUp returns the seeds that have not recently said that they are joining, or are not members.
-func (c *contacts) mayBeUp(now time.Time) []seed {
-	return slices.DeleteFunc(slices.Clone(c.seeds), func(s seed) bool {
-		return c.isRecent(now, s.nackedAt) || c.isRecent(now, s.offerAt)
-	})
-}
-
-// noneIsUp reports whether this node may assume that no member is Up. It needs the answers that a
-// bootstrap needs. timedOut says that the seeds have had Times.SeedTimeout to give them.
-func (c *contacts) noneIsUp(now time.Time, timedOut bool) bool {
-	silent := c.mayBeUp(now)
-	hasQuorum := 1+len(c.seeds)-len(silent) >= c.quorum()
-	switch {
-	case c.mode == bySeeds:
-		return len(silent) == 0 || timedOut
-	case c.rules.required == 0: // The store lists all members. Other seeds need not even run.
-		isRegistered := func(s seed) bool { return slices.Contains(c.registered, s.Address) }
-		return len(c.registered) > 0 && !slices.ContainsFunc(silent, isRegistered)
-	case c.rules.unanimous:
-		return hasQuorum && len(silent) == 0 && !c.rules.selfUnlisted
-	default:
-		return hasQuorum && (len(silent) == 0 || timedOut)
-	}
-}
-
 func (c *contacts) allNacked() bool {
 	return !slices.ContainsFunc(c.seeds, func(s seed) bool { return s.nackedAt.IsZero() })
 }
@@ -225,7 +185,7 @@ func (c *contacts) choice(now time.Time) member.Address {
 }
 
 func (c *contacts) isVoter(now time.Time, s seed) bool {
-	return !s.choice.IsZero() && c.isRecent(now, s.nackedAt)
+	return !s.choice.IsZero() && now.Sub(s.nackedAt) < voteRounds*c.cfg.Times.JoinRetry
 }
 
 // updateVote drops unlisted seeds that have fallen silent, and reports whether this node has been

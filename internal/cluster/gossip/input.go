@@ -50,8 +50,6 @@ type (
 		Unanimous bool             // bootstrap only if this node is listed and all contacts have chosen it
 		DualStack bool             // a node may be listed by both an IPv4 and an IPv6 address
 		ID        member.ClusterID // the only one to join; zero for any
-
-		Registered []member.Address // the contacts that the store lists as members
 	}
 
 	// Found makes this node the founder of the cluster with that id, unless it is a

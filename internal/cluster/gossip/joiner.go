@@ -14,8 +14,8 @@ import (
 //	waiting  Join to that member     its Welcome
 //
 // A request is repeated every Times.JoinRetry. If a phase times out, the joiner starts over, or
-// bootstraps a cluster if it is the first seed. It accepts a provisional offer only if no seed is Up, and
-// does not bootstrap while it has one.
+// bootstraps a cluster if it is the first seed. It declines provisional offers until it has repeated
+// its request, so that a member that is Up can answer first.
 //
 // Invariant: it accepts a Welcome only from its current target, and only for this incarnation.
 type joiner struct {
@@ -26,11 +26,10 @@ type joiner struct {
 	phase  joinPhase
 	target joinTarget // valid while waiting
 
-	provisional   joinTarget // the member that has made the last provisional offer
-	provisionalAt time.Time
-
 	wanted       member.ClusterID // the cluster that the store lists; zero for any
 	firstOtherAt time.Time        // when a cluster other than that first made an offer
+
+	askingSince time.Time
 
 	retryAt    time.Time
 	phaseEndAt time.Time
@@ -137,10 +136,7 @@ func (j *joiner) receive(now time.Time, in Received) joinResult {
 
 // tick runs the timers that are due, until one ends the handshake.
 func (j *joiner) tick(now time.Time) (result joinResult) {
-	if j.hasProvisional(now) && j.contacts.noneIsUp(now, timing.Due(j.phaseEndAt, now)) {
-		result = j.startWaiting(now, j.provisional)
-	}
-	if result == nil && timing.Due(j.retryAt, now) {
+	if timing.Due(j.retryAt, now) {
 		result = j.sendRequest(now)
 	}
 	if result == nil && timing.Due(j.phaseEndAt, now) {
@@ -151,11 +147,6 @@ func (j *joiner) tick(now time.Time) (result joinResult) {
 			j.contacts.addresses(), j.cfg.Cluster, j.cfg.Times.GiveUp)
 	}
 	return result
-}
-
-// hasProvisional reports whether this node looks for a better offer than the one that it has.
-func (j *joiner) hasProvisional(now time.Time) bool {
-	return j.phase == asking && j.contacts.isRecent(now, j.provisionalAt)
 }
 
 func (j *joiner) nextTimer() time.Time { return timing.Earliest(j.retryAt, j.phaseEndAt, j.giveUpAt) }
@@ -208,7 +199,7 @@ func (j *joiner) begin(now time.Time) {
 }
 
 func (j *joiner) startAsking(now time.Time) joinResult {
-	j.phase = asking
+	j.phase, j.askingSince = asking, now
 	j.phaseEndAt = now.Add(j.cfg.Times.SeedTimeout)
 	j.contacts.startRound()
 	return j.sendRequest(now)
@@ -228,7 +219,7 @@ func (j *joiner) sendRequest(now time.Time) joinResult {
 		return nil
 	}
 	won := j.contacts.updateVote(now)
-	if won && !j.hasProvisional(now) {
+	if won {
 		return j.newCluster(j.contacts.quorum())
 	}
 	request := InitJoin{Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Choice: j.contacts.choice(now)}
@@ -300,16 +291,14 @@ func (j *joiner) receiveOffer(now time.Time, from member.ID, msg InitJoinAck, ot
 		j.out.otherCluster(from, msg.ID)
 	case otherStore != "":
 		return stopf(JoinRefused, "%s", otherStore)
+	case msg.Provisional && now.Sub(j.askingSince) < j.cfg.Times.JoinRetry:
+		// A cluster exists, so this node must not bootstrap before the next request has been answered.
+		j.phaseEndAt = timing.Later(j.phaseEndAt, now.Add(2*j.cfg.Times.JoinRetry))
 	default:
 		if stop := incompatible(j.cfg, from, msg); stop != nil {
 			return stop
 		}
-		target := joinTarget{from.Address, msg.ID, msg.Closing}
-		if !msg.Provisional {
-			return j.startWaiting(now, target)
-		}
-		j.provisional, j.provisionalAt = target, now
-		j.contacts.recordProvisional(now, from.Address)
+		return j.startWaiting(now, joinTarget{from.Address, msg.ID, msg.Closing})
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (w *world) randomInput(n *node) Input {
 	peer := mostly(w, oneOf(w, w.living()...), w.nodes...)
 	id, cluster := peer.id, mostly(w, peer.State().ID, 0, 7)
 	seeds := []member.Address{id.Address, addr(w.rand.IntN(6)), n.id.Address}[:w.rand.IntN(4)]
-	contacts := JoinContacts{seeds, w.rand.IntN(3), mostly(w, false, true), mostly(w, false, true), mostly(w, 0, cluster, 7), mostly(w, seeds, nil)}
+	contacts := JoinContacts{seeds, w.rand.IntN(3), mostly(w, false, true), mostly(w, false, true), mostly(w, 0, cluster, 7)}
 	message := Received{id, w.randomMessage(peer, n), mostly(w, w.now, w.now.Add(-time.Minute)), mostly(w, "", "another database")}
 	common := oneOf[Input](w, message, message, message, JoinSeeds{seeds}, contacts, ExitDone{}, SeedRefused{id.Address, "no"}, SeedLocked{id.Address})
 	if w.rand.IntN(20) == 0 {

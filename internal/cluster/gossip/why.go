@@ -42,9 +42,6 @@ func offerWait(now time.Time, j *joiner) member.Wait {
 		w.On = append(w.On, member.Holdup{Node: member.ID{Address: s.Address}, Why: s.answer()})
 	}
 	switch {
-	case j.hasProvisional(now):
-		w.Why += fmt.Sprintf("; %v would let it in, but is still joining itself, and a seed that has not answered may be Up", j.provisional.address)
-		w.Act = "if it lasts, repair or stop the nodes that do not answer"
 	case c.firstSeed && c.anyLocked(now):
 		w.Why += "; as the first seed, it will not bootstrap while the handshake with another seed fails"
 		w.Act = "give all seeds the same security of links, or stop those that differ; " +
@@ -77,8 +74,6 @@ func (s seed) answer() string {
 	switch {
 	case s.refusal != "":
 		return "refuses: " + s.refusal
-	case s.offerAt.After(s.nackedAt):
-		return "answers that it is a member, but is not Up yet"
 	case s.nackedAt.IsZero():
 		return "has not answered"
 	case s.choice.IsZero():

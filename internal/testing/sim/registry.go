@@ -21,7 +21,6 @@ func (w *World) registered() (listed gossip.JoinContacts) {
 	for _, n := range w.nodes {
 		if w.now.Before(n.registration.until) {
 			listed.Contacts = append(listed.Contacts, n.id.Address)
-			listed.Registered = listed.Contacts
 			listed.ID = n.registration.cluster
 		}
 	}

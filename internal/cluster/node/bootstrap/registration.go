@@ -256,7 +256,6 @@ func (e *registration) find(ctx context.Context) ([]store.LiveRunner, error) {
 		err = errors.Join(err, bad, badID)
 		if bad == nil && badID == nil && sameMode(a, e.n.Self.Address) {
 			in.Contacts, in.ID = append(in.Contacts, a), id
-			in.Registered = append(in.Registered, a)
 		}
 	}
 	_ = e.n.Submit(ctx, in) // fails only at the end
