@@ -3,16 +3,11 @@
 package nodetest
 
 import (
-	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // discoveries are the ways in which the nodes n1 to n5 can find each other.
@@ -27,9 +22,7 @@ var discoveries = map[string]func() option{
 type staleJoin struct {
 	*world
 	discovery option
-
-	n1, n2            *troupe.Node
-	running, overlaps atomic.Int64 // of the singleton
+	n1, n2    *troupe.Node
 }
 
 func newStaleJoin(w *world, discovery option) *staleJoin {
@@ -48,21 +41,9 @@ func newStaleJoin(w *world, discovery option) *staleJoin {
 	return s
 }
 
+// launch starts a node that gossips often, so that grow ends before n2 is found unreachable.
 func (s *staleJoin) launch(name string) *troupe.Node {
-	n := s.startWith(name, withAll(s.discovery, func(cfg *troupe.Config) { cfg.Times.Gossip = 100 * time.Millisecond }))
-	_, err := singleton.Join(n, singleton.Type[countInstances]{
-		Name: "only", Protocol: wire.MustProtocol[countInstances](wire.Request("count", countInstances{})),
-		Start: func(c *actor.Ctx[countInstances]) (actor.Behavior[countInstances], error) {
-			others := s.running.Add(1) - 1
-			s.overlaps.Add(others)
-			c.Cleanup(func() { s.running.Add(-1) })
-			return func(*actor.Ctx[countInstances], countInstances) error { return nil }, nil
-		},
-	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return n
+	return s.startWith(name, withAll(s.discovery, func(cfg *troupe.Config) { cfg.Times.Gossip = 100 * time.Millisecond }))
 }
 
 func (s *staleJoin) join(name string) *troupe.Node {
@@ -99,34 +80,6 @@ func (s *staleJoin) links(change func(from, to troupe.Address), host string, oth
 	}
 }
 
-// crashN1 kills n1, and lets its successor reach n2.
-func (s *staleJoin) crashN1() {
-	s.n1.Kill()
-	time.Sleep(500 * time.Millisecond)
-	s.links(s.net.Reset, "n2", "n1") // This discards the gossip that the cut has held back.
-	s.links(s.net.Heal, "n2", "n1")
-}
-
-// wantOneCluster fails the test if, within two minutes, two nodes are Up without knowing each other.
-func (s *staleJoin) wantOneCluster(nodes ...*troupe.Node) {
-	isUp := func(n *troupe.Node) bool { return n.Err() == nil && n.Why().Status == troupe.Up }
-	for range 600 {
-		time.Sleep(200 * time.Millisecond)
-		for i, a := range nodes {
-			for _, b := range nodes[:i] {
-				_, aKnowsB := a.View().Member(b.ID())
-				_, bKnowsA := b.View().Member(a.ID())
-				if !aKnowsB && !bKnowsA && isUp(a) && isUp(b) {
-					s.t.Fatalf("%v and %v are Up in two clusters", a.ID(), b.ID())
-				}
-			}
-		}
-	}
-	if s.overlaps.Load() > 0 || s.running.Load() != 1 {
-		s.t.Errorf("%d singletons started beside another, and %d run in the end", s.overlaps.Load(), s.running.Load())
-	}
-}
-
 func eachDiscovery(t *testing.T, test func(*testing.T, *staleJoin)) {
 	for name, discovery := range discoveries {
 		t.Run(name, func(t *testing.T) {
@@ -135,49 +88,29 @@ func eachDiscovery(t *testing.T, test func(*testing.T, *staleJoin)) {
 	}
 }
 
-// After the cluster has grown, n1 restarts, and n2 is the first to answer it.
-func TestRestartThroughAStaleJoinerDoesNotSplitTheCluster(t *testing.T) {
-	for _, apart := range []time.Duration{50 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond} {
-		t.Run(fmt.Sprint("the others answer after ", apart), func(t *testing.T) {
-			eachDiscovery(t, func(_ *testing.T, s *staleJoin) {
-				later := s.grow()
-				s.crashN1()
-				s.links(s.net.Cut, "n1", "n3", "n4", "n5")
-				time.AfterFunc(apart, func() { s.links(s.net.Heal, "n1", "n3", "n4", "n5") })
-				time.AfterFunc(20*apart, func() { s.links(s.net.Heal, "n2", "n3", "n4", "n5") })
-				s.wantOneCluster(append(later, s.n2, s.launch("n1"))...)
-			})
-		})
-	}
-}
-
-// Only members that n2 has never heard of are left to inform it.
-func TestStaleJoinerLearnsFromMembersThatItDoesNotKnow(t *testing.T) {
+// The joining member reaches all members except the one that has admitted it.
+func TestStaleJoinerDoesNotGetItsAdmitterDowned(t *testing.T) {
 	eachDiscovery(t, func(_ *testing.T, s *staleJoin) {
-		members := append(s.grow(), s.n2)
-		s.crashN1()
+		members := append(s.grow(), s.n1)
 		s.links(s.net.Heal, "n2", "n3", "n4", "n5")
-		s.sees(30*time.Second, members, members)
+		time.Sleep(40 * time.Second)
+		s.sees(10*time.Second, members, members)
 	})
 }
 
 // No other member exists here, so the two must go on in the same cluster. They do so although the other
 // seeds are absent, or too few nodes are left to bootstrap.
 func TestOnlyMemberThatIsUpRestartsThroughAJoiner(t *testing.T) {
-	check := func(t *testing.T, s *staleJoin) {
+	eachDiscovery(t, func(t *testing.T, s *staleJoin) {
 		cluster := s.n1.View().Cluster
-		s.crashN1()
+		s.n1.Kill()
+		time.Sleep(500 * time.Millisecond)
+		s.links(s.net.Reset, "n2", "n1") // This discards the gossip that the cut has held back.
+		s.links(s.net.Heal, "n2", "n1")
 		members := []*troupe.Node{s.launch("n1"), s.n2}
-		s.sees(4*time.Second, members, members)
+		s.sees(3*time.Second, members, members)
 		if got := members[0].View().Cluster; got != cluster {
 			t.Errorf("the cluster is %v, want %v", got, cluster)
 		}
-	}
-	eachDiscovery(t, check)
-	t.Run("the first seed asks only once before it would bootstrap", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
-			impatient := func(cfg *troupe.Config) { cfg.Times.SeedTimeout = time.Second }
-			check(t, newStaleJoin(w, withAll(discoveries["seeds"](), impatient)))
-		})
 	})
 }

@@ -16,7 +16,6 @@ func answerInitJoin(cfg *Config, s Summary, from member.ID, msg InitJoin) (answe
 		return InitJoinNack{Cluster: cfg.Cluster}, ""
 	}
 	ack := offer(cfg, s.State, common(cfg.Agree, msg.Settings))
-	ack.Provisional = isProvisional(s, from)
 	mismatch = differences(cfg.Agree, msg.Settings)
 	switch {
 	case mismatch != "":
@@ -25,16 +24,6 @@ func answerInitJoin(cfg *Config, s Summary, from member.ID, msg InitJoin) (answe
 		ack.Check = Compatible
 	}
 	return ack, mismatch
-}
-
-// isProvisional reports whether a node that joins through this member could split the cluster.
-//
-// Members become Up once those that are Up already agree. A member that is still joining may therefore
-// not know all that are Up. If restarted nodes replace the ones that it knows, nothing connects it to
-// the others, and it becomes Up beside them. Such a node thus prefers a member that is Up.
-func isProvisional(s Summary, node member.ID) bool {
-	predecessor, occupied := s.at(node.Address)
-	return occupied && predecessor.ID != node && settled(predecessor.Status) && !s.cameUp(s.Self)
 }
 
 // offer describes this member's cluster to a node that is not in it.

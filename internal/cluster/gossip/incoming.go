@@ -97,16 +97,6 @@ func acceptsGossip(p Perspective, from member.ID) bool {
 	return p.Has(from) && (observed == Reachable || observed == Disputed)
 }
 
-// acceptsState also accepts the state of a stranger while this node has never been Up. The stranger may
-// have become Up without its knowledge, and may be the only member left to inform it. The caller has
-// checked that the state contains this node, so it is not from before a removal that is forgotten.
-func acceptsState(p Perspective, from member.ID, remote *State) bool {
-	if p.Has(from) {
-		return acceptsGossip(p, from)
-	}
-	return !p.cameUp(p.Self) && !p.tombstoned(from) && remote.cameUp(from)
-}
-
 // chooseVersion returns the newer of the local and a remote state, or their merge.
 //
 // The vector clocks alone cannot decide that. Removing a member prunes its counter, so a state can

@@ -14,8 +14,7 @@ import (
 //	waiting  Join to that member     its Welcome
 //
 // A request is repeated every Times.JoinRetry. If a phase times out, the joiner starts over, or
-// bootstraps a cluster if it is the first seed. It declines provisional offers until it has repeated
-// its request, so that a member that is Up can answer first.
+// bootstraps a cluster if it is the first seed.
 //
 // Invariant: it accepts a Welcome only from its current target, and only for this incarnation.
 type joiner struct {
@@ -28,8 +27,6 @@ type joiner struct {
 
 	wanted       member.ClusterID // the cluster that the store lists; zero for any
 	firstOtherAt time.Time        // when a cluster other than that first made an offer
-
-	askingSince time.Time
 
 	retryAt    time.Time
 	phaseEndAt time.Time
@@ -199,7 +196,7 @@ func (j *joiner) begin(now time.Time) {
 }
 
 func (j *joiner) startAsking(now time.Time) joinResult {
-	j.phase, j.askingSince = asking, now
+	j.phase = asking
 	j.phaseEndAt = now.Add(j.cfg.Times.SeedTimeout)
 	j.contacts.startRound()
 	return j.sendRequest(now)
@@ -291,9 +288,6 @@ func (j *joiner) receiveOffer(now time.Time, from member.ID, msg InitJoinAck, ot
 		j.out.otherCluster(from, msg.ID)
 	case otherStore != "":
 		return stopf(JoinRefused, "%s", otherStore)
-	case msg.Provisional && now.Sub(j.askingSince) < j.cfg.Times.JoinRetry:
-		// A cluster exists, so this node must not bootstrap before the next request has been answered.
-		j.phaseEndAt = timing.Later(j.phaseEndAt, now.Add(2*j.cfg.Times.JoinRetry))
 	default:
 		if stop := incompatible(j.cfg, from, msg); stop != nil {
 			return stop

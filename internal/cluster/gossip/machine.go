@@ -305,7 +305,7 @@ func (m *Machine) receiveState(from member.ID, packed Packed) {
 		if stop := m.exit.omittedBy(m.now, m.state, from, remote); stop != nil {
 			m.out.stop(stop)
 		}
-	case !acceptsState(m.perspective(), from, remote):
+	case !acceptsGossip(m.perspective(), from):
 		m.gossip.refuse(m.perspective(), from)
 	default:
 		m.exit.recognizedBy(m.state, from)

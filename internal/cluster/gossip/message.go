@@ -33,8 +33,6 @@ type (
 
 		Release string `cbor:"8,keyasint,omitempty"` // the sender's
 		Refusal string `cbor:"9,keyasint,omitempty"` // if set, this answers a [Join], and says why it is refused
-
-		Provisional bool `cbor:"10,keyasint,omitempty"` // the joiner should prefer a member that is Up; see isProvisional
 	}
 
 	// InitJoinNack says that the seed is no member, or is about to be none.

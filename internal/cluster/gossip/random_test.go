@@ -117,7 +117,6 @@ func (w *world) randomMessage(from, to *node) Message {
 		InitJoinAck{
 			Cluster: name, ID: cluster, Settings: settings, Check: mostly(w, Compatible, Incompatible),
 			Invitation: oneOf(w, false, true), Stage: oneOf(w, Incomplete, Complete, Begun), Refusal: mostly(w, "", "no"),
-			Provisional: mostly(w, false, true),
 		},
 		Join{Cluster: name, ID: cluster, Node: mostly(w, from.id, to.id), DataCenter: mostly(w, from.cfg.DataCenter, "", long), Release: mostly(w, from.cfg.Release, long)},
 		Welcome{name, addressee, state},
