@@ -28,9 +28,6 @@ func (d *departure) leave(ctx context.Context) error {
 		d.stopBy.Store(new(time.Now().Add(time.Until(deadline) * 7 / 8)))
 	}
 	d.leaving.Store(true)
-	for s := range d.r.slots.locked {
-		s.endHoldbackLocked()
-	}
 	if err := d.r.control.Leave(ctx); err != nil && !d.onlyBuffers() {
 		return err
 	}

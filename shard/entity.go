@@ -127,7 +127,6 @@ func (e *entity) ended(left []actor.Leftover[body], leftStop bool, reason actor.
 		q.push(p)
 	}
 	q.push(l.wait.take()...)
-	q.push(h.holdback.take(e.id)...)
 	if reason == actor.Failed && !e.started && !s.r.ended.Load() && (!h.ending || h.graceful) {
 		h.startFailed(e, &q, fmt.Errorf("start entity %s: %w", s.r.Describe(e.id), err))
 	} else {

@@ -43,7 +43,6 @@ type host struct {
 	ending   bool
 	graceful bool        // ending by a drain, which still takes messages that their senders keep
 	triage   *triage     // of that drain, from its first check
-	holdback holdback    // of an ending that is not graceful
 	gone     atomic.Bool // all entities have ended
 
 	failures  startFailures
@@ -270,11 +269,6 @@ func (h *host) caller(ctx context.Context, id string) *entity {
 	return nil
 }
 
-// holdsBack reports whether a message to an entity must wait for its old instance on h, which may be nil.
-func (h *host) holdsBack(id string) bool {
-	return h != nil && h.holdback.isActive() && h.find(id) != nil
-}
-
 // close prevents further starts and returns the cells to stop after unlocking.
 func (h *host) close() []cell {
 	s := h.s
@@ -283,9 +277,6 @@ func (h *host) close() []cell {
 		s.requestHomeLocked()
 	}
 	h.ending = true
-	if !h.graceful && !s.r.departure.leaving.Load() { // a leaving node could end while messages wait
-		h.holdback.begin(time.Now())
-	}
 	s.r.routes.revoke()
 	h.held = queue{items: append(h.unordered(), h.held.take()...)}
 	cells := make([]cell, 0, len(h.entities))
@@ -351,9 +342,6 @@ func (h *host) describe() string {
 	}
 	if h.ending {
 		text += "; waits for them to end"
-	}
-	if n := h.holdback.len(); n > 0 {
-		text += fmt.Sprintf("; %d messages wait up to %v for a cancelled handler to return", n, holdBackFor)
 	}
 	return text
 }

@@ -96,14 +96,6 @@ func (s *slot) releaseBacklogLocked() {
 	s.requestHomeLocked()
 }
 
-// endHoldbackLocked sends the messages on that wait for the entities of a lost shard. See [holdback].
-func (s *slot) endHoldbackLocked() {
-	if s.host != nil && s.host.holdback.isActive() {
-		s.route.backlog.push(s.host.holdback.end()...)
-		s.releaseBacklogLocked()
-	}
-}
-
 // setBuffer applies region.Buffer. No message can follow the marker, because every sender checks the
 // route under the lock.
 func (s *slot) setBuffer(a region.Buffer) {
@@ -265,11 +257,8 @@ func (s *slot) beatLocked(now time.Time) bool {
 	return buffering || s.out.Len() > 0 || !s.custody.empty()
 }
 
-// expireLocked ends a holdback that is due, and drops the queued messages that have waited too long.
+// expireLocked drops the queued messages that have waited too long.
 func (s *slot) expireLocked(now time.Time) {
-	if s.host != nil && s.host.holdback.isDue(now) {
-		s.endHoldbackLocked()
-	}
 	if s.route.len() > 0 {
 		expired, overdue := s.route.expire(now, s.silentLocked(now), s.r.typ.DeliverWithin)
 		s.r.dropCharged(DropExpired, context.DeadlineExceeded, expired...)
@@ -287,7 +276,6 @@ func (s *slot) abandon() (stopped bool) {
 	s.custody.abandon()
 	if s.host != nil {
 		s.r.dropCharged(DropEnded, ErrEnded, s.host.held.take()...)
-		s.r.dropCharged(DropEnded, ErrEnded, s.host.holdback.end()...)
 	}
 	return s.host == nil
 }

@@ -66,7 +66,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.route.direct.Load() != to, s.r.departure.sealed.Load(), s.r.reliable && forwarded, s.host.holdsBack(p.id):
+	case s.route.direct.Load() != to, s.r.departure.sealed.Load(), s.r.reliable && forwarded:
 		p.bind(encoded.clone())
 		return s.placeLocked(ctx, p)
 	case s.r.reliable:
@@ -110,8 +110,6 @@ func (s *slot) placeLocked(ctx context.Context, p *message) (err error) {
 		return s.bufferLocked(p)
 	case to.local():
 		return to.host.tell(p)
-	case s.host.holdsBack(p.id):
-		return s.holdBackLocked(p)
 	case s.r.reliable:
 		if err := s.r.charge(p); err != nil {
 			return err
@@ -157,15 +155,6 @@ func (s *slot) bufferLocked(p *message) error {
 	return nil
 }
 
-// holdBackLocked charges a sender's message, and queues it behind the old instance of its entity.
-func (s *slot) holdBackLocked(p *message) error {
-	if err := s.r.encode(p); err != nil {
-		return s.r.refuse(p.id, err)
-	}
-	defer s.r.control.Wake() // While messages are charged, the loop checks whether the holdback is due.
-	return s.r.enqueue(s.host.holdback.queueOf(p.id), p)
-}
-
 // forwardLocked takes a message that another node has accepted, and has sent to the wrong home.
 func (s *slot) forwardLocked(p *message) {
 	switch to := s.route.direct.Load(); {
@@ -198,9 +187,6 @@ func (s *slot) passLocked(to *destination, p *message, now time.Time) bool {
 		to.host.resume(p)
 		return true
 	case p.receipt != nil && p.receipt.from.sender == s.r.self: // redelivery has already sent its copy
-	case s.host.holdsBack(p.id):
-		s.host.holdback.queueOf(p.id).push(*p)
-		return true
 	case p.receipt != nil, p.isMove(), !s.r.reliable:
 		err = s.sendOnceLocked(to, p)
 	default:

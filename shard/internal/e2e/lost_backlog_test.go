@@ -5,7 +5,6 @@ package e2e_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -39,7 +38,7 @@ type lostShard struct {
 
 const hangs = 10 * time.Minute
 
-func newLostShard(t *testing.T, delivery shard.Delivery) *lostShard {
+func newLostShard(t *testing.T) *lostShard {
 	t.Cleanup(func() { time.Sleep(hangs) })
 	l := &lostShard{t: t, handled: map[string][]int{}}
 	typ := entity.InMemory[int]("device")
@@ -53,7 +52,7 @@ func newLostShard(t *testing.T, delivery shard.Delivery) *lostShard {
 	db := store.NewMemory()
 	stores := []*storetest.Faulty{storetest.NewFaulty(db), storetest.NewFaulty(db)}
 	cluster := troupetest.New(t, len(stores), func(n *troupe.Node) (*entity.Client[int], error) {
-		return typ.Join(n, entity.Sharding{Shards: 1, Ring: &shard.Ring{}, Delivery: delivery})
+		return typ.Join(n, entity.Sharding{Shards: 1, Ring: &shard.Ring{}})
 	}, func(i int, c *troupe.Config) { c.Store, c.NoFastFailover = stores[i], true })
 	time.Sleep(10 * time.Second)
 	_, err := l.work(t.Context(), cluster.App(0), "first", numberedJob{})
@@ -91,52 +90,19 @@ func (l *lostShard) want(id string, last int) {
 	}
 }
 
-// A method outlasts its node's lease, with messages in its mailbox, while the same sender goes on sending.
-func TestMessagesDoNotOvertakeTheMailboxOfALostShard(t *testing.T) {
-	for _, delivery := range []shard.Delivery{shard.AtLeastOnce, shard.AtMostOnce} {
-		for takes := 2 * time.Second; takes <= 7*time.Second; takes += 500 * time.Millisecond {
-			t.Run(fmt.Sprintf("%v, %v", delivery, takes), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					const last = 120
-					l := newLostShard(t, delivery)
-					l.send("slow", numberedJob{Number: 1, Takes: takes})
-					go l.cutOff()
-					for n := 2; n <= last; n++ {
-						l.send("slow", numberedJob{Number: n})
-						time.Sleep(100 * time.Millisecond)
-					}
-					time.Sleep(30 * time.Second)
-					l.want("slow", last)
-				})
-			})
+// The next owner is healthy, so the old instance must not keep this node's calls from reaching it.
+func TestCallsReachTheNextOwnerWhileAnEntityOfALostShardHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLostShard(t)
+		l.send("hung", numberedJob{Number: 1, Takes: hangs})
+		l.cutOff()
+		began := time.Now()
+		_, err := l.work(t.Context(), l.client, "hung", numberedJob{Number: 2})
+		must(t, err)
+		if took := time.Since(began); took > 500*time.Millisecond {
+			t.Errorf("the call took %v", took)
 		}
-	}
-}
-
-// The handler hangs. A later message waits for it for a few seconds, or until the node begins to leave.
-func TestMessagesDoNotWaitLongForAHungEntityOfALostShard(t *testing.T) {
-	for _, leaves := range []bool{false, true} {
-		t.Run(fmt.Sprint("leaves ", leaves), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				l := newLostShard(t, shard.AtLeastOnce)
-				l.send("hung", numberedJob{Number: 1, Takes: hangs})
-				l.cutOff()
-				l.send("hung", numberedJob{Number: 2})
-				time.Sleep(200 * time.Millisecond)
-				l.want("hung", 1)
-				if why := l.client.Region().Why(t.Context(), "hung").String(); !strings.Contains(why, "1 messages wait up to 5s") {
-					t.Errorf("Why does not name the wait:\n%s", why)
-				}
-				if leaves {
-					go func() { _ = l.node.Leave(t.Context()) }() // It fails in the end, because of the handler.
-					time.Sleep(200 * time.Millisecond)
-				} else {
-					time.Sleep(3 * time.Second)
-				}
-				l.want("hung", 2)
-			})
-		})
-	}
+	})
 }
 
 // Two entities are busy when the lease is lost. One returns before or after its node has learned the next owner,
@@ -146,7 +112,7 @@ func TestAHungEntityDoesNotHoldTheOtherMessagesOfALostShard(t *testing.T) {
 		for _, traffic := range []int{0, 5} {
 			t.Run(fmt.Sprintf("%v, %d other messages", takes, traffic), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					l := newLostShard(t, shard.AtLeastOnce)
+					l := newLostShard(t)
 					l.send("hung", numberedJob{Number: 1, Takes: hangs})
 					l.send("slow", numberedJob{Number: 1, Takes: takes})
 					l.send("slow", numberedJob{Number: 2})
