@@ -41,7 +41,7 @@ func newStaleJoin(w *world, discovery option) *staleJoin {
 	return s
 }
 
-// launch starts a node that gossips often, so that grow ends before n2 is found unreachable.
+// launch starts a node that gossips often, so that the members that grow adds are Up within its wait.
 func (s *staleJoin) launch(name string) *troupe.Node {
 	return s.startWith(name, withAll(s.discovery, func(cfg *troupe.Config) { cfg.Times.Gossip = 100 * time.Millisecond }))
 }
@@ -88,12 +88,12 @@ func eachDiscovery(t *testing.T, test func(*testing.T, *staleJoin)) {
 	}
 }
 
-// The joining member reaches all members except the one that has admitted it.
+// The joining member n2 reaches all members except n1, which has admitted it. Only n2 may be removed for that.
 func TestStaleJoinerDoesNotGetItsAdmitterDowned(t *testing.T) {
 	eachDiscovery(t, func(_ *testing.T, s *staleJoin) {
 		members := append(s.grow(), s.n1)
 		s.links(s.net.Heal, "n2", "n3", "n4", "n5")
-		time.Sleep(40 * time.Second)
+		time.Sleep(40 * time.Second) // long enough for the downing decision and the removal
 		s.sees(10*time.Second, members, members)
 	})
 }

@@ -121,8 +121,9 @@ func (sim *simulation) waiting() (all []string) {
 }
 
 type permit struct {
-	of  *process
-	key string
+	of    *process
+	key   string
+	began time.Time
 }
 
 // An excess is a moment at which an attempt began and exceeded the limit. Guarantee 56 allows that for
@@ -146,7 +147,7 @@ func exceedsLimit(holders []permit, key string) bool {
 
 // hold records that a limited job runs, until release is called.
 func (sim *simulation) hold(of *process, key string) (release func()) {
-	p := &permit{of, key}
+	p := &permit{of, key, time.Now()}
 	sim.locked(func() {
 		sim.holds = append(sim.holds, p)
 		e := excess{at: time.Now(), key: key}
