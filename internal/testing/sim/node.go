@@ -42,6 +42,8 @@ type node struct {
 	monitor      *monitor
 	lease        livenessLease
 	registration registration
+
+	crashRecorded bool // the store has a record of its confirmed crash
 }
 
 func (n *node) running() bool { return n.end == "" }

@@ -13,21 +13,30 @@ import (
 // downedTTL outlasts the time that a partitioned member takes to request the downing lease.
 const downedTTL = 10 * time.Minute
 
-var errDownedByHand = errors.New("an operator has downed this node")
+// The owner of a record says who has downed the member.
+const (
+	byOperator  = "operator"
+	byCrashVote = "crash vote"
+)
 
-// manualDowns records in the store whom an operator has downed, as one lease for each such member. The side
-// that the operator has kept may have nobody left to down, and then does not request the downing lease.
+var (
+	errDownedByHand   = errors.New("an operator has downed this node")
+	errCrashConfirmed = errors.New("a majority has taken this node for crashed, because its address refused their connections")
+)
+
+// downRecords records in the store whom an operator or a crash vote has downed, as one lease for each such member.
+// The side that remains may have nobody left to down, and then does not request the downing lease.
 // Without the record, a downed member behind a partition would win that lease and go on as a second cluster.
-type manualDowns struct {
+type downRecords struct {
 	leases store.Leases
 	prefix string
 }
 
 // record tries until the store has answered, for at most downedTTL.
-func (m manualDowns) record(ctx context.Context, id member.ID) {
+func (m downRecords) record(ctx context.Context, id member.ID, by string) {
 	for end := time.Now().Add(downedTTL); time.Now().Before(end); {
 		try, cancel := context.WithTimeout(ctx, leaseTry)
-		_, err := m.leases.Acquire(try, m.prefix+id.String(), "operator", downedTTL)
+		_, err := m.leases.Acquire(try, m.prefix+id.String(), by, downedTTL)
 		cancel()
 		if err == nil || store.Refused(err) || !wake.Sleep(ctx, leasePause) {
 			return
@@ -35,12 +44,17 @@ func (m manualDowns) record(ctx context.Context, id member.ID) {
 	}
 }
 
-// check returns errDownedByHand if the member has a record. If that cannot be read, the downing lease alone decides.
-func (m manualDowns) check(ctx context.Context, id member.ID) error {
+// check returns an error if the member has a record. If that cannot be read, the downing lease alone decides.
+func (m downRecords) check(ctx context.Context, id member.ID) error {
 	ctx, cancel := context.WithTimeout(ctx, leaseTry)
 	defer cancel()
-	if h, err := m.leases.Holder(ctx, m.prefix+id.String()); err == nil && h.Owner != "" {
+	h, err := m.leases.Holder(ctx, m.prefix+id.String())
+	switch {
+	case err != nil || h.Owner == "":
+		return nil
+	case h.Owner == byCrashVote:
+		return errCrashConfirmed
+	default:
 		return errDownedByHand
 	}
-	return nil
 }
