@@ -121,7 +121,7 @@ func (v *verifier) checkStream(f *flow, run workflow.Run) {
 // checkLimit checks that the limit was kept, and that all its permits are free.
 func (v *verifier) checkLimit() {
 	for _, e := range v.excesses {
-		counted := slices.DeleteFunc(slices.Clone(e.holders), func(p permit) bool { return v.mayExceedLimit(p, e.at) })
+		counted := slices.DeleteFunc(slices.Clone(e.holders), func(p permit) bool { return v.mayExceedLimit(p, e) })
 		if exceedsLimit(counted, e.key) {
 			v.failf("limit: %d attempts ran at %v", len(e.holders), e.at.Sub(v.began))
 		}
@@ -149,23 +149,26 @@ func (v *verifier) checkLimit() {
 	}
 }
 
-// mayExceedLimit reports whether an attempt that ran at a time is excepted from guarantee 56.
-// Its process must have failed, either soon afterwards or because it had been removed while it was cut off.
-func (v *verifier) mayExceedLimit(attempt permit, at time.Time) bool {
+// mayExceedLimit reports whether an attempt that took part in an excess is excepted from guarantee 56. Its node must
+// have been removed or replaced while it was frozen or cut off, and must have stopped since. That has no time limit,
+// because the node may learn of its removal only when the fault ends.
+func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 	p := attempt.of
 	var removals []removal
 	v.locked(func() { removals = slices.Clone(v.removals) })
 	hasFailed := p.conn.Dead.Load() && p.node.Err() != nil
-	// A frozen node learns of its removal only when it runs again.
-	endedSoon := min(p.ended.Sub(at), p.ended.Sub(p.frozen)) < time.Minute
-	// A node that is cut off may learn of its removal only when the fault ends, so this case has no time limit.
-	// It covers only the attempts that were already running at the removal.
-	removedWhileCutOff := slices.ContainsFunc(removals, func(r removal) bool {
-		wasRemoved := r.member == p.node.ID() && !r.at.After(at)
+	// Only the attempts that were already running at the removal are excepted.
+	removed := slices.ContainsFunc(removals, func(r removal) bool {
+		wasRemoved := r.member == p.node.ID() && !r.at.After(e.at)
 		wasRunning := !attempt.began.After(r.at)
 		return wasRemoved && wasRunning && v.failedIn(period{r.at, r.at}, network, p.index)
 	})
-	return hasFailed && (endedSoon || removedWhileCutOff)
+	// A second cluster announces no removal of the members that it replaces; see guarantee 13.
+	replaced := slices.ContainsFunc(e.holders, func(other permit) bool {
+		inOtherCluster := other.of.node.View().Cluster != p.node.View().Cluster
+		return inOtherCluster && v.failedIn(period{attempt.began, e.at}, network, p.index)
+	})
+	return hasFailed && (removed || replaced)
 }
 
 func (v *verifier) checkSchedule() {
