@@ -94,19 +94,7 @@ func (m *monitor) renew() {
 	})
 }
 
-// evict reads a member's lease, and takes it unless the member holds it.
 func (m *monitor) evict(id member.ID) {
-	available := func(l *livenessLease) bool { return l.evicted || !m.w.now.Before(l.until) }
-	m.request(id, available, func(isAvailable bool) {
-		if isAvailable {
-			m.takeLease(id)
-		} else {
-			m.Denied(id)
-		}
-	})
-}
-
-func (m *monitor) takeLease(id member.ID) {
 	take := func(l *livenessLease) bool {
 		l.evicted = l.evicted || !m.w.now.Before(l.until)
 		return l.evicted
