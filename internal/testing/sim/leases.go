@@ -39,15 +39,6 @@ func (w *World) acquire(n *node, a sbr.Acquire) {
 	w.after(max(0, n.global(a.At).Sub(w.now)), func() { w.askStore(n, &request{}) })
 }
 
-// recordCrash has a node record in the store that it has confirmed a crash, once the store answers.
-func (w *World) recordCrash(n *node, suspect member.ID) {
-	w.after(max(0, w.leases.hangsUntil.Sub(w.now)), func() {
-		if n.running() {
-			w.incarnations[suspect].crashRecorded = true
-		}
-	})
-}
-
 // request is one decision's question, however often it is asked.
 type request struct {
 	asked    int
@@ -64,7 +55,7 @@ func (w *World) askStore(n *node, r *request) {
 	w.after(askStoreAgain, func() { w.askStore(n, r) })
 }
 
-// storeAnswers grants the lease if it is free, or that node's already, unless the node's crash is recorded.
+// storeAnswers grants the lease if it is free, or that node's already.
 func (w *World) storeAnswers(n *node, r *request, repeated bool) {
 	s := &w.leases
 	if s.hangsUntil.After(w.now) {
@@ -72,8 +63,7 @@ func (w *World) storeAnswers(n *node, r *request, repeated bool) {
 		return
 	}
 	l := s.of(n)
-	available := l.holder == n.id || l.holder.IsZero() || !w.now.Before(l.until)
-	granted := available && !n.crashRecorded
+	granted := l.holder == n.id || l.holder.IsZero() || !w.now.Before(l.until)
 	if repeated && w.chance(s.stale) {
 		granted = l.before == n.id
 	} else if granted {

@@ -45,7 +45,6 @@ func (w *World) noteEvent(n *node, e gossip.Event) {
 	if e, ok := e.(gossip.CrashConfirmed); ok {
 		w.sometimes("a crash is confirmed")
 		w.checkCrash(n, e)
-		w.recordCrash(n, e.Suspect)
 	}
 	if len(w.nodes) > 200 {
 		return // nobody could read it, and it would be most of the work

@@ -42,8 +42,6 @@ type node struct {
 	monitor      *monitor
 	lease        livenessLease
 	registration registration
-
-	crashRecorded bool // the store has a record of its confirmed crash
 }
 
 func (n *node) running() bool { return n.end == "" }
