@@ -150,8 +150,8 @@ func (v *verifier) checkLimit() {
 }
 
 // mayExceedLimit reports whether an attempt that took part in an excess is excepted from guarantee 56. Its node must
-// have been removed or replaced while it was frozen or cut off, and must have stopped since. That has no time limit,
-// because the node may learn of its removal only when the fault ends.
+// have been removed or replaced while it was frozen or cut off, and must have stopped since. A removal has no time limit,
+// because the node may learn of it only when the fault ends.
 func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 	p := attempt.of
 	var removals []removal
@@ -168,7 +168,9 @@ func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 		inOtherCluster := other.of.node.View().Cluster != p.node.View().Cluster
 		return inOtherCluster && v.failedIn(period{attempt.began, e.at}, network, p.index)
 	})
-	return hasFailed && (removed || replaced)
+	// A frozen node learns of its replacement only when it runs again.
+	endedSoon := min(p.ended.Sub(e.at), p.ended.Sub(p.frozen)) < time.Minute
+	return hasFailed && (removed || replaced && endedSoon)
 }
 
 func (v *verifier) checkSchedule() {
