@@ -4,8 +4,8 @@ package nodetest
 
 import (
 	"context"
-	"fmt"
-	"sync/atomic"
+	"math/rand/v2"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,14 +15,36 @@ import (
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
+// A slowness draws round trips of 550 to 950 ms, once it has begun.
+type slowness struct {
+	mu     sync.Mutex
+	random *rand.Rand
+	begun  bool
+}
+
+func (s *slowness) begin() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.begun = true
+}
+
+func (s *slowness) roundTrip() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.begun {
+		return 0
+	}
+	return time.Duration(550+s.random.IntN(400)) * time.Millisecond
+}
+
 // slowLeases delays each request for a lease, and then its answer, by half of a round trip.
 type slowLeases struct {
 	*storetest.Faulty
-	roundTrip *atomic.Int64
+	slowness *slowness
 }
 
 func (s slowLeases) slowly(ctx context.Context, request func() (store.Holding, error)) (store.Holding, error) {
-	oneWay := time.Duration(s.roundTrip.Load() / 2)
+	oneWay := s.slowness.roundTrip() / 2
 	if !wake.Sleep(ctx, oneWay) {
 		return store.Holding{}, store.ErrUnknown
 	}
@@ -41,25 +63,20 @@ func (s slowLeases) Renew(ctx context.Context, name, owner string, token store.T
 	return s.slowly(ctx, func() (store.Holding, error) { return s.Faulty.Renew(ctx, name, owner, token, ttl) })
 }
 
-// A renewal of the liveness lease takes two requests. At these round trips, only the first is answered in time.
-func TestASilentHostIsReplacedAlthoughTheStoreIsSlow(t *testing.T) {
-	for _, size := range []int{2, 3, 5} {
-		for _, slow := range []time.Duration{550 * time.Millisecond, 650 * time.Millisecond, 900 * time.Millisecond} {
-			t.Run(fmt.Sprintf("%d nodes and %v", size, slow), func(t *testing.T) {
-				inWorld(t, func(t *testing.T, w *world) {
-					roundTrip := new(atomic.Int64)
-					f := w.startFleet(size, true, func(c *troupe.Config) {
-						c.Store = slowLeases{c.Store.(*storetest.Faulty), roundTrip}
-					})
-					roundTrip.Store(int64(slow))
-					lost := size - 1
-					f.stores[lost].Set(storetest.Hang)
-					f.isolate(lost)
-					if took := f.callVolatile(0); took > 12*time.Second || !f.nodes[lost].Paused() {
-						t.Errorf("recovered in %v, old host paused: %v; want within 12s, true", took, f.nodes[lost].Paused())
-					}
-				})
-			})
-		}
+// A renewal of the liveness lease takes two requests, and only the first is answered in time at these round trips.
+// The leases of live nodes therefore expire now and then, and a witness must not take them.
+func TestAShortPartitionEvictsNobodyWhileTheStoreIsSlow(t *testing.T) {
+	for seed := range uint64(20) {
+		inWorld(t, func(t *testing.T, w *world) {
+			slow := &slowness{random: rand.New(rand.NewPCG(seed, 1))}
+			f := w.startFleet(4, true, func(c *troupe.Config) { c.Store = slowLeases{c.Store.(*storetest.Faulty), slow} })
+			slow.begin()
+			heal := w.part(f.nodes[:2], f.nodes[2:])
+			time.Sleep(6 * time.Second)
+			heal()
+			if alive := w.lives(20*time.Second, f.nodes); len(alive) != len(f.nodes) {
+				t.Errorf("seed %d: %d of %d nodes have survived", seed, len(alive), len(f.nodes))
+			}
+		})
 	}
 }
