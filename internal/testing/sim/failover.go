@@ -104,9 +104,6 @@ func (m *monitor) evict(id member.ID) {
 			m.Denied(id)
 			return
 		}
-		if !m.MayReport(m.now()) {
-			return
-		}
 		m.w.notef("%s evicts %s", m.n.id, id)
 		m.w.sometimes("a member is evicted")
 		m.record(id)
