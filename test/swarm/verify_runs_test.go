@@ -150,26 +150,26 @@ func (v *verifier) checkLimit() {
 }
 
 // mayExceedLimit reports whether an attempt that took part in an excess is excepted from guarantee 56. Its node must
-// have been removed or replaced while it was frozen or cut off, and must have stopped since. A removal has no time limit,
-// because the node may learn of it only when the fault ends.
+// have been removed or replaced while it was frozen or cut off, and must have stopped since. An attempt that was already
+// running at the removal has no time limit, because the node may learn of that only when the fault ends.
 func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 	p := attempt.of
 	var removals []removal
 	v.locked(func() { removals = slices.Clone(v.removals) })
 	hasFailed := p.conn.Dead.Load() && p.node.Err() != nil
-	// Only the attempts that were already running at the removal are excepted.
+	// A frozen node learns of its removal or replacement only when it runs again.
+	endedSoon := min(p.ended.Sub(e.at), p.ended.Sub(p.frozen)) < time.Minute
+	// Until a node learns of its removal, its side may still grant it permits. It must then stop soon.
 	removed := slices.ContainsFunc(removals, func(r removal) bool {
 		wasRemoved := r.member == p.node.ID() && !r.at.After(e.at)
 		wasRunning := !attempt.began.After(r.at)
-		return wasRemoved && wasRunning && v.failedIn(period{r.at, r.at}, network, p.index)
+		return wasRemoved && (wasRunning || endedSoon) && v.failedIn(period{r.at, r.at}, network, p.index)
 	})
 	// A second cluster announces no removal of the members that it replaces; see guarantee 13.
 	replaced := slices.ContainsFunc(e.holders, func(other permit) bool {
 		inOtherCluster := other.of.node.View().Cluster != p.node.View().Cluster
 		return inOtherCluster && v.failedIn(period{attempt.began, e.at}, network, p.index)
 	})
-	// A frozen node learns of its replacement only when it runs again.
-	endedSoon := min(p.ended.Sub(e.at), p.ended.Sub(p.frozen)) < time.Minute
 	return hasFailed && (removed || replaced && endedSoon)
 }
 
