@@ -106,16 +106,11 @@ func (f *forwarder) route(to *troupe.ID) {
 	}
 }
 
-// isOutsideSend reports whether p is an ask without a deadline from a node that only calls. Such a node sends to
-// an in-memory entity in that way, so the ask is handled even if that node stops waiting.
-func (r *router) isOutsideSend(p *message) bool {
-	return p.origin != nil && p.deadline.IsZero() && !r.member(p.origin.asker)
-}
-
-// reportQueued informs a node that only calls that its send has reached the entity's host.
+// reportQueued informs a node that only calls that its ask has reached the entity's host, if the ask has no deadline.
+// It is then handled even if that node stops waiting.
 func (r *router) reportQueued(p *message) {
-	if r.isOutsideSend(p) {
-		remote.ReportQueued(r.node.Replier(p.origin.asker, p.origin.correlation))
+	if o := p.origin; o != nil && p.deadline.IsZero() && !r.member(o.asker) {
+		remote.ReportQueued(r.node.Replier(o.asker, o.correlation))
 	}
 }
 

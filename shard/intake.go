@@ -192,12 +192,6 @@ func (in *intake) arrive(from troupe.ID, e envelope.Header, p *message) {
 		in.s.r.drop(p, DropHops, ErrHops)
 		return
 	}
-	// A sealed node can end before the owner acknowledges a message, and no other node would have a copy.
-	// The refusal lets the sender safely repeat it through another member.
-	if in.s.r.departure.sealed.Load() && in.s.r.isOutsideSend(p) {
-		in.s.r.drop(p, DropEnded, ErrEnded)
-		return
-	}
 	in.s.forwardLocked(p)
 }
 
