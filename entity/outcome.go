@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -107,7 +108,7 @@ func leastKnown(err error) (least Outcome, ok bool) {
 // unresolved reports whether an error cannot be a method's final answer.
 func unresolved(err error) bool {
 	return persist.Temporary(err) || errors.Is(err, ErrUnknownMethod) || errors.Is(err, persist.ErrUnreadable) ||
-		errors.Is(err, deliver.ErrPending) || errors.Is(err, deliver.ErrDeadLetter)
+		errors.Is(err, deliver.ErrPending) || errors.Is(err, deliver.ErrDeadLetter) || errors.Is(err, remote.ErrGivenUp)
 }
 
 // sentinel reports whether err is an Error or a registered error, which callers may compare with ==.
