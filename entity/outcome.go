@@ -10,7 +10,6 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -108,7 +107,7 @@ func leastKnown(err error) (least Outcome, ok bool) {
 // unresolved reports whether an error cannot be a method's final answer.
 func unresolved(err error) bool {
 	return persist.Temporary(err) || errors.Is(err, ErrUnknownMethod) || errors.Is(err, persist.ErrUnreadable) ||
-		errors.Is(err, deliver.ErrPending) || errors.Is(err, deliver.ErrDeadLetter) || errors.Is(err, remote.ErrGivenUp)
+		errors.Is(err, deliver.ErrPending) || errors.Is(err, deliver.ErrDeadLetter) || isGivenUp(err)
 }
 
 // sentinel reports whether err is an Error or a registered error, which callers may compare with ==.

@@ -2,6 +2,7 @@ package callonly_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -11,8 +12,10 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // The last member leaves while it still has requests of a call-only node, and nobody can take them over.
@@ -55,6 +58,10 @@ func leaveWithRequests(t *testing.T) {
 			_, err := record(ctx, meters.From(ctx), fmt.Sprint("called-", i), 1)
 			if entity.OutcomeOf(err) == entity.Rejected {
 				t.Errorf("a call counts as rejected by its method: %v", err)
+			}
+			// A method may return this error to its own caller, whose request was not given up.
+			if passedOn := wire.DecodeError(wire.AppendError(nil, err)); errors.Is(passedOn, remote.ErrGivenUp) {
+				t.Errorf("the mark of %q would reach the next caller", err)
 			}
 		})
 		time.Sleep(10 * time.Millisecond)
