@@ -107,7 +107,7 @@ func leastKnown(err error) (least Outcome, ok bool) {
 // unresolved reports whether an error cannot be a method's final answer.
 func unresolved(err error) bool {
 	return persist.Temporary(err) || errors.Is(err, ErrUnknownMethod) || errors.Is(err, persist.ErrUnreadable) ||
-		errors.Is(err, deliver.ErrPending) || errors.Is(err, deliver.ErrDeadLetter) || isGivenUp(err)
+		errors.Is(err, deliver.ErrPending) || errors.Is(err, deliver.ErrDeadLetter)
 }
 
 // sentinel reports whether err is an Error or a registered error, which callers may compare with ==.

@@ -1,14 +1,12 @@
 package shard
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -69,10 +67,6 @@ func (r *router) awaits(correlation uint64) bool { return r.node.Awaits(correlat
 func (r *router) dropUnacked(l *unacked, why Drop, err error) {
 	p := r.restore(r.self, l)
 	p.encoding = &encoding{pending: l.pending()}
-	e, _, _ := envelope.Parse(l.frame)
-	if e.Kind == envelope.Relayed && !r.member(e.Node) {
-		err = fmt.Errorf("%w%.0w", err, remote.ErrGivenUp)
-	}
 	r.drop(p, why, err)
 }
 

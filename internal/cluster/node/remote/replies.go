@@ -28,10 +28,6 @@ var errEnded = fmt.Errorf("%w%.0w", actor.Error("troupe: this node has ended"), 
 // ErrReplyLost is documented in package troupe.
 const ErrReplyLost = actor.Error("troupe: the answer could not be sent")
 
-// ErrGivenUp marks the error of a call-only node's request that a member has given up, although it may have been handled.
-// Without the mark, that error would look like the entity's answer. Members do not mark errors for each other.
-const ErrGivenUp = actor.Error("troupe: the forwarding member has given the request up")
-
 // replies holds the asks of this node that wait for an answer from another
 // one, by correlation id. Ids go round the parts, so that askers rarely meet on
 // a lock.
