@@ -219,7 +219,9 @@ func TestAJoiningNodeRestartsARunWithUndos(t *testing.T) {
 		s.start("a")
 		l.expect(workflow.Failed, "charge -charge")
 		check(s.Leave(1))
+		s.Partition(1) // a join takes no virtual time, so it could otherwise end before the restart begins
 		s.extra.Store(new(func(n *troupe.Node) error {
+			time.AfterFunc(100*time.Millisecond, s.Heal)
 			_, isMember := n.View().SelfMember()
 			equal(t, isMember, false)
 			_, err := workflow.Managers(n)[0].Restart(t.Context(), "a")
