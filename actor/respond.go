@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // Responder sends the reply to one remote request. It is extension API. At most one of its methods
@@ -75,14 +77,17 @@ func (d *distant[R]) fail(c context.Context, _ uint64, err error) error {
 }
 
 // end ends it for somebody who is no actor: the responder itself tells the asker what cannot be sent, and nobody else waits.
-func (d *distant[R]) end(_ uint64, v R, err error, _ bool) bool {
+func (d *distant[R]) end(_ uint64, v R, err error, answered bool) bool {
 	if !d.finish() {
 		return false
 	}
-	if err != nil {
-		_ = d.to.Fail(err)
-	} else {
+	switch {
+	case err == nil:
 		_ = d.to.Respond(v)
+	case answered:
+		_ = d.to.Fail(err)
+	default:
+		_ = extension.FailUnanswered(d.to, err)
 	}
 	return true
 }

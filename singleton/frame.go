@@ -7,6 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
@@ -97,6 +98,9 @@ type asked struct {
 	correlation uint64
 	until       time.Time // zero if the asker waits without limit
 }
+
+// FailUnanswered is called by [extension.FailUnanswered].
+func (a asked) FailUnanswered(u extension.Unanswered) error { return a.Fail(u) }
 
 // Deadline is when the asker gives up.
 func (a asked) Deadline() (time.Time, bool) { return a.until, !a.until.IsZero() }

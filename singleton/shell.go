@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
@@ -359,7 +360,8 @@ func (s *shell[M]) drop(p parcel, why Drop, err error) {
 		if asker.IsZero() {
 			asker = s.self
 		}
-		_ = s.node.Replier(asker, p.correlation).Fail(actor.Fated(s.refuse(err), p.fate())) // the asker's own deadline covers a reply that cannot be sent
+		refusal := actor.Fated(s.refuse(err), p.fate())
+		_ = extension.FailUnanswered(s.node.Replier(asker, p.correlation), refusal) // the asker's own deadline covers a reply that cannot be sent
 	}
 	letter := actor.DeadLetter{To: s.Describe(""), Reason: actor.Reason(why)}
 	if m, err := s.typ.Protocol.Decode(p.body, nil); err == nil {

@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // Pending is the ask behind an encoded request, kept under a correlation ID. It is extension API.
@@ -111,6 +112,10 @@ func appendReply[R any](n *named, dst []byte, v R) ([]byte, error) {
 }
 
 func (a *answerer[R]) Fail(err error) error { return a.to.Fail(err) }
+
+func (a *answerer[R]) FailUnanswered(u extension.Unanswered) error {
+	return extension.FailUnanswered(a.to, u.Err)
+}
 
 func (a *answerer[R]) Deadline() (time.Time, bool) {
 	if d, ok := a.to.(interface{ Deadline() (time.Time, bool) }); ok {

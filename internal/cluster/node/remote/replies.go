@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
@@ -231,6 +232,9 @@ func (r replier) Fail(err error) error {
 	return nil
 }
 
+// FailUnanswered is called by [extension.FailUnanswered].
+func (r replier) FailUnanswered(u extension.Unanswered) error { return r.Fail(u) }
+
 func (r replier) send(kind byte, payload []byte) {
 	b := mux.Frames.Get().(*[]byte)
 	defer mux.PutFrame(b)
@@ -257,7 +261,7 @@ func (f replyFrame) lost(cause error) replyFrame {
 	if f[mux.Header] == replyValue {
 		err = actor.Fated(err, actor.Handled)
 	}
-	return appendReply(f[:mux.Header:mux.Header], replyError, f.correlation(), wire.AppendError(nil, err))
+	return appendReply(f[:mux.Header:mux.Header], replyError, f.correlation(), wire.AppendError(nil, extension.Unanswered{Err: err}))
 }
 
 // replyReceiver is the handler of the reply port.
@@ -277,9 +281,18 @@ func (h replyReceiver) Receive(_ member.ID, _ transport.Lane, payload []byte) {
 	case replyValue:
 		w.pending.Resolve(body)
 	case replyError:
-		w.pending.Fail(wire.DecodeError(body))
+		fail(w.pending, wire.DecodeError(body))
 	default:
 		h.service.Drops.Add(node.DropBadReply)
 		w.pending.Reject(fmt.Errorf("ask at %s: reply of unknown kind %d: %w", w.to, payload[0], wire.ErrUnknownName))
 	}
+}
+
+// fail ends an ask with an error from another node, which is either the recipient's answer or the reason why none comes.
+func fail(ask wire.Pending, err error) {
+	if u, unanswered := err.(extension.Unanswered); unanswered { //nolint:errorlint // only the root describes this ask
+		ask.Reject(u.Err)
+		return
+	}
+	ask.Fail(err)
 }
