@@ -70,7 +70,7 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 	if p.requeued.Load() == ask {
 		err = afterRequeue(err)
 	}
-	if fate := FateOf(err); !answered || fate != Unknown { // release 0.11.0 sends what it gives up like an answer
+	if fate := FateOf(err); !answered || fate != Unknown { // from another node what was given up comes like an answer
 		failed := &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err}
 		if named, ok := any(q).(interface{ MessageName() string }); ok {
 			failed.Request = named.MessageName()

@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
-
-	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // Responder sends the reply to one remote request. It is extension API. At most one of its methods
@@ -77,17 +75,14 @@ func (d *distant[R]) fail(c context.Context, _ uint64, err error) error {
 }
 
 // end ends it for somebody who is no actor: the responder itself tells the asker what cannot be sent, and nobody else waits.
-func (d *distant[R]) end(_ uint64, v R, err error, answered bool) bool {
+func (d *distant[R]) end(_ uint64, v R, err error, _ bool) bool {
 	if !d.finish() {
 		return false
 	}
-	switch {
-	case err == nil:
-		_ = d.to.Respond(v)
-	case answered:
+	if err != nil {
 		_ = d.to.Fail(err)
-	default:
-		_ = extension.FailUnanswered(d.to, err)
+	} else {
+		_ = d.to.Respond(v)
 	}
 	return true
 }

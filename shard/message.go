@@ -96,8 +96,8 @@ func (a *asked) Fail(err error) error {
 	return a.node.Replier(a.asker, a.correlation).Fail(err)
 }
 
-// FailUnanswered is called by [extension.FailUnanswered].
-func (a *asked) FailUnanswered(u extension.Unanswered) error { return a.Fail(u) }
+// CarriesUnanswered implements [extension.UnansweredCarrier].
+func (*asked) CarriesUnanswered() {}
 
 // repeatable reports whether the answer was given, and can be given again.
 func (a *asked) repeatable() bool { return a.answered.Load() && (a.payload != nil || a.failure != nil) }

@@ -7,7 +7,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
@@ -99,8 +98,8 @@ type asked struct {
 	until       time.Time // zero if the asker waits without limit
 }
 
-// FailUnanswered is called by [extension.FailUnanswered].
-func (a asked) FailUnanswered(u extension.Unanswered) error { return a.Fail(u) }
+// CarriesUnanswered implements extension.UnansweredCarrier.
+func (asked) CarriesUnanswered() {}
 
 // Deadline is when the asker gives up.
 func (a asked) Deadline() (time.Time, bool) { return a.until, !a.until.IsZero() }

@@ -360,8 +360,8 @@ func (s *shell[M]) drop(p parcel, why Drop, err error) {
 		if asker.IsZero() {
 			asker = s.self
 		}
-		refusal := actor.Fated(s.refuse(err), p.fate())
-		_ = extension.FailUnanswered(s.node.Replier(asker, p.correlation), refusal) // the asker's own deadline covers a reply that cannot be sent
+		refusal := extension.Unanswered{Err: actor.Fated(s.refuse(err), p.fate())}
+		_ = s.node.Replier(asker, p.correlation).Fail(refusal) // the asker's own deadline covers a reply that cannot be sent
 	}
 	letter := actor.DeadLetter{To: s.Describe(""), Reason: actor.Reason(why)}
 	if m, err := s.typ.Protocol.Decode(p.body, nil); err == nil {

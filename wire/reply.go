@@ -54,6 +54,16 @@ func (p promised[R]) Resolve(payload []byte) {
 	p.Promise.Resolve(v)
 }
 
+func (p promised[R]) Reject(err error) { p.Promise.Reject(rejection(p.Replier(), err)) }
+
+// rejection returns err in the form that tells an asker on another node that it is no answer. to is nil for a local asker.
+func rejection(to Replier, err error) error {
+	if _, carries := to.(extension.UnansweredCarrier); carries && err != nil {
+		return extension.Unanswered{Err: err}
+	}
+	return err
+}
+
 func (p promised[R]) Replier() Replier {
 	if a, ok := p.Responder().(*answerer[R]); ok {
 		return a.to
@@ -112,10 +122,6 @@ func appendReply[R any](n *named, dst []byte, v R) ([]byte, error) {
 }
 
 func (a *answerer[R]) Fail(err error) error { return a.to.Fail(err) }
-
-func (a *answerer[R]) FailUnanswered(u extension.Unanswered) error {
-	return extension.FailUnanswered(a.to, u.Err)
-}
 
 func (a *answerer[R]) Deadline() (time.Time, bool) {
 	if d, ok := a.to.(interface{ Deadline() (time.Time, bool) }); ok {

@@ -1,8 +1,8 @@
 package extension
 
-// Unanswered is the failure of an ask that its recipient has not answered, on its way to an asker on another node.
-// Package wire encodes the distinction, and the asker's node removes the wrapper. User code therefore never holds one,
-// and cannot pass the distinction on to a caller of its own.
+// Unanswered is the failure of an ask that a node has given up on the way to its recipient, while that failure travels to
+// an asker on another node. Package wire encodes the distinction, and the asker's node removes the wrapper. The asker
+// therefore never holds one, and cannot pass the distinction on to a caller of its own.
 type Unanswered struct{ Err error }
 
 func (u Unanswered) Error() string { return u.Err.Error() }
@@ -10,14 +10,6 @@ func (u Unanswered) Error() string { return u.Err.Error() }
 // Unwrap returns the reason why no answer comes.
 func (u Unanswered) Unwrap() error { return u.Err }
 
-// A Failer is an actor.Responder or a wire.Replier.
-type Failer interface{ Fail(error) error }
-
-// FailUnanswered fails an ask that will not be answered. Only Troupe's own failers can tell the asker that err is no
-// answer. Any other one gets err as it is.
-func FailUnanswered(to Failer, err error) error {
-	if own, ok := to.(interface{ FailUnanswered(Unanswered) error }); ok {
-		return own.FailUnanswered(Unanswered{err})
-	}
-	return to.Fail(err)
-}
+// An UnansweredCarrier is one of Troupe's own implementations of wire.Replier, whose Fail takes an [Unanswered].
+// An application's replier gets the plain error.
+type UnansweredCarrier interface{ CarriesUnanswered() }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -27,10 +26,11 @@ type meters struct {
 	to      *entity.Client[int]
 }
 
-func newMeters(t *testing.T, nodes int, typ *entity.Type[int], sharding entity.Sharding) *meters {
-	m := &meters{site: &site{t: t, db: store.NewMemory()}}
-	m.record = entity.Method(typ, "record", func(_ *int, c entity.Ctx, _ int) (int, error) {
+func newMeters(t *testing.T, nodes int, typ *entity.Type[int], sharding entity.Sharding, db store.Store) *meters {
+	m := &meters{site: &site{t: t, db: db}}
+	m.record = entity.Method(typ, "record", func(sum *int, c entity.Ctx, n int) (int, error) {
 		time.Sleep(m.delay)
+		*sum += n
 		m.handled.Store(c.ID(), true)
 		return 0, nil
 	})
@@ -63,7 +63,7 @@ func (m *meters) sendAndCall(work *sync.WaitGroup, id string, failures chan<- er
 func TestASendThatTheLastMemberGivesUpIsRepeated(t *testing.T) {
 	for range 10 { // the phase of the leave is random
 		synctest.Test(t, func(t *testing.T) {
-			m := newMeters(t, 1, entity.InMemory[int]("meter"), entity.Sharding{Shards: 8})
+			m := newMeters(t, 1, entity.InMemory[int]("meter"), entity.Sharding{Shards: 8}, store.NewMemory())
 			ok(m.record(t.Context(), m.to, "first", 1))
 			time.Sleep(10 * time.Millisecond) // the caller then learns late of the leave
 			var work sync.WaitGroup
@@ -81,32 +81,66 @@ func TestASendThatTheLastMemberGivesUpIsRepeated(t *testing.T) {
 	}
 }
 
-// The forwarding member has passed the requests on, and then hears nothing from their owner for DeliverWithin.
-func TestASendThatNoOwnerConfirmsFails(t *testing.T) {
-	for _, typ := range []func(string, ...entity.Option) *entity.Type[int]{entity.InMemory[int], entity.Stored[int]} {
-		synctest.Test(t, func(t *testing.T) {
-			m := newMeters(t, 2, typ("meter"), entity.Sharding{Shards: 8, DeliverWithin: 2 * time.Second})
-			m.delay = 6 * time.Second
-			time.AfterFunc(time.Second, func() { m.Partition(0) })
-			time.AfterFunc(5*time.Second, m.Heal)
-			var work sync.WaitGroup
-			results := make(chan error, 32)
-			for i := range cap(results) {
-				m.sendAndCall(&work, fmt.Sprint(i), results)
-			}
-			work.Wait()
-			unconfirmed := 0
-			for range cap(results) {
-				err := <-results
-				if ask, is := errors.AsType[*actor.AskError](err); is && errors.Is(ask, shard.ErrUnconfirmed) {
-					equal(t, "the outcome of an unconfirmed send", entity.OutcomeOf(err), entity.Unknown)
-					unconfirmed++
-				}
-			}
-			if unconfirmed == 0 {
-				t.Error("no send has reported that its message was given up")
-			}
-			time.Sleep(2 * m.delay) // the methods must return before the test does
-		})
+// withSilentOwner makes requests that the forwarding member passes on, and then gives up, because it hears nothing from
+// their owner for DeliverWithin. It returns the errors of the sends.
+func withSilentOwner(t *testing.T, typ *entity.Type[int]) (failures []error) {
+	m := newMeters(t, 2, typ, entity.Sharding{Shards: 8, DeliverWithin: 2 * time.Second}, store.NewMemory())
+	m.delay = 6 * time.Second
+	time.AfterFunc(time.Second, func() { m.Partition(0) })
+	time.AfterFunc(5*time.Second, m.Heal)
+	var work sync.WaitGroup
+	results := make(chan error, 32)
+	for i := range cap(results) {
+		m.sendAndCall(&work, fmt.Sprint(i), results)
 	}
+	work.Wait()
+	time.Sleep(2 * m.delay) // the methods must return before the test does
+	for range cap(results) {
+		if err := <-results; err != nil {
+			failures = append(failures, err)
+		}
+	}
+	return failures
+}
+
+func TestASendThatNoOwnerConfirmsFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failures := withSilentOwner(t, entity.InMemory[int]("meter"))
+		if len(failures) == 0 {
+			t.Error("no send has reported that its message was given up")
+		}
+		for _, err := range failures {
+			if !errors.Is(err, shard.ErrUnconfirmed) || entity.OutcomeOf(err) != entity.Unknown {
+				t.Errorf("got %v; want an unconfirmed send whose outcome is unknown", err)
+			}
+		}
+	})
+}
+
+func TestAKeyedSendThatNoOwnerConfirmsIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		equal(t, "the errors of the sends", errors.Join(withSilentOwner(t, entity.Stored[int]("meter"))...), nil)
+	})
+}
+
+// A refusingStore finds every write too large.
+type refusingStore struct{ *store.Memory }
+
+func (refusingStore) Commit(_ context.Context, b store.Batch) error {
+	refusals := store.Refusals{}
+	for i := range b.Writes {
+		refusals[i] = fmt.Errorf("%w: the write is too large", store.ErrBadArgument)
+	}
+	return refusals
+}
+
+// The entity has decided this call, so the call must not look like one that was given up and should be repeated.
+func TestACallWhoseCommitIsRefusedIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMeters(t, 1, entity.Stored[int]("meter"), entity.Sharding{Shards: 8}, refusingStore{store.NewMemory()})
+		_, err := m.record(t.Context(), m.to, "large", 1)
+		if !errors.Is(err, store.ErrBadArgument) || entity.OutcomeOf(err) != entity.Rejected {
+			t.Errorf("got %v (%v); want the store's refusal as a rejection", err, entity.OutcomeOf(err))
+		}
+	})
 }

@@ -232,8 +232,8 @@ func (r replier) Fail(err error) error {
 	return nil
 }
 
-// FailUnanswered is called by [extension.FailUnanswered].
-func (r replier) FailUnanswered(u extension.Unanswered) error { return r.Fail(u) }
+// CarriesUnanswered implements [extension.UnansweredCarrier].
+func (replier) CarriesUnanswered() {}
 
 func (r replier) send(kind byte, payload []byte) {
 	b := mux.Frames.Get().(*[]byte)
