@@ -94,6 +94,11 @@ func TestACustomStrategyMovesAPairOfShardsToACanary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		devices := entity.InMemory[int]("device")
 		read := entity.Method(devices, "read", func(n *int, _ entity.Ctx, _ int) (int, error) { return *n, nil })
+		// Two handoffs can end in either order, but pairs keeps a pair together only if its even shard is placed first.
+		entity.OnActivate(devices, func(_ *int, c entity.Ctx) (func(), error) {
+			n, err := strconv.Atoi(c.ID())
+			return func() { time.Sleep(time.Duration(n%2) * 100 * time.Millisecond) }, err
+		})
 		sharding := entity.Sharding{Shards: 4, Strategy: pairs{}, RollOut: 20 * time.Second}
 		sharding.ShardOf = func(id string, shards int) int {
 			n, _ := strconv.ParseUint(id, 10, 16)
