@@ -96,9 +96,6 @@ func (a *asked) Fail(err error) error {
 	return a.node.Replier(a.asker, a.correlation).Fail(err)
 }
 
-// CarriesUnanswered implements [extension.UnansweredCarrier].
-func (*asked) CarriesUnanswered() {}
-
 // repeatable reports whether the answer was given, and can be given again.
 func (a *asked) repeatable() bool { return a.answered.Load() && (a.payload != nil || a.failure != nil) }
 

@@ -98,9 +98,6 @@ type asked struct {
 	until       time.Time // zero if the asker waits without limit
 }
 
-// CarriesUnanswered implements extension.UnansweredCarrier.
-func (asked) CarriesUnanswered() {}
-
 // Deadline is when the asker gives up.
 func (a asked) Deadline() (time.Time, bool) { return a.until, !a.until.IsZero() }
 

@@ -14,7 +14,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
@@ -360,8 +359,7 @@ func (s *shell[M]) drop(p parcel, why Drop, err error) {
 		if asker.IsZero() {
 			asker = s.self
 		}
-		refusal := extension.Unanswered{Err: actor.Fated(s.refuse(err), p.fate())}
-		_ = s.node.Replier(asker, p.correlation).Fail(refusal) // the asker's own deadline covers a reply that cannot be sent
+		_ = s.node.Replier(asker, p.correlation).Fail(actor.Fated(s.refuse(err), p.fate())) // the asker's own deadline covers a reply that cannot be sent
 	}
 	letter := actor.DeadLetter{To: s.Describe(""), Reason: actor.Reason(why)}
 	if m, err := s.typ.Protocol.Decode(p.body, nil); err == nil {

@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // The form of an error on the wire: its text, then what errors.Is finds in it,
@@ -19,7 +18,6 @@ const (
 	causeDeadline                   // context.DeadlineExceeded; no text
 	causeCanceled                   // context.Canceled; no text
 	causeRegistered                 // see RegisterError; its name
-	causeUnanswered                 // no cause: the error is an extension.Unanswered; no text
 )
 
 // The bounds of an encoded error.
@@ -42,10 +40,6 @@ func AppendError(dst []byte, err error) []byte {
 		err = errNil
 	}
 	dst = appendText(dst, err.Error())
-	// This entry precedes the causes, because a decoder refuses anything that follows maxCauses of them.
-	if _, unanswered := err.(extension.Unanswered); unanswered { //nolint:errorlint // only the root describes this ask
-		dst = appendText(append(dst, causeUnanswered), "")
-	}
 	for _, c := range allCauses(err) {
 		dst = appendText(append(dst, c.kind), c.text)
 	}
@@ -128,15 +122,6 @@ func DecodeError(data []byte) error {
 	if !ok {
 		return errBadError
 	}
-	err := decodeCauses(text, data)
-	if len(data) > 0 && data[0] == causeUnanswered {
-		return extension.Unanswered{Err: err}
-	}
-	return err
-}
-
-func decodeCauses(text string, data []byte) error {
-	var ok bool
 	e := &remoteError{text: text}
 	for len(data) > 0 {
 		kind := data[0]

@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -84,20 +82,6 @@ func TestErrorOfANewerVersion(t *testing.T) {
 	}
 }
 
-// Release 0.11.0 skips the entry that marks an unanswered ask, but only if fewer than 16 causes precede it.
-func TestAnOlderDecoderReadsAnUnansweredError(t *testing.T) {
-	var many []error
-	for i := range 20 {
-		many = append(many, actor.Error(fmt.Sprint("e", i)))
-	}
-	plain := wire.AppendError(nil, errors.Join(many...))
-	marked := wire.AppendError(nil, extension.Unanswered{Err: errors.Join(many...)})
-	endOfText := 1 + int(plain[0])
-	if want := slices.Insert(plain, endOfText, 5, 0); !bytes.Equal(marked, want) {
-		t.Errorf("got %q; want %q", marked, want)
-	}
-}
-
 func TestNilAndBadErrorsAreErrors(t *testing.T) {
 	if got := wire.DecodeError(wire.AppendError(nil, nil)); got == nil {
 		t.Error("a nil error arrived as nil; want an error")
@@ -116,7 +100,6 @@ func TestNilAndBadErrorsAreErrors(t *testing.T) {
 func FuzzDecodeError(f *testing.F) {
 	f.Add(wire.AppendError(nil, errPoor))
 	f.Add(wire.AppendError(nil, fmt.Errorf("%w, %w", errClosed, context.DeadlineExceeded)))
-	f.Add(wire.AppendError(nil, extension.Unanswered{Err: errPoor}))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		err := wire.DecodeError(data)

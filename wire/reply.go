@@ -6,7 +6,6 @@ import (
 	"unsafe"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // Pending is the ask behind an encoded request, kept under a correlation ID. It is extension API.
@@ -52,16 +51,6 @@ func (p promised[R]) Resolve(payload []byte) {
 		return
 	}
 	p.Promise.Resolve(v)
-}
-
-func (p promised[R]) Reject(err error) { p.Promise.Reject(rejection(p.Replier(), err)) }
-
-// rejection returns err in the form that tells an asker on another node that it is no answer. to is nil for a local asker.
-func rejection(to Replier, err error) error {
-	if _, carries := to.(extension.UnansweredCarrier); carries && err != nil {
-		return extension.Unanswered{Err: err}
-	}
-	return err
 }
 
 func (p promised[R]) Replier() Replier {

@@ -61,7 +61,7 @@ var rules = []rule{
 	{at: "actor/actortest", may: "internal/basics/wake actor"},
 	{at: "internal/basics/structure", may: "internal/basics/fields"},
 	{at: "internal/basics/codecwait", may: "internal/basics/timing internal/basics/wake actor"},
-	{at: "wire", may: "internal/basics/extension internal/basics/layout internal/basics/fields internal/basics/codecwait actor internal/basics/structure", libs: "github.com/x448/float16"},
+	{at: "wire", may: "internal/basics/layout internal/basics/fields internal/basics/codecwait actor internal/basics/structure", libs: "github.com/x448/float16"},
 	{at: "internal/basics/erased", may: "internal/basics/structure wire"},
 	{at: "wire/protobuf", may: "actor wire", libs: "google.golang.org/protobuf"},
 	{at: "wire/wiretest", may: "wire"},
@@ -100,7 +100,7 @@ var rules = []rule{
 	{at: "internal/cluster/node", may: "internal/basics/wake internal/basics/drops internal/cluster/gossip internal/basics/member transport"},
 	{at: "internal/cluster/node/pause", may: "internal/basics/wake internal/storage/relay internal/basics/member internal/cluster/membership internal/cluster/node transport"},
 	{at: "internal/cluster/node/mux", may: "internal/basics/fields actor internal/basics/member internal/cluster/node internal/cluster/node/pause internal/basics/wake transport"},
-	{at: "internal/cluster/node/remote", may: "internal/basics/extension internal/basics/fields internal/basics/timing actor internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake transport wire"},
+	{at: "internal/cluster/node/remote", may: "internal/basics/fields internal/basics/timing actor internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake transport wire"},
 	{at: "internal/cluster/node/callonly", may: "internal/storage/relay internal/basics/member internal/basics/wake internal/cluster/gossip"},
 	{at: "internal/cluster/node/bootstrap", may: "internal/storage/startup internal/storage/relay discover internal/basics/wake internal/cluster/gossip internal/basics/member internal/cluster/node store transport internal/cluster/node/callonly"},
 	{at: "internal/cluster/node/admission", may: "internal/storage/lease internal/storage/storeuse internal/basics/drops internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/bootstrap internal/cluster/node/mux internal/basics/wake store transport"},
@@ -121,7 +121,7 @@ var rules = []rule{
 	{at: "topic", may: "internal/basics/timing internal/cluster/node/callonly . actor internal/basics/drops internal/cluster/lattice internal/basics/wake topic/internal/interest transport wire"},
 
 	{at: "singleton/internal/owner", pure: true, may: "internal/basics/fields internal/basics/timing internal/basics/member internal/cluster/margin"},
-	{at: "singleton", may: "internal/basics/extension internal/basics/problems internal/basics/fields internal/basics/observe internal/basics/timing internal/cluster/node/callonly . actor internal/basics/drops internal/basics/layout internal/cluster/node/remote internal/basics/wake singleton/internal/owner store transport wire"},
+	{at: "singleton", may: "internal/basics/problems internal/basics/fields internal/basics/observe internal/basics/timing internal/cluster/node/callonly . actor internal/basics/drops internal/basics/layout internal/cluster/node/remote internal/basics/wake singleton/internal/owner store transport wire"},
 
 	{at: "shard/internal/protocol", pure: true, may: "internal/basics/fields internal/basics/member placement"},
 	{at: "shard/internal/versions", pure: true, may: "internal/basics/member placement"},

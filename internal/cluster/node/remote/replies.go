@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
@@ -232,9 +231,6 @@ func (r replier) Fail(err error) error {
 	return nil
 }
 
-// CarriesUnanswered implements [extension.UnansweredCarrier].
-func (replier) CarriesUnanswered() {}
-
 func (r replier) send(kind byte, payload []byte) {
 	b := mux.Frames.Get().(*[]byte)
 	defer mux.PutFrame(b)
@@ -261,7 +257,7 @@ func (f replyFrame) lost(cause error) replyFrame {
 	if f[mux.Header] == replyValue {
 		err = actor.Fated(err, actor.Handled)
 	}
-	return appendReply(f[:mux.Header:mux.Header], replyError, f.correlation(), wire.AppendError(nil, extension.Unanswered{Err: err}))
+	return appendReply(f[:mux.Header:mux.Header], replyError, f.correlation(), wire.AppendError(nil, err))
 }
 
 // replyReceiver is the handler of the reply port.
@@ -281,18 +277,9 @@ func (h replyReceiver) Receive(_ member.ID, _ transport.Lane, payload []byte) {
 	case replyValue:
 		w.pending.Resolve(body)
 	case replyError:
-		fail(w.pending, wire.DecodeError(body))
+		w.pending.Fail(wire.DecodeError(body))
 	default:
 		h.service.Drops.Add(node.DropBadReply)
 		w.pending.Reject(fmt.Errorf("ask at %s: reply of unknown kind %d: %w", w.to, payload[0], wire.ErrUnknownName))
 	}
-}
-
-// fail ends an ask with an error from another node, which is either the recipient's answer or the reason why none comes.
-func fail(ask wire.Pending, err error) {
-	if u, unanswered := err.(extension.Unanswered); unanswered { //nolint:errorlint // only the root describes this ask
-		ask.Reject(u.Err)
-		return
-	}
-	ask.Fail(err)
 }
