@@ -298,12 +298,16 @@ func TestAThrottledHandlerGetsWholeBatches(t *testing.T) {
 				free = time.Now().Add(time.Second)
 				return m.handle(ctx, events)
 			}, nil)}).App(0)
-			for i := range 1200 {
+			var backlogs []int64
+			for i := range int64(1200) {
 				must(sellEach(t.Context(), a.client, fmt.Sprint(i), 1))
 				time.Sleep(200 * time.Millisecond)
+				backlogs = append(backlogs, i+1-m.events.Load())
 			}
-			if got := m.events.Load(); got < 1100 {
-				t.Errorf("with pauses of %v, %d of 1200 events have arrived", retryAfter, got)
+			// Chance decides which worker's batch is accepted after a pause, so the backlog at one instant has no bound.
+			slices.Sort(backlogs)
+			if median := backlogs[len(backlogs)/2]; median > 80 {
+				t.Errorf("with pauses of %v, the median backlog was %d events, want at most 80", retryAfter, median)
 			}
 			equal(t, must(a.Status(t.Context())).Failure, "")
 			m.await(1200, 30*time.Second)

@@ -172,8 +172,9 @@ func TestARollbackFromARevisionToAHigherVersionSpreadsTheShards(t *testing.T) {
 			must(r.t, r.Leave(i))
 			r.visitAll(0)
 		}
-		if onNewCode := r.visitAll(0); onNewCode > 200 {
-			r.t.Errorf("the last new node has %d of 600 entities, want at most a third", onNewCode)
+		// Shards differ in their numbers of entities, and chance decides which ones a ring gives to a node.
+		if hosted := len(newProfiles.From(r.App(0)).Region().Hosted()); hosted != 15 {
+			r.t.Errorf("the last new node has %d of 60 shards, want a quarter", hosted)
 		}
 	})
 }
