@@ -304,7 +304,9 @@ func TestAThrottledHandlerGetsWholeBatches(t *testing.T) {
 				time.Sleep(200 * time.Millisecond)
 				backlogs = append(backlogs, i+1-m.events.Load())
 			}
-			// Chance decides which worker's batch is accepted after a pause, so the backlog at one instant has no bound.
+			if got := m.events.Load(); got < 1100 {
+				t.Errorf("with pauses of %v, %d of 1200 events have arrived", retryAfter, got)
+			}
 			slices.Sort(backlogs)
 			if median := backlogs[len(backlogs)/2]; median > 80 {
 				t.Errorf("with pauses of %v, the median backlog was %d events, want at most 80", retryAfter, median)

@@ -5,6 +5,7 @@ package e2e_test
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -104,6 +105,11 @@ func forEachRollout(t *testing.T, nodes int, version string, test func(*rollout)
 		t.Run(fmt.Sprint(version, "/ring=", ring != nil), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, db, sharding := &rollout{t: t, version: version}, store.NewMemory(), entity.Sharding{Shards: 60, Ring: ring}
+				// The shards are of equal size, so that a node's number of entities does not depend on which shards it gets.
+				sharding.ShardOf = func(id string, shards int) int {
+					n, _ := strconv.ParseUint(id, 10, 16)
+					return int(n) % shards
+				}
 				r.Cluster = troupetest.New(t, 8, func(n *troupe.Node) (context.Context, error) {
 					if r.version[0] == '2' {
 						return entity.Join(t.Context(), n, sharding, newProfiles)
@@ -172,7 +178,9 @@ func TestARollbackFromARevisionToAHigherVersionSpreadsTheShards(t *testing.T) {
 			must(r.t, r.Leave(i))
 			r.visitAll(0)
 		}
-		// Shards differ in their numbers of entities, and chance decides which ones a ring gives to a node.
+		if onNewCode := r.visitAll(0); onNewCode > 200 {
+			r.t.Errorf("the last new node has %d of 600 entities, want at most a third", onNewCode)
+		}
 		if hosted := len(newProfiles.From(r.App(0)).Region().Hosted()); hosted != 15 {
 			r.t.Errorf("the last new node has %d of 60 shards, want a quarter", hosted)
 		}

@@ -39,7 +39,7 @@ func TestSendsThatCommitWhileAllMembersLeaveSucceed(t *testing.T) {
 		})
 		total := entity.View(ledgers, "total", func(sum *int, _ int) (int, error) { return *sum, nil })
 		s, to := callerOf(t, nodes, store.NewMemory(), ledgers)
-		time.Sleep(25 * time.Second) // the members agree on the shards' owners, and the caller knows all members
+		time.Sleep(25 * time.Second) // the cluster is idle, and no shard has had a request yet
 		var work sync.WaitGroup
 		for i := range sends {
 			work.Go(func() { equal(t, "the error of a send", deposit.Send(t.Context(), to, fmt.Sprint(i), 1), nil) })
