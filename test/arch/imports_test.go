@@ -238,6 +238,7 @@ var rules = []rule{
 	{at: "test/relay"},
 	{at: "test/loadtest"},
 	{at: "test/sagas"},
+	{at: "test/model"},
 	{at: "test/compilecost", may: "internal/testing/compiletest"},
 	{at: "test/clients", may: ". entity gateway store workflow", libs: "github.com/google/uuid"},
 	{at: "test/arch"},
