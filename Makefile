@@ -11,7 +11,6 @@ SEEDS    ?= 1600
 KILLS    ?= 10
 DURATION ?= 10m
 BASE     ?= bin/bench-base.txt
-MIXED    = $(GO) test -tags acceptance -v -count 1 -parallel 3 -timeout 0 -run '^TestMixed'
 HOT      ?= . ./actor ./shard ./transport ./wire
 
 # Every target also compiles the costly tests.
@@ -24,7 +23,7 @@ LINT         = bin/golangci-lint-$(LINT_VERSION)
 SINCE ?= $(shell sed -nE 's/^\#\# [0-9.]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHANGELOG.md | head -n 1)
 
 .DEFAULT_GOAL := help
-.PHONY: help acceptance apidiff bench bench-compare bench-quick bench-tasks chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross vet-source workloads
+.PHONY: help acceptance bench bench-compare bench-quick bench-tasks chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross vet-source workloads
 
 # The comment after a target puts it in a group: the main ones, or bench, soak or other.
 mark    = \#
@@ -48,16 +47,13 @@ benchmarks: ## all benchmarks in turn, also after a failure (hours; needs root a
 	$(MAKE) -j1 -k $(call targets,bench)
 
 soaks: ## all long tests in turn, also after a failure (hours; needs root and 4 GB of memory)
-	$(MAKE) -j1 -k fuzz sim mixed $(call targets,soak)
+	$(MAKE) -j1 -k fuzz sim process-workloads $(call targets,soak)
 
 screenshots: ## take the manual's screenshots (needs Chromium)
 	CI=true $(GO) test ./manage/internal/e2e ./examples/shop -count 1 -run 'TestScreenshot|TestRatesAndErrors|TestABadRelease' -manual $(CURDIR)/docs/operations
 
 acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the releases
-	.ci/run stored-data 'upgrade*'
-
-apidiff: bin/staticcheck ## fail if the exported API is incompatible with a release
-	test/tools/apidiff
+	.ci/run stored-data released-docs 'upgrade*'
 
 .PHONY: second-reading
 second-reading: ## run the tests in DIR on the latest release and on this tree, and list those whose verdicts differ
@@ -145,7 +141,7 @@ cassandra-paxos-v1: #soak# all tests of the Cassandra store with the server's de
 	TROUPE_TEST_PAXOS=v1 $(GO) test -tags acceptance -count 1 -parallel 10 -timeout 30m -run '^TestCassandra' ./store/cassandra
 
 .PHONY: cassandra-upgrade
-cassandra-upgrade: #soak# the stored data of each release on Cassandra, a rolling upgrade and a rollback
+cassandra-upgrade: #soak# the stored data of each release on Cassandra, an upgrade and a rollback
 	.ci/run $@
 
 cassandra-scaling: #soak# count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
@@ -300,15 +296,14 @@ swarm-cover: #other# list in bin/swarm-unreached.txt the code of sharding and co
 	$(GO) tool covdata textfmt -i bin/swarm-cover -o bin/swarm-cover/profile
 	awk '$$3 == "0" { print $$1 }' bin/swarm-cover/profile >bin/swarm-unreached.txt
 
-.PHONY: mixed
-mixed: SEEDS = 12
-mixed: FROM = $(shell .ci/released | sed -n 1p)
-mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of the release FROM (the previous one; needs PostgreSQL)
-	rm -rf bin/mixed
-	.ci/build-release $(FROM) bin/mixed/released mixed examples/shop
-	$(GO) build -o bin/mixed/ ./test/compat/testdata/mixed
-	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/shop
-	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/internal/faulttest -seeds $(SEEDS)
+.PHONY: process-workloads
+process-workloads: SEEDS = 12
+process-workloads: ## SEEDS (12) random workloads on real processes, through crashes, an upgrade and a rollback (needs PostgreSQL)
+	rm -rf bin/workload
+	.ci/build-release $$(.ci/released | sed -n 1p) bin/workload/released workload
+	$(GO) build -o bin/workload/current/ ./test/compat/testdata/workload
+	CI=true WORKLOAD_PROGRAMS=$(CURDIR)/bin/workload \
+		$(GO) test -tags acceptance -v -count 1 -parallel 3 -timeout 0 -run '^TestWorkload' ./examples/internal/faulttest -seeds $(SEEDS)
 
 mutants: #soak# inject bugs into the library; the simulations must find each
 	$(GO) test ./test/linear -run TestBugsInTheSource -mutants -v -timeout 60m

@@ -416,6 +416,7 @@ func (s settings) agreement() []gossip.Setting {
 		leases = " with Config.Leases" // two sides must not ask in different places
 	}
 	return []gossip.Setting{
+		{Name: release.ProtocolSetting, Value: release.Protocol},
 		{Name: "Downing.Strategy", Value: fmt.Sprintf("%s%+v", s.Downing.Strategy.Name(), s.Downing.Strategy) + leases},
 		{Name: "Downing.StableAfter", Value: orElse(s.Downing.StableAfter, "by size", "at once")},
 		{Name: "Downing.DownAllWhenUnstable", Value: orElse(s.Downing.DownAllWhenUnstable, "by StableAfter", "never")},

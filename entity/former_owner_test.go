@@ -10,7 +10,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -30,8 +29,7 @@ type takeover struct {
 }
 
 // newTakeover gives node 2 the roles, which decide whether it is a member of the vaults' ring.
-// The old nodes publish the previous release.
-func newTakeover(t *testing.T, old []int, roles ...string) *takeover {
+func newTakeover(t *testing.T, roles ...string) *takeover {
 	tills, vaults := entity.Stored[int]("till"), entity.Stored[int]("vault")
 	add := entity.Method(vaults, "add", func(sum *int, _ entity.Ctx, n int) (int, error) {
 		*sum += n
@@ -51,7 +49,7 @@ func newTakeover(t *testing.T, old []int, roles ...string) *takeover {
 		return tillAndVault{till, vault}, errors.Join(tillErr, vaultErr)
 	}, func(i int, c *troupe.Config) {
 		c.Store, c.Roles = a.stores[i], [][]string{{"vault"}, {"vault"}, roles}[i]
-	}, a.tap.install, releasetest.OldNodes(old...))
+	}, a.tap.install)
 	time.Sleep(time.Minute)
 	equal(t, ok(a.deposit(t.Context(), a.App(2).tills, "a", 1)), 1)
 	return a
@@ -75,14 +73,13 @@ func (a *takeover) missAnnouncement(t *testing.T) (next int) {
 	return next
 }
 
-// withEachRelease runs a test in which node 2 is outside the ring, whose members have this release or the previous one.
-func withEachRelease(t *testing.T, test func(*testing.T, *takeover)) {
-	bubble(t, "current", func(t *testing.T) { test(t, newTakeover(t, nil, "till")) })
-	bubble(t, "previous", func(t *testing.T) { test(t, newTakeover(t, []int{0, 1}, "till")) })
+// outsideTheRing runs a test in which node 2 is outside the ring.
+func outsideTheRing(t *testing.T, test func(*testing.T, *takeover)) {
+	bubble(t, "", func(t *testing.T) { test(t, newTakeover(t, "till")) })
 }
 
 func TestATransactionFindsAnOwnerWhoseAnnouncementWasLost(t *testing.T) {
-	withEachRelease(t, func(t *testing.T, a *takeover) {
+	outsideTheRing(t, func(t *testing.T, a *takeover) {
 		a.missAnnouncement(t)
 		sum, err := a.deposit(t.Context(), a.App(2).tills, "a", 10)
 		equal(t, err, nil)
@@ -91,7 +88,7 @@ func TestATransactionFindsAnOwnerWhoseAnnouncementWasLost(t *testing.T) {
 }
 
 func TestDurableCallsArePromptAfterALostAnnouncement(t *testing.T) {
-	withEachRelease(t, func(t *testing.T, a *takeover) {
+	outsideTheRing(t, func(t *testing.T, a *takeover) {
 		next := a.missAnnouncement(t)
 		a.Network().Delay(a.Address(next), a.Address(2), 0)
 		began := time.Now()
@@ -105,7 +102,7 @@ func TestDurableCallsArePromptAfterALostAnnouncement(t *testing.T) {
 }
 
 func TestAWatchIsPromptAfterALostAnnouncement(t *testing.T) {
-	withEachRelease(t, func(t *testing.T, a *takeover) {
+	outsideTheRing(t, func(t *testing.T, a *takeover) {
 		var seen atomic.Int64
 		go func() {
 			for u := range a.sum.Watch(t.Context(), a.App(2).vaults, "a", entity.None{}, 0) {
@@ -121,7 +118,7 @@ func TestAWatchIsPromptAfterALostAnnouncement(t *testing.T) {
 
 func TestARingMemberFindsAnOwnerWhoseAnnouncementWasLost(t *testing.T) {
 	bubble(t, "", func(t *testing.T) {
-		a := newTakeover(t, nil, "till", "vault")
+		a := newTakeover(t, "till", "vault")
 		next := a.missAnnouncement(t)
 		equal(t, a.ownerSeenBy(2), next)
 	})

@@ -13,7 +13,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
@@ -294,8 +293,4 @@ func TestBadChangesOfALimitAreRefused(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	bubble(t, "accepted beside the previous release", func(t *testing.T) {
-		s := newWorkshop(t, 2, 1, api, releasetest.OldNodes(1))
-		equal(t, api.PauseAll(t.Context(), s.Node(0)), nil)
-	})
 }

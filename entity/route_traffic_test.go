@@ -13,7 +13,6 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/fields"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -53,33 +52,31 @@ func (w routeTap) Receive(from troupe.ID, lane transport.Lane, frame []byte) {
 }
 
 func TestConfirmedRoutesCauseNoTraffic(t *testing.T) {
-	for _, old := range [][]int{nil, {0}} {
-		bubble(t, fmt.Sprint("old nodes ", old), func(t *testing.T) {
-			tap := newRouteTap()
-			c := troupetest.New(t, 3, func(n *troupe.Node) (all []*entity.Client[int], _ error) {
-				for i := range 10 {
-					all = append(all, ok(entity.InMemory[int](fmt.Sprint("t", i)).Join(n, entity.Sharding{Shards: 64})))
-				}
-				return all, nil
-			}, tap.install, releasetest.OldNodes(old...))
-			time.Sleep(10 * time.Second)
-			for i := range 30_000 {
-				ok(c.App(i % 3)[i%10].Locate(fmt.Sprint(i)))
+	bubble(t, "", func(t *testing.T) {
+		tap := newRouteTap()
+		c := troupetest.New(t, 3, func(n *troupe.Node) (all []*entity.Client[int], _ error) {
+			for i := range 10 {
+				all = append(all, ok(entity.InMemory[int](fmt.Sprint("t", i)).Join(n, entity.Sharding{Shards: 64})))
 			}
-			time.Sleep(time.Minute)
-			t.Logf("the confirmations took %d frames with %d bytes", tap.frames.Load(), tap.bytes.Load())
-			if frames := tap.frames.Swap(0); frames == 0 || frames > 24 {
-				t.Errorf("the confirmations took %d frames, want 1 to 24", frames)
-			}
-			time.Sleep(time.Minute)
-			equal(t, tap.frames.Load(), 0)
-		})
-	}
+			return all, nil
+		}, tap.install)
+		time.Sleep(10 * time.Second)
+		for i := range 30_000 {
+			ok(c.App(i % 3)[i%10].Locate(fmt.Sprint(i)))
+		}
+		time.Sleep(time.Minute)
+		t.Logf("the confirmations took %d frames with %d bytes", tap.frames.Load(), tap.bytes.Load())
+		if frames := tap.frames.Swap(0); frames == 0 || frames > 24 {
+			t.Errorf("the confirmations took %d frames, want 1 to 24", frames)
+		}
+		time.Sleep(time.Minute)
+		equal(t, tap.frames.Load(), 0)
+	})
 }
 
 func TestLostChecksOfRoutesAreRepeated(t *testing.T) {
 	bubble(t, "", func(t *testing.T) {
-		a := newTakeover(t, nil, "till")
+		a := newTakeover(t, "till")
 		time.Sleep(5 * time.Second)
 		a.tap.loses.Store(true)
 		next := a.missAnnouncement(t)

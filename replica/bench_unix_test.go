@@ -10,28 +10,28 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/replica"
 )
 
 // BenchmarkConfirmedWrite changes a value of 5,000 entries on three nodes over loopback TCP. It
-// compares Majority with Local for one writer, and with whole values for three concurrent writers.
-// A cluster sends whole values if its nodes publish the previous release. Run it with -benchtime 1x.
+// compares Majority with Local for one writer, and measures three concurrent writers. Run it with
+// -benchtime 1x.
 func BenchmarkConfirmedWrite(b *testing.B) {
-	current, previous := startThree(b, func(*troupe.Config) {}), startThree(b, releasetest.Old)
+	cluster := startThree(b)
 	for _, w := range workloads {
 		b.Run(w.name, func(b *testing.B) {
-			deltas, whole := newWriteLoad(b, w, current), newWriteLoad(b, w, previous)
+			load := newWriteLoad(b, w, cluster)
 			alone := func(name string, pause time.Duration) {
 				b.Run(name, func(b *testing.B) {
-					local := deltas.measure(b, replica.Local, pause, 0)
-					deltas.measure(b, replica.Majority, pause, 0).report(b, local, "local")
+					local := load.measure(b, replica.Local, pause, 0)
+					load.measure(b, replica.Majority, pause, 0).report(b, local)
 				})
 			}
 			concurrent := func(name string, nodes ...int) {
 				b.Run(name, func(b *testing.B) {
-					base := whole.measure(b, replica.Majority, 0, nodes...)
-					deltas.measure(b, replica.Majority, 0, nodes...).report(b, base, "whole")
+					cost := load.measure(b, replica.Majority, 0, nodes...)
+					b.ReportMetric(cost.bytes, "B/write")
+					b.ReportMetric(0, "ns/op")
 				})
 			}
 			alone("writers=1", deltaPause)
@@ -52,10 +52,10 @@ const (
 // A writeCost is the mean cost of one write, summed over all nodes.
 type writeCost struct{ bytes, cpuMicros float64 }
 
-func (c writeCost) report(b *testing.B, base writeCost, name string) {
+func (c writeCost) report(b *testing.B, local writeCost) {
 	b.ReportMetric(c.bytes, "B/write")
-	b.ReportMetric(base.bytes, name+"-B/write")
-	b.ReportMetric(c.cpuMicros/base.cpuMicros, "cpu/"+name)
+	b.ReportMetric(local.bytes, "local-B/write")
+	b.ReportMetric(c.cpuMicros/local.cpuMicros, "cpu/local")
 	b.ReportMetric(0, "ns/op")
 }
 
@@ -66,13 +66,12 @@ type writeLoad struct {
 	next   int         // the first entry that has not been added
 }
 
-func startThree(b *testing.B, configure func(*troupe.Config)) (nodes []*troupe.Node) {
+func startThree(b *testing.B) (nodes []*troupe.Node) {
 	for i := range 3 {
 		cfg := troupe.Config{Log: slog.New(slog.DiscardHandler)}
 		if i > 0 {
 			cfg.Seeds = []string{nodes[0].ID().Address.String()}
 		}
-		configure(&cfg)
 		n, err := troupe.Start(b.Context(), cfg)
 		check(b, err)
 		b.Cleanup(n.Kill)

@@ -11,7 +11,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/replica"
 )
 
@@ -118,19 +117,6 @@ func TestAConfirmedWriteReplacesAnotherNodesEntryWithItsChange(t *testing.T) {
 	})
 }
 
-func TestTheRelease011GetsWholeValues(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c cluster) {
-		for node := range 3 {
-			write := workloads[0].open(t, c.Node(node))
-			check(t, write(t.Context(), replica.All, 0, 1000))
-			size := uint64(replica.StatsOf(c.Node(node)).Bytes)
-			if sent := costOf(c, func() { check(t, write(t.Context(), replica.All, 1000+node, 1001+node)) }); sent < 2*size || sent > 2*size+2000 {
-				t.Errorf("node %d sent %d bytes, want two copies of %d", node, sent, size)
-			}
-		}
-	}, releasetest.OldNodes(1))
-}
-
 // Node 0 has merged a removal that the others lack, so its delta alone must not confirm a write.
 func TestAConfirmedWriteIncludesARemovalThatTheWriterHadSeen(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c cluster) {
@@ -226,33 +212,29 @@ func TestAConfirmedWriteAfterALocalOneTakesOneRoundTrip(t *testing.T) {
 
 // The two Local writes are gossiped together. Their joined delta must not undo the write between them.
 func TestAConfirmedWriteBetweenLocalOnesIsKept(t *testing.T) {
-	for name, configure := range map[string]func(int, *troupe.Config){"deltas": releasetest.OldNodes(), "whole values": releasetest.OldNodes(1)} {
-		t.Run(name, func(t *testing.T) {
-			inCluster(t, 3, func(t *testing.T, c cluster) {
-				set, multi := open[words](t, c.Node(0), "set"), open[deltamap](t, c.Node(0), "multi")
-				add := func(level replica.Level, e string) {
-					check(t, set.Update(t.Context(), level, func(w *crdt.Writer, s words) words { return s.Add(w, e) }))
-					check(t, multi.Update(t.Context(), level, func(w *crdt.Writer, m deltamap) deltamap { return m.AddBinding(w, e, "x") }))
-				}
-				for i := range 100 {
-					add(replica.Local, strconv.Itoa(i))
-				}
-				time.Sleep(5 * time.Second)
-				add(replica.Local, "first") // Its gossip is sent at once, and delays the next round.
-				synctest.Wait()
-				add(replica.Local, "twice")
-				add(replica.All, "twice")
-				add(replica.Local, "last")
-				time.Sleep(5 * time.Second)
-				if got := get(t, set, replica.All).Len(); got != 103 {
-					t.Errorf("the set has %d elements, want 103", got)
-				}
-				if got := get(t, multi, replica.All).Len(); got != 103 {
-					t.Errorf("the multimap has %d keys, want 103", got)
-				}
-			}, configure)
-		})
-	}
+	inCluster(t, 3, func(t *testing.T, c cluster) {
+		set, multi := open[words](t, c.Node(0), "set"), open[deltamap](t, c.Node(0), "multi")
+		add := func(level replica.Level, e string) {
+			check(t, set.Update(t.Context(), level, func(w *crdt.Writer, s words) words { return s.Add(w, e) }))
+			check(t, multi.Update(t.Context(), level, func(w *crdt.Writer, m deltamap) deltamap { return m.AddBinding(w, e, "x") }))
+		}
+		for i := range 100 {
+			add(replica.Local, strconv.Itoa(i))
+		}
+		time.Sleep(5 * time.Second)
+		add(replica.Local, "first") // Its gossip is sent at once, and delays the next round.
+		synctest.Wait()
+		add(replica.Local, "twice")
+		add(replica.All, "twice")
+		add(replica.Local, "last")
+		time.Sleep(5 * time.Second)
+		if got := get(t, set, replica.All).Len(); got != 103 {
+			t.Errorf("the set has %d elements, want 103", got)
+		}
+		if got := get(t, multi, replica.All).Len(); got != 103 {
+			t.Errorf("the multimap has %d keys, want 103", got)
+		}
+	})
 }
 
 func TestConcurrentConfirmedWritesAreVisibleToAMajority(t *testing.T) {

@@ -16,7 +16,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -38,7 +37,6 @@ type service struct {
 	storage  *storage
 	drops    drops.Counter[string]
 	warnings *drops.Log
-	releases *release.Gate
 
 	mu       sync.Mutex
 	port     *troupe.Port
@@ -65,7 +63,6 @@ func serviceOf(n *troupe.Node) (*service, error) {
 			node: n, wake: make(chan struct{}, 1), warnings: drops.NewLog(n.Log()), core: replicator.New(n.ID(), n.MaxPayload()),
 			requests: map[uint64]chan error{}, watchers: map[string]map[chan struct{}]struct{}{},
 		}
-		s.releases = release.GateOf(n)
 		s.storage = &storage{s: s, rescan: make(chan struct{}, 1)}
 		if sl.err = s.start(); sl.err == nil {
 			sl.service.Store(s)
@@ -219,7 +216,7 @@ func (s *service) request(ctx context.Context, key string, t *lattice.Type, leve
 		if len(s.requests) >= maxRequests {
 			return fmt.Errorf("%w: %d calls are waiting for other nodes", actor.ErrFull, maxRequests)
 		}
-		if update != nil && s.releases.AllHave(release.V012) {
+		if update != nil {
 			id = c.RequestDelta(update, int(level))
 		} else {
 			id = c.Request(key, t, int(level), read)

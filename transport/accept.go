@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -163,7 +164,8 @@ func (e *endpoint) admit(h hello, ch *channel) (*inbound, Refusal, string) {
 	defer e.mu.Unlock()
 	switch {
 	case e.quarantined.has(h.from):
-		return nil, RefusedQuarantined, fmt.Sprintf("incarnation %v was removed from cluster %q and must stop", h.from, e.cfg.Cluster)
+		removed := fmt.Sprintf("incarnation %v was removed from cluster %q and must stop", h.from, e.cfg.Cluster)
+		return nil, RefusedQuarantined, cmp.Or(e.quarantined.reasons[h.from], removed)
 	case e.closing:
 		return nil, RefusedClosing, "this node is closing"
 	}

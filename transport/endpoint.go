@@ -214,13 +214,16 @@ func (e *endpoint) setLinks(change func(map[member.ID]*link)) {
 	e.links.Store(&m)
 }
 
-func (e *endpoint) Quarantine(id member.ID) {
+func (e *endpoint) Quarantine(id member.ID) { e.QuarantineWithReason(id, "") }
+
+// QuarantineWithReason is Quarantine for a peer that was never a member. The peer gets the reason when it dials again.
+func (e *endpoint) QuarantineWithReason(id member.ID, reason string) {
 	if id.UID == 0 || id == e.self {
 		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.quarantined.add(id)
+	e.quarantined.add(id, reason)
 	for _, l := range []*link{(*e.links.Load())[id], e.draining[id]} {
 		for ; l != nil; l = l.after {
 			l.cut(ErrQuarantined)

@@ -6,32 +6,32 @@ import "github.com/troupe-go/troupe/internal/basics/member"
 // removals; the oldest is forgotten first.
 const maxQuarantined = 16384
 
-// An idSet remembers the last maxQuarantined identities that were added. The
-// zero value is empty.
+// An idSet remembers the last maxQuarantined identities that were added, each with
+// a reason that may be empty. The zero value is empty.
 type idSet struct {
-	in    map[member.ID]struct{}
-	order []member.ID // a ring once it is full
-	next  int         // to be overwritten
+	reasons map[member.ID]string
+	order   []member.ID // a ring once it is full
+	next    int         // to be overwritten
 }
 
 func (s *idSet) has(id member.ID) bool {
-	_, ok := s.in[id]
+	_, ok := s.reasons[id]
 	return ok
 }
 
-func (s *idSet) add(id member.ID) {
+func (s *idSet) add(id member.ID, reason string) {
 	if s.has(id) {
 		return
 	}
-	if s.in == nil {
-		s.in = make(map[member.ID]struct{})
+	if s.reasons == nil {
+		s.reasons = make(map[member.ID]string)
 	}
-	s.in[id] = struct{}{}
+	s.reasons[id] = reason
 	if len(s.order) < maxQuarantined {
 		s.order = append(s.order, id)
 		return
 	}
-	delete(s.in, s.order[s.next])
+	delete(s.reasons, s.order[s.next])
 	s.order[s.next] = id
 	s.next = (s.next + 1) % maxQuarantined
 }

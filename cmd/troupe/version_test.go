@@ -12,12 +12,12 @@ import (
 )
 
 func TestReleasesAreShown(t *testing.T) {
-	const current, previous = release.Current, releasetest.Previous
+	const current, next = release.Current, releasetest.Next
 	withCluster(t, 3, func(c *cluster) {
-		c.want("version", 0, "troupe "+current+" members of "+previous+": 1 members of "+current+": 2")
-		c.want("version --json", 0, `{"cli":"`+current+`","members":{`, `"`+previous+`":1`, `"`+current+`":2`)
+		c.want("version", 0, "troupe "+current+" members of "+current+": 2 members of "+next+": 1")
+		c.want("version --json", 0, `{"cli":"`+current+`","members":{`, `"`+next+`":1`, `"`+current+`":2`)
 		c.want("version --addr nowhere", 0, "troupe "+current, "not shown")
-		c.want("members", 0, "RELEASE", current+" leader", previous)
+		c.want("members", 0, "RELEASE", current+" leader", next)
 		c.want("members --json", 0, `"release":"`+current+`"`)
 
 		request, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "http://0/ops/cluster/members", nil)
@@ -30,7 +30,7 @@ func TestReleasesAreShown(t *testing.T) {
 		if n := strings.Count(string(body), `"release":"`+current+`"`); n != 2 {
 			c.t.Errorf("%d members have this release in %s, want 2", n, body)
 		}
-	}, releasetest.OldNodes(2))
+	}, releasetest.NextOn(2))
 }
 
 // An overview without any release is from an old node, whose peers may be newer.

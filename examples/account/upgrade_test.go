@@ -14,8 +14,8 @@ import (
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-// Under load, with a projection running, released nodes are replaced one by one and then put back.
-func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
+// Under load, with a projection running, the cluster is upgraded and rolled back, each time with a full stop.
+func TestAcceptanceUpgradeAndRollback(t *testing.T) {
 	dir := os.Getenv("TROUPE_TEST_PREVIOUS")
 	if dir == "" {
 		t.Fatal("TROUPE_TEST_PREVIOUS is not set: run `make acceptance`")
@@ -30,12 +30,9 @@ func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
 			}
 			b := newBankOf(t, released, s)
 			b.run(func() {
-				for i := range 3 {
-					b.Replace(i, os.Args[0], syscall.SIGTERM)
-				}
+				b.FullStop(os.Args[0], syscall.SIGTERM)
 				b.payInTransactions()
-				b.Replace(0, released, syscall.SIGKILL)
-				b.Replace(1, released, syscall.SIGTERM)
+				b.FullStop(released, syscall.SIGKILL)
 			}, "deposit", "withdraw", "transfer", "transfer")
 			for id := range b.balance {
 				b.checkStatement(id)
@@ -52,13 +49,10 @@ func TestAcceptanceEveryAuditHasTheSameSumInAnUpgradeAndARollback(t *testing.T) 
 	t.Parallel()
 	released := filepath.Join(dir, "account")
 	b := newBankOf(t, released, faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: "coordinator"})
-	var steps []func()
-	for _, program := range []string{os.Args[0], released} {
-		for i, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGTERM} {
-			steps = append(steps, func() { b.Replace(i, program, signal) })
-		}
-	}
-	b.auditDuring(steps...)
+	b.auditDuring(
+		func() { b.FullStop(os.Args[0], syscall.SIGKILL) },
+		func() { b.FullStop(released, syscall.SIGTERM) },
+	)
 }
 
 // payInTransactions changes every shard that has an account, for the released nodes to go on from there.

@@ -23,17 +23,13 @@ func TestAcceptanceBehindPgBouncer(t *testing.T) {
 	}
 }
 
-// Three nodes of the released DadBot are replaced one by one under load.
-func TestAcceptanceRollingUpgrade(t *testing.T) {
+// Three nodes of the released DadBot are upgraded and rolled back, each time with a full stop.
+func TestAcceptanceUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
 	released := filepath.Join(requireEnv(t, "TROUPE_TEST_PREVIOUS"), "dadbot")
-	upgrade := story{"rolling upgrade", func(f *fleet) {
-		for i := range f.dads {
-			node := f.leave(i)
-			node.binary = binary
-			f.back(i, node)
-			after(trafficRound) // every chat gets messages with this mix of versions
-		}
+	upgrade := story{"an upgrade and a rollback", func(f *fleet) {
+		f.fullStop(binary)
+		f.fullStop(released)
 	}}
 	for _, h := range []housing{
 		{placement: "coordinator", store: "sqlite", binary: released},
@@ -44,6 +40,28 @@ func TestAcceptanceRollingUpgrade(t *testing.T) {
 			playKeepingState(t, upgrade, h)
 		})
 	}
+}
+
+// fullStop pauses the traffic, has all nodes leave, and starts them again as another program.
+func (f *fleet) fullStop(program string) {
+	f.t.Helper()
+	for _, p := range f.dads {
+		f.traffic.close(p)
+	}
+	f.awaitJokes()
+	for _, p := range f.dads {
+		p.leave(f.t)
+	}
+	for i, p := range f.dads {
+		p.binary = program
+		f.dads[i] = p.again(f.t)
+	}
+	f.all = append(f.all, f.dads...)
+	f.wantAll()
+	for _, p := range f.dads {
+		f.traffic.open(p)
+	}
+	after(trafficRound) // every chat gets messages
 }
 
 // playKeepingState plays a story and also checks that no chat hears a pun twice, which happens

@@ -178,21 +178,23 @@ func (f *fleet) settle() outcome {
 			f.t.Errorf("%s hosts Dads, and is but an edge", p.label())
 		}
 	}
-	var unseated map[string][]time.Time // not known before all have ended
-	judge := func() outcome {
-		return readLedger(f.t, f.all).judge(f.traffic.due, f.moves, f.kills, f.killed, unseated)
+	f.awaitJokes()
+	for _, p := range slices.Concat(f.edges, f.dads) {
+		p.leave(f.t)
 	}
+	unseated := f.unseated()
+	return readLedger(f.t, f.all).judge(f.traffic.due, f.moves, f.kills, f.killed, unseated)
+}
+
+// awaitJokes waits until Dads have joked about every message. The traffic must have ended, or have no open door.
+func (f *fleet) awaitJokes() {
+	f.t.Helper()
 	eventually(f.t, "every message is in a joke", func() error {
-		if o := judge(); len(o.lost) > 0 {
+		if o := readLedger(f.t, f.all).judge(f.traffic.due, f.moves, f.kills, f.killed, nil); len(o.lost) > 0 {
 			return fmt.Errorf("%d of %d are lost, the first: %s", len(o.lost), o.accepted, o.lost[0])
 		}
 		return nil
 	})
-	for _, p := range slices.Concat(f.edges, f.dads) {
-		p.leave(f.t)
-	}
-	unseated = f.unseated()
-	return judge()
 }
 
 // seatLost is the line of the log that tells that a ring took a node's shards from it.

@@ -137,6 +137,9 @@ func (f *traffic) keepToPlan() {
 func (f *traffic) say(n, turn int, through *door, due time.Time) *door {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if len(f.doors) == 0 { // the cluster is stopped
+		return nil
+	}
 	if n%trafficTurn == 0 || !slices.Contains(f.doors, through) {
 		through = f.doors[(turn+turn/trafficChats)%len(f.doors)] // each chat through each door
 	}

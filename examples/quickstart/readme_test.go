@@ -17,10 +17,13 @@ import (
 type reader struct {
 	t       *testing.T
 	home    string // has the clone, and the reader's own directories beside it
+	pages   string // the source tree whose pages and programs are read
 	dir     string // the current directory
 	nodes   []terminal
 	streams []func() // check what the streams have printed
 	curls   int
+
+	skipsDemos bool // passes over the lines that run or install the clone's own programs
 }
 
 // A terminal runs one line. Its signals reach all processes of that line, as Ctrl-C does.
@@ -66,7 +69,7 @@ func (r *reader) serve(line string) {
 }
 
 func (r *reader) read(file string) string {
-	text, err := os.ReadFile(filepath.Join(r.home, "troupe", file))
+	text, err := os.ReadFile(filepath.Join(r.pages, file))
 	r.check(err)
 	return string(text)
 }
@@ -155,6 +158,7 @@ func (r *reader) follow(page string) {
 			file := strings.Fields(line)[1]
 			r.save(filepath.Base(file), r.read(file))
 		case !shell:
+		case r.skipsDemos && strings.Contains(line, " ./examples/"):
 		case strings.HasPrefix(line, "go run ./examples/lobby "):
 			r.serve(line)
 			r.curl("curl -fL http://localhost:8080", "<title>")
@@ -184,7 +188,8 @@ func (r *reader) follow(page string) {
 	r.curls = 0
 }
 
-func TestAcceptanceTheReadmeAndTheTutorialWorkAsWritten(t *testing.T) {
+// newReader returns a reader who is in a fresh clone.
+func newReader(t *testing.T) *reader {
 	home := t.TempDir()
 	r := &reader{t: t, home: home, dir: home}
 	repository := os.Getenv("TROUPE_TEST_REPOSITORY")
@@ -193,6 +198,12 @@ func TestAcceptanceTheReadmeAndTheTutorialWorkAsWritten(t *testing.T) {
 	}
 	r.run("git clone '" + repository + "' troupe")
 	r.dir = filepath.Join(home, "troupe")
+	r.pages = r.dir
+	return r
+}
+
+func TestAcceptanceTheReadmeAndTheTutorialWorkAsWritten(t *testing.T) {
+	r := newReader(t)
 	r.follow("README.md")
 	r.follow("docs/tutorial.md")
 	r.run("go test")

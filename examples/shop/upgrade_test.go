@@ -13,8 +13,8 @@ import (
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-// While customers buy, the nodes of the previous release are replaced one by one and then put back.
-func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
+// While customers buy, the cluster is upgraded from the previous release and rolled back, each time with a full stop.
+func TestAcceptanceUpgradeAndRollback(t *testing.T) {
 	dir := os.Getenv("TROUPE_TEST_PREVIOUS")
 	if dir == "" {
 		t.Fatal("TROUPE_TEST_PREVIOUS is not set: run `make acceptance`")
@@ -28,29 +28,10 @@ func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
 		t.Parallel()
 		upgradeAndRollBack(t, released, faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: "coordinator"})
 	})
-}
-
-func TestMixedLinksThroughTheDatabaseSurviveAnUpgradeAndARollback(t *testing.T) {
-	released := filepath.Join(os.Getenv("MIXED_PROGRAMS"), "released", "shop")
-	upgradeAndRollBack(t, released, faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: "coordinator", Relayed: true})
-}
-
-// TestMixedOrdersEndCorrectlyUnderFaults is the fault test with one released node: the one that is killed,
-// the one that is paused, or the third.
-func TestMixedOrdersEndCorrectlyUnderFaults(t *testing.T) {
-	dir := os.Getenv("MIXED_PROGRAMS")
-	if dir == "" {
-		t.Fatal("MIXED_PROGRAMS is not set: run `make mixed`")
-	}
-	for node, name := range []string{"killed", "paused", "third"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			server := postgrestest.New(t)
-			m := openMarket(t, os.Args[0], faulttest.Setup{Store: server.URL(), Placement: "coordinator", Restart: server.Restart})
-			m.Pin(node, filepath.Join(dir, "released", "shop"))
-			m.buyUnderFaults(node)
-		})
-	}
+	t.Run("postgres/relayed", func(t *testing.T) {
+		t.Parallel()
+		upgradeAndRollBack(t, released, faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: "coordinator", Relayed: true})
+	})
 }
 
 func upgradeAndRollBack(t *testing.T, released string, s faulttest.Setup) {
@@ -61,18 +42,14 @@ func upgradeAndRollBack(t *testing.T, released string, s faulttest.Setup) {
 	m := openMarket(t, released, s, "-secret-file", secret)
 	stop := m.startCustomers()
 	keyed := deliveries{market: m}
-	for i := range 3 {
-		keyed.repeatAndAdd()
-		m.Replace(i, os.Args[0], syscall.SIGTERM)
-	}
+	keyed.repeatAndAdd()
+	m.FullStop(os.Args[0], syscall.SIGTERM)
 	keyed.repeatAndAdd()
 	// The order "held" is paid by this version, and refunded after the rollback.
 	m.noRefund.Store(true)
 	m.released.Store(true)
 	m.Eventually(func() error { return m.attempted("refund", "held") })
-	m.Replace(0, released, syscall.SIGKILL)
-	m.Replace(1, released, syscall.SIGTERM)
-	m.Replace(2, released, syscall.SIGTERM)
+	m.FullStop(released, syscall.SIGKILL)
 	keyed.repeatAndAdd()
 	stop()
 	m.noRefund.Store(false)
@@ -80,8 +57,7 @@ func upgradeAndRollBack(t *testing.T, released string, s faulttest.Setup) {
 	m.audit()
 }
 
-// deliveries are requests with idempotency keys. Each is repeated through the nodes of both versions, and
-// its SKU is hosted by either.
+// deliveries are requests with idempotency keys. Each is repeated after the upgrade and after the rollback.
 type deliveries struct {
 	*market
 	sent []delivery

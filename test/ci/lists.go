@@ -27,6 +27,7 @@ var commit = list{niceness: 19, foreground: []job{
 	{name: "cassandra-core", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$", skip: "^TestCassandra$/^Full$", args: "-parallel 6"},
 	{name: "stored-data", runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
 	{name: "upgrade", runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "released-docs", runner: installed, tag: acceptance, packages: "./examples/quickstart", run: "^TestReleasedDocs"},
 	{name: "race", runner: ".ci/race", packages: commitPath, skip: besideCommits},
 }, background: []job{
 	{name: "install", script: `.ci/programs "$ACCEPTANCE_PROGRAMS"`},
@@ -35,7 +36,6 @@ var commit = list{niceness: 19, foreground: []job{
 	{name: "troupevet", script: "make vet-examples"},
 	{name: "staticcheck", script: "make staticcheck"},
 	{name: "golangci-lint", script: "make lint-new"},
-	{name: "apidiff", script: "make apidiff"},
 	{name: "seeds", script: "make -k swarm lifetime REPLAY='-seeds 15'"},
 }}
 
@@ -51,7 +51,7 @@ var release = list{niceness: 5, foreground: []job{
 	{name: "upgrade-account", runner: installed, tag: acceptance, packages: "./examples/account", run: "^TestAcceptance", args: "-parallel 4"},
 	// The traffic of each DadBot cluster has a fixed rate, and takes most of a core.
 	{name: "upgrade-dadbot", runner: installed, tag: acceptance, packages: "./examples/dadbot", run: "^TestAcceptance", args: "-parallel 1"},
-	{name: "mixed", tag: acceptance, packages: "./examples/shop ./examples/internal/faulttest", run: "^TestMixed", script: "make mixed"},
+	{name: "process-workloads", tag: acceptance, packages: "./examples/internal/faulttest", run: "^TestWorkload", script: "make process-workloads"},
 	{name: "kubernetes", tag: acceptance, packages: "./k8s ./examples/dadbot", run: "^Test(Kubernetes|Failover)", args: "-parallel 6"},
 	{name: "chaos", tag: "chaos", packages: "./test/chaos/...", run: "^Test(OneSideSurvives|Outcomes|NobodyIsDowned)", script: "make -k chaos-quick chaos-loss chaos-slow DURATION=1m"},
 	onPostgreSQL("13"), // the oldest that is supported
@@ -71,7 +71,6 @@ var release = list{niceness: 5, foreground: []job{
 	{name: "race-features", runner: ".ci/race", packages: commitPath, run: besideCommits}, // CI's race has their other tests
 	{name: "race-load", runner: ".ci/race", groups: "postgres", packages: "./store/postgres ./test/overload", run: "Share(ARequest|d)|RefusedCall|HangOrPanic|OnlyPlain|Patient"},
 	{name: "race-rest", runner: ".ci/race", except: commitPath + " ./test/overload", packages: "./... ./bench/internal/report ./test/chaos/... ./test/linear"},
-	{name: "previous-tests", script: ".ci/previous-tests"},
 	{name: "fuzz", packages: "./... ./bench/... ./test/...", run: "^Fuzz", script: ".ci/fuzz 60"},
 	{name: "vet-cross", script: "make vet-cross"},
 	{name: "image", script: "test/install/image"},

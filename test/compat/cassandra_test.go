@@ -23,7 +23,9 @@ func TestCassandraAcrossReleases(t *testing.T) {
 		"lanes":        drainRecordedLanes,
 		"no feeds":     projectWithoutFeeds,
 		"deferred":     finishDeferredFeeds,
-		"rolling":      upgradeAndRollBack,
+		"builds":       compareBuilds,
+		"outcomes":     undoByOutcome,
+		"full stop":    upgradeAndRollBack,
 	} {
 		inParallel(t, name, func(t *testing.T) { test(t, b) })
 	}
@@ -39,7 +41,7 @@ func resolveTransactions(t *testing.T, b backend) {
 			t.Errorf("%s %s: got %q, want %q", version, flags, got, want)
 		}
 	}
-	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted", "0.10.0/interrupted", "0.11.0/interrupted"} {
+	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted", "0.10.0/interrupted", "0.11.0/interrupted", "0.12.0/interrupted"} {
 		wantHeads(b.restore(t, name), current, "-heads")
 		wantHeads(b.restore(t, name), current, "-index -heads")
 	}
@@ -50,7 +52,7 @@ func resolveTransactions(t *testing.T, b backend) {
 
 // projectWithoutFeeds adds a projection after a rollback, to a type whose events were not published.
 func projectWithoutFeeds(t *testing.T, b backend) {
-	for _, release := range []string{"0.10.0", "0.11.0"} {
+	for _, release := range []string{"0.10.0", "0.11.0", "0.12.0"} {
 		inParallel(t, release, func(t *testing.T) { projectAfterMigration(t, b.restore(t, release+"/no-feeds")) })
 	}
 }

@@ -3,10 +3,8 @@
 package compat
 
 import (
-	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
@@ -63,28 +61,6 @@ func TestAcceptanceWorkflowsAndTasksAcrossReleases(t *testing.T) {
 	onSQL(t, func(t *testing.T, b backend) {
 		b.restore(t, "0.3.0/first").run(current, "-generation 2")
 		b.restore(t, "0.3.0/rolled-back").run(current, "-generation 4 -last")
-	})
-}
-
-// The previous release and this version replace each other in one cluster, with runs that move and
-// parents whose children are on the other version.
-func TestAcceptanceRollingUpgradeOfWorkflows(t *testing.T) {
-	t.Parallel()
-	onSQL(t, func(t *testing.T, b backend) {
-		s := b.newSite(t, "trips")
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		var all sync.WaitGroup
-		for generation, version := range map[string]string{"1": previous, "2": current, "3 -last": previous} {
-			cmd := s.command(ctx, version, "-overlap -generation "+generation)
-			all.Go(func() {
-				if out, err := cmd.CombinedOutput(); err != nil {
-					t.Errorf("generation %s: %v\n%s", generation, err, out)
-					cancel()
-				}
-			})
-		}
-		all.Wait()
 	})
 }
 

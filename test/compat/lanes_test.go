@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -78,7 +77,7 @@ func wearLanes(s site, version string) *servedNode {
 
 // drainRecordedLanes lists the open work of a release before and after its lanes are erased, and then finishes it.
 func drainRecordedLanes(t *testing.T, b backend) {
-	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"} {
+	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"} {
 		inParallel(t, release, func(t *testing.T) {
 			s := b.restore(t, release+"/lanes")
 			n := serve(s, current)
@@ -94,47 +93,37 @@ func drainRecordedLanes(t *testing.T, b backend) {
 	}
 }
 
-// upgradeAndRollBack replaces a node of the previous release beside traffic, and waits until the lanes in which the
-// pending work was indexed are erased. Then it crashes, and the release must find and finish all of that work. A second
-// upgrade must then finish what the release has left.
+// upgradeAndRollBack replaces a node of the previous release, and waits until the lanes in which the pending work was
+// indexed are erased. Then it crashes, and the release must find and finish all of that work. A second upgrade must
+// then finish what the release has left.
 func upgradeAndRollBack(t *testing.T, b backend) {
 	s := b.newSite(t, "rollback")
 	old := wearLanes(s, previous)
-	upgraded := serve(s, current)
-	for round := range 2 {
-		var both sync.WaitGroup
-		for i, n := range []*servedNode{old, upgraded} {
-			both.Go(func() {
-				n.ask(fmt.Sprint("leave mixed", round, i))
-				n.ask("wear")
-			})
-		}
-		both.Wait()
-		old.await("list", listed(30+20*round, 0))
-		upgraded.await("list", listed(30+20*round, 0))
-		awaitErasedLanes(s, `class = 'ready'`)
-	}
+	old.await("list", listed(10, 0))
+	awaitErasedLanes(s, `class = 'ready'`)
 	old.leave()
+
+	upgraded := serve(s, current)
 	upgraded.ask("leave after")
 	upgraded.ask("wear")
-	upgraded.await("list", listed(60, 0))
+	upgraded.await("list", listed(20, 0))
 	awaitErasedLanes(s, `class > ''`)
 	check(t, upgraded.cmd.Process.Kill())
 
 	back := serve(s, previous)
-	back.await("list", listed(60, 0))
+	back.await("list", listed(20, 0))
 	back.ask("finish")
-	back.await("list", listed(0, 60))
-	back.await("count", "6000 and 180")
+	back.await("list", listed(0, 20))
+	back.await("count", "2000 and 60")
 
 	check(t, os.Remove(s.path("effects"))) // new messages stay pending again
 	back.ask("leave again")
 	back.leave()
 	again := serve(s, current)
-	again.await("list", listed(10, 60))
+	again.await("list", listed(10, 20))
 	again.ask("finish")
-	again.await("list", listed(0, 70))
-	again.await("count", "6000 and 210")
+	again.await("list", listed(0, 30))
+	again.await("count", "2000 and 90")
 }
 
 // awaitErasedLanes waits until some classes have nothing left in the lanes that 0.4.0 has used first, and the ready

@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"bufio"
 	"fmt"
 	"testing"
 )
@@ -21,7 +20,7 @@ func resolveFailingMessages(t *testing.T, b backend) {
 	for i, version := range []string{current, previous, current} {
 		s.run(version, fmt.Sprint("-letters -generation ", i+2))
 	}
-	for _, name := range []string{"0.6.0/letters", "0.7.0/letters", "0.8.0/letters", "0.9.0/letters", "0.10.0/letters", "0.11.0/letters"} { // there, that release has added the failing messages
+	for _, name := range []string{"0.6.0/letters", "0.7.0/letters", "0.8.0/letters", "0.9.0/letters", "0.10.0/letters", "0.11.0/letters", "0.12.0/letters"} { // there, that release has added the failing messages
 		s = b.restore(t, name)
 		s.run(current, "-letters -generation 3")
 		s.run(current, "-letters -generation 4")
@@ -39,18 +38,4 @@ func finishUnawaitedTasks(t *testing.T, b backend) {
 	s := b.newSite(t, "rollback")
 	s.run(current, "-unawaited")
 	s.run(previous, "-unawaited -generation 2")
-}
-
-func TestAcceptanceKeysAreChosenOnThePrevious(t *testing.T) {
-	t.Parallel()
-	s := onSQLite.newSite(t, "rollback")
-	old := s.command(t.Context(), previous, "-letters -generation 5")
-	old.Stderr = t.Output()
-	out, err := old.StdoutPipe()
-	check(t, err)
-	check(t, old.Start())
-	_, err = bufio.NewReader(out).ReadString('\n')
-	check(t, err)
-	s.run(current, "-letters -generation 6")
-	check(t, old.Wait())
 }

@@ -58,27 +58,25 @@ func (n *permitsNode) stop(kill bool) {
 	}
 }
 
-// The previous release and this version replace each other in one cluster, twice with a crash, while tasks and steps
-// wait for limits. The numbers hold, and all work ends.
+// The previous release and this version take turns, twice after a crash, while tasks and steps wait for limits.
+// The numbers hold, and all work ends.
 func TestAcceptanceLimitsAcrossReleases(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	generations := []string{previous, current, current, current, previous, current, previous}
-	var older *permitsNode
+	generations := []string{previous, current, previous, current, previous}
+	var n *permitsNode
 	for id, version := range generations {
-		n := startPermitsNode(t, version, dir)
-		n.do("start", id)
-		time.Sleep(time.Second)
-		if older != nil {
-			older.stop(id == 3 || id == 4)
+		if n != nil {
+			n.stop(id > 2)
 		}
-		older = n
+		n = startPermitsNode(t, version, dir)
+		n.do("start", id)
 		time.Sleep(time.Second)
 	}
 	for id := range generations {
-		older.do("await", id)
+		n.do("await", id)
 	}
-	older.stop(false)
+	n.stop(false)
 	checkAttempts(t, filepath.Join(dir, "effects"))
 }
 
@@ -100,21 +98,19 @@ func TestAcceptanceAPauseOutlastsARollback(t *testing.T) {
 	first := startPermitsNode(t, current, dir)
 	first.do("pause", 0)
 	wantPaused(first, 0)
-	older := startPermitsNode(t, previous, dir)
-	wantPaused(older, 1) // the first node still hosts the limit
 	first.stop(false)
-	wantPaused(older, 2)
+	older := startPermitsNode(t, previous, dir)
+	wantPaused(older, 1)
 	older.do("resume", 0)
-	for id := range 3 {
+	for id := range 2 {
 		older.do("await", id)
 	}
 	older.do("pause", 0)
-	last := startPermitsNode(t, current, dir)
-	last.do("await", 0)
 	older.stop(false)
-	wantPaused(last, 3)
+	last := startPermitsNode(t, current, dir)
+	wantPaused(last, 2)
 	last.do("resume", 0)
-	last.do("await", 3)
+	last.do("await", 2)
 	last.stop(false)
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	record    = flag.String("record", "", "write the missing recordings of these releases; see .ci/record")
+	record    = flag.Bool("record", false, "write the missing recordings of the latest release; see .ci/record")
 	recordAge = flag.Duration("record.age", 0, "how far .ci/record has set back the clocks of programs and servers")
 )
 
@@ -28,96 +28,101 @@ var (
 type recording struct {
 	program string
 	stores  string
-	write   func(site)
+
+	// Only the recordings of the latest release can be written again, because the programs need its API.
+	base  string // the recording that write continues, if any
+	write func(site)
 }
 
 const sqlStores, allStores = "sqlite postgres", "sqlite postgres cassandra"
 
 // recordings are named after the release that has written last.
 var recordings = map[string]recording{
-	"0.1.0/coordinator": {"bank", sqlStores, runs("0.1.0")},
-	"0.1.0/ring":        {"bank", sqlStores, runs("0.1.0 -ring")},
-	"0.1.0/remembered":  {"bank", sqlStores, runs("0.1.0 -remember")},
-	"0.2.0/first":       {"ledger", allStores, runs("0.2.0")},
-	"0.2.0/rolled-back": {"ledger", allStores, rolledBackTo("0.2.0")},
-	"0.3.0/first":       {"trips", sqlStores, runs("0.3.0")},
-	"0.3.0/rolled-back": {"trips", sqlStores, rolledBackTo("0.3.0")},
-	"0.4.0/first":       {"rollback", allStores, runs("0.4.0")},
-	"0.4.0/rolled-back": {"rollback", allStores, rolledBackTo("0.4.0")},
-	"0.4.0/unindexed":   {"rollback", "cassandra", runs("0.4.0 -unindexed 1", "0.5.0 -indexed 2", "0.4.0 -unindexed 3")},
-	"0.4.0/lanes":       {"rollback", "cassandra", func(s site) { wearLanes(s, "0.4.0").leave() }},
-	"0.5.0/first":       {"rollback", allStores, runs("0.5.0")},
-	"0.5.0/interrupted": {"interrupt", "cassandra", runs("0.5.0")},
-	"0.5.0/lanes":       {"rollback", "cassandra", erasedLanes("0.5.0")},
-	"0.5.0/letters":     {"rollback", allStores, runs("0.5.0 -letters")},
-	"0.6.0/first":       {"rollback", allStores, runs("0.6.0")},
-	"0.6.0/interrupted": {"interrupt", "cassandra", runs("0.6.0")},
-	"0.6.0/lanes":       {"rollback", "cassandra", erasedLanes("0.6.0")},
-	"0.6.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.6.0 -letters -generation 2")},
-	"0.7.0/first":       {"rollback", allStores, runs("0.7.0")},
-	"0.7.0/interrupted": {"interrupt", "cassandra", runs("0.7.0")},
-	"0.7.0/lanes":       {"rollback", "cassandra", erasedLanes("0.7.0")},
-	"0.7.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.7.0 -letters -generation 2")},
-	"0.8.0/first":       {"rollback", allStores, runs("0.8.0")},
-	"0.8.0/interrupted": {"interrupt", "cassandra", runs("0.8.0")},
-	"0.8.0/lanes":       {"rollback", "cassandra", erasedLanes("0.8.0")},
-	"0.8.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.8.0 -letters -generation 2")},
-	"0.9.0/first":       {"rollback", allStores, runs("0.9.0")},
-	"0.9.0/interrupted": {"interrupt", "cassandra", runs("0.9.0")},
-	"0.9.0/lanes":       {"rollback", "cassandra", erasedLanes("0.9.0")},
-	"0.9.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.9.0 -letters -generation 2")},
+	"0.1.0/coordinator": {program: "bank", stores: sqlStores},
+	"0.1.0/ring":        {program: "bank", stores: sqlStores},
+	"0.1.0/remembered":  {program: "bank", stores: sqlStores},
+	"0.2.0/first":       {program: "ledger", stores: allStores},
+	"0.2.0/rolled-back": {program: "ledger", stores: allStores}, // after 0.2.0 and 0.5.0
+	"0.3.0/first":       {program: "trips", stores: sqlStores},
+	"0.3.0/rolled-back": {program: "trips", stores: sqlStores}, // after 0.3.0 and 0.5.0
+	"0.4.0/first":       {program: "rollback", stores: allStores},
+	"0.4.0/rolled-back": {program: "rollback", stores: allStores},   // after 0.4.0 and 0.5.0
+	"0.4.0/unindexed":   {program: "rollback", stores: "cassandra"}, // after 0.4.0 and 0.5.0
+	"0.4.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.5.0/first":       {program: "rollback", stores: allStores},
+	"0.5.0/interrupted": {program: "interrupt", stores: "cassandra"},
+	"0.5.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.5.0/letters":     {program: "rollback", stores: allStores},
+	"0.6.0/first":       {program: "rollback", stores: allStores},
+	"0.6.0/interrupted": {program: "interrupt", stores: "cassandra"},
+	"0.6.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.6.0/letters":     {program: "rollback", stores: allStores}, // after 0.5.0
+	"0.7.0/first":       {program: "rollback", stores: allStores},
+	"0.7.0/interrupted": {program: "interrupt", stores: "cassandra"},
+	"0.7.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.7.0/letters":     {program: "rollback", stores: allStores}, // after 0.5.0
+	"0.8.0/first":       {program: "rollback", stores: allStores},
+	"0.8.0/interrupted": {program: "interrupt", stores: "cassandra"},
+	"0.8.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.8.0/letters":     {program: "rollback", stores: allStores}, // after 0.5.0
+	"0.9.0/first":       {program: "rollback", stores: allStores},
+	"0.9.0/interrupted": {program: "interrupt", stores: "cassandra"},
+	"0.9.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.9.0/letters":     {program: "rollback", stores: allStores}, // after 0.5.0
 
-	"0.10.0/first":       {"rollback", allStores, runs("0.10.0")},
-	"0.10.0/interrupted": {"interrupt", "cassandra", runs("0.10.0")},
-	"0.10.0/lanes":       {"rollback", "cassandra", erasedLanes("0.10.0")},
-	"0.10.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.10.0 -letters -generation 2")},
-	"0.10.0/large":       {"rollback", sqlStores, runs("0.10.0 -large")},
-	"0.10.0/unawaited":   {"rollback", allStores, runs("0.10.0 -unawaited")},
-	"0.10.0/no-feeds":    {"feeds", "cassandra", runs("0.10.0 -events 1", "0.10.0 -feeds 0 -events 2")},
-	"0.10.0/deferred":    {"feeds", "cassandra", runs("0.10.0 -feeds 2 -lose -events 5")},
-	"0.10.0/undos":       {"rollback", "sqlite", runs("0.11.0 -undos", "0.10.0 -undos -generation 2")},
+	"0.10.0/first":       {program: "rollback", stores: allStores},
+	"0.10.0/interrupted": {program: "interrupt", stores: "cassandra"},
+	"0.10.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.10.0/letters":     {program: "rollback", stores: allStores}, // after 0.5.0
+	"0.10.0/large":       {program: "rollback", stores: sqlStores},
+	"0.10.0/unawaited":   {program: "rollback", stores: allStores},
+	"0.10.0/no-feeds":    {program: "feeds", stores: "cassandra"},
+	"0.10.0/deferred":    {program: "feeds", stores: "cassandra"},
+	"0.10.0/undos":       {program: "rollback", stores: "sqlite"}, // after 0.11.0
 
-	"0.11.0/first":       {"rollback", allStores, runs("0.11.0")},
-	"0.11.0/interrupted": {"interrupt", "cassandra", runs("0.11.0")},
-	"0.11.0/lanes":       {"rollback", "cassandra", erasedLanes("0.11.0")},
-	"0.11.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.11.0 -letters -generation 2")},
-	"0.11.0/no-feeds":    {"feeds", "cassandra", runs("0.11.0 -events 1", "0.11.0 -feeds 0 -events 2")},
-	"0.11.0/undos":       {"rollback", sqlStores, runs("0.11.0 -undos")},
-	"0.11.0/read-model":  {"rollback", sqlStores, runs("0.11.0 -read-model")},
-	"0.11.0/copied":      {"ledger", "cassandra", copiedBy("0.11.0")},
+	"0.11.0/first":       {program: "rollback", stores: allStores},
+	"0.11.0/interrupted": {program: "interrupt", stores: "cassandra"},
+	"0.11.0/lanes":       {program: "rollback", stores: "cassandra"},
+	"0.11.0/letters":     {program: "rollback", stores: allStores}, // after 0.5.0
+	"0.11.0/no-feeds":    {program: "feeds", stores: "cassandra"},
+	"0.11.0/undos":       {program: "rollback", stores: sqlStores},
+	"0.11.0/read-model":  {program: "rollback", stores: sqlStores},
+	"0.11.0/copied":      {program: "ledger", stores: "cassandra"},
+
+	"0.12.0/first":       {program: "rollback", stores: allStores, write: runs("")},
+	"0.12.0/interrupted": {program: "interrupt", stores: "cassandra", write: runs("")},
+	"0.12.0/lanes":       {program: "rollback", stores: "cassandra", write: eraseLanes},
+	"0.12.0/letters":     {program: "rollback", stores: allStores, base: "0.5.0/letters", write: runs("-letters -generation 2")},
+	"0.12.0/no-feeds":    {program: "feeds", stores: "cassandra", write: runs("-events 1", "-feeds 0 -events 2")},
+	"0.12.0/undos":       {program: "rollback", stores: sqlStores, write: runs("-undos")},
+	"0.12.0/read-model":  {program: "rollback", stores: sqlStores, write: runs("-read-model")},
+	"0.12.0/copied":      {program: "ledger", stores: "cassandra", write: copyFromSQLite},
+	"0.12.0/builds":      {program: "rollback", stores: allStores, write: runs("-builds")},
+	"0.12.0/outcomes":    {program: "rollback", stores: allStores, write: runs("-outcomes")},
 }
 
-// erasedLanes handles messages until the release has replaced and erased lanes.
-func erasedLanes(release string) func(site) {
-	return func(s site) {
-		n := wearLanes(s, release)
-		awaitErasedLanes(s, `class = 'ready'`)
-		n.leave()
-	}
+// eraseLanes handles messages until the release has replaced and erased lanes.
+func eraseLanes(s site) {
+	n := wearLanes(s, previous)
+	awaitErasedLanes(s, `class = 'ready'`)
+	n.leave()
 }
 
-// copiedBy fills the keyspace with a copy of an SQLite file, in which an entity's events are in several feeds.
-func copiedBy(release string) func(site) {
-	return func(s site) {
-		from := onSQLite.newSite(s.t, s.program)
-		from.dir = s.dir // for the application's own files
-		runs(release)(from)
-		wantMove(release, from, s, "&feeds=account:1", "copied and verified")
-	}
+// copyFromSQLite fills the keyspace with a copy of an SQLite file, in which an entity's events are in several feeds.
+func copyFromSQLite(s site) {
+	from := onSQLite.newSite(s.t, s.program)
+	from.dir = s.dir // for the application's own files
+	runs("")(from)
+	wantMove(previous, from, s, "&feeds=account:1", "copied and verified")
 }
 
-// runs runs the program once for each release, which its flags may follow.
+// runs runs the program of the latest release once for each line of flags.
 func runs(lines ...string) func(site) {
 	return func(s site) {
-		for _, line := range lines {
-			version, flags, _ := strings.Cut(line, " ")
-			check(s.t, os.WriteFile(s.path(outputFile), []byte(s.run(version, flags)), 0o600))
+		for _, flags := range lines {
+			check(s.t, os.WriteFile(s.path(outputFile), []byte(s.run(previous, flags)), 0o600))
 		}
 	}
-}
-
-func rolledBackTo(release string) func(site) {
-	return runs(release, "0.5.0 -generation 2", release+" -generation 3")
 }
 
 func recordingFile(name, kind string) string {
@@ -126,8 +131,8 @@ func recordingFile(name, kind string) string {
 
 // Each release has recordings, which are small and name no directory of the machine that has made them.
 func TestAcceptanceRecordings(t *testing.T) {
-	if *record != "" {
-		t.Run("record", recordReleases)
+	if *record {
+		t.Run("record", recordRelease)
 	}
 	releases, err := exec.CommandContext(t.Context(), "../../.ci/released").Output()
 	check(t, err)
@@ -163,7 +168,7 @@ func checkRecording(t *testing.T, file string) {
 	}
 }
 
-func recordReleases(t *testing.T) {
+func recordRelease(t *testing.T) {
 	fakeClock := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return !strings.HasPrefix(v, "FAKETIME") && !strings.HasPrefix(v, "LD_PRELOAD=")
 	})
@@ -171,9 +176,9 @@ func recordReleases(t *testing.T) {
 	for name, r := range recordings {
 		for _, b := range []backend{onSQLite, onPostgres, {"cassandra", server.Address}} {
 			_, err := os.Stat(recordingFile(name, b.kind))
-			if os.IsNotExist(err) && strings.Contains(*record, filepath.Dir(name)) && strings.Contains(r.stores, b.kind) {
+			if os.IsNotExist(err) && r.write != nil && strings.Contains(r.stores, b.kind) {
 				inParallel(t, strings.ReplaceAll(name, "/", "-")+"."+b.kind, func(t *testing.T) {
-					s := b.newSite(t, r.program)
+					s := r.initialSite(t, b)
 					r.write(s)
 					dump(s)
 					pack(s, recordingFile(name, b.kind))
@@ -181,6 +186,14 @@ func recordReleases(t *testing.T) {
 			}
 		}
 	}
+}
+
+// initialSite returns the site that the recording is written in.
+func (r recording) initialSite(t *testing.T, b backend) site {
+	if r.base != "" {
+		return b.restore(t, r.base)
+	}
+	return b.newSite(t, r.program)
 }
 
 // dump puts all of the database into the site's directory.

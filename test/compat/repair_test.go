@@ -21,31 +21,30 @@ import (
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/manage"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
-// An owner of the previous release makes a repair for this version, and reads what this version has repaired.
-func TestAcceptanceRepairsBesideThePreviousRelease(t *testing.T) {
+// The previous release reads the states that this version has repaired and erased.
+func TestAcceptanceRepairsOutlastARollback(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 80*time.Second)
 	defer cancel()
 	file := filepath.Join(t.TempDir(), "db")
-	startPrevious := func(sums string) (stop func()) {
+	runPrevious := func(sums string) {
 		old := exec.CommandContext(ctx, program(t, previous, "rollback"), "-serve", "-shards=1", "-store", file)
 		old.Stderr = t.Output()
 		in, err := old.StdinPipe()
 		check(t, err)
 		out, err := old.StdoutPipe()
 		check(t, errors.Join(err, old.Start()))
-		_, err = fmt.Fprintln(in, "count\nmail ann")
+		_, err = fmt.Fprintln(in, "count")
 		check(t, err)
 		if got, err := bufio.NewReader(out).ReadString('\n'); got != sums {
 			t.Fatalf("the sums are %q (%v), want %q", got, err, sums)
 		}
-		return func() { check(t, errors.Join(in.Close(), old.Wait())) }
+		check(t, errors.Join(in.Close(), old.Wait()))
 	}
-	stop := startPrevious("0 and 0\n")
+	runPrevious("0 and 0\n")
 
 	db, err := sqlite.Open(ctx, sqlite.Config{Path: file})
 	check(t, err)
@@ -70,22 +69,11 @@ func TestAcceptanceRepairsBesideThePreviousRelease(t *testing.T) {
 	set("2", "200")
 	patch := console.Repair{Expect: console.NoSeq, Patch: &statepatch.Edit{Base: []byte("40"), State: []byte("41")}}
 	if err := console.Find(node.Component, "tally").Repairer.Repair(ctx, "2", patch); err != nil {
-		t.Errorf("a patch that reaches the older owner: %v", err)
+		t.Errorf("a patch: %v", err)
 	}
-	openTasks := func() string {
-		ids, _, err := store.ListIDs(ctx, db, store.Ring{Cluster: "served", Type: "task.mail"}, "", 10)
-		check(t, err)
-		return fmt.Sprint(len(ids))
-	}
-	eventually(t, "1", openTasks)
-	check(t, tallies.Erase(ctx, "ann"))
-	if got := openTasks(); got != "0" {
-		t.Errorf("got %s tasks after an erasure by the older owner, want 0", got)
-	}
-	stop()
 	set("0", "200")
 	set("1", "200")
 	check(t, tallies.Erase(ctx, "1"))
 	check(t, node.Leave(ctx))
-	startPrevious("81 and 0\n")()
+	runPrevious("81 and 0\n")
 }

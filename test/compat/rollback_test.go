@@ -3,16 +3,10 @@
 package compat
 
 import (
-	"bufio"
 	"fmt"
-	"log/slog"
-	"os/exec"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 )
 
@@ -31,6 +25,7 @@ func finishOpenWork(t *testing.T, b backend) {
 		"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last",
 		"0.5.0/first": "-generation 2 -last", "0.6.0/first": "-generation 2 -last", "0.7.0/first": "-generation 2 -last",
 		"0.8.0/first": "-generation 2 -last", "0.9.0/first": "-generation 2 -last", "0.10.0/first": "-generation 2 -last",
+		"0.11.0/first": "-generation 2 -last",
 	} {
 		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
@@ -64,63 +59,34 @@ func TestAcceptanceRunsWithUndosOutlastARollback(t *testing.T) {
 	}
 	onSQLite.restore(t, "0.10.0/undos").run(current, "-undos -generation 3")
 	onSQL(t, func(t *testing.T, b backend) {
-		recorded := b.restore(t, "0.11.0/undos")
-		recorded.run(current, "-undos -generation 2")
-		recorded.run(current, "-undos -generation 3")
-	})
-}
-
-// New nodes join through a node of the previous release, which closes their gates until it leaves. It sees their
-// roles and versions, and drops nothing. Gossip without a new
-// field once broke Akka's upgrades: github.com/akka/akka-core/pull/29692.
-func TestAcceptanceReleasesBesideThePrevious(t *testing.T) {
-	t.Parallel()
-	old := exec.CommandContext(t.Context(), program(t, previous, "rollback"), "-seed")
-	old.Stderr = t.Output()
-	in, err := old.StdinPipe()
-	check(t, err)
-	out, err := old.StdoutPipe()
-	check(t, err)
-	check(t, old.Start())
-	t.Cleanup(func() { _ = old.Wait() }) // the context has killed it, if it has not left
-	lines := bufio.NewScanner(out)
-	lines.Scan()
-	nodes := []*troupe.Node{joinThrough(t, lines.Text()), joinThrough(t, lines.Text()), joinThrough(t, lines.Text())}
-	wantReleases := func(open bool, releases ...string) {
-		for _, n := range nodes {
-			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V012), releasesOf(n)) })
+		for _, name := range []string{"0.11.0/undos", "0.12.0/undos"} {
+			recorded := b.restore(t, name)
+			recorded.run(current, "-undos -generation 2")
+			recorded.run(current, "-undos -generation 3")
 		}
-	}
-
-	wantReleases(false, releasetest.Previous, release.Current, release.Current, release.Current)
-	eventually(t, "[1.0.0 [old] Up 1.0.1 [new] Up 1.0.1 [new] Up 1.0.1 [new] Up] map[] []", func() string {
-		_, err := fmt.Fprintln(in)
-		check(t, err)
-		lines.Scan()
-		return lines.Text()
 	})
-	check(t, in.Close())
-	wantReleases(true, release.Current, release.Current, release.Current)
 }
 
-func joinThrough(t *testing.T, seed string) *troupe.Node {
-	t.Helper()
-	const quick = 100 * time.Millisecond
-	n, err := troupe.Start(t.Context(), troupe.Config{
-		Name: "rollback", Seeds: []string{seed}, Roles: []string{"new"}, AppVersion: "1.0.1", Log: slog.New(slog.DiscardHandler),
-		Times: troupe.Times{InitialDelay: quick, Gossip: quick, LeaderActions: quick},
-	})
-	check(t, err)
-	t.Cleanup(n.Kill)
-	return n
+// The check of each version compares a build with the one that the other has recorded.
+func TestAcceptanceRecordedBuildsAcrossReleases(t *testing.T) {
+	t.Parallel()
+	onSQL(t, compareBuilds)
 }
 
-func releasesOf(n *troupe.Node) (releases []string) {
-	for _, m := range n.View().Members {
-		releases = append(releases, m.Release)
-	}
-	slices.SortFunc(releases, release.Compare)
-	return releases
+func compareBuilds(t *testing.T, b backend) { takeTurns(b.restore(t, "0.12.0/builds"), "-builds") }
+
+// An undo gets the outcome of a step that the other version has stored.
+func TestAcceptanceOutcomesOfStepsAcrossReleases(t *testing.T) {
+	t.Parallel()
+	onSQL(t, undoByOutcome)
+}
+
+func undoByOutcome(t *testing.T, b backend) { takeTurns(b.restore(t, "0.12.0/outcomes"), "-outcomes") }
+
+// takeTurns continues a recording with an upgrade and a rollback.
+func takeTurns(s site, flags string) {
+	s.run(current, flags+" -generation 2")
+	s.run(previous, flags+" -generation 3")
 }
 
 // eventually polls real processes.

@@ -17,7 +17,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -401,20 +400,6 @@ func TestTransactionsAreStrictlySerializable(t *testing.T) {
 		if testing.Short() {
 			break
 		}
-	}
-}
-
-// The cluster begins with the current release, and the nodes that restart later publish the previous one.
-func TestTransactionsAreStrictlySerializableDuringARollback(t *testing.T) {
-	var starts atomic.Int64
-	result := checkWallets(t, 3, "", func(_ int, c *troupe.Config) {
-		start := starts.Add(1)
-		if start > 4 {
-			releasetest.Old(c)
-		}
-	})
-	if result != porcupine.Ok {
-		t.Error(result)
 	}
 }
 

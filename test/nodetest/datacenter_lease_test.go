@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
 // startDataCenters starts three nodes in each of two data centers.
-func startDataCenters(t *testing.T, db store.Store, old ...int) *troupetest.Cluster[any] {
-	c := troupetest.New[any](t, 6, nil, releasetest.OldNodes(old...), func(i int, cfg *troupe.Config) {
+func startDataCenters(t *testing.T, db store.Store) *troupetest.Cluster[any] {
+	c := troupetest.New[any](t, 6, nil, func(i int, cfg *troupe.Config) {
 		cfg.Store, cfg.DataCenter = db, []string{"east", "west"}[i/3]
 	})
 	time.Sleep(10 * time.Second)
@@ -38,25 +37,10 @@ func wantRunning(t *testing.T, c *troupetest.Cluster[any], want string) {
 }
 
 func TestEachDataCenterSurvivesItsOwnPartition(t *testing.T) {
-	for _, old := range [][]int{nil, {2}} {
-		synctest.Test(t, func(t *testing.T) {
-			c := startDataCenters(t, store.NewMemory(), old...)
-			c.Partition(2)
-			c.Partition(5)
-			wantRunning(t, c, "[0 1 3 4]")
-		})
-	}
-}
-
-// A node of release 0.8.0 takes the lease of its data center under this name.
-func TestASideOfThePreviousReleaseExcludesTheOtherSide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db := store.NewMemory()
-		c := startDataCenters(t, db, 2)
+		c := startDataCenters(t, store.NewMemory())
 		c.Partition(2)
-		if _, err := db.Acquire(t.Context(), "troupe/east/downing", c.Node(2).ID().String()+"/1", time.Minute); err != nil {
-			t.Fatal(err)
-		}
-		wantRunning(t, c, "[2 3 4 5]")
+		c.Partition(5)
+		wantRunning(t, c, "[0 1 3 4]")
 	})
 }

@@ -4,17 +4,13 @@ go 1.26.0
 
 tool (
 	github.com/troupe-go/troupe/test/tools/conditions
-	github.com/troupe-go/troupe/test/tools/sourcediff
 	github.com/troupe-go/troupe/test/tools/sourcevet
 	golang.org/x/perf/cmd/benchstat
 	honnef.co/go/tools/cmd/staticcheck
 	mvdan.cc/gofumpt
 )
 
-require (
-	golang.org/x/exp v0.0.0-20261121134650-e1094eeca1b5
-	golang.org/x/tools v0.53.0
-)
+require golang.org/x/tools v0.53.0
 
 require (
 	github.com/BurntSushi/toml v1.4.1-0.20240526193622-a339e1f7089c // indirect

@@ -100,6 +100,8 @@ func (p *process) supervise(t *testing.T, args []string, log io.Writer) {
 	}
 }
 
+func (p *process) isRunning() bool { return p.current.Load().Signal(syscall.Signal(0)) == nil }
+
 func (p *process) waits(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -285,17 +287,29 @@ func (c *Cluster) Freeze(node int, during func()) {
 
 // Replace is Restart for one node, which comes back as another program.
 func (c *Cluster) Replace(node int, program string, signal syscall.Signal) {
-	c.ReplaceAll(program, signal, node)
+	if !c.nodes[node].pinned {
+		c.nodes[node].program.Store(&program)
+	}
+	c.Restart(signal, node)
 }
 
-// ReplaceAll is Replace for several nodes at once.
-func (c *Cluster) ReplaceAll(program string, signal syscall.Signal, nodes ...int) {
-	for _, i := range nodes {
-		if !c.nodes[i].pinned {
-			c.nodes[i].program.Store(&program)
+// FullStop sends a signal to all nodes, waits until all have exited, and then starts them as another program.
+func (c *Cluster) FullStop(program string, signal syscall.Signal) {
+	for i := range c.nodes {
+		p := &c.nodes[i]
+		p.held.Lock()
+		p.program.Store(&program)
+		_ = p.current.Load().Signal(signal) // it may have exited
+	}
+	for i := range c.nodes {
+		for c.nodes[i].isRunning() {
+			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	c.Restart(signal, nodes...)
+	for i := range c.nodes {
+		c.nodes[i].held.Unlock()
+	}
+	c.Recovered(fmt.Sprint("a full stop with ", signal))
 }
 
 // MoveStore sends a signal to all nodes, calls move, and then lets them start on another store.

@@ -12,14 +12,25 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.12.0"
+const Current = "0.13.0"
+
+// FullStopAdvice tells an operator how to change between two releases that cannot share a cluster.
+const FullStopAdvice = "stop all nodes, then start the new release; a rollback also needs a full stop"
+
+// Every node since release 0.13.0 sends this setting with its first request to a member. It is how a
+// member recognizes an older node before that node has named its release.
+const (
+	ProtocolSetting = "Protocol"
+	Protocol        = "2"
+)
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
 
 var (
-	// V012 is release 0.12.0.
-	V012 = Number{0, 12}
+	// V013 is release 0.13.0. Its nodes remove members in another way than older ones, so a cluster
+	// with both could split.
+	V013 = Number{0, 13}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}
@@ -47,9 +58,22 @@ func (n Number) precedes(next Number) bool {
 // Label names a member's release in tables, metrics and errors.
 func Label(text string) string { return cmp.Or(text, "<=0.4.0") }
 
+// CheckProtocol returns an error with advice if only one of a node and a member is older than [V013].
+// The node may then neither join nor call that member.
+func CheckProtocol(node, member string) error {
+	isOld := func(text string) bool { return parse(text).compare(V013) < 0 }
+	if isOld(node) == isOld(member) {
+		return nil
+	}
+	return fmt.Errorf("a node of Troupe %.40s cannot share a cluster with a member of %.40s: %s", Label(node), Label(member), FullStopAdvice)
+}
+
 // CheckJoin returns an error with advice unless a node of one release may join a member of another.
-// They must be the same or consecutive, apart from patch levels.
+// They must pass [CheckProtocol], and be the same or consecutive, apart from patch levels.
 func CheckJoin(joiner, member string) error {
+	if err := CheckProtocol(joiner, member); err != nil {
+		return err
+	}
 	j, m := parse(joiner), parse(member)
 	if j == m || j.precedes(m) || m.precedes(j) {
 		return nil

@@ -15,7 +15,6 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
@@ -176,24 +175,22 @@ func TestFindSeesOnlyTheEarlierOfConcurrentCalls(t *testing.T) {
 
 // Bob waits for shop 0 while he takes shop 1, which Ann needs before she releases shop 0. A deadlock would last a second.
 func TestConcurrentCallsDoNotDeadlock(t *testing.T) {
-	for _, old := range [][]int{nil, {1}} {
-		onMarket(t, "shop", func(m *market) {
-			m.start(releasetest.OldNodes(old...))
-			m.delayLinks()
-			took := together(2, func(customer int) {
-				time.Sleep(time.Duration(customer) * 20 * time.Millisecond)
-				m.ok(m.run(customer, func(_ *account, c entity.Ctx) (int, error) {
-					_, err := staggered(2, func(shop int) (int, error) {
-						time.Sleep(time.Duration((1-customer)*shop) * 50 * time.Millisecond)
-						return m.add(c, m.shops.On(c), fmt.Sprint(shop), 1)
-					})
-					return 0, err
-				}))
-			})
-			m.equal(fmt.Sprint(took, " is short"), took < 200*time.Millisecond, true)
-			m.equal("takings", m.call(m.add, "0", 0)+m.call(m.add, "1", 0), 4)
+	onMarket(t, "shop", func(m *market) {
+		m.start()
+		m.delayLinks()
+		took := together(2, func(customer int) {
+			time.Sleep(time.Duration(customer) * 20 * time.Millisecond)
+			m.ok(m.run(customer, func(_ *account, c entity.Ctx) (int, error) {
+				_, err := staggered(2, func(shop int) (int, error) {
+					time.Sleep(time.Duration((1-customer)*shop) * 50 * time.Millisecond)
+					return m.add(c, m.shops.On(c), fmt.Sprint(shop), 1)
+				})
+				return 0, err
+			}))
 		})
-	}
+		m.equal(fmt.Sprint(took, " is short"), took < 200*time.Millisecond, true)
+		m.equal("takings", m.call(m.add, "0", 0)+m.call(m.add, "1", 0), 4)
+	})
 }
 
 func TestARejectionAmongConcurrentCallsStaysARejection(t *testing.T) {

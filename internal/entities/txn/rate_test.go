@@ -11,7 +11,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -80,10 +79,9 @@ type noArbiter struct{ *countingStore }
 func (noArbiter) Arbitrates() bool { return false }
 
 func TestATransactionStoresOneMarkerIfAllNodesCan(t *testing.T) {
-	for name, want := range map[string]int64{"current": 1, "an old member": 1, "participants that cannot": 51} {
+	for name, want := range map[string]int64{"current": 1, "participants that cannot": 51} {
 		onMarket(t, "shop", func(m *market) {
 			m.start(map[string][]troupetest.Option{
-				"an old member": {releasetest.OldNodes(2)},
 				"participants that cannot": {func(i int, c *troupe.Config) {
 					if i == 2 {
 						c.Store = noArbiter{m.db}

@@ -41,7 +41,7 @@ func TestDashboardInChromium(t *testing.T) {
 			a.handler, err = manage.Handler(n, manage.Options{BasePath: "/ops", Token: pageToken})
 		}
 		return a, err
-	}, releasetest.OldNodes(2), func(_ int, c *troupe.Config) {
+	}, releasetest.NextOn(2), func(_ int, c *troupe.Config) {
 		const quick = 50 * time.Millisecond
 		c.Store, c.NoFastFailover = db, true
 		c.Times.InitialDelay, c.Times.Gossip, c.Times.LeaderActions, c.Times.JoinRetry = quick, quick, quick, quick
@@ -66,7 +66,7 @@ func TestDashboardInChromium(t *testing.T) {
 	}()
 	p.Do(chromedp.Navigate(server.URL + "/proxy/ops#/cluster"))
 	p.Await(`all(".node:has(.shard)").length == 3 && all(".node .shard").length == 12`)
-	p.Await(`all(".node").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe %[2]s"`, release.Current, releasetest.Previous)
+	p.Await(`all(".node").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe %[2]s"`, release.Current, releasetest.Next)
 	p.Screenshot("releases")
 	p.Do(chromedp.KeyEvent("/"), chromedp.SetValue(chromedp.CSS("#id"), markup), chromedp.KeyEvent("\r"))
 	p.Click("#exact", "note")

@@ -1,5 +1,6 @@
 // Package admission lets a node join only members that use the same live database. It sits between
 // the links and the membership, and holds back the messages of a join until it has proof. See ADR 58.
+// It also turns away the nodes of releases that cannot share a cluster with this one.
 package admission
 
 import (
@@ -79,6 +80,11 @@ func (g *Gate) Close() {
 
 // Filter delivers a message of the membership, at once or after a check. It does not block.
 func (g *Gate) Filter(in gossip.Received) {
+	request, isRequest := in.Msg.(gossip.InitJoin)
+	if isRequest && isFromOldRelease(request) && g.joined() {
+		g.refuseOldRelease(in, request)
+		return
+	}
 	ack, isAck := in.Msg.(gossip.InitJoinAck)
 	isOffer := isAck && ack.Refusal == ""
 	if isOffer && g.cfg.Store != nil && !g.joined() {

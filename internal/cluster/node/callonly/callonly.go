@@ -5,6 +5,7 @@ package callonly
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 )
 
@@ -86,6 +88,7 @@ func (c *Contacts) update(f func()) {
 
 // Run asks all known addresses in rounds, until ctx ends.
 func (c *Contacts) Run(ctx context.Context) {
+	request := gossip.InitJoin{Cluster: c.cfg.Cluster, Settings: []gossip.Setting{{Name: release.ProtocolSetting, Value: release.Protocol}}}
 	for ctx.Err() == nil {
 		now := time.Now()
 		c.cfg.Reject(func(id member.ID) bool {
@@ -101,7 +104,7 @@ func (c *Contacts) Run(ctx context.Context) {
 		c.update(func() { addresses = append(c.roster.settle(now), c.listed...) })
 		sorting.Func(addresses, member.Address.Compare)
 		for _, a := range slices.Compact(addresses) {
-			c.cfg.Send(gossip.Packet{To: member.ID{Address: a}, Msg: gossip.InitJoin{Cluster: c.cfg.Cluster}})
+			c.cfg.Send(gossip.Packet{To: member.ID{Address: a}, Msg: request})
 		}
 		wake.SleepUnless(ctx, c.hurry, askEvery)
 	}
@@ -137,6 +140,10 @@ func (c *Contacts) Receive(in gossip.Received) (unproven bool) {
 // Admit takes an answer that the admission gate has checked.
 func (c *Contacts) Admit(in gossip.Received) {
 	ack, _ := in.Msg.(gossip.InitJoinAck)
+	if err := release.CheckProtocol(c.cfg.Self.Release, ack.Release); err != nil {
+		wake.Offer(c.refusal, fmt.Sprintf("%v (member %v)", err, in.From.Address))
+		return
+	}
 	c.update(func() {
 		switch {
 		case in.OtherStore != "" && c.proven == 0:

@@ -3,10 +3,15 @@
 package releasetest
 
 import (
-	"slices"
-
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/cluster/release"
+)
+
+const (
+	// Previous is the release before [release.Current]. The two cannot share a cluster.
+	Previous = "0.12.0"
+	// Next is the release after [release.Current]. The two can share a cluster.
+	Next = "0.14.0"
 )
 
 // Publish makes the node publish a release such as "0.7.0". Call it after cfg.Transport is set.
@@ -15,17 +20,11 @@ func Publish(cfg *troupe.Config, text string) {
 	cfg.Transport = release.Override{Transport: links, Release: text}
 }
 
-// Previous is the release before [release.Current].
-const Previous = "0.11.0"
-
-// Old makes the node publish the previous release. That closes the gate on all members.
-func Old(cfg *troupe.Config) { Publish(cfg, Previous) }
-
-// OldNodes is an option for package troupetest that applies [Old] to the nodes with these numbers.
-func OldNodes(numbers ...int) func(int, *troupe.Config) {
+// NextOn is an option for package troupetest that makes one node publish the release [Next].
+func NextOn(node int) func(int, *troupe.Config) {
 	return func(i int, cfg *troupe.Config) {
-		if slices.Contains(numbers, i) {
-			Old(cfg)
+		if i == node {
+			Publish(cfg, Next)
 		}
 	}
 }

@@ -1,6 +1,5 @@
 // Permits is a node that runs tasks and steps under two limits, and appends their attempts to a file. It is built
 // against both the previous release and the working tree. It answers each line of its input, and leaves at the end of that.
-// With -owners it hosts entities instead.
 package main
 
 import (
@@ -82,13 +81,10 @@ func main() {
 	}
 	db := must(sqlite.Open(ctx, sqlite.Config{Path: *database}))
 	node := must(troupe.Start(ctx, troupe.Config{Name: "permits", Store: db}))
-	switch {
-	case *rooms:
-		check(node.WhenUp(ctx)) // a test may kill the other member as soon as this one serves
+	check(node.WhenUp(ctx))
+	if *rooms {
 		serveRooms(node)
-	case *owners != "":
-		serveOwners(ctx, node)
-	default:
+	} else {
 		serveLimits(ctx, node)
 	}
 	check(node.Leave(ctx))

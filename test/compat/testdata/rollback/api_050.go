@@ -1,5 +1,3 @@
-//go:build !release0.4.0
-
 package main
 
 import (
@@ -15,14 +13,6 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
-)
-
-var startOnSignal = []workflow.Option{workflow.StartOnSignal()}
-
-// api_060.go sets these.
-var (
-	oneAtATime   []workflow.Option
-	joinSince060 = func(*troupe.Node) []subject { return nil }
 )
 
 // sweepOnce stores pages, which release 0.4.0 must pass over.
@@ -245,7 +235,7 @@ func (t ticks) resume(ctx context.Context, from int) {
 	tick := newWorkflow("tick", func(w workflow.Ctx, _ time.Time) (entity.None, error) {
 		record(name, w.ID())
 		return entity.None{}, nil
-	}, append(oneAtATime, workflow.Schedule(deliver.Every(time.Second)))...)
+	}, workflow.NoOverlap(), workflow.CatchUp(time.Minute), workflow.Schedule(deliver.Every(time.Second)))
 	must(tick.Join(t.node, sharding))
 	awaitAttempts(ctx, name, 3)
 }

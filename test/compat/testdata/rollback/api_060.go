@@ -1,5 +1,3 @@
-//go:build !release0.4.0 && !release0.5.0
-
 package main
 
 import (
@@ -13,14 +11,11 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-func init() {
-	oneAtATime = []workflow.Option{workflow.NoOverlap(), workflow.CatchUp(time.Minute)}
-	joinSince060 = func(node *troupe.Node) []subject {
-		check(partner.Join(node, sharding))
-		return []subject{
-			since{6, patients{must(patientType.Join(node, sharding))}},
-			since{6, changedLimit{node, must(partnerCall.Join(node, sharding))}},
-		}
+func joinSince060(node *troupe.Node) []subject {
+	check(partner.Join(node, sharding))
+	return []subject{
+		since{6, patients{must(patientType.Join(node, sharding))}},
+		since{6, changedLimit{node, must(partnerCall.Join(node, sharding))}},
 	}
 }
 

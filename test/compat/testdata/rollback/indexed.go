@@ -1,5 +1,3 @@
-//go:build !release0.4.0
-
 package main
 
 import (

@@ -74,10 +74,6 @@ func playLetters(ctx context.Context, node *troupe.Node) {
 	d.runs = must(workflow.New("caller", func(w workflow.Ctx, _ int) (string, error) {
 		return workflow.Call(w, "call", call, "callee", "once")
 	}).Join(node, sharding))
-	if *generation > 4 {
-		d.sideBySide()
-		return
-	}
 	switch *generation {
 	case 1:
 		d.send("old", "place")
@@ -100,26 +96,6 @@ func playLetters(ctx context.Context, node *troupe.Node) {
 		d.retryAll()
 	}
 	check(node.Leave(ctx))
-}
-
-// sideBySide has generation 5, of the previous release, host a workflow that generation 6 uses.
-func (d *badDay) sideBySide() {
-	hosted := workflow.New("hosted", func(w workflow.Ctx, _ int) (int, error) {
-		w.OnFailure("void", func(workflow.Ctx) error { return nil })
-		return workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("no answer") }, entity.Attempts(1))
-	})
-	runs := must(hosted.Join(d.node, entity.Sharding{Shards: 1}))
-	check(runs.Start(d.ctx, "a", 0))
-	_, err := runs.Result(d.ctx, "a")
-	equal("the run's error", err, "no answer")
-	if *generation == 5 {
-		fmt.Println("hosting")
-		awaitAttempts(d.ctx, "used", 1)
-		return
-	}
-	d.put("/workflows/hosted/run?id=a", "operation=Restart&dryRun=true", `"key":"new"`)
-	d.put("/workflows/hosted/run?id=a", "operation=RestartWithKeys&newKeys=[]", `"key":"same"`)
-	record("used", "")
 }
 
 func (d *badDay) put(path, form, want string) {

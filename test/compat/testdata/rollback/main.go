@@ -35,7 +35,6 @@ var (
 	last       = flag.Bool("last", false, "leave nothing open")
 	ticking    = flag.Bool("ticking", false, "also have a schedule that is due every second")
 	inFile     = flag.Bool("tables-in-file", false, "keep the application's tables in SQLite, whatever the store")
-	seed       = flag.Bool("seed", false, "only be the seed of a cluster; see seed.go")
 	serve      = flag.Bool("serve", false, "only follow commands; see serve.go")
 	unindexed  = flag.Uint64("unindexed", 0, "only write to entities in this term; see unindexed.go")
 	indexed    = flag.Uint64("indexed", 0, "only write index entries in this term; see indexed.go")
@@ -43,7 +42,7 @@ var (
 
 var sharding entity.Sharding
 
-// only replaces the subjects if a flag has set it. Its file may be left out for older releases.
+// only replaces the subjects if a flag has set it.
 var only func(context.Context, *troupe.Node)
 
 // builtWith is the release, which .ci/build-release sets. The working tree counts as newer than all.
@@ -73,10 +72,6 @@ func main() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	if *seed {
-		serveAsSeed(ctx)
-		return
-	}
 	db := must(open(ctx))
 	if *indexed > 0 {
 		writeIndexed(ctx, db.(*cassandra.Full), *indexed)

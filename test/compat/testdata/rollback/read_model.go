@@ -1,11 +1,8 @@
-//go:build !release0.4.0 && !release0.5.0 && !release0.6.0
-
 package main
 
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"flag"
 	"fmt"
 
@@ -38,12 +35,11 @@ func playReadModel(ctx context.Context, node *troupe.Node) {
 	}
 	db := must(sql.Open("sqlite3", "file:"+*dir+"/app.db?_txlock=immediate&_pragma=busy_timeout(10000)"))
 	must(db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS batches (events integer)`))
-	config := projection.Config{Name: "visits", Workers: 1}
+	config := projection.Config{Name: "visits", Workers: 1, StartAtEnd: true}
 	config.Handler = projection.ExactlyOnce(db, func(ctx context.Context, tx *sql.Tx, events []projection.Event) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO batches VALUES ($1)`, len(events))
 		return err
 	}, nil)
-	check(json.Unmarshal([]byte(`{"StartAtEnd": true}`), &config)) // release 0.10.0 lacks that field
 
 	enterAll()
 	visits := must(projection.Join(node, client, config))

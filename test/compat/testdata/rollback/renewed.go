@@ -37,7 +37,7 @@ var (
 
 var renewedCases = []runCase{
 	{
-		name: "next-run", since: 5, options: startOnSignal, body: collectTwo,
+		name: "next-run", since: 5, options: []workflow.Option{workflow.StartOnSignal()}, body: collectTwo,
 		leave: func(r run) {
 			r.send("1")
 			r.send("2")

@@ -29,8 +29,7 @@ type runCase struct {
 	attempts map[string]int // of these steps, over all generations
 	repeated []string       // steps with several attempts under one key
 
-	// since is the minor version of the first release that starts the case. Keep calls of new API from the older
-	// ones with their build tags, as api_040.go and api_050.go do.
+	// since is the minor version of the first release that starts the case.
 	since int
 	// refusable lets an older release refuse the run. It must then not
 	// execute the run, and the next generation must finish it.

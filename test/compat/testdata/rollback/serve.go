@@ -26,12 +26,6 @@ var (
 	tallyType = entity.Stored[int]("tally")
 	tally     = entity.Method(tallyType, "add", func(n *int, _ entity.Ctx, by int) (int, error) { *n += by; return *n, nil })
 
-	mailTask = entity.NewTask[int, int]("mail", entity.Backoff(time.Hour, time.Hour))
-	mailed   = entity.Method(tallyType, "mailed", func(*int, entity.Ctx, entity.Result[int]) (int, error) { return 0, nil })
-	sendMail = entity.Method(tallyType, "mail", func(_ *int, c entity.Ctx, n int) (entity.TaskID, error) {
-		return entity.Start(c, mailTask, n, mailed), nil
-	})
-
 	// With the default of ten attempts, its messages would become dead letters within a minute.
 	heldType = entity.Stored[int]("held", entity.Attempts(1000))
 	hold     = entity.Method(heldType, "hold", func(n *int, _ entity.Ctx, _ int) (int, error) {
@@ -52,7 +46,7 @@ var (
 	waiter = newWorkflow("waiter", func(w workflow.Ctx, _ int) (string, error) { return word.Wait(w, "word", entity.Forever) })
 )
 
-// A server is a node of a cluster in which both versions can run at once.
+// A server is a node that follows the commands of a test.
 type server struct {
 	node          *troupe.Node
 	tallies, held *entity.Client[int]
@@ -67,7 +61,7 @@ func serveCommands() {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 		check(node.WhenUp(ctx))
 		name, argument, _ := strings.Cut(lines.Text(), " ")
-		command := map[string]func(context.Context, string) any{"leave": s.leave, "wear": s.wear, "list": s.list, "finish": s.finish, "count": s.count, "mail": s.mail}
+		command := map[string]func(context.Context, string) any{"leave": s.leave, "wear": s.wear, "list": s.list, "finish": s.finish, "count": s.count}
 		fmt.Println(command[name](ctx, argument))
 		cancel()
 	}
@@ -83,12 +77,6 @@ func (s server) leave(ctx context.Context, prefix string) any {
 		check(s.runs.Start(ctx, id, 0))
 	}
 	return "ok"
-}
-
-// mail gives a tally a task that always fails.
-func (s server) mail(ctx context.Context, id string) any {
-	check(mailTask.Join(s.node, func(context.Context, int) (int, error) { return 0, entity.ErrTemporary }, sharding))
-	return must(sendMail(ctx, s.tallies, id, 0))
 }
 
 // wear sends enough messages for the lanes of their index to be replaced.

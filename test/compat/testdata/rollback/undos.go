@@ -1,5 +1,3 @@
-//go:build !release0.4.0 && !release0.5.0 && !release0.6.0
-
 package main
 
 import (
@@ -19,16 +17,12 @@ func init() {
 	})
 }
 
-// An undoer is a workflow.Ctx from release 0.11.0 on.
-type undoer interface {
-	Undo(step string, undo func(workflow.Ctx) error)
-}
-
 // playUndos leaves two paid runs of version 1 in generation 1. Generation 2, whose code has version 0, executes
-// neither, but stores their cancellations, and release 0.10.0 rewrites the log of one. Generation 3 finds both pairs intact.
+// neither, but stores their cancellations, and generation 3 finds both pairs intact. In the recording of release 0.10.0,
+// a restart in generation 2 has also rewritten the log of one.
 func playUndos(ctx context.Context, node *troupe.Node) {
 	runs := must(newWorkflow("saga", func(w workflow.Ctx, _ int) (string, error) {
-		any(w).(undoer).Undo("charge", func(w workflow.Ctx) error {
+		w.Undo("charge", func(w workflow.Ctx) error {
 			_, err := step(w, "refund", nil)
 			return err
 		})
@@ -44,9 +38,6 @@ func playUndos(ctx context.Context, node *troupe.Node) {
 			check(r.Start(ctx, id, 1))
 			r.awaitStatus(workflow.Waiting)
 		case 2:
-			if id == "rewritten" && builtWith == "0.10.0" { // later releases refuse that restart
-				must(r.Restart(ctx, id))
-			}
 			check(r.Cancel(ctx, id))
 			await(ctx, id+" is held", true, func() any { return must(r.Status(ctx, id)).Held })
 		default:

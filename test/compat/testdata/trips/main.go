@@ -1,7 +1,6 @@
 // Trips runs one of several generations of a program on the same database. Each ends the workflow
 // runs, tasks and requests that the previous one left open, checks those of all earlier ones, and
 // leaves the same kinds for the next. Release 0.3.0 has recorded the odd generations.
-// With -overlap, those are the previous release.
 package main
 
 import (
@@ -27,7 +26,6 @@ var (
 	effects    = flag.String("effects", "effects", "the file that stands for the outside world")
 	generation = flag.Int("generation", 1, "counts from 1")
 	last       = flag.Bool("last", false, "leave nothing open")
-	overlap    = flag.Bool("overlap", false, "share a cluster with the previous and the next generation")
 )
 
 func main() {
@@ -35,10 +33,6 @@ func main() {
 	slog.SetLogLoggerLevel(slog.LevelError)
 	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
 	defer cancel()
-	if *overlap {
-		roll(ctx)
-		return
-	}
 	db := must(open(ctx))
 	node := must(troupe.Start(ctx, troupe.Config{Name: "trips", Store: db}))
 	desks, runs := joinDesks(ctx, node), joinRuns(ctx, node)

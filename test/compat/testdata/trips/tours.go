@@ -4,15 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -160,61 +156,3 @@ func (t tours) wantRefund(kind string) {
 }
 
 func (t tours) sendKeyed() { check(seat.Send(entity.WithKey(t.ctx, "seat"), t.trips, "keyed", 1)) }
-
-// leaveToUpgrade is generation 1.
-func (t tours) leaveToUpgrade() {
-	t.start("keyed", "terminated", "deleted", "voucher-1", "restarted")
-	t.sendKeyed()
-	t.awaitStep(t.trips, "keyed", "second")
-	t.awaitStep(t.legs, "terminated", "seat")
-	t.awaitStep(t.legs, "deleted", "seat")
-	t.awaitListed("voucher-1", workflow.Stalled)
-	t.wantResult("restarted", 0, errSoldOut)
-}
-
-// rollBack is generation 3. It finishes the runs that use no new feature, and leaves the others alone.
-func (t tours) rollBack() {
-	due := time.Now().Add(nap)
-	for _, kind := range extended {
-		must(carry(t.ctx, t.couriers, kind, kind))
-	}
-	t.awaitListed("limited", workflow.Succeeded) // by itself
-	t.wantResult("limited", 3, nil)
-	t.wantResult("compacted", 12, nil)
-	wantRepeatedUnderOneKey("compacted pay")
-	t.wantRefund("voucher-2")
-	check(seat.Send(t.ctx, t.legs, "shared", 7))
-	t.wantResult("sharing-1", 7, nil)
-	t.wantResult("sharing-2", 7, nil)
-	t.wantResult("sharing-3", 0, workflow.ErrCancelled)
-
-	time.Sleep(time.Until(due.Add(time.Second))) // for several deliveries of each timer
-	for _, kind := range slices.Concat(extended, []string{"in-a-step", "terminated"}) {
-		brief, cancel := context.WithTimeout(t.ctx, 5*time.Second)
-		_, err := t.of(kind).Steps(brief, kind)
-		cancel()
-		equal(fmt.Sprintf("%s cannot be read (%v)", kind, err), errors.Is(err, persist.ErrUnreadable), true)
-		equal("executions of "+kind, len(keysOf(kind+" executed in 3")), 0)
-	}
-	timers := 0
-	for _, kind := range extended {
-		timers += t.wantHeld(kind)
-	}
-	equal("timers are due", timers > 0, true) // a run may have been between two naps
-	equal("dead letters", must(deliver.DeadLetters(t.ctx, t.node, 0, 10)), "[]")
-}
-
-// wantHeld checks that a run's signal is still in the inbox, and that neither it nor its timer uses up attempts.
-func (t tours) wantHeld(kind string) (timers int) {
-	ring := store.Ring{Cluster: t.node.Name(), Type: workflow.TypePrefix + t.of(kind).Name()}
-	page := must(t.node.Store().(store.Inbox).Receive(t.ctx, ring, []string{kind}, time.Now().UnixMicro()))[0]
-	signals := 0
-	for _, m := range page.Messages {
-		equal(fmt.Sprintf("attempts of a message to %s (%s)", kind, m.Error), m.Attempts, 0)
-		if m.Reminder == "" {
-			signals++
-		}
-	}
-	equal("signals that wait for "+kind, signals, 1)
-	return len(page.Messages) - signals
-}

@@ -1,5 +1,3 @@
-//go:build !release0.3.0
-
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Mixed is a node that performs the operations of TestMixedWorkload in examples/internal/faulttest.
+// Workload is a node that performs the operations of TestWorkloadAcrossReleases in examples/internal/faulttest.
 // It is built against both a release and the working tree.
 package main
 
@@ -239,4 +239,4 @@ func start(_ context.Context, a *app.Node) (http.Handler, error) {
 	return mux, errors.Join(errs[:]...)
 }
 
-func main() { app.Main(app.Service{Name: "mixed", Start: start}) }
+func main() { app.Main(app.Service{Name: "workload", Start: start}) }

@@ -24,25 +24,16 @@ import (
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-const manageToken = "the-management-token-of-the-mixed-cluster"
+const manageToken = "the-management-token-of-the-test-cluster"
 
-// TestMixedDrainsAndPins drains, resumes, pins to and restarts nodes of this version and of a release.
-// Each version is once the oldest member, and thus the coordinator if there is one. Calls are never
-// retried, so a lost one fails the test.
-func TestMixedDrainsAndPins(t *testing.T) {
-	dir := os.Getenv("MIXED_PROGRAMS")
-	if dir == "" {
-		t.Fatal("MIXED_PROGRAMS is not set: run `make mixed`")
-	}
-	programs := map[string]string{"current": filepath.Join(dir, "mixed"), "released": filepath.Join(dir, "released", "mixed")}
+// TestWorkloadWithDrainsAndPins drains, resumes, pins to and restarts nodes. Calls are never retried, so a lost one
+// fails the test.
+func TestWorkloadWithDrainsAndPins(t *testing.T) {
 	for _, placement := range []string{"coordinator", "ring"} {
-		for first, second := range map[string]string{"current": "released", "released": "current"} {
-			t.Run(placement+"/"+first, func(t *testing.T) {
-				t.Parallel()
-				o := startOperator(t, programs[first], placement)
-				o.operate(programs[second], placement == "coordinator")
-			})
-		}
+		t.Run(placement, func(t *testing.T) {
+			t.Parallel()
+			startOperator(t, workloadProgram(t, "current"), placement).operate(placement == "coordinator")
+		})
 	}
 }
 
@@ -65,31 +56,30 @@ func startOperator(t *testing.T, program, placement string) *operator {
 	return o
 }
 
-// operate replaces one of the two younger nodes with the other program, and then works on both.
-func (o *operator) operate(other string, canPin bool) {
+// operate works on the two younger nodes, and then restarts the oldest one.
+func (o *operator) operate(canPin bool) {
 	oldest := o.oldest()
-	same, different := (oldest+1)%3, (oldest+2)%3
-	o.Replace(different, other, syscall.SIGTERM)
+	second, third := (oldest+1)%3, (oldest+2)%3
 	stop := o.startClients()
 	defer stop()
 
-	for _, node := range []int{same, different} {
+	for _, node := range []int{second, third} {
 		o.drain(node)
 		o.resume(node)
 		if canPin {
 			o.pin(o.shards(oldest)[0], node)
 		}
 	}
-	o.restart(different)
-	o.restart(same)
+	o.restart(third)
+	o.restart(second)
 
-	// The drain must outlast the oldest member, whose successor runs the other program.
-	o.drain(same)
+	// The drain must outlast the oldest member, which is the coordinator if there is one.
+	o.drain(second)
 	o.restart(oldest)
-	if shards := o.shards(same); len(shards) > 0 {
+	if shards := o.shards(second); len(shards) > 0 {
 		o.t.Errorf("the drained node has got the shards %v", shards)
 	}
-	o.resume(same)
+	o.resume(second)
 	for node := range o.restarting {
 		o.Eventually(func() error { return errors.Join(o.waitsForNothing(node), o.ready(node)) })
 	}

@@ -25,7 +25,7 @@ var (
 	seeds     = flag.Int("seeds", 1, "the number of seeds")
 )
 
-// An op is operation N of a client, which test/compat/testdata/mixed performs. The kinds task, cancel,
+// An op is operation N of a client, which test/compat/testdata/workload performs. The kinds task, cancel,
 // request and message go through the client's board. A call or a durable message goes straight to a
 // ledger, and a run calls one.
 type op struct {
@@ -53,18 +53,23 @@ type workload struct {
 	answers map[op]int // of all operations
 }
 
-// TestMixedWorkload runs random operations while nodes are killed and change between this version and a release.
-func TestMixedWorkload(t *testing.T) {
-	dir := os.Getenv("MIXED_PROGRAMS")
+// workloadProgram returns the path of test/compat/testdata/workload, as built with "current" or "released".
+func workloadProgram(t *testing.T, version string) string {
+	dir := os.Getenv("WORKLOAD_PROGRAMS")
 	if dir == "" {
-		t.Fatal("MIXED_PROGRAMS is not set: run `make mixed`")
+		t.Fatal("WORKLOAD_PROGRAMS is not set: run `make process-workloads`")
 	}
-	current, released := filepath.Join(dir, "mixed"), filepath.Join(dir, "released", "mixed")
+	return filepath.Join(dir, version, "workload")
+}
+
+// TestWorkloadAcrossReleases runs random operations while nodes are killed, and the cluster is upgraded and rolled back.
+func TestWorkloadAcrossReleases(t *testing.T) {
+	current, released := workloadProgram(t, "current"), workloadProgram(t, "released")
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			setup := faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: []string{"coordinator", "ring"}[seed%2]}
-			w := &workload{Cluster: faulttest.Start(t, current, setup), t: t, answers: map[op]int{}}
+			w := &workload{Cluster: faulttest.Start(t, released, setup), t: t, answers: map[op]int{}}
 			w.Probes = []string{"/ledgers/0", "/ledgers/1", "/boards/0", "/boards/1"}
 			w.Recovered("start")
 			var clients sync.WaitGroup
@@ -84,28 +89,19 @@ func TestMixedWorkload(t *testing.T) {
 
 func pick[T any](random *rand.Rand, from ...T) T { return from[random.IntN(len(from))] }
 
-// faults takes the cluster from the current version through a mixed cluster and back, and then kills
-// all nodes at once and leaves their work to the release.
+// faults upgrades the cluster, restarts two nodes in turn, and then kills all nodes at once and leaves their
+// work to the release.
 func (w *workload) faults(random *rand.Rand, current, released string) {
-	programs := [3]string{current, current, current}
-	replace := func(program string, signal syscall.Signal, nodes ...int) {
-		time.Sleep(time.Duration(1000+random.IntN(2000)) * time.Millisecond)
-		w.t.Logf("signal %d to %v, which return as released: %t", signal, nodes, program == released)
-		w.ReplaceAll(program, signal, nodes...)
-		for _, i := range nodes {
-			programs[i] = program
-		}
-	}
+	pause := func() { time.Sleep(time.Duration(1000+random.IntN(2000)) * time.Millisecond) }
 	signal := func() syscall.Signal { return pick(random, syscall.SIGKILL, syscall.SIGTERM) }
-	replace(released, signal(), random.IntN(3))
-	replace(pick(random, current, released), signal(), random.IntN(3))
-	for i := range programs {
-		if programs[i] == released {
-			replace(current, signal(), i)
-		}
+	pause()
+	w.FullStop(current, signal())
+	for range 2 {
+		pause()
+		w.Restart(signal(), random.IntN(3))
 	}
-	replace(current, signal(), random.IntN(3))
-	replace(released, syscall.SIGKILL, 0, 1, 2)
+	pause()
+	w.FullStop(released, syscall.SIGKILL)
 	time.Sleep(2 * time.Second)
 }
 

@@ -1,0 +1,45 @@
+package admission
+
+import (
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+)
+
+// This file makes a node of release 0.12.0 or older stop with the advice to upgrade with a full stop.
+// Such a node does not send its release with its first request, so it is recognized by a missing setting.
+
+// A refuser is an endpoint that can tell a peer why it is quarantined. All of Troupe's transports have one.
+type refuser interface {
+	QuarantineWithReason(id member.ID, reason string)
+}
+
+func isFromOldRelease(request gossip.InitJoin) bool {
+	return !slices.ContainsFunc(request.Settings, func(s gossip.Setting) bool { return s.Name == release.ProtocolSetting })
+}
+
+// refuseOldRelease handles the first request of an old node to this member.
+func (g *Gate) refuseOldRelease(in gossip.Received, request gossip.InitJoin) {
+	isCallOnly := len(request.Settings) == 0
+	if isCallOnly {
+		g.stopOldCaller(in.From)
+		return
+	}
+	// The node prints the reason for which its Join is refused, but it sends no Join if a setting differs.
+	// Without the settings, the membership makes an offer, and then refuses the Join for its release.
+	request.Settings = nil
+	in.Msg = request
+	g.cfg.Deliver(in)
+}
+
+// stopOldCaller quarantines a call-only node, which never sends a Join. The node logs the reason and stops.
+func (g *Gate) stopOldCaller(id member.ID) {
+	endpoint, ok := g.env.Endpoint.(refuser)
+	if !ok {
+		g.env.Endpoint.Quarantine(id)
+		return
+	}
+	endpoint.QuarantineWithReason(id, "a call-only node of Troupe 0.12.0 or older cannot call members of a later release: "+release.FullStopAdvice)
+}
