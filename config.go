@@ -23,6 +23,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/membership"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/placement"
@@ -106,19 +107,19 @@ type Config struct {
 	// default, and longer with slow Times; Start names the minimum. The threshold does not delay
 	// fast failover, which follows Times.AcceptablePause.
 	PhiThreshold float64
-	// NoCrashDetection ignores refused connections and relies on heartbeats alone. Set it on all
-	// nodes if a proxy, sidecar or firewall can refuse or reset connections to a live node. By
-	// default a crash is confirmed within Times.Isolation and a few round trips, and a cluster with
-	// a store restarts a second after a crash of all nodes.
+	// NoCrashDetection draws no conclusion from refused or reset connections. Set it on all nodes if
+	// a proxy or sidecar accepts connections for absent nodes, and so keeps the first seed from
+	// bootstrapping. A cluster with a store then restarts about 20 s after a crash of all nodes,
+	// instead of a second. No running member is ever removed because of a refused connection.
 	NoCrashDetection bool
 	// NoFastFailover keeps this node from being evicted when it is silent for longer than
 	// Times.AcceptablePause; see [Node.EnableFastFailover]. Nodes may differ.
 	NoFastFailover bool
-	// Leases holds the downing lease instead of Store, and likewise makes [sbr.LeaseMajority] the
+	// Leases holds the verdict log instead of Store, and likewise makes [sbr.LeaseMajority] the
 	// default strategy. All nodes must use the same one. Package k8s has an implementation.
 	Leases store.Leases
 	// Store is the cluster's shared database. It holds entity state, and serves discovery,
-	// bootstrap and the downing lease. The node does not close it. Default none. A node whose
+	// bootstrap and the verdict log. The node does not close it. Default none. A node whose
 	// database is not that of the members, such as a copy of it, stops with [ErrRefused].
 	Store store.Store
 	// PrivateStore lets nodes that all set it keep stored state although each has its own Store. What an
@@ -174,7 +175,7 @@ type Config struct {
 //	AcceptablePause   3 s     tolerated gap in heartbeats
 //	MinStdDeviation   100 ms  lower bound for the deviation of heartbeat intervals
 //	ExpectedResponse  1 s     until the first heartbeat response
-//	Isolation         500 ms  of refused connections before a crash vote; at least 100 ms
+//	Isolation         500 ms  until a refusing address counts; at least 100 ms
 //
 // Its methods are:
 //
@@ -327,17 +328,9 @@ func (c Config) checkRoles(found *problems.List) {
 	}
 }
 
-func needsLease(s sbr.Strategy) bool {
-	switch s.(type) {
-	case sbr.LeaseMajority, *sbr.LeaseMajority:
-		return true
-	}
-	return false
-}
-
 // checkDowning checks what decides that a member is dead.
 func (c Config) checkDowning(found *problems.List) {
-	if needsLease(c.Downing.Strategy) && c.Leases == nil {
+	if membership.UsesLog(c.Downing.Strategy) && c.Leases == nil {
 		found.Addf("Downing.Strategy is %s, which needs a database that all sides can reach: set Store, or use sbr.KeepMajority or sbr.StaticQuorum, or set Leases", c.Downing.Strategy.Name())
 	}
 	found.Wrap("Downing", c.Downing.Validate())

@@ -63,21 +63,6 @@ type (
 	//
 	//	By  time.Duration  how late the node's timers were
 	Stalled = gossip.Stalled
-	// CrashVoted reports that a member votes that another has crashed, or takes it back.
-	//
-	//	Suspect    ID
-	//	By         ID    the member that votes
-	//	Withdrawn  bool  it has taken its vote back
-	CrashVoted = gossip.CrashVoted
-	// CrashConfirmed reports that this node downs a member, as a majority votes that it has
-	// crashed.
-	//
-	//	Suspect  ID
-	//	By       []ID  the members that have voted, sorted
-	//	Members  int   how many members there are; more than half had to vote
-	CrashConfirmed = gossip.CrashConfirmed
-	// ListenerLost reports that this node cannot reach its own listener and downs itself.
-	ListenerLost = gossip.ListenerLost
 	// AnotherCluster reports that a node of another cluster of this name was heard; see
 	// [Node.OtherClusters].
 	//

@@ -62,7 +62,7 @@ func (n *Node) JoinThrough(ctx context.Context, a Address) error {
 }
 
 // PrepareClusterShutdown announces that all nodes are about to leave, in any order. It stops joins,
-// placement and automatic downing, except for confirmed crashes. Entities run until their node
+// placement and automatic downing. Entities run until their node
 // leaves. Only restarting all nodes undoes it. It does not wait for the announcement to spread.
 func (n *Node) PrepareClusterShutdown(ctx context.Context) error {
 	if _, in := n.View().SelfMember(); !in && !n.env.IsEnding() {

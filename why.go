@@ -56,7 +56,7 @@ func (n *Node) Why() Why {
 			return
 		}
 		hosts := observe.Of(n).Placements.Waits(w.At, n.View(), n.core.Late(w.At))
-		w.Waits = slices.Concat(n.core.ListenerWaits(), n.core.Why(w.At), hosts)
+		w.Waits = slices.Concat(n.listener.Waits(), n.core.Why(w.At), hosts)
 	})
 	if self, in := n.View().SelfMember(); in {
 		w.Status = self.Status

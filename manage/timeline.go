@@ -89,8 +89,6 @@ func describeDecision(e troupe.Event) string {
 			return "ran the split brain resolver: " + d.String()
 		}
 		return ""
-	case troupe.CrashConfirmed:
-		return fmt.Sprintf("confirmed the crash of %s with %d of %d votes", e.Suspect.Address, len(e.By), e.Members)
 	case troupe.Stalled:
 		return fmt.Sprintf("was paused for %v", e.By.Round(time.Millisecond))
 	case troupe.JoinerRefused:

@@ -91,7 +91,7 @@ func (d Decision) Denied() Decision {
 	}
 	d.Down, d.FellBack = newSides(d.Situation).downs(nil, d.Action)
 	d.Lease = LeaseDenied
-	d.Reason = "another side has the lease, or this one could not make sure of it"
+	d.Reason = "this side could not write its verdict to the store in time"
 	d.AcquireDelay = 0
 	return d
 }
@@ -99,7 +99,7 @@ func (d Decision) Denied() Decision {
 // granted is what a decision that needs a lease becomes with it.
 func (d Decision) granted() Decision {
 	d.Lease = LeaseGranted
-	d.Reason = "this side has the lease"
+	d.Reason = "the verdict log names them"
 	d.AcquireDelay = 0
 	return d
 }

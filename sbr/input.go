@@ -77,7 +77,6 @@ type Output struct {
 type Acquire struct {
 	At time.Time // not before: the smaller side lets the larger one go first
 	// Patient means that the request must be retried beyond [AskWithin], until the store answers:
-	// see [Resolver.AllowPause]. While the node is paused, a grant counts only if no other side has
-	// held the lease since the split.
+	// see [Resolver.AllowPause].
 	Patient bool
 }

@@ -9,9 +9,9 @@ import (
 // wait for an answer from either side.
 const maxAcquireDelay = time.Minute
 
-// LeaseMajority lets a lease decide, which only one side can get: it needs a store that both sides
-// can reach, and is then safe whatever the sides count. The smaller side asks later, so that the
-// larger one usually survives. If the store does not answer, the smaller side is downed and
+// LeaseMajority lets a log of write-once leases decide which members are removed. It needs a store
+// that both sides can reach, and is then safe whatever the sides count. The smaller side writes later,
+// so that the larger one usually survives. If the store does not answer, the smaller side stops and
 // the larger one pauses until it does.
 type LeaseMajority struct {
 	// Role, if set, counts only the members that have it.

@@ -48,7 +48,7 @@ func (s Settings) Validate() error {
 		found.Check(q.AcquireDelay >= 0 && q.AcquireDelay <= maxAcquireDelay,
 			"LeaseMajority.AcquireDelay is %v: use 0 to %v; 2s is usual", q.AcquireDelay, maxAcquireDelay)
 		found.Check(s.DownAllWhenUnstable >= 0,
-			"DownAllWhenUnstable is off and the strategy is %s: an unstable side could acquire the lease after it expires; leave it at zero", q.Name())
+			"DownAllWhenUnstable is off and the strategy is %s: an unstable side would never pause or stop; leave it at zero", q.Name())
 	}
 	role := roleOf(strategy)
 	found.Check(strings.TrimSpace(role) == role && !strings.HasPrefix(role, "dc-"),
@@ -59,13 +59,6 @@ func (s Settings) Validate() error {
 // AskWithin is how long a side asks for the lease before it counts as denied, or pauses: see
 // [Resolver.AllowPause].
 const AskWithin = 5 * time.Second
-
-// LeaseTime is how long the winning side holds the lease. It covers the latest time at which
-// another side may request it.
-func (s Settings) LeaseTime(members int) time.Duration {
-	limit, _ := s.unstableAfter(members)
-	return 2*limit + s.asking()
-}
 
 // Margin is how long a losing side may outlive the decision, in a cluster of the given size. Its
 // work must not start elsewhere before then.

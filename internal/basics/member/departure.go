@@ -11,8 +11,8 @@ type Departure struct {
 // An End tells how a member went.
 type End uint8
 
-// How members go. Of two that were heard of one and the same, the greater one is true:
-// it was seen by somebody, while Silent says that nobody had seen anything.
+// How members go. Nodes may hear different ends of one member. Exited then counts, or else
+// the greater one, since Silent only says that nothing was seen.
 const (
 	// Silent: nobody could reach it, while it left. Its process may go on, not knowing
 	// that it is no member any more, until it has decided by itself that it is cut off.
@@ -22,7 +22,7 @@ const (
 	Downed
 	// Exited: it has said itself that it was done.
 	Exited
-	// Crashed: a majority has confirmed that its process is gone.
+	// Crashed: it was evicted. If its process goes on, it is paused for good.
 	Crashed
 )
 
@@ -37,8 +37,8 @@ func (v *View) End(id ID) (end End, ok bool) {
 	return v.Departed[i].End, true
 }
 
-// Ended tells of a member that was removed lately whether no process is left
-// that could act for it. It does not depend on which views between its membership
+// Ended tells of a member that was removed lately whether it can start
+// no more work. It does not depend on which views between its membership
 // and its removal were looked at.
 func (v *View) Ended(id ID) bool {
 	end, _ := v.End(id)

@@ -15,10 +15,10 @@ type View struct {
 	DataCenter   string
 	Members      []Member      // all of the cluster, in the order of ID.Compare
 	Unreachable  []ID          // members that this node's data center treats as unreachable, in order
-	Crashed      []ID          // Down members of whom a majority has confirmed that their process is gone; in order
+	Crashed      []ID          // Down members that were evicted, in order
 	Departed     []Departure   // members that were removed lately, the last few hundred, in order
-	Evicted      []ID          // recently evicted nodes: they count as crashed, but may only be paused
-	AllEnded     bool          // all who were removed, also before this node came, have exited or were confirmed as crashed
+	Evicted      []ID          // recently evicted nodes, in order: they count as crashed, but may only be paused
+	AllEnded     bool          // all who were removed, also before this node came, have exited or were evicted
 	Observations []Observation // negative records of the reachability table, sorted
 	SeenBy       []ID          // who has seen this very version, in order
 	Leader       ID            // zero when there is none

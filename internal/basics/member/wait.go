@@ -77,8 +77,8 @@ type Holdup struct {
 	Why  string // in plain words, without the node's name
 }
 
-// PausedForLease is the Why of the [WaitStore] of a node that needs the downing lease.
-const PausedForLease = "members are unreachable and the downing lease has not been granted, so this node is paused"
+// PausedForLease is the Why of the [WaitStore] of a node that waits for a verdict.
+const PausedForLease = "members are unreachable and the store has recorded no verdict on them, so this node is paused"
 
 // WaitKind names what is waited for; the texts are for programs to compare.
 type WaitKind string
@@ -88,7 +88,7 @@ const (
 	WaitJoin        WaitKind = "join"         // to become a member, and to come up
 	WaitConvergence WaitKind = "convergence"  // for all to agree on a version of the membership
 	WaitLeave       WaitKind = "leave"        // for this node, or a member, to be gone
-	WaitCrash       WaitKind = "crash"        // for a majority to vote that a member has crashed
+	WaitVerdict     WaitKind = "verdict"      // for the store to record that members are removed
 	WaitDecision    WaitKind = "decision"     // for the split brain resolver
 	WaitHandler     WaitKind = "handler"      // a blocked handler
 	WaitPause       WaitKind = "pause"        // for a majority to say that this node is still a member

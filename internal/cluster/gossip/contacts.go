@@ -52,7 +52,9 @@ type seed struct {
 	nackedAt time.Time      // when it last said that it is not a member
 	choice   member.Address // its vote at that time, if any
 	refusal  string         // why it refuses links for good, if it does
-	lockedAt time.Time      // when it last ran but failed the transport's handshake
+	lockedAt time.Time      // when it last failed the transport's handshake, or declined this node
+	broken   member.ID      // the incarnation at this address whose link broke, until it answers again
+	declined string         // why it has declined this node; see InitJoinNack
 }
 
 const (
@@ -139,7 +141,7 @@ func (c *contacts) recordNack(now time.Time, from, choice member.Address) {
 		c.add(seed{Address: from})
 	}
 	if s := findSeed(c.seeds, from); s != nil {
-		s.nackedAt, s.choice, s.refusal = now, choice, ""
+		s.nackedAt, s.choice, s.refusal, s.declined = now, choice, "", ""
 	}
 }
 
@@ -155,6 +157,13 @@ func (c *contacts) recordLocked(now time.Time, a member.Address) {
 	}
 }
 
+// recordDeclined records that a seed is a member, but cannot admit this node.
+func (c *contacts) recordDeclined(now time.Time, a member.Address, reason string) {
+	if s := findSeed(c.seeds, a); s != nil {
+		s.lockedAt, s.nackedAt, s.declined = now, time.Time{}, reason
+	}
+}
+
 func (c *contacts) allNacked() bool {
 	return !slices.ContainsFunc(c.seeds, func(s seed) bool { return s.nackedAt.IsZero() })
 }
@@ -163,7 +172,7 @@ func (c *contacts) allRefuse() bool {
 	return len(c.seeds) > 0 && !slices.ContainsFunc(c.seeds, func(s seed) bool { return s.refusal == "" })
 }
 
-// anyLocked reports whether a seed has run recently, but could not be asked whether it is a member.
+// anyLocked reports whether a seed has run recently, and is or may be a member that cannot admit this node.
 func (c *contacts) anyLocked(now time.Time) bool {
 	return slices.ContainsFunc(c.seeds, func(s seed) bool {
 		return s.lockedAt.After(s.nackedAt) && now.Sub(s.lockedAt) < c.cfg.Times.SeedTimeout
@@ -203,7 +212,7 @@ func (c *contacts) updateVote(now time.Time) (won bool) {
 }
 
 func (c *contacts) isElected(now time.Time) bool {
-	if c.choice(now) != c.cfg.Self.Address {
+	if c.choice(now) != c.cfg.Self.Address || c.anyLocked(now) {
 		return false
 	}
 	votes := 1
@@ -242,16 +251,40 @@ func (c *contacts) startInviting(now time.Time) {
 	}
 }
 
-// invite returns the leader's invitations to the seeds that are not members. A restarted seed asks
-// only the other seeds, and would bootstrap a second cluster if none of them is a member.
-// Invitations are repeated twice as often as it asks.
+// linkBroke records that a configured seed may have crashed.
+func (c *contacts) linkBroke(now time.Time, peer member.ID) {
+	if s := findSeed(c.seeds, peer.Address); s != nil && c.mode == bySeeds {
+		s.broken = peer
+		c.startInviting(now)
+	}
+}
+
+// heard records that a member has answered.
+func (c *contacts) heard(from member.ID) {
+	if c.mode != bySeeds {
+		return
+	}
+	if s := findSeed(c.seeds, from.Address); s != nil && s.broken == from {
+		s.broken = member.ID{}
+	}
+}
+
+// invite returns the invitations to seeds that may have restarted. Such a seed asks only the other
+// seeds, and would bootstrap a second cluster if none of them is a member. Invitations are repeated
+// twice as often as it asks.
+//
+// The leader invites the seeds that are not members. Every member invites a seed whose link broke,
+// because a crashed seed is a member for many seconds more, and may have been the leader.
 func (c *contacts) invite(now time.Time, s Summary) (invitations []Packet) {
 	c.inviteAt = time.Time{}
-	if s.leader != s.Self || going(s.selfMember().Status) {
+	if going(s.selfMember().Status) {
 		return nil
 	}
 	for _, seed := range c.seeds {
-		if !s.occupied(seed.Address) {
+		occupant, occupied := s.at(seed.Address)
+		isMissing := !occupied || c.mode == bySeeds && ids(s.unreachable).has(occupant.ID)
+		mayHaveCrashed := occupied && occupant.ID == seed.broken
+		if isMissing && s.leader == s.Self || mayHaveCrashed {
 			invitation := offer(c.cfg, s.State, c.cfg.Agree)
 			invitation.Invitation = true
 			invitations = append(invitations, Packet{member.ID{Address: seed.Address}, invitation})

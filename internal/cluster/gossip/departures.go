@@ -10,21 +10,19 @@ import (
 )
 
 // departures decides how other members have ended. That determines when their shards may start
-// elsewhere: at once after Exited or Crashed, and only after the downing margin otherwise.
+// elsewhere; see package margin.
 //
-// A crash is not a status. A member has crashed if it is Down, some member has marked it as Terminated,
-// and none as Disputed. Those marks travel with the state, so all have seen them before the removal.
+// An eviction is not a status. A member is evicted, and ends as Crashed, if it is Down and some member
+// has marked it as Terminated. That mark travels with the state, so all have seen it before the removal.
 //
 // The node that removes a member writes its end into the tombstone (endOf, endOfReplaced). Each node
 // then combines that with its own knowledge (observedEnd).
 //
-// Invariants: a member that this node trusts is never reported as Crashed, unless it was evicted. An
-// evicted member is always reported as Exited or Crashed, even if that news follows its removal.
+// Invariant: an evicted member is always reported as Exited or Crashed, even if that news follows its removal.
 type departures struct {
 	cfg *Config
 
 	exited  ids         // members that have confirmed the end of their handoff
-	trusted ids         // members that have shown to be alive; see Machine.Trust
 	evicted []member.ID // the last evictions, oldest first
 
 	removed []member.Departure // the last removals, oldest first
@@ -32,10 +30,6 @@ type departures struct {
 
 	delayed      []delayedQuarantine // earliest first
 	quarantineAt time.Time
-
-	// A cache: the last state and set of trusted members in which there was nothing to dispute.
-	undisputed     *State
-	undisputedWith ids
 }
 
 type delayedQuarantine struct {
@@ -47,12 +41,9 @@ type delayedQuarantine struct {
 const departuresKept = 256
 
 func (d *departures) confirmExit(id member.ID) { d.exited = d.exited.with(id) }
-func (d *departures) trust(id member.ID)       { d.trusted = d.trusted.with(id) }
-func (d *departures) distrust(id member.ID)    { d.trusted = d.trusted.without(id) }
 
 // evict records that a node can never act again, and corrects its end if it was removed already.
 func (d *departures) evict(id member.ID) (isNew bool) {
-	d.distrust(id)
 	if slices.Contains(d.evicted, id) {
 		return false
 	}
@@ -82,10 +73,10 @@ func (d *departures) endOfReplaced(s *State, id member.ID) member.End {
 func (d *departures) observedEnd(before, after *State, id member.ID) member.End {
 	end := before.end(id)
 	if i, ok := search(after.Tombstones, id, nodeOfTombstone); ok {
-		end = max(end, after.Tombstones[i].End)
+		end = strongerEnd(end, after.Tombstones[i].End)
 	}
-	if end == member.Crashed && d.trusted.has(id) {
-		end = member.Downed
+	if d.exited.has(id) {
+		return member.Exited
 	}
 	return d.withEviction(id, end)
 }
@@ -97,20 +88,36 @@ func (d *departures) withEviction(id member.ID, end member.End) member.End {
 	return end
 }
 
+// strongerEnd returns the one of two true reports that says more. An exited member has finished its
+// work, whereas an evicted one only starts no more.
+func strongerEnd(a, b member.End) member.End {
+	if a == member.Exited || b == member.Exited {
+		return member.Exited
+	}
+	return max(a, b)
+}
+
 func mayStillRun(end member.End) bool { return end < member.Exited }
 
-// recordRemovals remembers the ends of the removed members, for readers that skip views.
-func (d *departures) recordRemovals(before, after *State, events []Event) {
-	known := len(d.removed)
+// finalRemovals returns the removals among events that have left a tombstone. The others are members
+// of a cluster that this node has given up. They may be healthy, or may follow it to its new cluster.
+func finalRemovals(s *State, events []Event) (removals []MemberRemoved) {
 	for _, e := range events {
-		if e, ok := e.(MemberRemoved); ok {
-			id := e.Member.ID
-			d.removed = append(d.removed, member.Departure{ID: id, End: d.observedEnd(before, after, id)})
-			d.exited = d.exited.without(id)
-			d.distrust(id)
+		if e, ok := e.(MemberRemoved); ok && s.tombstoned(e.Member.ID) {
+			removals = append(removals, e)
 		}
 	}
-	if len(d.removed) > known {
+	return removals
+}
+
+// recordRemovals remembers the ends of the removed members, for readers that skip views.
+func (d *departures) recordRemovals(before, after *State, removals []MemberRemoved) {
+	for _, e := range removals {
+		id := e.Member.ID
+		d.removed = append(d.removed, member.Departure{ID: id, End: d.observedEnd(before, after, id)})
+		d.exited = d.exited.without(id)
+	}
+	if len(removals) > 0 {
 		d.removed = newest(d.removed)
 		d.sortRemoved()
 	}
@@ -129,33 +136,26 @@ func (d *departures) allEnded(s *State) bool {
 	return !slices.ContainsFunc(s.Tombstones, byTombstone) && !slices.ContainsFunc(d.removed, byObservation)
 }
 
-// dispute marks the crashes of trusted members as Disputed, and returns s itself if there are none.
-// Such a member stays Down, but may not know it yet, so its shards must wait for the margin.
-func (d *departures) dispute(s *State) *State {
-	if len(d.trusted) == 0 || d.knownUndisputed(s) {
-		return s
-	}
-	table := s.Table
-	for _, id := range (Perspective{State: s}).crashed() {
-		if d.trusted.has(id) {
-			table = table.Set(d.cfg.Self, id, Disputed)
+// evictedIn lists, in order, the members that were evicted and have not also exited. Tombstones cover
+// the time before the join.
+func (d *departures) evictedIn(s Summary) []member.ID {
+	all := slices.Clone(s.crashed)
+	for _, t := range s.Tombstones {
+		if d.withEviction(t.Node, t.End) == member.Crashed {
+			all = append(all, t.Node)
 		}
 	}
-	next := s.withTable(table)
-	if next == s {
-		d.undisputed, d.undisputedWith = s, d.trusted
+	for _, r := range d.removed {
+		if r.End == member.Crashed {
+			all = append(all, r.ID)
+		}
 	}
-	return next
+	return setOf(all)
 }
 
-func (d *departures) knownUndisputed(s *State) bool {
-	last := d.undisputed
-	return last != nil && shared(d.undisputedWith, d.trusted) && shared(last.Members, s.Members) && shared(last.Table.rows, s.Table.rows)
-}
-
-// hasCrash reports whether a Down member has crashed or was evicted.
-func (d *departures) hasCrash(s Summary) bool {
-	return len(s.crashed) > 0 || slices.ContainsFunc(d.evicted, s.down)
+// isUrgent reports whether only its removal remains of a member that was evicted or has exited.
+func (d *departures) isUrgent(s Summary) bool {
+	return len(s.crashed) > 0 || slices.ContainsFunc(d.evicted, s.down) || slices.ContainsFunc(d.exited, s.Has)
 }
 
 // converged reports whether s has converged, apart from members that have confirmed their exit.
@@ -165,10 +165,9 @@ func (d *departures) converged(s Summary) bool {
 
 // planQuarantines returns the removed nodes whose links must be cut now. One that has left gracefully
 // gets Times.QuarantineAfter to deliver its last messages, unless it has a successor.
-func (d *departures) planQuarantines(now time.Time, s *State, events []Event) (due []member.ID) {
-	for _, e := range events {
-		switch e, removed := e.(MemberRemoved); {
-		case !removed:
+func (d *departures) planQuarantines(now time.Time, s *State, removals []MemberRemoved) (due []member.ID) {
+	for _, e := range removals {
+		switch {
 		case e.Previous == member.Exiting && !s.occupied(e.Member.Address):
 			d.delayed = append(d.delayed, delayedQuarantine{now.Add(d.cfg.Times.QuarantineAfter), e.Member.ID})
 			d.quarantineAt = d.delayed[0].at
@@ -202,7 +201,7 @@ func (d *departures) takeDueQuarantines(now time.Time) (due []member.ID) {
 	return due
 }
 
-// markCrashed returns the state in which another member has crashed.
+// markCrashed returns the state in which another member is evicted.
 func markCrashed(p Perspective, id member.ID) *State {
 	if !isPeer(p, id) {
 		return p.State

@@ -115,7 +115,7 @@ func (d *disseminator) answerStatus(s *State, from member.ID, msg GossipStatus) 
 }
 
 // refuse counts gossip that is not accepted. A sender that is not a member gets the state, from which
-// it learns that; see ownExit.omittedBy. It never answers such a state, so this cannot loop.
+// it learns that; see standing.omittedBy. It never answers such a state, so this cannot loop.
 func (d *disseminator) refuse(p Perspective, from member.ID) {
 	switch {
 	case p.Has(from):
@@ -173,7 +173,7 @@ func (d *disseminator) announceOwnExit(p Perspective) {
 	}
 }
 
-// spreadCrash sends a new version on at once, while a crashed member is being removed.
+// spreadCrash sends a new version on at once, while a member that was evicted or has exited is being removed.
 func (d *disseminator) spreadCrash(before *State, p Perspective) {
 	switch {
 	case changedBySelf(before, p):

@@ -62,22 +62,9 @@ type (
 	// failure detector gives no verdicts until it has listened again. By is
 	// how late the timers were.
 	Stalled struct{ By time.Duration }
-	// CrashVoted tells that a member votes that the process of Suspect is gone,
-	// or has taken that back.
-	CrashVoted struct {
-		Suspect, By member.ID
-		Withdrawn   bool
-	}
-	// CrashConfirmed tells that a majority of all members votes so, and that
-	// this node downs Suspect because of it.
-	CrashConfirmed struct {
-		Suspect member.ID
-		By      []member.ID // in order
-		Members int         // of which more than half had to agree
-	}
-	// ListenerLost tells that this node could not reach its own listener any
-	// more, and so downs itself.
-	ListenerLost struct{}
+	// Rejoining reports that this node, which has never been Up, has lost the members that could
+	// promote it, and asks to be admitted again.
+	Rejoining struct{ Reason string }
 	// OtherCluster tells that a node says it belongs to another cluster of the
 	// same name: there are two.
 	OtherCluster struct {
@@ -110,9 +97,7 @@ func (RoleLeaderChanged) gossipEvent()     {}
 func (SeenChanged) gossipEvent()           {}
 func (ReachabilityChanged) gossipEvent()   {}
 func (Stalled) gossipEvent()               {}
-func (CrashVoted) gossipEvent()            {}
-func (CrashConfirmed) gossipEvent()        {}
-func (ListenerLost) gossipEvent()          {}
+func (Rejoining) gossipEvent()             {}
 func (OtherCluster) gossipEvent()          {}
 func (JoinerRefused) gossipEvent()         {}
 func (Ignored) gossipEvent()               {}
@@ -131,7 +116,7 @@ const (
 	Late                            // gossip that waited too long, or an answer to nothing
 	Departing                       // self is on its way out and takes nobody in
 	WasRemoved                      // the sender was removed from this cluster
-	Undecided                       // a join, while it is not known how the member at its address ended; see [Early]
+	Undecided                       // a join that would replace a member, which this node may not do yet; see [Early]
 	OtherID                         // the sender belongs to another cluster of this name; see [OtherCluster]
 	WrongCluster                    // the sender belongs to a cluster of another name
 	Outdated                        // a join by an earlier incarnation than the member at its address

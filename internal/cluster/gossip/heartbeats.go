@@ -21,7 +21,6 @@ type heartbeats struct {
 
 	seq            uint64          // of the last round
 	awaited        []firstResponse // earliest first
-	met            ids             // members that have been heard, and so have links with this node
 	suspendedUntil time.Time
 
 	sendAt   time.Time
@@ -35,9 +34,8 @@ type firstResponse struct {
 }
 
 const (
-	monitoredBy       = 9    // neighbors that monitor each member
-	maxSamples        = 1000 // heartbeat intervals that a detector remembers
-	greetingsPerRound = 10
+	monitoredBy = 9    // neighbors that monitor each member
+	maxSamples  = 1000 // heartbeat intervals that a detector remembers
 )
 
 func newHeartbeats(cfg *Config, out *outbox) heartbeats {
@@ -54,41 +52,18 @@ func (h *heartbeats) nextTimer() time.Time {
 }
 
 // tick sends a round of heartbeats if one is due.
-func (h *heartbeats) tick(now time.Time, s *State) {
+func (h *heartbeats) tick(now time.Time) {
 	if !timing.Due(h.sendAt, now) {
 		return
 	}
 	h.sendAt = now.Add(h.cfg.Times.Heartbeat)
 	h.seq++
 	for _, to := range h.watch.Receivers() {
-		h.out.send(to, Heartbeat{h.seq})
+		h.out.send(to, Heartbeat{Seq: h.seq})
 		isAwaited := slices.ContainsFunc(h.awaited, func(r firstResponse) bool { return r.node == to })
 		if !isAwaited && !h.watch.Monitoring(to) {
 			h.awaited = append(h.awaited, firstResponse{now.Add(h.cfg.Times.ExpectedResponse), to})
 		}
-	}
-	h.greet(s)
-}
-
-// greet opens links to further members, because only a majority with links to this node can confirm
-// its crash. Gossip alone would take many minutes for that in a large cluster. It aims for two thirds,
-// since some members may be silent when it matters.
-func (h *heartbeats) greet(s *State) {
-	if 3*(len(h.met)+1) >= 2*len(s.Members) {
-		return
-	}
-	unmet := member.SelectIDs(s.Members, func(m member.Member) bool {
-		return m.ID != h.cfg.Self && m.DataCenter == h.cfg.DataCenter && !going(m.Status) && !h.met.has(m.ID)
-	})
-	for _, to := range sample(h.cfg.Rand, unmet, greetingsPerRound) {
-		h.out.send(to, Heartbeat{h.seq})
-	}
-}
-
-// heardFrom records any message of a node.
-func (h *heartbeats) heardFrom(s *State, from member.ID) {
-	if s.Has(from) {
-		h.met = h.met.with(from)
 	}
 }
 
@@ -98,7 +73,7 @@ func (h *heartbeats) answer(s *State, from member.ID, msg Heartbeat) {
 		h.out.ignore(WasRemoved)
 		return
 	}
-	h.out.send(from, HeartbeatRsp(msg))
+	h.out.send(from, HeartbeatRsp{msg.Seq})
 }
 
 // answered records a response, unless this incarnation has sent no such heartbeat.
@@ -165,7 +140,6 @@ func (h *heartbeats) follow(now time.Time, events []Event) {
 		switch e := e.(type) {
 		case MemberRemoved:
 			h.watch.Remove(e.Member.ID, now)
-			h.met = h.met.without(e.Member.ID)
 		case MemberChanged:
 			if e.Previous == 0 && e.Member.ID != h.cfg.Self && e.Member.DataCenter == h.cfg.DataCenter {
 				added = append(added, e.Member.ID)

@@ -22,7 +22,7 @@ func validate(cfg *Config, now time.Time, in Received) *rejection {
 		return checkClusterName(cfg, msg.Cluster)
 	case GossipEnvelope:
 		return checkEnvelope(cfg, now, in.Arrived, msg)
-	case InitJoinNack, GossipStatus, ExitingConfirmed, Heartbeat, HeartbeatRsp, CrashVote:
+	case InitJoinNack, GossipStatus, ExitingConfirmed, Heartbeat, HeartbeatRsp:
 		return nil
 	default:
 		return rejectf(Malformed, "unknown message %T", in.Msg)
@@ -93,8 +93,7 @@ func CheckSizes(roles []string, dataCenter, version string) error {
 
 // acceptsGossip reports whether a sender is a member that this node's failure detector does not suspect.
 func acceptsGossip(p Perspective, from member.ID) bool {
-	observed := p.Table.Status(p.Self, from)
-	return p.Has(from) && (observed == Reachable || observed == Disputed)
+	return p.Reaches(p.Self, from)
 }
 
 // chooseVersion returns the newer of the local and a remote state, or their merge.

@@ -18,6 +18,8 @@ func brokenInvariant(before *State, after Perspective) string {
 		return "the clock counts a stranger"
 	case !onlyMembers(s, s.Table.rows, nodeOfRow):
 		return "a stranger observes"
+	case s.ID != before.ID: // This node has joined, perhaps after it has lost another cluster.
+		return ""
 	default:
 		return illegalTransition(before, s)
 	}

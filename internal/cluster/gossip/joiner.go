@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -28,9 +29,17 @@ type joiner struct {
 	wanted       member.ClusterID // the cluster that the store lists; zero for any
 	firstOtherAt time.Time        // when a cluster other than that first made an offer
 
+	former formerCluster // zero unless this node starts over
+
 	retryAt    time.Time
 	phaseEndAt time.Time
 	giveUpAt   time.Time
+}
+
+// A formerCluster is what a node that starts over remembers.
+type formerCluster struct {
+	id member.ClusterID
+	up []member.ID // members that had been Up, and whose addresses no successor has answered from
 }
 
 type joinPhase uint8
@@ -119,14 +128,13 @@ func (j *joiner) receive(now time.Time, in Received) joinResult {
 	case GossipEnvelope:
 		return j.receiveState(in.From, msg.Gossip)
 	case Heartbeat:
-		j.out.send(in.From, HeartbeatRsp(msg))
+		j.out.send(in.From, HeartbeatRsp{msg.Seq})
 	case HeartbeatRsp:
 		j.out.ignore(Late)
 	case GossipStatus, Join:
 		j.out.ignore(NotMember)
 	case ExitingConfirmed:
 		j.out.ignore(Stranger)
-	case CrashVote:
 	}
 	return nil
 }
@@ -164,6 +172,7 @@ func (j *joiner) joinAddress(now time.Time, a member.Address) joinResult {
 	j.begin(now)
 	j.contacts.reset(byAddress)
 	if a == j.cfg.Self.Address {
+		j.contacts.firstSeed = true
 		return j.newCluster(0)
 	}
 	return j.startWaiting(now, joinTarget{address: a})
@@ -185,6 +194,27 @@ func (j *joiner) joinContacts(now time.Time, in JoinContacts) joinResult {
 		return j.startAsking(now)
 	}
 	return nil
+}
+
+// startOver begins to ask the seeds and the members of a state. It waits for one retry first, because
+// a Welcome may bring back the very state that the node has given up.
+func (j *joiner) startOver(now time.Time, s *State) {
+	j.begin(now)
+	j.former.id = s.ID
+	j.former.up = member.SelectIDs(s.Members, func(m member.Member) bool { return m.UpNumber != member.NeverUp && !going(m.Status) })
+	j.former.up = sample(j.cfg.Rand, j.former.up, maxFanout)
+	if j.contacts.mode == byAddress {
+		j.contacts.mode = bySeeds
+	}
+	j.contacts.startRound()
+	j.phase = asking
+	j.retryAt = now.Add(j.cfg.Times.JoinRetry)
+	j.phaseEndAt = j.retryAt.Add(j.cfg.Times.SeedTimeout)
+}
+
+// mayBootstrap reports whether this node is the first seed, and has no sign of a running cluster.
+func (j *joiner) mayBootstrap(now time.Time) bool {
+	return j.contacts.firstSeed && !j.contacts.anyLocked(now) && len(j.former.up) == 0
 }
 
 // begin prepares for a new order to join. Times.GiveUp counts from the first one.
@@ -223,6 +253,11 @@ func (j *joiner) sendRequest(now time.Time) joinResult {
 	for _, a := range j.contacts.addresses() {
 		j.out.send(member.ID{Address: a}, request)
 	}
+	for _, id := range j.former.up {
+		if findSeed(j.contacts.seeds, id.Address) == nil {
+			j.out.send(member.ID{Address: id.Address}, request)
+		}
+	}
 	return nil
 }
 
@@ -233,7 +268,7 @@ func (j *joiner) phaseTimedOut(now time.Time) joinResult {
 	case j.phase == asking && c.allRefuse():
 		return stopf(JoinRefused, "every seed of %v refuses this node of cluster %q; %v says: %s",
 			c.addresses(), j.cfg.Cluster, c.seeds[0].Address, c.seeds[0].refusal)
-	case j.phase == asking && c.firstSeed && !c.anyLocked(now):
+	case j.phase == asking && j.mayBootstrap(now):
 		return j.newCluster(0)
 	default:
 		return j.startAsking(now)
@@ -256,6 +291,9 @@ func (j *joiner) answerInitJoin(now time.Time, from member.ID, msg InitJoin) {
 }
 
 func (j *joiner) receiveNack(now time.Time, from member.ID, msg InitJoinNack) {
+	if msg.Declined != "" && j.awaits(from) { // Another member may be able to admit this node.
+		j.phase = asking
+	}
 	if j.phase != asking {
 		return
 	}
@@ -263,6 +301,11 @@ func (j *joiner) receiveNack(now time.Time, from member.ID, msg InitJoinNack) {
 		j.out.reject(from, wrong)
 		return
 	}
+	if msg.Declined != "" {
+		j.contacts.recordDeclined(now, from.Address, msg.Declined)
+		return
+	}
+	j.former.up = slices.DeleteFunc(j.former.up, from.Replaces)
 	j.contacts.recordNack(now, from.Address, msg.Choice)
 	// If no seed is a member, the first one need not wait for the timeout. It still waits for one
 	// retry, because all seeds may have restarted, and the remaining members then invite them.
@@ -278,6 +321,8 @@ func (j *joiner) receiveOffer(now time.Time, from member.ID, msg InitJoinAck, ot
 		j.out.ignore(Late)
 	case msg.ID == 0 || len(msg.Settings) > maxSettings:
 		j.out.reject(from, rejectf(Malformed, "answer of a seed: cluster %v, %d settings", msg.ID, len(msg.Settings)))
+	case msg.ID == j.former.id && !msg.Established: // It may be just as stranded.
+		j.out.ignore(Late)
 	case j.wanted != 0 && msg.ID != j.wanted:
 		// That cluster may just have replaced the wanted one, so the store gets time to list it.
 		j.firstOtherAt = timing.Earliest(j.firstOtherAt, now)

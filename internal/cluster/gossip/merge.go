@@ -119,7 +119,7 @@ func mergeTombstones(left, right []Tombstone) []Tombstone {
 		t := Tombstone{}
 		for _, side := range [...]*Tombstone{l, r} {
 			if side != nil {
-				t = Tombstone{side.Node, side.Removed, max(t.End, side.End)}
+				t = Tombstone{side.Node, side.Removed, strongerEnd(t.End, side.End)}
 			}
 		}
 		merged = append(merged, t)

@@ -1,6 +1,9 @@
 package gossip
 
-import "github.com/troupe-go/troupe/internal/basics/member"
+import (
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/verdict"
+)
 
 // A Message travels between the machines of two nodes. The sender's identity
 // is not in it: the transport knows it from the handshake and hands it over in
@@ -33,12 +36,17 @@ type (
 
 		Release string `cbor:"8,keyasint,omitempty"` // the sender's
 		Refusal string `cbor:"9,keyasint,omitempty"` // if set, this answers a [Join], and says why it is refused
+
+		Established bool `cbor:"20,keyasint,omitempty"` // see [Machine.Established]
 	}
 
 	// InitJoinNack says that the seed is no member, or is about to be none.
 	InitJoinNack struct {
 		Cluster string         `cbor:"1,keyasint"`
 		Choice  member.Address `cbor:"2,keyasint,omitzero"` // see [JoinContacts]
+
+		// Declined, if set, says why the sender cannot admit the node, although its cluster runs.
+		Declined string `cbor:"3,keyasint,omitempty"`
 	}
 
 	// Join asks a member to add the sender to the cluster. It is sent again
@@ -60,6 +68,8 @@ type (
 		Cluster string    `cbor:"1,keyasint"`
 		To      member.ID `cbor:"2,keyasint"`
 		Gossip  Packed    `cbor:"3,keyasint"`
+
+		Verdicts verdict.Summary `cbor:"4,keyasint,omitzero"` // package membership sets and reads it
 	}
 
 	// GossipStatus tells which version the sender has, so that the two find
@@ -86,19 +96,15 @@ type (
 	// Heartbeat asks for a sign of life.
 	Heartbeat struct {
 		Seq uint64 `cbor:"1,keyasint"`
+
+		// Verdicts is the highest slot of the verdict log that the sender knows to have been written.
+		// Package membership sets and reads it.
+		Verdicts int `cbor:"2,keyasint,omitempty"`
 	}
 
 	// HeartbeatRsp is the sign of life; it repeats the number.
 	HeartbeatRsp struct {
 		Seq uint64 `cbor:"1,keyasint"`
-	}
-
-	// CrashVote says that the sender has every sign that the process of an
-	// incarnation is gone, or takes that back. It holds for a while only and is
-	// repeated. Package membership counts; a [Machine] does nothing with it.
-	CrashVote struct {
-		Suspect   member.ID `cbor:"1,keyasint"`
-		Withdrawn bool      `cbor:"2,keyasint,omitempty"`
 	}
 )
 
@@ -139,7 +145,6 @@ func (GossipEnvelope) gossipMessage()   {}
 func (ExitingConfirmed) gossipMessage() {}
 func (Heartbeat) gossipMessage()        {}
 func (HeartbeatRsp) gossipMessage()     {}
-func (CrashVote) gossipMessage()        {}
 
 // Messages lists the zero value of every message once, for those who make
 // codecs. The names on the wire are given where messages are put on it.
@@ -155,6 +160,5 @@ func Messages() []Message {
 		ExitingConfirmed{},
 		Heartbeat{},
 		HeartbeatRsp{},
-		CrashVote{},
 	}
 }

@@ -2,13 +2,11 @@ package gossip
 
 import (
 	"slices"
-	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
-// ownExit decides when this member stops: after its handoff, when it is Down, or when the others do
-// not know it.
+// ownExit decides when this member stops: after its handoff, or when it is Down.
 //
 // Invariants: the handoff is started at most once, and an Exiting node does not count as having seen
 // any version until its handoff is done.
@@ -21,8 +19,6 @@ type ownExit struct {
 	isDown    bool
 	downTicks int    // leader ticks since this node has been Down
 	waitingIn *State // a cache: the last state that another downed member had yet to see
-
-	unknownSince time.Time // since when members have sent only states without this node
 }
 
 // An exitAction is what this node's own status requires of it.
@@ -85,32 +81,6 @@ func (e *ownExit) markSeen(s *State) *State {
 		return s
 	}
 	return s.seenAlso(e.cfg.Self)
-}
-
-// omittedBy records that a node has sent a state without this one. It returns why to stop, or nil.
-//
-// Without a tombstone, that is normal just after a join. If it lasts for Times.JoinTimeout, the member
-// that admitted this node has died before it spread the news, and the others will never accept its gossip.
-func (e *ownExit) omittedBy(now time.Time, local *State, from member.ID, remote *State) *Stop {
-	switch {
-	case !local.Has(from):
-	case remote.tombstoned(e.cfg.Self):
-		return removedBy(e.cfg, from)
-	case e.unknownSince.IsZero():
-		e.unknownSince = now
-	case now.Sub(e.unknownSince) >= e.cfg.Times.JoinTimeout:
-		return stopf(Removed, "%v and others of cluster %q do not know this node, because the member that admitted it is gone: "+
-			"restart it to join again", from, e.cfg.Cluster)
-	}
-	return nil
-}
-
-// recognizedBy records gossip from a member that knows this node. One that has never been Up does not
-// count, because it may be just as unknown to the others.
-func (e *ownExit) recognizedBy(s *State, from member.ID) {
-	if s.cameUp(from) {
-		e.unknownSince = time.Time{}
-	}
 }
 
 func removedBy(cfg *Config, from member.ID) *Stop {

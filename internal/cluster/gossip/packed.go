@@ -346,7 +346,7 @@ func (u *unpacker) rows() error {
 			if err := u.followsMember("record", j, rec.Subject, func(j int) uint32 { return pr.Records[j].Subject }); err != nil {
 				return err
 			}
-			if rec.Status > Disputed || rec.Version > pr.Version || rec.Subject == pr.Observer {
+			if rec.Status > Terminated || rec.Version > pr.Version || rec.Subject == pr.Observer {
 				return fmt.Errorf("row of %v: status %d, version %d of %v", r.observer, rec.Status, rec.Version, u.Nodes[rec.Subject])
 			}
 			r.records = append(r.records, record{u.Nodes[rec.Subject], rec.Status, rec.Version})

@@ -45,7 +45,13 @@ func (p Perspective) selfMember() member.Member {
 	return self
 }
 
-// crashed returns, in order, the members whose crash is confirmed and not disputed.
+// joining reports whether this node is a member that waits to become Up.
+func (p Perspective) joining() bool {
+	status := p.selfMember().Status
+	return status == member.Joining || status == member.WeaklyUp
+}
+
+// crashed returns, in order, the Down members that were evicted.
 func (p Perspective) crashed() []member.ID {
 	return slices.DeleteFunc(p.Table.terminated(), func(id member.ID) bool { return !p.down(id) })
 }

@@ -153,7 +153,7 @@ func bury(stones []Tombstone, t Tombstone) []Tombstone {
 	i, ok := search(stones, t.Node, nodeOfTombstone)
 	stones = slices.Clone(stones)
 	if ok {
-		t.End = max(t.End, stones[i].End)
+		t.End = strongerEnd(t.End, stones[i].End)
 		stones[i] = t
 		return stones
 	}

@@ -10,13 +10,11 @@ import (
 // it altogether.
 type Reachability uint8
 
-// The values, from harmless to final; they travel. Nobody takes Terminated back,
-// but others may hold against it that the process has shown itself since: Disputed.
+// The values, from harmless to final; they travel. Terminated is never taken back.
 const (
 	Reachable Reachability = iota
 	Unreachable
 	Terminated
-	Disputed
 )
 
 // Table holds what each node says about the reachability of others. Only the
@@ -39,7 +37,7 @@ type record struct {
 	version uint64 // of the row when this was said
 }
 
-var reachabilityNames = [...]string{Reachable: "Reachable", Unreachable: "Unreachable", Terminated: "Terminated", Disputed: "Disputed"}
+var reachabilityNames = [...]string{Reachable: "Reachable", Unreachable: "Unreachable", Terminated: "Terminated"}
 
 // String names the value.
 func (r Reachability) String() string {
@@ -116,21 +114,17 @@ func (t Table) Worst(subject member.ID) Reachability {
 	return worst
 }
 
-// terminated lists those that somebody holds for Terminated, and nobody disputes.
+// terminated lists the nodes that any observer has marked as Terminated.
 func (t Table) terminated() ids {
-	var gone, disputed []member.ID
+	var gone []member.ID
 	for _, r := range t.rows {
 		for _, rec := range r.records {
-			switch rec.status {
-			case Terminated:
+			if rec.status == Terminated {
 				gone = append(gone, rec.subject)
-			case Disputed:
-				disputed = append(disputed, rec.subject)
-			case Reachable, Unreachable:
 			}
 		}
 	}
-	return slices.DeleteFunc(setOf(gone), func(id member.ID) bool { return slices.Contains(disputed, id) })
+	return setOf(gone)
 }
 
 // From lists whom observer holds for Unreachable, in order; not the Terminated.

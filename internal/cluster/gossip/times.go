@@ -31,11 +31,10 @@ type Times struct {
 	MinStdDeviation  time.Duration // 100 ms: of heartbeat intervals, for very regular ones
 	ExpectedResponse time.Duration // 1 s: from the first heartbeat to the first answer
 
-	Isolation time.Duration // 500 ms: for so long all attempts to reach a member whose link broke must be refused; at least 100 ms
+	Isolation time.Duration // 500 ms: how long an address must refuse connections before that counts; at least 100 ms
 }
 
-// leastIsolation leaves time for ten attempts to reach a member, and for a node
-// that is cut off itself to stop in half of it.
+// leastIsolation leaves time for a connection attempt.
 const leastIsolation = 100 * time.Millisecond
 
 // leastPeriod bounds what is done again and again: a unit that was left out makes

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +43,12 @@ func offerWait(now time.Time, j *joiner) member.Wait {
 		w.On = append(w.On, member.Holdup{Node: member.ID{Address: s.Address}, Why: s.answer()})
 	}
 	switch {
+	case slices.ContainsFunc(c.seeds, func(s seed) bool { return s.declined != "" }):
+		w.Why = "an earlier process at this address is still a member, and the members that answer cannot remove it"
+		w.Act = "if it has stopped, and no member of its data center runs, down it by hand at a running member"
+	case c.firstSeed && len(j.former.up) > 0:
+		w.Why += "; it has lost the members of its cluster, and will not bootstrap another while they may run"
+		w.Act = "bring them back, or restart this node if they have all stopped"
 	case c.firstSeed && c.anyLocked(now):
 		w.Why += "; as the first seed, it will not bootstrap while the handshake with another seed fails"
 		w.Act = "give all seeds the same security of links, or stop those that differ; " +
@@ -74,6 +81,8 @@ func (s seed) answer() string {
 	switch {
 	case s.refusal != "":
 		return "refuses: " + s.refusal
+	case s.declined != "":
+		return fmt.Sprintf("cannot admit this node: %.500s", s.declined)
 	case s.nackedAt.IsZero():
 		return "has not answered"
 	case s.choice.IsZero():

@@ -1,12 +1,11 @@
 // Package margin remembers the members that were removed from a cluster for as long
 // as they may go on, not knowing it: until then nobody may start what they hosted.
 //
-// A member that has ended, by its own word or because a majority has confirmed its
-// crash, gets no margin. One that was downed gets one, in which it notices what its
-// side has decided; one that was removed without a decision, because it fell silent as it
-// left, gets twice that, for it has still to come to one. A node that has not watched for long enough does not know
-// when others were removed, and waits as if it had been just before it came, unless all
-// of them have ended.
+// A member that has exited gets no margin. One that was downed gets one, in which it notices what its
+// side has decided. One that was removed before it could have come to a decision gets more: twice the
+// margin if it fell silent as it left or was replaced by a successor, and one and a half if it was
+// evicted. Fast failover waives the last. A node that has not watched for long enough does not know
+// when others were removed, and waits as if it had been just before it came, unless all of them have ended.
 //
 // It is pure: time is an argument, and a [Watch] belongs to one goroutine.
 package margin
@@ -65,20 +64,30 @@ func (w *Watch) See(now time.Time, before, after *member.View) {
 func (w *Watch) remember(now time.Time, before, after *member.View) {
 	// Those on the losing side still have all who were removed one after the other.
 	margin := w.of(len(before.Members) + len(w.gone))
+	// A joiner that starts over in a new cluster loses sight of other joiners, until they follow it.
+	w.gone = slices.DeleteFunc(w.gone, func(d Departure) bool { return !member.Absent(after, d.ID) })
 	for _, m := range before.Members {
 		if _, still := after.Member(m.ID); still {
 			continue
 		}
-		until := now.Add(margin)
-		switch end, _ := after.End(m.ID); {
-		case !w.FastFailover && slices.Contains(after.Evicted, m.ID):
-			until = until.Add(margin / 2) // its own resolver has yet to notice
-		case after.Ended(m.ID):
-			until = now
-		case end == member.Silent:
-			until = until.Add(margin)
-		}
+		until := now.Add(w.marginOf(m, after, margin))
 		w.gone = append(w.gone, Departure{Member: m, Since: now, Until: until})
+	}
+}
+
+// marginOf returns how long a member that a view no longer has may go on.
+func (w *Watch) marginOf(m member.Member, after *member.View, margin time.Duration) time.Duration {
+	end, _ := after.End(m.ID)
+	_, replaced := after.At(m.Address)
+	switch {
+	case end == member.Exited, end == member.Crashed && w.FastFailover:
+		return 0
+	case end == member.Crashed:
+		return margin + margin/2
+	case end == member.Silent, replaced: // An address can move while its process runs on.
+		return 2 * margin
+	default:
+		return margin
 	}
 }
 

@@ -23,7 +23,6 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	}
 	waits = append(waits, h.mistakes(now)...)
 	waits = append(waits, h.convergence(v, c.closing)...)
-	waits = append(waits, c.crashWaits()...)
 	waits = append(waits, c.Deciding()...)
 	if since := c.PausedSince(); !since.IsZero() {
 		waits = append(waits, member.Wait{
@@ -32,6 +31,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 			Act: "restore the store, or down the unreachable members if they have certainly stopped",
 		})
 	}
+	waits = append(waits, c.removals.waits()...)
 	waits = append(waits, h.departures(v)...)
 	if c.closing {
 		waits = append(waits, h.shutdown(v))
@@ -192,37 +192,11 @@ func (h *history) convergence(v *member.View, closing bool) []member.Wait {
 			w.Why = "members that cannot be reached cannot agree: nobody comes up or is removed meanwhile"
 			w.Act = "bring them back, wait for the split brain resolver, or down those that are dead by hand"
 			if closing {
-				w.Act = "stop all nodes: while the whole cluster shuts down only confirmed crashes are downed, and a leave times out"
+				w.Act = "stop all nodes: while the whole cluster shuts down no member is downed, and a leave times out"
 			}
 		}
 	}
 	return []member.Wait{w}
-}
-
-// crashWaits are the members of which somebody thinks that they have crashed.
-func (c *Core) crashWaits() []member.Wait {
-	var waits []member.Wait
-	for _, s := range c.Suspicions() {
-		w := member.Wait{
-			What: member.WaitCrash, Since: s.Broke,
-			Why: fmt.Sprintf("%s that %v has crashed; %d confirm it", votesIn(len(s.Votes)), s.Node.Address, s.Needed),
-		}
-		if !s.Broke.IsZero() {
-			w.On = append(w.On, member.Holdup{Node: s.Node, Why: fmt.Sprintf("has refused %d attempts in a row since the link broke", s.Refused)})
-		}
-		for _, by := range s.Votes {
-			w.On = append(w.On, member.Holdup{Node: by, Why: "votes for it"})
-		}
-		waits = append(waits, w)
-	}
-	return waits
-}
-
-func votesIn(n int) string {
-	if n == 1 {
-		return "1 vote is in"
-	}
-	return fmt.Sprintf("%d votes are in", n)
 }
 
 // blocks tells why a member holds up convergence.
@@ -271,7 +245,7 @@ func (h *history) departures(v *member.View) []member.Wait {
 
 // shutdown is the end of the whole cluster, which all members must leave.
 func (h *history) shutdown(v *member.View) member.Wait {
-	w := member.Wait{What: member.WaitShutdown, Why: "the whole cluster shuts down: joins and moves are suspended, and only confirmed crashes are downed", Act: "stop all nodes"}
+	w := member.Wait{What: member.WaitShutdown, Why: "the whole cluster shuts down: joins, moves and downing are suspended", Act: "stop all nodes"}
 	for _, m := range v.Members {
 		w.On = append(w.On, member.Holdup{Node: m.ID, Why: "is " + m.Status.String()})
 		if m.Status == member.PreparingForShutdown || m.Status == member.ReadyForShutdown {

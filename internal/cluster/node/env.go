@@ -18,6 +18,7 @@ type Env struct {
 	Log      *slog.Logger
 	Endpoint transport.Endpoint
 	View     func() *member.View
+	Joined   func() bool                               // false before the join, and while a joining member starts over
 	Submit   func(context.Context, gossip.Input) error // feeds the membership loop
 	Ending   <-chan struct{}                           // closed when that loop has ended
 	Drops    drops.Counter[string]

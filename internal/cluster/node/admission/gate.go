@@ -119,6 +119,6 @@ func (g *Gate) locked(f func()) {
 	f()
 }
 
-func (g *Gate) joined() bool { return g.isMember(g.env.Self) }
+func (g *Gate) joined() bool { return g.env.Joined() }
 
 func (g *Gate) isMember(id member.ID) bool { return !member.Absent(g.env.View(), id) }

@@ -31,8 +31,8 @@ const (
 // watchSeeds tells the membership which seeds are not absent, though they do not
 // answer. Where proxies stand in for nodes, to be hung up on says nothing.
 func (n *Discovery) watchSeeds(ctx context.Context) time.Duration {
-	if _, joined := n.View().SelfMember(); joined {
-		<-ctx.Done() // a node joins once in its life
+	if n.Joined() {
+		<-ctx.Done() // A node that starts over bootstraps only if all members that it knew have restarted.
 		return 0
 	}
 	for _, l := range n.Endpoint.Stats().Links {
@@ -119,7 +119,7 @@ func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 		in.Contacts = slices.DeleteFunc(slices.Clone(found), func(a member.Address) bool { return a == n.Self.Address })
 	}
 	_ = n.Submit(ctx, in) // fails only at the end
-	if _, joined := n.View().SelfMember(); joined {
+	if n.Joined() {
 		return recheckEvery
 	}
 	return searchEvery
@@ -175,9 +175,8 @@ func (n *Discovery) Replaceable() bool {
 	if !relay.IsAddress(n.Self.Address) {
 		return false
 	}
-	_, joined := n.View().SelfMember()
 	at := n.registered.Load()
-	return joined && (at == nil || time.Since(at.Round(0)) > n.rowTTL() || time.Since(*at) > n.rowTTL())
+	return n.Joined() && (at == nil || time.Since(at.Round(0)) > n.rowTTL() || time.Since(*at) > n.rowTTL())
 }
 
 // rowTTL returns how long this node's row lasts without a refresh.
@@ -260,9 +259,8 @@ func (n *Discovery) explainLookup(found int, err error) {
 // Waits reports a failing store, and a lookup or refusal that keeps this node from joining.
 func (n *Discovery) Waits() []member.Wait {
 	waits := n.storeWaits()
-	_, joined := n.View().SelfMember()
 	for _, w := range []*member.Wait{n.lookup.Load(), n.refused.Load(), n.unreachable.Load()} {
-		if w != nil && !joined && !n.IsEnding() {
+		if w != nil && !n.Joined() && !n.IsEnding() {
 			waits = append(waits, *w)
 		}
 	}

@@ -51,6 +51,7 @@ type registration struct {
 	looked     time.Time        // for members that are missing
 	began      time.Time        // of the quick search
 	cautious   bool             // another node was registered or configured, or the store has failed
+	wasMember  bool             // this node has joined, and has not started over since
 	slow       bool             // this node was let found the cluster, and did not register in time
 
 	silentSince time.Time // since when members are registered, and none answers
@@ -77,13 +78,15 @@ func newClusterID() member.ClusterID {
 // step does what is due, and gives the pause until it is again. At the node's
 // end, unless that is a crash, it frees its place.
 func (e *registration) step(ctx context.Context) time.Duration {
-	v := e.n.View()
-	_, joined := v.SelfMember()
 	var err error
 	pause := searchEvery
-	if joined {
-		pause, err = e.keep(ctx, v)
-	} else {
+	switch {
+	case e.joined():
+		e.wasMember = true
+		pause, err = e.keep(ctx, e.n.View())
+	case e.wasMember:
+		pause, err = 0, e.startOver(ctx)
+	default:
 		err = e.enter(ctx)
 		if e.cautious = e.cautious || err != nil; time.Now().Before(e.challenge.ends.Add(quickEvery)) {
 			e.began = time.Now()
@@ -98,6 +101,19 @@ func (e *registration) step(ctx context.Context) time.Duration {
 	}
 	e.n.report(err)
 	return searchEvery
+}
+
+// startOver frees the row of a joining member that has lost its cluster. The row would keep that
+// cluster alive, so that no node could bootstrap another.
+func (e *registration) startOver(ctx context.Context) error {
+	try, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := e.leave(try); err != nil {
+		return err
+	}
+	*e = *newRegistration(e.n)
+	e.cautious = true
+	return nil
 }
 
 // keep refreshes a member's row when it is due or challenged, and returns the time until the next call.
@@ -191,10 +207,7 @@ func (e *registration) memberAnswers(live []store.LiveRunner) bool {
 	return id != 0 && (len(live) == 0 || live[0].ClusterID == id.String())
 }
 
-func (e *registration) joined() bool {
-	_, joined := e.n.View().SelfMember()
-	return joined
-}
+func (e *registration) joined() bool { return e.n.Joined() }
 
 // read returns the rows, and passes the live ones on to the membership. It reads the expired ones
 // last, so that it misses none that expires in between.

@@ -1,116 +1,71 @@
-// Package probe dials suspected members and the node's own listener, for crash detection.
+// Package probe dials the node's own listener, so that /why can report that it is lost.
 package probe
 
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/transport"
 )
 
-// A Prober dials members whose link broke, and this node's own listener. The node's loop owns it.
-type Prober struct {
-	*node.Env
-	isolation time.Duration // zero: nobody is dialed
-	ctx       context.Context
-	cancel    context.CancelFunc
-	stop      map[member.ID]context.CancelFunc
-	running   sync.WaitGroup
+const dialEvery = 5 * time.Second
+
+// A Listener watches whether this node's address accepts connections.
+type Listener struct {
+	env     *node.Env
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	lost    atomic.Pointer[time.Time] // since when the address refuses; nil while it does not
 }
 
-const (
-	redialsOften = 20              // attempts with a tenth of Times.Isolation between them; then half of it
-	selfEvery    = 5 * time.Second // between two looks at the own listener
-)
-
-// Follow starts and ends redials so that they are of exactly these members.
-func (r *Prober) Follow(suspects []member.ID) {
-	for id, stop := range r.stop {
-		if !slices.Contains(suspects, id) {
-			stop()
-			delete(r.stop, id)
-		}
-	}
-	for _, id := range suspects {
-		if r.stop[id] != nil {
-			continue
-		}
-		ctx, stop := context.WithCancel(r.ctx)
-		r.stop[id] = stop
-		r.running.Go(func() { r.redial(ctx, id, r.isolation) })
-	}
-}
-
-// Close stops all and waits for them.
-func (r *Prober) Close() {
-	r.cancel()
-	r.running.Wait()
-}
-
-func (r *Prober) redial(ctx context.Context, id member.ID, isolation time.Duration) {
-	for attempt := 0; ; attempt++ {
-		if result := r.dial(ctx, id, isolation); ctx.Err() == nil { // one that was called off says nothing
-			_ = r.Submit(ctx, gossip.Dialed{Peer: id, Result: result})
-		}
-		gap := isolation / 10
-		if attempt >= redialsOften {
-			gap = isolation / 2
-		}
-		if !wake.Sleep(ctx, gap) {
-			return
-		}
-	}
-}
-
-// dial makes one attempt to reach a node.
-func (r *Prober) dial(ctx context.Context, id member.ID, within time.Duration) gossip.DialResult {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	switch err := r.Endpoint.Probe(ctx, id); {
-	case err == nil:
-		return gossip.Answered
-	case !errors.Is(err, transport.ErrGone):
-		return gossip.Silent
-	case errors.Is(err, transport.ErrRefused):
-		return gossip.Replaced
-	default:
-		return gossip.Refused
-	}
-}
-
-// watchListener looks whether the own listener can be reached, as peers do. It
-// says so only where it could be at first: behind some routers a node never
-// reaches itself by the address that it advertises.
-func (r *Prober) watchListener(ctx context.Context, isolation time.Duration) {
-	for reached := false; ; {
-		gap := selfEvery
-		result := r.dial(ctx, r.Self, isolation)
-		reached = reached || result == gossip.Answered
-		if ctx.Err() == nil && reached {
-			_ = r.Submit(ctx, gossip.Dialed{Peer: r.Self, Result: result})
-			if result == gossip.Refused {
-				gap = isolation / 10
-			}
-		}
-		if !wake.Sleep(ctx, gap) {
-			return
-		}
-	}
-}
-
-// Start returns a prober. If enabled, it watches the node's own listener.
-func Start(env *node.Env, isolation time.Duration, enabled bool) *Prober {
-	r := &Prober{Env: env, isolation: isolation, stop: map[member.ID]context.CancelFunc{}}
-	r.ctx, r.cancel = context.WithCancel(context.Background())
+// Start returns a watch that dials only if it is enabled. isolation is the time limit of one attempt.
+func Start(env *node.Env, isolation time.Duration, enabled bool) *Listener {
+	ctx, cancel := context.WithCancel(context.Background())
+	l := &Listener{env: env, cancel: cancel}
 	if enabled {
-		r.running.Go(func() { r.watchListener(r.ctx, isolation) })
+		l.running.Go(func() { l.watch(ctx, isolation) })
 	}
-	return r
+	return l
+}
+
+// Close stops the watch and waits for it.
+func (l *Listener) Close() {
+	l.cancel()
+	l.running.Wait()
+}
+
+// watch reports a refusal only after an attempt has succeeded. Behind some routers, a node never
+// reaches itself by the address that it advertises.
+func (l *Listener) watch(ctx context.Context, timeout time.Duration) {
+	reached := false
+	for ok := true; ok; ok = wake.Sleep(ctx, dialEvery) {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		err := l.env.Endpoint.Probe(attempt, l.env.Self)
+		cancel()
+		reached = reached || err == nil
+		if reached && errors.Is(err, transport.ErrGone) {
+			l.lost.CompareAndSwap(nil, new(time.Now()))
+		} else {
+			l.lost.Store(nil)
+		}
+	}
+}
+
+// Waits reports that this node's address refuses connections.
+func (l *Listener) Waits() []member.Wait {
+	since := l.lost.Load()
+	if since == nil {
+		return nil
+	}
+	return []member.Wait{{
+		What: member.WaitListener, Since: *since,
+		Why: "this node's address refuses new connections; it continues while its existing links work",
+		Act: "check firewalls and proxies, or restart the node: new members cannot connect to it",
+	}}
 }

@@ -14,7 +14,7 @@ import (
 const priorityTTL = observeEvery + 2*time.Second
 
 // A priority is an advisory lease that the larger side's leader holds while it waits to decide.
-// The smaller side does not ask for the downing lease meanwhile. Its delay alone is not enough,
+// The smaller side writes no verdict meanwhile. Its delay alone is not enough,
 // because the larger side may notice a partition several seconds later.
 //
 // Store errors are ignored: without this lease, the delay decides.
@@ -48,7 +48,7 @@ func (p *priority) heldByOtherSide(ctx context.Context, v *member.View) bool {
 	return err == nil && slices.ContainsFunc(v.Unreachable, func(id member.ID) bool { return id.String() == h.Owner })
 }
 
-// leadsLargerSide reports whether the viewer would ask for the downing lease without a delay.
+// leadsLargerSide reports whether the viewer would write its verdict without a delay.
 func leadsLargerSide(strategy sbr.Strategy, v *member.View) bool {
 	if v.Leader != v.Self || len(v.Unreachable) == 0 {
 		return false

@@ -1,0 +1,117 @@
+package gossip
+
+import (
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+)
+
+// standing tracks how firmly this node belongs to its cluster.
+//
+//	joining     -> Up           the leader promotes it
+//	joining     -> starts over  it is stranded or omitted, or its only Up member has a successor
+//	Up          -> established  all settled members of its data center have seen it Up
+//	Up          -> stops        its only other Up member has a successor
+//
+// The leader promotes a member without waiting for the joining ones. So a member that is not
+// established may not know all members that are Up. If it removed those that it knows, it would form a
+// second cluster beside the others.
+type standing struct {
+	cfg *Config
+
+	established bool
+	knowUp      ids // the members that have seen a version in which this node is Up
+
+	unknownSince time.Time // since when members have sent only states without this node
+	aloneSince   time.Time // since when no reachable member can promote this node
+}
+
+// establish records who has seen this node Up. It reports whether the node has just become Up.
+func (s *standing) establish(p Perspective) (justUp bool) {
+	if s.established || !p.cameUp(p.Self) {
+		return false
+	}
+	justUp = len(s.knowUp) == 0
+	s.knowUp = s.knowUp.union(p.Seen).with(p.Self)
+	s.established = !slices.ContainsFunc(p.Members, func(m member.Member) bool {
+		return m.DataCenter == p.DataCenter && settled(m.Status) && !s.knowUp.has(m.ID)
+	})
+	return justUp
+}
+
+// stranded returns why this joining member must start over, or "".
+func (s *standing) stranded(now time.Time, in Summary) (reason string) {
+	if !in.joining() {
+		return ""
+	}
+	var anyDown, anySenior, reachesSenior bool
+	for _, m := range in.Members {
+		if m.DataCenter != in.DataCenter {
+			continue
+		}
+		isSenior := settled(m.Status) || m.Status == member.Exiting
+		anyDown = anyDown || m.Status == member.Down
+		anySenior = anySenior || isSenior
+		reachesSenior = reachesSenior || isSenior && !ids(in.unreachable).has(m.ID)
+	}
+	// A cluster that still waits for more members loses nothing by waiting.
+	isDue := anySenior || mayMoveUp(s.cfg, in.Perspective)
+	switch {
+	case anyDown && !anySenior: // Those that have downed them may not know this node.
+		return "all members that could promote it were downed"
+	case reachesSenior, len(in.unreachable) == 0, !isDue:
+		s.aloneSince = time.Time{}
+	case s.aloneSince.IsZero():
+		s.aloneSince = now
+	case now.Sub(s.aloneSince) >= s.cfg.Times.JoinTimeout:
+		return "it cannot reach any member that could promote it"
+	}
+	return ""
+}
+
+// omittedBy records that a member has sent a state without this node, and reports whether to give up.
+//
+// That is normal just after a join. If it lasts for Times.JoinTimeout, the member that admitted this
+// node has died before it spread the news, and the others will never accept its gossip.
+func (s *standing) omittedBy(now time.Time) (giveUp bool) {
+	if s.unknownSince.IsZero() {
+		s.unknownSince = now
+	}
+	return now.Sub(s.unknownSince) >= s.cfg.Times.JoinTimeout
+}
+
+// recognizedBy records gossip from a member that knows this node. One that has never been Up does not
+// count, because it may be just as unknown to the others.
+func (s *standing) recognizedBy(state *State, from member.ID) {
+	if state.cameUp(from) {
+		s.unknownSince = time.Time{}
+	}
+}
+
+// checkReplacement returns why this member must not let a node replace its predecessor, or "". isLast
+// reports that it knows no other member that could establish it, so that waiting will not help.
+func (s *standing) checkReplacement(p Perspective, node member.ID) (reason string, isLast bool) {
+	old, replaces := predecessor(p, node)
+	seniors := ids(member.SelectIDs(p.Members, func(m member.Member) bool {
+		return m.DataCenter == old.DataCenter && settled(m.Status)
+	}))
+	switch {
+	case !replaces:
+		return "", false
+	case len(seniors) == 0 && !mayMoveUp(s.cfg, p): // No member can be Up yet.
+		return "", false
+	case old.DataCenter != p.DataCenter: // That data center promotes members without telling this one.
+		return "only a member of data center " + old.DataCenter + " can replace " + old.ID.String(), false
+	case s.established:
+		return "", false
+	}
+	others := seniors.without(old.ID).without(p.Self)
+	return "it has only just joined, and so cannot replace " + old.ID.String(), len(others) == 0
+}
+
+// predecessor returns the earlier incarnation at a node's address, if that is still to be removed.
+func predecessor(p Perspective, node member.ID) (old member.Member, found bool) {
+	old, occupied := p.at(node.Address)
+	return old, occupied && node.Replaces(old.ID) && old.ID != p.Self && !going(old.Status)
+}
