@@ -190,15 +190,10 @@ func TestSettingsThatCannotBeMeant(t *testing.T) {
 	}
 }
 
-// A side that is denied the lease is gone before the other one takes over what it
-// had, and cannot get the lease after the other one had it.
+// A side that is denied the lease is gone before the other one takes over what it had.
 func TestTimesOfTheLease(t *testing.T) {
 	s := Settings{Strategy: LeaseMajority{AcquireDelay: 2 * time.Second}}
 	for _, n := range []int{2, 5, 10, 100, 1000} {
-		patience, _ := s.unstableAfter(n)
-		if last := patience + 2*time.Second + AskWithin; s.LeaseTime(n) <= last {
-			t.Errorf("%d members: the lease lasts %v, and may be asked for after %v", n, s.LeaseTime(n), last)
-		}
 		if want := StableAfter(n) + 2*time.Second + AskWithin; s.Margin(n) != want {
 			t.Errorf("%d members: margin %v, want %v", n, s.Margin(n), want)
 		}

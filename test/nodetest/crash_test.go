@@ -11,10 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/cluster/gossip"
-	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/store"
 )
 
 // gone waits until a member is removed in the view of a node and tells how long
@@ -43,28 +40,27 @@ func (w *world) restore(a, b *troupe.Node) {
 	w.net.Heal(y, x)
 }
 
-// votes collects the votes that a node hears of.
-func (w *world) votes(n *troupe.Node) func() []gossip.CrashVoted {
-	var seen []gossip.CrashVoted
-	w.t.Cleanup(n.Events(func(e troupe.Event) {
-		if v, ok := e.(gossip.CrashVoted); ok {
-			seen = append(seen, v)
-		}
-	}))
-	return func() []gossip.CrashVoted { synctest.Wait(); return slices.Clone(seen) }
+// startWithFastFailover starts nodes with a store, and waits until each has its witnesses.
+func (w *world) startWithFastFailover(size int) []*troupe.Node {
+	w.change = withStore(store.NewMemory())
+	nodes := w.startAll(size)
+	for _, n := range nodes {
+		n.EnableFastFailover()
+	}
+	time.Sleep(10 * time.Second)
+	return nodes
 }
 
-// A killed node is removed within a second, whichever it is.
-func TestKilledNodeIsRemovedQuickly(t *testing.T) {
-	for _, size := range []int{3, 5} {
+// A killed node is as good as silent, whichever it is.
+func TestKilledNodeIsEvicted(t *testing.T) {
+	for _, size := range []int{2, 3, 5} {
 		for who := range size {
 			inWorld(t, func(t *testing.T, w *world) {
-				nodes := w.startAll(size)
-				time.Sleep(time.Minute)
+				nodes := w.startWithFastFailover(size)
 				nodes[who].Kill()
 				others := slices.Delete(slices.Clone(nodes), who, who+1)
 				for _, n := range others {
-					if took := w.gone(time.Minute, n, nodes[who].ID()); took > time.Second {
+					if took := w.gone(time.Minute, n, nodes[who].ID()); took > 4*time.Second {
 						t.Errorf("%d of %d nodes: %v removed %v after %v", who, size, n.ID(), nodes[who].ID(), took)
 					}
 				}
@@ -74,30 +70,16 @@ func TestKilledNodeIsRemovedQuickly(t *testing.T) {
 	}
 }
 
-// Of two nodes nobody is the majority; silence decides.
-func TestTwoNodesWaitForSilence(t *testing.T) {
+// Without a store, only the resolver removes a member, however certain the refusals seem.
+func TestKilledNodeWaitsForTheResolverWithoutAStore(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(2)
-		nodes[1].Kill()
-		time.Sleep(3 * time.Second)
-		if m, _ := nodes[0].View().Member(nodes[1].ID()); m.Status != troupe.Up {
-			t.Errorf("the other is %v after 3 s, want Up", m.Status)
-		}
-		if nodes[0].Paused() {
-			t.Error("paused, though nobody can confirm its crash")
-		}
-	})
-}
-
-func TestCrashDetectionCanBeSwitchedOff(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		w.change = func(c *troupe.Config) { c.NoCrashDetection = true }
 		nodes := w.startAll(3)
+		time.Sleep(10 * time.Second)
 		nodes[2].Kill()
-		time.Sleep(3 * time.Second)
-		if m, _ := nodes[0].View().Member(nodes[2].ID()); m.Status != troupe.Up || len(nodes[0].Suspicions()) > 0 {
-			t.Errorf("the other is %v after 3 s, suspected: %+v; want Up, and no suspicion", m.Status, nodes[0].Suspicions())
+		if took := w.gone(time.Minute, nodes[0], nodes[2].ID()); took < 10*time.Second || took > 15*time.Second {
+			t.Errorf("removed after %v, want the failure detector's 4 s and the resolver's 7 s", took)
 		}
+		w.sees(10*time.Second, nodes[:2], nodes[:2])
 	})
 }
 
@@ -105,8 +87,7 @@ func TestCrashDetectionCanBeSwitchedOff(t *testing.T) {
 // before the others down it, and ends when it hears of that.
 func TestRefusedNodeStopsActingBeforeItIsDowned(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(3)
-		time.Sleep(10 * time.Second)
+		nodes := w.startWithFastFailover(3)
 		start := time.Now()
 		w.refuse(nodes[2], nodes[0])
 		w.refuse(nodes[2], nodes[1])
@@ -125,8 +106,8 @@ func TestRefusedNodeStopsActingBeforeItIsDowned(t *testing.T) {
 				t.Fatalf("after a minute: paused %v, downed %v", paused, downed)
 			}
 		}
-		if paused > 300*time.Millisecond || downed < 500*time.Millisecond || downed > time.Second {
-			t.Errorf("paused after %v, downed after %v; want about 250 ms, and then a little over 500 ms", paused, downed)
+		if paused > 3*time.Second || downed < paused+400*time.Millisecond || downed > 4*time.Second {
+			t.Errorf("paused after %v, downed after %v; want at most 3 s, and then half a second more", paused, downed)
 		}
 		w.restore(nodes[2], nodes[0])
 		w.restore(nodes[2], nodes[1])
@@ -142,7 +123,7 @@ func TestRefusedNodeStopsActingBeforeItIsDowned(t *testing.T) {
 // that takes no link: others may be about to start what it hosts.
 func TestRefusedNodeHandlesNothingLocal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(3)
+		nodes := w.startWithFastFailover(3)
 		var handled atomic.Int64
 		ref, err := actor.Spawn(nodes[2], "local", func(*actor.Ctx[greeting]) (actor.Behavior[greeting], error) {
 			return func(*actor.Ctx[greeting], greeting) error { handled.Add(1); return nil }, nil
@@ -152,8 +133,8 @@ func TestRefusedNodeHandlesNothingLocal(t *testing.T) {
 		}
 		w.refuse(nodes[2], nodes[0])
 		w.refuse(nodes[2], nodes[1])
-		time.Sleep(300 * time.Millisecond)
-		for range 100 {
+		time.Sleep(3 * time.Second)
+		for range 40 {
 			if err := ref.Tell(t.Context(), greet{}); err != nil {
 				t.Fatal(err)
 			}
@@ -165,84 +146,13 @@ func TestRefusedNodeHandlesNothingLocal(t *testing.T) {
 	})
 }
 
-// wantPausedBeforeDowned watches n for three seconds, and reports whether the observer downed it.
-func (w *world) wantPausedBeforeDowned(n, observer *troupe.Node) bool {
-	w.t.Helper()
-	for range 600 {
-		time.Sleep(5 * time.Millisecond)
-		synctest.Wait()
-		if end, _ := observer.View().End(n.ID()); end != member.Crashed && !slices.Contains(observer.View().Crashed, n.ID()) {
-			continue
-		}
-		if _, in := n.View().SelfMember(); in && !n.Paused() && n.Err() == nil {
-			w.t.Error("its crash is confirmed, and it has not paused")
-		}
-		return true
-	}
-	return false
-}
-
-// A peer's link to the node is up, so it can vote, before the node's own link to that peer is.
-func TestNodeRefusedInItsFirstHandshakePausesInTime(t *testing.T) {
-	inHandshake := 0
-	for start := time.Duration(0); start < time.Second; start += 50 * time.Millisecond {
-		inWorld(t, func(t *testing.T, w *world) {
-			w.seeds = w.seeds[:1]
-			nodes := w.startAll(2)
-			peer, late := nodes[1].ID().Address, troupe.Address{Host: "n3", Port: 2552}
-			w.net.Delay(peer, late, 50*time.Millisecond)
-			w.net.Delay(late, peer, 50*time.Millisecond)
-			w.net.Refuse(late, peer) // so that the peer's link is made first
-			time.Sleep(start)
-			n := w.start("n3")
-			for !linked(nodes[1], n) {
-				time.Sleep(10 * time.Millisecond)
-			}
-			w.net.Heal(late, peer)
-			time.Sleep(70 * time.Millisecond)
-			if !linked(n, nodes[1]) {
-				inHandshake++
-			}
-			w.refuse(n, nodes[0])
-			w.refuse(n, nodes[1])
-			if !w.wantPausedBeforeDowned(n, nodes[0]) {
-				t.Error("its crash was not confirmed")
-			}
-		})
-	}
-	if inHandshake == 0 {
-		t.Error("no refusal came during the handshake")
-	}
-}
-
-func linked(from, to *troupe.Node) bool {
-	return slices.ContainsFunc(from.Links().Links, func(l transport.LinkStats) bool { return l.Peer == to.ID() && l.State == "up" })
-}
-
-// The node still reaches its peers. It must connect to them again before they can vote, or pause.
-func TestNodeRefusedInOneDirectionIsNotReplacedWhileItActs(t *testing.T) {
-	tier.Need(t, tier.Full)
-	for after := time.Duration(0); after < time.Second; after += 50 * time.Millisecond {
-		inWorld(t, func(t *testing.T, w *world) {
-			nodes := w.startAll(3)
-			time.Sleep(10*time.Second + after)
-			for _, peer := range nodes[:2] {
-				w.net.Refuse(peer.ID().Address, nodes[2].ID().Address)
-				w.net.Reset(peer.ID().Address, nodes[2].ID().Address)
-			}
-			w.wantPausedBeforeDowned(nodes[2], nodes[0])
-		})
-	}
-}
-
-// What breaks for less than half of the time of isolation stops nobody.
+// Connections that are reset and refused for a second stop nobody.
 func TestShortResetStopsNobody(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(3)
-		time.Sleep(10 * time.Second)
+		nodes := w.startWithFastFailover(3)
 		w.refuse(nodes[2], nodes[0])
 		w.refuse(nodes[2], nodes[1])
-		time.Sleep(150 * time.Millisecond)
+		time.Sleep(time.Second)
 		w.restore(nodes[2], nodes[0])
 		w.restore(nodes[2], nodes[1])
 		for range 500 {
@@ -255,40 +165,14 @@ func TestShortResetStopsNobody(t *testing.T) {
 	})
 }
 
-// A node that stopped acting goes on when its links are back in time.
-func TestCutOffNodeGoesOnWithAMajority(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(3)
-		time.Sleep(10 * time.Second)
-		w.refuse(nodes[2], nodes[0])
-		w.refuse(nodes[2], nodes[1])
-		time.Sleep(400 * time.Millisecond)
-		if !nodes[2].Paused() {
-			t.Error("not paused after 400 ms without links")
-		}
-		w.restore(nodes[2], nodes[0])
-		w.restore(nodes[2], nodes[1])
-		time.Sleep(500 * time.Millisecond)
-		if nodes[2].Paused() {
-			t.Error("still paused")
-		}
-		time.Sleep(5 * time.Second)
-		w.sees(time.Second, nodes, nodes)
-	})
-}
-
-// Refusal by a minority confirms nothing, however sure it is.
-func TestRefusalByAMinorityConfirmsNothing(t *testing.T) {
+// A few seconds of refusals remove no member.
+func TestRefusalsRemoveNoMember(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		nodes := w.startAll(5)
 		time.Sleep(10 * time.Second)
-		votes := w.votes(nodes[3])
 		w.refuse(nodes[4], nodes[0])
 		w.refuse(nodes[4], nodes[1])
 		time.Sleep(3 * time.Second)
-		if got := votes(); len(got) < 2 {
-			t.Errorf("votes %v, want those of two nodes", got)
-		}
 		if m, _ := nodes[3].View().Member(nodes[4].ID()); m.Status != troupe.Up || nodes[4].Paused() {
 			t.Errorf("status %v, paused %v; want Up, false", m.Status, nodes[4].Paused())
 		}
@@ -296,58 +180,6 @@ func TestRefusalByAMinorityConfirmsNothing(t *testing.T) {
 		w.restore(nodes[4], nodes[1])
 		time.Sleep(20 * time.Second)
 		w.sees(time.Second, nodes, nodes)
-		if s := nodes[3].Suspicions(); len(s) > 0 {
-			t.Errorf("still suspected: %+v", s)
-		}
-	})
-}
-
-// A partition is silence: nobody votes, however long it lasts.
-func TestPartitionMakesNoVotes(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(5)
-		votes := w.votes(nodes[0])
-		for _, n := range nodes[:3] {
-			for _, o := range nodes[3:] {
-				w.net.Cut(n.ID().Address, o.ID().Address)
-				w.net.Cut(o.ID().Address, n.ID().Address)
-			}
-		}
-		time.Sleep(time.Minute)
-		if got := votes(); len(got) > 0 {
-			t.Errorf("votes %v, want none", got)
-		}
-		w.sees(time.Second, nodes[:3], nodes[:3])
-	})
-}
-
-// One port that refuses in the name of a node whose own links are fine is no crash.
-func TestRefusedPortIsNoCrash(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(3)
-		votes := w.votes(nodes[0])
-		for _, n := range nodes[:2] {
-			w.net.Refuse(n.ID().Address, nodes[2].ID().Address)
-		}
-		time.Sleep(3 * time.Second)
-		if got := votes(); len(got) > 0 {
-			t.Errorf("votes %v, want none", got)
-		}
-	})
-}
-
-// Whoever leaves says goodbye.
-func TestLeaveIsNoCrash(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		nodes := w.startAll(3)
-		votes := w.votes(nodes[0])
-		if err := nodes[2].Leave(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * time.Second)
-		if got := votes(); len(got) > 0 {
-			t.Errorf("votes %v, want none", got)
-		}
 	})
 }
 
@@ -378,15 +210,19 @@ func TestIsolationIsChecked(t *testing.T) {
 }
 
 func TestJoinerKnowsWhetherAllWhoWentHaveEnded(t *testing.T) {
-	for how, want := range map[string]bool{"stays": true, "leaves": true, "crashes": true, "is downed": false} {
+	for how, want := range map[string]bool{"stays": true, "leaves": true, "is evicted": true, "crashes": false, "is downed": false} {
 		inWorld(t, func(t *testing.T, w *world) {
-			nodes := w.startAll(3)
+			start := w.startAll
+			if how == "is evicted" {
+				start = w.startWithFastFailover
+			}
+			nodes := start(3)
 			time.Sleep(5 * time.Second)
 			var err error
 			switch how {
 			case "leaves":
 				err = nodes[2].Leave(t.Context())
-			case "crashes":
+			case "crashes", "is evicted":
 				nodes[2].Kill()
 			case "is downed":
 				err = nodes[0].Down(t.Context(), nodes[2].ID().Address)
@@ -399,6 +235,25 @@ func TestJoinerKnowsWhetherAllWhoWentHaveEnded(t *testing.T) {
 			if got := joiner.View().AllEnded; got != want {
 				t.Errorf("a member %s: AllEnded is %v for who joins later, want %v", how, got, want)
 			}
+			if got := slices.Contains(joiner.View().Evicted, nodes[2].ID()); got != (how == "is evicted") {
+				t.Errorf("a member %s: a later joiner lists it as evicted: %v", how, got)
+			}
+		})
+	}
+}
+
+// The crashed seeds are members for many seconds more, so the others must invite their successors meanwhile.
+func TestSeedsThatRestartTogetherFindTheOtherMembers(t *testing.T) {
+	for _, after := range []time.Duration{0, time.Second, 3 * time.Second, 6 * time.Second} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.seeds = w.seeds[:2]
+			nodes := w.startAll(5)
+			time.Sleep(10 * time.Second)
+			nodes[0].Kill()
+			nodes[1].Kill()
+			time.Sleep(after)
+			nodes[0], nodes[1] = w.start("n1"), w.start("n2")
+			w.sees(time.Minute, nodes, nodes)
 		})
 	}
 }

@@ -94,22 +94,21 @@ func TestMEM03CrashBeforeUp(t *testing.T) {
 	}
 }
 
-func TestEvictionOverridesADispute(t *testing.T) {
+func TestAnEvictionCountsEvenAfterTheRemoval(t *testing.T) {
 	for late := time.Duration(0); late < time.Minute; late = 2*late + time.Millisecond {
 		w := newWorld(t, 1)
 		nodes := w.cluster(5)
 		gone := nodes[0].id
-		nodes[1].Trust(gone)
 		w.crash(nodes[0])
-		w.do(nodes[2], Crashed{ID: gone})
-		w.run(late)
+		w.do(nodes[2], Down{Address: gone.Address})
+		w.run(10*time.Second + late)
 		for _, n := range w.living() {
 			w.do(n, Evicted{ID: gone})
 		}
 		w.run(100 * time.Millisecond)
 		for _, n := range w.living() {
 			v := n.View()
-			if _, there := v.Member(gone); there || !v.Ended(gone) || !v.AllEnded {
+			if _, there := v.Member(gone); there || !v.Ended(gone) || !v.AllEnded || !slices.Contains(v.Evicted, gone) {
 				t.Errorf("eviction %v late: %v has member %v, ended %v, AllEnded %v", late, n.id, there, v.Ended(gone), v.AllEnded)
 			}
 		}

@@ -144,7 +144,7 @@ func TestWhyALeaveAndAShutdownWait(t *testing.T) {
 	w.step(0, gossip.PrepareShutdown{})
 	w.run(5 * time.Second)
 	wantWhy(t, "while all shut down", start, w.cores[0].Why(w.now),
-		"shutdown: the whole cluster shuts down: joins and moves are suspended, and only confirmed crashes are downed | since 1s"+
+		"shutdown: the whole cluster shuts down: joins, moves and downing are suspended | since 1s"+
 			" | n0 is ReadyForShutdown | n1 is ReadyForShutdown | to do: stop all nodes")
 }
 
@@ -169,62 +169,5 @@ func TestNobodyIsDownedWhileAllShutDown(t *testing.T) {
 		if m.Status != member.ReadyForShutdown {
 			t.Errorf("%v is %v, want ReadyForShutdown", m.ID, m.Status)
 		}
-	}
-}
-
-// A crash that a majority has confirmed is one during a shutdown, too: nobody
-// waits for that member, and all can leave.
-func TestCrashIsConfirmedWhileAllShutDown(t *testing.T) {
-	w := newWorld(4, sbr.Settings{})
-	w.step(0, gossip.PrepareShutdown{})
-	w.run(5 * time.Second)
-	w.dies(3)
-	for range 20 {
-		w.run(50 * time.Millisecond)
-		for i := range 3 {
-			w.step(i, gossip.Dialed{Peer: w.ids[3], Result: gossip.Refused})
-		}
-	}
-	if is := w.seen(0, 3); is != 0 {
-		t.Fatalf("a second after its crash node 3 is %v, want removed; node 0 says %q", is, told(w.now, w.cores[0].Why(w.now)))
-	}
-	for i := range 3 {
-		w.step(i, gossip.Leave{Address: w.ids[i].Address})
-		w.step(i, gossip.ExitDone{})
-	}
-	w.run(10 * time.Second)
-	for i := range 3 {
-		if !w.dead[i] || w.last[i].Decision != nil {
-			t.Errorf("node %d has left: %v, and decided %v; want that it has, and nothing", i, w.dead[i], w.last[i].Decision)
-		}
-	}
-}
-
-// Who knows of the shutdown alone has to stop acting when its links break, since
-// the others may confirm its crash and place anew what it hosts.
-func TestShutdownThatNobodyKnowsOfStopsNoPause(t *testing.T) {
-	for _, known := range []bool{false, true} {
-		w := newWorld(3, sbr.Settings{})
-		w.dead[1], w.dead[2] = !known, !known
-		w.step(0, gossip.PrepareShutdown{})
-		if known {
-			w.run(5 * time.Second)
-		}
-		w.cores[0].Step(w.now, gossip.LinkBroke{Peer: w.ids[1]})
-		out := w.cores[0].Step(w.now, gossip.LinkBroke{Peer: w.ids[2]})
-		if paused := !out.CutOff.IsZero(); paused == known {
-			t.Errorf("the others know of the shutdown: %v; node 0, which lost them, has to stop: %v", known, paused)
-		}
-	}
-}
-
-func TestWhyCountsVotes(t *testing.T) {
-	w := newWorld(3, sbr.Settings{})
-	w.dies(2)
-	w.refused(0, 2, time.Second)
-	want := "1 vote is in that n2:1 has crashed; 2 confirm it"
-	got := w.cores[0].Why(w.now)
-	if !slices.ContainsFunc(got, func(wait member.Wait) bool { return wait.What == member.WaitCrash && wait.Why == want }) {
-		t.Errorf("with one vote a node says %q, want %q", told(w.now, got), want)
 	}
 }

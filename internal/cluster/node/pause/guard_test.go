@@ -11,7 +11,7 @@ import (
 // Who was paused again while it was held has to ask again: answers from before
 // the second pause may be as old as that.
 func TestConfirmationsFromBeforeAPauseDoNotCountAfterIt(t *testing.T) {
-	for _, first := range []string{"a pause", "broken links"} {
+	for _, first := range []string{"a pause", "an overdue decision"} {
 		synctest.Test(t, func(t *testing.T) {
 			p := New(nil, 3*time.Second)
 			p.Beat()
@@ -32,7 +32,7 @@ func TestConfirmationsFromBeforeAPauseDoNotCountAfterIt(t *testing.T) {
 			time.Sleep(4 * time.Second)
 			p.Paused()
 			now := p.held.Load()
-			if now == before || len(now.confirmedBy()) > 0 || !p.HasWoken() {
+			if now == before || len(now.confirmedBy()) > 0 || !now.woken {
 				t.Errorf("after %s and another pause the same hold goes on with answers of %v, want a new one without", first, now.confirmedBy())
 			}
 			select {
@@ -57,7 +57,7 @@ func TestMachineSuspensionIsAPause(t *testing.T) {
 			p.Beat()
 			time.Sleep(time.Millisecond)
 			p.wall = func(t time.Time) int64 { return t.Add(jump).UnixNano() }
-			if p.Paused() != want || p.HasWoken() != want {
+			if p.Paused() != want || want && !p.held.Load().woken {
 				t.Errorf("wall clock moved by %v: paused %v, want %v", jump, p.Paused(), want)
 			}
 			hold := p.held.Load()
@@ -67,4 +67,20 @@ func TestMachineSuspensionIsAPause(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A suspension that is too short to be a pause still uses up an acknowledgement.
+func TestAPermissionEndsByTheWallClockToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(nil, 3*time.Second)
+		p.Beat()
+		p.ExpireAt(time.Now().Add(2 * time.Second))
+		if p.Paused() {
+			t.Fatal("paused before the deadline")
+		}
+		p.wall = func(t time.Time) int64 { return t.Add(2500 * time.Millisecond).UnixNano() }
+		if !p.Paused() {
+			t.Error("the node acts after a suspension of 2.5 s, although its permission lasted 2 s")
+		}
+	})
 }
