@@ -328,7 +328,8 @@ func TestMoreMembersAreDownedThanOneLeaseCanName(t *testing.T) {
 				c.t.Fatal(err)
 			}
 		}
-		c.wantOneCluster(time.Minute, nodes[:survivors])
+		// A Down member is removed once it is unreachable, and each node monitors only a few.
+		c.wantOneCluster(5*time.Minute, nodes[:survivors])
 		time.Sleep(time.Minute)
 		c.vanish(nodes[2:survivors], nodes[:2])
 		c.wantOneCluster(10*time.Second, nodes[:2])

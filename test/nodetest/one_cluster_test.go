@@ -57,7 +57,7 @@ func TestANodeThatLookedCrashedDoesNotWinThePartitionThatFollows(t *testing.T) {
 				}
 				time.Sleep(connected)
 				c.part(majority, nodes[2:])
-				c.wantOneSurvivor(time.Minute, nodes)
+				c.wantOneSurvivor(nodes)
 				c.wantOneCluster(time.Second, majority)
 			})
 		}
@@ -127,7 +127,7 @@ func TestAProxyThatResetsOnlyThePeersEndsLeavesOneCluster(t *testing.T) {
 				}
 				c.settle(nodes)
 				proxy.hide(nodes[hidden].ID().Address.Host)
-				c.wantOneSurvivor(time.Minute, nodes)
+				c.wantOneSurvivor(nodes)
 				majority := slices.Delete(nodes, hidden, hidden+1)
 				c.wantOneCluster(time.Second, majority)
 				c.callAll(majority[0], time.Second)
@@ -161,7 +161,7 @@ func TestAFalseCrashThatOnlyAMinorityHearsOfLeavesOneCluster(t *testing.T) {
 				}
 				time.Sleep(connected)
 				c.part(minority, majority)
-				c.wantOneSurvivor(time.Minute, nodes)
+				c.wantOneSurvivor(nodes)
 				c.wantOneCluster(time.Second, majority)
 			})
 		}
@@ -234,7 +234,7 @@ func TestAPartitionAfterTheStoreHasLostVerdictsLeavesOneCluster(t *testing.T) {
 					nodes = append(nodes, c.add(name))
 					c.settle(nodes)
 					c.part(nodes[:3-companions], nodes[3-companions:])
-					survivors := c.wantOneSurvivor(time.Minute, nodes)
+					survivors := c.wantOneSurvivor(nodes)
 					c.callAll(survivors[0], time.Second)
 				})
 			}

@@ -284,10 +284,10 @@ func (w *world) wantOneCluster(within time.Duration, nodes []*troupe.Node) {
 	}
 }
 
-// wantOneSurvivor checks that the nodes that still run form one cluster, and returns them.
-func (w *world) wantOneSurvivor(after time.Duration, nodes []*troupe.Node) []*troupe.Node {
+// wantOneSurvivor checks that the nodes that still run after a minute form one cluster, and returns them.
+func (w *world) wantOneSurvivor(nodes []*troupe.Node) []*troupe.Node {
 	w.t.Helper()
-	survivors := w.lives(after, nodes)
+	survivors := w.lives(time.Minute, nodes)
 	if len(survivors) == 0 {
 		w.t.Fatalf("all nodes have stopped:%s", describeViews(nodes))
 	}
