@@ -148,7 +148,7 @@ func TestLeaseDecisionIsToldTwice(t *testing.T) {
 	x.until(9, LeaseReply{Acquired: false})
 	x.check(t, `2s unreachable: a:1, c:1, seen so by b:1; b:1 decides in 6s by lease-majority; as things stand, this side asks for the lease after 2s; with it, it downs a:1, c:1, without it b:1
 8s lease-majority, after 7s: this side asks for the lease after 2s; with it, it downs a:1, c:1, without it b:1, because the side with the lease survives; this one, with 1 against 2 members that count, lets the other one go first; unreachable: a:1, c:1, seen so by b:1
-9s lease-majority, after 8s: this side goes: it downs b:1, because another side has the lease, or this one could not make sure of it; unreachable: a:1, c:1, seen so by b:1
+9s lease-majority, after 8s: this side goes: it downs b:1, because this side could not write its verdict to the store in time; unreachable: a:1, c:1, seen so by b:1
 `, nodeID(1))
 }
 

@@ -132,13 +132,21 @@ func (l *link) ready() bool {
 	return l.rest()
 }
 
+// seedBackoff limits the pause before an address that refuses is dialed for whichever node runs there.
+// A seed that restarts bootstraps a cluster unless a member's invitation reaches it within a second.
+const seedBackoff = 400 * time.Millisecond
+
 // rest waits out the pause after a failure; false ends the link. One that is to end
 // does not wait for an address where nobody listens: the end of its node would too.
 func (l *link) rest() bool {
 	l.mu.Lock()
 	failures, vacant := l.failures, connRefused(l.lastErr)
 	l.mu.Unlock()
-	d := backoff(failures, l.e.cfg.MinBackoff, l.e.cfg.MaxBackoff, rand.Float64())
+	longest := l.e.cfg.MaxBackoff
+	if vacant && l.to.UID == 0 {
+		longest = min(longest, max(l.e.cfg.MinBackoff, seedBackoff))
+	}
+	d := backoff(failures, l.e.cfg.MinBackoff, longest, rand.Float64())
 	if !vacant {
 		return wake.Sleep(l.ctx, d)
 	}

@@ -253,6 +253,7 @@ func TestSeedsThatRestartTogetherFindTheOtherMembers(t *testing.T) {
 			nodes[1].Kill()
 			time.Sleep(after)
 			nodes[0], nodes[1] = w.start("n1"), w.start("n2")
+			t.Log("restarted after", after)
 			w.sees(time.Minute, nodes, nodes)
 		})
 	}

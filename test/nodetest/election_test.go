@@ -253,7 +253,7 @@ func TestRememberedEntitiesRestartAfterTwoCoordinatorsCrash(t *testing.T) {
 		}
 		for _, i := range []int{1, 2} {
 			c.Kill(i)
-			time.Sleep(roundWithin)
+			time.Sleep(removedWithin + roundWithin)
 			if got := running.Load(); got != 30 {
 				c.t.Errorf("%d of 30 entities run after node %d has crashed", got, i)
 			}
@@ -279,7 +279,10 @@ func TestSingletonOfARoleMovesToTheOtherNodeWithIt(t *testing.T) {
 		}
 		c.within(roundWithin, ask)
 		c.Kill(3)
-		time.Sleep(3 * time.Second) // delivery is at most once
+		time.Sleep(removedWithin) // delivery is at most once
 		c.within(roundWithin, ask)
 	})
 }
+
+// removedWithin covers the failure detector, the resolver and the downing margin.
+const removedWithin = 30 * time.Second

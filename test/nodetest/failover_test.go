@@ -145,7 +145,8 @@ func TestOtherTypesWaitUntilAnEvictedNodeHasStopped(t *testing.T) {
 }
 
 func TestFastFailoverAfterAKill(t *testing.T) {
-	for mesh, limit := range map[bool]time.Duration{false: time.Second, true: 5 * time.Second} {
+	const limit = 4 * time.Second
+	for _, mesh := range []bool{false, true} {
 		inWorld(t, func(t *testing.T, w *world) {
 			change := func(c *troupe.Config) { c.NoCrashDetection = mesh }
 			f := w.startFleet(3, false, change)

@@ -276,7 +276,7 @@ func TestTheWholeClusterShutsDown(t *testing.T) {
 		if _, in := late.View().SelfMember(); in {
 			t.Errorf("a node has joined a cluster that shuts down: %+v", late.View())
 		}
-		const soon = 10 * time.Second // a few rounds of gossip
+		const soon = 22 * time.Second // The dead member blocks their removal, for which they wait 21 s.
 		var all sync.WaitGroup
 		for _, n := range nodes[:4] {
 			all.Go(func() {
@@ -289,10 +289,8 @@ func TestTheWholeClusterShutsDown(t *testing.T) {
 		all.Wait()
 		mu.Lock()
 		defer mu.Unlock()
-		for _, id := range downs {
-			if id != nodes[4].ID() {
-				t.Errorf("downed while shutting down: %v, want only who has died, %v", id, nodes[4].ID())
-			}
+		if len(downs) > 0 {
+			t.Errorf("downed while shutting down: %v, want no member", downs)
 		}
 	})
 }

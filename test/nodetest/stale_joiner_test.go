@@ -108,9 +108,10 @@ func TestOnlyMemberThatIsUpRestartsThroughAJoiner(t *testing.T) {
 		s.links(s.net.Reset, "n2", "n1") // This discards the gossip that the cut has held back.
 		s.links(s.net.Heal, "n2", "n1")
 		members := []*troupe.Node{s.launch("n1"), s.n2}
-		s.sees(3*time.Second, members, members)
-		if got := members[0].View().Cluster; got != cluster {
-			t.Errorf("the cluster is %v, want %v", got, cluster)
+		members = append(members, s.launch("n3")) // Contacts need three nodes to bootstrap.
+		s.sees(10*time.Second, members, members)
+		if got := members[0].View().Cluster; got == cluster {
+			t.Errorf("the cluster is still %v, although n2 cannot know all its members", got)
 		}
 	})
 }

@@ -11,12 +11,11 @@ import (
 
 // answerInitJoin returns a member's answer to a node that looks for the cluster, and the settings
 // in which the two differ. An offer carries the member's values, so that both sides can log them.
-func answerInitJoin(cfg *Config, s Summary, from member.ID, msg InitJoin, established bool) (answer Message, mismatch string) {
+func answerInitJoin(cfg *Config, s Summary, from member.ID, msg InitJoin) (answer Message, mismatch string) {
 	if !mayAdmit(s, from) {
 		return InitJoinNack{Cluster: cfg.Cluster}, ""
 	}
 	ack := offer(cfg, s.State, common(cfg.Agree, msg.Settings))
-	ack.Established = established
 	mismatch = differences(cfg.Agree, msg.Settings)
 	switch {
 	case mismatch != "":
@@ -31,7 +30,7 @@ func answerInitJoin(cfg *Config, s Summary, from member.ID, msg InitJoin, establ
 func offer(cfg *Config, s *State, settings []Setting) InitJoinAck {
 	return InitJoinAck{
 		Cluster: cfg.Cluster, ID: s.ID, Stage: s.stage(), Closing: member.ShuttingDown(s.Members),
-		Settings: settings, Release: cfg.Release,
+		Settings: settings, Release: cfg.Release, CameUp: s.cameUp(cfg.Self),
 	}
 }
 

@@ -80,18 +80,17 @@ func TestDownIsNoCrash(t *testing.T) {
 	}
 }
 
-// MEM-03: what crashes before it came up is removed as quickly as anybody.
+// MEM-03: a member that is downed before any is Up leaves no trace, because the others start over.
 func TestMEM03CrashBeforeUp(t *testing.T) {
 	w := newWorld(t, 1)
 	w.cfg.MinMembers = 4
 	nodes := []*node{w.start(0), w.start(1), w.start(2)}
 	w.within(20*time.Second, "all are joining", func() bool { return w.agreed(member.Joining) })
 	w.crash(nodes[2])
-	w.do(nodes[0], Crashed{ID: nodes[2].id})
-	w.run(100 * time.Millisecond)
-	if v := nodes[0].View(); len(v.Members) != 2 {
-		t.Errorf("members %v, want the two that live", v.Members)
-	}
+	w.do(nodes[0], Down{Address: nodes[2].id.Address})
+	w.within(time.Minute, "the two that live are joining", func() bool {
+		return len(nodes[0].View().Members) == 2 && len(nodes[1].View().Members) == 2
+	})
 }
 
 func TestAnEvictionCountsEvenAfterTheRemoval(t *testing.T) {

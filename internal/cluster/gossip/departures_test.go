@@ -25,14 +25,10 @@ func expectedEnd(news []string) member.End {
 	if i := slices.Index(news, "restart"); i >= 0 {
 		early = news[:i]
 	}
-	crash, trust, evict := slices.Index(early, "crash"), slices.Index(early, "trust"), slices.Index(early, "evict")
-	trustRevoked := trust < evict && evict < crash
 	switch {
-	case crash >= 0 && (trust < 0 || trustRevoked):
-		return member.Crashed
 	case slices.Contains(early, "exit"):
 		return member.Exited
-	case slices.Contains(news, "evict"):
+	case slices.Contains(early, "crash"), slices.Contains(news, "evict"):
 		return member.Crashed
 	default:
 		return member.Downed
@@ -40,7 +36,7 @@ func expectedEnd(news []string) member.End {
 }
 
 func TestEndOfAMemberInEveryOrderOfNews(t *testing.T) {
-	for _, news := range everyOrder("exit", "crash", "trust", "evict", "restart") {
+	for _, news := range everyOrder("exit", "crash", "evict", "restart") {
 		w, nodes := trio(t)
 		leader, id := nodes[0], nodes[2].id
 		w.crash(nodes[2])
@@ -50,9 +46,6 @@ func TestEndOfAMemberInEveryOrderOfNews(t *testing.T) {
 				w.do(leader, Received{From: id, Msg: ExitingConfirmed{}})
 			case "crash":
 				w.do(leader, Crashed{id})
-			case "trust":
-				leader.Trust(id)
-				w.do(leader, Early{}) // any step
 			case "evict":
 				w.do(leader, Evicted{id})
 			case "restart":

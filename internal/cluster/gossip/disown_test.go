@@ -34,14 +34,10 @@ func (w *world) cutOff(i int) {
 func TestMEM03LetInByOneThatDies(t *testing.T) {
 	w := newWorld(t, 1)
 	_, lost := orphan(t, w)
-	w.within(30*time.Second, "it ends", func() bool { return lost.stop != nil })
-	if lost.stop.Reason != Removed {
-		t.Errorf("stopped as %v: %s", lost.stop.Reason, lost.stop.Text)
-	}
-	w.within(30*time.Second, "the others are well", w.up)
+	w.within(30*time.Second, "it has joined again", func() bool { return w.up() && lost.status(lost.id) == member.Up })
 }
 
-// Two who know only each other end as well as one.
+// Two who know only each other join again as well as one.
 func TestMEM03TwoLetInByOneThatDies(t *testing.T) {
 	w := newWorld(t, 2)
 	nodes := w.cluster(3)
@@ -57,7 +53,7 @@ func TestMEM03TwoLetInByOneThatDies(t *testing.T) {
 	w.crash(nodes[2])
 	w.do(nodes[0], Down{addr(2)})
 	w.heal()
-	w.within(time.Minute, "both end", func() bool { return lost[0].stop != nil && lost[1].stop != nil })
+	w.within(time.Minute, "both have joined again", func() bool { return w.up() && len(nodes[0].View().Members) == 4 })
 }
 
 // Who hears from a member that knows it stays, whatever strangers say.

@@ -34,7 +34,6 @@ func samples(n *node) []Message {
 		ExitingConfirmed{},
 		Heartbeat{Seq: 3},
 		HeartbeatRsp{Seq: 1},
-		CrashVote{Suspect: n.id, Withdrawn: true},
 	}
 }
 
@@ -262,7 +261,7 @@ func (h hostile) packed() Packed {
 func BenchmarkStepHeartbeat(b *testing.B) {
 	w, nodes := trio(b)
 	b.ReportAllocs()
-	in := Received{From: nodes[1].id, Msg: Heartbeat{1}}
+	in := Received{From: nodes[1].id, Msg: Heartbeat{Seq: 1}}
 	for b.Loop() {
 		nodes[0].Step(w.now, in)
 	}

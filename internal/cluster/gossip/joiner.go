@@ -126,17 +126,33 @@ func (j *joiner) receive(now time.Time, in Received) joinResult {
 	case Welcome:
 		return j.receiveWelcome(in.From, msg)
 	case GossipEnvelope:
+		j.askIfFormer(now, in.From, msg.Gossip.ID)
 		return j.receiveState(in.From, msg.Gossip)
 	case Heartbeat:
 		j.out.send(in.From, HeartbeatRsp{msg.Seq})
 	case HeartbeatRsp:
 		j.out.ignore(Late)
-	case GossipStatus, Join:
+	case GossipStatus:
+		j.askIfFormer(now, in.From, msg.ID)
+		j.out.ignore(NotMember)
+	case Join:
 		j.out.ignore(NotMember)
 	case ExitingConfirmed:
 		j.out.ignore(Stranger)
 	}
 	return nil
+}
+
+// askIfFormer asks a node that gossips for the cluster which this node has given up. That cluster may
+// have promoted this node meanwhile, and then waits for it.
+func (j *joiner) askIfFormer(now time.Time, from member.ID, cluster member.ClusterID) {
+	if cluster != 0 && cluster == j.former.id && j.phase == asking {
+		j.out.send(from, j.question(now))
+	}
+}
+
+func (j *joiner) question(now time.Time) InitJoin {
+	return InitJoin{Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Choice: j.contacts.choice(now)}
 }
 
 // tick runs the timers that are due, until one ends the handshake.
@@ -249,7 +265,7 @@ func (j *joiner) sendRequest(now time.Time) joinResult {
 	if won {
 		return j.newCluster(j.contacts.quorum())
 	}
-	request := InitJoin{Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Choice: j.contacts.choice(now)}
+	request := j.question(now)
 	for _, a := range j.contacts.addresses() {
 		j.out.send(member.ID{Address: a}, request)
 	}
@@ -291,8 +307,8 @@ func (j *joiner) answerInitJoin(now time.Time, from member.ID, msg InitJoin) {
 }
 
 func (j *joiner) receiveNack(now time.Time, from member.ID, msg InitJoinNack) {
-	if msg.Declined != "" && j.awaits(from) { // Another member may be able to admit this node.
-		j.phase = asking
+	if j.awaits(from) { // It has taken its offer back, but another member may admit this node.
+		j.phase, j.phaseEndAt = asking, now.Add(j.cfg.Times.SeedTimeout)
 	}
 	if j.phase != asking {
 		return
@@ -321,7 +337,7 @@ func (j *joiner) receiveOffer(now time.Time, from member.ID, msg InitJoinAck, ot
 		j.out.ignore(Late)
 	case msg.ID == 0 || len(msg.Settings) > maxSettings:
 		j.out.reject(from, rejectf(Malformed, "answer of a seed: cluster %v, %d settings", msg.ID, len(msg.Settings)))
-	case msg.ID == j.former.id && !msg.Established: // It may be just as stranded.
+	case msg.ID == j.former.id && !msg.CameUp: // It may be just as stranded.
 		j.out.ignore(Late)
 	case j.wanted != 0 && msg.ID != j.wanted:
 		// That cluster may just have replaced the wanted one, so the store gets time to list it.

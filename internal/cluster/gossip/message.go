@@ -37,7 +37,7 @@ type (
 		Release string `cbor:"8,keyasint,omitempty"` // the sender's
 		Refusal string `cbor:"9,keyasint,omitempty"` // if set, this answers a [Join], and says why it is refused
 
-		Established bool `cbor:"20,keyasint,omitempty"` // see [Machine.Established]
+		CameUp bool `cbor:"10,keyasint,omitempty"` // the sender has been Up
 	}
 
 	// InitJoinNack says that the seed is no member, or is about to be none.

@@ -98,7 +98,6 @@ func (w *world) randomInput(n *node) Input {
 	message := Received{id, w.randomMessage(peer, n), mostly(w, w.now, w.now.Add(-time.Minute)), mostly(w, "", "another database")}
 	common := oneOf[Input](w, message, message, message, JoinSeeds{seeds}, contacts, ExitDone{}, SeedRefused{id.Address, "no"}, SeedLocked{id.Address})
 	if w.rand.IntN(20) == 0 {
-		n.Trust(id)
 		n.Suspend(w.now)
 	}
 	return mostly[Input](w, common, JoinAddress{id.Address}, Found{cluster}, Leave{id.Address}, Down{id.Address},
@@ -113,15 +112,16 @@ func (w *world) randomMessage(from, to *node) Message {
 	state.ID = cluster
 	return oneOf[Message](w,
 		InitJoin{name, settings, from.id.Address},
-		InitJoinNack{name, to.id.Address},
+		InitJoinNack{name, to.id.Address, mostly(w, "", "not yet")},
 		InitJoinAck{
 			Cluster: name, ID: cluster, Settings: settings, Check: mostly(w, Compatible, Incompatible),
 			Invitation: oneOf(w, false, true), Stage: oneOf(w, Incomplete, Complete, Begun), Refusal: mostly(w, "", "no"),
+			CameUp: oneOf(w, false, true),
 		},
 		Join{Cluster: name, ID: cluster, Node: mostly(w, from.id, to.id), DataCenter: mostly(w, from.cfg.DataCenter, "", long), Release: mostly(w, from.cfg.Release, long)},
-		Welcome{name, addressee, state},
+		Welcome{Cluster: name, To: addressee, Gossip: state},
 		GossipEnvelope{name, addressee, state},
 		GossipStatus{Version: from.State().Version, ID: cluster},
-		ExitingConfirmed{}, Heartbeat{1}, HeartbeatRsp{1}, CrashVote{}, nil,
+		ExitingConfirmed{}, Heartbeat{Seq: 1}, HeartbeatRsp{1}, nil,
 	)
 }

@@ -139,6 +139,9 @@ func (w *world) deliver(it item) {
 		}
 		return
 	}
+	if _, tick := it.in.(Tick); tick {
+		n.tick = time.Time{} // The step may ask for another one at once.
+	}
 	w.steps++
 	out := n.Step(w.now, it.in)
 	n.events = append(n.events, out.Events...)
@@ -229,9 +232,6 @@ func decode(data []byte, like Message) (Message, error) {
 		err = cbor.Unmarshal(data, reset(&msg))
 		return msg, err
 	case Heartbeat:
-		err = cbor.Unmarshal(data, reset(&msg))
-		return msg, err
-	case CrashVote:
 		err = cbor.Unmarshal(data, reset(&msg))
 		return msg, err
 	case HeartbeatRsp:

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 	"time"
