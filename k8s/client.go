@@ -2,8 +2,8 @@
 //
 // Use [Client.Pods] as troupe.Config.Contacts, and [Client.Leases] as troupe.Config.Leases or
 // singleton.Type.Lease. The service account needs to list pods, and to get, create and update
-// leases, in its own namespace. [Client.Version] gives troupe.Config.AppVersion.
-// All types are safe for concurrent use.
+// leases, in its own namespace. If it may also list and delete leases, obsolete ones are deleted.
+// [Client.Version] gives troupe.Config.AppVersion. All types are safe for concurrent use.
 package k8s
 
 import (
@@ -129,6 +129,7 @@ type request struct {
 	api, resource string
 	suffix        string // a name or a query
 	body          []byte
+	serverTime    *time.Time // if set, receives the time of the response, or zero if it has none
 }
 
 // call sends a request, with backoff after temporary failures. All writes are conditional, so a
@@ -171,6 +172,9 @@ func (c *Client) try(ctx context.Context, r request, response any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxResponse))
 	if err != nil {
 		return fmt.Errorf("k8s: %s %s: %w", r.verb, r.resource, err)
+	}
+	if r.serverTime != nil {
+		*r.serverTime, _ = http.ParseTime(resp.Header.Get("Date"))
 	}
 	if resp.StatusCode/100 == 2 {
 		return json.Unmarshal(body, response)

@@ -28,12 +28,16 @@ const (
 // The API server does not expire them, and the nodes' wall clocks are not trusted. A lease has
 // expired once this process has seen it unchanged for its whole duration, which is rounded up to
 // seconds. The fencing token is spec.leaseTransitions, so deleting the object resets it.
+//
+// Leases deletes only the objects that record the removal or the liveness of cluster members, a week
+// after they have expired. It does so in the background, if the service account may list and delete leases.
 type Leases struct {
 	client   *Client
 	writable atomic.Bool // the permissions to write have been checked
 
-	mu   sync.Mutex
-	seen map[string]observation
+	mu          sync.Mutex
+	seen        map[string]observation
+	nextCleanup time.Time
 }
 
 // An observation is the version of a lease that this process saw last.
@@ -56,6 +60,12 @@ type lease struct {
 }
 
 func (o *lease) version() string { v, _ := o.Metadata["resourceVersion"].(string); return v }
+
+func (o *lease) labelIfNew(label string) {
+	if o.version() == "" {
+		o.Metadata["labels"] = map[string]string{label: "true"}
+	}
+}
 
 // Leases returns the leases of the client's namespace.
 func (c *Client) Leases() *Leases { return c.leases }
@@ -150,6 +160,10 @@ func (l *Leases) update(ctx context.Context, name string, decide func(h store.Ho
 		err := l.client.call(ctx, request{method: http.MethodGet, verb: "get", api: leaseAPI, resource: "leases", suffix: "/" + object}, &o)
 		if err != nil && !hasStatus(err, http.StatusNotFound) {
 			return store.Holding{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
+		}
+		if singleUse.MatchString(name) {
+			o.labelIfNew(singleUseLabel)
+			l.cleanUpIfDue()
 		}
 		seen := l.observe(object, observation{version: o.version(), since: time.Now()})
 		h := store.Holding{Token: o.Spec.Token}

@@ -45,6 +45,7 @@ func TestKubernetesAPI(t *testing.T) {
 		for name, test := range map[string]func(*testing.T){
 			"pods": a.pods, "expiry": a.expiry, "contention": a.contention, "permissions": a.permissions,
 			"lost responses": a.lostResponses, "singleton": a.singleton, "write permissions": a.writePermissions,
+			"cleanup": a.cleanup, "cleanup races": a.cleanupRace, "cleanup refused": a.cleanupRefused, "cleanup hangs": a.cleanupHangs,
 		} {
 			t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 		}

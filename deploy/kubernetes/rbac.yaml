@@ -16,7 +16,7 @@ rules:
     verbs: [get]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    verbs: [get, create, update]
+    verbs: [get, create, update, list, delete] # list and delete only serve to remove obsolete leases
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
