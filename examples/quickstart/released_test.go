@@ -20,8 +20,23 @@ const (
 	docsModule = "example.com/docs"
 )
 
-// quotedFile matches the comment that names the source of a code block.
-var quotedFile = regexp.MustCompile(`(?m)^<!-- (\S+\.go) `)
+var (
+	// quotedFile matches the comment that names the source of a code block.
+	quotedFile = regexp.MustCompile(`(?m)^<!-- (\S+\.go) `)
+	// exampleImport matches the import of a package in examples/.
+	exampleImport = regexp.MustCompile(`"` + regexp.QuoteMeta(libraryModule) + `/(examples/[^"]+)"`)
+)
+
+// entityHelpers replaces a test file that the Examples of package entity use, but that imports internal packages.
+const entityHelpers = `package entity_test
+
+func ok[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+`
 
 // newReaderOfTheRelease returns a reader who has this version's code, and the release's pages after the upgrade steps.
 func newReaderOfTheRelease(t *testing.T) *reader {
@@ -55,10 +70,13 @@ func TestReleasedDocsQuotedCode(t *testing.T) {
 	for _, file := range quoted {
 		r.copyQuoted(file)
 	}
+	r.save("entity/helpers_test.go", entityHelpers)
+	r.copyFile("entity/entitytest/testdata/wallet.json")
 	r.copyFile("go.mod")
 	r.copyFile("go.sum")
 	r.run("go mod edit -module " + docsModule + " -require " + libraryModule + "@v0.0.0 -replace " + libraryModule + "=../troupe")
-	r.run("go test -mod=mod ./...")
+	// All dependencies are the library's, which are downloaded already. Without inlining, the code compiles faster.
+	r.run("env GOPROXY=off go test -mod=mod -gcflags='" + docsModule + "/...=-dwarf=false -l' ./...")
 }
 
 // quotedFiles returns the source files of the code blocks in the README and in docs. It may name a file several times.
@@ -97,10 +115,15 @@ func (r *reader) copyApplication(dir string) {
 	}
 }
 
-// copyFile copies a file of the release to the same path in the current directory.
+// copyFile copies a file of the release to the same path in the current directory, together with the packages of
+// examples/ that it imports.
 func (r *reader) copyFile(file string) {
+	text := r.read(file)
 	r.check(os.MkdirAll(filepath.Join(r.dir, filepath.Dir(file)), 0o750))
-	r.save(file, strings.ReplaceAll(r.read(file), `"`+libraryModule+"/examples/", `"`+docsModule+"/examples/"))
+	r.save(file, exampleImport.ReplaceAllString(text, `"`+docsModule+`/$1"`))
+	for _, match := range exampleImport.FindAllStringSubmatch(text, -1) {
+		r.copyApplication(match[1])
+	}
 }
 
 func (r *reader) glob(pattern string) []string {

@@ -388,7 +388,7 @@ func (c *Core) Request(key string, t *lattice.Type, level int, read bool) uint64
 }
 
 // RequestDelta is Request for the write of a committed update. It sends the update's delta first, if
-// that is smaller than the value. All members must have release 0.12.0 or a later one.
+// that is smaller than the value.
 //
 // While local updates of the key wait for gossip, the whole value is sent at once. Peers that lack those
 // updates could not confirm the delta, so sending it would only add a round trip.
