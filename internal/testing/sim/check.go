@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // rank orders the statuses as a member goes through them. A later one never
@@ -34,6 +35,9 @@ func (w *World) checkView(n *node, old *member.View) {
 
 func (w *World) checkMembers(n *node, old *member.View) {
 	n.gone.See(n.local(w.now), old, n.view)
+	if old.Cluster != n.view.Cluster { // A joiner has started over. That removes no member of its former cluster.
+		old, n.removed = &member.View{}, map[member.ID]bool{}
+	}
 	var last member.Member
 	for _, m := range n.view.Members {
 		was, _ := old.Member(m.ID)
@@ -128,8 +132,8 @@ const exclusionLimit = 20 * time.Second
 // for long: that would be two clusters, each of which thinks that it alone is
 // left.
 func (w *World) checkExclusion(n *node, id member.ID) {
-	other := w.nodes[w.places[id.Address]]
-	if other == n || other.id != id {
+	other := w.process(id)
+	if other == nil || other == n {
 		return
 	}
 	excluded := func() bool { return n.isUp() && other.isUp() && n.excludes(id) && other.excludes(n.id) }
@@ -137,17 +141,15 @@ func (w *World) checkExclusion(n *node, id member.ID) {
 }
 
 // mustEnd complains when something still is after the limit, during which none
-// of the nodes was paused.
+// of the nodes was hindered.
 func (w *World) mustEnd(limit time.Duration, still func() bool, nodes []*node, complaint string) {
 	if !still() {
 		return
 	}
 	w.after(limit, func() {
-		for _, n := range nodes {
-			if w.now.Sub(n.pausedUntil) < limit {
-				w.mustEnd(limit, still, nodes, complaint)
-				return
-			}
+		if w.now.Sub(w.lastHindered(nodes)) < limit {
+			w.mustEnd(limit, still, nodes, complaint)
+			return
 		}
 		if still() {
 			w.failf("%s, for longer than %v", complaint, limit)
@@ -155,8 +157,20 @@ func (w *World) mustEnd(limit time.Duration, still func() bool, nodes []*node, c
 	})
 }
 
+// lastHindered returns until when one of the nodes did not run. After the store has lost a verdict
+// that a member had not read, only the store can end a split, so its faults count too.
+func (w *World) lastHindered(nodes []*node) (until time.Time) {
+	for _, n := range nodes {
+		until = timing.Later(until, n.pausedUntil)
+		if !w.store.lostUnreadAt.IsZero() {
+			until = timing.Later(until, timing.Later(w.store.lostAt, w.storeBackAt(n)))
+		}
+	}
+	return until
+}
+
 // isUp tells whether the node runs and does not know itself to be out.
 func (n *node) isUp() bool {
 	m, ok := n.view.SelfMember()
-	return n.running() && ok && m.Status != member.Down
+	return n.isMember() && ok && m.Status != member.Down
 }

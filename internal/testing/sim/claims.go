@@ -24,7 +24,7 @@ func (w *World) checkSeen(n *node) {
 			w.failf("%s holds that %s has seen a version with %d changes by %s, of which that one knows %d", n.id, id, c.N, c.Node, knows)
 		}
 	}
-	if before != nil {
+	if before != nil && before.ID == s.ID {
 		w.checkAgreed(n, before, s)
 	}
 }
@@ -68,8 +68,8 @@ func (w *World) letUp(n *node, m member.Member) bool {
 // lacks tells of which changes another node that runs does not know, of those that
 // a state counts; and of how many by the same node it does.
 func (w *World) lacks(n *node, id member.ID, s *gossip.State) (c gossip.Count, knows uint64, ok bool) {
-	peer := w.at(id.Address)
-	if peer == nil || peer.id != id || peer == n {
+	peer := w.process(id)
+	if peer == nil || peer == n || peer.view.Cluster != s.ID { // It may have started over in another cluster.
 		return c, 0, false
 	}
 	theirs := peer.core.Machine().State()
@@ -87,15 +87,6 @@ func counted(c gossip.Clock, by member.ID) uint64 {
 		return 0
 	}
 	return c[i].N
-}
-
-// checkCrash: a majority was refused at the address of a member whose crash is
-// confirmed. Silence, however long, is no refusal. Votes may have been on their way
-// for long, so it does not matter when that was, and whether those who gave them still run.
-func (w *World) checkCrash(n *node, e gossip.CrashConfirmed) {
-	if refused := len(w.refused[e.Suspect]); refused <= e.Members/2 {
-		w.failf("%s confirms that %s has crashed, by %v, but only %d of %d were refused there", n.id, e.Suspect, e.By, refused, e.Members)
-	}
 }
 
 // checkDecision: whom a decision leaves, on the side that made it, reach each other.

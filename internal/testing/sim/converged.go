@@ -12,7 +12,7 @@ import (
 // on who has seen it.
 func Converged(w *World) error {
 	var running []*node
-	for _, n := range w.nodes {
+	for _, n := range w.processes() {
 		if n.running() {
 			running = append(running, n)
 		}
@@ -26,6 +26,9 @@ func Converged(w *World) error {
 }
 
 func (n *node) settledWith(running []*node) error {
+	if !n.joined {
+		return fmt.Errorf("%s has not joined: %s", n.id, n.core.Machine().Describe())
+	}
 	if len(n.view.Unreachable) > 0 {
 		return fmt.Errorf("%s sees %v unreachable", n.id, n.view.Unreachable)
 	}

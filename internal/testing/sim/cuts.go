@@ -151,7 +151,7 @@ func (w *World) resetPair() (string, bool) {
 	return fmt.Sprintf("%s and %s", a, b), true
 }
 
-// rejectOne has something refuse in the name of a node that lives.
+// rejectOne has a proxy reset the links of a node that lives, half of the time only at the far ends.
 func (w *World) rejectOne() (string, bool) {
 	n, ok := w.some()
 	if !ok {
@@ -159,6 +159,6 @@ func (w *World) rejectOne() (string, bool) {
 	}
 	d := w.between(100*time.Millisecond, 30*time.Second)
 	towards := w.others(n)
-	w.reject(n, towards, d)
+	w.reject(n, towards, d, w.dice.IntN(2) == 0)
 	return fmt.Sprintf("%s towards %d for %v", n.id, len(towards), d), true
 }

@@ -27,15 +27,12 @@ func stormAndHeal(w *World, size int) {
 	w.Eventually(time.Minute, Converged)
 	w.Storm(time.Minute)
 	w.Heal()
-	for _, n := range w.nodes {
-		n.deaf = false // a last member goes on without its listener, and no node could join it
-	}
 }
 
 // useStore selects the defaults of a cluster with a database.
 func useStore(w *World) {
 	w.Downing = settings(sbr.Settings{Strategy: sbr.LeaseMajority{AcquireDelay: 2 * time.Second}})
-	w.storeDiscovery, w.fastFailover = true, true
+	w.storeDiscovery, w.fastFailover = true, func(int) bool { return true }
 	w.badRates = w.chance(0.2) && !w.without("clocks")
 }
 
@@ -165,19 +162,18 @@ func readyForShutdown(w *World) error {
 	return nil
 }
 
-// A firewall makes a live node look crashed, so the others stop holding their leases against it. A
-// node that joins through it then gives it half of the nodes that it pings.
-func TestNodeThatLooksCrashedEvictsNobody(t *testing.T) {
+// A proxy cuts off a live node. A node that joins through it then gives it half of the nodes that it pings.
+func TestNodeThatIsCutOffEvictsNobody(t *testing.T) {
 	storms(t, Seeds(5), func(w *World) {
 		useStore(w)
 		w.Start(3)
 		w.Run(10 * time.Second)
-		w.reject(w.nodes[2], w.nodes[:2], time.Hour)
+		w.reject(w.nodes[2], w.nodes[:2], time.Hour, true)
 		w.Partition(time.Hour, []int{0, 1}, []int{3})
 		w.add()
 		w.Run(time.Minute)
 		if got := w.members(); !slices.Equal(got, []int{0, 1}) {
-			w.failf("%v are left, want the two that have confirmed the crash", got)
+			w.failf("%v are left, want the larger side", got)
 		}
 	})
 }

@@ -74,14 +74,13 @@ func (w *World) crashOne() (string, bool) {
 	return fmt.Sprintf("%s for ever", n.id), true
 }
 
-// powerOff ends a machine: nothing refuses in its place.
+// powerOff ends a machine, so that no peer sees a link break.
 func (w *World) powerOff() (string, bool) {
 	n, ok := w.some()
 	if !ok {
 		return "", false
 	}
 	w.end(n, "without power")
-	n.powerless = true
 	return n.id.String(), true
 }
 
@@ -147,14 +146,13 @@ func (w *World) starve(n *node, slice time.Duration, until time.Time) {
 	w.after(slice, func() { w.starve(n, slice, until) })
 }
 
-// deafenOne takes a node's listener away, and leaves it the links that it has.
+// deafenOne keeps new links from a node until the world heals, and leaves it those that it has.
 func (w *World) deafenOne() (string, bool) {
 	n, ok := w.some()
 	if !ok {
 		return "", false
 	}
 	n.deaf = true
-	w.after(w.between(0, 5*time.Second), func() { w.listens(n) })
 	return n.id.String(), true
 }
 
@@ -200,10 +198,10 @@ func (w *World) restartTwice() (string, bool) {
 // from then on.
 func (w *World) troubleStore() (string, bool) {
 	d := w.between(100*time.Millisecond, 20*time.Second)
-	w.leases.hangsUntil = w.now.Add(d)
-	w.leases.loses = w.dice.Float64() * 0.5
-	w.leases.stale = w.dice.Float64() * 0.2
-	return fmt.Sprintf("hangs for %v, loses %.0f %% of its answers", d, 100*w.leases.loses), true
+	w.store.hangsUntil = w.now.Add(d)
+	w.store.loses = w.dice.Float64() * 0.5
+	w.store.stale = w.dice.Float64() * 0.2
+	return fmt.Sprintf("hangs for %v, loses %.0f %% of its answers", d, 100*w.store.loses), true
 }
 
 // others draws some of the nodes but one.

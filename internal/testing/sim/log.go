@@ -42,10 +42,6 @@ func (w *World) notef(format string, args ...any) {
 // noteEvent remembers the events of a node that tell its story. Who has seen
 // what changes all the time and tells little.
 func (w *World) noteEvent(n *node, e gossip.Event) {
-	if e, ok := e.(gossip.CrashConfirmed); ok {
-		w.sometimes("a crash is confirmed")
-		w.checkCrash(n, e)
-	}
 	if len(w.nodes) > 200 {
 		return // nobody could read it, and it would be most of the work
 	}
@@ -67,8 +63,9 @@ func (w *World) noteEvent(n *node, e gossip.Event) {
 	case gossip.Stalled:
 		w.sometimes("a node notices that it stood still")
 		w.notef("%s notices that it stood still for %v", n.id, e.By)
-	case gossip.CrashConfirmed:
-		w.notef("%s confirms that %s has crashed, by %d of %d", n.id, e.Suspect, len(e.By), e.Members)
+	case gossip.Rejoining:
+		w.sometimes("a joiner starts over")
+		w.notef("%s starts over: %s", n.id, e.Reason)
 	case gossip.OtherCluster:
 		w.notef("%s hears of another cluster from %s", n.id, e.From)
 	case gossip.Ignored:

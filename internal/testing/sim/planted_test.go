@@ -47,10 +47,6 @@ var plants = []planted{
 		"return union(intersect(downable, s.doubtful), rest), fellBack", "return rest, fellBack",
 	},
 	{
-		"silence is taken for refusal", "internal/cluster/membership/crash.go",
-		"	case gossip.Silent:\n		k.spoken(now, s)\n	case gossip.Refused, gossip.Replaced:", "	case gossip.Silent, gossip.Refused, gossip.Replaced:",
-	},
-	{
 		"merges forget tombstones", "internal/cluster/gossip/merge.go",
 		"Tombstones: mergeTombstones(s.Tombstones, o.Tombstones)", "Tombstones: s.Tombstones",
 	},
@@ -81,14 +77,6 @@ var plants = []planted{
 	{
 		"a lease that is denied is used", "sbr/resolver.go",
 		"return r.carryOut(now, d.Denied())", "return r.carryOut(now, d)",
-	},
-	{
-		"a third of the members confirms a crash", "internal/cluster/membership/crash.go",
-		"func majority(members int) int { return members/2 + 1 }", "func majority(members int) int { return (members + 2) / 3 }",
-	},
-	{
-		"who is cut off goes on", "internal/cluster/membership/cutoff.go",
-		"return at.Add(k.isolation / 2)", "return time.Time{}",
 	},
 }
 

@@ -4,7 +4,6 @@ package sim
 // number of seeds: a fault that never meets what it is meant to disturb tests
 // nothing.
 var rare = []string{
-	"a crash is confirmed",
 	"a held node goes on",
 	"a node downs itself",
 	"a node holds everything",

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // SetWeather changes how the network treats messages, everywhere alike.
@@ -86,11 +88,12 @@ func (w *World) drawWeather() Weather {
 // stays so; whenever no member is left, the first place founds anew.
 func (w *World) Heal() {
 	w.net.heal()
-	w.leases.hangsUntil, w.leases.loses, w.leases.stale = w.now, 0, 0
+	w.store.heal(w.now)
 	w.healed = w.now
 	w.faultf("heal")
-	for _, n := range w.nodes {
-		n.powerless = false
+	for _, n := range w.processes() {
+		n.deaf, n.offline = false, false
+		n.storeCutUntil = timing.Earliest(n.storeCutUntil, w.now)
 		if n.pausedUntil.After(w.now) {
 			n.pausedUntil = w.now
 			w.plan(n, w.now.Add(time.Microsecond))
@@ -100,7 +103,8 @@ func (w *World) Heal() {
 }
 
 func (w *World) refound() {
-	if !slices.ContainsFunc(w.nodes, (*node).isMember) {
+	willFound := w.storeDiscovery && w.nodes[0].running()
+	if !willFound && !slices.ContainsFunc(w.processes(), (*node).isMember) {
 		w.end(w.nodes[0], "replaced")
 		w.boot(0, founding)
 	}

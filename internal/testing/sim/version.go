@@ -31,7 +31,7 @@ func (w *World) checkVersion(n *node, m gossip.Message) {
 	} else {
 		return
 	}
-	var clock, members hash
+	clock, members := hash(p.ID), hash(0)
 	for _, c := range p.Version {
 		clock = clock.add(uint64(p.Nodes[c.Node].UID)).add(c.N)
 	}
