@@ -21,7 +21,8 @@ var (
 
 	// A courier sends a signal with its commit.
 	couriers = entity.Stored[int]("courier")
-	carry    = entity.Method(couriers, "carry", func(_ *int, c entity.Ctx, kind string) (entity.None, error) {
+	// Release 0.3.0 has called this method in the recording of a rollback.
+	_ = entity.Method(couriers, "carry", func(_ *int, c entity.Ctx, kind string) (entity.None, error) {
 		of := tour
 		if kind == "deadline" {
 			of = timedTour
