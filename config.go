@@ -175,7 +175,7 @@ type Config struct {
 //	AcceptablePause   3 s     tolerated gap in heartbeats
 //	MinStdDeviation   100 ms  lower bound for the deviation of heartbeat intervals
 //	ExpectedResponse  1 s     until the first heartbeat response
-//	Isolation         500 ms  until a refusing address counts; at least 100 ms
+//	Isolation         500 ms  to find out whether an address refuses connections; at least 100 ms
 //
 // Its methods are:
 //

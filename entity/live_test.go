@@ -94,12 +94,14 @@ func TestPushFollowsItsCommit(t *testing.T) {
 	})
 }
 
+const evictedWithin = 4 * time.Second
+
 func TestPresenceDropsACrashedNode(t *testing.T) {
 	keptAndStored(t, func(t *testing.T, a *chat) {
-		a.start(entity.Sharding{})
+		a.start(entity.Sharding{FastFailover: true})
 		ann, bob := a.join(0, "ann"), a.join(1, "bob")
 		a.Kill(1)
-		time.Sleep(3 * time.Second)
+		time.Sleep(evictedWithin + 2*time.Second)
 		equal(t, a.history(), "ann,ann bob,ann")
 		ann.expect(0)
 		equal(t, <-bob.ended != nil, true)
@@ -108,12 +110,12 @@ func TestPresenceDropsACrashedNode(t *testing.T) {
 
 func TestConnectionsSurviveTheirEntity(t *testing.T) {
 	for name, fail := range map[string]func(*chat){
-		"crash": func(a *chat) { a.Kill(2) },
+		"crash": func(a *chat) { a.Kill(2); time.Sleep(evictedWithin - time.Second) },
 		"panic": func(a *chat) { equal(a.t, a.say.Send(a.t.Context(), a.App(0), "a", saying{Panic: true}), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			keptAndStored(t, func(t *testing.T, a *chat) {
-				a.start(entity.Sharding{})
+				a.start(entity.Sharding{FastFailover: true})
 				ann, bob := a.join(1, "ann"), a.join(0, "bob")
 				time.Sleep(time.Second)
 				fail(a)
@@ -309,7 +311,7 @@ func TestWatchOfAnInMemoryEntity(t *testing.T) {
 		cluster := troupetest.New(t, 3, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n, entity.Sharding{Shards: 1}) })
 		moveRoom(t, cluster.App(2), cluster.Node(2))
 		send := func(n int) { equal(t, set.Send(t.Context(), cluster.App(0), "a", n), nil) }
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second) // Without a store, a crash takes 20 s.
 		defer cancel()
 		next, stop := iter.Pull2(get.Watch(ctx, cluster.App(0), "a", entity.None{}, 1<<62))
 		defer stop()

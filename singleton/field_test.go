@@ -18,33 +18,22 @@ import (
 )
 
 func TestSNG01FastRepeatedRestartsOnOneAddress(t *testing.T) {
-	for _, tt := range []struct {
-		name string
-		cfg  troupe.Config
-	}{
-		{"crashes are confirmed", troupe.Config{}},
-		{"by silence", troupe.Config{NoCrashDetection: true}},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			tt.cfg.Downing = sbr.Settings{StableAfter: 20 * time.Second}
-			inWorld(t, tt.cfg, func(w *world) {
-				all := w.cluster(3, singleton.Type[msg]{})
-				w.at(all[2], w.nodes[0], time.Second)
-				oldest := w.nodes[0]
-				for range 10 {
-					oldest.Kill()
-					time.Sleep(3 * time.Second)
-					oldest = w.start(9000)
-					w.join(oldest, singleton.Type[msg]{})
-				}
-				time.Sleep(20*time.Second + 5*time.Second)
-				if got := w.lives(); got == "nowhere" {
-					t.Errorf("no instance: %+v", all[2].Why())
-				}
-				w.at(all[2], w.nodes[1], time.Second)
-			})
-		})
-	}
+	inWorld(t, troupe.Config{Downing: sbr.Settings{StableAfter: 20 * time.Second}}, func(w *world) {
+		all := w.cluster(3, singleton.Type[msg]{})
+		w.at(all[2], w.nodes[0], time.Second)
+		oldest := w.nodes[0]
+		for range 10 {
+			oldest.Kill()
+			time.Sleep(3 * time.Second)
+			oldest = w.start(9000)
+			w.join(oldest, singleton.Type[msg]{})
+		}
+		time.Sleep(2*20*time.Second + 5*time.Second) // A replaced member gets two margins.
+		if got := w.lives(); got == "nowhere" {
+			t.Errorf("no instance: %+v", all[2].Why())
+		}
+		w.at(all[2], w.nodes[1], time.Second)
+	})
 }
 
 func TestSNG02LastNodeLeavesWithoutStoppingItsSingleton(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/singleton"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -105,8 +106,8 @@ func TestInstanceStartsElsewhereAfterACrash(t *testing.T) {
 		cfg           troupe.Config
 		least, atMost time.Duration
 	}{
-		{"that is confirmed", troupe.Config{}, 0, 1500 * time.Millisecond},
-		{"found by silence", troupe.Config{NoCrashDetection: true}, 14 * time.Second, 30 * time.Second},
+		{"without a store", troupe.Config{}, 14 * time.Second, 22 * time.Second},
+		{"with a store", troupe.Config{Store: store.NewMemory()}, 21 * time.Second, 30 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, tt.cfg, func(w *world) {

@@ -70,7 +70,7 @@ func TestFaults(t *testing.T) {
 			members(0, 3)
 		}
 		c.Kill(0)
-		members(2*time.Second, 2)
+		members(15*time.Second, 2)
 		restart(0)
 		restart(2)
 		c.Partition(0)

@@ -77,7 +77,7 @@ func downByHand(t *testing.T, through *troupe.Node, nodes []*troupe.Node) {
 	}
 }
 
-// The survivors have nobody left to down, so they never request the downing lease. The downed nodes must not win it.
+// The survivors have nobody left to down, so their resolver writes no verdict. The downed nodes must not write theirs.
 func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
 	for name, tt := range map[string]struct {
 		size, downed  int

@@ -125,9 +125,6 @@ func (sim *simulation) countDecision(e troupe.Event) {
 		return
 	}
 	sim.count("downing decisions")
-	if d.Lease == sbr.LeaseDenied {
-		sim.count("leases denied")
-	}
 }
 
 func (sim *simulation) noteRemoval(e troupe.Event) {

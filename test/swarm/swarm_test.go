@@ -41,7 +41,7 @@ func TestSwarm(t *testing.T) {
 }
 
 // A change of the library's timeouts must not leave the long faults too short unnoticed.
-func TestALongSplitEndsWithADeniedLease(t *testing.T) {
+func TestALongSplitEndsWithOneVerdict(t *testing.T) {
 	force := map[string]bool{long: true}
 	for _, name := range slices.Concat(allFeatures, allFaults) {
 		force[name] = false
@@ -54,8 +54,8 @@ func TestALongSplitEndsWithADeniedLease(t *testing.T) {
 		sim := newSimulation(p)
 		return sim, sim.run
 	}, counts)
-	if counts["leases denied"] != 1 || counts["nodes downed"] != 2 {
-		t.Errorf("got %v, want one denied lease and two downed nodes", counts)
+	if counts["downing decisions"] != 1 || counts["nodes downed"] != 2 {
+		t.Errorf("got %v, want one decision and two downed nodes", counts)
 	}
 }
 

@@ -15,7 +15,7 @@ func TestTheSocketsOfAKilledNodeLeaveTheList(t *testing.T) {
 	onCluster(t, 3, setup{firstHost: 2}, func(_ *testing.T, c *cluster) {
 		ann, bob := c.App(0).join("/a/chat?as=ann"), c.App(1).join("/a/chat?as=bob")
 		c.Kill(1)
-		time.Sleep(2900 * time.Millisecond)
+		time.Sleep(6 * time.Second) // The eviction takes up to 4 s.
 		c.App(0).wantLists("ann", "ann bob", "ann")
 		ann.want()
 		bob.want("closed 1012") // its HTTP server has outlived the node
@@ -42,7 +42,7 @@ func TestSocketsOutliveTheCrashOfTheirEntity(t *testing.T) {
 		ann, bob := s.join("/a/chat?as=ann"), s.join("/a/board?as=bob", boardAt(1))
 		//lint:ignore SA1019 it is deprecated only for applications
 		c.Kill(c.Index(must(s.rooms.Locate("a"))))
-		time.Sleep(3 * time.Second)
+		time.Sleep(6 * time.Second) // The eviction takes up to 4 s.
 		ann.has(reset)
 		frames := bob.take()
 		match(t, only("reset", frames), reset)

@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
-// A member whose crash is confirmed is gone after a few trips of a message,
+// An evicted member is gone after a few trips of a message,
 // whoever finds out: nobody waits for a round or for a leader's tick.
 func TestCrashedMemberIsRemovedAtOnce(t *testing.T) {
 	tier.Need(t, tier.Full)

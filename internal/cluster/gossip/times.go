@@ -31,7 +31,7 @@ type Times struct {
 	MinStdDeviation  time.Duration // 100 ms: of heartbeat intervals, for very regular ones
 	ExpectedResponse time.Duration // 1 s: from the first heartbeat to the first answer
 
-	Isolation time.Duration // 500 ms: how long an address must refuse connections before that counts; at least 100 ms
+	Isolation time.Duration // 500 ms: to find out whether an address refuses connections; at least 100 ms
 }
 
 // leastIsolation leaves time for a connection attempt.
@@ -98,7 +98,7 @@ func (t Times) Validate() error {
 		"AcceptablePause %v is less than Heartbeat %v: one heartbeat that is lost would be reason for suspicion", t.AcceptablePause, t.Heartbeat)
 	found.Check(t.Isolation >= leastIsolation || t.Isolation < 0, "Isolation is %v: use at least %v", t.Isolation, leastIsolation)
 	found.Check(isolation <= t.AcceptablePause,
-		"Isolation %v is more than AcceptablePause %v: silence would be noticed before a crash", isolation, t.AcceptablePause)
+		"Isolation %v is more than AcceptablePause %v: a node that does not answer for so long counts as silent", isolation, t.AcceptablePause)
 	found.Check(t.SeedTimeout >= t.JoinRetry,
 		"SeedTimeout %v is less than JoinRetry %v: no seed would be asked twice", t.SeedTimeout, t.JoinRetry)
 	found.Check(t.JoinTimeout >= t.JoinRetry,

@@ -75,6 +75,8 @@ func (r *removals) ownRemoval() string {
 	switch {
 	case r.log.Names(r.self):
 		return "the cluster has removed this node, because it was silent, unreachable, replaced or downed by hand: restart it to join again"
+	case r.log.Overruled():
+		return "the store has lost the verdict of this side of a partition, and has recorded that of the other: restart this node to join again"
 	case r.log.Expired():
 		return "a verdict has expired before this node read it, so the cluster may have removed it: restart it to join again"
 	default:

@@ -41,6 +41,11 @@ func (e Entry) equal(o Entry) bool {
 	return e.By == o.By && e.At == o.At && slices.Equal(e.Down, o.Down)
 }
 
+// opposes reports whether each of two entries names the other's writer. One log never has both.
+func (e Entry) opposes(o Entry) bool {
+	return e.By != o.By && slices.Contains(e.Down, o.By) && slices.Contains(o.Down, e.By)
+}
+
 // String returns the stored form: the time, the writer and then the named members, separated by spaces.
 func (e Entry) String() string {
 	words := []string{strconv.FormatInt(e.At, 10), e.By.String()}

@@ -40,7 +40,7 @@ func (f *fixture) execute(r Request) Answer {
 
 // run steps a log for 20 s, or until it names its own node.
 func (f *fixture) run(l *Log, wanted ...member.ID) {
-	for end := f.now.Add(20 * time.Second); f.now.Before(end) && !l.Names(l.self); f.now = f.now.Add(10 * time.Millisecond) {
+	for end := f.now.Add(20 * time.Second); f.now.Before(end) && !l.Names(l.self) && !l.Overruled(); f.now = f.now.Add(10 * time.Millisecond) {
 		due, _ := l.Next(f.now, wanted, true, 3*time.Second)
 		for _, r := range due {
 			if f.down {
@@ -127,6 +127,19 @@ func TestANodeFindsItsNameInASlotThatWasLostAndRewritten(t *testing.T) {
 	if !l.Names(a) {
 		t.Error("the node has not read its own name")
 	}
+}
+
+func TestAJoinerOfTheSideWhoseVerdictWasLostIsOverruled(t *testing.T) {
+	f := newFixture()
+	admitter := New(f.now, a, Summary{})
+	f.run(admitter, b)
+	joiner := New(f.now, c, admitter.Summarize(nil))
+	f.slots[1] = Entry{By: b, Down: []member.ID{a}}
+	f.run(joiner)
+	if !joiner.Overruled() {
+		t.Error("the joiner goes on, although the other side does not know it")
+	}
+	f.want(t, "b:a")
 }
 
 func TestASlotThatExpiresUnreadIsReported(t *testing.T) {

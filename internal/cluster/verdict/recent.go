@@ -90,14 +90,14 @@ func (r *recent) latest() (entries []string) {
 	return entries
 }
 
-// take forgets all records. It returns the slot of the first, and the members that they name.
-func (r *recent) take() (first int, named []member.ID) {
+// take forgets all records. It returns the slot of the first, and their entries.
+func (r *recent) take() (first int, entries []Entry) {
 	for _, o := range r.records {
-		named = append(named, o.entry.Down...)
+		entries = append(entries, o.entry)
 	}
 	first = r.records[0].slot
 	*r = recent{}
-	return first, named
+	return first, entries
 }
 
 // names holds the members that were named last. Older ones have long been removed.

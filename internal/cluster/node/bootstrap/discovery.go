@@ -275,6 +275,7 @@ type Config struct {
 	RequiredContacts int
 	Store            store.Store
 	NoCrashDetection bool
+	Isolation        time.Duration // the time limit of an attempt to connect to a registered node
 	JoinRetry        time.Duration
 	AcceptablePause  time.Duration
 	Agreed           []gossip.Setting

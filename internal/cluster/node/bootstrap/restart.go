@@ -31,7 +31,6 @@ const (
 
 	challengeTTL = 2 * time.Second
 	crashedTTL   = time.Hour // outlasts the leases of a crashed node
-	probeTimeout = 500 * time.Millisecond
 
 	sharedOwner = "troupe" // any node may take these leases, also while another has them
 )
@@ -143,7 +142,7 @@ func (e *registration) beginChallenge(ctx context.Context, runners []store.Runne
 
 // refuses reports whether a row's address has no listener, or another incarnation.
 func (e *registration) refuses(ctx context.Context, r store.Runner) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, e.n.cfg.Isolation)
 	defer cancel()
 	id := idOf(r)
 	if id.Address == e.n.Self.Address {
