@@ -129,7 +129,9 @@ func (j *joiner) receive(now time.Time, in Received) joinResult {
 		j.askIfFormer(now, in.From, msg.Gossip.ID)
 		return j.receiveState(in.From, msg.Gossip)
 	case Heartbeat:
-		j.out.send(in.From, HeartbeatRsp{msg.Seq})
+		if j.former.id == 0 || j.phase == waiting { // A cluster that it has given up must not wait for it.
+			j.out.send(in.From, HeartbeatRsp{msg.Seq})
+		}
 	case HeartbeatRsp:
 		j.out.ignore(Late)
 	case GossipStatus:
