@@ -226,7 +226,7 @@ func (d *disseminator) sendFinalState(p Perspective) {
 }
 
 func (d *disseminator) sendStatus(s *State, to member.ID) {
-	d.out.send(to, GossipStatus{Version: s.Version, Seen: d.seenDigest(s), ID: s.ID})
+	d.out.send(to, GossipStatus{Version: s.Version, Seen: d.seenDigest(s), ID: s.ID, CameUp: s.cameUp(d.cfg.Self)})
 }
 
 func (d *disseminator) sendState(s *State, to member.ID) {

@@ -79,6 +79,9 @@ type (
 		Seen    uint64           `cbor:"2,keyasint"`           // digest of the set that has seen it
 		ID      member.ClusterID `cbor:"3,keyasint"`
 		// Key 4 is retired.
+
+		// CameUp says that the sender has been Up, and so will never be a member of another cluster.
+		CameUp bool `cbor:"5,keyasint,omitempty"`
 	}
 
 	// GossipEnvelope carries the whole state to exactly one incarnation: mail
