@@ -56,7 +56,8 @@ func (ws *witnesses) choose(v *member.View, byLog member.Set) []member.ID {
 	return ring
 }
 
-// ping arms the wanted witnesses that answer, and disarms the others.
+// ping arms the wanted witnesses that answer, and disarms the others. A node that has never been Up
+// arms none, because it forgets its witnesses if it starts over, and they would not forget it.
 func (ws *witnesses) ping(now time.Time, v *member.View, wanted []member.ID) (send []Packet) {
 	ws.seq++
 	ws.sent[ws.seq%uint64(len(ws.sent))] = now
@@ -65,10 +66,11 @@ func (ws *witnesses) ping(now time.Time, v *member.View, wanted []member.ID) (se
 			ws.all = append(ws.all, &witness{id: id})
 		}
 	}
+	self, _ := v.SelfMember()
 	for _, w := range ws.all {
 		p := Ping{Seq: ws.seq}
 		answers := w.armed != 0 || missedNone(now, w.acked, ws.timeout)
-		if answers && slices.Contains(wanted, w.id) {
+		if answers && self.UpNumber != member.NeverUp && slices.Contains(wanted, w.id) {
 			w.armed, p.Timeout = ws.seq, ws.timeout
 		}
 		if !member.Absent(v, w.id) {
