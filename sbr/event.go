@@ -135,7 +135,7 @@ func (r *Resolver) Waits() []member.Wait {
 	case r.pending != nil:
 		w.Why = "this side asks for the lease"
 	default:
-		w.Why = fmt.Sprintf("%s by %s once nothing has changed for %v", decider, r.settings.Strategy.Name(), r.settings.stableAfter(len(r.members)))
+		w.Why = fmt.Sprintf("%s by %s once nothing has changed for %v", decider, r.settings.Strategy.Name(), r.settings.stableAfter(r.size()))
 		w.Until = r.stableAt()
 	}
 	return []member.Wait{w}
