@@ -74,7 +74,11 @@ func (s *standing) stranded(now time.Time, in Summary) (reason string) {
 //
 // That is normal just after a join. If it lasts for Times.JoinTimeout, the member that admitted this
 // node has died before it spread the news, and the others will never accept its gossip.
+// An established member stays, because it is the sender that is out of date.
 func (s *standing) omittedBy(now time.Time) (giveUp bool) {
+	if s.established {
+		return false
+	}
 	if s.unknownSince.IsZero() {
 		s.unknownSince = now
 	}
