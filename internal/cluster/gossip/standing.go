@@ -45,9 +45,10 @@ func (s *standing) stranded(now time.Time, in Summary) (reason string) {
 	if !in.joining() {
 		return ""
 	}
-	var anyDown, anySenior, reachesSenior bool
+	var anyDown, anySenior, reachesSenior, anyForeignSenior bool
 	for _, m := range in.Members {
 		if m.DataCenter != in.DataCenter {
+			anyForeignSenior = anyForeignSenior || settled(m.Status)
 			continue
 		}
 		isSenior := settled(m.Status) || m.Status == member.Exiting
@@ -60,6 +61,8 @@ func (s *standing) stranded(now time.Time, in Summary) (reason string) {
 	switch {
 	case anyDown && !anySenior: // Those that have downed them may not know this node.
 		return "all members that could promote it were downed"
+	case !anySenior && anyForeignSenior && isDue && s.omittedBy(now): // It does not monitor them.
+		return "it is the first of its data center, and hears from no member of another"
 	case reachesSenior, len(in.unreachable) == 0, !isDue:
 		s.aloneSince = time.Time{}
 	case s.aloneSince.IsZero():
