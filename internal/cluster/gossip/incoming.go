@@ -96,6 +96,13 @@ func acceptsGossip(p Perspective, from member.ID) bool {
 	return p.Reaches(p.Self, from)
 }
 
+// isNewcomer reports whether an unknown sender is a member of another data center that has been Up.
+// That data center promotes members without this one, and may have replaced all that this node knows.
+func isNewcomer(p Perspective, remote *State, from member.ID) bool {
+	sender, _ := remote.Member(from)
+	return !p.Has(from) && !p.tombstoned(from) && remote.cameUp(from) && sender.DataCenter != p.DataCenter
+}
+
 // chooseVersion returns the newer of the local and a remote state, or their merge.
 //
 // The vector clocks alone cannot decide that. Removing a member prunes its counter, so a state can
