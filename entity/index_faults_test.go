@@ -319,7 +319,7 @@ func TestIndexFollowsANewStateName(t *testing.T) {
 		d.expectStatus(5*time.Second, "rebuilding it starts again when all members have the same StateName and Upcast options")
 		d.put("bob", profile{Email: "bob"})
 		d.restart(1)
-		d.expectStatus(5*time.Second, "ready")
+		d.expectStatus(6*time.Second, "ready") // During a rebuild, the builder reads the record every 5 s.
 		equal(t, d.email("ann"), "ann")
 		d.expectError("thief", profile{Email: "ann"}, entity.ErrDuplicate)
 		written := d.db.entries.Load()

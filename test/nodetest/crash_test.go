@@ -70,6 +70,18 @@ func TestKilledNodeIsEvicted(t *testing.T) {
 	}
 }
 
+func TestANodeThatIsKilledAsSoonAsItIsUpIsEvicted(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		nodes := w.startWithFastFailover(2)
+		n := w.start("n3")
+		n.EnableFastFailover()
+		w.sees(time.Minute, append(nodes, n), append(nodes, n))
+		time.Sleep(time.Millisecond)
+		n.Kill()
+		w.gone(4*time.Second, nodes[0], n.ID())
+	})
+}
+
 // Without a store, only the resolver removes a member, however certain the refusals seem.
 func TestKilledNodeWaitsForTheResolverWithoutAStore(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

@@ -11,9 +11,8 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A firewall briefly refuses the leader. Only one member counts enough votes to confirm its crash, and that member
-// fails before anyone has heard its verdict. The leader remains a member, so it must still win the lease for its side.
-func TestALostCrashVerdictDoesNotStopTheCluster(t *testing.T) {
+// A firewall briefly refuses the leader, and one of the refused members then fails. The leader must still win for its side.
+func TestBriefRefusalsAndACrashDoNotStopTheCluster(t *testing.T) {
 	for _, size := range []int{3, 5} {
 		for refused := 800 * time.Millisecond; refused <= 2600*time.Millisecond; refused += 600 * time.Millisecond {
 			inWorld(t, func(t *testing.T, w *world) {

@@ -106,10 +106,10 @@ func TestOnlyMemberThatIsUpRestartsThroughAJoiner(t *testing.T) {
 		s.n1.Kill()
 		time.Sleep(500 * time.Millisecond)
 		s.links(s.net.Reset, "n2", "n1") // This discards the gossip that the cut has held back.
-		s.links(s.net.Heal, "n2", "n1")
+		s.links(s.net.Heal, "n2", "n1", "n3")
 		members := []*troupe.Node{s.launch("n1"), s.n2}
 		members = append(members, s.launch("n3")) // Contacts need three nodes to bootstrap.
-		s.sees(10*time.Second, members, members)
+		s.sees(25*time.Second, members, members) // A vote lasts 5 s, and n2 may sit out a join first.
 		if got := members[0].View().Cluster; got == cluster {
 			t.Errorf("the cluster is still %v, although n2 cannot know all its members", got)
 		}

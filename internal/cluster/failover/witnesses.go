@@ -19,7 +19,7 @@ type witnesses struct {
 	excluded []member.ID // members that cannot be witnesses
 
 	seq  uint64       // of the last round of pings
-	sent [8]time.Time // of the last rounds, by seq; they outlast the timeout
+	sent [32]time.Time // of the last rounds, by seq; they outlast the timeout
 }
 
 type witness struct {
@@ -56,8 +56,28 @@ func (ws *witnesses) choose(v *member.View, byLog member.Set) []member.ID {
 	return ring
 }
 
-// ping arms the wanted witnesses that answer, and disarms the others. A node that has never been Up
-// arms none, because it forgets its witnesses if it starts over, and they would not forget it.
+// mayArm reports whether a witness answers. A node that has never been Up arms none, because it
+// forgets its witnesses if it starts over, and they would not forget it.
+func (ws *witnesses) mayArm(now time.Time, v *member.View, w *witness) bool {
+	self, _ := v.SelfMember()
+	answers := w.armed != 0 || missedNone(now, w.acked, ws.timeout)
+	return answers && self.UpNumber != member.NeverUp
+}
+
+// enlist pings ahead of the next round if that adds or arms a witness. A node that has none would
+// otherwise be left to the resolver if it failed within a second of becoming Up.
+func (ws *witnesses) enlist(now time.Time, v *member.View, wanted []member.ID) []Packet {
+	gains := func(id member.ID) bool {
+		w := ws.find(id)
+		return w == nil || w.armed == 0 && ws.mayArm(now, v, w)
+	}
+	if !slices.ContainsFunc(wanted, gains) {
+		return nil
+	}
+	return ws.ping(now, v, wanted)
+}
+
+// ping arms the wanted witnesses that answer, and disarms the others.
 func (ws *witnesses) ping(now time.Time, v *member.View, wanted []member.ID) (send []Packet) {
 	ws.seq++
 	ws.sent[ws.seq%uint64(len(ws.sent))] = now
@@ -66,11 +86,9 @@ func (ws *witnesses) ping(now time.Time, v *member.View, wanted []member.ID) (se
 			ws.all = append(ws.all, &witness{id: id})
 		}
 	}
-	self, _ := v.SelfMember()
 	for _, w := range ws.all {
 		p := Ping{Seq: ws.seq}
-		answers := w.armed != 0 || missedNone(now, w.acked, ws.timeout)
-		if answers && self.UpNumber != member.NeverUp && slices.Contains(wanted, w.id) {
+		if ws.mayArm(now, v, w) && slices.Contains(wanted, w.id) {
 			w.armed, p.Timeout = ws.seq, ws.timeout
 		}
 		if !member.Absent(v, w.id) {
@@ -80,15 +98,17 @@ func (ws *witnesses) ping(now time.Time, v *member.View, wanted []member.ID) (se
 	return send
 }
 
-func (ws *witnesses) acknowledged(by member.ID, seq uint64) {
+// acknowledged records an acknowledgement, and reports whether it came from an unarmed witness.
+func (ws *witnesses) acknowledged(by member.ID, seq uint64) (unarmed bool) {
 	w := ws.find(by)
 	if w == nil || seq > ws.seq || ws.seq-seq >= uint64(len(ws.sent)) {
-		return
+		return false
 	}
 	w.acked = timing.Later(w.acked, ws.sent[seq%uint64(len(ws.sent))])
 	if seq > w.armed {
 		w.armed = 0
 	}
+	return w.armed == 0
 }
 
 // forgetNamed drops the witnesses that the log names. Each stops before it reads any later verdict.
