@@ -168,7 +168,7 @@ func (n *Node) ReportBusy(name string, since time.Time) { n.remote.ReportBusy(na
 func (n *Node) Blocked() (waits []Wait) { return n.remote.Blocked() }
 
 // EnableFastFailover lets the other members evict this node once it has been silent for longer than
-// Times.AcceptablePause (at least 3 s), without waiting for the split brain resolver. The node
+// Times.AcceptablePause (at least 3 s), as after a crash, without waiting for the split brain resolver. The node
 // pauses before that can happen, and stops with [ErrDowned] when it learns of it. Joining a type
 // with FastFailover, such as a durable entity, calls it.
 //
