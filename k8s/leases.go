@@ -117,7 +117,7 @@ func (l *Leases) Release(ctx context.Context, name, owner string, token store.To
 }
 
 // Holder implements [store.Leases]. It also fails if the service account may not write leases. A
-// node only reads the downing lease until there is a partition, which is too late to find out.
+// node only reads the verdict log until a member fails, which is too late to find out.
 func (l *Leases) Holder(ctx context.Context, name string) (store.Holding, error) {
 	h, err := l.update(ctx, name, func(store.Holding, bool) (*store.Holding, error) { return nil, nil })
 	if err == nil && !l.writable.Load() {
