@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
+	"github.com/troupe-go/troupe/internal/testing/verdicttest"
 	"github.com/troupe-go/troupe/k8s"
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
@@ -45,7 +46,8 @@ func TestKubernetesAPI(t *testing.T) {
 		for name, test := range map[string]func(*testing.T){
 			"pods": a.pods, "expiry": a.expiry, "contention": a.contention, "permissions": a.permissions,
 			"lost responses": a.lostResponses, "singleton": a.singleton, "write permissions": a.writePermissions,
-			"cleanup": a.cleanup, "cleanup races": a.cleanupRace, "cleanup refused": a.cleanupRefused, "cleanup hangs": a.cleanupHangs,
+			"verdict log": a.verdictLog,
+			"cleanup":     a.cleanup, "cleanup races": a.cleanupRace, "cleanup refused": a.cleanupRefused, "cleanup hangs": a.cleanupHangs,
 		} {
 			t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 		}
@@ -181,6 +183,10 @@ func (a api) lostResponses(t *testing.T) {
 		must(leases.Renew(t.Context(), "lossy", "a", token, time.Hour))
 		must(0, leases.Release(t.Context(), "lossy", "a", token))
 	}
+}
+
+func (a api) verdictLog(t *testing.T) {
+	verdicttest.Run(t, func(*testing.T) store.Leases { return a.client().Leases() }, verdicttest.OnlyLeases)
 }
 
 type tick struct{}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/testing/inboxtest"
+	"github.com/troupe-go/troupe/internal/testing/verdicttest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -28,11 +29,17 @@ func (s secureServer) allFeatures(t *testing.T) {
 		running.Go(func() { sequence(t) })
 	}
 	running.Wait()
+	t.Run("VerdictLog", s.verdictLog) // It runs alone, because its nodes need timely answers.
 	t.Run("Example", func(t *testing.T) {
 		t.Setenv("CASSANDRA_URL", string(s.keyspace))
 		ExampleOpenFull()
 		ExampleOpenFull_feeds()
 	})
+}
+
+func (k keyspace) verdictLog(t *testing.T) {
+	own := k.newKeyspace(t, "verdicts")
+	verdicttest.Run(t, func(t *testing.T) store.Leases { return own.openFull(t) }, verdicttest.Coordinator, verdicttest.Ring)
 }
 
 // newKeyspace creates another keyspace on the same server, with all tables.

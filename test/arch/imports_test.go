@@ -222,6 +222,7 @@ var rules = []rule{
 	{at: "internal/testing/browsertest", may: "internal/testing/tier", libs: "github.com/chromedp/chromedp github.com/chromedp/cdproto"},
 	{at: "internal/testing/pgtest", may: "internal/testing/tier store/postgres/postgrestest"},
 	{at: "internal/testing/inboxtest", may: "internal/storage/marker . deliver entity store"},
+	{at: "internal/testing/verdicttest", may: ". entity internal/cluster/verdict shard store transport troupetest"},
 	{at: "internal/testing/indextest", may: ". entity internal/entities/index store troupetest"},
 	{at: "internal/testing/requestlog", may: "store"},
 	{at: "internal/testing/servertest", may: "transport/certtest", libs: "github.com/apache/cassandra-gocql-driver/v2"},
