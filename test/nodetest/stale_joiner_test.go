@@ -109,7 +109,7 @@ func TestOnlyMemberThatIsUpRestartsThroughAJoiner(t *testing.T) {
 		s.links(s.net.Heal, "n2", "n1", "n3")
 		members := []*troupe.Node{s.launch("n1"), s.n2}
 		members = append(members, s.launch("n3")) // Contacts need three nodes to bootstrap.
-		s.sees(25*time.Second, members, members) // A vote lasts 5 s, and n2 may sit out a join first.
+		s.sees(25*time.Second, members, members)  // A vote lasts 5 s, and n2 may sit out a join first.
 		if got := members[0].View().Cluster; got == cluster {
 			t.Errorf("the cluster is still %v, although n2 cannot know all its members", got)
 		}

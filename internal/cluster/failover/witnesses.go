@@ -18,7 +18,7 @@ type witnesses struct {
 	all      []*witness
 	excluded []member.ID // members that cannot be witnesses
 
-	seq  uint64       // of the last round of pings
+	seq  uint64        // of the last round of pings
 	sent [32]time.Time // of the last rounds, by seq; they outlast the timeout
 }
 
