@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-// A frozen host is evicted, and so is one that was killed where no kernel closes its links.
+// A frozen host is evicted, and so is a killed one.
 func TestFailoverOfASilentHost(t *testing.T) {
 	for transport, signal := range map[string]syscall.Signal{"tcp": syscall.SIGSTOP, "quic": syscall.SIGKILL} {
 		t.Run(transport, func(t *testing.T) {

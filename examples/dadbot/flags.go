@@ -152,7 +152,7 @@ func (f *nodeFlags) resolverFlags() {
 	s.BoolVar(&c.Downing.DryRun, "downing-dry-run", false, "decide who survives a partition and tell it, but down nobody")
 	s.Float64Var(&c.PhiThreshold, "phi-threshold", 8, "`level` of suspicion at which a silent node is unreachable, from 8 to 16")
 	s.BoolVar(&c.NoFastFailover, "no-fast-failover", false, "with a -store, do not let the others evict this node after 3 s of silence")
-	s.BoolVar(&c.NoCrashDetection, "no-crash-detection", false, "wait for silence instead; for networks that refuse connections in the name of living nodes")
+	s.BoolVar(&c.NoCrashDetection, "no-crash-detection", false, "ignore refused connections, for seeds behind a sidecar; the node then does not check its own listener, and a restart after a crash of all nodes is slower")
 }
 
 // A setting in time: positive, or left to the cluster's default.
@@ -174,7 +174,7 @@ func (f *nodeFlags) times() []setting {
 		{"acceptable-pause", &t.AcceptablePause, 3 * time.Second, "silence that is no reason for suspicion"},
 		{"seed-timeout", &t.SeedTimeout, 5 * time.Second, "after so long without an answer the first seed founds a cluster"},
 		{"join-retry", &t.JoinRetry, time.Second, "between questions to the seeds"},
-		{"isolation", &t.Isolation, 0, "for so long all attempts to reach a node whose link broke must be refused until it counts as crashed (default 500ms)"},
+		{"isolation", &t.Isolation, 0, "time limit for the node's check of its own listener (default 500ms)"},
 		{"leave-within", &f.opts.house.Cluster.LeaveWithin, 28 * time.Second, "how long a graceful end may take in all"},
 		{"stable-after", &d.StableAfter, 0, "how long nothing changes before unreachable nodes are downed; also the margin before their Dads live elsewhere (default: by the size of the cluster, 7s up to 5 nodes)"},
 	}

@@ -24,7 +24,6 @@ type fleet struct {
 	flags   []string
 	dir     string
 	ports   []string // three of each node
-	seeds   string
 
 	moves  []span // in which nodes came or left
 	kills  []span // after nodes were killed
@@ -34,16 +33,13 @@ type fleet struct {
 // housing is who decides where Dads live, and whether edges stand in front.
 type housing struct {
 	placement string // coordinator or ring
-	store     string // sqlite, postgres or pgbouncer; empty: none
+	store     string // sqlite, postgres or pgbouncer
 	edges     int
 	binary    string // the executable that nodes start with; empty for the one under test
 }
 
 func (h housing) String() string {
-	parts := []string{h.placement}
-	if h.store != "" {
-		parts = append(parts, h.store)
-	}
+	parts := []string{h.placement, h.store}
 	if h.edges > 0 {
 		parts = append(parts, fmt.Sprintf("%d edges", h.edges))
 	}
@@ -59,16 +55,13 @@ const (
 	echo = 500 * time.Millisecond
 )
 
-// startFleet starts the nodes and the load. storeURL is empty for none.
+// startFleet starts the nodes and the load.
 func startFleet(t *testing.T, h housing, storeURL string) *fleet {
 	t.Helper()
 	f := &fleet{t: t, house: h, dir: t.TempDir(), killed: make(map[string]time.Time)}
 	f.flags = strings.Fields("-quiet 300ms -think 200ms -placement " + h.placement)
-	if storeURL != "" {
-		f.flags = append(f.flags, "-store", storeURL)
-	}
+	f.flags = append(f.flags, "-store", storeURL)
 	f.ports = freePorts(t, 3*(maxDads+h.edges))
-	f.seeds = strings.Join([]string{f.ports[0], f.ports[3], f.ports[6]}, ",")
 	for range fleetDads {
 		f.dads = append(f.dads, f.add(len(f.dads)))
 	}
@@ -81,7 +74,7 @@ func startFleet(t *testing.T, h housing, storeURL string) *fleet {
 	return f
 }
 
-// add starts node i, which finds the others by the seeds or the store.
+// add starts node i, which finds the others through the store.
 func (f *fleet) add(i int, flags ...string) *process {
 	f.t.Helper()
 	p := newProcess(i, f.dir, f.ports[3*i:])
@@ -89,7 +82,7 @@ func (f *fleet) add(i int, flags ...string) *process {
 	if f.house.edges > 0 && len(flags) == 0 {
 		flags = []string{"-role", "dad"}
 	}
-	p.start(f.t, slices.Concat(withSeeds(f.flags, f.seeds), flags)...)
+	p.start(f.t, slices.Concat(f.flags, flags)...)
 	f.all = append(f.all, p)
 	return p
 }

@@ -59,13 +59,14 @@ var short = story{"a leave, a return and a kill", func(f *fleet) {
 	f.kill(1)
 }}
 
-// housings are where `make moves` plays each run; the tests use those that are short.
+// housings are where `make moves` plays each run; the tests use those that are short. Each has a
+// store, because the recovery from a kill would otherwise outlast its aftermath.
 var housings = []struct {
 	housing
 	short bool
 }{
-	{housing{placement: "coordinator"}, true},
-	{housing{placement: "coordinator", edges: 2}, false},
+	{housing{placement: "coordinator", store: "sqlite"}, true},
+	{housing{placement: "coordinator", store: "sqlite", edges: 2}, false},
 	{housing{placement: "ring", store: "sqlite"}, true},
 	{housing{placement: "ring", store: "sqlite", edges: 2}, false},
 	{housing{placement: "ring", store: "postgres"}, false},
@@ -166,8 +167,6 @@ func (f *fleet) wantInTime(o outcome) {
 func storeOf(t *testing.T, h housing) (url string) {
 	t.Helper()
 	switch h.store {
-	case "":
-		return ""
 	case "pgbouncer":
 		return pgtest.New(t).PgBouncer(t, "transaction")
 	case "sqlite":

@@ -112,8 +112,7 @@ var scenarios = []scenario{
 		left: silent("1245"),
 	},
 	{
-		name: "resets of all that comes to 3, no crash detection", times: defaultTimes,
-		with: []string{"-no-crash-detection"},
+		name: "resets of all that comes to 3", times: defaultTimes,
 		do:   func(r *rehearsal) error { return r.net.ResetInward(3) },
 		left: silent("1245"),
 	},
@@ -138,7 +137,7 @@ var scenarios = []scenario{
 	{
 		name: "kill -9 of 3", times: defaultTimes,
 		do:   func(r *rehearsal) error { return r.signal(3, syscall.SIGKILL) },
-		left: always("1245"),
+		left: silent("1245"),
 	},
 	{
 		name: "SIGSTOP of 3 for 30 s", short: true, times: defaultTimes,

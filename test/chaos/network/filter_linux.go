@@ -47,8 +47,7 @@ func (n *Network) Reset(host int) error {
 }
 
 // ResetInward answers every TCP packet that comes to a host from others with a reset, and
-// leaves what it sends alone. So only the others' ends of its connections
-// break: there NoCrashDetection must be set.
+// leaves what it sends alone. So only the others' ends of its connections break.
 func (n *Network) ResetInward(host int) error {
 	return n.filter(host, `add rule inet chaos in iifname "t0" meta l4proto tcp reject with tcp reset`,
 		`add rule inet chaos in iifname "t0" meta l4proto udp reject`)

@@ -36,8 +36,7 @@ func main() {
 // options is the command line.
 type options struct {
 	number, minMembers         int
-	noCrashDetection, quic     bool
-	fastFailover               bool
+	fastFailover, quic         bool
 	record, store, secretFile  string
 	listen, seeds, downing     string
 	heartbeat, pause           time.Duration
@@ -57,7 +56,6 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.minMembers, "min-members", 1, "how many must have joined before the first come up")
 	f.BoolVar(&o.fastFailover, "fast-failover", false, "evict silent nodes, if there is a store")
 	f.BoolVar(&o.quic, "quic", false, "use QUIC")
-	f.BoolVar(&o.noCrashDetection, "no-crash-detection", false, "wait for silence instead")
 	f.DurationVar(&o.heartbeat, "heartbeat", 0, "0 for the default, as all times")
 	f.DurationVar(&o.pause, "acceptable-pause", 0, "")
 	f.DurationVar(&o.stableAfter, "stable-after", 0, "")
@@ -86,7 +84,7 @@ func (o options) config(log *slog.Logger) (c troupe.Config, err error) {
 	if c.Downing.Strategy, err = sbr.Parse(o.downing); err != nil {
 		return c, err
 	}
-	c.MinMembers, c.NoCrashDetection = o.minMembers, o.noCrashDetection
+	c.MinMembers = o.minMembers
 	c.Downing.StableAfter, c.Downing.DownAllWhenUnstable = o.stableAfter, o.downUnstable
 	c.Times = troupe.Times{
 		Heartbeat: o.heartbeat, AcceptablePause: o.pause,
