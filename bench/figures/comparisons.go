@@ -50,20 +50,20 @@ var comparisons = []comparison{
 		"asks/ask-actors-64 troupe", "asks/ask-actors-64 pekko-lean", "value", "/s", false,
 	},
 	{
-		"Recovery after kill -9", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
-		"recovery/in memory: killed", "recovery/Pekko: kill-oldest", "seconds", " s", false,
+		"Recovery after kill -9, without a store", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
+		"recovery/in memory: killed", "recovery-pekko/kill-oldest", "seconds", " s", false,
 	},
 	{
 		"Recovery after kill -9, with a store", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko, in memory",
-		"recovery/killed", "recovery/Pekko: kill-oldest", "seconds", " s", false,
+		"recovery/killed", "recovery-pekko/kill-oldest", "seconds", " s", false,
 	},
 	{
-		"Recovery after a host goes silent", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
-		"recovery/in memory: silent", "recovery/Pekko: kill-silent", "seconds", " s", true,
+		"Recovery after a host goes silent, without a store", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
+		"recovery/in memory: silent", "recovery-pekko/kill-silent", "seconds", " s", true,
 	},
 	{
 		"Recovery after a host goes silent, with a store", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko, in memory",
-		"recovery/silent", "recovery/Pekko: kill-silent", "seconds", " s", false,
+		"recovery/silent", "recovery-pekko/kill-silent", "seconds", " s", false,
 	},
 	{
 		"Memory of an idle entity", "One of a million in memory", "performance.md#memory-of-an-entity", "Pekko",

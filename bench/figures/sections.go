@@ -10,8 +10,9 @@ import (
 
 // A section is a group of figures that are measured together, and so share a commit and a machine.
 //
-// A compared figure needs minRounds rounds in which the sides take turns. Either its program has
-// rounds and prints a row for each, or the section has that many passes.
+// A compared figure needs minRounds rounds, in which the sides take turns if the machine's speed
+// matters. Either its program has rounds and prints a row for each, or the section has that many
+// passes.
 type section struct {
 	name   string
 	passes int // how often all steps are run, in their order
@@ -50,10 +51,13 @@ var sections = []section{
 	}},
 	{"transactions", 1, []step{{command: onServer + "./bench/tasks -- -only 'index-commands|transfers|merchant'", full: "-for 1500ms", trial: "-for 100ms"}}},
 	{"recovery", minRounds, []step{
-		{command: needJDK25 + "mvn -B -q -f bench/pekko compile"},
 		{command: onServer + "./bench/recovery --", concurrent: []string{"", "-silent"}},
 		{command: "go run ./bench/recovery", concurrent: []string{"", "-silent"}, prefix: "in memory: "},
-		{command: "bench/pekko/pekko run", concurrent: []string{"kill-oldest", "kill-silent"}, prefix: "Pekko: ", read: readPekko},
+	}},
+	// Timeouts decide a recovery, and the machine's speed does not, so Pekko need not take turns with Troupe.
+	{"recovery-pekko", minRounds, []step{
+		{command: needJDK25 + "mvn -B -q -f bench/pekko compile"},
+		{command: "bench/pekko/pekko run", concurrent: []string{"kill-oldest", "kill-silent"}, read: readPekko},
 	}},
 	{"everyday", minRounds, []step{{command: onServer + "./bench/everyday -- -rates 200,1000", full: "-for 5s", trial: briefEveryday}}},
 	{"read-model", 1, []step{
