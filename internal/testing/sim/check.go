@@ -71,18 +71,29 @@ func (w *World) checkMembers(n *node, old *member.View) {
 	}
 }
 
+// A promotion is a member with an up-number. The node that sees it first is the leader that made it.
+type promotion struct {
+	id       member.ID
+	upNumber int
+}
+
 // checkMember: nobody goes back in life or comes back from removal. A zero was
 // is for one that the node did not know. The up-number of a member that leaves
 // while it comes up may get lost, but it never becomes another one; unless it is
-// Down, when two sides that were about to fall had let it come up.
+// Down, or was promoted twice because the first leader fell before its news had spread.
 func (w *World) checkMember(n *node, was, is member.Member) {
+	if p := (promotion{is.ID, is.UpNumber}); w.promoters[p].IsZero() {
+		w.promoters[p] = n.id
+	}
+	hasNumbers := is.UpNumber != member.NeverUp && was.UpNumber != member.NeverUp
+	leaderFell := func(m member.Member) bool { return w.fallen[w.promoters[promotion{m.ID, m.UpNumber}]] }
 	switch {
 	case n.removed[is.ID]:
 		w.failf("%s sees %s again, which was removed", n.id, is.ID)
 	case was.IsZero():
 	case rank[is.Status] < rank[was.Status]:
 		w.failf("%s sees %s go back from %s to %s", n.id, is.ID, was.Status, is.Status)
-	case is.UpNumber != was.UpNumber && is.UpNumber != member.NeverUp && was.UpNumber != member.NeverUp && is.Status != member.Down:
+	case is.UpNumber != was.UpNumber && hasNumbers && is.Status != member.Down && !leaderFell(was) && !leaderFell(is):
 		w.failf("%s sees the up-number of %s change from %d to %d", n.id, is.ID, was.UpNumber, is.UpNumber)
 	}
 }

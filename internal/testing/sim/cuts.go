@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -122,9 +123,14 @@ func (w *World) Partition(d time.Duration, groups ...[]int) {
 // cutFor cuts one direction between two places for so long, or until the world
 // heals. Cuts by several faults end with the last.
 func (w *World) cutFor(d time.Duration, from, to member.Address) {
-	cuts := w.net.cuts
+	w.after(d, w.cut(from, to))
+}
+
+// cut cuts one direction between two places until mend is first called, or the world heals.
+func (w *World) cut(from, to member.Address) (mend func()) {
+	cuts := w.net.cuts // after a healing it is the old map
 	cuts[link{from, to}]++
-	w.after(d, func() { cuts[link{from, to}]-- }) // after a healing it is the old map
+	return sync.OnceFunc(func() { cuts[link{from, to}]-- })
 }
 
 // clogOne holds up all that one node sends, or a single link, and lets it

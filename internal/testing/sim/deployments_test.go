@@ -47,7 +47,7 @@ func TestStormWithFastFailover(t *testing.T) {
 }
 
 func allServe(w *World) error {
-	for _, n := range w.nodes {
+	for _, n := range w.processes() {
 		if n.running() && !w.serves(n) {
 			return fmt.Errorf("%s does not serve", n.id)
 		}
@@ -73,21 +73,48 @@ func TestStormWithTwoDataCenters(t *testing.T) {
 // downLostDataCenters plays the operator, who must down the members of a data center in which no
 // member that has been Up is left. Other data centers do not monitor them.
 func downLostDataCenters(w *World) {
-	runs := func(m member.Member) bool {
-		n := w.at(m.Address)
-		return n != nil && n.id == m.ID
-	}
-	for _, n := range w.nodes {
-		for _, m := range n.view.Members {
-			monitors := func(o member.Member) bool {
-				return o.DataCenter == m.DataCenter && o.UpNumber != member.NeverUp && runs(o)
+	for _, via := range w.nodes {
+		isMember := func(n *node) bool { return n != nil && n.isMember() && n.view.Cluster == via.view.Cluster }
+		for _, m := range via.view.Members {
+			monitors := func(n *node) bool {
+				self, _ := n.view.SelfMember()
+				return isMember(n) && self.DataCenter == m.DataCenter && self.UpNumber != member.NeverUp
 			}
-			if m.DataCenter != n.view.DataCenter && !runs(m) && !slices.ContainsFunc(n.view.Members, monitors) {
-				w.order(n, gossip.Down{Address: m.Address})
+			isGone := !isMember(w.process(m.ID)) && !slices.ContainsFunc(w.processes(), monitors)
+			if m.DataCenter != via.view.DataCenter && isGone {
+				w.downByHand(m.ID, via)
 			}
 		}
 	}
-	w.after(20*time.Second, func() { downLostDataCenters(w) })
+	w.after(20*time.Second, func() {
+		stopEstrangedDataCenter(w)
+		downLostDataCenters(w)
+	})
+}
+
+// stopEstrangedDataCenter plays the operator of two data centers that have both replaced, during a
+// partition, all members that the other knows. Gossip cannot join them again, so one must be stopped.
+func stopEstrangedDataCenter(w *World) {
+	members := slices.DeleteFunc(slices.Clone(w.processes()), func(n *node) bool { return !n.isMember() })
+	centers := map[string]bool{}
+	for _, n := range members {
+		self, _ := n.view.SelfMember()
+		if self.UpNumber == member.NeverUp || n.view.Cluster != members[0].view.Cluster {
+			return
+		}
+		centers[self.DataCenter] = true
+		for _, other := range members {
+			if other.view.DataCenter != self.DataCenter && !member.Absent(n.view, other.id) {
+				return
+			}
+		}
+	}
+	for _, n := range members {
+		if len(centers) > 1 && n.view.DataCenter == "west" {
+			w.sometimes("two data centers have lost each other")
+			w.dies(n)
+		}
+	}
 }
 
 // Nodes have roles and releases, an operator removes some, and finally shuts the cluster down.
@@ -95,7 +122,7 @@ func TestStormWithAnOperator(t *testing.T) {
 	storms(t, seeds(usual/4), func(w *World) {
 		choose(w)
 		w.configure = mixedNodes
-		w.faults = slices.Concat(faults, []fault{{"down", killAndDown}, {"remove", leaveByProxy}, {"refusal", refuseJoiner}})
+		w.faults = slices.Concat(faults, []fault{{"down", (*World).killAndDown}, {"remove", leaveByProxy}, {"refusal", refuseJoiner}})
 		stormAndHeal(w, 3+w.rand.IntN(3))
 		w.Run(30 * time.Second) // until the last restart
 		w.Eventually(2*time.Minute, Converged)
@@ -119,17 +146,6 @@ func mixedNodes(place int, cfg *gossip.Config) {
 		}
 		return nil
 	}
-}
-
-func killAndDown(w *World) (string, bool) {
-	n, ok := w.some()
-	via, _ := w.some()
-	if !ok {
-		return "", false
-	}
-	w.end(n, "stopped by the operator")
-	w.order(via, gossip.Down{Address: n.id.Address})
-	return fmt.Sprintf("%s through %s", n.id, via.id), true
 }
 
 func leaveByProxy(w *World) (string, bool) {

@@ -53,6 +53,7 @@ func (w *World) noteEvent(n *node, e gossip.Event) {
 			w.sometimes("members become weakly up")
 		}
 		w.notef("%s sees %s %s", n.id, e.Member.ID, e.Member.Status)
+		w.reachStatus(n, e.Member)
 	case gossip.UnreachableMember:
 		w.notef("%s sees %s unreachable", n.id, e.Member.ID)
 	case gossip.ReachableMember:

@@ -78,7 +78,7 @@ var mutants = []struct {
 
 	{"nobody waits until it is stable", func(w *World) {
 		w.Downing = settings(sbr.Settings{StableAfter: -1})
-	}, "which has taken over from it"},
+	}, "each has given the other up"},
 
 	{"states get lost after the storm", func(w *World) {
 		w.Tamper = func(_, _ member.ID, m gossip.Message) gossip.Message {

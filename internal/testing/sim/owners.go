@@ -24,7 +24,7 @@ func (w *World) plansTakeover(by *node, was member.Member) {
 	}
 	at := by.global(by.gone.Until(was.ID))
 	w.after(at.Sub(w.now), func() {
-		if w.dirty {
+		if w.dirty && !by.view.Ended(was.ID) { // Only a margin depends on the weather.
 			return
 		}
 		w.sometimes("a node may take over from another")
@@ -47,14 +47,18 @@ func (w *World) checkServing(n *node) {
 	if !n.lease.fenced && len(n.taken) == 0 || !w.serves(n) {
 		return
 	}
-	if w.now.Before(n.lostGrantUntil) && n.lease.fenced { // The node cannot know that the store has lost its lease.
+	reliesOnLostGrant := w.now.Before(n.lostGrantUntil) // It cannot know that the store has lost its lease.
+	if reliesOnLostGrant && n.lease.fenced {
 		return
 	}
-	if n.lease.fenced && !w.mayOverlap(n) {
+	// A witness on the losing side of such an overlap may fence a node by a verdict that no longer counts.
+	verdictIsLost := !w.store.lostUnreadAt.IsZero() && !w.store.names(n.view.Cluster, n.id)
+	if n.lease.fenced && !verdictIsLost && !w.mayOverlap(n) {
 		w.failf("%s serves, although it was evicted", n.id)
 	}
 	for _, t := range n.taken {
-		if w.serves(t.by) && !w.mayOverlap(n, t.by) {
+		sameCluster := t.by.view.Cluster == n.view.Cluster // A joiner may have gone to another one.
+		if sameCluster && w.serves(t.by) && !w.mayOverlap(n, t.by) {
 			w.failf("%s serves, and so does %s, which has taken over from it at %v", n.id, t.by.id, t.at.Sub(birth))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -80,10 +81,114 @@ var plants = []planted{
 	},
 }
 
+// rules remove one safety rule each from the verdict log and the fence.
+var rules = []planted{
+	{
+		"a writer skips a taken slot", "internal/cluster/verdict/log.go",
+		"\tcase a.State == Expired:\n\t\tl.expired",
+		"\tcase a.Entry != nil && !a.Held.equal(*a.Entry):\n\t\tl.moveTo(l.slot + 1)\n\tcase a.State == Expired:\n\t\tl.expired",
+	},
+	{
+		"a named member goes on", "internal/cluster/membership/removals.go",
+		"case r.log.Names(r.self):",
+		"case false:",
+	},
+	{
+		"the resolver downs without a verdict", "internal/cluster/membership/removals.go",
+		"case established && !slices.ContainsFunc(d.down, func(id member.ID) bool { return !r.names(id) }):",
+		"case established:",
+	},
+	{
+		"the log never catches up with gossip", "internal/cluster/membership/removals.go",
+		"if !r.log.CurrentAt().Before(d.at) {",
+		"if false {",
+	},
+	{
+		"a successor does not wait for the verdict", "internal/cluster/membership/membership.go",
+		"replaces && !r.names(old) {",
+		"replaces && false {",
+	},
+	{
+		"any member replaces an incarnation", "internal/cluster/gossip/standing.go",
+		"\tcase s.established:\n",
+		"\tcase true:\n",
+	},
+	{
+		"any member applies a verdict", "internal/cluster/membership/membership.go",
+		"\tif established {\n",
+		"\tif true {\n",
+	},
+	{
+		"a member replaces one of another data center", "internal/cluster/gossip/standing.go",
+		"case old.DataCenter != p.DataCenter:",
+		"case false:",
+	},
+	{
+		"a member downs one of another data center", "internal/cluster/membership/removals.go",
+		" || m.DataCenter != v.DataCenter || !r.names",
+		" || !r.names",
+	},
+	{
+		"a member is established once it is Up", "internal/cluster/gossip/standing.go",
+		"settled(m.Status) && !s.knowUp.has(m.ID)",
+		"false",
+	},
+	{
+		"a witness acknowledges a named member", "internal/cluster/failover/failover.go",
+		"\t\tif member.Absent(c.view, from) || c.named.Has(from) {\n",
+		"\t\tif c.named.Has(from) {\n\t\t\treturn Output{Send: []Packet{{from, Message{Ack: msg.Ping.Seq}}}}\n\t\t}\n\t\tif member.Absent(c.view, from) {\n",
+	},
+	{
+		"a witness fences while its acknowledgement lasts", "internal/cluster/failover/subjects.go",
+		"if now.Before(due) {",
+		"if now.Before(due) && op == Check {",
+	},
+	{
+		"a witness evicts without the lease", "internal/cluster/failover/failover.go",
+		"if a.Result == Granted && s.state == named {",
+		"if s.state == named {",
+	},
+	{
+		"a witness fences before the verdict", "internal/cluster/failover/subjects.go",
+		"\t\top = Check\n",
+		"\t\top = Fence\n",
+	},
+	{
+		"a node forgets a witness that is Down", "internal/cluster/failover/witnesses.go",
+		"return isSpare || permitted",
+		"return isSpare || !member.Lives(v, w.id) || permitted",
+	},
+	{
+		"a witness resigns from a named member", "internal/cluster/failover/subjects.go",
+		"\t\tif s.state < named {\n\t\t\treleased",
+		"\t\tif true {\n\t\t\treleased",
+	},
+	{
+		"an unanswered write stays open", "internal/cluster/verdict/log.go",
+		"if len(down) == 0 && !l.open {",
+		"if len(down) == 0 {",
+	},
+	{
+		"no slot is read again", "internal/cluster/verdict/log.go",
+		"l.recent.compare(a); changed {",
+		"l.recent.compare(a); changed && false {",
+	},
+	{
+		"a replaced member gets one margin", "internal/cluster/margin/margin.go",
+		"return 2 * margin",
+		"return margin",
+	},
+	{
+		"a node resumes without reading the log", "internal/cluster/membership/confirm.go",
+		"r != nil && r.log.CurrentAt().Before(since) &&",
+		"r != nil && false &&",
+	},
+}
+
 // A planted fault says where it is to be planted; the source must not have
 // moved on.
 func TestPlantsApply(t *testing.T) {
-	for _, p := range plants {
+	for _, p := range slices.Concat(plants, rules) {
 		if _, err := p.plant(root); err != nil {
 			t.Error(err)
 		}
@@ -105,17 +210,22 @@ func (p planted) plant(root string) (string, error) {
 	return strings.Replace(string(source), p.old, p.new, 1), nil
 }
 
-// With -mutants, each planted fault must be found by the storms of a thousand
-// seeds. The faulty files are laid over the true ones by the go command, so
-// that nothing of this is in the cores.
+// With -mutants, the storms must find each planted fault within 2,000 seeds. The go command lays the
+// faulty files over the true ones, so that nothing of this is in the cores.
 func TestStormsFindPlants(t *testing.T) {
 	if !*mutantsFlag {
 		t.Log("not asked for: use -mutants")
 		return
 	}
-	for _, p := range plants {
+	findAll(t, plants, "TestStorm")
+	findAll(t, rules, "TestStormOfSplits")
+}
+
+func findAll(t *testing.T, all []planted, test string) {
+	t.Helper()
+	for _, p := range all {
 		t.Run(strings.ReplaceAll(p.name, " ", "-"), func(t *testing.T) {
-			out, err := p.storm(t)
+			out, err := p.storm(t, test)
 			if err == nil {
 				t.Fatalf("%s: %s survived all seeds:\n%s", p.file, p.name, out)
 			}
@@ -126,7 +236,7 @@ func TestStormsFindPlants(t *testing.T) {
 }
 
 // storm runs storms over a faulty core; nil means that they did not find it.
-func (p planted) storm(t *testing.T) (string, error) {
+func (p planted) storm(t *testing.T, test string) (string, error) {
 	t.Helper()
 	top, err := filepath.Abs(root)
 	if err != nil {
@@ -152,7 +262,7 @@ func (p planted) storm(t *testing.T) (string, error) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%s does not build: %v\n%s", p.name, err, out)
 	}
-	run := exec.CommandContext(t.Context(), binary, "-test.run", "^TestStorm$", "-test.timeout", (10 * time.Minute).String(), "-seeds", "1000", "-whole")
+	run := exec.CommandContext(t.Context(), binary, "-test.run", "^"+test+"$", "-test.timeout", (10 * time.Minute).String(), "-seeds", "2000", "-whole")
 	run.Dir = filepath.Join(top, "internal", "testing", "sim")
 	out, err := run.CombinedOutput()
 	if err != nil && !strings.Contains(string(out), "seed ") {

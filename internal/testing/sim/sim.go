@@ -32,6 +32,8 @@
 //     removed it) for longer than 20 s: there are never two clusters that each
 //     think they survived. (For a moment there may seem to be, when decisions
 //     cross and the news of being down is still on its way.);
+//   - no node serves after its fence, or beside a node that has taken over from it;
+//   - no node is fenced without a verdict, and no verdict lands after it was withdrawn;
 //   - the core itself never panics, asks for nothing in the past without end,
 //     and sends nothing that cannot travel.
 package sim

@@ -7,7 +7,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // SetWeather changes how the network treats messages, everywhere alike.
@@ -93,6 +95,7 @@ func (w *World) Heal() {
 	w.faultf("heal")
 	for _, n := range w.processes() {
 		n.deaf, n.offline = false, false
+		n.inboxFullUntil = time.Time{}
 		n.storeCutUntil = timing.Earliest(n.storeCutUntil, w.now)
 		if n.pausedUntil.After(w.now) {
 			n.pausedUntil = w.now
@@ -108,7 +111,20 @@ func (w *World) refound() {
 		w.end(w.nodes[0], "replaced")
 		w.boot(0, founding)
 	}
+	for _, n := range w.nodes {
+		w.updateSeeds(n)
+	}
 	w.after(5*time.Second, w.refound)
+}
+
+// updateSeeds plays the operator of a joiner whose seeds are all gone, who names the running members.
+func (w *World) updateSeeds(n *node) {
+	isMember := func(a member.Address) bool { return w.nodes[w.places[a]].isMember() }
+	if !n.running() || n.joined || len(n.seeds) == 0 || slices.ContainsFunc(n.seeds, isMember) {
+		return
+	}
+	n.seeds = slices.DeleteFunc(w.addresses(len(w.nodes)), func(a member.Address) bool { return !isMember(a) })
+	w.order(n, gossip.JoinSeeds{Seeds: n.seeds})
 }
 
 // faultf notes a fault.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -62,6 +63,16 @@ func (s *store) slot(cluster member.ClusterID, number int) *verdict.Entry {
 	return s.logs[cluster][number]
 }
 
+// names reports whether a slot of the cluster's log names a member.
+func (s *store) names(cluster member.ClusterID, id member.ID) bool {
+	for _, e := range s.logs[cluster] { // any order: it only searches
+		if slices.Contains(e.Down, id) {
+			return true
+		}
+	}
+	return false
+}
+
 func (w *World) writeSlot(cluster member.ClusterID, number int, e *verdict.Entry) {
 	if w.store.logs[cluster] == nil {
 		w.store.logs[cluster] = map[int]*verdict.Entry{}
@@ -73,6 +84,7 @@ func (w *World) writeSlot(cluster member.ClusterID, number int, e *verdict.Entry
 	}
 	for _, id := range e.Down {
 		w.named[id] = true
+		w.reach(named, w.incarnations[e.By], w.incarnations[id])
 	}
 	w.recordWrite(func() {
 		delete(w.store.logs[cluster], number)
