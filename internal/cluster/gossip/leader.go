@@ -38,7 +38,10 @@ func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *depa
 // promoted returns the new entries of the members that become Up. They get the next up-numbers in
 // address order, so the number of a removed member may be used again.
 func promoted(cfg *Config, p Perspective) []member.Member {
-	if !mayMoveUp(cfg, p) {
+	// A joiner leads while members that are Down still suspect the settled ones. It only removes the
+	// former, because a settled member may become the leader meanwhile, and give other numbers.
+	isSenior := func(m member.Member) bool { return m.DataCenter == p.DataCenter && settled(m.Status) }
+	if !mayMoveUp(cfg, p) || p.joining() && slices.ContainsFunc(p.Members, isSenior) {
 		return nil
 	}
 	number := 0
