@@ -85,13 +85,16 @@ func pickTarget(r *rand.Rand, p Perspective) (member.ID, bool) {
 	}
 	unseenFirst := r.Float64() < DifferentViewProbability(preferUnseen, preferUnseenUpTo, len(p.Members))
 	centers := p.otherDataCenters()
-	local := true
+	local, oldest := true, crossCenterNodes
 	if len(centers) > 0 {
 		// The members of a small data center make up for the missing ones. A single one always crosses.
 		missing := crossCenterNodes - len(p.oldest(p.DataCenter, crossCenterNodes))
 		local = r.Float64() >= max(float64(missing)/(crossCenterNodes-1), crossCenterChance)
+		if r.Float64() < crossCenterChance { // The oldest ones may all have been replaced during a partition.
+			oldest = len(p.Members)
+		}
 	}
-	targets := p.Targets(local, unseenFirst, sample(r, centers, len(centers)), crossCenterNodes)
+	targets := p.Targets(local, unseenFirst, sample(r, centers, len(centers)), oldest)
 	if len(targets) == 0 {
 		return member.ID{}, false
 	}
