@@ -29,10 +29,10 @@ func (w *World) checkRivals(a, b *node) {
 		return
 	}
 	complaint := fmt.Sprintf("%s and %s both serve, and neither has the other as a member", a.id, b.id)
-	if w.isClosed(a) && w.isClosed(b) && !w.mayOverlap(a, b) {
+	if w.isClosed(a) && w.isClosed(b) && !w.mayOverlap(exclusionLimit, a, b) {
 		w.failf("%s: there are two clusters", complaint)
 	}
-	w.mustEnd(exclusionLimit, areRivals, []*node{a, b}, complaint)
+	w.mustEnd(w.longestMargin(), areRivals, []*node{a, b}, complaint)
 }
 
 // isClosed reports whether all peers of a node run and have the same peers. Such a cluster has no

@@ -36,6 +36,9 @@ func (w *World) plansTakeover(by *node, was member.Member) {
 // margin is how long a downed member's work rests, as the shell has it.
 func (w *World) margin(place int) func(members int) time.Duration { return w.Downing(place).Margin }
 
+// longestMargin is how long a node that is cut off may take to miss the others and to give up.
+func (w *World) longestMargin() time.Duration { return 2 * w.margin(0)(len(w.nodes)) }
+
 // tolerated is the weather in which nobody ever serves beside its successor. In
 // worse weather who is heard of changes so late and so differently that only
 // the store keeps the two apart, and [exclusionLimit] bounds how long both are there.
@@ -53,12 +56,12 @@ func (w *World) checkServing(n *node) {
 	}
 	// A witness on the losing side of such an overlap may fence a node by a verdict that no longer counts.
 	verdictIsLost := !w.store.lostUnreadAt.IsZero() && !w.store.names(n.view.Cluster, n.id)
-	if n.lease.fenced && !verdictIsLost && !w.mayOverlap(n) {
+	if n.lease.fenced && !verdictIsLost && !w.mayOverlap(exclusionLimit, n) {
 		w.failf("%s serves, although it was evicted", n.id)
 	}
 	for _, t := range n.taken {
 		sameCluster := t.by.view.Cluster == n.view.Cluster // A joiner may have gone to another one.
-		if sameCluster && w.serves(t.by) && !w.mayOverlap(n, t.by) {
+		if sameCluster && w.serves(t.by) && !w.mayOverlap(w.longestMargin(), n, t.by) {
 			w.failf("%s serves, and so does %s, which has taken over from it at %v", n.id, t.by.id, t.at.Sub(birth))
 		}
 	}
@@ -66,8 +69,8 @@ func (w *World) checkServing(n *node) {
 
 // mayOverlap reports whether the nodes may not yet know that the store has lost a verdict or a fence
 // that a running member had not read. Two sides can both win until they read the log again.
-func (w *World) mayOverlap(nodes ...*node) bool {
-	return !w.store.lostUnreadAt.IsZero() && w.now.Sub(w.lastHindered(nodes)) < exclusionLimit
+func (w *World) mayOverlap(limit time.Duration, nodes ...*node) bool {
+	return !w.store.lostUnreadAt.IsZero() && w.now.Sub(w.lastHindered(nodes)) < limit
 }
 
 // checkFence fails if a node's lease is taken although no verdict has named it. The members would
