@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -166,10 +167,29 @@ func TestRunningMemberIsNotReplacedOnRefusalAlone(t *testing.T) {
 					if !slices.ContainsFunc(n.Why().Waits, func(w troupe.Wait) bool { return strings.Contains(w.Act, "Advertise") }) {
 						t.Errorf("the waits do not name the cause: %v", n.Why())
 					}
-					member.Kill()
-					w.sees(6*time.Second, []*troupe.Node{n}, []*troupe.Node{n})
+					member.Kill() // Refusals have proved nothing here, so the new node waits for the row to expire.
+					w.sees(20*time.Second, []*troupe.Node{n}, []*troupe.Node{n})
 				})
 			}
 		}
 	}
+}
+
+// A mesh refuses the new node. It has seen the member answer in the store, so a later gap there proves nothing.
+func TestARefusedNodeDoesNotReplaceAMemberWhoseStoreStallsLater(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		db := store.NewMemory()
+		theirs := storetest.NewFaulty(db)
+		member := w.startOn(theirs)[0]
+		w.net = transport.NewMemory()
+		n := w.startWith("n2", withStore(db))
+		time.Sleep(10 * time.Second)
+		theirs.Set(storetest.Hang)
+		time.Sleep(4 * time.Second)
+		theirs.Set(storetest.None)
+		time.Sleep(10 * time.Second)
+		if _, joined := n.View().SelfMember(); joined || member.Err() != nil {
+			t.Errorf("the new node has bootstrapped: %t; the member: %v", joined, member.Err())
+		}
+	})
 }

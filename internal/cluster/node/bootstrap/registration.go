@@ -56,9 +56,10 @@ type registration struct {
 
 	silentSince time.Time // since when members are registered, and none answers
 
-	challenge challenge
-	watched   bool      // the store knows that this member answers challenges
-	refreshAt time.Time // when the row is due
+	challenge       challenge
+	refusedByLiving bool      // a member has answered a challenge although its address refused
+	watched         bool      // the store knows that this member answers challenges
+	refreshAt       time.Time // when the row is due
 }
 
 func newRegistration(n *Discovery) *registration {

@@ -89,8 +89,8 @@ func idOf(r store.Runner) member.ID {
 type challenge struct {
 	runners []store.Runner // all of them have refused every probe since it began
 	token   store.Token    // of the challenge lease; another one means that it had expired
+	began   time.Time
 	ends    time.Time
-	lasts   time.Duration
 }
 
 // proveCrash advances the challenge with a table that was read after the given time. It reports
@@ -99,6 +99,11 @@ func (e *registration) proveCrash(ctx context.Context, t table, read time.Time) 
 	before, runners := e.challenge, t.runners()
 	e.challenge = challenge{}
 	if e.n.cfg.NoCrashDetection || len(runners) == 0 || slices.ContainsFunc(runners, func(r store.Runner) bool { return !e.refuses(ctx, r) }) {
+		return false, nil
+	}
+	if e.refusedByLiving {
+		e.challenge = challenge{runners: runners}
+		e.explainRefusal(runners)
 		return false, nil
 	}
 	try, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -120,14 +125,14 @@ func (e *registration) proveCrash(ctx context.Context, t table, read time.Time) 
 	if read.Before(before.ends) {
 		return false, nil
 	}
-	if t.refreshedWithin(before.lasts) {
-		e.explainRefusal(runners)
-		return false, nil
-	}
-	return true, nil
+	// If a running member has refused, this network refuses for the living. Another challenge would
+	// then succeed at the first moment at which the members cannot write to the store.
+	e.refusedByLiving = t.refreshedWithin(read.Sub(before.began))
+	return !e.refusedByLiving, nil
 }
 
 func (e *registration) beginChallenge(ctx context.Context, runners []store.Runner, token store.Token) error {
+	began := time.Now()
 	watched, err := e.store.Holder(ctx, watchedLease(e.row.Cluster, runners[0].ClusterID))
 	if err != nil {
 		return err
@@ -136,7 +141,7 @@ func (e *registration) beginChallenge(ctx context.Context, runners []store.Runne
 	if watched.Token == 0 {
 		lasts += refreshEvery
 	}
-	e.challenge = challenge{runners: runners, token: token, ends: time.Now().Add(lasts), lasts: lasts}
+	e.challenge = challenge{runners: runners, token: token, began: began, ends: time.Now().Add(lasts)}
 	return nil
 }
 
