@@ -15,6 +15,7 @@ import (
 var splits = []fault{
 	{"split", (*World).split},
 	{"silence", (*World).silenceOne},
+	{"evict and leave", (*World).evictAndLeave},
 	{"freeze", (*World).freezeSome},
 	{"displace", (*World).displaceOne},
 	{"stale joiner", (*World).strandJoiner},
@@ -96,7 +97,7 @@ func (d *divide) restart(place, side int) {
 	d.w.faultf("%s restarts on side %d", placeAddress(place), side)
 }
 
-// halves draws two groups of all places: at random, or by data center.
+// halves draws two groups of all places: at random, or by data center. The smaller comes first.
 func (w *World) halves() (one, other []*node) {
 	byCenter, center := w.maybe(2), w.nodes[0].view.DataCenter
 	byCenter = byCenter && slices.ContainsFunc(w.nodes, func(n *node) bool { return n.view.DataCenter != center })
@@ -106,6 +107,9 @@ func (w *World) halves() (one, other []*node) {
 		} else {
 			other = append(other, n)
 		}
+	}
+	if len(other) < len(one) {
+		return other, one
 	}
 	return one, other
 }
@@ -151,7 +155,7 @@ func (w *World) silenceOne() (string, bool) {
 	} else if !w.maybe(6) {
 		loseStore(nil, n)
 	}
-	if len(others) > 0 && w.maybe(2) {
+	if len(others) > 0 && w.maybe(3) {
 		leaver := others[w.dice.IntN(len(others))]
 		w.later(w.between(0, 4*time.Second), func() { w.leave(leaver) })
 	}
@@ -174,9 +178,26 @@ func (w *World) silenceOne() (string, bool) {
 	return fmt.Sprintf("%s towards %d", n.id, len(others)), true
 }
 
-// freezeSome suspends the machine of several nodes. They may wake without the store and the others.
+// evictAndLeave cuts a node off from the others and the store. The member that writes the verdict on
+// it then leaves, while the node is back but drops all gossip.
+func (w *World) evictAndLeave() (string, bool) {
+	n, ok := w.some()
+	if !ok {
+		return "", false
+	}
+	d := w.newDivide([]*node{n}, w.allBut(n))
+	w.cutStore(w.between(5*time.Second, 30*time.Second), n)
+	w.upon(named, n, func(by, _ *node) {
+		n.inboxFullUntil = w.now.Add(w.between(0, 5*time.Second))
+		d.end()
+		w.leave(by)
+	})
+	return n.id.String(), true
+}
+
+// freezeSome suspends the machine of most nodes. They may wake without the store and the others.
 func (w *World) freezeSome() (string, bool) {
-	frozen, others := w.halves()
+	others, frozen := w.halves()
 	lasts := w.between(20*time.Second, 45*time.Second)
 	var ids []member.ID
 	for _, n := range frozen {
@@ -266,9 +287,6 @@ func (w *World) interruptPromotion() (string, bool) {
 // The old ones restart on the other side.
 func (w *World) replaceSide() (string, bool) {
 	old, other := w.halves()
-	if len(other) < len(old) {
-		old, other = other, old
-	}
 	d := w.newDivide(old, other)
 	for range 1 + w.dice.IntN(2) {
 		w.later(w.soon(3*time.Second), func() { d.join(0) })
@@ -309,7 +327,10 @@ func (w *World) slowStore() (string, bool) {
 }
 
 func (w *World) cutStoreOfSome() (string, bool) {
-	some, _ := w.halves()
+	some, other := w.halves()
+	if w.maybe(2) {
+		some = other
+	}
 	w.cutStore(w.between(time.Second, 40*time.Second), some...)
 	return "for some nodes", len(some) > 0
 }
