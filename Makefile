@@ -333,7 +333,7 @@ schedules: #soak# fault tests of whole nodes under SEEDS (100) reproducible goro
 
 sim: ## the seeded simulations over SEEDS (1600) seeds
 	$(GO) test ./internal/testing/sim ./shard/internal/shardsim -timeout 60m -seeds $(SEEDS) \
-		-run '^Test(Storm|StormOfSplits|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds|Deployments)$$'
+		-run '^Test(Storm|StormOfSplits|StormOfPromotions|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds|Deployments)$$'
 
 staticcheck: bin/staticcheck #other# staticcheck over all modules
 	bin/staticcheck -tags $(TAGS) $(PACKAGES)

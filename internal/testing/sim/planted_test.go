@@ -218,7 +218,7 @@ func TestStormsFindPlants(t *testing.T) {
 		return
 	}
 	findAll(t, plants, "TestStorm")
-	findAll(t, rules, "TestStormOfSplits")
+	findAll(t, rules, "TestStormOf(Splits|Promotions)")
 }
 
 func findAll(t *testing.T, all []planted, test string) {
@@ -262,7 +262,7 @@ func (p planted) storm(t *testing.T, test string) (string, error) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%s does not build: %v\n%s", p.name, err, out)
 	}
-	run := exec.CommandContext(t.Context(), binary, "-test.run", "^"+test+"$", "-test.timeout", (10 * time.Minute).String(), "-seeds", "2000", "-whole")
+	run := exec.CommandContext(t.Context(), binary, "-test.run", "^"+test+"$", "-test.failfast", "-test.timeout", (10 * time.Minute).String(), "-seeds", "2000", "-whole")
 	run.Dir = filepath.Join(top, "internal", "testing", "sim")
 	out, err := run.CombinedOutput()
 	if err != nil && !strings.Contains(string(out), "seed ") {

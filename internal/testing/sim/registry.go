@@ -53,7 +53,8 @@ func (w *World) register(n *node) {
 	}
 	listed := w.registered()
 	w.step(n, listed)
-	if row.vacant = cmp.Or(row.vacant, w.now); listed.ID != 0 {
+	row.vacant = cmp.Or(row.vacant, w.now)
+	if listed.ID != 0 {
 		row.vacant = time.Time{}
 	}
 	isVacant := listed.ID == 0 && (len(listed.Contacts) == 0 || w.now.Sub(row.vacant) >= vacantFor)

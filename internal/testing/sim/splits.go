@@ -219,7 +219,8 @@ func (w *World) displaceOne() (string, bool) {
 		return "", false
 	}
 	n.deaf, n.offline = true, !w.maybe(3)
-	switch lasts := w.between(5*time.Second, 50*time.Second); w.dice.IntN(3) {
+	lasts := w.between(5*time.Second, 50*time.Second)
+	switch w.dice.IntN(3) {
 	case 0:
 		w.cutStore(lasts, n)
 	case 1:

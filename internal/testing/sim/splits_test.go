@@ -12,18 +12,26 @@ import (
 
 // A cluster with the verdict log never splits, even in the faults that are most likely to split it.
 func TestStormOfSplits(t *testing.T) {
-	sum := storms(t, seeds(usual), splitScript)
+	sum := storms(t, seeds(usual), func(w *World) { splitScript(w, splits) })
 	wantPaths(t, sum, "a member is evicted", "a joiner starts over", "a slot is closed",
 		"the store loses a verdict that a member has not read", "the store loses a verdict that all members have read")
 }
 
-func splitScript(w *World) {
+// The same, with only the faults that hit a member before it is established. They must coincide to
+// do harm, which is rare among all the others.
+func TestStormOfPromotions(t *testing.T) {
+	promotions := slices.DeleteFunc(slices.Clone(splits), func(f fault) bool { return f.name != "half promoted" && f.name != "stale joiner" })
+	storms(t, seeds(usual/2), func(w *World) { splitScript(w, promotions) })
+}
+
+// splitScript starts a cluster with the verdict log, lets a storm pass, and waits for its recovery.
+func splitScript(w *World, combined []fault) {
 	chooseDeployment(w)
 	w.Start(w.fewer([]int{1, 1, 2, 2, 2, 3, 3, 3, 4, 5, 5, 7}[w.rand.IntN(12)]))
 	w.Eventually(time.Minute, Converged)
 	w.Run(2 * time.Second) // until the witnesses are armed
 	w.watchClusters()
-	stormOfSplits(w)
+	stormOfSplits(w, combined)
 	w.Heal()
 	downLostDataCenters(w)
 	w.Eventually(3*time.Minute, Converged)
@@ -51,7 +59,7 @@ func chooseDeployment(w *World) {
 
 // stormOfSplits plans a few combined faults and a few plain ones, close enough to overlap. Most
 // of these storms have good weather, because the margins hold only then.
-func stormOfSplits(w *World) {
+func stormOfSplits(w *World, combined []fault) {
 	weather := w.drawWeather()
 	if w.chance(0.75) {
 		weather.Drop, weather.Tail = min(weather.Drop, 0.05), 0
@@ -59,7 +67,7 @@ func stormOfSplits(w *World) {
 	if !w.without("weather") {
 		w.SetWeather(weather)
 	}
-	kinds := slices.Concat(draw(w.rand, splits, 1+w.rand.IntN(4)), draw(w.rand, faults, w.rand.IntN(4)))
+	kinds := slices.Concat(draw(w.rand, combined, 1+w.rand.IntN(4)), draw(w.rand, faults, w.rand.IntN(4)))
 	for _, f := range kinds {
 		w.planFault(f, time.Duration(w.rand.Int64N(int64(20*time.Second))), w.rand.Uint64())
 	}

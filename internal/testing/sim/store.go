@@ -61,7 +61,8 @@ func (w *World) callStore(n *node, execute func() (answer func()), timedOut func
 		w.afterOn(n, timeout, timedOut)
 	}
 	w.after(there, func() {
-		if answer := execute(); isAnswered {
+		answer := execute()
+		if isAnswered {
 			w.afterOn(n, took-there, answer)
 		}
 	})
