@@ -222,9 +222,13 @@ func (d *disseminator) sendToUnseen(p Perspective, limit int) {
 }
 
 // sendFinalState sends the state to a few random members, because this node may run no more rounds.
+// Other data centers get it too. They cannot remove the last member of this one unless they see it go.
 func (d *disseminator) sendFinalState(p Perspective) {
-	for _, to := range sample(d.cfg.Rand, p.Targets(true, false, nil, 0), finalFanout) {
-		d.sendState(p.State, to)
+	foreign := member.SelectIDs(p.Members, func(m member.Member) bool { return m.DataCenter != p.DataCenter && !going(m.Status) })
+	for _, candidates := range [][]member.ID{p.Targets(true, false, nil, 0), foreign} {
+		for _, to := range sample(d.cfg.Rand, candidates, finalFanout) {
+			d.sendState(p.State, to)
+		}
 	}
 }
 

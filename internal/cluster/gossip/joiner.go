@@ -39,7 +39,7 @@ type joiner struct {
 // A formerCluster is what a node that starts over remembers.
 type formerCluster struct {
 	id member.ClusterID
-	up []member.ID // members that had been Up, and whose addresses no successor has answered from
+	up []member.ID // members that may be Up, and whose addresses have not answered otherwise
 }
 
 type joinPhase uint8
@@ -154,7 +154,7 @@ func (j *joiner) askIfFormer(now time.Time, from member.ID, cluster member.Clust
 }
 
 func (j *joiner) question(now time.Time) InitJoin {
-	return InitJoin{Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Choice: j.contacts.choice(now)}
+	return InitJoin{Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Choice: j.contacts.choice(now), Former: j.former.id}
 }
 
 // tick runs the timers that are due, until one ends the handshake.
@@ -216,10 +216,14 @@ func (j *joiner) joinContacts(now time.Time, in JoinContacts) joinResult {
 
 // startOver begins to ask the seeds and the members of a state. It waits for one retry first, because
 // a Welcome may bring back the very state that the node has given up.
-func (j *joiner) startOver(now time.Time, s *State) {
+func (j *joiner) startOver(now time.Time, p Perspective) {
 	j.begin(now)
-	j.former.id = s.ID
-	j.former.up = member.SelectIDs(s.Members, func(m member.Member) bool { return m.UpNumber != member.NeverUp && !going(m.Status) })
+	j.former.id = p.ID
+	mayHaveBegun := p.onlyJoiners() && mayMoveUp(j.cfg, p) // The news of the first promotion may be lost.
+	j.former.up = member.SelectIDs(p.Members, func(m member.Member) bool {
+		mayBeUp := m.UpNumber != member.NeverUp || mayHaveBegun
+		return mayBeUp && !going(m.Status) && m.ID != p.Self
+	})
 	j.former.up = sample(j.cfg.Rand, j.former.up, maxFanout)
 	if j.contacts.mode == byAddress {
 		j.contacts.mode = bySeeds
@@ -323,7 +327,7 @@ func (j *joiner) receiveNack(now time.Time, from member.ID, msg InitJoinNack) {
 		j.contacts.recordDeclined(now, from.Address, msg.Declined)
 		return
 	}
-	j.former.up = slices.DeleteFunc(j.former.up, from.Replaces)
+	j.former.up = slices.DeleteFunc(j.former.up, func(id member.ID) bool { return id == from || from.Replaces(id) })
 	j.contacts.recordNack(now, from.Address, msg.Choice)
 	// If no seed is a member, the first one need not wait for the timeout. It still waits for one
 	// retry, because all seeds may have restarted, and the remaining members then invite them.

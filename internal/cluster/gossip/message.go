@@ -19,6 +19,8 @@ type (
 		Cluster  string         `cbor:"1,keyasint"`
 		Settings []Setting      `cbor:"2,keyasint,omitempty"` // the joiner's values that have to agree
 		Choice   member.Address `cbor:"3,keyasint,omitzero"`  // see [JoinContacts]
+
+		Former member.ClusterID `cbor:"4,keyasint,omitempty"` // the cluster that the sender has given up, if any
 	}
 
 	// InitJoinAck says yes to an [InitJoin]. As an invitation it is sent

@@ -51,6 +51,11 @@ func (p Perspective) joining() bool {
 	return status == member.Joining || status == member.WeaklyUp
 }
 
+// onlyJoiners reports whether this node is joining, and knows no member that is settled.
+func (p Perspective) onlyJoiners() bool {
+	return p.joining() && !slices.ContainsFunc(p.Members, func(m member.Member) bool { return settled(m.Status) })
+}
+
 // crashed returns, in order, the Down members that were evicted.
 func (p Perspective) crashed() []member.ID {
 	return slices.DeleteFunc(p.Table.terminated(), func(id member.ID) bool { return !p.down(id) })

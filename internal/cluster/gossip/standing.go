@@ -11,7 +11,7 @@ import (
 //
 //	joining     -> Up           the leader promotes it
 //	joining     -> starts over  it is stranded or omitted, or its only Up member has a successor
-//	Up          -> established  all settled members of its data center have seen it Up
+//	Up          -> established  the older members of its data center have seen it Up
 //	Up          -> stops        its only other Up member has a successor
 //
 // The leader promotes a member without waiting for the joining ones. So a member that is not
@@ -28,14 +28,19 @@ type standing struct {
 }
 
 // establish records who has seen this node Up. It reports whether the node has just become Up.
+//
+// A younger member need not have seen it, because every version in which that one is Up has this node
+// Up too. Otherwise one that failed as both were promoted would keep all others from deciding.
 func (s *standing) establish(p Perspective) (justUp bool) {
 	if s.established || !p.cameUp(p.Self) {
 		return false
 	}
 	justUp = len(s.knowUp) == 0
 	s.knowUp = s.knowUp.union(p.Seen).with(p.Self)
+	own := p.selfMember().UpNumber
 	s.established = !slices.ContainsFunc(p.Members, func(m member.Member) bool {
-		return m.DataCenter == p.DataCenter && settled(m.Status) && !s.knowUp.has(m.ID)
+		isElder := m.DataCenter == p.DataCenter && m.UpNumber <= own
+		return isElder && settled(m.Status) && !s.knowUp.has(m.ID)
 	})
 	return justUp
 }

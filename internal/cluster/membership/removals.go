@@ -37,12 +37,6 @@ type removals struct {
 	joins    []heldJoin // at most one for each member
 	unlogged []deadline // members that are out by gossip, as after a down by hand, and when to write that
 
-	ungossiped []deadline // members that the log names and gossip does not, and when to down them
-	compared   struct {
-		members []member.Member
-		named   member.Set
-	}
-
 	proposed      []member.ID
 	proposedSince time.Time
 }
@@ -57,10 +51,6 @@ type heldJoin struct {
 type deadline struct {
 	id member.ID
 	at time.Time
-}
-
-func findDeadline(list []deadline, id member.ID) int {
-	return slices.IndexFunc(list, func(d deadline) bool { return d.id == id })
 }
 
 func newRemovals(now time.Time, v *member.View, w gossip.Welcome) *removals {
@@ -133,7 +123,8 @@ func catchUpDelay(v *member.View) time.Duration {
 }
 
 func (r *removals) noteUnlogged(id member.ID, due time.Time) {
-	if id != r.self && !r.names(id) && findDeadline(r.unlogged, id) < 0 {
+	isNoted := slices.ContainsFunc(r.unlogged, func(d deadline) bool { return d.id == id })
+	if id != r.self && !r.names(id) && !isNoted {
 		r.unlogged = append(r.unlogged, deadline{id, due})
 	}
 }
@@ -162,34 +153,18 @@ func (r *removals) releaseJoins(now time.Time) (released []gossip.Received) {
 	return released
 }
 
-// unapplied returns the members of this data center that must now be downed because the log names them.
-func (r *removals) unapplied(now time.Time, v *member.View) (due []member.ID) {
-	if named := r.log.Named(); !shared(r.compared.members, v.Members) || !shared(r.compared.named, named) {
-		r.compared.members, r.compared.named = v.Members, named
-		r.ungossiped = r.findUngossiped(now, v)
-	}
-	r.ungossiped = slices.DeleteFunc(r.ungossiped, func(d deadline) bool {
-		isDue := timing.Due(d.at, now)
-		if isDue {
-			due = append(due, d.id)
+// unapplied returns the members that the log names, that gossip has not downed, and that have been
+// unreachable since a time. Only members of this data center can be unreachable.
+//
+// A member that was named for a few seconds of silence, and could not be fenced, must not be downed
+// sooner than the resolver would do it. The margin is only long enough from then on.
+func (r *removals) unapplied(v *member.View, h *history, since time.Time) (due []member.ID) {
+	for _, id := range v.Unreachable {
+		if member.Lives(v, id) && r.names(id) && !h.unreachableSince(v, id).After(since) {
+			due = append(due, id)
 		}
-		return isDue
-	})
+	}
 	return due
-}
-
-func (r *removals) findUngossiped(now time.Time, v *member.View) (found []deadline) {
-	for _, m := range v.Members {
-		if m.Status == member.Down || m.DataCenter != v.DataCenter || !r.names(m.ID) {
-			continue
-		}
-		d := deadline{m.ID, now.Add(writerFirst)}
-		if i := findDeadline(r.ungossiped, m.ID); i >= 0 {
-			d = r.ungossiped[i]
-		}
-		found = append(found, d)
-	}
-	return found
 }
 
 // mayPropose reports whether this node may write a verdict. One that is Exiting or Down may have been
@@ -234,9 +209,6 @@ func (r *removals) requests(now time.Time, v *member.View, established bool) ([]
 		readEvery = readInTrouble
 	}
 	due, wake := r.log.Next(now, r.proposed, mayPropose(v), readEvery)
-	for _, d := range r.ungossiped {
-		wake = timing.Earliest(wake, d.at)
-	}
 	if now.Before(r.decision.giveUpAt) {
 		wake = timing.Earliest(wake, r.decision.giveUpAt)
 	}

@@ -23,7 +23,9 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	}
 	waits = append(waits, h.mistakes(now)...)
 	waits = append(waits, h.convergence(v, c.closing)...)
-	waits = append(waits, c.Deciding()...)
+	if !isLedByJoiner(v) {
+		waits = append(waits, c.Deciding()...)
+	}
 	if since := c.PausedSince(); !since.IsZero() {
 		waits = append(waits, member.Wait{
 			What: member.WaitStore, Since: since,
@@ -38,6 +40,8 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	}
 	return waits
 }
+
+func isLedByJoiner(v *member.View) bool { return isJoining(v, v.Leader) }
 
 // Late lists the monitored members that have missed two heartbeats, but are not unreachable yet.
 func (c *Core) Late(now time.Time) []member.ID { return c.machine.Silent(now) }
@@ -143,6 +147,16 @@ func (h *history) lookAtBlames(now time.Time, observations []member.Observation)
 	h.blames = blames
 }
 
+// unreachableSince returns when the oldest of the current observations about an unreachable member was made.
+func (h *history) unreachableSince(v *member.View, id member.ID) (since time.Time) {
+	for _, o := range v.Observations {
+		if o.Subject == id {
+			since = timing.Earliest(since, h.blames[o])
+		}
+	}
+	return since
+}
+
 // shared tells whether two lists are the very same one, as they are in most views that
 // follow each other: only who has seen them changes.
 func shared[T any](a, b []T) bool {
@@ -191,6 +205,9 @@ func (h *history) convergence(v *member.View, closing bool) []member.Wait {
 		if !v.Reachable(id) {
 			w.Why = "members that cannot be reached cannot agree: nobody comes up or is removed meanwhile"
 			w.Act = "bring them back, wait for the split brain resolver, or down those that are dead by hand"
+			if isLedByJoiner(v) {
+				w.Act = "bring them back, or down those that are dead by hand: members that are not Up cannot remove them"
+			}
 			if closing {
 				w.Act = "stop all nodes: while the whole cluster shuts down no member is downed, and a leave times out"
 			}

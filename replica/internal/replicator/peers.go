@@ -40,6 +40,11 @@ type peers struct {
 	byID    map[member.ID]*peer
 	members map[lattice.Node]bool
 
+	cluster member.ClusterID
+	// following are the other joiners of a cluster that this node has given up. They may come to this
+	// one later and write on, so this node agrees to prune none of them until they have.
+	following map[lattice.Node]bool
+
 	// A new epoch begins whenever replicas may have missed each other's writes. Each peer then pulls
 	// from this node, and this node from each peer.
 	epoch   uint64
@@ -51,6 +56,9 @@ type peers struct {
 func (ps *peers) setView(v *member.View) {
 	self, _ := v.SelfMember()
 	self.ID = ps.self.ID
+	if v.Cluster != ps.cluster {
+		ps.changeCluster(v.Cluster)
+	}
 	before, changed := ps.byID, self.Status != ps.self.Status
 	ps.self, ps.list, ps.byID = self, nil, map[member.ID]*peer{}
 	ps.members = map[lattice.Node]bool{lattice.NodeOf(self.ID): true}
@@ -67,9 +75,22 @@ func (ps *peers) setView(v *member.View) {
 		changed = changed || p.Status != m.Status || p.reachable != reachable
 		p.Member, p.reachable = m, reachable
 		ps.list, ps.byID[m.ID], ps.members[p.node] = append(ps.list, p), p, true
+		delete(ps.following, p.node)
 	}
 	if changed || len(before) != len(ps.byID) {
 		ps.newEpoch()
+	}
+}
+
+func (ps *peers) changeCluster(id member.ClusterID) {
+	ps.cluster = id
+	if ps.following == nil {
+		ps.following = map[lattice.Node]bool{}
+	}
+	for _, p := range ps.list {
+		if p.UpNumber == member.NeverUp {
+			ps.following[p.node] = true
+		}
 	}
 }
 
@@ -93,7 +114,7 @@ func (ps *peers) stable() bool {
 	})
 }
 
-func (ps *peers) removed(n lattice.Node) bool { return !ps.members[n] }
+func (ps *peers) removed(n lattice.Node) bool { return !ps.members[n] && !ps.following[n] }
 
 // review confirms the announced marks that this node agrees with, and drops the others. It accepts
 // a new owner only after the previous one is removed, and so can no longer deliver a pruned state.
