@@ -42,7 +42,7 @@ func (x *explorer) trimSeen(n *node) {
 	}
 }
 
-// establish notes who has seen node i Up. Once all Up members of its data center have, nobody can
+// establish notes who has seen node i Up. Once the older Up members of its data center have, nobody can
 // become Up there without its knowledge.
 func (x *explorer) establish(s *state, i int) {
 	n := &s.nodes[i]
@@ -50,7 +50,7 @@ func (x *explorer) establish(s *state, i int) {
 		return
 	}
 	n.sawUp |= n.seen
-	seenByAll := (n.with(up) & x.center(i)).within(n.sawUp)
+	seenByAll := (n.with(up) & x.center(i) &^ s.younger(i)).within(n.sawUp)
 	if seenByAll || !x.has(establishAfterSeen) {
 		n.established, n.sawUp = true, 0
 	}
@@ -126,8 +126,40 @@ func (x *explorer) promote(i int) {
 	if joiners == 0 || !x.leads(i) {
 		return
 	}
-	x.begin().mark(i, joiners, up)
+	s := x.begin()
+	s.number(i, joiners)
+	s.mark(i, joiners, up)
 	x.commit(i, "promotes", joiners)
+}
+
+// number gives joiners the up-numbers that follow the highest in the view of node i. A node that two
+// leaders promote keeps the lower one.
+func (s *state) number(i int, joiners set) {
+	var next uint8
+	for j, n := range s.upNumbers {
+		if s.nodes[i].with(up).has(j) {
+			next = max(next, n)
+		}
+	}
+	for j, old := range s.upNumbers {
+		if !joiners.has(j) {
+			continue
+		}
+		next++
+		if old == 0 || next < old {
+			s.upNumbers[j] = next
+		}
+	}
+}
+
+// younger returns the nodes with a higher up-number than node i.
+func (s *state) younger(i int) (nodes set) {
+	for j, n := range s.upNumbers {
+		if n > s.upNumbers[i] {
+			nodes |= only(j)
+		}
+	}
+	return nodes
 }
 
 // remove drops the Down members from the view. That matters only for the margin, and for what a joiner

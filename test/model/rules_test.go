@@ -17,7 +17,7 @@ const (
 
 	// Only an established member marks others as Down.
 	establishedMarksDown
-	// An Up member is established only once all Up members of its data center have seen it Up.
+	// An Up member is established only once the older Up members of its data center have seen it Up.
 	establishAfterSeen
 	// Only an established member replaces a living incarnation with its successor.
 	establishedReplaces

@@ -131,6 +131,8 @@ type state struct {
 	inMargin set                 // the members whose downing margin has begun
 	moved    set                 // the members whose work has started elsewhere
 	used     budget
+
+	upNumbers [maxNodes]uint8 // zero for the first members, and for nodes that were never promoted
 }
 
 // mark raises the status of those members that node i knows.

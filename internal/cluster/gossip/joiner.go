@@ -216,10 +216,9 @@ func (j *joiner) joinContacts(now time.Time, in JoinContacts) joinResult {
 
 // startOver begins to ask the seeds and the members of a state. It waits for one retry first, because
 // a Welcome may bring back the very state that the node has given up.
-func (j *joiner) startOver(now time.Time, p Perspective) {
+func (j *joiner) startOver(now time.Time, p Perspective, mayHaveBegun bool) {
 	j.begin(now)
 	j.former.id = p.ID
-	mayHaveBegun := p.onlyJoiners() && mayMoveUp(j.cfg, p) // The news of the first promotion may be lost.
 	j.former.up = member.SelectIDs(p.Members, func(m member.Member) bool {
 		mayBeUp := m.UpNumber != member.NeverUp || mayHaveBegun
 		return mayBeUp && !going(m.Status) && m.ID != p.Self

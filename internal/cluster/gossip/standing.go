@@ -23,6 +23,10 @@ type standing struct {
 	established bool
 	knowUp      ids // the members that have seen a version in which this node is Up
 
+	// mayHaveBegun says that this node has agreed to a version in which the first members could be
+	// promoted. Any other joiner may then be Up, although the news has not come.
+	mayHaveBegun bool
+
 	unknownSince time.Time // since when members have sent only states without this node
 	aloneSince   time.Time // since when no reachable member can promote this node
 }
@@ -63,6 +67,7 @@ func (s *standing) stranded(now time.Time, in Summary) (reason string) {
 	}
 	// A cluster that still waits for more members loses nothing by waiting.
 	isDue := anySenior || mayMoveUp(s.cfg, in.Perspective)
+	s.mayHaveBegun = s.mayHaveBegun || isDue && !anySenior && len(in.unreachable) == 0
 	switch {
 	case anyDown && !anySenior: // Those that have downed them may not know this node.
 		return "all members that could promote it were downed"

@@ -125,8 +125,8 @@ var rules = []planted{
 	},
 	{
 		"a member downs one of another data center", "internal/cluster/membership/removals.go",
-		" || m.DataCenter != v.DataCenter || !r.names",
-		" || !r.names",
+		"	for _, id := range v.Unreachable {\n		if member.Lives(v, id)",
+		"	for _, id := range r.log.Named() {\n		if member.Lives(v, id)",
 	},
 	{
 		"a member is established once it is Up", "internal/cluster/gossip/standing.go",
