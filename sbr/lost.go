@@ -12,12 +12,28 @@ func (r *Resolver) situation() Situation {
 	current := r.current()
 	return Situation{
 		Self:         r.self,
-		Members:      slices.Clone(r.members),
+		Members:      r.candidates(),
 		Unreachable:  r.accused(current),
 		Observations: current,
 		SeenBy:       r.seen,
 		Wary:         true,
 	}
+}
+
+// candidates returns the members, with those that this node has downed as they were before. Until they
+// are removed, a member that is now unreachable may not have heard of that, and may count them for its
+// side. Two decisions in a row could otherwise turn a minority into a majority.
+func (r *Resolver) candidates() []member.Member {
+	members := slices.Clone(r.members)
+	if r.unreached.downable == 0 {
+		return members
+	}
+	for _, was := range r.downed {
+		if i, ok := r.find(was.ID); ok {
+			members[i] = was
+		}
+	}
+	return members
 }
 
 // accused are the unreachable without those that only the lost hold for it,
