@@ -42,7 +42,8 @@ func (w *world) restore(a, b *troupe.Node) {
 
 // startWithFastFailover starts nodes with a store, and waits until each has its witnesses.
 func (w *world) startWithFastFailover(size int) []*troupe.Node {
-	w.change = withStore(store.NewMemory())
+	db := store.NewMemory()
+	w.change = func(cfg *troupe.Config) { cfg.Store = db }
 	nodes := w.startAll(size)
 	for _, n := range nodes {
 		n.EnableFastFailover()

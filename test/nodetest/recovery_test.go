@@ -248,3 +248,30 @@ func TestAnotherMemberWritesTheVerdictIfOnlyTheLeaderLacksTheStore(t *testing.T)
 		c.wantOneCluster(time.Minute, nodes[:2])
 	})
 }
+
+// The joiners are a majority of the contacts, but their only member may outlive the partition.
+func TestJoinersThatLoseTheirOnlyMemberElectNoSecondCluster(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.seeds, w.change = nil, withContacts(fiveContacts)
+		first := []*troupe.Node{w.start("n1"), w.start("n2"), w.start("n3")}
+		w.sees(time.Minute, first, first)
+		for _, n := range first[1:] {
+			if err := n.Leave(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.sees(time.Minute, first[:1], first[:1])
+		time.Sleep(50 * time.Millisecond) // The leader has just acted, and will not do so during the next joins.
+		joiners := []*troupe.Node{w.start("n2"), w.start("n3"), w.start("n4")}
+		for _, n := range joiners {
+			w.eventually(time.Second, n, "a member", func(v *troupe.View) bool { return len(v.Members) > 0 })
+		}
+		w.part(first[:1], joiners)
+		time.Sleep(2 * time.Minute)
+		for _, n := range joiners {
+			if v := n.View(); v.Cluster != first[0].View().Cluster {
+				t.Errorf("%v has formed a second cluster: %v", n.ID(), v.Members)
+			}
+		}
+	})
+}

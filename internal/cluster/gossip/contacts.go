@@ -23,6 +23,7 @@ type contacts struct {
 
 	firstSeed bool      // this node is the first of the configured seeds, and so may bootstrap
 	rules     voteRules // for byDiscovery
+	abstains  bool      // a listed seed may be Up in a cluster that this node has given up
 	electedAt time.Time // since when this node has had enough votes; zero while it has not
 
 	inviteAt time.Time
@@ -181,7 +182,7 @@ func (c *contacts) anyLocked(now time.Time) bool {
 
 // choice returns this node's vote, or zero if there is no vote.
 func (c *contacts) choice(now time.Time) member.Address {
-	if c.rules.required == 0 {
+	if c.rules.required == 0 || c.abstains {
 		return member.Address{}
 	}
 	lowest := c.cfg.Self.Address
@@ -195,6 +196,15 @@ func (c *contacts) choice(now time.Time) member.Address {
 
 func (c *contacts) isVoter(now time.Time, s seed) bool {
 	return !s.choice.IsZero() && now.Sub(s.nackedAt) < voteRounds*c.cfg.Times.JoinRetry
+}
+
+// abstainFor withholds this node's vote while discovery lists any of these members. A lone member can
+// outlive a partition, and its joiners must not form a second cluster meanwhile.
+func (c *contacts) abstainFor(members []member.ID) {
+	c.abstains = slices.ContainsFunc(members, func(id member.ID) bool {
+		s := findSeed(c.seeds, id.Address)
+		return s != nil && s.listed
+	})
 }
 
 // updateVote drops unlisted seeds that have fallen silent, and reports whether this node has been

@@ -228,6 +228,7 @@ func (j *joiner) startOver(now time.Time, p Perspective, mayHaveBegun bool) {
 		j.contacts.mode = bySeeds
 	}
 	j.contacts.startRound()
+	j.contacts.abstainFor(j.former.up)
 	j.phase = asking
 	j.retryAt = now.Add(j.cfg.Times.JoinRetry)
 	j.phaseEndAt = j.retryAt.Add(j.cfg.Times.SeedTimeout)
@@ -266,6 +267,7 @@ func (j *joiner) sendRequest(now time.Time) joinResult {
 		j.out.send(member.ID{Address: j.target.address}, joinRequest(j.cfg, j.target.cluster))
 		return nil
 	}
+	j.contacts.abstainFor(j.former.up)
 	won := j.contacts.updateVote(now)
 	if won {
 		return j.newCluster(j.contacts.quorum())

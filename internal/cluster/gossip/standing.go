@@ -23,8 +23,8 @@ type standing struct {
 	established bool
 	knowUp      ids // the members that have seen a version in which this node is Up
 
-	// mayHaveBegun says that this node has agreed to a version in which the first members could be
-	// promoted. Any other joiner may then be Up, although the news has not come.
+	// mayHaveBegun says that this node has agreed to a version in which another could promote the
+	// first members. Any other joiner may then be Up, although the news has not come.
 	mayHaveBegun bool
 
 	unknownSince time.Time // since when members have sent only states without this node
@@ -67,7 +67,8 @@ func (s *standing) stranded(now time.Time, in Summary) (reason string) {
 	}
 	// A cluster that still waits for more members loses nothing by waiting.
 	isDue := anySenior || mayMoveUp(s.cfg, in.Perspective)
-	s.mayHaveBegun = s.mayHaveBegun || isDue && !anySenior && len(in.unreachable) == 0
+	anotherMayPromote := isDue && !anySenior && len(in.unreachable) == 0 && in.leader != in.Self
+	s.mayHaveBegun = s.mayHaveBegun || anotherMayPromote
 	switch {
 	case anyDown && !anySenior: // Those that have downed them may not know this node.
 		return "all members that could promote it were downed"

@@ -46,7 +46,7 @@ func offerWait(now time.Time, j *joiner) member.Wait {
 	case slices.ContainsFunc(c.seeds, func(s seed) bool { return s.declined != "" }):
 		w.Why = "an earlier process at this address is still a member, and the members that answer cannot remove it"
 		w.Act = "if it has stopped, and no member of its data center runs, down it by hand at a running member"
-	case c.firstSeed && len(j.former.up) > 0:
+	case c.firstSeed && len(j.former.up) > 0, c.abstains && c.rules.required > 0:
 		w.Why += "; it has lost the members of its cluster, and will not bootstrap another while they may run"
 		w.Act = "bring them back, or restart this node if they have all stopped"
 	case c.firstSeed && c.anyLocked(now):

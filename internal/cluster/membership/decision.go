@@ -30,16 +30,16 @@ const (
 )
 
 // newDecision plans how long to try. A member that is not established cannot apply a verdict, and must
-// hope that another one on its side does. It tries that briefly, and only on the larger side.
+// hope that another one on its side does. It tries that only on the larger side.
 func newDecision(down []member.ID, a sbr.Acquire, established bool) decision {
-	d := decision{down: down, turn: awaited}
-	if !a.Patient || !established {
-		d.giveUpAt = a.At.Add(sbr.AskWithin)
+	switch {
+	case a.Patient:
+		return decision{down: down, turn: awaited}
+	case established:
+		return decision{down: down, turn: awaited, giveUpAt: a.At.Add(sbr.AskWithin)}
+	default:
+		return decision{down: down, turn: refused}
 	}
-	if !a.Patient && !established {
-		d.turn = refused
-	}
-	return d
 }
 
 func (d *decision) answer(hasTurn bool) {

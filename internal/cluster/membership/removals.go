@@ -8,6 +8,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/verdict"
+	"github.com/troupe-go/troupe/sbr"
 )
 
 const (
@@ -174,14 +175,20 @@ func mayPropose(v *member.View) bool {
 	return self.UpNumber != member.NeverUp && self.Status != member.Exiting && self.Status != member.Down
 }
 
-// settle reports whether the resolver's decision has its answer, and which.
-func (r *removals) settle(now time.Time, v *member.View, established bool) (won, settled bool) {
-	switch d := r.decision; {
+// settle reports whether the resolver's decision has its answer, and which. applyAfter is how long
+// other members take to apply a verdict that they read.
+func (r *removals) settle(now time.Time, v *member.View, established bool, applyAfter time.Duration) (won, settled bool) {
+	d := &r.decision
+	isLogged := !slices.ContainsFunc(d.down, func(id member.ID) bool { return !r.names(id) })
+	switch {
 	case d.turn == noDecision, d.turn == awaited:
 		return false, false
 	case d.turn == refused, !mayPropose(v):
-	case established && !slices.ContainsFunc(d.down, func(id member.ID) bool { return !r.names(id) }):
+	case established && isLogged:
 		won = true
+	case isLogged && d.giveUpAt.IsZero():
+		d.giveUpAt = now.Add(applyAfter + sbr.AskWithin)
+		return false, false
 	case !timing.Due(d.giveUpAt, now), r.log.Open(): // If this node stopped now, its write could still remove the others.
 		return false, false
 	}

@@ -95,7 +95,7 @@ var rules = []planted{
 	},
 	{
 		"the resolver downs without a verdict", "internal/cluster/membership/removals.go",
-		"case established && !slices.ContainsFunc(d.down, func(id member.ID) bool { return !r.names(id) }):",
+		"case established && isLogged:",
 		"case established:",
 	},
 	{
