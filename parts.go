@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -44,6 +45,19 @@ type discoverer interface {
 // admissionGate is an *admission.Gate.
 type admissionGate interface {
 	Filter(in gossip.Received)
+	Waits() []Wait
+	Close()
+}
+
+// failoverMonitor is an *evict.Monitor.
+type failoverMonitor interface {
+	Enable()
+	Follow(v *View, named member.Set)
+	Close()
+}
+
+// listenerWatch is a *probe.Listener.
+type listenerWatch interface {
 	Waits() []Wait
 	Close()
 }
