@@ -20,7 +20,16 @@ func (r *Resolver) situation() Situation {
 	}
 }
 
-// candidates returns the members, with those that this node has downed as they were before. Until they
+// rememberDowned keeps a member's status from before its down, for [Resolver.candidates]. Every node
+// does so, because the leader may have downed itself too. With the verdict log, counting decides nothing.
+func (r *Resolver) rememberDowned(id member.ID) {
+	i, ok := r.find(id)
+	if ok && !r.pause.allowed && downable(r.members[i]) {
+		r.downed = append(r.downed, r.members[i])
+	}
+}
+
+// candidates returns the members, with those that have been downed as they were before. Until they
 // are removed, a member that is now unreachable may not have heard of that, and may count them for its
 // side. Two decisions in a row could otherwise turn a minority into a majority.
 func (r *Resolver) candidates() []member.Member {

@@ -54,9 +54,10 @@ func (s *standing) stranded(now time.Time, in Summary) (reason string) {
 	if !in.joining() {
 		return ""
 	}
-	var anyDown, anySenior, reachesSenior, anyForeignSenior bool
+	var anyDown, anySenior, reachesSenior, anyForeign, anyForeignSenior bool
 	for _, m := range in.Members {
 		if m.DataCenter != in.DataCenter {
+			anyForeign = true
 			anyForeignSenior = anyForeignSenior || settled(m.Status)
 			continue
 		}
@@ -67,7 +68,9 @@ func (s *standing) stranded(now time.Time, in Summary) (reason string) {
 	}
 	// A cluster that still waits for more members loses nothing by waiting.
 	isDue := anySenior || mayMoveUp(s.cfg, in.Perspective)
-	anotherMayPromote := isDue && !anySenior && len(in.unreachable) == 0 && in.leader != in.Self
+	ownLeaderMayPromote := len(in.unreachable) == 0 && in.leader != in.Self
+	// Each data center has its own leader, which does not wait for this one's members to be reachable.
+	anotherMayPromote := isDue && !anySenior && (ownLeaderMayPromote || anyForeign)
 	s.mayHaveBegun = s.mayHaveBegun || anotherMayPromote
 	switch {
 	case anyDown && !anySenior: // Those that have downed them may not know this node.
