@@ -75,14 +75,14 @@ var plants = []planted{
 		"resolvers do not wait until it is stable", "sbr/resolver.go",
 		"case !r.responsible() || now.Before(r.stableAt()):", "case !r.responsible():",
 	},
-	{
-		"a lease that is denied is used", "sbr/resolver.go",
-		"return r.carryOut(now, d.Denied())", "return r.carryOut(now, d)",
-	},
 }
 
 // rules remove one safety rule each from the verdict log and the fence.
 var rules = []planted{
+	{
+		"a lease that is denied is used", "sbr/resolver.go",
+		"return r.carryOut(now, d.Denied())", "return r.carryOut(now, d.granted())",
+	},
 	{
 		"a writer skips a taken slot", "internal/cluster/verdict/log.go",
 		"\tcase a.State == Expired:\n\t\tl.expired",
