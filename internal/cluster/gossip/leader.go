@@ -22,6 +22,12 @@ func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *depa
 	for _, id := range removable(p, published, d.exited) {
 		next = next.remove(id, now.UnixMilli(), d.endOf(next, id))
 	}
+	// A joiner leads while members that are Down still suspect the settled ones. It only removes the
+	// former, because a settled member may become the leader meanwhile, and give other up-numbers.
+	isSenior := func(m member.Member) bool { return m.DataCenter == p.DataCenter && settled(m.Status) }
+	if p.joining() && slices.ContainsFunc(p.Members, isSenior) {
+		return next, nil
+	}
 	if up := promoted(cfg, p); len(up) > 0 {
 		next = next.Update(up...)
 		next.Quorum = 0 // It only applies to the first members.
@@ -38,10 +44,7 @@ func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *depa
 // promoted returns the new entries of the members that become Up. They get the next up-numbers in
 // address order, so the number of a removed member may be used again.
 func promoted(cfg *Config, p Perspective) []member.Member {
-	// A joiner leads while members that are Down still suspect the settled ones. It only removes the
-	// former, because a settled member may become the leader meanwhile, and give other numbers.
-	isSenior := func(m member.Member) bool { return m.DataCenter == p.DataCenter && settled(m.Status) }
-	if !mayMoveUp(cfg, p) || p.joining() && slices.ContainsFunc(p.Members, isSenior) {
+	if !mayMoveUp(cfg, p) {
 		return nil
 	}
 	number := 0
