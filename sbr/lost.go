@@ -13,7 +13,7 @@ func (r *Resolver) situation() Situation {
 	return Situation{
 		Self:         r.self,
 		Members:      r.candidates(),
-		Unreachable:  r.accused(current),
+		Unreachable:  union(r.accused(current), r.othersDowned()),
 		Observations: current,
 		SeenBy:       r.seen,
 		Wary:         true,
@@ -27,6 +27,15 @@ func (r *Resolver) rememberDowned(id member.ID) {
 	if ok && !r.pause.allowed && downable(r.members[i]) {
 		r.downed = append(r.downed, r.members[i])
 	}
+}
+
+// othersDowned returns the other members that [Resolver.candidates] restores. They count as unreachable
+// even if no suspicion of them is left, as when the only node that suspected them is Down too.
+func (r *Resolver) othersDowned() []member.ID {
+	if r.unreached.downable == 0 {
+		return nil
+	}
+	return sorted(member.SelectIDs(r.downed, func(m member.Member) bool { return m.ID != r.self }))
 }
 
 // candidates returns the members, with those that have been downed as they were before. Until they
