@@ -59,7 +59,7 @@ type Service struct {
 	// Flags declares the application's own flags. The standard ones are already in the set; calling
 	// Set on one changes its default. A flag named like a standard one that begins with "http-", or like
 	// -manage-path, -grace-period, -call-only, -store-password-file, -store-schema, -store-no-migrate,
-	// -check, -check-skip, -check-accept, -check-on-start, -links, -manage-allow-repairs,
+	// -check, -check-skip, -check-accept, -links, -manage-allow-repairs,
 	// -manage-read-token-file, -phi-threshold, -sql or -sql-file, replaces that flag and its variable.
 	// Flags may be called more than once, each time with a new set.
 	Flags func(*flag.FlagSet)

@@ -12,9 +12,8 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/app/internal/precheck"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 )
-
-var errMisfit = errors.New("this build does not fit the stored data")
 
 // Check reports whether this build fits the data in c's store, as the flag -check does. Call it before a
 // deployment or a rollback. It replays the open workflow runs and some that have ended, loads a sample of each
@@ -33,7 +32,7 @@ func Check(ctx context.Context, c Config, start StartFunc) (report json.RawMessa
 	}
 	report, err = json.Marshal(r)
 	if len(r.Findings) > 0 {
-		err = fmt.Errorf("%w:\n%v", errMisfit, r)
+		err = fmt.Errorf("%w:\n%v", builds.ErrMisfit, r)
 	}
 	return report, err
 }
@@ -50,7 +49,7 @@ func printCheck(ctx context.Context, c Config, start StartFunc) error {
 		_, err = fmt.Fprintln(os.Stdout, r)
 	}
 	if len(r.Findings) > 0 {
-		return errMisfit
+		return builds.ErrMisfit
 	}
 	return err
 }
@@ -69,14 +68,14 @@ func check(ctx context.Context, c Config, start StartFunc) (*precheck.Report, er
 	if err := p.openStore(opening); err != nil {
 		return nil, err
 	}
-	r, err := p.runCheck(ctx, start, false)
+	r, err := p.runCheck(ctx, start)
 	return r, errors.Join(err, p.close())
 }
 
-// runCheck needs the open store. With ifNew, it checks only a build that is not recorded.
-func (p *process) runCheck(ctx context.Context, start StartFunc, ifNew bool) (*precheck.Report, error) {
+// runCheck needs the open store.
+func (p *process) runCheck(ctx context.Context, start StartFunc) (*precheck.Report, error) {
 	n := &Node{Sharding: p.Sharding, Checking: true, database: cmp.Or(p.SQL, p.Database)}
-	options := precheck.Options{Service: p.service, Skip: p.checkSkip, Accept: p.CheckAccept, IfNew: ifNew}
+	options := precheck.Options{Service: p.service, Skip: p.checkSkip, Accept: p.CheckAccept}
 	r, err := precheck.Run(ctx, p.Node, options, func(ctx context.Context, node *troupe.Node) error {
 		n.Node = node
 		_, err := start(context.WithValue(ctx, observe.DryRun{}, observe.DryRun{}), n)
@@ -88,27 +87,6 @@ func (p *process) runCheck(ctx context.Context, start StartFunc, ifNew bool) (*p
 	return r, errors.Join(err, n.closeSQL())
 }
 
-// checkOnStart implements [Config.CheckOnStart]. Only a finding stops the node: while the store fails, a
-// restart cannot be told from a new build. A call-only node is never recorded, so it is not checked either.
-func (p *process) checkOnStart(ctx context.Context, start StartFunc) error {
-	if !p.CheckOnStart || p.Node.CallOnly || p.Node.Store == nil {
-		return nil
-	}
-	r, err := p.runCheck(ctx, start, true)
-	if r != nil {
-		p.checkedAs = r.Build
-	}
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case r != nil && len(r.Findings) > 0:
-		return fmt.Errorf("-check-on-start: %w:\n%v", errMisfit, r)
-	case err != nil && !errors.Is(err, precheck.ErrNoCluster): // a new cluster has nothing to check
-		p.Node.Log.Warn("this build starts without a check", "error", err)
-	}
-	return nil
-}
-
 func (s *settings) checkOptions(c *Config) {
 	if s.Check != "" {
 		s.oneOf("check", string(s.Check), "true", "json", "false")
@@ -116,13 +94,8 @@ func (s *settings) checkOptions(c *Config) {
 	if s.Check != "false" {
 		c.check = string(s.Check)
 	}
-	const embeddedAdvice = "a program that calls app.Embed must call app.Check instead"
 	if c.check != "" && s.embedded {
-		s.reject("check", embeddedAdvice)
-	}
-	c.CheckOnStart = s.boolean("check-on-start", s.CheckOnStart)
-	if c.CheckOnStart && s.embedded {
-		s.reject("check-on-start", embeddedAdvice)
+		s.reject("check", "a program that calls app.Embed must call app.Check instead")
 	}
 	c.checkSkip = strings.Fields(strings.ReplaceAll(s.CheckSkip, ",", " "))
 	c.CheckAccept = strings.Fields(strings.ReplaceAll(s.CheckAccept, ",", " "))

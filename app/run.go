@@ -103,7 +103,7 @@ func Run(ctx context.Context, c Config, start StartFunc) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.withinGrace("close", p.plan.closing(), p.close)) }()
-	if err := p.open(ctx, start); err != nil {
+	if err := p.open(ctx); err != nil {
 		return unlessStopped(ctx, err)
 	}
 	running, stop := context.WithCancel(ctx)
@@ -171,7 +171,6 @@ type process struct {
 	api, management *server
 	tracer          *exporters.Tracer
 	node            *Node
-	checkedAs       string // the ID of the build in the check at its start, if any
 }
 
 func newProcess(c Config) (*process, error) {
@@ -190,19 +189,12 @@ func newProcess(c Config) (*process, error) {
 	return &process{Config: c, plan: plan}, nil
 }
 
-func (p *process) open(running context.Context, start StartFunc) (err error) {
-	deadline := time.Now().Add(openWithin)
-	ctx, cancel := context.WithDeadline(running, deadline)
+func (p *process) open(running context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(running, openWithin)
 	defer cancel()
 	if err := p.openStore(ctx); err != nil {
 		return err
 	}
-	checking := time.Now()
-	if err := p.checkOnStart(running, start); err != nil {
-		return err
-	}
-	ctx, cancel = context.WithDeadline(running, deadline.Add(time.Since(checking))) // the check has its own limits
-	defer cancel()
 	var apiErr error
 	p.api, apiErr = listen("-http", p.HTTP, p.HTTPOptions)
 	p.management, err = listen("-manage", p.Manage, HTTPOptions{MaxConnections: managementConnections})
@@ -249,6 +241,7 @@ func (p *process) startNode(ctx context.Context) error {
 		return err
 	}
 	builds.Of(node).SetName(p.service)
+	builds.Of(node).Accept(p.CheckAccept)
 	p.node = &Node{Node: node, Sharding: p.Sharding, database: cmp.Or(p.SQL, p.Database)}
 	return nil
 }
@@ -268,12 +261,14 @@ func (p *process) startTracing(ctx context.Context) {
 
 // serve starts the application and both servers. The context ends when shutdown begins.
 func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)) error {
-	builds.Of(p.node.Node).Hold(p.checkedAs)
+	builds.Of(p.node.Node).Hold()
 	h, err := start(ctx, p.node)
 	if err != nil {
 		return err
 	}
-	builds.Of(p.node.Node).Complete()
+	if err := builds.Of(p.node.Node).Complete(); err != nil {
+		return err
+	}
 	h = cmp.Or(h, http.NotFoundHandler())
 	if p.tracer != nil {
 		h = p.tracer.Wrap(h)

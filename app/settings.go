@@ -40,7 +40,6 @@ type settings struct {
 	Check            toggle `env:"CHECK"`
 	CheckSkip        string `env:"CHECK_SKIP"`
 	CheckAccept      string `env:"CHECK_ACCEPT"`
-	CheckOnStart     toggle `env:"CHECK_ON_START"`
 	Placement        string `env:"PLACEMENT"`
 	Cluster          string `env:"CLUSTER"`
 	Name             string `env:"NAME"`
@@ -88,7 +87,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
 	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
-	"manage-read-token-file", "phi-threshold", "check", "check-skip", "check-accept", "check-on-start", "sql", "sql-file",
+	"manage-read-token-file", "phi-threshold", "check", "check-skip", "check-accept", "sql", "sql-file",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -151,8 +150,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.Var(&v.CallOnly, "call-only", "call the cluster without joining it or hosting anything; -listen then defaults to a free port")
 	f.Var(&v.Check, "check", "report whether this build fits the stored data, change nothing, and exit with 1 if it does not; -check=json prints JSON")
 	f.StringVar(&v.CheckSkip, "check-skip", "", "`types` that -check leaves out: cart,workflow.order")
-	f.StringVar(&v.CheckAccept, "check-accept", "", "`IDs` of the findings that the check accepts, separated by commas")
-	f.Var(&v.CheckOnStart, "check-on-start", "run the check before a build's first start, and exit after a finding; a build that has run before always starts")
+	f.StringVar(&v.CheckAccept, "check-accept", "", "`IDs` of the findings that neither fail the check nor refuse a start or a save, separated by commas")
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
 	f.StringVar(&v.Name, "name", "", "`name` of this node in logs and traces")

@@ -67,6 +67,7 @@ func define(name string, state erased.Type, durable bool, options []Option) *def
 func modelOf(t *definition) engine.Model {
 	m, o := engine.Model{Name: t.name, State: t.state, Apply: t.apply}, t.settings.Options
 	m.Unreadable = func(r engine.BadRecord) error { return (*persist.RecoveryError)(&r) }
+	m.Removed = fieldsIn(t.settings.removed)
 	m.Options = engine.Options{
 		StateName: o.StateName, Codec: o.Codec, SnapshotEvery: o.SnapshotEvery, KeepEvents: o.KeepEvents,
 		KeyTTL: o.KeyTTL, Changes: o.Changes, Purge: o.Purge,
@@ -87,6 +88,9 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 		return nil, fmt.Errorf("join %q: more than one Sharding", t.name)
 	} else if len(sharding) == 1 {
 		typ = sharding[0]
+	}
+	if err := admitType(t, n, typ.Role); err != nil {
+		return nil, fmt.Errorf("join %q: %w", t.name, err)
 	}
 	h, err := newHost(t, n, n.ID(), n.Component, renewal(typ.Idle, t.durable && !t.isLive()))
 	if err != nil {
@@ -109,9 +113,8 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 	if err != nil {
 		return nil, err
 	}
-	if !ownType.MatchString(t.name) && n.Store() != nil { // tasks and workflows add their own declarations
-		declared, _ := t.declaration() // newHost has returned its errors
-		builds.Of(n).AddType(builds.Joined{Declaration: declared, Role: typ.Role})
+	if isRecorded(t, n) {
+		builds.Of(n).AddType(joinedAs(t, typ.Role))
 	}
 	return h.publish(&client{of: t, ref: entities.Ref, region: entities.Region(), checkSize: n.CheckSize}, n, shard.LocalOf(entities), typ.RollOut)
 }

@@ -22,17 +22,18 @@ type Option func(*settings)
 
 type settings struct {
 	*persist.Options
-	backlog, attempts int
-	expire            *time.Duration // nil without Expire
-	keepDead          *time.Duration // nil without KeepDeadLetters
-	retry             work.Policy    // of a task
-	parallel          int            // of a task
-	upcasts           string         // their names, one on each line
-	batchJoins        bool
-	keepOnMove        bool
-	strictFind        bool
-	keepTimers        bool
-	twoLimits         bool
+	backlog, attempts    int
+	expire               *time.Duration // nil without Expire
+	keepDead             *time.Duration // nil without KeepDeadLetters
+	retry                work.Policy    // of a task
+	parallel             int            // of a task
+	upcasts              string         // their names, one on each line
+	removed, startAtZero string         // the arguments of those options, likewise
+	batchJoins           bool
+	keepOnMove           bool
+	strictFind           bool
+	keepTimers           bool
+	twoLimits            bool
 }
 
 func (s settings) check(durable bool, db *optional.Interfaces) error {

@@ -72,6 +72,8 @@ func describeAction(method, path string, q url.Values, operation string) string 
 		return "cancel a task " + kind
 	case "attempts":
 		return "end the hanging attempts of " + q.Get("type")
+	case "findings":
+		return "accept finding " + q.Get("id")
 	case "workflows":
 		return operation + " " + strings.Replace(part, "run", "a run", 1) + " of workflow " + name
 	case "limits":

@@ -38,6 +38,8 @@ func routeDashboard(node *troupe.Node, g guard, route string) target {
 		return reading(workRoutes{node}.listSchedules)
 	case route == "/attempts":
 		return target{}.on(http.MethodDelete, workRoutes{node}.endAttempts)
+	case route == "/findings/accepted":
+		return target{}.on(http.MethodPut, acceptFinding(node))
 	case route == "/failures":
 		return reading(gathererOf(node).failures.serve)
 	case route == "/actions":

@@ -69,6 +69,7 @@
 //	DELETE /indexes?type=T&name=N      deletes a part of an undeclared index
 //	GET    /actions                    what operators have changed in the last 30 days
 //	DELETE /attempts?type=T            ends the hanging attempts of workflow.NAME or task.NAME
+//	PUT    /findings/accepted?id=ID    accepts the finding for which a save or a start is refused
 //	DELETE /tasks?id=ID                cancels a task
 //	DELETE /reminders?type=T&id=ID&name=N  cancels a reminder
 //	PUT    /projections/{name}         operation=Pause, Resume, Rebuild, Retire, or Skip with entity=ID and seq=N

@@ -127,6 +127,8 @@ func (p *Projection) join(source Source) (err error) {
 	} else if err != nil {
 		return err
 	}
+	// This precedes the workers, which ask whether the projection is a renamed one.
+	builds.Of(p.node).AddProjection(p.id.Name, builds.Projection{Source: p.feed.Ring().Type, Workers: p.config.Workers})
 	if p.workers, err = startPool(p); err != nil {
 		return err
 	}
@@ -134,7 +136,6 @@ func (p *Projection) join(source Source) (err error) {
 		return err
 	}
 	monitorOf(p.node).add(p)
-	builds.Of(p.node).AddProjection(p.id.Name, builds.Projection{Source: p.feed.Ring().Type, Workers: p.config.Workers})
 	return nil
 }
 

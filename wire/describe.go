@@ -2,6 +2,7 @@ package wire
 
 import (
 	"cmp"
+	"encoding"
 	"fmt"
 	"reflect"
 	"slices"
@@ -31,13 +32,13 @@ func describe(c Codec, t reflect.Type) *structure.Schema {
 			}
 			return describe(CBOR, t)
 		}
-		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR}
+		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR, Skipped: skippedPaths(c, t)}
 	}
 	key := described{c.Name(), t}
 	s, ok := descriptions.Load(key)
 	if !ok {
-		d := describer{builtIn, walk{rules: builtIn.rules()}, map[reflect.Type]*structure.Type{}}
-		s, _ = descriptions.LoadOrStore(key, &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct")})
+		d := &describer{codec: builtIn, walk: walk{rules: builtIn.rules()}, enclosing: typeSchemas{}, first: typeSchemas{}}
+		s, _ = descriptions.LoadOrStore(key, &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct"), Skipped: skippedPaths(c, t)})
 	}
 	return s.(*structure.Schema)
 }
@@ -72,25 +73,41 @@ func isProtoMessage(t reflect.Type) bool {
 type describer struct {
 	codec structural
 	walk
-	enclosing map[reflect.Type]*structure.Type // the types that are being described
+	enclosing typeSchemas // the types that are being described
+	first     typeSchemas // the first description of each struct
+	fields    int         // described so far
+	recurses  bool        // some type contains itself
 }
 
+type typeSchemas = map[reflect.Type]*structure.Type
+
+// maxRepeatedFields is the size from which a recursive type's schema describes each further struct only once. Types that
+// point to each other have a path for each of their orders, which would be 100,000 for eight types.
+const maxRepeatedFields = 500
+
 // typeOf describes t. where names it if it is an anonymous struct.
-func (d describer) typeOf(t reflect.Type, where string) *structure.Type {
+func (d *describer) typeOf(t reflect.Type, where string) *structure.Type {
 	if outer := d.enclosing[t]; outer != nil {
-		return &structure.Type{Name: "recursive", Outer: outer}
+		d.recurses = true
+		return &structure.Type{Name: structure.Recursive, Outer: outer}
+	}
+	if first := d.first[t]; first != nil && d.recurses && d.fields > maxRepeatedFields {
+		return &structure.Type{Name: structure.Recursive, Outer: first}
 	}
 	s := new(structure.Type)
 	d.enclosing[t] = s
 	defer delete(d.enclosing, t)
 	*s = *d.newType(t, where)
+	if s.Kind == structure.Struct && d.first[t] == nil {
+		d.first[t] = s
+	}
 	return s
 }
 
-func (d describer) newType(t reflect.Type, where string) *structure.Type {
+func (d *describer) newType(t reflect.Type, where string) *structure.Type {
 	switch k := t.Kind(); {
 	case d.rules.builtin[t] || k != reflect.Pointer && d.rules.ownFormOf(t) != nil:
-		return &structure.Type{Name: t.Name()}
+		return &structure.Type{Name: t.Name(), IsText: d.isText(t)}
 	case k == reflect.Pointer:
 		return &structure.Type{Kind: structure.Pointer, Elem: d.typeOf(t.Elem(), where)}
 	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
@@ -100,7 +117,7 @@ func (d describer) newType(t reflect.Type, where string) *structure.Type {
 	case k == reflect.Array:
 		return &structure.Type{Kind: structure.List, Name: fmt.Sprintf("list of %d", t.Len()), Elem: d.typeOf(t.Elem(), where)}
 	case k == reflect.Map:
-		return &structure.Type{Kind: structure.Map, Name: "map[" + d.keyName(t.Key()) + "]", Elem: d.typeOf(t.Elem(), where)}
+		return &structure.Type{Kind: structure.Map, Name: "map[" + d.keyName(t.Key()) + "]", IsText: d.isText(t.Key()), Elem: d.typeOf(t.Elem(), where)}
 	case k == reflect.Struct:
 		s := &structure.Type{Kind: structure.Struct, Name: where}
 		if t.Name() != "" {
@@ -118,7 +135,13 @@ func (d describer) newType(t reflect.Type, where string) *structure.Type {
 	}
 }
 
-func (d describer) keyName(t reflect.Type) string {
+// isText reports whether the codec encodes a type with its method MarshalText.
+func (d *describer) isText(t reflect.Type) bool {
+	form := d.rules.ownFormOf(t)
+	return form != nil && !d.rules.builtin[t] && form.marshal == reflect.TypeFor[encoding.TextMarshaler]()
+}
+
+func (d *describer) keyName(t reflect.Type) string {
 	key := d.typeOf(t, "struct")
 	if len(key.Fields) == 0 {
 		return key.Name
@@ -132,7 +155,7 @@ func (d describer) keyName(t reflect.Type) string {
 }
 
 // addFields takes the structs that embed t, because one of them may be t itself.
-func (d describer) addFields(s *structure.Type, t reflect.Type, embedding ...reflect.Type) {
+func (d *describer) addFields(s *structure.Type, t reflect.Type, embedding ...reflect.Type) {
 	if slices.Contains(embedding, t) {
 		return
 	}
@@ -158,6 +181,7 @@ func (d describer) addFields(s *structure.Type, t reflect.Type, embedding ...ref
 				field.Type = &structure.Type{Name: field.Type.Name + tag.note}
 			}
 			field.Zero, field.Needed = d.zeroOf(f)
+			d.fields++
 			s.Fields = append(s.Fields, field)
 		}
 	}
@@ -165,7 +189,7 @@ func (d describer) addFields(s *structure.Type, t reflect.Type, embedding ...ref
 
 // zeroOf encodes a field's zero value under its tags. The encoding is needed if decoding it makes a
 // map, because code may then rely on that map.
-func (d describer) zeroOf(f reflect.StructField) (zero []byte, needed bool) {
+func (d *describer) zeroOf(f reflect.StructField) (zero []byte, needed bool) {
 	alone := reflect.New(reflect.StructOf([]reflect.StructField{{Name: f.Name, Type: f.Type, Tag: f.Tag}}))
 	data, err := appendValue(d.codec, nil, alone.Interface())
 	if err != nil {

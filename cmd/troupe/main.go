@@ -82,7 +82,7 @@ func run(ctx context.Context, transport http.RoundTripper, args []string, stdin 
 	root.AddCommand(membersCommand(a), shardsCommand(a), whyCommand(a), watchCommand(a), moveCommand(a),
 		entitiesCommand(a), journalCommand(a), deadLettersCommand(a), remindersCommand(a), projectionsCommand(a), migrateCommand(a),
 		workflowsCommand(a), limitsCommand(a), callCommand(a), versionCommand(a))
-	root.AddCommand(reshardCommand(a), copyCommand(a), indexesCommand(a), stateCommand(a), tasksCommand(a), endAttemptsCommand(a))
+	root.AddCommand(reshardCommand(a), copyCommand(a), indexesCommand(a), stateCommand(a), tasksCommand(a), endAttemptsCommand(a), acceptCommand(a))
 	for _, op := range memberOperations {
 		root.AddCommand(memberCommand(a, op))
 	}

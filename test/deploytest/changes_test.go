@@ -4,6 +4,7 @@ package deploytest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
@@ -29,13 +31,16 @@ import (
 type way struct {
 	releases []release
 	finding  string // what the check must say before the first harm
+	symptom  string // how that harm shows without any check: in the error of Join or of a call, or in /why
 	waits    bool   // the finding is about work that only waits until its release is back
 	unseen   string // the guide's words for harm that no check can see
 }
 
 func harmless(releases ...release) way { return way{releases: releases} }
 
-func named(finding string, releases ...release) way { return way{releases: releases, finding: finding} }
+func named(finding, symptom string, releases ...release) way {
+	return way{releases: releases, finding: finding, symptom: symptom}
+}
 
 func waiting(typ string, releases ...release) way {
 	return way{releases: releases, finding: typ + ": .*\n.*does not join this type", waits: true}
@@ -84,41 +89,45 @@ func changes() map[string][]way {
 
 	a, b, both := map[string]string{"a": "x"}, map[string]string{"a": "y"}, map[string]string{"a": "x", "b": "y"}
 	const never = 99
+	const refusedJoin, refusedSave = "join .* does not fit", "the save would erase"
+	removesExtra := stored(raiseOne, entity.Removed("Extra"))
+	keepsExtra := stored(func(s *keeping) counters { return counters{"n": raised(&s.N)} }, entity.Removed("Extra"))
 	first := running(charging(never, workflow.Version(1)))
 	return map[string][]way{
-		"Add a field to a stored state": {harmless(keeps, sets), named(`lose .*one\.Extra`, plain, sets)},
+		"Add a field to a stored state": {harmless(keeps, sets), named(`lose .*one\.Extra`, refusedSave, plain, sets)},
 		"Add a field to an event-sourced state": {
 			harmless(events(1, paid, snapshots), derives(entity.StateName("state.v2"))),
-			named(`snapshot differs .* two\.Extra`, events(1, paid, snapshots), derives()),
-			named(`snapshot is unreadable.*one\.Extra`, derives(entity.KeepEvents(1)), events(1, paid, snapshots, entity.KeepEvents(1))),
+			named(`snapshot differs .* two\.Extra`, refusedJoin, events(1, paid, snapshots), derives()),
+			named(`snapshot is unreadable.*one\.Extra`, refusedJoin, derives(entity.KeepEvents(1)), events(1, paid, snapshots, entity.KeepEvents(1))),
 		},
 		"Add a field to an event, argument or result": {
 			harmless(addsOne, addsBoth(two{N: 1}), addsBoth(two{Extra: 1})),
-			named(`unknown fields.*one\.Extra`, addsOne, addsBoth(two{Extra: 1})),
+			{releases: []release{addsOne, addsBoth(two{Extra: 1})}, finding: `unknown fields.*one\.Extra`, unseen: "which older code ignores"},
 		},
 		"Remove a field": {
-			harmless(sets, clears, plain), harmless(sets, clears, keeps), harmless(sets, keeps), named(`lose .*one\.Extra`, sets, plain),
+			harmless(sets, clears, removesExtra), harmless(sets, clears, keepsExtra), harmless(sets, keepsExtra),
+			named(`lose .*one\.Extra`, refusedJoin, sets, plain), named("field Extra is gone", refusedJoin, sets, keeps),
 		},
 		"Rename a field, or change its tags": {
 			harmless(plain, stored(func(s *tagged) counters { return counters{"n": raised(&s.Count)} })),
-			named(`lose .*renamed\.N`, plain, stored(func(s *renamed) counters { return counters{"n": raised(&s.Count)} })),
-			named(`unknown fields.*renamed\.N`, addsOne, addsCount),
-			named("field Count is gone", stored(func(s *renamed) counters { return counters{"n": raised(&s.Count)} }), keeps),
+			named(`lose .*renamed\.N`, refusedJoin, plain, stored(func(s *renamed) counters { return counters{"n": raised(&s.Count)} })),
+			named(`unknown fields.*renamed\.N`, refusedJoin, addsOne, addsCount),
+			named("field Count is gone", refusedJoin, stored(func(s *renamed) counters { return counters{"n": raised(&s.Count)} }), keeps),
 		},
 		"Change a field's type or meaning": {
 			harmless(plain, stored(raiseOne, entity.Upcast("state.v2", down)), v2),
-			named(`not load: unknown state format "state.v2"`, plain, v2),
-			named("not load: .*string", plain, stored(raiseTally)),
+			named(`not load: unknown state format "state.v2"`, "unknown state format", plain, v2),
+			named("not load: .*string", "cannot unmarshal", plain, stored(raiseTally)),
 			unseen("a field's new meaning", plain, stored(func(s *one) counters { s.N += 100; return counters{"n": s.N / 100} })),
 		},
 		"Add an event, or change one": {
 			harmless(events(1, paid), events(1, paid, entity.Upcast("paid.v2", func(string) int { return 1 })), newEvents),
-			named(`not load: unknown event "paid.v2"`, events(1, paid), newEvents),
+			named(`not load: unknown event "paid.v2"`, "unknown event", events(1, paid), newEvents),
 		},
 		"Change a workflow's steps": {
 			harmless(first, running(charging(2, workflow.Version(2), workflow.StartVersion(1))), running(charging(2, workflow.Version(2)))),
-			named("open runs.*\n.*version", first, running(charging(2, workflow.Version(2)))),
-			named("open runs.*\n.*authorize", first, running(charging(0, workflow.Version(1)))),
+			named("open runs.*\n.*version", "version", first, running(charging(2, workflow.Version(2)))),
+			named("open runs.*\n.*authorize", "(?i)stalled", first, running(charging(0, workflow.Version(1)))),
 		},
 		"Add a type, a task, a workflow or a projection": {
 			harmless(nothing, plain), harmless(projected(nil), projected(new(atomic.Int64))),
@@ -131,17 +140,17 @@ func changes() map[string][]way {
 		},
 		"Add a method": {
 			harmless(mailing(false, "old"), mailing(false, "new"), mailing(true, "new")),
-			named("messages.*\n.*new", mailing(false, "old"), mailing(true, "new")),
+			named("messages.*\n.*new", "in /why.*new", mailing(false, "old"), mailing(true, "new")),
 		},
 		"Rename a method": {
 			harmless(mailing(true, "old"), mailing(true, "old", "new"), mailing(true, "new", "old")),
-			named("messages.*\n.*old", mailing(true, "old"), mailing(true, "new")),
+			named("messages.*\n.*old", "in /why.*old", mailing(true, "old"), mailing(true, "new")),
 		},
 		"Remove a method": {
 			harmless(mailing(true, "old"), mailing(false, "old"), mailing(false, "other")),
-			named("messages.*\n.*old", mailing(true, "old"), mailing(false, "other")),
+			named("messages.*\n.*old", "in /why.*old", mailing(true, "old"), mailing(false, "other")),
 		},
-		"Split a type": {harmless(plain, split(true)), named(`lose .*one\.Moved`, plain, split(false))},
+		"Split a type": {harmless(plain, split(true)), named(`lose .*one\.Moved`, refusedSave, plain, split(false))},
 		"Remove a type or a projection": {
 			harmless(mailing(true, "m"), mailing(false, "m"), nothing), harmless(projected(new(atomic.Int64)), projected(nil)),
 			waiting("item", mailing(true, "m"), nothing),
@@ -170,6 +179,9 @@ func TestEachChangeOfTheGuideIsDeployedAndRolledBack(t *testing.T) {
 					if isHarmful := w.finding+w.unseen != "" && !w.waits; (harm != nil) != isHarmful {
 						t.Errorf("want harm: %v, got: %v", isHarmful, harm)
 					}
+					if errors.Is(harm, errWrong) != (w.unseen != "") || !regexp.MustCompile("(?s)"+w.symptom).MatchString(fmt.Sprint(harm)) {
+						t.Errorf("want the symptom %q, and a wrong value only if that is inherent; got: %v", w.symptom, harm)
+					}
 					if !strings.Contains(guide, w.unseen) {
 						t.Errorf("the guide does not say that the check misses %s", w.unseen)
 					}
@@ -188,7 +200,9 @@ func deployAll(t *testing.T, releases []release) (finding, harm error) {
 		join := func(n *troupe.Node) (func(*history) error, error) { return releases[i](n), nil }
 		cluster := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) { c.Store = db })
 		time.Sleep(time.Minute)
-		harm = cluster.App(0)(h)
+		if harm = cluster.App(0)(h); harm != nil {
+			harm = fmt.Errorf("%w; in /why: %v", harm, manage.Waits(cluster.Node(0)))
+		}
 		time.Sleep(10 * time.Second)
 		if finding == nil && harm == nil {
 			if err := checkRelease(t, cluster.Node(0), releases[i]); err != nil {

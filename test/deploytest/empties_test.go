@@ -4,6 +4,7 @@ package deploytest_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -164,6 +165,10 @@ func TestACheckReportsANewStructWithAnEmptyMapInAPrunedSnapshot(t *testing.T) {
 	}
 	for _, items := range []map[string]int{nil, {}} {
 		url := "sqlite:" + filepath.Join(t.TempDir(), "a.db")
+		must(0, deploy(t, url, "troupe", func(n *app.Node) (func(context.Context), error) { // so that the check is one of a rollback
+			_, err := pruned.Join(n.Node)
+			return func(context.Context) {}, err
+		})())
 		n, _, stop, err := app.Embed(t.Context(), app.Service{}, "-store", url, "-listen", "127.0.0.1:0", "-log", "error")
 		must(0, err)
 		newer, payNewer := accountsOf("pruned", func(s *withShelf, _ any) { s.N, s.Shelf.Items = s.N+1, items }, entity.SnapshotEvery(3), entity.KeepEvents(1))

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
@@ -94,6 +95,11 @@ func TestOldCodeKeepsNewFields(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, db := t.Context(), store.NewMemory()
 			shared := func(_ int, c *troupe.Config) { c.Store = db }
+			before := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[oldCart], error) {
+				return entity.Stored[oldCart]("cart", entity.Codec(codec)).Join(n)
+			}, shared)
+			time.Sleep(time.Minute) // its build is recorded, so its return is a rollback
+			must(0, before.Leave(0))
 			carts := entity.Stored[newCart]("cart", entity.Codec(codec), entity.Changes())
 			set := entity.Method(carts, "set", func(s *newCart, _ entity.Ctx, to newCart) (was newCart, _ error) {
 				was, *s = *s, to

@@ -12,8 +12,8 @@ import (
 )
 
 // changing changes one entity in place, with a method that has its type's name.
-func changing[S any](name string, change func(*S)) program {
-	typ := entity.Stored[S](name)
+func changing[S any](name string, change func(*S), options ...entity.Option) program {
+	typ := entity.Stored[S](name, options...)
 	op := entity.Method(typ, name, func(s *S, _ entity.Ctx, _ entity.None) (int, error) {
 		change(s)
 		return 0, nil
@@ -97,11 +97,11 @@ func TestOneReleaseMayRemoveAFieldAndAddAnother(t *testing.T) {
 		N, New int
 	}
 	sets, clears := changing("t", func(s *before) { s.Old++ }), changing("t", func(s *before) { s.N, s.Old = 1, 0 })
-	adds := changing("t", func(s *after) { s.New++ })
+	adds, removesOld := func(s *after) { s.New++ }, entity.Removed("Old")
 	for name, d := range map[string]deployment{
-		"emptied and kept":     {from: clears, to: adds},
-		"emptied and not kept": {from: changing("t", func(s *struct{ N, Old int }) { s.N++ }), to: changing("t", func(s *struct{ N, New int }) { s.N++ })},
-		"renamed":              {from: sets, to: adds, forward: "field Old is gone", backward: "field New is gone"},
+		"emptied and kept":     {from: clears, to: changing("t", adds, removesOld)},
+		"emptied and not kept": {from: changing("t", func(s *struct{ N, Old int }) { s.N++ }), to: changing("t", func(s *struct{ N, New int }) { s.N++ }, removesOld)},
+		"renamed":              {from: sets, to: changing("t", adds), forward: "field Old is gone", backward: "field New is gone"},
 		"renamed and not set":  {from: sets, to: changing("t", func(s *after) { s.N++ }), forward: "field Old is gone", backward: "field New is gone"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestOneReleaseMayRemoveAFieldAndAddAnother(t *testing.T) {
 				stop := s.start(d.from)
 				wantFinding(s.T, s.config(), d.to, d.forward)
 				stop()
-				s.start(d.to)
+				s.force(d.to)
 				wantFinding(s.T, s.config(), d.from, d.backward)
 			})
 		})

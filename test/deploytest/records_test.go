@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
@@ -88,11 +89,29 @@ func (s *site) config(roles ...string) app.Config {
 
 // start runs a node without package app, uses it, and returns a minute later.
 func (s *site) start(p program, roles ...string) (stop func()) {
+	return s.startOn(s.node(roles...), p)
+}
+
+func (s *site) node(roles ...string) *troupe.Node {
 	n := must(troupe.Start(s.Context(), s.config(roles...).Node))
 	s.Cleanup(n.Kill)
+	return n
+}
+
+func (s *site) startOn(n *troupe.Node, p program) (stop func()) {
 	must(p(&app.Node{Node: n}))(s.Context())
 	time.Sleep(time.Minute)
 	return func() { must(0, n.Leave(s.Context())) }
+}
+
+// force is start with the flag -check-accept for all findings of the program's check.
+func (s *site) force(p program) (stop func()) {
+	var r checkReport
+	report, _ := app.Check(s.Context(), s.config(), p.start)
+	must(0, json.Unmarshal(report, &r))
+	n := s.node()
+	builds.Of(n).Accept(r.ids())
+	return s.startOn(n, p)
 }
 
 func hostedBy(role string, p program) program {
@@ -122,7 +141,7 @@ func TestANodeWarnsOnlyOfWhatItDrops(t *testing.T) {
 		}
 		s.start(together(wallets, slowly(3*time.Second, cards)))()
 		s.wantWarnings()
-		s.start(together(renamedWallets, cards))()
+		s.force(together(renamedWallets, cards))()
 		s.wantWarnings("wallet: the field cents")
 		s.start(together(renamedWallets, cards))()
 		s.wantWarnings()
@@ -147,7 +166,7 @@ func TestWithoutARecordTheCheckNamesTheKeptFields(t *testing.T) {
 	atSite(t, func(s *site) {
 		s.db.fails.Store(true)
 		stop := s.start(together(wallets, taking(entity.None{}, true)))
-		s.wantWarnings("are not recorded")
+		s.wantWarnings("without a comparison", "are not recorded")
 		stop()
 		s.db.fails.Store(false)
 		wantFinding(s.T, s.config(), together(renamedWallets, taking(entity.None{}, true)), "")
@@ -322,8 +341,9 @@ func TestOtherChangesOfADeclaration(t *testing.T) {
 		"name of a Go type":       {from: taking(oldCode{"a"}, true), to: taking(newCode{oldCode{"a"}}, true)},
 		"first encrypted release": {from: wallets, to: holding("wallet", wallet{Cents: 1}, entity.Codec(adopting{wire.CBOR}))},
 		"unrelated arguments":     {from: taking(noted{}, false), to: taking(one{}, false)},
-		"emptied and added":       {from: holding("t", emptied{N: 1}), to: holding("t", replaced{N: 1})},
-		"removed and kept":        {from: grownWallets, to: wallets},
+		"emptied and added":       {from: holding("t", emptied{N: 1}), to: holding("t", replaced{N: 1}, entity.Removed("Old"))},
+		"removed and kept":        {from: grownWallets, to: holding("wallet", wallet{Cents: 1}, entity.Removed("Limit"))},
+		"kept, but not declared":  {from: grownWallets, to: wallets, forward: "field Limit is gone"},
 		"renamed to another kind": {from: wallets, to: holding("wallet", spelled{Amount: "250"}), forward: "field cents is gone"},
 		"integer to float":        {from: holding("t", one{1}), to: holding("t", struct{ N float64 }{1}), forward: "was int64", backward: "was float64"},
 		"silent codec":            {from: holding("t", purse{1}, bare), to: holding("t", purseRenamed{1}, bare), forward: "cents is gone", backward: "balance is gone"},
@@ -337,7 +357,7 @@ func TestOtherChangesOfADeclaration(t *testing.T) {
 				stop := s.start(d.from)
 				wantFinding(s.T, s.config(), d.to, d.forward)
 				stop()
-				s.start(d.to)
+				s.force(d.to)
 				wantFinding(s.T, s.config(), d.from, d.backward)
 			})
 		})

@@ -25,13 +25,16 @@ type history struct {
 	counts map[string]int
 }
 
+// errWrong marks harm that the application does not notice.
+var errWrong = errors.New("a wrong value")
+
 const day = 24 * time.Hour
 
 // count records that a counter has been raised, and compares it with the application's value.
 func (h *history) count(name string, got int) error {
 	h.counts[name]++
 	if got != h.counts[name] {
-		return fmt.Errorf("%s is %d, want %d", name, got, h.counts[name])
+		return fmt.Errorf("%w: %s is %d, want %d", errWrong, name, got, h.counts[name])
 	}
 	return nil
 }
@@ -42,7 +45,10 @@ type counters = map[string]int
 func counting[S any](typ *entity.Type[S], raise func(*S, entity.Ctx) counters) release {
 	op := entity.Method(typ, "raise", func(s *S, c entity.Ctx, _ int) (counters, error) { return raise(s, c), nil })
 	return func(n *troupe.Node) func(*history) error {
-		client := must(typ.Join(n))
+		client, err := typ.Join(n)
+		if err != nil {
+			return func(*history) error { return err }
+		}
 		return func(h *history) (harm error) {
 			for range 3 { // so that a snapshot of every second event sometimes has an event after it
 				values, err := op(h.ctx, client, "a", 0)

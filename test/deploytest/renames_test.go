@@ -234,7 +234,7 @@ func deployEach(t *testing.T, newURL func(*testing.T) string) {
 			if d.refused {
 				return
 			}
-			must(0, deploy(t, url, cluster, d.to)())
+			must(0, deploy(t, url, cluster, d.to, report.ids()...)())
 			wantFinding(t, config, d.to, "")
 			if got := wantFinding(t, config, d.from, d.backward).Compared[0]; got.Running || !got.IsRollback {
 				t.Errorf("compared with %+v, want a rollback from a build that has stopped", got)
@@ -249,8 +249,9 @@ func deployEach(t *testing.T, newURL func(*testing.T) string) {
 }
 
 // deploy starts a node, uses it, and waits until its build is recorded.
-func deploy(t *testing.T, url, cluster string, p program) (stop func() error) {
-	n, _, stop, err := app.Embed(t.Context(), app.Service{}, "-store", url, "-cluster", cluster, "-listen", "127.0.0.1:0", "-log", "error")
+func deploy(t *testing.T, url, cluster string, p program, accepted ...string) (stop func() error) {
+	n, _, stop, err := app.Embed(t.Context(), app.Service{}, "-store", url, "-cluster", cluster, "-listen", "127.0.0.1:0", "-log", "error",
+		"-check-accept", strings.Join(accepted, ","))
 	must(0, err)
 	t.Cleanup(func() { must(0, stop()) })
 	must(p(n))(t.Context())
@@ -279,6 +280,13 @@ type checkReport struct {
 		Running, IsRollback, CanRollBack bool
 		Obstacles                        []string
 	}
+}
+
+func (r checkReport) ids() (ids []string) {
+	for _, f := range r.Findings {
+		ids = append(ids, f.ID)
+	}
+	return ids
 }
 
 func wantFinding(t *testing.T, c app.Config, p program, finding string) (r checkReport) {

@@ -4,26 +4,30 @@ package deploytest_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/internal/entities/builds"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/projection"
 )
 
-// runOnce lets app.Run serve a program until that has been used and recorded. It reports whether the node has started.
-func runOnce(t *testing.T, service, url string, p program, flags ...string) (started bool, _ error) {
+// runOnce lets app.Run serve a program until that has been used and recorded.
+func runOnce(t *testing.T, service, url string, p program, flags ...string) error {
 	flags = append(flags, "-store", url, "-listen", "127.0.0.1:0", "-http", "127.0.0.1:0", "-manage", "127.0.0.1:0", "-log", "error")
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
-	err := app.Run(ctx, must(app.Service{Name: service}.Load(flags, nil)), func(_ context.Context, n *app.Node) (http.Handler, error) {
+	return app.Run(ctx, must(app.Service{Name: service}.Load(flags, nil)), func(_ context.Context, n *app.Node) (http.Handler, error) {
 		use, err := p(n)
-		if err != nil || n.Checking {
+		if err != nil {
 			return nil, err
 		}
-		started = true
 		use(ctx)
 		id := must(builds.Of(n.Node).Build(nil)).ID()
 		go func() {
@@ -38,51 +42,67 @@ func runOnce(t *testing.T, service, url string, p program, flags ...string) (sta
 		}()
 		return nil, nil
 	})
-	return started, err
 }
 
-func TestCheckOnStartRefusesOnlyANewBuildWithAFinding(t *testing.T) {
-	url := "sqlite:" + filepath.Join(t.TempDir(), "a.db")
+func TestAServiceRefusesOnlyANewBuildThatMisreadsItsData(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "a.db")
+	url := "sqlite:" + file
 	starts := func(what, service string, p program, flags ...string) {
 		t.Helper()
-		if started, err := runOnce(t, service, url, p, flags...); !started || err != nil {
-			t.Fatalf("%s: started is %v, with the error %v", what, started, err)
+		if err := runOnce(t, service, url, p, flags...); err != nil {
+			t.Fatalf("%s: %v", what, err)
 		}
 	}
-	const gate = "-check-on-start"
-	starts("the first build", "bank", together(wallets, taking(purse{}, true)), gate)
-	starts("a new cluster in the database", "other", renamedWallets, gate)
-	starts("another service in the cluster", "shop", cards, gate, "-cluster", "bank")
+	// refused returns the ID of the refusal, which must also be that of the check's only finding.
+	refused := func(p program, texts ...string) (id string) {
+		t.Helper()
+		id = wantFinding(t, must(app.Service{Name: "bank"}.Load([]string{"-store", url, "-log", "error"}, nil)), p, "Findings: 1").Findings[0].ID
+		for range 2 { // a refused build is not recorded
+			wantText(t, runOnce(t, "bank", url, p), append(texts, "-check-accept "+id, file+" has only development data")...)
+		}
+		return id
+	}
+	first := together(wallets, projecting(1, "sales"))
+	starts("the first build", "bank", first)
+	starts("a new cluster in the database", "other", renamedWallets)
+	starts("another service with a similar type", "shop", holding("voucher", wallet{Cents: 1}), "-cluster", "bank")
 
-	renames := together(renamedWallets, taking(purse{}, true))
-	for range 2 { // a refused build is not recorded
-		started, err := runOnce(t, "bank", url, renames, gate)
-		wantText(t, err, "field cents is gone", "Findings: 1")
-		if started {
-			t.Fatal("a renamed field has started")
-		}
-	}
-	id := wantFinding(t, must(app.Service{Name: "bank"}.Load([]string{"-store", url, "-log", "error"}, nil)), renames, "cents").Findings[0].ID
-	starts("an accepted finding", "bank", renames, gate, "-check-accept", id)
-	starts("a rollback with a finding", "bank", together(wallets, taking(purse{}, true)), gate)
-	starts("a restart with a finding", "bank", renames, gate)
-	partly := func(n *app.Node) (func(context.Context), error) {
-		if n.Checking {
-			return renames(n)
-		}
-		return together(renames, holding("extra", 1))(n)
-	}
-	starts("a build that joins less during the check", "partly", partly, gate)
-	starts("its restart", "partly", partly, gate)
-	starts("a new mode of the program", "bank", carts, gate, "-check-skip", "auction")
-	starts("a restart whose start function panics during the check", "bank", func(n *app.Node) (func(context.Context), error) {
-		if n.Checking {
-			panic("it needs a running node")
-		}
-		return renames(n)
-	}, gate)
-	starts("a finding without the setting", "bank", holding("purse", 1))
+	renamesField := together(renamedWallets, projecting(1, "sales"))
+	renamesType := together(holding("purse", wallet{Cents: 1}), projecting(1, "sales"))
+	refused(renamesType, "type wallet", `the new type "purse" in its place`)
+	starts("an accepted finding", "bank", renamesField, "-check-accept", refused(renamesField, "field cents is gone"))
+	starts("a rollback", "bank", first)
+	starts("a restart without the acceptance", "bank", renamesField)
+	starts("a similar type that is joined first", "bank", together(holding("purse", walletRenamed{}), renamesField))
+	starts("a second projection that is joined first", "bank", together(renamedWallets, projecting(1, "totals", "sales")))
+	starts("the removal of the old projection", "bank", together(renamedWallets, projecting(1, "totals")))
+	starts("a new mode of the program", "bank", carts)
+}
 
-	_, _, _, err := app.Embed(t.Context(), app.Service{}, "-store", url, gate)
-	wantText(t, err, "must call app.Check")
+func TestARenamedProjectionHandlesNoEventAgain(t *testing.T) {
+	url := "sqlite:" + filepath.Join(t.TempDir(), "a.db")
+	must(0, runOnce(t, "bank", url, projecting(1, "sales")))
+	var handled atomic.Int64
+	handler := projection.AtLeastOnce(func(_ context.Context, events []projection.Event) error {
+		handled.Add(int64(len(events)))
+		return nil
+	}, nil)
+	renamed := func(n *app.Node) (func(context.Context), error) {
+		must(projection.Join(n.Node, must(accounts.Join(n.Node)), projection.Config{Name: "totals", Handler: handler}))
+		return func(ctx context.Context) { // the start function goes on until the projection's worker has started
+			for handled.Load() == 0 && ctx.Err() == nil && !strings.Contains(fmt.Sprint(manage.Waits(n.Node)), "may be a new name") {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}, nil
+	}
+	err := runOnce(t, "bank", url, renamed)
+	wantText(t, err, "projection sales", `"totals" in its place`)
+	if handled.Load() > 0 {
+		t.Errorf("the refused build has handled %d events", handled.Load())
+	}
+	id := wantFinding(t, settings(url, "-cluster", "bank"), renamed, "Findings: 1").Findings[0].ID
+	must(0, runOnce(t, "bank", url, renamed, "-check-accept", id))
+	if handled.Load() == 0 {
+		t.Error("the accepted projection has handled no event")
+	}
 }

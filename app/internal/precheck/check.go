@@ -52,8 +52,6 @@ type Options struct {
 	Service string   // the name under which the service's builds are recorded
 	Skip    []string // types
 	Accept  []string // the IDs of findings
-	// IfNew limits the check to a build that is not recorded. For a recorded one, the report is empty.
-	IfNew bool
 }
 
 // Run checks the types that join adds to a node against cfg.Store. An error means that the check could
@@ -78,16 +76,19 @@ func Run(ctx context.Context, cfg troupe.Config, o Options, join func(context.Co
 		return nil, fmt.Errorf("the start function, which must call no entity or workflow while Node.Checking is set: %w", err)
 	}
 	c := &checker{node: node, db: db, log: cfg.Log, report: Report{Findings: []*Finding{}, Skipped: o.Skip}}
-	c.history, err = readHistory(ctx, builds.Store{DB: db, Cluster: node.Name()}, builds.Of(node), cfg)
+	c.history, err = readHistory(ctx, builds.Store{DB: db, Cluster: node.Name()}, builds.Of(node), cfg, o.Accept)
 	c.report.Build = c.history.id
-	if err != nil || o.IfNew && c.history.isRecorded() {
+	if err != nil {
 		return &c.report, err
 	}
 	err = c.checkData(ctx)
 	if err == nil {
 		err = c.checkDeclarations(ctx)
 	}
-	c.report.accept(o.Accept)
+	if err == nil {
+		err = c.checkRefusals(ctx, cfg.CallOnly)
+	}
+	c.report.accept(c.history.isAccepted)
 	return &c.report, cmp.Or(context.Cause(ctx), err)
 }
 

@@ -32,7 +32,11 @@ func (c *checker) checkDeclarations(ctx context.Context) error {
 	c.report.Compared = []Compared{}
 	c.judgeKeptResults()
 	for _, old := range h.previous {
-		obstacles := h.candidate.Obstacles(old.Build)
+		target, err := h.rollbackTarget(ctx, old)
+		if err != nil {
+			return err
+		}
+		obstacles := h.candidate.Obstacles(target)
 		c.report.Compared = append(c.report.Compared, Compared{
 			Build: old.Entry.ID, Started: old.Started, Running: old.RunsOn(h.Live), IsRollback: h.IsRollback(h.id, old.Entry),
 			CanRollBack: len(obstacles) == 0, Obstacles: obstacles,
@@ -53,10 +57,7 @@ func (c *checker) judge(ctx context.Context, change builds.Change, old recorded)
 		return nil
 	}
 	isRollback := c.history.isRollback(old)
-	if change.IsOnlyRemoved && !isRollback { // the report still lists it among the kept fields
-		return nil
-	}
-	f := Finding{Kind: kindEntities, Type: change.Type, Cause: change.Problem, Remedy: change.Advice}
+	f := Finding{ID: change.ID, Kind: kindEntities, Type: change.Type, Cause: change.Problem, Remedy: change.Advice, key: change.Field}
 	if isRollback && change.Harm != builds.Always {
 		f.Remedy = rollbackRemedy
 	}
@@ -74,7 +75,7 @@ func (c *checker) judge(ctx context.Context, change builds.Change, old recorded)
 		f.group, err = c.firstEntities(ctx, change.Type)
 	}
 	if f.Count > 0 || f.Kind == kindCalls {
-		c.report.find(f.Type+" "+f.Cause, f)
+		c.report.explain(f)
 	}
 	return err
 }
@@ -164,7 +165,9 @@ func (c *checker) checkShards(ctx context.Context) error {
 		}
 		for _, old := range c.history.previous {
 			was, is := old.Types[typ].Shards, layouts[typ].Shards
-			if isUnstored := stored.Shards == 0 && err == nil; isUnstored && old.RunsOn(c.history.Live) && was != 0 && was != is {
+			// Two default counts differ only if the check was not given the deployment's placement.
+			isDeclared := old.Types[typ].FixedShards || layouts[typ].IsExplicit
+			if isUnstored := stored.Shards == 0 && err == nil; isUnstored && isDeclared && old.RunsOn(c.history.Live) && was != 0 && was != is {
 				c.addSetting(typ, fmt.Sprintf("the running nodes have %d shards, and this build has %d", was, is), "keep Shards, or stop all nodes before the deployment")
 			}
 		}
@@ -197,8 +200,8 @@ func (c *checker) checkProjections(ctx context.Context) error {
 			// A projection that runs already, or that has got as far as this one, belongs to another mode of the program.
 			isBehind := positions[next] < stored.Position && !c.history.runs(func(b *builds.Build) bool { return b.Projections[next].Source != "" })
 			if next != "" && stored.Mode != store.ProjectionRetired && isBehind {
-				c.addSetting(name, fmt.Sprintf("the build has %q in its place, which does not continue from its offsets", next),
-					"keep the name; to replace a read model, first run both projections, and remove the old one in the next release")
+				r := builds.RenamedProjection(stored.Name, next)
+				c.report.explain(Finding{ID: r.ID, Kind: kindSettings, Type: name, Cause: r.Problem, Remedy: r.Advice})
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package precheck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +12,8 @@ import (
 
 // A history relates the checked build to the recorded ones.
 type history struct {
-	builds.View
+	*builds.History
+	from      builds.Store
 	candidate *builds.Build
 	id        string // under which the candidate is recorded, or would be
 	// previous has the builds of the candidate's service that run now, or else the last one. See also addOwnMode.
@@ -25,20 +27,15 @@ type recorded struct {
 	*builds.Build
 }
 
-func readHistory(ctx context.Context, from builds.Store, declared *builds.Recorder, cfg troupe.Config) (h history, err error) {
+func readHistory(ctx context.Context, from builds.Store, declared *builds.Recorder, cfg troupe.Config, accepted []string) (h history, err error) {
 	ctx, cancel := context.WithTimeout(ctx, itemLimit)
 	defer cancel()
+	h.from = from
 	if h.candidate, err = declared.Build(cfg.Roles); err != nil {
 		return h, fmt.Errorf("describe the declarations: %w", err)
 	}
-	h.id = h.candidate.ID()
-	if h.View, err = from.View(ctx); err != nil {
+	if h.History, err = from.History(ctx, accepted, nil); err != nil {
 		return h, fmt.Errorf("list the recorded builds: %w", err)
-	}
-	for _, e := range slices.Backward(h.Entries) {
-		if e.CheckedAs == h.id && !h.isRecorded() {
-			h.id = e.ID
-		}
 	}
 	var current []recorded
 	for _, e := range h.CurrentOfEach(h.Live) {
@@ -49,8 +46,40 @@ func readHistory(ctx context.Context, from builds.Store, declared *builds.Record
 			current = append(current, recorded{e, b})
 		}
 	}
+	h.identify(current)
 	h.divide(current, cfg.CallOnly)
 	return h, h.addOwnMode(ctx, from)
+}
+
+// identify sets the candidate's ID. A default shard count depends on the placement, which the check's settings need
+// not repeat, so the candidate is also sought with the default counts of each current build.
+func (h *history) identify(current []recorded) {
+	h.id = h.candidate.ID()
+	for _, r := range current {
+		id := h.candidate.WithDefaultsOf(r.Build).ID()
+		if _, found := h.Find(id); found && !h.isRecorded() {
+			h.id = id
+		}
+	}
+}
+
+// rollbackTarget returns the build to which a deployment after old could return. If old is the candidate itself, that
+// deployment has happened, and its predecessor is meant.
+func (h *history) rollbackTarget(ctx context.Context, old recorded) (*builds.Build, error) {
+	var before builds.Entry
+	for _, e := range h.Entries {
+		isEarlier := e.Service.Is(old.Build.Service) && before.Number < e.Number && e.Number < old.Number
+		if old.Entry.ID == h.id && isEarlier && h.SharesType(e, h.candidate) {
+			before = e
+		}
+	}
+	if before.ID == "" {
+		return old.Build, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, itemLimit)
+	defer cancel()
+	b, err := h.from.Load(ctx, before.ID)
+	return cmp.Or(b, old.Build), err
 }
 
 // addOwnMode handles a candidate whose previous builds may all be of other modes of the program, because

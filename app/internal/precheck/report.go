@@ -1,7 +1,7 @@
 package precheck
 
 import (
-	"crypto/sha256"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
@@ -42,6 +43,9 @@ type Finding struct {
 	Cause string `json:"cause"` // as found for the first ID
 	group
 	Remedy string `json:"remedy"`
+
+	key         structure.Key // the stored field that the build lacks, if that is the cause
+	isExplained bool          // Cause names a change of the declarations
 }
 
 // A group counts items, and has the first IDs.
@@ -107,8 +111,8 @@ const (
 )
 
 var remedies = map[error]string{
-	engine.ErrLosesField:   keepKey + "; to remove a field, first clear it in every entity",
-	engine.ErrIgnoresField: keepKey + ", or read the event with an entity.Upcast that leaves it out",
+	engine.ErrLosesField:   keepKey + ", or name it in entity.Removed",
+	engine.ErrIgnoresField: keepKey + ", or name it in entity.Removed",
 	engine.ErrStale:        "give the state a new entity.StateName, so that it is rebuilt from its events; with KeepEvents, add an entity.Upcast that sets the field",
 	runlog.ErrIgnoresField: runsRemedy,
 	errNotJoined:           "join the type until this work has ended; if another service hosts it, name it in -check-skip",
@@ -120,6 +124,10 @@ const argumentRemedy = "keep the method's argument until this work has ended, an
 
 // variable matches the words with digits, such as IDs and amounts, in which the texts of one cause differ.
 var variable = regexp.MustCompile(`[\w-]*\d[\w-]*`)
+
+// declaredNames matches the parts of a cause that name fields, events, states or methods. Their digits do not vary with
+// the data, and distinguish causes that must be accepted one by one.
+var declaredNames = regexp.MustCompile(`\[".*"\]|(event|format|method|argument of) "[^"]*"|replay of its events in .*`)
 
 func (r *Report) begin(kind, typ, remedy string) *Part {
 	p := &Part{Kind: kind, Type: typ, Kept: map[string]*keptField{}, remedy: remedy, causes: map[string]*Finding{}}
@@ -151,10 +159,16 @@ func (r *Report) add(p *Part, typ, id string, o outcome) {
 	} else if o.problem == nil {
 		return
 	}
+	if lost, isLoss := errors.AsType[*engine.FieldsError](o.problem); isLoss {
+		r.addLoss(p, typ, id, lost)
+		return
+	}
 	cause := fmt.Sprintf("%.600v", o.problem)
 	key := typ + " " + variable.ReplaceAllString(cause, "0")
-	if errors.Is(o.problem, engine.ErrLosesField) { // its digits are in the names of fields, which must be accepted one by one
-		key = typ + " " + cause
+	for _, name := range declaredNames.FindAllString(cause, -1) {
+		if variable.MatchString(name) {
+			key += " " + name
+		}
 	}
 	if p.causes[key] == nil && len(p.causes) >= maxCauses {
 		key, cause = typ, "further causes, such as: "+cause
@@ -165,10 +179,24 @@ func (r *Report) add(p *Part, typ, id string, o outcome) {
 	p.causes[key].add(id)
 }
 
-// find adds a finding, unless the report has it. key identifies its cause, and has nothing that varies with the data.
+// addLoss makes one finding of each field, under the ID with which a node would refuse its start or a save.
+func (r *Report) addLoss(p *Part, typ, id string, lost *engine.FieldsError) {
+	for _, k := range lost.Keys {
+		findingID := builds.KeyID(typ, k)
+		if p.causes[findingID] == nil && len(p.causes) < maxKept {
+			f := Finding{ID: findingID, Kind: p.Kind, Type: typ, Cause: lost.For(k).Error(), Remedy: remedyFor(lost, p), key: k}
+			p.causes[findingID] = r.find("", f)
+		}
+		if f := p.causes[findingID]; f != nil {
+			f.add(id)
+		}
+	}
+}
+
+// find adds a finding, unless the report has it. If it has no ID, key identifies its cause, and has nothing that varies
+// with the data.
 func (r *Report) find(key string, f Finding) *Finding {
-	hash := sha256.Sum256([]byte(f.Kind + " " + key))
-	f.ID, f.IDs = fmt.Sprintf("%x", hash[:4]), append([]string{}, f.IDs...)
+	f.ID, f.IDs = cmp.Or(f.ID, builds.FindingID(f.Kind+" "+key)), append([]string{}, f.IDs...)
 	if i := slices.IndexFunc(r.Findings, func(known *Finding) bool { return known.ID == f.ID }); i >= 0 {
 		return r.Findings[i]
 	}
@@ -176,10 +204,18 @@ func (r *Report) find(key string, f Finding) *Finding {
 	return &f
 }
 
-// accept moves the findings with the given IDs to Accepted.
-func (r *Report) accept(ids []string) {
-	r.Accepted = slices.DeleteFunc(slices.Clone(r.Findings), func(f *Finding) bool { return !slices.Contains(ids, f.ID) })
-	r.Findings = slices.DeleteFunc(r.Findings, func(f *Finding) bool { return slices.Contains(ids, f.ID) })
+// explain adds a harmful change of the declarations. If the data has already shown its effect, both become one finding.
+func (r *Report) explain(change Finding) {
+	change.isExplained = true
+	if f := r.find(change.Type+" "+change.Cause, change); !f.isExplained {
+		f.Cause, f.Remedy, f.isExplained = change.Cause+"; "+f.Cause, change.Remedy, true
+	}
+}
+
+// accept moves some findings to Accepted.
+func (r *Report) accept(isAccepted func(*Finding) bool) {
+	r.Accepted = slices.DeleteFunc(slices.Clone(r.Findings), func(f *Finding) bool { return !isAccepted(f) })
+	r.Findings = slices.DeleteFunc(r.Findings, isAccepted)
 }
 
 func remedyFor(problem error, p *Part) string {

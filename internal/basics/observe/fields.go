@@ -62,8 +62,8 @@ func (u *UnknownFields) Waits() (waits []member.Wait) {
 		waits = append(waits, member.Wait{
 			What: WaitUnknownField, About: member.About{Type: f.typ}, Since: f.first, Until: f.last.Add(unknownFieldTTL),
 			Why: fmt.Sprintf("%s of type %q has data in field %q, which this version does not declare", f.in, f.typ, f.field),
-			Act: "declare the field again, or give the renamed field its old key with a cbor tag. Otherwise a stored entity's next save drops the data " +
-				"unless its struct embeds wire.Unknown, and an entity with KeepEvents cannot start until an Upcast reads its snapshot",
+			Act: "declare the field again, or give the renamed field its old key with a cbor tag. If a stored field was removed on purpose, " +
+				"name it in entity.Removed",
 		})
 	}
 	return waits

@@ -130,6 +130,10 @@ func compare(role Role, old, current map[string]map[string]string, ifMissing, if
 			if is == "" {
 				is = folded[fold(path)]
 			}
+			if was != is && (was == Recursive && is == "struct" || was == "struct" && is == Recursive) {
+				reported = append(reported, path) // one summary has these fields at another path
+				continue
+			}
 			otherValue := role == Argument && was != is && strings.HasSuffix(was, "float32") // a retry's 0.1 is another number
 			if readable(was, is) && !otherValue || slices.ContainsFunc(reported, func(p string) bool { return isBelow(path, p) }) {
 				continue

@@ -2,6 +2,7 @@ package structure
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type Record struct {
 	GoNames map[string]string `json:"goNames,omitempty"`
 	// Holders lists the structs in states that embed wire.Unknown, likewise.
 	Holders []string `json:"holders,omitempty"`
+	// Texts lists the self-encoded values and map keys that are strings, likewise.
+	Texts []string `json:"texts,omitempty"`
 }
 
 func placeOf(role Role, name, path string) string { return string(role) + " " + name + " " + path }
@@ -46,6 +49,7 @@ func (d Declaration) Record() Record {
 	r.Summary = d.Summary()
 	r.Absent, r.isPointer = nil, nil // whether a change to or from a pointer does harm depends on the code
 	sorting.Ascending(r.Holders)
+	sorting.Ascending(r.Texts)
 	return r
 }
 
@@ -58,6 +62,9 @@ func (r *Record) add(role Role, name string, s *Schema) *Schema {
 	var visit func(t *Type, path string) *Type
 	visit = func(t *Type, path string) *Type {
 		c := &Type{Kind: t.Kind, Name: t.Name, Fields: slices.Clone(t.Fields)}
+		if t.IsText {
+			r.Texts = append(r.Texts, placeOf(role, name, path))
+		}
 		switch {
 		case t.Kind == Pointer:
 			c.Elem = visit(t.Elem, path)
@@ -79,6 +86,8 @@ func (r *Record) add(role Role, name string, s *Schema) *Schema {
 	return &Schema{Codec: codec, Root: visit(s.Root, "")}
 }
 
+const selfEncoded = "self-encoded"
+
 var basicForm = regexp.MustCompile(`^(bool|string|bytes|(u?int|float)\d+|recursive|list|list of \d+)$`)
 
 // withoutGoName replaces the name of a type that has its own encoding, because that name is not stored
@@ -90,7 +99,32 @@ func withoutGoName(form string) string {
 	if basicForm.MatchString(form) {
 		return form
 	}
-	return "self-encoded"
+	return selfEncoded
+}
+
+// CompareWith is [Summary.Compare] for records. A string may become a type that encodes itself as one, and the reverse.
+func (r Record) CompareWith(old Record) []Break { return r.textsLike(old).Compare(old.textsLike(r)) }
+
+// textsLike returns the summary of r in which each of its Texts is a plain string if it is one in other.
+func (r Record) textsLike(other Record) Summary {
+	convert := func(role Role, own, others map[string]map[string]string) map[string]map[string]string {
+		converted := map[string]map[string]string{}
+		for name, forms := range own {
+			converted[name] = maps.Clone(forms)
+			for path, form := range forms {
+				plain := strings.Replace(form, selfEncoded, "string", 1)
+				if plain != form && others[name][path] == plain && slices.Contains(r.Texts, placeOf(role, name, path)) {
+					converted[name][path] = plain
+				}
+			}
+		}
+		return converted
+	}
+	s := r.Summary
+	s.States, s.Events = convert(State, s.States, other.States), convert(Event, s.Events, other.Events)
+	s.Arguments, s.Results = convert(Argument, s.Arguments, other.Arguments), convert(Result, s.Results, other.Results)
+	s.Pushes, s.Indexes = convert(Push, s.Pushes, other.Pushes), convert(Index, s.Indexes, other.Indexes)
+	return s
 }
 
 func (r Record) forms(b Break) map[string]string {
@@ -103,11 +137,6 @@ func parentOf(path string) string { return path[:max(strings.LastIndex(path, "."
 // Keeps reports whether r has a wire.Unknown for the field that a break of kind FieldGone names.
 func (r Record) Keeps(b Break) bool {
 	return r.Storage == Stored && slices.Contains(r.Holders, placeOf(b.Role, b.Name, parentOf(b.Path)))
-}
-
-// AddsFields reports whether the value that a break names has any field in r that it lacks in old.
-func (r Record) AddsFields(old Record, b Break) bool {
-	return slices.ContainsFunc(sorting.Keys(r.forms(b)), func(path string) bool { return old.forms(b)[path] == "" })
 }
 
 // Successors looks among the fields that r has and old lacks for those that may have replaced the field

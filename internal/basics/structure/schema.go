@@ -24,6 +24,8 @@ type Schema struct {
 	AsCBOR func() *Schema `json:"-"`
 	// EncodeExact is set for an application's codec, and encodes a value together with its empties.
 	EncodeExact func(value any) ([]byte, error) `json:"-"`
+	// Skipped decodes data with the codec, and returns the [Schema.UnknownPaths] that the codec reports.
+	Skipped func(data []byte, withHeld bool) (paths []string, _ error) `json:"-"`
 }
 
 // A Codec is the name of a wire.Codec. The types of all but these two are opaque.
@@ -60,7 +62,9 @@ type Type struct {
 	Hidden []string `json:"-"`
 	// Holders says how often a struct embeds wire.Unknown, also through other structs.
 	Holders int `json:"-"`
-	// Outer is set in the leaf at which a recursive type contains itself.
+	// IsText means that a leaf, or a map's key, encodes itself as a string.
+	IsText bool `json:"-"`
+	// Outer is set in the leaf at which a recursive type contains itself, or a struct that is described elsewhere.
 	Outer *Type `json:"-"`
 }
 
@@ -95,7 +99,9 @@ func (s *Schema) HasFields() bool {
 }
 
 // Equal reports whether two schemas describe the same encoding of the same Go types.
-func (s *Schema) Equal(o *Schema) bool { return reflect.DeepEqual(s, o) }
+func (s *Schema) Equal(o *Schema) bool {
+	return s.Codec == o.Codec && s.Inner == nil && o.Inner == nil && reflect.DeepEqual(s.Root, o.Root)
+}
 
 // Hidden returns, as Type.Field, the exported fields that are not encoded because of a json tag.
 func (s *Schema) Hidden() (fields []string) {

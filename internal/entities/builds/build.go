@@ -1,14 +1,16 @@
-// Package builds lets the store remember what each build of a service declares, so that the check of
-// a later build can be compared with it.
+// Package builds lets the store remember what each build of a service declares, so that a later
+// build can be compared with it.
 //
 // A [Recorder] collects a node's declarations and stores them in the background. A [Catalog] lists the
-// stored builds, and [Build.Changes] compares two of them. No node depends on a record for its work.
+// stored builds, and [Build.Changes] compares two of them. From the [History] of all builds, a node refuses a
+// declaration that would misread stored data, and a [Guard] refuses a save that would erase some.
 package builds
 
 import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"runtime/debug"
 	"slices"
 
@@ -39,6 +41,11 @@ type Type struct {
 	// Version is that of a workflow's code, and StartVersion that of its new runs.
 	Version      int `json:"version,omitempty"`
 	StartVersion int `json:"startVersion,omitempty"`
+	// Removed and StartAtZero have the arguments of entity.Removed and entity.StartsAtZero.
+	Removed     []string `json:"removed,omitempty"`
+	StartAtZero []string `json:"startAtZero,omitempty"`
+
+	views []string // the methods that only read; known only for the node's own build
 }
 
 // A Projection has the settings that cannot change under a projection's name.
@@ -87,6 +94,19 @@ func (b *Build) SharesType(other *Build) bool {
 func (b *Build) Hosts(typ string) bool {
 	t, isJoined := b.Types[typ]
 	return isJoined && (t.Role == "" || slices.Contains(b.Service.Roles, t.Role))
+}
+
+// WithDefaultsOf returns a copy of b with the shard counts of another build, where neither has declared one.
+func (b *Build) WithDefaultsOf(other *Build) *Build {
+	c := *b
+	c.Types = maps.Clone(b.Types)
+	for name, t := range c.Types {
+		if o, isJoined := other.Types[name]; isJoined && !t.FixedShards && !o.FixedShards {
+			t.Shards = o.Shards
+			c.Types[name] = t
+		}
+	}
+	return &c
 }
 
 // ID returns a hash of the declarations.

@@ -28,8 +28,6 @@ type Entry struct {
 	Known   int       `json:"known"`  // the highest Number at its latest start
 	Started time.Time `json:"started"`
 	Nodes   []int64   `json:"nodes,omitempty"` // the UIDs of the nodes that may still run it
-	// CheckedAs is the ID under which the check has seen the build, if its start function joins less during a check.
-	CheckedAs string `json:"checkedAs,omitempty"`
 	// Starts counts the nodes that have entered it and not withdrawn. It is above 0.
 	Starts int `json:"starts"`
 }
@@ -91,11 +89,10 @@ func (c Catalog) IsRollback(id string, from Entry) bool {
 
 // A start is a node's claim to run a build.
 type start struct {
-	node      int64
-	id        string
-	checkedAs string
-	service   Service
-	at        time.Time
+	node    int64
+	id      string
+	service Service
+	at      time.Time
 	// isCorrection means that the node's earlier claim was made while it was still joining its types.
 	isCorrection bool
 }
@@ -126,9 +123,6 @@ func (c Catalog) with(s start, live Live) Catalog {
 	own.Nodes = append(own.Nodes[max(len(own.Nodes)-maxNodes+1, 0):], s.node)
 	own.Known, own.Started = max(highest, own.Number), s.at.UTC()
 	own.Starts++
-	if s.checkedAs != "" && s.checkedAs != s.id {
-		own.CheckedAs = s.checkedAs
-	}
 	next.Entries = append(next.Entries, own)
 	return next.bounded(live)
 }

@@ -11,13 +11,16 @@ import (
 
 // A Change is something that one build writes or sends, and that another build may not read.
 type Change struct {
+	// ID is that of the [Refusal] with the same cause, or empty if there can be none.
+	ID              string
 	Type            string
 	Problem, Advice string
 	Harm            Harm
 	// Subject names what would not be read, such as `the field cents of state "state"`.
 	Subject string
-	// Key is the key of a stored field that the reader lacks, or empty.
-	Key string
+	// Field is a stored field that the reader lacks, and Key the last key of its path. Both may be zero.
+	Field structure.Key
+	Key   string
 	// MayBeRenamed means that the reader has a new field that could take the place of that one.
 	MayBeRenamed bool
 	// Predecessors is set in a rollback, and has the keys of those fields. The writer has either renamed one of
@@ -28,8 +31,6 @@ type Change struct {
 	// IsReversible means that the data survives the reader, and that the reader has no other use for it. That
 	// holds for the kept fields and the types that the writer has only added.
 	IsReversible bool
-	// IsOnlyRemoved means that the reader keeps the field, and has no new field of any kind that could need its data.
-	IsOnlyRemoved bool
 }
 
 // A Harm is the evidence that shows a [Change] to be harmful.
@@ -56,7 +57,7 @@ func (b *Build) Changes(writer *Build, isRollback bool) (changes []Change) {
 			changes = append(changes, t.changes(old, isRollback)...)
 		} else if writer.hasEntities(name) {
 			changes = append(changes, Change{
-				Type: name, Subject: "its entities", Harm: IfTypeHasData, IsType: true, IsReversible: !b.addsEntities(writer),
+				ID: typeID(name), Type: name, Subject: "its entities", Harm: IfTypeHasData, IsType: true, IsReversible: !b.addsEntities(writer),
 				Problem: "the build does not join this type, so its entities would no longer be read",
 				Advice:  "if you have renamed the type, keep its old name; to remove it, first erase its entities",
 			})
@@ -68,7 +69,7 @@ func (b *Build) Changes(writer *Build, isRollback bool) (changes []Change) {
 // hasEntities reports whether the build stores the application's entities under a type's name.
 func (b *Build) hasEntities(typ string) bool {
 	t := b.Types[typ]
-	return b.Hosts(typ) && len(t.States) > 0 && t.Storage != structure.InMemory
+	return b.Hosts(typ) && len(t.States)+len(t.Events) > 0 && t.Storage != structure.InMemory
 }
 
 func (b *Build) addsEntities(to *Build) bool {
@@ -76,15 +77,16 @@ func (b *Build) addsEntities(to *Build) bool {
 }
 
 func (t Type) changes(old Type, isRollback bool) (changes []Change) {
-	for _, b := range t.Compare(old.Summary) {
+	for _, b := range t.CompareWith(old.Record) {
 		c := Change{Type: t.Name, Problem: b.Problem, Advice: b.Advice, Subject: subjectOf(b), Harm: IfTypeHasData}
 		applies := true
 		switch {
 		case b.Kind == structure.OtherType:
+			c.ID = storageID(t.Name, t.Storage)
 		case (t.Codec == "") != (old.Codec == ""): // only the data shows what a codec of the application accepts
 			applies = false
 		case b.Role == structure.State || b.Role == structure.Event:
-			applies = old.Storage != structure.InMemory && !slices.Contains(old.Upcasts, b.Name)
+			applies = old.Storage != structure.InMemory && !slices.Contains(old.Upcasts, b.Name) && !t.removes(b)
 			t.judgeStored(&c, old, b, isRollback)
 		case b.Role != structure.Index:
 			applies, c.Harm = t.isMisread(old, b, isRollback), Always
@@ -96,6 +98,11 @@ func (t Type) changes(old Type, isRollback bool) (changes []Change) {
 	return changes
 }
 
+// removes reports whether entity.Removed declares a break.
+func (t Type) removes(b structure.Break) bool {
+	return b.Kind == structure.FieldGone && b.Key().IsSelected(t.Removed)
+}
+
 // judgeStored completes the change for a break in a state or an event.
 func (t Type) judgeStored(c *Change, old Type, b structure.Break, isRollback bool) {
 	if b.Kind == structure.ValueGone || b.Kind == structure.NarrowerNumber || slices.Contains(t.Upcasts, b.Name) {
@@ -105,13 +112,13 @@ func (t Type) judgeStored(c *Change, old Type, b structure.Break, isRollback boo
 	if b.Kind != structure.FieldGone {
 		return
 	}
+	c.ID, c.Field, c.Advice = KeyID(t.Name, b.Key()), b.Key(), AdviceFor(b.Key())
 	successors, isCertain := t.Successors(old.Record, b)
 	c.Key, c.MayBeRenamed = structure.KeyOf(b.Path), len(successors) > 0
 	if isRollback && !isCertain && b.Role == structure.State {
 		c.Predecessors = successors
 	}
 	c.IsReversible = !c.MayBeRenamed && t.Keeps(b)
-	c.IsOnlyRemoved = c.IsReversible && !t.AddsFields(old.Record, b)
 	// A state's field may have been emptied, and an unrelated one added. An event cannot be emptied. The
 	// earlier build's field is not a new one, and still has the data from before the rename.
 	isRename := isCertain || c.MayBeRenamed && (isRollback || b.Role == structure.Event)
@@ -180,6 +187,13 @@ func (b *Build) Obstacles(old *Build) (reasons []string) {
 		was, wasJoined := old.Types[name]
 		if wasJoined && is.StartVersion > was.Version {
 			add(name, "this build starts runs with version %d, which would wait under the previous one's version %d", is.StartVersion, was.Version)
+		}
+		if old.hasEntities(name) && b.hasEntities(name) {
+			for _, method := range sorting.Keys(is.Arguments) {
+				if _, wasDeclared := was.Arguments[method]; !wasDeclared && !slices.Contains(is.views, method) {
+					add(name, "once this build has stored a message or a reminder for the method %q, the previous one could not handle it", method)
+				}
+			}
 		}
 		if was.FixedShards && is.FixedShards && was.Shards != is.Shards {
 			add(name, "the previous build declares %d shards, and this one %d", was.Shards, is.Shards)

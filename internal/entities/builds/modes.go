@@ -26,7 +26,7 @@ func (t Type) resembles(other Type) bool {
 			return true
 		}
 	}
-	return len(t.States) > 0 && slices.Equal(sorting.Keys(t.Arguments), sorting.Keys(other.Arguments))
+	return len(t.States)+len(t.Events) > 0 && slices.Equal(sorting.Keys(t.Arguments), sorting.Keys(other.Arguments))
 }
 
 // includes reports whether the summary of a value has all paths of another one. A value with only one path

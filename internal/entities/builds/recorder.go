@@ -25,16 +25,18 @@ const (
 // unrecorded matches the entity types whose declarations are Troupe's own.
 var unrecorded = regexp.MustCompile(`^(stream|limit|troupe)\.`)
 
-// A Recorder collects the declarations of one node. Its methods do not wait: one goroutine stores the
-// build once the node is up, and again after each later Join.
+// A Recorder collects the declarations of one node. One goroutine stores the build once the node is up, and again after
+// each later Join.
 type Recorder struct {
 	node    *troupe.Node
 	running sync.Once
 	changed chan struct{}
 
+	records  *reader
+	unjudged sync.Once // warns that the records were not read
+
 	mu          sync.Mutex
 	name        string
-	checkedAs   string
 	phase       phase
 	types       map[string]Joined
 	projections map[string]Projection
@@ -47,13 +49,24 @@ const (
 	unknown  phase = iota // the program does not say
 	starting              // its start function is running
 	started               // that has returned
+	refused               // the build does not fit the stored data, and must never be recorded
 )
 
 // Joined is a declaration as a node has joined it. The schemas in it must not change afterwards.
 type Joined struct {
 	structure.Declaration
 	Role                  string
-	Version, StartVersion int // of a workflow
+	Version, StartVersion int      // of a workflow
+	Removed, StartAtZero  []string // see Type
+	Views                 []string
+}
+
+// describe returns the type without its shards. It fails if a type's own encoder panics for its zero value.
+func (j Joined) describe() (t Type, err error) {
+	defer errtree.Catch(&err)
+	t = Type{Role: j.Role, Version: j.Version, StartVersion: j.StartVersion, Removed: j.Removed, StartAtZero: j.StartAtZero, views: j.Views}
+	t.Record = j.Record()
+	return t, nil
 }
 
 type recorderKey struct{}
@@ -61,7 +74,10 @@ type recorderKey struct{}
 // Of returns the recorder of a node.
 func Of(n *troupe.Node) *Recorder {
 	return n.Component(recorderKey{}, func() any {
-		return &Recorder{node: n, changed: make(chan struct{}, 1), types: map[string]Joined{}, projections: map[string]Projection{}}
+		return &Recorder{
+			node: n, changed: make(chan struct{}, 1), records: newReader(Store{n.Store(), n.Name()}),
+			types: map[string]Joined{}, projections: map[string]Projection{},
+		}
 	}).(*Recorder)
 }
 
@@ -69,13 +85,18 @@ func Of(n *troupe.Node) *Recorder {
 func (r *Recorder) SetName(name string) { r.update(func() { r.name = name }) }
 
 // Hold delays the record until [Recorder.Complete], so that a part of a build is never taken for the whole.
-// checkedAs is the ID that the build has had in a check of this process, or empty.
-func (r *Recorder) Hold(checkedAs string) {
-	r.update(func() { r.phase, r.checkedAs = starting, checkedAs })
-}
+func (r *Recorder) Hold() { r.update(func() { r.phase = starting }) }
 
-// Complete says that the start function has returned. Later joins are not recorded, because a check cannot see them.
-func (r *Recorder) Complete() { r.update(func() { r.phase = started }) }
+// Complete says that the start function has returned. It refuses a build that has renamed a type or a projection. Later
+// joins are not recorded, because a check cannot see them.
+func (r *Recorder) Complete() error {
+	next, err := started, r.admitBuild()
+	if err != nil {
+		next = refused
+	}
+	r.update(func() { r.phase = next })
+	return err
+}
 
 // AddType notes a type that the node has joined.
 func (r *Recorder) AddType(t Joined) {
@@ -92,31 +113,36 @@ func (r *Recorder) AddProjection(name string, p Projection) {
 func (r *Recorder) update(change func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.phase == started {
+	if r.phase == started || r.phase == refused {
 		return
 	}
 	change()
-	db := r.node.Store()
-	isMember := !observe.IsDryRun(db) && !observe.Of(r.node).Jobs.CallOnly
-	if db != nil && isMember && r.phase != starting && len(r.types) > 0 {
+	if r.isMember() && (r.phase == unknown || r.phase == started) && len(r.types) > 0 {
 		r.running.Do(func() { go r.run(wake.Context(r.node.Done())) })
 		wake.Signal(r.changed)
 	}
 }
 
+// isMember reports whether the node has a store, and may host entities.
+func (r *Recorder) isMember() bool {
+	db := r.node.Store()
+	return db != nil && !observe.IsDryRun(db) && !observe.Of(r.node).Jobs.CallOnly
+}
+
 // Build returns the node's declarations so far. It fails if a type's own encoder panics for its zero value.
-func (r *Recorder) Build(roles []string) (_ *Build, err error) {
-	defer errtree.Catch(&err)
+func (r *Recorder) Build(roles []string) (*Build, error) {
 	r.mu.Lock()
 	b := &Build{Service: newService(r.name, roles), Types: map[string]Type{}, Projections: maps.Clone(r.projections)}
 	types := maps.Clone(r.types)
 	r.mu.Unlock()
 	layouts := shardlayout.Declared(r.node.Component)
-	for name, t := range types {
-		b.Types[name] = Type{
-			Record: t.Record(), Role: t.Role, Shards: layouts[name].Shards, FixedShards: layouts[name].IsExplicit,
-			Version: t.Version, StartVersion: t.StartVersion,
+	for name, joined := range types {
+		t, err := joined.describe()
+		if err != nil {
+			return nil, err
 		}
+		t.Shards, t.FixedShards = layouts[name].Shards, layouts[name].IsExplicit
+		b.Types[name] = t
 	}
 	return b, nil
 }
@@ -135,11 +161,10 @@ func (r *Recorder) HidesUnknownFields(typ string) bool {
 	return false
 }
 
-// status reports whether the declarations are final, and returns the argument of Hold.
-func (r *Recorder) status() (isComplete bool, checkedAs string) {
+func (r *Recorder) currentPhase() phase {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.phase == started, r.checkedAs
+	return r.phase
 }
 
 // run records the build until the node ends. The pause grows with each write, so a node that joins many
@@ -152,8 +177,7 @@ func (r *Recorder) run(ctx context.Context) {
 	w := &writer{Store: Store{r.node.Store(), r.node.Name()}, node: self.UID, log: r.node.Log()}
 	for pause := firstPause; wake.Await(ctx, r.changed) && wake.Sleep(ctx, pause); pause = timing.Double(pause, settleAfter) {
 		wake.Clear(r.changed)
-		isComplete, checkedAs := r.status()
-		w.checkedAs = checkedAs
+		isComplete := r.currentPhase() == started
 		b, err := r.Build(self.Roles)
 		if err == nil {
 			err = w.recordPatiently(ctx, b)

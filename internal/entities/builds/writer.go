@@ -22,9 +22,8 @@ const (
 // A writer stores the builds of one node. It belongs to the goroutine of [Recorder.run].
 type writer struct {
 	Store
-	node      int64
-	log       *slog.Logger
-	checkedAs string // see Entry.CheckedAs
+	node int64
+	log  *slog.Logger
 
 	before        *View             // the catalog before this node's first write; nil until it is read
 	previous      map[string]*Build // the current builds of the service in before, by ID; nil once they are compared
@@ -63,7 +62,7 @@ func (w *writer) record(ctx context.Context, b *Build) error {
 		err = w.loadPrevious(ctx, v, b)
 	}
 	if err == nil {
-		s := start{node: w.node, id: id, checkedAs: w.checkedAs, service: b.Service, at: time.Now(), isCorrection: w.isProvisional}
+		s := start{node: w.node, id: id, service: b.Service, at: time.Now(), isCorrection: w.isProvisional}
 		err = w.replace(ctx, v, v.with(s, v.Live))
 	}
 	w.isProvisional = w.isProvisional || err == nil
@@ -110,7 +109,7 @@ func (w *writer) warnOfDropped(b *Build, isComplete bool) {
 	}
 	if len(dropped) > 0 {
 		w.log.Warn("this build drops stored fields or types that the previous build declared", slog.String("dropped", printable.List(dropped, maxNamed)),
-			slog.String("advice", "nothing is wrong if they have no data; run each build with -check before you deploy it, or set -check-on-start"))
+			slog.String("advice", "nothing is wrong if they have no data; a save that would erase such a field is refused"))
 	}
 }
 
@@ -128,6 +127,6 @@ func (w *writer) mayBeOfAnotherMode(b, old *Build, typ string) bool {
 func (w *writer) logFailure(ctx context.Context, err error) {
 	if !w.hasFailed && ctx.Err() == nil {
 		w.hasFailed = true
-		w.log.Warn("this build's declarations are not recorded, so -check cannot compare the next build with them", slog.Any("error", err))
+		w.log.Warn("this build's declarations are not recorded, so the next build cannot be compared with them", slog.Any("error", err))
 	}
 }

@@ -21,6 +21,25 @@ var (
 	ErrNotCompared = errors.New("its snapshot was not compared with a replay")
 )
 
+// A FieldsError is an ErrLosesField or an ErrIgnoresField with its keys.
+type FieldsError struct {
+	kind  error
+	Keys  []structure.Key
+	names []string // as Type.key
+}
+
+func (e *FieldsError) Error() string { return fmt.Sprintf("%v: %.200q", e.kind, e.names) }
+func (e *FieldsError) Unwrap() error { return e.kind }
+
+// For returns the error for one of the keys.
+func (e *FieldsError) For(k structure.Key) error {
+	name := k.Field()
+	if i := slices.IndexFunc(e.names, func(name string) bool { return isNameOf(k, name) }); i >= 0 {
+		name = e.names[i]
+	}
+	return &FieldsError{e.kind, []structure.Key{k}, []string{name}}
+}
+
 const compareWithin = 3 * time.Second
 
 // Check returns how a stored entity does not fit the model, or nil. It only reads. The error does not
@@ -47,8 +66,10 @@ func (j *Journal) Contents(ctx context.Context, id string) (map[string]structure
 // checkedState returns nil instead of a state that is event-sourced or does not load.
 func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ error) {
 	var dropped []string
+	var keys []structure.Key
 	m := *j.model
-	m.dropped = func(_ string, fields []string) {
+	m.dropped = func(_ string, fields []string, skipped []structure.Key) {
+		keys = withKeys(keys, skipped)
 		dropped = slices.Compact(slices.Sorted(slices.Values(append(dropped, fields...))))
 	}
 	m.Unreadable = func(r BadRecord) error { return fmt.Errorf("it would not load: %w", r.Err) }
@@ -67,10 +88,10 @@ func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ err
 		return nil, err
 	case err != nil:
 		return nil, err
-	case len(dropped) > 0 && m.Apply != nil:
-		return nil, fmt.Errorf("%w: %.200q", ErrIgnoresField, dropped)
-	case len(dropped) > 0:
-		return loaded, fmt.Errorf("%w: %.200q", ErrLosesField, dropped)
+	case len(keys) > 0 && m.Apply != nil:
+		return nil, &FieldsError{ErrIgnoresField, keys, dropped}
+	case len(keys) > 0:
+		return loaded, &FieldsError{ErrLosesField, keys, dropped}
 	case m.Apply == nil:
 		return loaded, nil
 	case page.Snapshot.Seq <= origin:

@@ -93,6 +93,7 @@ func (e *Entity) load(read *keyRead, permit *admission.Permit) (recovery, error)
 	r, err := load(g.actor, &g.stream, read, nil, permit)
 	e.image = r.image
 	resize(e, r.bytes)
+	noteSkipped(e, r.skipped)
 	if err == nil && read != nil {
 		e.keys.learn(g.Journal, read)
 	}

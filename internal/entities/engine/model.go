@@ -28,6 +28,8 @@ type Model struct {
 	Apply      func(state, event any) // nil unless it is event-sourced
 	InPlace    bool                   // an undo or a deletion keeps the state's address
 	Unreadable func(BadRecord) error  // returns a *persist.RecoveryError
+	Removed    []string               // the arguments of entity.Removed
+	Guard      Guard                  // nil if no stored key is protected
 	Options
 }
 
@@ -75,7 +77,7 @@ type model struct {
 	sealer       *seal.Sealer
 	encodeExact  func(state any) ([]byte, error) // nil for a built-in codec
 	disambiguate func(state []byte) []byte
-	dropped      func(in string, fields []string) // reports unknown fields that hold data
+	dropped      func(in string, fields []string, keys []structure.Key) // reports unknown fields that hold data
 }
 
 func (m Model) compile() (*model, error) {
@@ -227,7 +229,7 @@ func (m *model) declaration() structure.Declaration {
 // reportTo makes the model warn of stored fields that it drops.
 func (m *model) reportTo(n Node) {
 	observed := observe.Of(n)
-	m.dropped = func(in string, fields []string) { observed.Unknown.Add(n.Log(), m.Name, in, fields) }
+	m.dropped = func(in string, fields []string, _ []structure.Key) { observed.Unknown.Add(n.Log(), m.Name, in, fields) }
 	for _, field := range m.declaration().Hidden() {
 		n.Log().Warn(`a field with the tag json:"-" is not stored`,
 			slog.String("type", m.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
@@ -236,40 +238,48 @@ func (m *model) reportTo(n Node) {
 
 var errChecksum = errors.New("checksum mismatch")
 
-// decodeEvent also reports whether the record has data in fields that this version lacks.
-func (m *model) decodeEvent(r store.Record) (event any, isPartial bool, err error) {
+// decodeEvent also returns the fields with data that this version lacks, unless it has removed them.
+func (m *model) decodeEvent(r store.Record) (event any, skipped []structure.Key, err error) {
 	f, ok := m.events[r.Name]
 	if !ok {
-		return nil, false, fmt.Errorf("unknown event %.80q", r.Name)
+		return nil, nil, fmt.Errorf("unknown event %.80q", r.Name)
 	}
 	if r.Checksum != checksum(r) {
-		return nil, false, errChecksum
+		return nil, nil, errChecksum
 	}
 	event, dropped, err := f.Decode(r.Data)
-	if len(dropped) > 0 {
-		m.dropped("event "+r.Name, dropped)
+	if len(dropped) == 0 || err != nil {
+		return event, nil, err
 	}
-	return event, len(dropped) > 0, err
+	skipped, dropped, err = m.skippedKeys(structure.Event, r, f.Fields(), dropped)
+	m.dropped("event "+r.Name, dropped, skipped)
+	return event, skipped, err
 }
 
-// decodeState is strict about a snapshot's fields, because replay can rebuild a renamed one. Where
-// events are deleted, it accepts unknown fields that are unset.
-func (m *model) decodeState(r store.Record) (state any, err error) {
+func (m *model) decodeState(r store.Record) (any, error) {
+	state, _, err := m.decodeSnapshot(r)
+	return state, err
+}
+
+// decodeSnapshot also returns the fields with data that this version lacks, unless it has removed them. It is strict about
+// an event-sourced state, because replay can rebuild a renamed field. Where events are deleted, it accepts unknown fields
+// that are unset or removed.
+func (m *model) decodeSnapshot(r store.Record) (state any, skipped []structure.Key, err error) {
 	defer errtree.Catch(&err)
 	state = m.State.New()
 	switch old, isOld := m.oldStates[r.Name]; {
 	case r.Checksum != checksum(r):
-		return state, errChecksum
+		return state, nil, errChecksum
 	case r.Name == tombstone:
-		return state, nil
+		return state, nil, nil
 	case isOld:
 		v, _, err := old.Decode(r.Data)
 		if v != nil {
 			reflect.ValueOf(state).Elem().Set(reflect.ValueOf(v))
 		}
-		return state, err
+		return state, nil, err
 	case r.Name != m.StateName || m.state == nil:
-		return state, fmt.Errorf("unknown state format %.80q", r.Name)
+		return state, nil, fmt.Errorf("unknown state format %.80q", r.Name)
 	}
 	unknown, err := m.state.Decode(r.Data, state)
 	var hasHeld bool
@@ -278,16 +288,19 @@ func (m *model) decodeState(r store.Record) (state any, err error) {
 		hasHeld, held = structure.DropHeld(state)
 	}
 	if !unknown && !hasHeld {
-		return state, err
+		return state, nil, err
 	}
-	dropped := append(m.state.Dropped(r.Data), held...)
+	skipped, dropped, err := m.skippedKeys(structure.State, r, m.state.Fields(), append(m.state.Dropped(r.Data), held...))
+	if err != nil {
+		return state, nil, err
+	}
 	if m.Apply == nil || m.KeepEvents > 0 {
-		m.dropped("the state", dropped)
+		m.dropped("the state", dropped, skipped)
 	}
 	if m.Apply != nil && (len(dropped) > 0 || m.KeepEvents == 0) {
 		err = fmt.Errorf("%w: %.200q", wire.ErrUnknownFields, dropped)
 	}
-	return state, err
+	return state, skipped, err
 }
 
 func checkSize(what string, size, limit int) error {

@@ -49,8 +49,11 @@ func isSnapshotDue(m *model, im *image) bool {
 
 // addDueSnapshot gives a successful command the snapshot that is due.
 func addDueSnapshot(tx *Tx, s *stream) {
-	w, err := snapshotOf(tx.model, tx.image, maxSnapshot)
 	tx.image.snapshot = tx.image.seq // also after a failure, or each further command would encode the state
+	if checkErasure(tx) != nil {     // the version that knows those fields would trust the snapshot
+		return
+	}
+	w, err := snapshotOf(tx.model, tx.image, maxSnapshot)
 	switch {
 	case err != nil:
 		s.unsaved.note(s, err)
@@ -121,7 +124,7 @@ func saveInBackground(s *stream, w store.Write) {
 // mayReplaceSnapshot reports whether a load may store its state. A mere read must take nothing from another version of the
 // code: neither fields that only that version knows, nor an upcast snapshot, whose events may be gone.
 func mayReplaceSnapshot(r *recovery) bool {
-	if r.isPartial {
+	if len(r.skipped) > 0 {
 		return false
 	}
 	if r.rejected == nil {

@@ -7,13 +7,14 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A weight is what admission control keeps for one entity. An idle entity with a small state has none, because there
-// may be millions of those.
+// A weight is what only some entities need, mostly for admission control. An idle entity with a small state has none,
+// because there may be millions of those.
 type weight struct {
 	footprint  admission.Footprint
 	loadPermit *admission.Permit // from the load until the first message; may be nil
 
-	holdsSnapshot atomic.Bool // see saveAfterCommit
+	holdsSnapshot atomic.Bool  // see saveAfterCommit
+	skipped       *skippedData // nil unless the state lacks stored data
 }
 
 func weightOf(e *Entity) *weight {
@@ -31,7 +32,7 @@ func takeLoadPermit(e *Entity) *admission.Permit {
 	}
 	permit := w.loadPermit
 	w.loadPermit = nil
-	if !w.footprint.InUse() {
+	if !w.footprint.InUse() && w.skipped == nil {
 		e.weight = nil
 	}
 	return permit

@@ -24,6 +24,8 @@ var ErrUnchecked = errors.New("the database's settings cannot be checked yet")
 type Database struct {
 	// Schema is the PostgreSQL schema of the store's tables.
 	Schema string
+	// File is the path of the database, if that is a single file.
+	File string
 	// Created names the file, schema or keyspace if opening the store has created its tables.
 	Created string
 	// Admit returns an error if the node must not use the database for the cluster, and logs warnings.

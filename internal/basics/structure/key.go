@@ -1,0 +1,115 @@
+package structure
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+)
+
+// A Key identifies one field of a stored state or event.
+type Key struct {
+	Role Role   // State or Event
+	Name string // under which the state or the event is stored
+	Path string // as in a Summary, or AnyPath
+}
+
+// Key returns the field that a break in a state or an event concerns.
+func (b Break) Key() Key { return Key{b.Role, b.Name, b.Path} }
+
+// AnyPath stands for the fields that a codec has skipped without naming them.
+const AnyPath = ".?"
+
+// Field returns the path as users write it, such as "Lines[].Gift".
+func (k Key) Field() string { return strings.TrimPrefix(k.Path, ".") }
+
+func (k Key) String() string {
+	return fmt.Sprintf("the field %.200s of %s %q", k.Field(), k.Role, k.Name)
+}
+
+// Selector returns the text that selects the key in an option such as entity.Removed.
+func (k Key) Selector() string {
+	if k.Role == Event {
+		return k.Name + ":" + k.Field()
+	}
+	return k.Field()
+}
+
+// Folded returns the same key for all spellings that decode as the same field.
+func (k Key) Folded() Key { return Key{k.Role, k.Name, fold(k.Path)} }
+
+// IsSelected reports whether one of the selectors names the key, or a field that contains it. A selector is a
+// path, which may follow the name of one state or event and a colon.
+func (k Key) IsSelected(selectors []string) bool {
+	field := fold(k.Field())
+	return slices.ContainsFunc(selectors, func(selector string) bool {
+		path := fold(strings.TrimPrefix(selector, k.Name+":"))
+		return path != "" && (field == path || isBelow(field, path))
+	})
+}
+
+// UnknownPaths returns the paths at which data has a non-zero value under a key that the type does not declare.
+// Unless withHeld is set, it leaves out the keys that a wire.Unknown keeps.
+func (s *Schema) UnknownPaths(data []byte, withHeld bool) []string {
+	f := pathFinder{Schema: s, withHeld: withHeld, found: map[string]bool{}}
+	f.search(s.Root, "", data)
+	return sorting.Keys(f.found)
+}
+
+type pathFinder struct {
+	*Schema
+	withHeld bool
+	found    map[string]bool
+	pathOf   map[*Type]string // nil until a recursive type needs it
+}
+
+func (f *pathFinder) search(t *Type, path string, data []byte) {
+	switch {
+	case !t.hasFields():
+		return
+	case t.Kind == Pointer:
+		f.search(t.Elem, path, data)
+		return
+	case t.Outer != nil: // a field has one path, however deep in the recursion it is stored
+		f.search(t.Outer, f.describedAt(t.Outer), data)
+		return
+	}
+	items, _, _ := f.Codec.split(data)
+	if t.Kind == Struct {
+		f.resolve(t, items)
+	}
+	for i, it := range items {
+		switch {
+		case t.Kind == Tuple && i < len(t.Fields):
+			f.search(t.Fields[i].Type, fmt.Sprintf("%s.%d", path, i), it.value)
+		case t.Kind != Struct:
+			f.search(t.Elem, path+"[]", it.value)
+		case it.field != nil && !it.retagged:
+			f.search(it.field.Type, path+"."+it.field.Key, it.value)
+		case (t.Holders == 0 || f.withHeld) && !f.Codec.blank(it.value, 0):
+			f.found[path+"."+string(f.Codec.keyText(it.key))] = true
+		}
+	}
+}
+
+// describedAt returns the path at which a Summary lists the fields of t.
+func (f *pathFinder) describedAt(t *Type) string {
+	if f.pathOf == nil {
+		f.pathOf = map[*Type]string{}
+		f.notePaths(f.Root, "")
+	}
+	return f.pathOf[t]
+}
+
+func (f *pathFinder) notePaths(t *Type, path string) {
+	f.pathOf[t] = path
+	if t.Kind == Pointer {
+		f.notePaths(t.Elem, path)
+	} else if t.Elem != nil {
+		f.notePaths(t.Elem, path+"[]")
+	}
+	for _, field := range t.Fields {
+		f.notePaths(field.Type, path+"."+field.Key)
+	}
+}

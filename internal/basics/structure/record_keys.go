@@ -1,0 +1,117 @@
+package structure
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+)
+
+// This file compares the stored keys of two records. It ignores the forms of their values, because a value that
+// does not decode fails its entity's load, while a missing key silently reads as zero.
+
+// Recursive is the form of a struct whose fields a Summary lists at another path.
+const Recursive = "recursive"
+
+// written returns the summary of a state or an event, or nil unless r stores values under that name.
+func (r Record) written(role Role, name string) map[string]string {
+	if r.Storage == InMemory || slices.Contains(r.Upcasts, name) {
+		return nil
+	}
+	return r.forms(Break{Role: role, Name: name})
+}
+
+// Values returns the roots of the states and events that r stores.
+func (r Record) Values() (roots []Key) {
+	for _, name := range sorting.Keys(r.States) {
+		roots = append(roots, Key{Role: State, Name: name})
+	}
+	for _, name := range sorting.Keys(r.Events) {
+		roots = append(roots, Key{Role: Event, Name: name})
+	}
+	return slices.DeleteFunc(roots, func(k Key) bool { return !r.Stores(k.Role, k.Name) })
+}
+
+// Stores reports whether r writes a state or an event under a name.
+func (r Record) Stores(role Role, name string) bool { return r.written(role, name) != nil }
+
+// KeysHash is equal for two records that store the same keys in the same way.
+func (r Record) KeysHash() string {
+	hash := sha256.New()
+	fmt.Fprintf(hash, "%q", r.Storage)
+	for _, v := range r.Values() {
+		fmt.Fprintf(hash, "%q %q %q", v.Role, v.Name, sorting.Keys(r.written(v.Role, v.Name)))
+	}
+	return string(hash.Sum(nil))
+}
+
+// Declares reports whether r stores a field under a key.
+func (r Record) Declares(k Key) bool {
+	forms := r.written(k.Role, k.Name)
+	if forms[k.Path] != "" {
+		return true
+	}
+	wanted, isInRecursion, hasLastKey := fold(k.Path), false, false
+	for path, form := range forms {
+		path = fold(path)
+		if path == wanted {
+			return true
+		}
+		isInRecursion = isInRecursion || form == Recursive && isBelow(wanted, path)
+		hasLastKey = hasLastKey || KeyOf(path) == KeyOf(wanted)
+	}
+	return isInRecursion && hasLastKey // r lists that struct's fields at another path
+}
+
+// KeysNotIn returns the fields of r that the same struct lacks in other, without the fields inside them. It leaves
+// out the states and events that only one of the records stores.
+func (r Record) KeysNotIn(other Record) (keys []Key) {
+	for _, v := range r.Values() {
+		own, others := r.written(v.Role, v.Name), map[string]string{}
+		for path, form := range other.written(v.Role, v.Name) {
+			others[fold(path)] = form
+		}
+		for _, path := range sorting.Keys(own) {
+			k, owner := Key{v.Role, v.Name, path}, ownerOf(path, own)
+			isField := path != "" && !strings.HasSuffix(path, "[]")
+			isMissing := isField && others[fold(path)] == "" && strings.HasSuffix(others[fold(owner)], "struct")
+			if isMissing && !r.differsOnlyInTags(other, k) {
+				keys = append(keys, k)
+			}
+		}
+	}
+	return keys
+}
+
+// GoName returns the Go name of a key's field, or of the outermost list or map that contains it.
+func (r Record) GoName(k Key) string {
+	path, _, _ := strings.Cut(k.Path, "[]")
+	return cmp.Or(r.GoNames[placeOf(k.Role, k.Name, path)], KeyOf(path))
+}
+
+// ownerOf returns the path of the struct that has a field. A key may contain dots.
+func ownerOf(path string, forms map[string]string) string {
+	owner := parentOf(path)
+	for owner != "" && forms[owner] == "" {
+		owner = parentOf(owner)
+	}
+	return owner
+}
+
+// differsOnlyInTags reports whether other may have a field under the same stored key, although it records another. A
+// record has the cbor tags of a codec that wraps JSON, because it never calls that codec.
+func (r Record) differsOnlyInTags(other Record, k Key) bool {
+	value := Break{Role: k.Role, Name: k.Name}
+	wrapsJSON := func(plain, wrapped Record) bool {
+		return strings.HasPrefix(plain.forms(value)[""], string(JSON)+" ") && wrapped.Codec != ""
+	}
+	if !wrapsJSON(r, other) && !wrapsJSON(other, r) {
+		return false
+	}
+	return slices.ContainsFunc(sorting.Keys(other.forms(value)), func(path string) bool {
+		return parentOf(path) == parentOf(k.Path) && other.goName(value, path) == r.goName(value, k.Path)
+	})
+}

@@ -1,0 +1,142 @@
+package builds
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/storage/optional"
+	"github.com/troupe-go/troupe/internal/storage/shardlayout"
+	"github.com/troupe-go/troupe/internal/storage/startup"
+	"github.com/troupe-go/troupe/store"
+)
+
+// This file applies the rules of refusals.go when a node starts.
+
+// ErrMisfit is the error of a refused start, and of a check with findings.
+var ErrMisfit = errors.New("this build does not fit the stored data")
+
+// joinsShareFor is how long further Joins use the same read, so that an outage delays a start only once.
+const joinsShareFor = 30 * time.Second
+
+// Accept makes this node treat some findings as accepted. Call it before the first Join.
+func (r *Recorder) Accept(ids []string) { r.records.given.Store(&ids) }
+
+// AdmitType returns an error if a type would misread its stored entities. Call it before the type is joined, so that a
+// refused declaration is never recorded.
+func (r *Recorder) AdmitType(joined Joined) error {
+	isHost := joined.Role == "" || slices.Contains(observe.Of(r.node).Roles, joined.Role)
+	if !isHost || !r.isMember() {
+		return nil
+	}
+	return r.admit(func(h *History) ([]Refusal, error) {
+		if len(h.hostsOf(joined.Name)) == 0 {
+			return nil, nil
+		}
+		t, err := joined.describe()
+		return h.RefusalsOf(t), err
+	})
+}
+
+// admitBuild returns an error if the node has joined a type or a projection under a new name. Only a complete build
+// shows that, because the old name might still be joined.
+func (r *Recorder) admitBuild() error {
+	if !r.isMember() {
+		return nil
+	}
+	return r.admit(func(h *History) ([]Refusal, error) {
+		b, err := r.Build(observe.Of(r.node).Roles)
+		if err != nil {
+			return nil, err
+		}
+		return h.Renames(b), nil
+	})
+}
+
+// admit only warns if it cannot judge, because a node must be able to restart during an outage.
+func (r *Recorder) admit(judge func(*History) ([]Refusal, error)) error {
+	refusals, err := r.refusals(judge, joinsShareFor)
+	if len(refusals) > 0 { // an operator may have accepted them since the read
+		refusals, err = r.refusals(judge, 0)
+	}
+	if len(refusals) > 0 {
+		return refusalError(refusals, startup.Of(r.node.Store()).File)
+	}
+	if err != nil {
+		r.unjudged.Do(func() {
+			r.node.Log().Warn("this build starts without a comparison with the recorded builds", slog.Any("error", err))
+		})
+	}
+	return nil
+}
+
+// refusals returns those that apply.
+func (r *Recorder) refusals(judge func(*History) ([]Refusal, error), maxAge time.Duration) (found []Refusal, _ error) {
+	read := r.records.newerThan(context.Background(), maxAge)
+	if read.history == nil {
+		return nil, read.err
+	}
+	all, err := judge(read.history)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readWithin)
+	defer cancel()
+	for _, refusal := range slices.DeleteFunc(all, func(one Refusal) bool { return one.IsAccepted }) {
+		applies, err := r.hasData(ctx, refusal)
+		if err != nil {
+			return found, err
+		}
+		if applies {
+			found = append(found, refusal)
+		}
+	}
+	return found, nil
+}
+
+func (r *Recorder) hasData(ctx context.Context, refusal Refusal) (bool, error) {
+	if refusal.Projection == "" {
+		return hasEntities(ctx, r.node.Store(), store.Ring{Cluster: r.node.Name(), Type: refusal.Type})
+	}
+	all, err := optional.Of(r.node).Projections.ListProjections(ctx, r.node.Name())
+	return slices.ContainsFunc(all, func(p store.ProjectionState) bool {
+		return p.Name == refusal.Projection && p.Mode != store.ProjectionRetired && p.Position > 0
+	}), err
+}
+
+func hasEntities(ctx context.Context, db store.Store, typ store.Ring) (found bool, _ error) {
+	err := engine.ScanIDs(ctx, db, typ, "", "", func(string, error) bool {
+		found = true
+		return false
+	})
+	if errors.Is(err, store.ErrNoListing) { // the layout is stored once any entity has been loaded
+		layout, _, err := shardlayout.Read(ctx, db, typ)
+		return layout.Shards > 0, err
+	}
+	return found, err
+}
+
+// refusalError takes the path of the database if that is a file.
+func refusalError(refusals []Refusal, file string) error {
+	var text strings.Builder
+	var ids []string
+	for _, r := range refusals {
+		subject := "type " + r.Type
+		if r.Projection != "" {
+			subject = "projection " + r.Projection
+		}
+		fmt.Fprintf(&text, "\n%s\n  Cause:  %s\n  Remedy: %s\n  ID:     %s", subject, r.Problem, r.Advice, r.ID)
+		ids = append(ids, r.ID)
+	}
+	fmt.Fprintf(&text, "\nTo start anyway, pass -check-accept %s, or run \"troupe accept %s\" on a running node.", strings.Join(ids, ","), strings.Join(ids, " "))
+	if file != "" {
+		fmt.Fprintf(&text, "\nIf %s has only development data, you can delete that file instead.", file)
+	}
+	return fmt.Errorf("%w:%s", ErrMisfit, text.String())
+}

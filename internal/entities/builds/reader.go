@@ -1,0 +1,58 @@
+package builds
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+const readWithin = 5 * time.Second
+
+// A reader keeps a node's copy of the [History], and makes one read at a time.
+type reader struct {
+	Store
+	given  atomic.Pointer[[]string] // see History.given
+	turn   chan struct{}
+	latest atomic.Pointer[reading]
+}
+
+// A reading is the outcome of one read.
+type reading struct {
+	history *History // after a failure, that of the last success; nil if there was none
+	began   time.Time
+	err     error
+}
+
+func newReader(s Store) *reader {
+	r := &reader{Store: s, turn: make(chan struct{}, 1)}
+	r.given.Store(new([]string))
+	r.latest.Store(new(reading))
+	return r
+}
+
+// newerThan returns the outcome of a read that has begun at most maxAge ago. It waits for at most two reads.
+func (r *reader) newerThan(ctx context.Context, maxAge time.Duration) *reading {
+	oldest := time.Now().Add(-maxAge)
+	if last := r.latest.Load(); last.began.After(oldest) {
+		return last
+	}
+	select {
+	case r.turn <- struct{}{}:
+		defer func() { <-r.turn }()
+	case <-ctx.Done():
+		return &reading{history: r.latest.Load().history, err: ctx.Err()}
+	}
+	last := r.latest.Load()
+	if last.began.After(oldest) {
+		return last
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readWithin) // other callers share the outcome
+	defer cancel()
+	next := &reading{began: time.Now()}
+	next.history, next.err = r.History(ctx, *r.given.Load(), last.history)
+	if next.err != nil {
+		next.history = last.history
+	}
+	r.latest.Store(next)
+	return next
+}

@@ -1,0 +1,379 @@
+//go:build full || acceptance
+
+package deploytest_test
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A hosted type has a node of its own. Its method runs the function that a test has passed to do.
+type hosted[S any] struct {
+	*site
+	node   *troupe.Node
+	client *entity.Client[S]
+	run    entity.Op[S, entity.None, int]
+	view   entity.ViewOp[S, entity.None, S]
+	f      func(*S, entity.Ctx)
+}
+
+func tryToHost[S any](s *site, typ *entity.Type[S]) (h *hosted[S], err error) {
+	h = &hosted[S]{site: s, node: s.node()}
+	h.run = entity.Transaction(typ, "run", func(state *S, c entity.Ctx, _ entity.None) (int, error) {
+		h.f(state, c)
+		return 0, nil
+	})
+	h.view = entity.View(typ, "view", func(state *S, _ entity.None) (S, error) { return *state, nil })
+	h.client, err = typ.Join(h.node)
+	time.Sleep(time.Minute)
+	if err != nil {
+		h.stop()
+	}
+	return h, err
+}
+
+func host[S any](s *site, typ *entity.Type[S]) *hosted[S] { return must(tryToHost(s, typ)) }
+
+func (h *hosted[S]) stop() { must(0, h.node.Leave(h.Context())) }
+
+func (h *hosted[S]) do(id string, f func(*S, entity.Ctx)) error {
+	h.f = f
+	_, err := h.run(h.Context(), h.client, id, entity.None{})
+	return err
+}
+
+func (h *hosted[S]) set(id string, state S) error {
+	return h.do(id, func(s *S, _ entity.Ctx) { *s = state })
+}
+
+func (h *hosted[S]) wantState(id, want string) {
+	h.Helper()
+	if got, err := h.view(h.Context(), h.client, id, entity.None{}); fmt.Sprint(got) != want || err != nil {
+		h.Errorf("%s is %v with the error %v, want %s", id, got, err, want)
+	}
+}
+
+func (h *hosted[S]) why() (text string) {
+	for _, w := range manage.Waits(h.node) {
+		text += w.Text(time.Now()) + "\n"
+	}
+	return text
+}
+
+var acceptCommand = regexp.MustCompile(`troupe accept (\w+)`)
+
+// accept does what an error's command says, through the management API of a node.
+func accept(t *testing.T, n *troupe.Node, refusal any) {
+	t.Helper()
+	command := acceptCommand.FindStringSubmatch(fmt.Sprint(refusal))
+	if command == nil {
+		t.Fatalf("want a command in: %v", refusal)
+	}
+	ops := must(manage.Handler(n, manage.Options{Token: token}))
+	wantText(t, request(ops, "PUT", "/findings/accepted?id="+command[1], ""), "200", "is accepted")
+}
+
+type (
+	plainLine struct{ SKU string }
+	plainCart struct {
+		Lines []plainLine
+		Total int
+	}
+	giftCart struct {
+		Lines []newLine
+		Total int
+	}
+)
+
+func cartsOf[S any](options ...entity.Option) *entity.Type[S] {
+	return entity.Stored[S]("cart", options...)
+}
+
+func addOne(c *plainCart, _ entity.Ctx) { c.Total++ }
+
+// rolledBack stores carts with and without a gift, and returns the release before the one with gifts.
+func rolledBack(s *site, options ...entity.Option) *hosted[plainCart] {
+	host(s, cartsOf[plainCart](options...)).stop()
+	next := host(s, cartsOf[giftCart](options...))
+	for id, gift := range map[string]string{"ann": "A", "bob": "B", "eve": "E", "joe": ""} {
+		must(0, next.set(id, giftCart{[]newLine{{"lamp", gift}}, 1}))
+	}
+	next.stop()
+	return host(s, cartsOf[plainCart](options...))
+}
+
+// A terse codec reports unknown fields without their names.
+type terse struct{ wire.Codec }
+
+func (terse) Name() string { return "terse" }
+
+func (c terse) Decode(data []byte, into any) error {
+	err := c.Codec.Decode(data, into)
+	if errors.Is(err, wire.ErrUnknownFields) {
+		return wire.ErrUnknownFields
+	}
+	return err
+}
+
+func TestARollbackErasesNoField(t *testing.T) {
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}, scrambled{wire.JSON}, terse{wire.CBOR}} {
+		t.Run(codec.Name(), func(t *testing.T) {
+			atSite(t, func(s *site) {
+				old := rolledBack(s, entity.Codec(codec))
+				err := old.do("ann", addOne)
+				if !errors.Is(err, entity.ErrTemporary) {
+					t.Errorf("the save gives %v, want ErrTemporary", err)
+				}
+				for _, text := range []any{err, old.why()} {
+					wantText(s.T, text, `the field Lines[].Gift of state "state"`, `entity.Removed("Lines[].Gift")`, "troupe accept")
+				}
+				old.wantState("ann", "{[{lamp}] 1}")
+				must(0, old.do("ann", func(*plainCart, entity.Ctx) {}))
+				must(0, old.do("bob", func(_ *plainCart, c entity.Ctx) { c.Delete() }))
+				must(0, old.do("bob", addOne))
+				if codec.Name() != "terse" { // that codec cannot tell that the value is zero
+					must(0, old.do("joe", addOne))
+				}
+				old.stop()
+				host(s, cartsOf[giftCart](entity.Codec(codec))).wantState("ann", "{[{lamp A}] 1}")
+			})
+		})
+	}
+}
+
+func TestARefusedSaveIsRepeatedAfterItsRemedy(t *testing.T) {
+	atSite(t, func(s *site) {
+		old := rolledBack(s)
+		keyed := entity.WithKey(s.Context(), "once")
+		old.f = addOne
+		_, refusal := old.run(keyed, old.client, "ann", entity.None{})
+		must(0, old.run.SendDurable(s.Context(), old.client, "bob", entity.None{}))
+		time.Sleep(3 * time.Hour)
+
+		accept(s.T, s.node(), refusal) // through another node
+		must(old.run(keyed, old.client, "ann", entity.None{}))
+		time.Sleep(time.Hour)
+		old.wantState("ann", "{[{lamp}] 2}")
+		old.wantState("bob", "{[{lamp}] 2}")
+		if why := old.why(); strings.Contains(why, "troupe accept") {
+			t.Errorf("/why still has: %s", why)
+		}
+	})
+}
+
+func TestAnAcceptanceLastsUntilTheFieldIsDeployedAgain(t *testing.T) {
+	atSite(t, func(s *site) {
+		old := rolledBack(s)
+		accept(s.T, old.node, old.do("ann", addOne))
+		old.stop()
+		old = host(s, cartsOf[plainCart]())
+		must(0, old.do("ann", addOne))
+		old.stop()
+		wantText(s.T, rolledBack(s).do("ann", addOne), "would erase")
+	})
+}
+
+func TestANodeLearnsOfACanaryThatStartsAfterIt(t *testing.T) {
+	atSite(t, func(s *site) {
+		old, canary := host(s, cartsOf[plainCart]()), host(s, cartsOf[giftCart]())
+		canary.f, old.f = func(c *giftCart, _ entity.Ctx) { c.Lines = []newLine{{"lamp", "A"}} }, addOne
+		for i := range 20 {
+			must(canary.run(s.Context(), canary.client, fmt.Sprint(i), entity.None{}))
+		}
+		canary.stop()
+		s.db.fails.Store(true)
+		var unread, refused int
+		for i := range 20 {
+			if strings.Contains(fmt.Sprint(old.do(fmt.Sprint(i), addOne)), "cannot be read") {
+				unread++
+			}
+		}
+		s.db.fails.Store(false)
+		before := s.db.requests.Load()
+		for i := range 20 {
+			if strings.Contains(fmt.Sprint(old.do(fmt.Sprint(i), addOne)), "would erase") {
+				refused++
+			}
+		}
+		if reads := s.db.requests.Load() - before; refused == 0 || unread != refused || reads > 4 {
+			t.Errorf("%d saves have failed without the records and %d with them, after %d reads; want equal numbers above 0, and one read of two lists and two builds", unread, refused, reads)
+		}
+	})
+}
+
+func TestAFieldThatNoRecordDeclaresIsErased(t *testing.T) {
+	atSite(t, func(s *site) {
+		s.db.fails.Store(true)
+		unrecorded := host(s, cartsOf[giftCart]())
+		must(0, unrecorded.set("ann", giftCart{[]newLine{{"lamp", "A"}}, 1}))
+		unrecorded.stop()
+		s.db.fails.Store(false)
+		must(0, host(s, cartsOf[plainCart]()).do("ann", addOne))
+	})
+}
+
+func TestAFieldIsRemovedByItsPath(t *testing.T) {
+	type later struct {
+		Lines       []plainLine
+		Total, More int
+	}
+	atSite(t, func(s *site) {
+		first := host(s, cartsOf[giftCart]())
+		must(0, first.set("ann", giftCart{[]newLine{{"lamp", "A"}}, 1}))
+		must(0, first.set("bob", giftCart{[]newLine{{"lamp", "B"}}, 1}))
+		first.stop()
+		_, err := tryToHost(s, cartsOf[plainCart](entity.Removed("Gift")))
+		wantText(s.T, err, "field Lines[].Gift is gone", `cbor:"Gift"`, `entity.Removed("Lines[].Gift")`)
+
+		second := host(s, cartsOf[plainCart](entity.Removed("Lines[].Gift")))
+		must(0, second.do("ann", addOne))
+		if why := second.why(); strings.Contains(why, "Gift") {
+			t.Errorf("/why has: %s", why)
+		}
+		second.stop()
+		must(0, host(s, cartsOf[later]()).set("bob", later{More: 1})) // the records keep the removal
+	})
+}
+
+func TestARepairErasesNoField(t *testing.T) {
+	atSite(t, func(s *site) {
+		ops := must(manage.Handler(rolledBack(s).node, manage.Options{Token: token, AllowRepairs: true}))
+		wantText(s.T, request(ops, "PUT", "/entity/state?type=cart&id=ann", `{"base":{"Total":1},"state":{"Total":5}}`), "would erase")
+		wantText(s.T, request(ops, "PUT", "/findings/accepted?id=Gift", ""), "400", "8 hexadecimal digits")
+	})
+}
+
+func TestJoinComparesWithTheBuildThatWasRolledBack(t *testing.T) {
+	type renamedLine struct{ SKU, Present string }
+	type renamedCart struct {
+		Lines []renamedLine
+		Total int
+	}
+	atSite(t, func(s *site) {
+		old := rolledBack(s)
+		_, refusal := tryToHost(s, cartsOf[renamedCart]())
+		wantText(s.T, refusal, "field Lines[].Gift is gone")
+		accept(s.T, old.node, refusal)
+		host(s, cartsOf[renamedCart]())
+	})
+}
+
+func TestJoinAdmitsHealthyNodes(t *testing.T) {
+	type total struct{ Total int }
+	atSite(t, func(s *site) {
+		host(s, cartsOf[struct{ Draft int }]()).stop() // it stores no entity
+		running := host(s, cartsOf[giftCart]())
+		must(0, running.set("ann", giftCart{Total: 1}))
+		running.stop()
+		s.start(hostedBy("carts", holding("cart", giftCart{Total: 1})), "carts")
+		must(cartsOf[total]().Join(s.node("web"), entity.Sharding{Role: "carts"}))
+		_, err := cartsOf[total]().Join(s.node("carts"), entity.Sharding{Role: "carts"})
+		wantText(s.T, err, "field Lines is gone")
+		_, err = entity.InMemory[giftCart]("cart").Join(s.node())
+		wantText(s.T, err, "was stored and is now in memory")
+
+		s.wantWarnings("the field Draft")
+		s.db.fails.Store(true)
+		must(cartsOf[total]().Join(s.node("carts"), entity.Sharding{Role: "carts"}))
+		s.wantWarnings("without a comparison")
+	})
+}
+
+func metersOf[S, E any](apply func(*S, E), options ...entity.Option) *entity.Type[S] {
+	options = append(options, entity.Event[E]("charged"), entity.SnapshotEvery(4))
+	return entity.EventSourced("meter", func(s *S, e any) { apply(s, e.(E)) }, options...)
+}
+
+func emit[S any](h *hosted[S], event any, times int) {
+	for range times {
+		must(0, h.do("a", func(_ *S, c entity.Ctx) { c.Emit(event) }))
+	}
+}
+
+func TestAnEventSourcedStateDeclaresANewField(t *testing.T) {
+	counts := func(s *two, e one) { s.N, s.Extra = s.N+e.N, s.Extra+1 }
+	for want, option := range map[string]entity.Option{"{6 6}": entity.StateName("state.v2"), "{6 2}": entity.StartsAtZero("Extra")} {
+		atSite(t, func(s *site) {
+			first := host(s, metersOf(func(s *one, e one) { s.N += e.N }))
+			emit(first, one{1}, 6)
+			first.stop()
+			_, err := tryToHost(s, metersOf(counts))
+			wantText(s.T, err, "field Extra is new", "entity.StateName", `entity.StartsAtZero("Extra")`)
+			host(s, metersOf(counts, option)).wantState("a", want)
+		})
+	}
+}
+
+func TestOlderCodeStoresNoSnapshotWithoutAnEventsField(t *testing.T) {
+	for _, keep := range []entity.Option{entity.KeepEvents(0), entity.KeepEvents(1)} {
+		atSite(t, func(s *site) {
+			applied := 0
+			older := func(o ...entity.Option) *entity.Type[one] {
+				return metersOf(func(s *one, e keeping) { s.N, applied = s.N+e.N, applied+1 }, append(o, keep)...)
+			}
+			newer := func() *entity.Type[one] { return metersOf(func(s *one, e two) { s.N += e.N + e.Extra }, keep) }
+			host(s, older()).stop()
+			next := host(s, newer())
+			emit(next, two{1, 100}, 1)
+			next.stop()
+
+			old := host(s, older())
+			emit(old, keeping{N: 1}, 9)
+			wantText(s.T, old.why(), `the field Extra of event "charged"`, "no snapshot", `entity.Removed("charged:Extra")`)
+			old.stop()
+			next = host(s, newer())
+			next.wantState("a", "{110}")
+			emit(next, two{1, 100}, 1)
+			next.stop()
+
+			old = host(s, older(entity.Removed("charged:Extra")))
+			emit(old, keeping{N: 1}, 8)
+			old.stop()
+			applied = 0
+			must(0, host(s, older()).do("a", func(*one, entity.Ctx) {}))
+			if applied >= 4 {
+				t.Errorf("%d events were replayed after the field's removal, want fewer than 4", applied)
+			}
+		})
+	}
+}
+
+func TestAFieldIsRemovedFromAStateWhoseEventsAreDeleted(t *testing.T) {
+	atSite(t, func(s *site) {
+		first := host(s, metersOf(func(s *two, e one) { s.N, s.Extra = s.N+e.N, 1 }, entity.KeepEvents(1)))
+		emit(first, one{1}, 6)
+		first.stop()
+		adds := func(s *one, e one) { s.N += e.N }
+		_, err := tryToHost(s, metersOf(adds, entity.KeepEvents(1)))
+		wantText(s.T, err, "field Extra is gone")
+		host(s, metersOf(adds, entity.KeepEvents(1), entity.Removed("Extra"))).wantState("a", "{6}")
+	})
+}
+
+func TestAFieldOfARecursiveStateIsProtectedAtAnyDepth(t *testing.T) {
+	type oldTree struct {
+		N    int
+		Kids []oldTree
+	}
+	type newTree struct {
+		N, Extra int
+		Kids     []newTree
+	}
+	codec := entity.Codec(scrambled{wire.CBOR})
+	atSite(t, func(s *site) {
+		host(s, cartsOf[oldTree](codec)).stop()
+		next := host(s, cartsOf[newTree](codec))
+		must(0, next.set("ann", newTree{Kids: []newTree{{Kids: []newTree{{Extra: 1}}}}}))
+		next.stop()
+		wantText(s.T, host(s, cartsOf[oldTree](codec)).set("ann", oldTree{N: 1}), `entity.Removed("Extra")`)
+	})
+}
