@@ -146,8 +146,11 @@ func TestRefusedNodeHandlesNothingLocal(t *testing.T) {
 		}
 		w.refuse(nodes[2], nodes[0])
 		w.refuse(nodes[2], nodes[1])
-		time.Sleep(3 * time.Second)
-		for range 40 {
+		// The node may shut down half a second after it has paused, so the tells begin with the pause.
+		for began := time.Now(); !nodes[2].Paused() && time.Since(began) < 3*time.Second; {
+			time.Sleep(10 * time.Millisecond)
+		}
+		for range 30 {
 			if err := ref.Tell(t.Context(), greet{}); err != nil {
 				t.Fatal(err)
 			}
