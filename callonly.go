@@ -29,11 +29,8 @@ func newContacts(n *Node) *callonly.Contacts {
 func finishSending(ctx context.Context, n *Node) error {
 	ctx, cancel := context.WithTimeout(ctx, n.plan.Handoff)
 	defer cancel()
-	for !n.env.IsEnding() && n.contacts.Unsent() {
-		running := wake.Sleep(ctx, 10*time.Millisecond)
-		if !running {
-			return errUnsent
-		}
+	if !n.env.IsEnding() && !n.contacts.Leave(ctx) {
+		return errUnsent
 	}
 	wake.SleepUnless(ctx, n.ending, lingerFor)
 	return nil

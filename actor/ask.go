@@ -70,8 +70,8 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 	if p.requeued.Load() == ask {
 		err = afterRequeue(err)
 	}
-	if fate := FateOf(err); !answered || fate != Unknown { // from another node what was given up comes like an answer
-		failed := &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err}
+	if !answered {
+		failed := &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: FateOf(err), Err: err}
 		if named, ok := any(q).(interface{ MessageName() string }); ok {
 			failed.Request = named.MessageName()
 		}

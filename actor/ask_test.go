@@ -267,6 +267,7 @@ type far struct{ calls []any }
 
 func (f *far) Respond(v string) error { f.calls = append(f.calls, v); return nil }
 func (f *far) Fail(err error) error   { f.calls = append(f.calls, err); return nil }
+func (f *far) Reject(err error)       { f.calls = append(f.calls, err) }
 
 func TestResponderIsCalledOnce(t *testing.T) {
 	for _, tt := range []struct {
@@ -340,6 +341,7 @@ type mute struct{}
 
 func (mute) Respond(string) error { return errPlanned }
 func (mute) Fail(error) error     { return errPlanned }
+func (mute) Reject(error)         {}
 
 func TestUnsentReplyIsADeadLetter(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -139,7 +139,9 @@ func (c *Ctx[M]) Stopping() StopReason { return c.base.stopping() }
 // owned gives the part of the cell that few actors need, made on first use.
 func (c *Cell[M]) owned() *own[M] {
 	if c.own == nil {
+		c.mu.Lock() // for Evict
 		c.own = new(own[M])
+		c.mu.Unlock()
 	}
 	return c.own
 }

@@ -3,7 +3,7 @@ package actor
 import "slices"
 
 // A Triage selects the queued messages that a curtailed cell still handles. It is extension API.
-// Its methods run on the actor, and their results may change over time.
+// Its methods run on the actor with the cell locked, and their results may change over time.
 type Triage[M any] interface {
 	// Needed reports whether m must be handled, and therefore all messages before it too.
 	Needed(m M) bool
@@ -50,7 +50,7 @@ func (c *Cell[M]) Inject(m M, r Receipt) bool {
 	return true
 }
 
-// A backlog holds the messages that a curtailed cell has skipped. The cell's runner owns it.
+// A backlog holds the messages that a curtailed cell has skipped. The cell's mutex guards it.
 type backlog[M any] struct {
 	triage   Triage[M]
 	slots    []slot[M]
@@ -66,8 +66,10 @@ func (c *Cell[M]) skipped() *backlog[M] {
 	return c.owner.backlog.Load()
 }
 
-// keep adds s unless it was just released, and reports whether it did.
-func (b *backlog[M]) keep(s *slot[M]) bool {
+// keep adds s to the backlog unless it was just released, and reports whether it did.
+func (c *Cell[M]) keep(b *backlog[M], s *slot[M]) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if s == b.released {
 		return false
 	}

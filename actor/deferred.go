@@ -77,7 +77,10 @@ func (c *Cell[M]) stashRequeued() {
 		m, _ := r.m.(M) // fails only for a nil interface, which is the zero M
 		slots = append(slots, slot[M]{m, r.receipt})
 	}
-	c.owned().stash = append(slots, c.owned().stash...)
+	o := c.owned()
+	c.mu.Lock() // for Evict
+	defer c.mu.Unlock()
+	o.stash = append(slots, o.stash...)
 }
 
 // Background is [Ctx.Go] without a result message. An error or a panic fails the actor, after the

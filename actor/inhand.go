@@ -83,7 +83,7 @@ func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
 	if s.note() != nil { // a timer, a watch or a Go result
 		return false
 	}
-	if b := c.owner.backlog.Load(); b != nil && b.keep(s) {
+	if b := c.owner.backlog.Load(); b != nil && c.keep(b, s) {
 		return true
 	}
 	if !c.owner.has(flagAskable) {

@@ -34,6 +34,8 @@ func (c *Cell[M]) Receipt() Receipt {
 	case s == nil:
 		return nil
 	case s.isStashed(): // it is the last in the stash, unless that was let go since
+		c.mu.Lock() // for Evict
+		defer c.mu.Unlock()
 		if len(c.own.stash) == 0 {
 			return nil
 		}

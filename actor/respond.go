@@ -7,11 +7,15 @@ import (
 )
 
 // Responder sends the reply to one remote request. It is extension API. At most one of its methods
-// is called, once. It returns an error if the reply could not be sent. An optional Deadline method,
+// is called, once. An error means that the reply could not be sent. An optional Deadline method,
 // like a context's, returns the caller's deadline.
 type Responder[R any] interface {
+	// Respond sends the recipient's result.
 	Respond(v R) error
+	// Fail sends the error that the recipient has answered.
 	Fail(err error) error
+	// Reject reports that the recipient will not answer. The [Fate] of err is the request's.
+	Reject(err error)
 }
 
 // ReplyTo makes a Reply that answers through r: routing packages attach it when they decode a request.
@@ -75,14 +79,17 @@ func (d *distant[R]) fail(c context.Context, _ uint64, err error) error {
 }
 
 // end ends it for somebody who is no actor: the responder itself tells the asker what cannot be sent, and nobody else waits.
-func (d *distant[R]) end(_ uint64, v R, err error, _ bool) bool {
+func (d *distant[R]) end(_ uint64, v R, err error, answered bool) bool {
 	if !d.finish() {
 		return false
 	}
-	if err != nil {
-		_ = d.to.Fail(err)
-	} else {
+	switch {
+	case !answered:
+		d.to.Reject(err)
+	case err == nil:
 		_ = d.to.Respond(v)
+	default:
+		_ = d.to.Fail(err)
 	}
 	return true
 }

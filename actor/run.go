@@ -139,7 +139,7 @@ func (c *Cell[M]) failed() bool { return c.own != nil && c.own.failure != nil }
 // batch handles up to a quantum of messages, then sees whether the actor is to stop.
 func (c *Cell[M]) batch() (again bool) {
 	for budget := quantum; budget > 0 && !c.failed() && c.stopReason() == Running; {
-		if c.hand == nil && c.fetch() == resting {
+		if c.needsFetch() && c.fetch() == resting {
 			return false
 		}
 		// A slow message or a freeze may have outlasted the node's ownership. The check follows the fetch,
@@ -171,15 +171,14 @@ const (
 // a loop, being its own, says whether it will wait.
 func (c *Cell[M]) fetch() fetched {
 	c.mu.Lock()
-	k := c.box.take()
-	if b := c.skipped(); k == nil && b != nil {
-		c.mu.Unlock()
-		k = b.release()
-		c.mu.Lock()
-		if k == nil {
-			k = c.box.take()
-		}
+	spent, k := c.hand, c.box.take()
+	if spent != nil {
+		defer c.kind.chunks.put(spent)
 	}
+	if b := c.skipped(); k == nil && b != nil {
+		k = b.release()
+	}
+	c.hand = k
 	if c.owner != nil {
 		c.owner.took(k, c.sys)
 	}
@@ -190,7 +189,6 @@ func (c *Cell[M]) fetch() fetched {
 			c.callLine()
 		}
 		c.mu.Unlock()
-		c.hand = k
 		return taken
 	case c.drainedLocked() || c.stopReason() != Running:
 		c.mu.Unlock()
@@ -210,6 +208,9 @@ func (c *Cell[M]) drainedLocked() bool { return c.draining && c.aside == 0 }
 
 // next gives the next message in hand, nil when there is none.
 func (c *Cell[M]) next() *slot[M] {
+	if c.owner != nil {
+		return c.claim()
+	}
 	for k := c.hand; k != nil; k = c.turn() {
 		if k.r < k.w {
 			s := &k.slots[k.r]

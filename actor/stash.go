@@ -12,6 +12,8 @@ func (c *Cell[M]) stash() error {
 	if c.at.isStashed() {
 		return nil
 	}
+	c.mu.Lock() // for Evict
+	defer c.mu.Unlock()
 	if len(o.stash) >= c.kind.stash {
 		return ErrStashFull
 	}
@@ -29,7 +31,12 @@ func (stashed) Handled() {}
 func (c *Ctx[M]) Unstash() { c.base.cell().unstash() }
 
 func (c *Cell[M]) unstash() {
-	if c.own == nil || len(c.own.stash) == 0 {
+	if c.own == nil {
+		return
+	}
+	c.mu.Lock() // for Evict
+	defer c.mu.Unlock()
+	if len(c.own.stash) == 0 {
 		return
 	}
 	stash := c.own.stash

@@ -105,16 +105,12 @@ func (c *Cell[M]) finish() {
 	if c.reason == Failed {
 		cause = c.own.cause
 	}
-	c.unstash()
 	c.mu.Lock()
 	c.phase = ended
-	rest := c.box
-	c.box, c.waiting = mailbox[M]{}, 0
+	queued := c.takeQueuedLocked()
+	c.hand = nil
 	c.mu.Unlock()
-	if b := c.skipped(); b != nil {
-		c.hand = &chunk[M]{next: c.hand, w: int32(len(b.slots)), slots: b.slots}
-	}
-	left := c.leftover(rest)
+	left := c.leftover(queued)
 	c.own, c.behavior = nil, nil
 	if c.owner != nil && c.owner.ended != nil {
 		c.owner.ended(left, c.reason, cause)
@@ -131,20 +127,16 @@ func (c *Cell[M]) finish() {
 	c.depart()
 }
 
-// leftover empties what is in hand and rest, in order. The actor's own messages are nobody else's: ticks and notices are
-// taken back, results are dead letters.
-func (c *Cell[M]) leftover(rest mailbox[M]) (left []Leftover[M]) {
-	for {
-		for s := c.next(); s != nil; s = c.next() {
-			switch n := s.note(); {
-			case n == nil:
-				left = append(left, Leftover[M]{s.m, s.with})
-			case n.result:
-				c.tooLate(n, ReasonStopped)
-			}
-		}
-		if c.hand = rest.take(); c.hand == nil {
-			return left
+// leftover returns the queued messages of an ended cell, without the actor's own: ticks and notices
+// are taken back, and results are dead letters.
+func (c *Cell[M]) leftover(queued []slot[M]) (left []Leftover[M]) {
+	for _, s := range queued {
+		switch n := s.note(); {
+		case n == nil:
+			left = append(left, Leftover[M]{s.m, s.with})
+		case n.result:
+			c.tooLate(n, ReasonStopped)
 		}
 	}
+	return left
 }

@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
@@ -105,6 +106,9 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 		typ.Observe = work.OnHome(h.live.learnHome, typ.Observe)
 	}
 	defer close(h.joined)
+	if t.durable {
+		extension.DeclareKeyedTells(n, t.name)
+	}
 	entities, err := shard.Join(n, typ)
 	if err != nil {
 		return nil, err

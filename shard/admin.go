@@ -122,6 +122,11 @@ type (
 		Type  string
 		Reply actor.Reply[RegionStats] `cbor:"-"`
 	}
+	askLocations struct {
+		Type   string
+		Shards []int
+		Reply  actor.Reply[locations] `cbor:"-"`
+	}
 	relocate struct {
 		Type       string
 		Relocation authority.Relocation
@@ -139,6 +144,10 @@ type done struct{}
 func (askAccount) adminRequest() {}
 
 func (askStats) adminRequest() {}
+
+func (askLocations) adminRequest() {}
+
+func (m askLocations) WithReply(r actor.Reply[locations]) adminRequest { m.Reply = r; return m }
 
 func (relocate) adminRequest() {}
 
@@ -165,6 +174,7 @@ func (o *admin) serve() error {
 	p, err := wire.NewProtocol[adminRequest](
 		wire.Request("troupe.shard.account", askAccount{}),
 		wire.Request("troupe.shard.stats", askStats{}),
+		wire.Request("troupe.shard.locations", askLocations{}),
 		wire.Request("troupe.shard.relocate", relocate{}),
 		wire.Request("troupe.shard.drain", spareNode{}),
 	)
@@ -198,6 +208,19 @@ func (o *admin) handle(c *actor.Ctx[adminRequest], m adminRequest) error {
 			return m.Reply.Fail(c, err)
 		}
 		return m.Reply.Send(c, of.Stats())
+	case askLocations:
+		of, err := types.named(m.Type)
+		if err == nil && !of.Registered() {
+			err = ErrUndecided
+		}
+		if err != nil {
+			return m.Reply.Fail(c, err)
+		}
+		c.Background(func() error {
+			_ = m.Reply.Send(c, of.r.locations(c, m.Shards)) // the locator asks again
+			return nil
+		})
+		return nil
 	case relocate:
 		of, err := types.named(m.Type)
 		if err == nil {

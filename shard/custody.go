@@ -9,7 +9,6 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
-	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
 
@@ -34,18 +33,19 @@ type custody struct {
 type custodyEnv interface {
 	// overdraw charges a message to the budget, and reports whether there was capacity.
 	overdraw(id string, size int) bool
+	// hasFailed reports whether a former owner may have crashed.
+	hasFailed(node troupe.ID) bool
 	// dropHeld makes a dead letter of a message.
 	dropHeld(sender troupe.ID, frame []byte, why Drop)
 }
 
 // A departed is what a custody has of one sender.
 type departed struct {
-	held      []heldMessage
-	last      uint64         // the highest number ever held
-	heard     time.Time      // when the sender or an owner was last heard from
-	epoch     protocol.Epoch // of the last redelivery
-	owners    int            // that have needed a redelivery since the last acknowledgement
-	entrusted bool           // other nodes have copies, because this one is leaving too
+	held          []heldMessage
+	last          uint64    // the highest number ever held
+	heard         time.Time // when the sender or an owner was last heard from
+	first, latest *ownerLog // the owners that have needed a redelivery since the last acknowledgement
+	entrusted     bool      // other nodes have copies, because this one is leaving too
 }
 
 type heldMessage struct {
@@ -110,7 +110,7 @@ func (c *custody) receive(sender troupe.ID, a window.Confirmation, owner *destin
 			open = append(open, m)
 			continue
 		}
-		d.owners = 0
+		d.first, d.latest = nil, nil
 		c.budget.Give(m.id, len(m.frame))
 	}
 	d.held, d.heard = open, now
@@ -122,12 +122,12 @@ func (c *custody) receive(sender troupe.ID, a window.Confirmation, owner *destin
 // redeliver sends a sender's messages from the number first on.
 func (c *custody) redeliver(sender troupe.ID, to *destination, first uint64) {
 	d := c.senders[sender]
-	if d.epoch != to.epoch {
-		d.epoch, d.owners = to.epoch, d.owners+1
-		if d.owners >= maxOwners {
-			c.drop(sender, DropPoison)
-		}
+	// The owner to which the sender itself has sent the messages counts too.
+	if 1+d.first.failures(c.env.hasFailed) >= maxOwners {
+		c.drop(sender, DropPoison)
 	}
+	d.latest = d.latest.extend(to.home)
+	d.first = cmp.Or(d.first, d.latest)
 	var after uint64
 	for _, m := range d.held {
 		if m.number >= first {

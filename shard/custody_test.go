@@ -57,6 +57,16 @@ func TestCustodyDropsAPoisonMessage(t *testing.T) {
 	g.want("a:0-1*"+strings.Repeat(" a:0-1*", maxOwners-2), 0, "a "+string(DropPoison))
 }
 
+func TestCustodyDoesNotCountLostLeases(t *testing.T) {
+	g := newRig(t)
+	g.healthy = true
+	g.hold("a", 0, 1)
+	for owner := 1; owner <= 3*maxOwners; owner++ {
+		g.custody.receive(leaver, lacks(owner, 1), ownerAt(owner), g.now)
+	}
+	g.want("a:0-1*"+strings.Repeat(" a:0-1*", 3*maxOwners-1), 1)
+}
+
 func TestCustodyReportsALossUnlessOthersHaveCopies(t *testing.T) {
 	g := newRig(t)
 	g.hold("a", 0, 1)

@@ -48,9 +48,18 @@ func (d *departure) onlyBuffers() bool {
 // passOn runs when nothing on the leaving node hosts entities any more. It refuses further tells
 // and copies those that are still unacknowledged to other nodes. See [custody].
 func (d *departure) passOn(ctx context.Context) error {
+	d.transferAll(ctx) // which logs a loss
+	return nil
+}
+
+// transferAll implements passOn. It reports false if no node has taken the messages.
+func (d *departure) transferAll(ctx context.Context) (isComplete bool) {
 	d.sealed.Store(true)
-	if !d.r.reliable || d.awaitAcks(ctx, 0.1) != nil {
-		return nil
+	if !d.r.reliable {
+		return true
+	}
+	if err := d.awaitAcks(ctx, 0.1); err != nil {
+		return false
 	}
 	t := transfer.New(d.r.port)
 	var commits []func()
@@ -58,17 +67,17 @@ func (d *departure) passOn(ctx context.Context) error {
 		commits = append(commits, d.entrust(s, t))
 	}
 	if t.Len() == 0 {
-		return nil
+		return true
 	}
 	d.transfer.Store(t)
-	if t.Run(ctx, d.r.control.View()) == 0 {
+	if t.Run(ctx, d.r.view()) == 0 {
 		d.warnOfLoss(t)
-		return nil
+		return false
 	}
 	for _, commit := range commits {
 		commit()
 	}
-	return nil
+	return true
 }
 
 // warnOfLoss logs the messages of a transfer that no node has taken, unless all are hints.

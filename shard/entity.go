@@ -111,21 +111,7 @@ func (e *entity) ended(left []actor.Leftover[body], leftStop bool, reason actor.
 	s.r.recovery.done(e)
 	l := e.shut(true)
 	q := queue{l.own.take()}
-	for _, m := range left {
-		if offered, ok := m.Receipt.(LocalReceipt); ok {
-			offered.Returned(err)
-			continue
-		}
-		p := message{id: e.id, body: m.Message, tag: tagOf(m.Receipt)}
-		p.receipt, _ = m.Receipt.(*receipt)
-		if d, ok := m.Receipt.(*deposit); ok {
-			p.size = d.size
-		} else {
-			p.size = p.body.size()
-			s.r.budget.Force(p.id, p.size)
-		}
-		q.push(p)
-	}
+	e.appendLeftovers(&q, left, err)
 	q.push(l.wait.take()...)
 	if reason == actor.Failed && !e.started && !s.r.ended.Load() && (!h.ending || h.graceful) {
 		h.startFailed(e, &q, fmt.Errorf("start entity %s: %w", s.r.Describe(e.id), err))

@@ -171,7 +171,6 @@ func (h *host) deliver(p *message) *pending {
 		h.s.r.dropUnread(p)
 		return nil
 	}
-	h.s.r.reportQueued(p)
 	if h.inOrder(p) {
 		return nil
 	}
@@ -384,7 +383,7 @@ func (h *host) takeBacklog(heirs []window.Heir) {
 		switch {
 		case !a.carried:
 			h.take(&p, a)
-		case missing[a.sender] == 0, heirs == nil && !r.member(a.sender):
+		case missing[a.sender] == 0, heirs == nil && r.removed(a.sender):
 			h.inherit(&p, a)
 		default:
 			r.drops.Add(DropBack)

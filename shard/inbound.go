@@ -27,6 +27,7 @@ type inbound struct {
 	s         *slot
 	sender    troupe.ID
 	member    bool      // it was one when last looked at
+	used      bool      // since forgetSendersLocked has last looked at it
 	keepUntil time.Time // even after it has left, because its custodians may ask
 	in        window.In
 	carried   uint64 // how many were sent on to the next owner

@@ -34,6 +34,7 @@ func (in *intake) arrivedLocked(from troupe.ID) {
 
 func (in *intake) inboundLocked(sender troupe.ID) *inbound {
 	if from := in.cached; from != nil && from.sender == sender {
+		from.used = true
 		return from
 	}
 	from, ok := in.senders[sender]
@@ -44,17 +45,21 @@ func (in *intake) inboundLocked(sender troupe.ID) *inbound {
 		from = &inbound{s: in.s, sender: sender, member: in.s.r.member(sender)}
 		setIn(&in.senders, sender, from)
 	}
-	in.cached = from
+	in.cached, from.used = from, true
 	return from
 }
 
-// forgetSendersLocked drops the state of removed senders that have no open messages.
+// forgetSendersLocked drops the state of removed senders that have no open messages. It does the same for a node that
+// only calls, once that has been silent for longer than it keeps a message.
 func (in *intake) forgetSendersLocked() {
 	for id, from := range in.senders {
 		switch {
 		case in.s.r.member(id):
 			from.member = true
-		case from.member && time.Now().After(from.keepUntil) && from.in.Open() <= uint64(len(from.answers)):
+		case !from.member && from.used:
+			from.used = false
+			from.keepFor(2 * in.s.r.typ.DeliverWithin)
+		case time.Now().After(from.keepUntil) && from.in.Open() <= uint64(len(from.answers)):
 			delete(in.senders, id)
 		}
 	}
@@ -76,7 +81,7 @@ func (in *intake) arriveKept(from troupe.ID, e envelope.Header, p *message) {
 		a.repeat = a.repeat || from != h.await // outside a handoff, some host may have handled its redelivery
 	}
 	switch {
-	case h.waited && a.carried && in.s.r.member(a.sender):
+	case h.waited && a.carried && !in.s.r.removed(a.sender):
 		in.s.r.drops.Add(DropBack) // the start of the backlog may be lost, so its sender redelivers all
 		return
 	case h.await.IsZero() && a.carried:

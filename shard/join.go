@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
@@ -141,8 +142,8 @@ func (r *router) join(n node) error {
 		return err
 	}
 	all.add(&r.monitor)
-	if r.forwarder != nil {
-		r.forwarder.start()
+	if r.locator != nil {
+		r.locator.start()
 		return nil
 	}
 	observe.Of(n).Placements.Add(observe.Placement{
@@ -228,9 +229,10 @@ func (r *router) init(n node, t config) (err error) {
 
 		maxMessage: int(min(int64(n.MaxPayload()-envelope.MaxOverhead), t.BufferBytes)),
 	}
+	r.keepsLocal = r.reliable && extension.HasKeyedTells(n, t.Name)
 	ours := agreed(t)
 	x := &executor{r: r, expireAt: time.Now().Add(expireEvery)}
-	r.forwarder = newForwarder(r)
+	r.locator = newLocator(r)
 	r.warnings = drops.NewLog(r.log)
 	r.frames.New = func() any { return new([]byte) }
 	r.active.init()

@@ -42,14 +42,14 @@ func (x *executor) sendHeartbeats() {
 		lane transport.Lane
 	}
 	read, open := map[source]bool{}, map[transport.Lane][]window.Confirmation{}
-	to := map[troupe.ID][]window.Confirmation{}
+	to, heard := map[troupe.ID][]window.Confirmation{}, map[troupe.ID]bool{}
 	for s := range x.r.slots.locked {
 		heartbeat := window.Confirmation{Shard: int32(s.number)}
 		if s.route.target.local() {
 			open[s.lane.Base()] = append(open[s.lane.Base()], heartbeat)
 		}
 		for id := range s.in.arrivals { // any order
-			read[source{id, s.lane.Base()}] = true
+			read[source{id, s.lane.Base()}], heard[id] = true, true
 		}
 		s.in.arrivals, s.in.latest = nil, troupe.ID{}
 		if h := s.host; h != nil && h.ending && h.graceful {
@@ -63,7 +63,8 @@ func (x *executor) sendHeartbeats() {
 		to[from.node] = slices.Concat(to[from.node], open[from.lane])
 	}
 	for id, all := range to { // any order
-		if id != x.r.self && x.r.member(id) {
+		isCaller := heard[id] && !x.r.removed(id) // a call-only node may have exited unnoticed
+		if id != x.r.self && (x.r.member(id) || isCaller) {
 			x.r.acks.send(id, all)
 		}
 	}

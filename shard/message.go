@@ -72,6 +72,7 @@ type asked struct {
 	// The reply, readable once answered is set.
 	payload  []byte // nil if it is not to be had again
 	failure  error
+	isAnswer bool // failure is the entity's own
 	answered atomic.Bool
 	short    [16]byte // the memory of a payload that fits
 
@@ -88,12 +89,25 @@ func (a *asked) Reply(payload []byte) error {
 }
 
 // Fail implements wire.Replier.
-func (a *asked) Fail(err error) error {
+func (a *asked) Fail(err error) error { return a.fail(err, false) }
+
+// Answer implements wire.Replier.
+func (a *asked) Answer(err error) error { return a.fail(err, true) }
+
+func (a *asked) fail(err error, isAnswer bool) error {
 	if a.kept {
-		a.failure = err
+		a.failure, a.isAnswer = err, isAnswer
 	}
 	a.answered.Store(true)
-	return a.node.Replier(a.asker, a.correlation).Fail(err)
+	return a.sendFailure(err, isAnswer)
+}
+
+func (a *asked) sendFailure(err error, isAnswer bool) error {
+	reply := a.node.Replier(a.asker, a.correlation)
+	if isAnswer {
+		return reply.Answer(err)
+	}
+	return reply.Fail(err)
 }
 
 // repeatable reports whether the answer was given, and can be given again.
@@ -101,12 +115,11 @@ func (a *asked) repeatable() bool { return a.answered.Load() && (a.payload != ni
 
 // repeat resends the reply. The asker ignores a duplicate.
 func (a *asked) repeat() {
-	reply := a.node.Replier(a.asker, a.correlation)
 	if a.failure != nil {
-		_ = reply.Fail(a.failure) // neither returns an error for what the link does not take
+		_ = a.sendFailure(a.failure, a.isAnswer) // neither returns an error for what the link does not take
 		return
 	}
-	_ = reply.Reply(a.payload)
+	_ = a.node.Replier(a.asker, a.correlation).Reply(a.payload)
 }
 
 // Deadline is when the asker gives up.

@@ -30,8 +30,10 @@ type receiver struct {
 func (rx *receiver) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 	<-rx.ready
 	if len(frame) > 0 && frame[0] == envelope.Control {
-		if rx.r.forwarder == nil { // a forwarder's routes are stale on purpose
+		if rx.r.locator == nil {
 			rx.r.control.Receive(from, frame[1:])
+		} else {
+			rx.r.locator.receive(from, frame[1:])
 		}
 		return
 	}

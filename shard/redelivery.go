@@ -47,6 +47,8 @@ type redelivery struct {
 type redeliveryEnv interface {
 	// awaits reports whether an ask of this node still waits for its reply.
 	awaits(correlation uint64) bool
+	// hasFailed reports whether a former owner may have crashed.
+	hasFailed(node troupe.ID) bool
 	// dropUnacked makes a dead letter of a message, and fails its ask.
 	dropUnacked(m *unacked, why Drop, err error)
 }
@@ -54,8 +56,23 @@ type redeliveryEnv interface {
 // A numbered is a kept message with its number and its state in the window.
 type numbered = window.Kept[unacked]
 
-// maxOwners limits how many owners receive a message, in case it crashes them.
+// maxOwners limits how many owners may fail with a message, in case it crashes them.
 const maxOwners = 10
+
+// add numbers and keeps a charged message that goes to a destination.
+func (r *redelivery) add(to *destination, m unacked) (number, after uint64) {
+	r.owners = r.owners.extend(to.home)
+	m.firstOwner = r.owners
+	if m.ownAsk() {
+		m.ask.owner = r.owners
+	}
+	return r.Add(to.epoch, m)
+}
+
+// isPoison reports whether k may have crashed its owners.
+func (r *redelivery) isPoison(k *numbered) bool {
+	return k.Before >= maxOwners && !k.Handled && k.Item.firstOwner.failures(r.env.hasFailed) >= maxOwners
+}
 
 // send numbers a charged message, sends it for the first time and keeps it. After an error the
 // message is not kept, and the caller still has to refund it.
@@ -63,11 +80,7 @@ func (r *redelivery) send(to *destination, m unacked) (number uint64, err error)
 	if m.pending() != nil {
 		m.frame[envelope.AtFlags] |= envelope.FlagStatus | envelope.AskFlags(m.ask.tracker)
 	}
-	if m.ownAsk() {
-		r.owners = r.owners.extend(to.home)
-		m.ask.owner = r.owners
-	}
-	number, after := r.Add(to.epoch, m)
+	number, after := r.add(to, m)
 	err = r.link.send(to.home, m.addressed(to.epoch, number, after), m.tag)
 	if err != nil {
 		r.Undo()
@@ -213,7 +226,7 @@ func (r *redelivery) resend(e protocol.Epoch, now time.Time, deliver func(k *num
 			r.remove(k, "", nil)
 		case timing.Due(k.Item.deadline(), now):
 			r.remove(k, DropExpired, context.DeadlineExceeded)
-		case k.Before >= maxOwners && !k.Handled:
+		case r.isPoison(k):
 			r.remove(k, DropPoison, fmt.Errorf("possible poison message dropped: %w", ErrPoison))
 		default:
 			if k.Item.ask != nil {
@@ -381,7 +394,7 @@ func (r *redelivery) adopt(m unacked) {
 func (r *redelivery) entrust(t *transfer.Transfer, self troupe.ID) (commit func()) {
 	var last uint64
 	for k := range r.All {
-		if !k.Handled && !k.Item.ownAsk() {
+		if !k.Handled && !k.Item.endsWithNode() {
 			t.Add(r.link.lane, self, k.Item.frame, k.Number, last)
 			last = k.Number
 		}
@@ -391,6 +404,6 @@ func (r *redelivery) entrust(t *transfer.Transfer, self troupe.ID) (commit func(
 
 // abandon empties the window when the node ends. What no other node has in custody is dropped.
 func (r *redelivery) abandon() {
-	r.removeAll("", nil, func(k *numbered) bool { return k.Number <= r.entrusted && !k.Item.ownAsk() })
+	r.removeAll("", nil, func(k *numbered) bool { return k.Number <= r.entrusted && !k.Item.endsWithNode() })
 	r.removeAll(DropUnconfirmed, ErrEnded, func(*numbered) bool { return true })
 }

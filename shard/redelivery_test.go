@@ -28,6 +28,7 @@ type rig struct {
 
 	full    bool // the lane takes nothing
 	awaited bool // asks wait for their reply
+	healthy bool // former owners have only lost their leases
 	sent    []string
 	dropped []string
 }
@@ -62,6 +63,7 @@ func (g *rig) Send(_ troupe.ID, _ transport.Lane, frame []byte) error {
 	return err
 }
 
+func (g *rig) hasFailed(troupe.ID) bool                  { return !g.healthy }
 func (g *rig) awaits(uint64) bool                        { return g.awaited }
 func (g *rig) overdraw(id string, size int) bool         { return g.budget.Take(id, size) == budget.Granted }
 func (g *rig) dropUnacked(m *unacked, why Drop, _ error) { g.dropHeld(troupe.ID{}, m.frame, why) }
@@ -176,6 +178,17 @@ func TestRedeliveryDropsAPoisonMessage(t *testing.T) {
 		g.resend()
 	}
 	g.want("a:0-1"+strings.Repeat(" a:0-1*", maxOwners-1), 0, "a "+string(DropPoison))
+}
+
+func TestRedeliveryDoesNotCountLostLeases(t *testing.T) {
+	g := newRig(t)
+	g.healthy = true
+	g.send("a")
+	for lost := range 3 * maxOwners {
+		g.moveTo(2+lost, false)
+		g.resend()
+	}
+	g.want("a:0-1"+strings.Repeat(" a:0-1*", 3*maxOwners), 1)
 }
 
 func TestRedeliveryDropsOnlyWhatItHasNotEntrusted(t *testing.T) {

@@ -116,6 +116,12 @@ func (k *refSink) MayPassivate(id string) bool {
 	return e != nil && !e.always && k.r.typ.Idle > 0 && !k.r.typ.Remember && k.r.typ.stop == nil
 }
 
+func (k *refSink) DeclareRequeues() {
+	if !k.r.requeues.Load() {
+		k.r.requeues.Store(true)
+	}
+}
+
 func (k *refSink) Active() int64 { return k.r.count.Load() }
 
 func (k *refSink) LeastRecentlyUsed(yield func(id string, cell extension.Cell) bool) {

@@ -62,6 +62,8 @@ type typed interface {
 	spawn(e *entity) error
 	// cellOf returns e's latest cell, or nil before the first.
 	cellOf(e *entity) cell
+	// evict takes the messages that a stopping cell has not begun; see [extension.Cell].
+	evict(cell) (left []actor.Leftover[body], isEnding bool)
 	// drain makes a cell stop once it has handled its mailbox.
 	drain(cell)
 	// retire passivates a cell if it is idle, and reports whether it was.
@@ -137,7 +139,7 @@ func (s *shell[M]) Deliver(ctx context.Context, id string, m M) (err error) {
 			return r.refuse(id, err)
 		}
 	}
-	if e, c := s.mailbox(id); c != nil && metadata == nil && (small || s.sizeOf(m) < largeMessage) {
+	if e, c := s.mailbox(id); c != nil && metadata == nil && (small || s.sizeOf(m) < largeMessage) && !s.isKept(m) {
 		e.uses.Count()
 		err := (*actor.Cell[M])(unsafe.Pointer(c)).Deliver(ctx, id, m)
 		if err == nil {
@@ -167,7 +169,7 @@ func (s *shell[M]) DeliverWait(ctx context.Context, id string, m M) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
 		}
-		if _, c := s.mailbox(id); c != nil && s.sizeOf(m) < largeMessage && sending.metadata == "" {
+		if _, c := s.mailbox(id); c != nil && s.sizeOf(m) < largeMessage && sending.metadata == "" && !s.isKept(m) {
 			if err = s.awaitMailbox(ctx, c, id, m); !errors.Is(err, actor.ErrStopped) {
 				return s.refuse(id, err)
 			}
@@ -178,6 +180,9 @@ func (s *shell[M]) DeliverWait(ctx context.Context, id string, m M) error {
 	}
 	return err
 }
+
+// isKept reports whether m needs a number even if its entity is local.
+func (s *shell[M]) isKept(m M) bool { return s.keepsLocal && actor.Track(m).IsZero() }
 
 // awaitMailbox delivers m once a mailbox has room.
 func (s *shell[M]) awaitMailbox(ctx context.Context, c *opaqueCell, id string, m M) (err error) {
@@ -218,12 +223,7 @@ func (s *shell[M]) decode(payload []byte, reply wire.Replier) (body, error) {
 func (s *shell[M]) spawn(e *entity) error {
 	ended := func(left []actor.Leftover[M], reason actor.StopReason, err error) {
 		s := e.host.s.r.shell.(*shell[M]) // capturing it would make every entity larger
-		var unhandled []actor.Leftover[body]
-		for _, l := range left {
-			if !s.typ.isStop(reflect.TypeOf(l.Message)) { // that was only for this incarnation
-				unhandled = append(unhandled, actor.Leftover[body]{Message: s.box(l.Message), Receipt: l.Receipt})
-			}
-		}
+		unhandled := s.boxAll(left)
 		e.ended(unhandled, len(unhandled) < len(left), reason, err)
 	}
 	c, err := actor.NewCell(s.node, actor.CellConfig[M]{Name: e.id, Start: s.starter, Self: s.ref(e.id), Options: s.options, Ended: ended})
@@ -231,6 +231,26 @@ func (s *shell[M]) spawn(e *entity) error {
 		e.latest.Store((*opaqueCell)(unsafe.Pointer(c)))
 	}
 	return err
+}
+
+// boxAll converts the messages that an incarnation has left. It omits Type.Stop, which was only for that one.
+func (s *shell[M]) boxAll(left []actor.Leftover[M]) (unhandled []actor.Leftover[body]) {
+	for _, l := range left {
+		if !s.typ.isStop(reflect.TypeOf(l.Message)) {
+			unhandled = append(unhandled, actor.Leftover[body]{Message: s.box(l.Message), Receipt: l.Receipt})
+		}
+	}
+	return unhandled
+}
+
+func (s *shell[M]) evict(c cell) (_ []actor.Leftover[body], isEnding bool) {
+	taken, isEnding := mailboxOf(c).Evict()
+	left := make([]actor.Leftover[M], len(taken))
+	for i, m := range taken {
+		left[i].Message, _ = m.Value.(M) // fails only for a nil interface, which is the zero M
+		left[i].Receipt, _ = m.Receipt.(actor.Receipt)
+	}
+	return s.boxAll(left), isEnding
 }
 
 // start is the Start of all entities. It runs the user's, and records and reports its success.

@@ -60,8 +60,8 @@ func newSlot(r *router, number int) *slot {
 func (s *slot) requestHomeLocked() {
 	switch idle := s.route.len()+s.out.Len() == 0 && s.custody.empty(); {
 	case idle || s.route.target != nil:
-	case s.r.forwarder != nil:
-		s.r.forwarder.want()
+	case s.r.locator != nil:
+		s.r.locator.want()
 		s.r.control.Wake() // which expires the buffer
 	case s.r.control.Disagrees():
 		s.r.dropCharged(DropDisagree, ErrDisagree, s.route.takeAll()...)
@@ -179,10 +179,10 @@ func (s *slot) flushLocked(now time.Time) {
 		s.out.reconcile(&s.in.inboundLocked(s.r.self).in)
 	}
 	pass := func(p *message) bool { return s.passLocked(to, p, now) }
-	done := s.route.flush(pass, func() bool { return s.redeliverLocked(to, now) })
-	if done {
-		done = s.route.sendNotice(s.notifyLocked)
-	}
+	redeliver := func() bool { return s.redeliverLocked(to, now) }
+	done := s.evictLocked() && s.route.flush(pass, redeliver)
+	done = done && !s.out.Resending() // the local host may have had no room for the last message
+	done = done && s.route.sendNotice(s.notifyLocked)
 	if !done {
 		s.r.control.Retry()
 		return
@@ -235,7 +235,12 @@ func (s *slot) beatLocked(now time.Time) bool {
 	if s.out.Len() == 0 && s.custody.empty() {
 		return buffering
 	}
-	unreported := s.out.sweep(now, s.r.control.View(), s.r.typ.DeliverWithin)
+	grace := s.r.typ.DeliverWithin
+	if s.r.locator != nil {
+		grace = replyGrace
+		s.r.locator.want() // which reviews the routes
+	}
+	unreported := s.out.sweep(now, s.r.view(), grace)
 	if s.host != nil {
 		s.out.Heard(false) // this node is the owner, however slow
 	}
@@ -245,7 +250,7 @@ func (s *slot) beatLocked(now time.Time) bool {
 	}
 	s.custody.poll(s.route.target, now.Add(-s.r.typ.Retry))
 	quiet := s.out.Tick(now, s.r.signEvery()/beats, s.r.signEvery())
-	if to := s.route.direct.Load(); (quiet || unreported) && to != nil && !to.local() {
+	if to := s.route.direct.Load(); (quiet || unreported) && to != nil && !to.local() && !to.forwards {
 		err := s.out.question(to, now)
 		if err != nil {
 			s.drops.Add(DropQuestion) // a later beat repeats it
@@ -306,10 +311,10 @@ func (s *slot) describe() string {
 func (s *slot) stage(recorded actor.Stage) actor.Stage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch to, view := s.route.target, s.r.control.View(); {
-	case s.r.forwarder != nil && recorded == actor.StageUnknown && s.route.len() > 0:
+	switch to, view := s.route.target, s.r.view(); {
+	case s.r.locator != nil && recorded == actor.StageUnknown && s.route.len() > 0:
 		return actor.StageUnreachable
-	case s.r.forwarder != nil: // only the entity's node can report a message as queued
+	case s.r.locator != nil && to == nil: // only the entity's node can report a message as queued
 	case to == nil || to.local():
 		return max(recorded, actor.StageQueued)
 	case view != nil && !view.Reachable(to.home), s.out.unanswered(s.r.typ.Retry / beats):

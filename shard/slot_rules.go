@@ -11,7 +11,7 @@ import "log/slog"
 func (s *slot) brokenRuleLocked() string {
 	to, direct, h := s.route.target, s.route.direct.Load(), s.host
 	leadsHere := to != nil && to.home == s.r.self
-	usesAuthority := s.r.forwarder == nil && !s.r.control.Disagrees()
+	usesAuthority := s.r.locator == nil && !s.r.control.Disagrees()
 	switch {
 	case direct != nil && direct != to:
 		return "an open route leads to the shard's home"

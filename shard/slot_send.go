@@ -43,7 +43,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 	b := s.r.frame()
 	defer s.r.putFrame(b)
 	e := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), ID: p.id}
-	if s.r.reliable {
+	if s.r.keeps(to) {
 		e.Flags, e.Number = envelope.FlagKept, 1 // redelivery fills in the number
 	}
 	head := e.Append((*b)[:0])
@@ -69,7 +69,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 	case s.route.direct.Load() != to, s.r.departure.sealed.Load(), s.r.reliable && forwarded:
 		p.bind(encoded.clone())
 		return s.placeLocked(ctx, p)
-	case s.r.reliable:
+	case s.r.keeps(to):
 		if err := s.r.charge(p); err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 	if remote.PeerGone(err) {
 		p.bind(encoded.clone())
 	}
-	return s.sendFailedLocked(p, err)
+	return s.sendFailedLocked(to, p, err)
 }
 
 // placeLocked decides where a sender's message goes.
@@ -105,12 +105,21 @@ func (s *slot) placeLocked(ctx context.Context, p *message) (err error) {
 	if e := s.host.caller(ctx, p.id); e != nil {
 		return s.host.tellEntity(e, p, true)
 	}
-	switch to := s.route.direct.Load(); {
+	to := s.route.direct.Load()
+	switch {
 	case to == nil:
 		return s.bufferLocked(p)
+	case to.local() && s.r.keepsLocally(p):
+		if err := s.r.encode(p); err != nil {
+			return s.r.refuse(p.id, err)
+		}
+		if err := s.r.charge(p); err != nil {
+			return err
+		}
+		s.tellKeptLocked(to, p)
 	case to.local():
 		return to.host.tell(p)
-	case s.r.reliable:
+	case s.r.keeps(to):
 		if err := s.r.charge(p); err != nil {
 			return err
 		}
@@ -119,15 +128,15 @@ func (s *slot) placeLocked(ctx context.Context, p *message) (err error) {
 		err = s.sendOnceLocked(to, p)
 	}
 	if err != nil {
-		return s.sendFailedLocked(p, err)
+		return s.sendFailedLocked(to, p, err)
 	}
 	return nil
 }
 
 // sendFailedLocked handles a sender's message that the link has not taken. A full lane refuses the
 // sender. If the home is gone, the message is buffered for the next one.
-func (s *slot) sendFailedLocked(p *message, err error) error {
-	if s.r.reliable {
+func (s *slot) sendFailedLocked(to *destination, p *message, err error) error {
+	if s.r.keeps(to) {
 		s.r.refund(p)
 	}
 	if !remote.PeerGone(err) {
@@ -183,11 +192,16 @@ func (s *slot) passLocked(to *destination, p *message, now time.Time) bool {
 	case p.expired(now):
 		s.r.dropCharged(DropExpired, context.DeadlineExceeded, *p)
 		return true
+	case to.local() && s.out.Resending() && !p.isMove():
+		return false
+	case to.local() && s.r.keepsLocally(p) && p.encode() == nil:
+		s.tellKeptLocked(to, p)
+		return true
 	case to.local():
 		to.host.resume(p)
 		return true
 	case p.receipt != nil && p.receipt.from.sender == s.r.self: // redelivery has already sent its copy
-	case p.receipt != nil, p.isMove(), !s.r.reliable:
+	case p.receipt != nil, p.isMove(), !s.r.keeps(to):
 		err = s.sendOnceLocked(to, p)
 	default:
 		err = s.sendAtLeastOnceLocked(to, p)
@@ -206,6 +220,9 @@ func (s *slot) passLocked(to *destination, p *message, now time.Time) bool {
 // redeliverLocked gives the home the unacknowledged messages that it lacks, and reports whether it has
 // finished.
 func (s *slot) redeliverLocked(to *destination, now time.Time) bool {
+	if to.forwards { // it cannot deduplicate them
+		s.out.removeAll(DropUnconfirmed, ErrUnconfirmed, func(*numbered) bool { return true })
+	}
 	return s.out.resend(to.epoch, now, func(k *numbered, after uint64) (err error) {
 		if !to.local() {
 			err = s.out.retransmit(to, k, after, now)

@@ -87,7 +87,7 @@ func (t *slotTable) locked(yield func(*slot) bool) {
 // locate implements [Local.Locate].
 func (t *slotTable) locate(id string) (owner troupe.ID, err error) {
 	s, err := t.of(id)
-	if err != nil || t.r.forwarder != nil {
+	if err != nil || t.r.locator != nil {
 		return owner, err
 	}
 	if rt := s.route.direct.Load(); rt != nil {

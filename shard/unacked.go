@@ -22,6 +22,8 @@ type unacked struct {
 	account budget.Key
 	size    int         // as charged to the account
 	ask     *unackedAsk // nil for a tell
+
+	firstOwner *ownerLog // nil if it was never sent
 }
 
 // An unackedAsk is what an ask needs besides its frame.
@@ -32,6 +34,7 @@ type unackedAsk struct {
 	correlation uint64       // as the asking node knows it
 	own         bool         // this node asked, so it is kept until the reply arrives
 	owner       *ownerLog    // of an own ask: the first owner that may hold its reply
+	lasting     bool         // it is the send of a call-only node, which has no deadline
 	reported    bool         // its owner has reported it as queued or running
 	resent      bool         // it has not been acknowledged since it was redelivered
 	suspected   bool         // its reply looked lost at the last beat
@@ -42,6 +45,7 @@ func (r *router) newUnacked(p *message, frame []byte, pending wire.Pending) unac
 	l := unacked{frame: frame, tag: p.tag, account: r.budget.KeyOf(p.id), size: p.size}
 	if tracker := p.body.tracker(); pending != nil || p.origin != nil || !tracker.IsZero() {
 		l.ask = &unackedAsk{body: p.body, tracker: tracker, pending: pending}
+		l.ask.lasting = r.locator != nil && l.deadline().IsZero()
 	}
 	return l
 }
@@ -63,6 +67,17 @@ func (r *router) restore(sender troupe.ID, l *unacked) *message {
 // awaits implements redeliveryEnv.
 func (r *router) awaits(correlation uint64) bool { return r.node.Awaits(correlation) }
 
+// hasFailed implements redeliveryEnv and custodyEnv. A node that has only lost its lease, as it
+// does with a slow store, is still a reachable member.
+func (r *router) hasFailed(node troupe.ID) bool {
+	v := r.view()
+	if v == nil {
+		return false
+	}
+	end, _ := v.End(node)
+	return !v.Reachable(node) && end != member.Exited
+}
+
 // dropUnacked implements redeliveryEnv.
 func (r *router) dropUnacked(l *unacked, why Drop, err error) {
 	p := r.restore(r.self, l)
@@ -83,6 +98,9 @@ func (r *router) dropHeld(sender troupe.ID, frame []byte, why Drop) {
 
 // ownAsk reports whether l is an ask of this node, also one that others have passed back to it.
 func (l *unacked) ownAsk() bool { return l.ask != nil && l.ask.own }
+
+// endsWithNode reports whether l is an ask that need not be handled once this node has ended.
+func (l *unacked) endsWithNode() bool { return l.ownAsk() && !l.ask.lasting }
 
 // pending returns the ask that waits for a reply, or nil.
 func (l *unacked) pending() wire.Pending {
@@ -139,6 +157,17 @@ func (o *ownerLog) extend(node troupe.ID) *ownerLog {
 	}
 	o.next = &ownerLog{node: node}
 	return o.next
+}
+
+// failures counts the distinct owners from o on that have failed. o may be nil.
+func (o *ownerLog) failures(hasFailed func(troupe.ID) bool) int {
+	failed := map[troupe.ID]bool{}
+	for ; o != nil; o = o.next {
+		if hasFailed(o.node) {
+			failed[o.node] = true
+		}
+	}
+	return len(failed)
 }
 
 // lost returns an owner from o on, other than current, from which no reply will come, or zero.

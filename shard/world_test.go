@@ -434,6 +434,13 @@ func (r fakeReplier) Reply(payload []byte) error {
 
 func (r fakeReplier) Fail(err error) error {
 	if p := r.pending(); p != nil {
+		p.Reject(wire.DecodeError(wire.AppendError(nil, err)))
+	}
+	return nil
+}
+
+func (r fakeReplier) Answer(err error) error {
+	if p := r.pending(); p != nil {
 		p.Fail(wire.DecodeError(wire.AppendError(nil, err)))
 	}
 	return nil

@@ -13,8 +13,7 @@ type Pending interface {
 	// Resolve answers with an encoded R, which is decoded before it returns; if
 	// it cannot be decoded the ask fails with the reason.
 	Resolve(payload []byte)
-	// Fail answers with an error of the recipient's, or of its node: the asker gets
-	// it as it is.
+	// Fail answers with the recipient's own error, which the asker gets as it is.
 	Fail(err error)
 	// Reject fails an ask that will not be answered; see [actor.Promise].
 	Reject(err error)
@@ -33,7 +32,10 @@ type Pending interface {
 type Replier interface {
 	// Reply sends an encoded R. The payload is valid only during the call.
 	Reply(payload []byte) error
-	// Fail sends an error: see [AppendError].
+	// Answer sends the error that the recipient has answered; see [AppendError].
+	Answer(err error) error
+	// Fail reports that the recipient will not answer. The asker gets an [actor.AskError], whose
+	// outcome is unknown unless err is marked by [actor.Fated].
 	Fail(err error) error
 }
 
@@ -110,7 +112,11 @@ func appendReply[R any](n *named, dst []byte, v R) ([]byte, error) {
 	return out, nil
 }
 
-func (a *answerer[R]) Fail(err error) error { return a.to.Fail(err) }
+// Fail is the only place that declares an error to be the recipient's answer.
+func (a *answerer[R]) Fail(err error) error { return a.to.Answer(err) }
+
+// Reject ends a request that its recipient has not answered.
+func (a *answerer[R]) Reject(err error) { _ = a.to.Fail(err) }
 
 func (a *answerer[R]) Deadline() (time.Time, bool) {
 	if d, ok := a.to.(interface{ Deadline() (time.Time, bool) }); ok {

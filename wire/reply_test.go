@@ -31,6 +31,7 @@ type responder[R any] struct {
 
 func (r *responder[R]) Respond(v R) error    { r.value = v; return nil }
 func (r *responder[R]) Fail(err error) error { r.err = err; return nil }
+func (r *responder[R]) Reject(err error)     { r.err = err }
 
 // replier is the node's way back to an asker.
 type replier struct {
@@ -40,6 +41,7 @@ type replier struct {
 }
 
 func (r *replier) Reply(payload []byte) error { r.payload = bytes.Clone(payload); return nil }
+func (r *replier) Answer(err error) error     { r.err = err; return nil }
 func (r *replier) Fail(err error) error       { r.err = err; return nil }
 
 func (r *replier) Deadline() (time.Time, bool) { return r.deadline, !r.deadline.IsZero() }
@@ -127,6 +129,11 @@ func (l *link) Deliver(_ context.Context, _ string, m Msg) error {
 
 func (l *link) Reply(payload []byte) error { l.pending.Resolve(payload); return nil }
 func (l *link) Fail(err error) error {
+	l.pending.Reject(wire.DecodeError(wire.AppendError(nil, err)))
+	return nil
+}
+
+func (l *link) Answer(err error) error {
 	l.pending.Fail(wire.DecodeError(wire.AppendError(nil, err)))
 	return nil
 }

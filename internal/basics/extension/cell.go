@@ -8,7 +8,7 @@ import (
 // ErrUnwanted is what an actor's Start returns after [Cell.Withdraw]. It does not count as a failure.
 var ErrUnwanted = errors.New("the entity was not loaded, because no caller waits for it any more")
 
-// A Cell is an actor's mailbox, as admission control sees it. Only the actor may call its methods, apart from Mailbox, PassivateIf and Borrow.
+// A Cell is an actor's mailbox, as admission control sees it. Only the actor may call its methods, apart from Mailbox, PassivateIf, Borrow and Evict.
 type Cell interface {
 	// Waited returns how long ago the current message has arrived. ok is false unless that message is an ask with a deadline.
 	Waited() (_ time.Duration, ok bool)
@@ -30,6 +30,10 @@ type Cell interface {
 	Borrow(probe any)
 	// GiveBack ends that, from any goroutine. An error fails the actor.
 	GiveBack(failure error)
+	// Evict closes a managed actor that has been stopped, and takes the messages that it has not begun,
+	// oldest first, without waiting for its handler. Only their Value and Receipt are set. isEnding
+	// reports that the actor is about to return them itself.
+	Evict() (left []Message, isEnding bool)
 	// Region returns nil unless the actor is a sharded entity.
 	Region() Region
 }
@@ -64,6 +68,8 @@ type Region interface {
 	AwaitActivation(id string)
 	// IsRedelivery reports whether an earlier owner may have handled the message with this receipt.
 	IsRedelivery(receipt any) bool
+	// DeclareRequeues states that the type's entities can return a message that they have begun.
+	DeclareRequeues()
 	// MayPassivate reports whether the type's settings let an entity stop early, without a last message.
 	MayPassivate(id string) bool
 	// CallWasLate records a call that has waited for an entity for over half of its time, or has lost its caller after a

@@ -63,6 +63,9 @@ func (e *Entity) Start(a Actor, j *Journal, owner store.Owner, id string, hint H
 	g, presumed := &e.gate, false
 	g.stream = stream{Journal: j, actor: a, owner: owner, entity: store.EntityKey(id)}
 	j.Admission.Memory.Started(a)
+	if region := admission.CellOf(a).Region(); region != nil {
+		region.DeclareRequeues()
+	}
 	if hint.ReportSize != nil {
 		weightOf(e).footprint.Report = hint.ReportSize
 	}

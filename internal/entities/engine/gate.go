@@ -309,6 +309,10 @@ func (g *gate) drop(o output, err error, first bool) {
 	final := mayRepeat || secondWriter || errors.Is(err, store.ErrBadArgument)
 	switch {
 	case final && !errors.Is(err, store.ErrRewound):
+		if IsInvalidWrite(err) && o.message.IsAsk() {
+			// Nothing is stored, and a repeat would be refused too, so the refusal is the entity's answer.
+			g.guard(func() { o.replier.Reply(nil, err) })
+		}
 		o.message.Fail(err)
 	case o.transient:
 		o.message.Handled()

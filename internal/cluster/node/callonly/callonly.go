@@ -41,11 +41,12 @@ type Contacts struct {
 
 	mu      sync.Mutex
 	roster  roster
-	listed  []member.Address // by discovery
-	proven  member.ClusterID // the cluster that is known to use this node's database
-	members []member.Member  // never changed in place
-	changed chan struct{}    // closed when members is replaced
-	queues  []func() bool    // each reports whether it has unsent messages
+	listed  []member.Address             // by discovery
+	proven  member.ClusterID             // the cluster that is known to use this node's database
+	members []member.Member              // never changed in place
+	changed chan struct{}                // closed when members is replaced
+	view    *member.View                 // see View; never changed in place
+	leaves  []func(context.Context) bool // see OnLeave
 }
 
 // A Host is a node or a sandbox.
@@ -70,6 +71,7 @@ func Is(h Host) bool { return Of(h) != nil }
 func New(cfg Config) *Contacts {
 	return &Contacts{
 		cfg: cfg, hurry: make(chan struct{}, 1), refusal: make(chan string, 1), changed: make(chan struct{}),
+		view:   &member.View{Self: cfg.Self.ID},
 		roster: roster{patience: max(cfg.Patience, 2*askEvery), peers: map[member.ID]*peer{}},
 	}
 }
@@ -79,7 +81,8 @@ func (c *Contacts) update(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
-	members := c.roster.members(time.Now())
+	c.view = &member.View{Self: c.cfg.Self.ID, Members: c.roster.present(time.Now())}
+	members := slices.DeleteFunc(slices.Clone(c.view.Members), func(m member.Member) bool { return m.Status != member.Up })
 	if !slices.EqualFunc(members, c.members, func(a, b member.Member) bool { return a.ID == b.ID }) {
 		close(c.changed)
 		c.members, c.changed = members, make(chan struct{})
@@ -223,16 +226,51 @@ func (c *Contacts) Releases() *member.View {
 	return v
 }
 
-// AddQueue registers a function that reports whether messages wait for a member.
-func (c *Contacts) AddQueue(waiting func() bool) {
-	c.update(func() { c.queues = append(c.queues, waiting) })
+// Watch adds a host to the nodes that are asked in each round, although discovery may not list it.
+func (c *Contacts) Watch(id member.ID) {
+	if _, isWatched := c.View().Member(id); isWatched {
+		return
+	}
+	c.update(func() {
+		if c.roster.peers[id] == nil {
+			c.roster.watch(time.Now(), id)
+			wake.Signal(c.hurry)
+		}
+	})
 }
 
-// Unsent reports whether any queue has messages.
-func (c *Contacts) Unsent() bool {
-	var queues []func() bool
-	c.update(func() { queues = c.queues })
-	return slices.ContainsFunc(queues, func(waiting func() bool) bool { return waiting() })
+// View returns the peers that were not lost in the last round. Those that take calls are Up.
+func (c *Contacts) View() *member.View {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.view
+}
+
+// HasAnswered reports whether a peer has answered since its links last broke, and is not lost.
+func (c *Contacts) HasAnswered(id member.ID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.roster.peers[id]
+	return p != nil && p.answered && !p.isLost(time.Now())
+}
+
+// OnLeave registers a function that passes on the unacknowledged messages, and reports whether it has succeeded.
+func (c *Contacts) OnLeave(f func(context.Context) bool) {
+	c.update(func() { c.leaves = append(c.leaves, f) })
+}
+
+// Leave runs the functions of OnLeave side by side, and reports whether all have succeeded.
+func (c *Contacts) Leave(ctx context.Context) bool {
+	c.mu.Lock()
+	leaves := c.leaves
+	c.mu.Unlock()
+	results := make([]bool, len(leaves))
+	var all sync.WaitGroup
+	for i, leave := range leaves {
+		all.Go(func() { results[i] = leave(ctx) })
+	}
+	all.Wait()
+	return !slices.Contains(results, false)
 }
 
 // Waits reports that no member answers.

@@ -21,11 +21,12 @@ type roster struct {
 }
 
 type peer struct {
-	release string
-	stays   bool      // its last answer was that of a member that is not leaving
-	lostAt  time.Time // unless it answers before
-	broken  bool      // frames may be missing, so no answer counts before its asks have failed
-	closed  bool      // in good order
+	release  string
+	answered bool
+	stays    bool      // its last answer was that of a member that is not leaving
+	lostAt   time.Time // unless it answers before
+	broken   bool      // frames may be missing, so no answer counts before its asks have failed
+	closed   bool      // in good order
 }
 
 // watch returns a peer, which has its patience from the first call.
@@ -38,7 +39,7 @@ func (r *roster) watch(now time.Time, id member.ID) *peer {
 
 func (r *roster) answered(now time.Time, id member.ID, release string, stays bool) {
 	if p := r.watch(now, id); !p.broken {
-		*p = peer{release: release, stays: stays, lostAt: now.Add(r.patience)}
+		*p = peer{release: release, answered: true, stays: stays, lostAt: now.Add(r.patience)}
 	}
 }
 
@@ -73,12 +74,18 @@ func (r *roster) settle(now time.Time) (addresses []member.Address) {
 	return addresses
 }
 
-// members returns the sorted peers that take calls.
-func (r *roster) members(now time.Time) (all []member.Member) {
+// present returns the sorted peers that are not lost. Those that take calls are Up.
+func (r *roster) present(now time.Time) (all []member.Member) {
 	for _, id := range sorting.Collect(maps.Keys(r.peers), member.ID.Compare) {
-		if p := r.peers[id]; p.stays && !p.isLost(now) {
-			all = append(all, member.Member{ID: id, Status: member.Up, Release: p.release})
+		p := r.peers[id]
+		if p.isLost(now) {
+			continue
 		}
+		m := member.Member{ID: id, Status: member.Leaving, Release: p.release}
+		if p.stays {
+			m.Status = member.Up
+		}
+		all = append(all, m)
 	}
 	return all
 }

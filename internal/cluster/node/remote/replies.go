@@ -205,10 +205,12 @@ type replier struct {
 // Origin is who asked, and under which correlation id.
 func (r replier) Origin() (asker member.ID, correlation uint64) { return r.asker, r.correlation }
 
-// Replies are sent as: kind, correlation id, payload.
+// Replies are sent as: kind, correlation id, payload. The kind says who has produced an error. It
+// travels beside the error, so a handler that returns the error of another ask cannot pass it on.
 const (
-	replyValue byte = iota + 1
-	replyError
+	replyValue      byte = iota + 1
+	replyUnanswered      // the error of a node that has given the request up
+	replyError           // the recipient's own error
 )
 
 // ReplyHeader is the size of a reply frame without its payload.
@@ -226,7 +228,14 @@ func (r replier) Reply(payload []byte) error {
 	return nil
 }
 
+// Fail reports that the recipient will not answer.
 func (r replier) Fail(err error) error {
+	r.send(replyUnanswered, wire.AppendError(nil, err))
+	return nil
+}
+
+// Answer sends the error that the recipient itself has answered.
+func (r replier) Answer(err error) error {
 	r.send(replyError, wire.AppendError(nil, err))
 	return nil
 }
@@ -257,7 +266,7 @@ func (f replyFrame) lost(cause error) replyFrame {
 	if f[mux.Header] == replyValue {
 		err = actor.Fated(err, actor.Handled)
 	}
-	return appendReply(f[:mux.Header:mux.Header], replyError, f.correlation(), wire.AppendError(nil, err))
+	return appendReply(f[:mux.Header:mux.Header], replyUnanswered, f.correlation(), wire.AppendError(nil, err))
 }
 
 // replyReceiver is the handler of the reply port.
@@ -278,6 +287,8 @@ func (h replyReceiver) Receive(_ member.ID, _ transport.Lane, payload []byte) {
 		w.pending.Resolve(body)
 	case replyError:
 		w.pending.Fail(wire.DecodeError(body))
+	case replyUnanswered:
+		w.pending.Reject(wire.DecodeError(body))
 	default:
 		h.service.Drops.Add(node.DropBadReply)
 		w.pending.Reject(fmt.Errorf("ask at %s: reply of unknown kind %d: %w", w.to, payload[0], wire.ErrUnknownName))

@@ -14,21 +14,11 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/transport"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // FollowAsk implements troupe.Node.FollowAsk.
 func (n *Service) FollowAsk(asker member.ID, correlation uint64, t actor.Tracker) {
 	n.inbound.add(asker, inboundAsk{correlation: correlation, tracker: t})
-}
-
-// ReportQueued informs the asker behind a result of [Service.Replier] that its request is queued. Unlike
-// FollowAsk, it does not let the asker cancel the request.
-func ReportQueued(to wire.Replier) {
-	if r, ok := to.(replier); ok {
-		frame := append(binary.BigEndian.AppendUint64([]byte{statusReport}, r.correlation), byte(actor.StageQueued))
-		_ = r.service.inbound.port.Send(r.asker, transport.Control, frame) // without it, the outcome is unknown
-	}
 }
 
 // AskStage implements troupe.Node.AskStage.
