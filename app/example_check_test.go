@@ -46,7 +46,7 @@ func ExampleCheck() {
 	report, err := app.Check(ctx, config, candidate)
 	fmt.Println("fails:", err != nil)
 	var result struct {
-		Findings []struct{ ID, Type, Cause string }
+		Findings []struct{ ID, Type string }
 	}
 	if err := json.Unmarshal(report, &result); err != nil {
 		panic(err)
@@ -59,6 +59,6 @@ func ExampleCheck() {
 	fmt.Println("fails:", err != nil)
 	// Output:
 	// fails: true
-	// [{ID:ef319e58 Type:cart Cause:it would lose the data in unknown fields: ["Cart.Coupon"]}]
+	// [{ID:63038e64 Type:cart}]
 	// fails: false
 }

@@ -41,7 +41,7 @@ func Example_addAndRemoveAField() {
 	show(sandbox, func(s *before) { s.OnHand++ }) // rolled back
 	show(sandbox, func(s *after) { s.Reserved = 3 })
 	show(sandbox, func(s *after) { s.OnHand, s.Reserved = s.OnHand+s.Reserved, 0 }) // empties it
-	show(sandbox, func(*before) {})                                                 // removes it
+	show(sandbox, func(*before) {}, entity.Removed("Reserved"))                     // removes it
 	// Output:
 	// {OnHand:500} <nil>
 	// {OnHand:501 Reserved:0} <nil>

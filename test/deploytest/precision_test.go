@@ -4,14 +4,17 @@ package deploytest_test
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
+	"github.com/troupe-go/troupe/workflow"
 )
 
 func onARing(p program) program {
@@ -186,5 +189,33 @@ func TestANewMethodIsAnObstacleToARollback(t *testing.T) {
 		stop()
 		s.start(next)
 		wantText(s.T, wantFinding(s.T, s.config(), next, "").Compared[0].Obstacles, obstacle)
+	})
+}
+
+func TestAnAddedStepIsOneFinding(t *testing.T) {
+	paths := []string{"air", "rail", "road", "sea"}
+	shipping := func(added ...string) program {
+		w := workflow.New("ship", func(w workflow.Ctx, n int) (int, error) {
+			for _, name := range append(added, paths[n%len(paths)]) {
+				if err := step(w, name, nil); err != nil {
+					return 0, err
+				}
+			}
+			return 0, workflow.Sleep(w, "travel", time.Duration(n/len(paths))*day) // the first four runs end
+		}, workflow.StrictReplay())
+		return func(n *app.Node) (func(context.Context), error) {
+			runs, err := w.Join(n.Node)
+			return func(ctx context.Context) {
+				for i := range 2 * len(paths) {
+					must(0, runs.Start(ctx, fmt.Sprint(i), i))
+				}
+			}, err
+		}
+	}
+	atSite(t, func(s *site) {
+		s.start(shipping())
+		c := s.config()
+		c.CheckAccept = wantFinding(s.T, c, shipping("insure"), "(?s)4 of its open runs.*insure.*Findings: 1").ids()
+		wantFinding(s.T, c, shipping("weigh"), "(?s)weigh.*Findings: 1")
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/app"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
@@ -77,6 +78,22 @@ func TestAServiceRefusesOnlyANewBuildThatMisreadsItsData(t *testing.T) {
 	starts("a second projection that is joined first", "bank", together(renamedWallets, projecting(1, "totals", "sales")))
 	starts("the removal of the old projection", "bank", together(renamedWallets, projecting(1, "totals")))
 	starts("a new mode of the program", "bank", carts)
+}
+
+func TestATypeIsNotRenamedUnnoticedWithOtherChanges(t *testing.T) {
+	url := "sqlite:" + filepath.Join(t.TempDir(), "a.db")
+	counting := func(name string, methods ...string) program {
+		typ, pay := accountsOf(name, func(s *one, _ any) { s.N++ }, entity.SnapshotEvery(-1)) // so no record has its state
+		for _, method := range methods {
+			entity.View(typ, method, func(s *one, _ int) (int, error) { return s.N, nil })
+		}
+		return func(n *app.Node) (func(context.Context), error) {
+			client, err := typ.Join(n.Node)
+			return func(ctx context.Context) { must(pay(ctx, client, "ann", 1)) }, err
+		}
+	}
+	must(0, runOnce(t, "bank", url, counting("account", "balance")))
+	wantText(t, runOnce(t, "bank", url, counting("ledger", "balance", "total")), `the new type "ledger"`)
 }
 
 func TestARenamedProjectionHandlesNoEventAgain(t *testing.T) {

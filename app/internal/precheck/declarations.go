@@ -16,11 +16,12 @@ import (
 
 // The kinds of parts and findings. Pipelines read them.
 const (
-	kindEntities = "entities"
-	kindOpenRuns = "open runs"
-	kindMessages = "messages and reminders"
-	kindCalls    = "calls"
-	kindSettings = "settings"
+	kindEntities  = "entities"
+	kindOpenRuns  = "open runs"
+	kindEndedRuns = "ended runs"
+	kindMessages  = "messages and reminders"
+	kindCalls     = "calls"
+	kindSettings  = "settings"
 )
 
 const rollbackRemedy = "the later build's data does not fit this one: deploy a build that reads both forms, or move the data back first"

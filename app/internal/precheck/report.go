@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -122,13 +121,6 @@ var remedies = map[error]string{
 // argumentRemedy is for a stored message whose method is declared.
 const argumentRemedy = "keep the method's argument until this work has ended, and declare a new method for the new argument"
 
-// variable matches the words with digits, such as IDs and amounts, in which the texts of one cause differ.
-var variable = regexp.MustCompile(`[\w-]*\d[\w-]*`)
-
-// declaredNames matches the parts of a cause that name fields, events, states or methods. Their digits do not vary with
-// the data, and distinguish causes that must be accepted one by one.
-var declaredNames = regexp.MustCompile(`\[".*"\]|(event|format|method|argument of) "[^"]*"|replay of its events in .*`)
-
 func (r *Report) begin(kind, typ, remedy string) *Part {
 	p := &Part{Kind: kind, Type: typ, Kept: map[string]*keptField{}, remedy: remedy, causes: map[string]*Finding{}}
 	p.contents = map[string]structure.Content{}
@@ -164,11 +156,9 @@ func (r *Report) add(p *Part, typ, id string, o outcome) {
 		return
 	}
 	cause := fmt.Sprintf("%.600v", o.problem)
-	key := typ + " " + variable.ReplaceAllString(cause, "0")
-	for _, name := range declaredNames.FindAllString(cause, -1) {
-		if variable.MatchString(name) {
-			key += " " + name
-		}
+	key := typ + " " + identityOf(cause)
+	if p.Kind == kindEndedRuns && r.hasOpenRuns(key) { // the ended ones only stand in for those
+		return
 	}
 	if p.causes[key] == nil && len(p.causes) >= maxCauses {
 		key, cause = typ, "further causes, such as: "+cause
@@ -177,6 +167,10 @@ func (r *Report) add(p *Part, typ, id string, o outcome) {
 		p.causes[key] = r.find(key, Finding{Kind: p.Kind, Type: typ, Cause: cause, Remedy: remedyFor(o.problem, p)})
 	}
 	p.causes[key].add(id)
+}
+
+func (r *Report) hasOpenRuns(key string) bool {
+	return slices.ContainsFunc(r.Parts, func(p *Part) bool { return p.Kind == kindOpenRuns && p.causes[key] != nil })
 }
 
 // addLoss makes one finding of each field, under the ID with which a node would refuse its start or a save.

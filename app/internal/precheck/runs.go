@@ -47,7 +47,7 @@ func (c *checker) checkRuns(ctx context.Context, m *workflow.Manager, deployed t
 	c.each(ctx, open, slices.DeleteFunc(sorting.Keys(isStalled), func(id string) bool { return isStalled[id] }), 0, check)
 	c.each(ctx, open, stalled, scanLimit, func(ctx context.Context, id string) outcome { return checkStalled(ctx, m, id) })
 
-	ended := c.report.begin("ended runs", open.Type, "runs like these would not fit while they are open: make the change under a higher workflow.Version")
+	ended := c.report.begin(kindEndedRuns, open.Type, "runs like these would not fit while they are open: make the change under a higher workflow.Version")
 	ids, err := c.recentlyEnded(ctx, m, ended, deployed)
 	c.each(ctx, ended, ids, scanLimit, check)
 	return err

@@ -19,14 +19,17 @@ func (b *Build) Renames(old *Build, typ string) bool {
 	return slices.ContainsFunc(b.Added(old), func(name string) bool { return b.Types[name].resembles(old.Types[typ]) })
 }
 
-// resembles reports whether two types have the same methods, or whether one's state has all fields of the other's.
+// resembles reports whether t has the methods of another type, or whether one's state has all fields of the other's.
 func (t Type) resembles(other Type) bool {
 	for name, forms := range t.States {
 		if includes(forms, other.States[name]) || includes(other.States[name], forms) {
 			return true
 		}
 	}
-	return len(t.States)+len(t.Events) > 0 && slices.Equal(sorting.Keys(t.Arguments), sorting.Keys(other.Arguments))
+	methods := sorting.Keys(t.Arguments)
+	hasAll := !slices.ContainsFunc(sorting.Keys(other.Arguments), func(name string) bool { return !slices.Contains(methods, name) })
+	isTelling := len(other.Arguments) > 1 || len(methods) == len(other.Arguments) // many unrelated types have one method in common
+	return len(t.States)+len(t.Events) > 0 && hasAll && isTelling
 }
 
 // includes reports whether the summary of a value has all paths of another one. A value with only one path

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -29,7 +30,7 @@ func compiled(t *testing.T, m Model) *model {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.dropped = func(string, []string) {}
+	c.dropped = func(string, []string, []structure.Key) {}
 	return c
 }
 

@@ -6,10 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
+	"net/netip"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/wire"
 )
 
 func init() {
@@ -39,6 +41,7 @@ func joinVisits[A any](node *troupe.Node) (*entity.Client[int], entity.Op[int, A
 		*n++
 		return *n, nil
 	})
+	must(entity.Stored[netip.Prefix]("networks", entity.Codec(wire.JSON)).Join(node, sharding)) // since 0.13.0, its record says that it is a text
 	return must(typ.Join(node, sharding)), visit
 }
 
