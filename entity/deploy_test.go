@@ -33,7 +33,18 @@ type site struct {
 }
 
 func onSite(t *testing.T, name any, f func(*testing.T, *site)) {
-	bubble(t, name, func(t *testing.T) { f(t, &site{t: t, db: store.NewMemory(), stop: func() {}}) })
+	bubble(t, name, func(t *testing.T) { f(t, &site{t: t, db: unrecorded{store.NewMemory()}, stop: func() {}}) })
+}
+
+// unrecorded keeps no record of a build, so that no change is refused. These tests are about how the data is then read,
+// as after a rollback. Those of the refusals are in test/deploytest.
+type unrecorded struct{ *store.Memory }
+
+func (u unrecorded) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+	if t.Shard.Type == "troupe.builds" {
+		return at, nil
+	}
+	return u.Memory.Put(ctx, t, key, at, value)
 }
 
 func (s *site) Write(p []byte) (int, error) {

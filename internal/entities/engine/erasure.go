@@ -58,6 +58,9 @@ func withKeys(all, added []structure.Key) []structure.Key {
 
 // checkErasure returns an error if the command must not store its state.
 func checkErasure(tx *Tx) error {
+	if tx.model.Guard == nil {
+		return nil
+	}
 	keys := skippedBy(tx.entity)
 	if len(keys) == 0 {
 		return nil
