@@ -167,15 +167,15 @@ func (r *Recorder) currentPhase() phase {
 	return r.phase
 }
 
-// run records the build until the node ends. The pause grows with each write, so a node that joins many
-// types one by one writes only a few times.
+// run records the build until the node ends. The first write does not wait, because only a record protects the node's
+// fields. The pause then grows with each write, so a node that joins many types one by one writes only a few times.
 func (r *Recorder) run(ctx context.Context) {
 	if r.node.WhenUp(ctx) != nil {
 		return
 	}
 	self, _ := r.node.View().SelfMember()
 	w := &writer{Store: Store{r.node.Store(), r.node.Name()}, node: self.UID, log: r.node.Log()}
-	for pause := firstPause; wake.Await(ctx, r.changed) && wake.Sleep(ctx, pause); pause = timing.Double(pause, settleAfter) {
+	for pause := time.Duration(0); wake.Await(ctx, r.changed) && wake.Sleep(ctx, pause); pause = max(timing.Double(pause, settleAfter), firstPause) {
 		wake.Clear(r.changed)
 		isComplete := r.currentPhase() == started
 		b, err := r.Build(self.Roles)
