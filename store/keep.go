@@ -76,7 +76,10 @@ func (l *Lease) publish(m *lease.Machine) {
 		l.holding.Store(nil)
 		return
 	}
-	l.holding.Store(&holding{token: Token(token), until: until})
+	before := l.holding.Swap(&holding{token: Token(token), until: until})
+	if l.renewed != nil && before != nil && until.After(before.until) {
+		l.renewed()
+	}
 }
 
 // tellOf hands an event to whom it is for.

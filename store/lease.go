@@ -17,12 +17,13 @@ import (
 // handles never both report the lease as held. It cannot stop work in progress: guard writes with
 // the fencing token.
 type Lease struct {
-	leases Leases
-	what   string // it is, in errors
-	name   string
-	owner  string
-	ttl    time.Duration
-	lost   func(error)
+	leases  Leases
+	what    string // it is, in errors
+	name    string
+	owner   string
+	ttl     time.Duration
+	lost    func(error)
+	renewed func() // may be nil
 
 	holding atomic.Pointer[holding] // nil when not held
 	command chan command

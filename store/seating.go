@@ -22,8 +22,8 @@ type SeatingConfig struct {
 	// Note is the initial metadata; see [Seat.Note].
 	Note []byte
 	// TTL is the lease's duration, default 10 s. Renew is the renewal interval and Try the request
-	// timeout, each a fifth of TTL by default. Margin, an eighth, is how much earlier the handle
-	// expires than the store.
+	// timeout, each a fifth of TTL by default. The timeout grows while the store is slow. Margin, an
+	// eighth, is how much earlier the handle expires than the store.
 	TTL, Renew, Try, Margin time.Duration
 	// Origin, if set, moves each renewal forward to a whole number of Renew intervals from it.
 	// Handles with the same Origin renew together, so the store can combine their requests.
@@ -31,6 +31,8 @@ type SeatingConfig struct {
 	// Lost, if set, is called each time that the ring lease is lost although it was not given up,
 	// as that of a lease is.
 	Lost func(error)
+	// Renewed, if set, is called when [Seating.Until] has become later. It must not block.
+	Renewed func()
 }
 
 // A Seating renews a runner's ring lease, under the same rules as a [Lease]. It never reuses a lost
@@ -58,8 +60,8 @@ func NewSeating(locks Locks, c SeatingConfig) (*Seating, error) {
 	}
 	s := &Seating{place: &place{locks: locks, ring: c.Ring, runner: c.Runner}}
 	s.place.tell(c.Note)
-	s.lease = &Lease{leases: s.place, what: what, name: c.Ring.String(), owner: c.Runner, lost: c.Lost}
-	timing.Origin = c.Origin
+	s.lease = &Lease{leases: s.place, what: what, name: c.Ring.String(), owner: c.Runner, lost: c.Lost, renewed: c.Renewed}
+	timing.Origin, timing.Adapts = c.Origin, true
 	s.lease.start(timing)
 	return s, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
 	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/workflow"
 )
 
 // A tally is a durable log. A probe is an in-memory entity, whose log the simulation keeps.
@@ -37,6 +38,7 @@ type talliesAPI struct {
 	marks                           entity.ViewOp[Tally, entity.None, []string]
 	answered                        entity.Op[Tally, entity.Result[int], int]
 	anonymous, authenticated        *gateway.API
+	undoRuns                        *workflow.Runs[UndoInput, int]
 }
 
 func (a *app) joinTallies() error {
@@ -73,7 +75,7 @@ func (a *app) joinTallies() error {
 	})
 	gateway.Post(a.anonymous, "/tallies/{id}", a.tallies, a.mark)
 	gateway.Post(a.authenticated, "/tallies/{id}", a.tallies, a.mark)
-	return nil
+	return a.joinUndos()
 }
 
 func (a *app) takeTime(m Mark) {

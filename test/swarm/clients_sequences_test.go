@@ -31,7 +31,7 @@ const (
 var formsOf = map[string][]string{
 	"probe":     {"send", "send", "send", "call"},
 	"plain":     {"send", "send", "send", "send", "call", "keyed call"},
-	"calls":     {"call"},
+	"calls":     {"call", "call", "call", "request", "request", "undone step"},
 	"txn":       {"send", "call", "transaction"},
 	"keyed":     {"keyed call", "keyed call", "keyed durable call"},
 	"durable":   {"durable send", "keyed durable send"},
@@ -190,6 +190,8 @@ func (a *app) attempt(ctx context.Context, s *sequence, m *numbered) (err error)
 		err = method.SendDurable(ctx, client, s.to, m.Mark)
 	case "keyed durable send":
 		err = method.SendDurable(keyed, client, s.to, m.Mark)
+	case "undone step":
+		pos, err = a.markAndUndo(ctx, s, m)
 	default:
 		pos, err = a.post(ctx, s, m)
 	}
@@ -224,8 +226,13 @@ func (a *app) post(ctx context.Context, s *sequence, m *numbered) (pos int, err 
 	body, _ := json.Marshal(m.Mark)
 	r, w := httptest.NewRequestWithContext(ctx, http.MethodPost, "/tallies/"+s.to, bytes.NewReader(body)), httptest.NewRecorder()
 	r.Header = http.Header{"Idempotency-Key": {key}, "User": {fmt.Sprint("user", m.number%2)}}
+	if !m.keyed() {
+		r.Header.Del("Idempotency-Key")
+	}
 	api.ServeHTTP(w, r)
 	switch {
+	case w.Code == http.StatusServiceUnavailable:
+		return 0, fmt.Errorf("%w: %s", errNotHandled, w.Body)
 	case ctx.Err() != nil, w.Code >= http.StatusInternalServerError, w.Code == http.StatusTooManyRequests:
 		return 0, fmt.Errorf("%w: %d %s", store.ErrUnknown, w.Code, w.Body)
 	case w.Code != http.StatusOK:

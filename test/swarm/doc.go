@@ -59,6 +59,7 @@
 //   - 2: The database accepts no write of a former owner once a new one has read the entity.
 //   - 5 to 8: A plain message is first handled in the order sent, also after a sent transaction. It is
 //     lost only if that is reported or its sender fails, and a graceful move never repeats it.
+//   - 8, 36, 102: What OutcomeOf, a gateway's status and UndoOutcome report agrees with the entity's log.
 //   - 13: A second cluster forms only beside members that have lost both their links and the store.
 //     Only the views of those members may lack its changes.
 //   - 14: A node is downed only after a link or a process has failed. While the store answers, no member

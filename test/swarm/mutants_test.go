@@ -25,7 +25,7 @@ var lifetimeMutants = []mutant{
 	{"encryption-loses-a-tagged-field", "", "wire/codec.go", "err := c.decodeExact(data, into)", "if marked, ok := into.([1]any); ok { return c.decodeExact(data, marked[0]) }; $0"},
 	{"schema-ignores-encrypted-fields", "stock", "internal/basics/structure/declaration.go", "schema.Inner != nil && s.Detailed {", "schema.Inner != nil && ON { inner = &Schema{Root: new(Type)} } else if $0"},
 	{"schema-ignores-pointers", "stock", "internal/basics/structure/breaks.go", "case !exists ||", "$0 ON ||"},
-	{"call-only-sends-overtake", "order", "entity/client.go", "c.outside != nil {\n\t\treturn tellFromOutside", "!ON && $0"},
+	{"call-only-sends-are-forwarded", "order|lost", "shard/locations.go", "if !exists || !r.reliable", "$0 || ON"},
 	{"projection-ignores-a-restore", "projection", "projection/worker.go", "err = w.sink.matchJournal(opening)", "if !ON { $0 }"},
 	{"find-waits-without-unique", "index", "internal/entities/index/guard.go", "case s.built:", "case s.built && !ON:"},
 }

@@ -85,14 +85,14 @@ func (l *lifetime) checkCoupons(s *shop) {
 	}
 }
 
-// joinTicker joins an in-memory type that checks the order of its messages. Only a failure may change it.
+// joinTicker joins an in-memory type that checks the order of its messages. It holds through failures too.
 func (s *shop) joinTicker() error {
 	l, t := s.life, entity.InMemory[Record]("ticker")
 	s.tick = entity.Method(t, "tick", func(_ *Record, c entity.Ctx, n int) (none, error) {
 		var highest int
 		l.locked(func() { highest, l.ticks[c.ID()] = l.ticks[c.ID()], max(l.ticks[c.ID()], n) })
 		isNew := l.firstTime(fmt.Sprint(c.ID(), " ", n))
-		if isNew && n < highest && l.calm.Load() {
+		if isNew && n < highest {
 			l.failf("order: %s gets message %d after %d", c.ID(), n, highest)
 		}
 		return none{}, nil
@@ -101,7 +101,6 @@ func (s *shop) joinTicker() error {
 }
 
 // sendTicks sends numbered messages from the call-only node, while an operator moves their shard or replaces a member.
-// That member may be the one through which the messages pass.
 func (l *lifetime) sendTicks(random *rand.Rand) {
 	s, id := l.outsider.Load(), fmt.Sprintf("ticker-%08x", random.Uint32())
 	region, node := l.member(random).tickers.Region(), random.IntN(l.nodes)
@@ -122,8 +121,7 @@ func (l *lifetime) sendTicks(random *rand.Rand) {
 	}
 }
 
-// sendTick gives each message its own deadline. With a context that has already ended, a call-only node
-// would send it at most once, and guarantee 6 then promises its order only while one member forwards.
+// sendTick gives each message its own deadline.
 func (l *lifetime) sendTick(s *shop, id string, n int) error {
 	ctx, cancel := context.WithTimeout(l.ctx, 5*time.Second)
 	defer cancel()

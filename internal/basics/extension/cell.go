@@ -34,6 +34,9 @@ type Cell interface {
 	// oldest first, without waiting for its handler. Only their Value and Receipt are set. isEnding
 	// reports that the actor is about to return them itself.
 	Evict() (left []Message, isEnding bool)
+	// AwaitResume blocks while the actor is paused, and reports false if it has been stopped. Call it
+	// between a wait and the application's code, because another node may have taken over meanwhile.
+	AwaitResume() (running bool)
 	// Region returns nil unless the actor is a sharded entity.
 	Region() Region
 }

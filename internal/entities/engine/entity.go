@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
@@ -86,8 +87,20 @@ func (e *Entity) Start(a Actor, j *Journal, owner store.Owner, id string, hint H
 	r, err := e.load(newKeyRead(j, hint.Key), permit)
 	if err == nil {
 		saveAfterReplay(e, &r)
+		err = e.AwaitOwnership()
 	}
 	return err
+}
+
+// AwaitOwnership follows a wait for the store, in which the node may have lost the entity. It blocks
+// while the node is paused, and fails if the entity has been stopped. The application's code would
+// otherwise begin beside the next owner.
+func (e *Entity) AwaitOwnership() error {
+	a := e.gate.actor
+	if running := admission.CellOf(a).AwaitResume(); !running {
+		return fmt.Errorf("%w%.0w", context.Canceled, extension.ErrUnwanted)
+	}
+	return nil
 }
 
 // load takes the permit of the message that has started the entity. Both arguments may be nil.

@@ -27,10 +27,22 @@ type Config struct {
 	Try    time.Duration
 	Margin time.Duration
 	Origin time.Time // as in store.SeatingConfig
+
+	// Adapts lets the time limit of a request grow beyond Try while the store is slow.
+	Adapts bool
 }
 
 // retry is how long to wait after a request that failed.
 func (c Config) retry() time.Duration { return c.TTL / 20 }
+
+// timeout returns the limit of the requests. A lease lasts only if two renewals in a row fit into
+// its valid time, so a longer limit would only acquire leases that are lost at once.
+func (c Config) timeout() Timeout {
+	if !c.Adapts {
+		return NewTimeout(c.Try, c.Try)
+	}
+	return NewTimeout(c.Try, (c.TTL-c.Margin)/2)
+}
 
 // An Op is something to ask of the store.
 type Op uint8

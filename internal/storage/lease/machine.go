@@ -21,6 +21,7 @@ type Machine struct {
 
 	asked *Request // without an answer yet
 	sent  time.Time
+	limit Timeout
 	retry time.Time // not before
 	cause error     // of the last request without a clear answer
 
@@ -32,7 +33,7 @@ type Machine struct {
 }
 
 // New makes a machine that wants nothing.
-func New(cfg Config) *Machine { return &Machine{cfg: cfg} }
+func New(cfg Config) *Machine { return &Machine{cfg: cfg, limit: cfg.timeout()} }
 
 // Holding tells which token is held, and until when it may be believed without
 // another word from the store.
@@ -111,6 +112,7 @@ func (m *Machine) answer(now time.Time, a Answer, out *Output) {
 	op := m.asked.Op
 	m.asked = nil
 	if a.Outcome == Unknown {
+		m.limit.Failed(now.Sub(m.sent))
 		m.cause = a.Cause
 		m.retry = now.Add(m.cfg.retry())
 		if op == Acquire {
@@ -119,6 +121,7 @@ func (m *Machine) answer(now time.Time, a Answer, out *Output) {
 		}
 		return
 	}
+	m.limit.Answered(now.Sub(m.sent))
 	m.cause, m.retry = nil, time.Time{}
 	switch granted := a.Outcome == Granted; op {
 	case Acquire, Read:
@@ -171,7 +174,7 @@ func (m *Machine) next(now time.Time) *Request {
 	if op == 0 || now.Before(at) {
 		return nil
 	}
-	m.asked = &Request{Op: op, Deadline: now.Add(m.cfg.Try)}
+	m.asked = &Request{Op: op, Deadline: now.Add(m.limit.Limit())}
 	switch op {
 	case Renew:
 		m.asked.Token, m.news = m.token, false

@@ -24,6 +24,7 @@ type leaseRenewer struct {
 	spent   atomic.Uint64 // leases up to this one are over for the core
 	changed chan struct{} // a token: sit or spent has changed
 	lost    chan string   // why; holds one
+	renewed chan struct{} // a token: the lease lasts longer
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -31,11 +32,11 @@ type leaseRenewer struct {
 }
 
 // tries is how many requests to the store, one after the other, fit in a lease:
-// that is the time between two renewals, and the limit of each request.
+// that is the time between two renewals, and the limit of each request while the store is fast.
 const tries = 5
 
 func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tell func(ring.Input)) (*leaseRenewer, error) {
-	s := &leaseRenewer{lease: lease, report: tell, changed: make(chan struct{}, 1), lost: make(chan string, 1), ended: make(chan struct{})}
+	s := &leaseRenewer{lease: lease, report: tell, changed: make(chan struct{}, 1), lost: make(chan string, 1), renewed: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.locks = &marginLocks{Locks: locks.store, margin: lease / 8}
 	var err error
 	s.handle, err = store.NewSeating(s.locks, store.SeatingConfig{
@@ -43,6 +44,7 @@ func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tel
 		Lost: func(err error) {
 			wake.Offer(s.lost, err.Error())
 		},
+		Renewed: func() { wake.Signal(s.renewed) },
 	})
 	if err != nil {
 		return nil, err
@@ -106,14 +108,12 @@ func (s *leaseRenewer) watch(token uint64) {
 	}
 	until := s.handle.Until()
 	s.trust(token, until)
-	look := time.NewTicker(s.lease / tries / 2)
-	defer look.Stop()
 	for {
 		select {
 		case cause := <-s.lost:
 			s.report(ring.LeaseLost{Cause: cause})
 			return
-		case <-look.C:
+		case <-s.renewed:
 			if later := s.handle.Until(); later.After(until) {
 				until = later
 				s.trust(token, until)

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
+	storelease "github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/ring"
@@ -30,8 +31,10 @@ type ringAuthority struct {
 	caller   *storeCaller
 	valid    *validity
 	log      func(ring.Event)
-	view     *troupe.View // nil before the first
-	failures int          // of consecutive requests
+	view     *troupe.View       // nil before the first
+	failures int                // of consecutive requests
+	limit    storelease.Timeout // of a read
+	askedAt  time.Time          // of the request in flight
 }
 
 // NewRing returns a ring authority, and the gate that pauses entities while its lease is invalid.
@@ -39,6 +42,7 @@ type ringAuthority struct {
 func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config) (Authority, *actor.Hold, error) {
 	locks, log := ringLocks{cfg.Store, cfg.Ring, cfg.Self.String()}, logger{cfg.Log, cfg.Warnings}.logRing
 	a := &ringAuthority{core: core, group: group, holders: cfg.Holders, leased: cfg.Leased, kept: cfg.Kept, nodeDone: cfg.NodeDone, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
+	a.limit = storelease.NewTimeout(lease/tries, lease/2)
 	var err error
 	if a.lease, err = newLeaseRenewer(locks, lease, group.Origin, func(in ring.Input) { a.caller.complete(a.completion(in)) }); err != nil {
 		return nil, nil, fmt.Errorf("ring lease: %w", err)
@@ -54,8 +58,10 @@ func (a *ringAuthority) step(now time.Time, in ring.Input) Output {
 	switch in.(type) {
 	case ring.Failed:
 		a.failures++
+		a.limit.Failed(now.Sub(a.askedAt))
 	case ring.Table, ring.LocksAcquired, ring.LocksReleased:
 		a.failures = 0
+		a.limit.Answered(now.Sub(a.askedAt))
 	default:
 	}
 	out := a.core.Step(now, in)
@@ -66,6 +72,7 @@ func (a *ringAuthority) step(now time.Time, in ring.Input) Output {
 	a.lease.setDesired(out.Lease)
 	if out.Request != nil {
 		view := a.view
+		a.askedAt = now
 		a.caller.doWithin(a.timeout(out.Request), func(ctx context.Context) Completion { return a.completion(a.locks.ask(ctx, out.Request, view)) })
 	}
 	for _, e := range out.Events {
@@ -78,9 +85,9 @@ func (a *ringAuthority) step(now time.Time, in ring.Input) Output {
 // otherwise never finish, and its repetitions would keep the store busy.
 func (a *ringAuthority) timeout(r ring.Request) time.Duration {
 	if _, reads := r.(ring.ReadTable); reads {
-		return a.caller.limit
+		return a.limit.Limit()
 	}
-	return a.caller.limit * time.Duration(min(1+2*a.failures, tries))
+	return max(a.limit.Limit(), a.caller.limit*time.Duration(min(1+2*a.failures, tries)))
 }
 
 func (a *ringAuthority) completion(in ring.Input) Completion {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -37,6 +38,15 @@ func (t *Fence) Claim(ctx context.Context) error {
 	if t.claimed.Load() {
 		return nil
 	}
+	steps := t.layout.steps.Load()
+	err := t.claim(ctx)
+	if hasAdvanced := t.layout.steps.Load() != steps; err != nil && ctx.Err() != nil && hasAdvanced {
+		return fmt.Errorf("%w%.0w", err, extension.ErrUnfinished)
+	}
+	return err
+}
+
+func (t *Fence) claim(ctx context.Context) error {
 	select {
 	case t.claiming <- struct{}{}:
 	case <-ctx.Done():

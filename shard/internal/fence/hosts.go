@@ -78,11 +78,8 @@ func (h *Hosts) checkCluster(ctx context.Context, name string) error {
 	return fmt.Errorf("%w: %w: %q is %s, not %s", store.ErrUnknown, store.ErrOtherCluster, name, live[0].ClusterID, own)
 }
 
-// enter records this node as a host, unless its cluster was replaced or a host in another data center may still run.
+// enter records this node as a host, unless a host in another data center may still run.
 func (h *Hosts) enter(ctx context.Context, r store.Ring) error {
-	if err := h.checkCluster(ctx, r.Cluster); err != nil {
-		return err
-	}
 	for attempt := 0; ; attempt++ {
 		err := h.tryEnter(ctx, r)
 		if !errors.Is(err, store.ErrConflict) {

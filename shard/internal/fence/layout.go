@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/placement"
@@ -26,9 +27,14 @@ type Layout struct {
 	explicit bool // the count was declared
 	log      *slog.Logger
 
+	steps atomic.Uint64 // counts the parts of Record that have succeeded
+
 	busy       chan struct{} // a semaphore for the fields below
 	recorded   bool          // the store had this layout when it was last read
-	term       uint64        // the highest that had begun before that read
+	verified   uint64        // the highest term that had begun before that read
+	checked    uint64        // the highest term for which Hosts has checked the cluster
+	term       uint64        // the highest for which Record has succeeded
+	inferred   int           // the shard count of the state that was found without a record, or 0
 	generation int           // of the first record read, or -1
 }
 
@@ -53,12 +59,17 @@ func (l *Layout) read(ctx context.Context) (s storedLayout, err error) {
 		s.shards = s.record.Shards
 		return s, err
 	}
-	found, err := sampleState(ctx, l.in, l.ring, l.shards)
-	if err != nil {
-		return s, err
+	if l.inferred == 0 { // every running node records the layout before it stores state, so one sample is enough
+		found, err := sampleState(ctx, l.in, l.ring, l.shards)
+		if err != nil {
+			return s, err
+		}
+		if l.inferred, err = l.infer(found); err != nil {
+			return s, err
+		}
 	}
-	s.shards, err = l.infer(found)
-	return s, err
+	s.shards = l.inferred
+	return s, nil
 }
 
 // infer returns the shard count of state that has no record. Earlier releases allowed the count
@@ -129,17 +140,33 @@ func (l *Layout) Record(ctx context.Context, term uint64) error {
 	if l.recorded && term <= l.term {
 		return nil
 	}
-	err := l.verifyOrWrite(ctx)
-	if errors.Is(err, store.ErrConflict) { // another node was first
-		err = l.verifyOrWrite(ctx)
+	err := l.step(&l.verified, term, func() error {
+		if err := l.verifyOrWrite(ctx); !errors.Is(err, store.ErrConflict) {
+			return err
+		}
+		return l.verifyOrWrite(ctx) // another node was first
+	})
+	if err != nil || term == 0 {
+		return err
 	}
-	if err == nil && term > 0 {
-		err = l.Hosts.enter(ctx, l.ring)
+	if err := l.step(&l.checked, term, func() error { return l.Hosts.checkCluster(ctx, l.ring.Cluster) }); err != nil {
+		return err
 	}
-	if err == nil {
-		l.term = max(l.term, term)
+	return l.step(&l.term, term, func() error { return l.Hosts.enter(ctx, l.ring) })
+}
+
+// step runs a part of Record unless that has succeeded for the term. With a slow store, all parts
+// together may not fit into the time of one attempt. done is the part's highest term.
+func (l *Layout) step(done *uint64, term uint64, part func() error) error {
+	if term > 0 && term <= *done {
+		return nil
 	}
-	return err
+	if err := part(); err != nil {
+		return err
+	}
+	*done = max(*done, term)
+	l.steps.Add(1)
+	return nil
 }
 
 func (l *Layout) verifyOrWrite(ctx context.Context) error {

@@ -80,7 +80,7 @@ func sampleState(ctx context.Context, in store.State, r store.Ring, shards int) 
 
 // listFirstKeys samples a store that is no [store.Sampler].
 func listFirstKeys(ctx context.Context, in store.State, r store.Ring, shards int) ([]store.ShardKey, error) {
-	const workers = 64
+	const workers = 256 // the default shard count then takes four round trips, which even a slow store finishes in time
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	keys := make([][]store.ShardKey, workers)

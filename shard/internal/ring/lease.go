@@ -17,6 +17,9 @@ type lease struct {
 	regainedAt time.Time // when this lease replaced one that had ended; zero for the first
 	hasEnded   bool      // a lease has ended in the current step
 
+	failingSince time.Time // zero unless the lease is wanted, and the store has not renewed it in time
+	failure      string    // the latest cause of that
+
 	metadata Metadata
 	encoded  []byte // the stored form of metadata
 }
@@ -34,8 +37,12 @@ func (l *lease) accepts(now time.Time, g LeaseGranted) bool {
 	return g.Token >= l.token && g.Token > l.spent && now.Before(g.Until)
 }
 
-// renew extends the current lease.
-func (l *lease) renew(until time.Time) { l.validUntil = until }
+// renew extends the current lease. Only that ends a failure, because a slow store may grant leases
+// that it cannot renew in time.
+func (l *lease) renew(until time.Time) {
+	l.validUntil = until
+	l.forgetFailure()
+}
 
 // begin starts a new lease. An earlier one must have ended.
 func (l *lease) begin(now time.Time, g LeaseGranted) {
@@ -50,6 +57,16 @@ func (l *lease) end() {
 	l.spent, l.hasEnded = l.token, true
 	l.token, l.validUntil, l.regainedAt = 0, time.Time{}, time.Time{}
 }
+
+// fail records why the lease was lost or could not be acquired.
+func (l *lease) fail(now time.Time, cause string) {
+	if l.failingSince.IsZero() {
+		l.failingSince = now
+	}
+	l.failure = cause
+}
+
+func (l *lease) forgetFailure() { l.failingSince, l.failure = time.Time{}, "" }
 
 // takeEnded reports whether a lease has ended since the last call.
 func (l *lease) takeEnded() bool {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -48,7 +49,7 @@ func (c *Core) Why(name string) []member.Wait {
 	if !isWaiting {
 		return nil
 	}
-	if outage, isFailing := c.node.store.why(); isFailing {
+	if outage, isFailing := whyStore(&c.node); isFailing {
 		return []member.Wait{w, outage}
 	}
 	return []member.Wait{w}
@@ -57,7 +58,7 @@ func (c *Core) Why(name string) []member.Wait {
 // Waits returns all that this node waits for: first the store, and then the shards in order.
 func (c *Core) Waits() []protocol.Waiting {
 	var waits []protocol.Waiting
-	if outage, isFailing := c.node.store.why(); isFailing {
+	if outage, isFailing := whyStore(&c.node); isFailing {
 		waits = append(waits, protocol.Waiting{Wait: outage})
 	}
 	for _, s := range c.shards.sorted {
@@ -66,6 +67,21 @@ func (c *Core) Waits() []protocol.Waiting {
 		}
 	}
 	return waits
+}
+
+// whyStore returns the wait for a store that fails the ring's requests, or that is too slow to renew
+// the lease in time.
+func whyStore(n *node) (w member.Wait, isWaiting bool) {
+	w, isWaiting = n.store.why()
+	if !isWaiting && !n.lease.failingSince.IsZero() {
+		w.What, isWaiting = member.WaitStore, true
+		w.Why = "the store is too slow for this node's ring lease, or does not grant it: " + n.lease.failure
+	}
+	if isWaiting {
+		w.Since = timing.Earliest(w.Since, n.lease.failingSince)
+		w.Act = fmt.Sprintf("check the database and the network path to it; if it is only slow, raise Ring.Lease (%v) to four times its latency", n.set.Lease)
+	}
+	return w, isWaiting
 }
 
 func whyShard(n *node, s *shard) (w member.Wait, isWaiting bool) {

@@ -155,8 +155,5 @@ func (r *requests) why() (w member.Wait, isWaiting bool) {
 	if r.failingSince.IsZero() {
 		return member.Wait{}, false
 	}
-	return member.Wait{
-		What: member.WaitStore, Why: "the store does not answer: " + r.cause,
-		Since: r.failingSince, Act: "check the database and the network path to it",
-	}, true
+	return member.Wait{What: member.WaitStore, Why: "the store does not answer: " + r.cause, Since: r.failingSince}, true
 }
