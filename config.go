@@ -76,8 +76,8 @@ type Config struct {
 	// and is unused with a Store.
 	RequiredContacts int
 	// CallOnly makes a node that calls the cluster's entities and workflows without becoming a member. It hosts
-	// nothing, whatever it joins, and counts towards no majority. It needs a Store, Seeds or Contacts, and the
-	// members must be able to connect back to it. Its View stays empty, and it cannot use singletons, topics,
+	// nothing, whatever it joins, and counts towards no majority. It needs a Store, Seeds or Contacts. It must
+	// be able to dial every member, and they must be able to connect back. Its View stays empty, and it cannot use singletons, topics,
 	// replicated data or package flow.
 	CallOnly bool
 	// Roles this node has: entity types and rules may ask for one. A role does

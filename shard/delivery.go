@@ -19,7 +19,7 @@ const (
 	// [InHand]). Order per sender and entity is kept.
 	//
 	// A message is lost if its sending node crashes. It becomes a dead letter if no owner responds
-	// for [Type.DeliverWithin], or ten successive owners fail to acknowledge it.
+	// for [Type.DeliverWithin], or ten owners fail before they acknowledge it.
 	AtLeastOnce Delivery = iota
 	// AtMostOnce sends each message once. A crash or a broken link can lose it.
 	AtMostOnce

@@ -40,8 +40,8 @@ const (
 	// ErrRememberLong means that an ID exceeds the 2 KiB that Remember can store. Use shorter IDs,
 	// such as hashes.
 	ErrRememberLong = actor.Error("shard: the id is too long to be remembered")
-	// ErrPoison marks a possible poison message, dropped after ten successive owners failed to
-	// acknowledge it.
+	// ErrPoison marks a possible poison message, dropped after ten owners crashed or became
+	// unreachable before they acknowledged it.
 	ErrPoison = actor.Error("shard: ten owners have ended with the message")
 	// ErrHops means that a message was forwarded too often while its shard kept moving. It is safe
 	// to retry.
