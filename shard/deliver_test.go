@@ -548,3 +548,30 @@ func TestSlowAskAmongManyQuickOnes(t *testing.T) {
 		}
 	})
 }
+
+// Jobs come and go without ever being members, so nothing announces their end.
+func TestAnOwnerForgetsCallersThatHaveFallenSilent(t *testing.T) {
+	in(t, func(w *world) {
+		dad := w.start("dad")
+		onDad := joinOn(t, dad, newLedger(t).declare(dad))
+		s, _ := onDad.r.slots.numbered(0)
+		job := func(n int) troupe.ID { return troupe.ID{Address: dad.id.Address, UID: int64(-n)} }
+		steady, most := job(1), 0
+		for n := 2; n < 200; n++ { // one job a minute
+			s.mu.Lock()
+			s.in.inboundLocked(job(n))
+			from := s.in.inboundLocked(steady)
+			if from.in.Upto() != uint64(n-2) {
+				t.Fatalf("after %d jobs, the owner has forgotten a caller that still sends", n)
+			}
+			from.in.Arrive(uint64(n-1), 0)
+			from.in.Handled(uint64(n - 1))
+			most = max(most, len(s.in.senders))
+			s.mu.Unlock()
+			time.Sleep(time.Minute)
+		}
+		if least := int(2 * onDad.r.typ.DeliverWithin / time.Minute); most < least || most > least+4 {
+			t.Errorf("the owner has known up to %d callers, want those of about %d minutes", most, least)
+		}
+	})
+}
