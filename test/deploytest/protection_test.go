@@ -377,3 +377,26 @@ func TestAFieldOfARecursiveStateIsProtectedAtAnyDepth(t *testing.T) {
 		wantText(s.T, host(s, cartsOf[oldTree](codec)).set("ann", oldTree{N: 1}), `entity.Removed("Extra")`)
 	})
 }
+
+func TestATransactionErasesNoFieldOfAParticipant(t *testing.T) {
+	atSite(t, func(s *site) {
+		rolledBack(s).stop()
+		carts := cartsOf[plainCart]()
+		add := entity.Method(carts, "add", func(cart *plainCart, c entity.Ctx, n int) (int, error) {
+			if cart.Total += n; n == 0 {
+				c.Delete()
+			}
+			return cart.Total, nil
+		})
+		old := host(s, carts)
+		var refusal error
+		undone := old.do("joe", func(_ *plainCart, c entity.Ctx) {
+			must(add(c, carts.On(c), "bob", 0))
+			_, refusal = add(c, carts.On(c), "ann", 1)
+			panic("so that the deletion is undone")
+		})
+		wantText(s.T, refusal, "would erase")
+		wantText(s.T, undone, "so that the deletion is undone")
+		wantText(s.T, old.do("bob", addOne), "would erase")
+	})
+}
