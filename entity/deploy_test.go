@@ -129,20 +129,6 @@ func TestAddingATagKeepsTheData(t *testing.T) {
 	})
 }
 
-func TestFieldThatIsHiddenFromJSON(t *testing.T) {
-	type user struct {
-		Hash  string `json:"-"`
-		Salt  string `json:"-" cbor:"Salt"`
-		Cache string `json:"-" cbor:"-"`
-	}
-	onSite(t, "", func(t *testing.T, s *site) {
-		edit(s, func(x *[]user) { *x = []user{{"h", "s", "c"}} })
-		equal(t, edit(s, func(*[]user) {})[0], user{Salt: "s"})
-		contains(t, s.logged(), "field=user.Hash", "type=stock")
-		equal(t, strings.Contains(s.logged(), "user.Salt") || strings.Contains(s.logged(), "user.Cache"), false)
-	})
-}
-
 func TestRenamingAField(t *testing.T) {
 	type item struct{ OnHand, Spare int }
 	type renamed struct {

@@ -203,7 +203,7 @@ func (k *taskKind) in(s *Sandbox, f taskFunc) error {
 	if f == nil {
 		return fmt.Errorf("task %q: the function is nil", k.name)
 	}
-	if e := k.slot(s.Component).Load(); e != nil && k.err == nil {
+	if e := k.slot(s.Component).Load(); e != nil && checkHidden(k) == nil {
 		e.work.Store(k.encoded(f))
 		return nil
 	}
@@ -223,6 +223,9 @@ func (k *taskKind) start(n deliver.Node, f taskFunc, join func(*executor) (*Clie
 		return inbox.WithRemedy(deliver.ErrNoInbox)
 	case db.Reminders == nil:
 		return deliver.ErrNoReminders
+	}
+	if err := checkHidden(k); err != nil {
+		return err
 	}
 	if err := seal.CheckLinks(n, k.codec, k.argument); err != nil {
 		return err

@@ -72,7 +72,7 @@ func TestAnUndoRestoresTheStateFromMemory(t *testing.T) {
 	type aliased struct{ Written, Read *int }
 	type lossy struct {
 		Name string
-		Sum  int `json:"-"`
+		Sum  int `cbor:"-"`
 	}
 	bubble(t, "in transactions", func(t *testing.T) { equal(t, declinePayments(t, plain, true), 0) })
 	bubble(t, "in methods", func(t *testing.T) { equal(t, declinePayments(t, plain, false), 900) })

@@ -31,13 +31,17 @@ func describe(c Codec, t reflect.Type) *structure.Schema {
 			}
 			return describe(CBOR, t)
 		}
-		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR}
+		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR, HiddenInCBOR: hiddenFields(t)}
 	}
 	key := described{c.Name(), t}
 	s, ok := descriptions.Load(key)
 	if !ok {
 		d := describer{builtIn, walk{rules: builtIn.rules()}, map[reflect.Type]*structure.Type{}}
-		s, _ = descriptions.LoadOrStore(key, &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct")})
+		schema := &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct")}
+		if schema.Codec == structure.CBOR {
+			schema.HiddenInCBOR = hiddenFields(t)
+		}
+		s, _ = descriptions.LoadOrStore(key, schema)
 	}
 	return s.(*structure.Schema)
 }
@@ -144,8 +148,6 @@ func (d describer) addFields(s *structure.Type, t reflect.Type, embedding ...ref
 		switch tag := d.tagOf(f); {
 		case structure.IsHolder(f) && !tag.skip:
 			s.Holders++
-		case tag.skip && (f.IsExported() || f.Anonymous) && d.codec == CBOR && f.Tag.Get("cbor") == "":
-			s.Hidden = append(s.Hidden, f.Name)
 		case tag.skip || f.Name == "_":
 		case f.Anonymous && tag.key == "" && target.Kind() == reflect.Struct:
 			d.addFields(s, target, append(embedding, t)...)

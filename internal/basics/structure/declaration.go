@@ -2,8 +2,6 @@ package structure
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
@@ -71,24 +69,6 @@ func (d Declaration) SummaryLike(recorded Summary) Summary {
 	s.Pushes, s.Indexes = s.summarize("push", d.Pushes), s.summarize("index", d.Indexes)
 	return s
 }
-
-// Hidden returns the fields that [Schema.Hidden] finds anywhere in d.
-func (d Declaration) Hidden() (fields []string) {
-	all := slices.AppendSeq(slices.Collect(maps.Values(d.States)), maps.Values(d.Events))
-	all = slices.AppendSeq(all, maps.Values(d.Pushes))
-	all = slices.AppendSeq(all, maps.Values(d.Indexes))
-	for _, m := range slices.Collect(maps.Values(d.Methods)) {
-		all = append(all, m.Argument, m.Result)
-	}
-	for _, s := range all {
-		fields = append(fields, s.Hidden()...)
-	}
-	sorting.Ascending(fields)
-	return slices.Compact(fields)
-}
-
-// HiddenAdvice says what to do about a field that Hidden returns.
-const HiddenAdvice = `add the tag cbor:"FieldName" to store and send it, or cbor:"-" to confirm that it is left out`
 
 func (s Summary) summarize(role string, schemas map[string]*Schema) map[string]map[string]string {
 	// Snapshots and the inputs of workflows are always stored without their zero values.

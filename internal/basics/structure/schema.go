@@ -9,8 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Schema describes the encoding of one Go type. It is immutable. Its JSON form is stored.
@@ -24,6 +22,8 @@ type Schema struct {
 	AsCBOR func() *Schema `json:"-"`
 	// EncodeExact is set for an application's codec, and encodes a value together with its empties.
 	EncodeExact func(value any) ([]byte, error) `json:"-"`
+	// HiddenInCBOR is set for CBOR, and for an application's codec, which may wrap it.
+	HiddenInCBOR []HiddenField `json:"-"`
 }
 
 // A Codec is the name of a wire.Codec. The types of all but these two are opaque.
@@ -56,8 +56,6 @@ type Type struct {
 	Name   string  `json:",omitempty"`
 	Elem   *Type   `json:",omitempty"`
 	Fields []Field `json:",omitempty"` // in the order of their declaration
-	// Hidden lists the exported fields that CBOR skips only because of the tag json:"-".
-	Hidden []string `json:"-"`
 	// Holders says how often a struct embeds wire.Unknown, also through other structs.
 	Holders int `json:"-"`
 	// Outer is set in the leaf at which a recursive type contains itself.
@@ -96,17 +94,6 @@ func (s *Schema) HasFields() bool {
 
 // Equal reports whether two schemas describe the same encoding of the same Go types.
 func (s *Schema) Equal(o *Schema) bool { return reflect.DeepEqual(s, o) }
-
-// Hidden returns, as Type.Field, the exported fields that are not encoded because of a json tag.
-func (s *Schema) Hidden() (fields []string) {
-	for t := range s.Root.all {
-		for _, name := range t.Hidden {
-			fields = append(fields, t.Name+"."+name)
-		}
-	}
-	sorting.Ascending(fields)
-	return slices.Compact(fields)
-}
 
 // answersTo reports whether key is what f would be called with other tags.
 func (f *Field) answersTo(key string) bool {
