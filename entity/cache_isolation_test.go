@@ -38,7 +38,7 @@ func TestTransactionNeitherReadsNorFillsTheCache(t *testing.T) {
 		equal(t, errors.Is(errorOf(undone(t.Context(), a.App(0), "b", 5)), ErrFunds), true)
 		equal(t, ok(read(t.Context(), a.App(0))), 5)
 
-		equal(t, a.add.Send(t.Context(), a.App(0), "a", 2), nil)
+		equal(t, a.add.Tell(t.Context(), a.App(0), "a", 2), nil)
 		time.Sleep(time.Second)
 		equal(t, ok(read(t.Context(), a.App(0))), 5) // a send leaves the cached result
 		equal(t, errors.Is(errorOf(undone(t.Context(), a.App(0), "b", 7)), ErrFunds), true)

@@ -191,13 +191,15 @@ func (c *callerContext) ownKey(key string) string {
 	return "\x1f" + base64.RawURLEncoding.EncodeToString(sum[:24])
 }
 
-// stamp gives a message the caller and the idempotency key of a context.
+// stamp gives a message the caller and the idempotency key of a context, or a nonce if that has no key.
 func (m *Message) stamp(ctx context.Context) {
 	m.Caller = extension.CallerOf(ctx)
 	m.Key, _ = ctx.Value(idempotencyKey{}).(string)
 	if m.Key == "" {
+		m.Nonce = newNonce()
 		return
 	}
+	m.KeyTTL = lifetimeOf(ctx, m.Key)
 	plain := extension.Unquote(m.Key)
 	if plain != m.Key && ctx.Value(extension.HTTPKey{}) == nil {
 		plain = m.Key

@@ -109,7 +109,7 @@ func newOffice() *office {
 		entity.Request(c, fail, "shared", false, refused)
 		entity.Request(c, fail, "failing", true, dead)
 		entity.Start(c, d.task, id, finished)
-		_, err := d.note(c, offices, "shared", id+" call")
+		_, err := d.note(entity.Repeatable(c), offices, "shared", id+" call")
 		return entity.None{}, errors.Join(err,
 			d.note.Send(c, offices, "shared", id+" send"), d.note.SendAt(c, offices, "shared", time.Now().Add(time.Minute), id+" send-at"))
 	})

@@ -110,7 +110,7 @@ func TestOperatorCancelsForAnEntityInMemory(t *testing.T) {
 				d.expect("[]", runs)
 
 				name = d.start(kind, "in the mailbox")
-				equal(t, d.busy.Send(t.Context(), d.App(0), "a", deskDelay+3*time.Second), nil)
+				equal(t, d.busy.Tell(t.Context(), d.App(0), "a", deskDelay+3*time.Second), nil)
 				time.Sleep(deskDelay + 2*time.Second)
 				d.cancel(operator, name)
 				time.Sleep(2 * deskDelay)

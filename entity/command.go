@@ -89,7 +89,7 @@ func announce(e *incarnation, a *actor.Ctx[Message], before int64) {
 // identify takes the call's delivery, or nil.
 func (c *command) identify(stored *inbox.Delivery) engine.Command {
 	e, m := c.of, &c.call.message
-	cmd := engine.Command{Key: m.Key, Name: m.Method, Payload: m.Arg, Transient: m.Timer, Sent: m.Sent}
+	cmd := engine.Command{Key: m.Key, Name: m.Method, Payload: m.Arg, Transient: m.Timer, Sent: m.Sent, KeyTTL: m.KeyTTL}
 	cmd.OneWay = stored == nil && c.transaction == nil && m.reply == actor.Reply[[]byte]{}
 	if cmd.Key == "" && stored == nil {
 		return cmd
@@ -140,6 +140,7 @@ func (c *command) Begin() (err error) {
 
 func (c *command) Run(tx *engine.Tx) (data []byte, err error) {
 	c.call.tx, c.call.open, c.before = tx, &c.of.open, tx.Seq()
+	c.call.stored = c.stored
 	if c.bare {
 		return c.invoke(c.of.entity.State(), c.call)
 	}

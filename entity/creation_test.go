@@ -66,7 +66,7 @@ func TestCreatesWithMessagesWatchesAndExpiry(t *testing.T) {
 		register := entity.Method(a.typ, "register", a.change).Creates()
 		show := entity.View(a.typ, "show", func(c *counter, _ int) (int, error) { return c.Sum, nil })
 		nested := entity.Method(a.typ, "nested", func(_ *counter, c entity.Ctx, id string) (int, error) {
-			return 0, fmt.Errorf("%w: %w", ErrFunds, errorOf(a.add(c, a.typ.On(c), id, 1)))
+			return 0, fmt.Errorf("%w: %w", ErrFunds, errorOf(a.add(entity.Repeatable(c), a.typ.On(c), id, 1)))
 		}).Creates()
 		counters := ok(a.typ.In(sandbox))
 		var seen []string

@@ -26,13 +26,17 @@
 // # Transactions and indexes
 //
 // A [Transaction] is a method whose calls to other durable entities commit together with it, or not at all.
-// It may run more than once, so it must have no outside effect. [NewIndex] finds entities by their fields, and
+// It may run more than once, so it must have no outside effect. Outside a transaction, such a call needs a key
+// from [Ctx.Key], because a crash can repeat it.
+//
+// [NewIndex] finds entities by their fields, and
 // [Index.Unique] gives each key to at most one entity. An index changes in the same commit as its entity.
 //
 // # Messages, reminders and tasks
 //
 // [Op.SendDurable] stores a call and returns, and [Op.Remind] lets an entity call itself later. Both survive a
-// crash, which the timers of [Op.After] do not. A message that keeps failing becomes a [DeadLetter].
+// crash, which the timers of [Op.After] do not. A message that keeps failing becomes a [DeadLetter]. A method
+// sends with [Op.Send], which is as durable as its entity. Other code can use [Op.Tell] for a message that may be lost.
 //
 // A slow method holds up its entity. Declare slow or outside work with [NewTask], and begin it with [Start]: it
 // is retried in the background, and its result arrives as a method call. [Request] does the same for a call to

@@ -92,7 +92,7 @@ func TestRedeliveryAfterACrashAppliesOnce(t *testing.T) {
 				entry := a.App((host + 1) % 3)
 				a.db.commits.Set(fault)
 				time.AfterFunc(time.Second, func() {
-					equal(t, a.add.Send(t.Context(), entry, "a", 100), nil)
+					equal(t, a.add.Tell(t.Context(), entry, "a", 100), nil)
 					time.Sleep(time.Second)
 					a.Kill(host)
 					a.db.commits.Set(storetest.None)
@@ -247,7 +247,7 @@ func TestStopDuringAnUnresolvedCommit(t *testing.T) {
 			}
 			db.Set(fault)
 			for range 2000 { // more than the entity may hold
-				equal(t, a.add.Send(t.Context(), a.App(0), "a", 1), nil)
+				equal(t, a.add.Tell(t.Context(), a.App(0), "a", 1), nil)
 				synctest.Wait()
 			}
 			time.Sleep(time.Minute)

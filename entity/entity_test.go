@@ -31,7 +31,7 @@ func TestNestedCallsShareTheDeadlineAndRefuseCycles(t *testing.T) {
 			if deadline, _ := c.Deadline(); path == "" {
 				return time.Until(deadline).Round(time.Second), nil
 			}
-			return visit(c, a.typ.On(c), path[:1], path[1:])
+			return visit(entity.Repeatable(c), a.typ.On(c), path[:1], path[1:])
 		})
 		a.start(3, nil)
 		for _, path := range []string{"a", "bcda", "bcb"} {

@@ -182,7 +182,7 @@ func ExampleCtx_Sync() {
 	})
 
 	ctx, client := context.Background(), release(sandbox, bills)
-	fmt.Println(add.Send(ctx, client, "ann", 7))
+	fmt.Println(add.Tell(ctx, client, "ann", 7))
 	fmt.Println(pay(ctx, client, "ann", entity.None{}))
 	// Output:
 	// <nil>

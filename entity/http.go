@@ -31,7 +31,7 @@ func isRefusal(err error, final bool) bool {
 // isFault reports whether an error shows a bug of the application, and no mistake of its caller.
 func isFault(err error) bool {
 	return errtree.IsAny(err,
-		ErrCycle, ErrNotJoined, ErrNotProvided, ErrNotDurable, ErrViewChanged, ErrViewPanicked,
+		ErrCycle, ErrKeyRequired, ErrNotJoined, ErrNotProvided, ErrNotDurable, ErrViewChanged, ErrViewPanicked,
 		persist.ErrUnjournaled, persist.ErrUnreadable, shard.ErrDisagree, shard.ErrShardNumber, wire.ErrUnencodable, wire.ErrUndecodable,
 	)
 }

@@ -188,7 +188,7 @@ func TestIndexIsBuiltBesideAnEntityThatHangs(t *testing.T) {
 	onDirectories(t, func(t *testing.T, d *directory) {
 		d.db.paused.Store(true)
 		d.addIndexes(1, func() { d.fill(2, func(i int) profile { return profile{Email: fmt.Sprint(i)} }) })
-		equal(t, d.App(0).hang.Send(t.Context(), d.App(0).Client, "u0", 50*time.Second), nil)
+		equal(t, d.App(0).hang.Tell(t.Context(), d.App(0).Client, "u0", 50*time.Second), nil)
 		d.db.paused.Store(false)
 		d.expectStatus(10*time.Second, "ready")
 		equal(t, d.email(), "u0 u1")
@@ -201,8 +201,8 @@ func TestIndexKeysWaitForTheFirstBuild(t *testing.T) {
 		d.addIndexes(2, func() { d.fill(5, func(i int) profile { return profile{Email: fmt.Sprint(i)} }) })
 		p := d.App(0)
 		patient := p.WithTimeout(time.Hour)
-		equal(t, p.edit.Send(t.Context(), p.Client, "u1", profile{Email: "first"}), nil)
-		equal(t, p.edit.Send(t.Context(), p.Client, "u1", profile{Email: "sent"}), nil)
+		equal(t, p.edit.Tell(t.Context(), p.Client, "u1", profile{Email: "first"}), nil)
+		equal(t, p.edit.Tell(t.Context(), p.Client, "u1", profile{Email: "sent"}), nil)
 		equal(t, p.edit.SendDurable(t.Context(), p.Client, "u2", profile{Email: "durable"}), nil)
 		var callers sync.WaitGroup
 		callers.Go(func() { ok(p.signUp(t.Context(), patient, "u3", profile{Email: "called"})) })
@@ -246,7 +246,7 @@ func TestIndexKeyThatWaitsOutlastsAMove(t *testing.T) {
 		d.db.paused.Store(true)
 		d.addIndexes(2, func() { d.put("u", profile{Email: "old"}) })
 		p := d.App(0)
-		equal(t, p.edit.Send(t.Context(), p.Client, "u", profile{Email: "new", Points: 100}), nil)
+		equal(t, p.edit.Tell(t.Context(), p.Client, "u", profile{Email: "new", Points: 100}), nil)
 		for node := range 2 {
 			time.Sleep(time.Second)
 			_ = p.Region().Move(t.Context(), p.Region().ShardOf("u"), d.Address(node)) // it may be there

@@ -95,7 +95,7 @@ func TestIndexShowsEveryAcknowledgedChange(t *testing.T) {
 		}
 		p := d.App(0)
 		for _, change := range []profile{{Team: "a"}, {Team: "b"}, {Points: 100}, {Team: "c"}, {Points: 100}} { // they share a write
-			equal(t, p.edit.Send(t.Context(), p.Client, "u", change), nil)
+			equal(t, p.edit.Tell(t.Context(), p.Client, "u", change), nil)
 		}
 		equal(t, ok(p.teammates(t.Context(), p.Client, "u", "c")), "u=2")
 		equal(t, d.team(prefix()), "u=2")

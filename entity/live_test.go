@@ -83,7 +83,7 @@ func TestPushFollowsItsCommit(t *testing.T) {
 		keyed := entity.WithKey(t.Context(), "k")
 		a.db.commits.Set(storetest.LoseRequest)
 		time.AfterFunc(time.Second, func() { a.db.commits.Set(storetest.None) })
-		equal(t, a.say.Send(keyed, a.App(0), "a", saying{}), nil)
+		equal(t, a.say.Tell(keyed, a.App(0), "a", saying{}), nil)
 		ann.expect(0)
 		time.Sleep(2 * time.Second)
 		ann.expect(0, 1)
@@ -111,7 +111,7 @@ func TestPresenceDropsACrashedNode(t *testing.T) {
 func TestConnectionsSurviveTheirEntity(t *testing.T) {
 	for name, fail := range map[string]func(*chat){
 		"crash": func(a *chat) { a.Kill(2); time.Sleep(evictedWithin - time.Second) },
-		"panic": func(a *chat) { equal(a.t, a.say.Send(a.t.Context(), a.App(0), "a", saying{Panic: true}), nil) },
+		"panic": func(a *chat) { equal(a.t, a.say.Tell(a.t.Context(), a.App(0), "a", saying{Panic: true}), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			keptAndStored(t, func(t *testing.T, a *chat) {
@@ -274,7 +274,7 @@ func TestFailingActivationRunsNoMethod(t *testing.T) {
 			_, err := count(t.Context(), a.App(0), "a", 1)
 			contains(t, fmt.Sprint(err), name)
 			equal(t, entity.OutcomeOf(err), entity.NotHandled)
-			equal(t, count.Send(t.Context(), a.App(0), "a", 10), nil)
+			equal(t, count.Tell(t.Context(), a.App(0), "a", 10), nil)
 			time.Sleep(time.Second)
 			mended.Store(true)
 			got, err := count(t.Context(), a.App(0), "a", 1)
@@ -310,7 +310,7 @@ func TestWatchOfAnInMemoryEntity(t *testing.T) {
 		get := entity.View(typ, "get", func(n *int, _ entity.None) (int, error) { return *n, nil })
 		cluster := troupetest.New(t, 3, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n, entity.Sharding{Shards: 1}) })
 		moveRoom(t, cluster.App(2), cluster.Node(2))
-		send := func(n int) { equal(t, set.Send(t.Context(), cluster.App(0), "a", n), nil) }
+		send := func(n int) { equal(t, set.Tell(t.Context(), cluster.App(0), "a", n), nil) }
 		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second) // Without a store, a crash takes 20 s.
 		defer cancel()
 		next, stop := iter.Pull2(get.Watch(ctx, cluster.App(0), "a", entity.None{}, 1<<62))
@@ -359,7 +359,7 @@ func playFaults(t *testing.T, a *chat, random *rand.Rand) {
 		case n < 20:
 			_ = client.Region().Move(t.Context(), client.Region().ShardOf("a"), a.Address(node)) // it may be moving already
 		case n == 20:
-			equal(t, a.say.Send(t.Context(), client, "a", saying{Panic: true}), nil)
+			equal(t, a.say.Tell(t.Context(), client, "a", saying{Panic: true}), nil)
 		case n == 21 && node > 0:
 			a.Kill(node)
 			equal(t, a.Restart(node), nil)
@@ -371,7 +371,7 @@ func playFaults(t *testing.T, a *chat, random *rand.Rand) {
 			time.Sleep(time.Second)
 			a.Heal()
 		}
-		equal(t, a.say.Send(t.Context(), client, "a", saying{}), nil)
+		equal(t, a.say.Tell(t.Context(), client, "a", saying{}), nil)
 		time.Sleep(time.Duration(random.IntN(3)) * 20 * time.Millisecond)
 	}
 	time.Sleep(30 * time.Second)

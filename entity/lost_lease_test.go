@@ -43,8 +43,8 @@ func TestAMessageThatOutlastsARingLeaseIsCheckedAsARepeat(t *testing.T) {
 		ok(add(ctx, cluster.App(0), "a", 1))
 		host := cluster.Index(cluster.App(0).Region().Why(ctx, "a").Home)
 		other := cluster.App(1 - host).WithTimeout(time.Minute)
-		equal(t, block.Send(ctx, other, "a", time.Now().Add(5*time.Second)), nil)
-		equal(t, add.Send(ctx, other, "a", 10), nil)
+		equal(t, block.Tell(ctx, other, "a", time.Now().Add(5*time.Second)), nil)
+		equal(t, add.Tell(ctx, other, "a", 10), nil)
 		time.Sleep(100 * time.Millisecond)
 
 		for _, s := range stores {

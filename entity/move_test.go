@@ -83,7 +83,7 @@ func TestMovedStateGoesBeforeTheBacklog(t *testing.T) {
 		ann := a.join(0, "ann")
 		for round := range 9 {
 			for i := range 15 {
-				equal(t, slow.Send(t.Context(), a.App(i%3), "a", entity.None{}), nil)
+				equal(t, slow.Tell(t.Context(), a.App(i%3), "a", entity.None{}), nil)
 			}
 			a.moveTo(round % 3)
 		}

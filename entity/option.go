@@ -95,6 +95,7 @@ func SnapshotEvery(n int) Option { return func(o *settings) { o.SnapshotEvery = 
 func KeepEvents(n int) Option { return func(o *settings) { o.KeepEvents = n } }
 
 // KeyTTL sets how long an idempotency key is remembered: 24 h by default, and at least 1 h.
+// It also applies to the keys that the type's methods make with [Ctx.Key], whichever entity gets them.
 func KeyTTL(d time.Duration) Option { return func(o *settings) { o.KeyTTL = d } }
 
 // Backlog sets how many durable messages may wait for one entity. The default is 10,000.

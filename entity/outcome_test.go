@@ -34,7 +34,7 @@ func TestTemporaryFailureStaysTemporaryAtAnyDepth(t *testing.T) {
 				if *runs++; depth == 0 && broken.Swap(false) {
 					panic("once")
 				} else if depth > 0 {
-					if _, err := next(c, typ.On(c), fmt.Sprint(depth-1), depth-1); err != nil {
+					if _, err := next(entity.Repeatable(c), typ.On(c), fmt.Sprint(depth-1), depth-1); err != nil {
 						return 0, translate(err)
 					}
 				}
@@ -151,7 +151,7 @@ func TestSyncKeepsUncommittedStateInside(t *testing.T) {
 		a.start(1, nil)
 		a.expect("", 0, 0)
 		a.db.commits.Set(storetest.LoseRequest)
-		equal(t, a.add.Send(t.Context(), a.App(0), "a", 7), nil)
+		equal(t, a.add.Tell(t.Context(), a.App(0), "a", 7), nil)
 		keyed := entity.WithKey(t.Context(), "k")
 		_, err := pay(keyed, a.App(0).WithTimeout(time.Second), "a", entity.None{})
 		equal(t, entity.OutcomeOf(err), entity.Unknown)

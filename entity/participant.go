@@ -76,7 +76,7 @@ func (p participant) run(values context.Context, branch *engine.Branch, n *txn.C
 	if method == nil { // the caller's node declares it, so a deployment is under way and the transaction gives way
 		return engine.Step{}, inbox.ErrUndeclared
 	}
-	m := Message{Method: n.Method, Key: n.Key, Arg: n.Arg, Empties: n.Empties, Caller: n.Caller, Callers: n.Callers, Sent: n.Sent}
+	m := Message{Method: n.Method, Key: n.Key, Arg: n.Arg, Empties: n.Empties, Caller: n.Caller, Callers: n.Callers, Sent: n.Sent, KeyTTL: n.KeyTTL}
 	all := new(struct { // one allocation
 		call    call
 		command command

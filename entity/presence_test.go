@@ -23,7 +23,7 @@ func TestBusyEntityKeepsItsConnections(t *testing.T) {
 				a.start(entity.Sharding{})
 				ann, bob := a.join(0, "ann"), a.join(1, "bob")
 				for range busy / each {
-					equal(t, slow.Send(t.Context(), a.App(0), "a", entity.None{}), nil)
+					equal(t, slow.Tell(t.Context(), a.App(0), "a", entity.None{}), nil)
 				}
 				bob.leave() // its node gives up reporting that
 				time.Sleep(busy + 90*time.Second)
@@ -54,7 +54,7 @@ func TestDeletionEndsNoConnectionThatArrivesDuringItsCommit(t *testing.T) {
 			ann := a.join(0, "ann")
 			a.db.commits.Set(storetest.LoseRequest)
 			if by == "a method" {
-				equal(t, erase.Send(t.Context(), a.App(0), "a", entity.None{}), nil)
+				equal(t, erase.Tell(t.Context(), a.App(0), "a", entity.None{}), nil)
 			} else {
 				ann.leave()
 			}

@@ -178,6 +178,7 @@ func (c *call) takeResult() (open bool, err error) {
 	}
 	delivery.Require(stored.Position)
 	c.forgetTask(r.ID)
+	c.task = r.ID
 	return true, nil
 }
 

@@ -43,8 +43,8 @@ func TestSlowEntityNamesItsMethod(t *testing.T) {
 		_, err := deposit(ctx, c.App(0), "ann", 0)
 		equal(t, err, nil)
 		host := c.App(c.Index(c.App(0).Region().Why(ctx, "ann").Home))
-		equal(t, deposit.Send(ctx, host, "ann", 4*time.Second), nil)
-		equal(t, refund.Send(ctx, host, "ann", 4*time.Second), nil)
+		equal(t, deposit.Tell(ctx, host, "ann", 4*time.Second), nil)
+		equal(t, refund.Tell(ctx, host, "ann", 4*time.Second), nil)
 		for _, want := range []string{"deposit", "refund"} {
 			time.Sleep(3 * time.Second)
 			if slow, _ := host.Region().Slow(time.Second); len(slow) != 1 || slow[0].Message != want {
@@ -65,7 +65,7 @@ func TestMethodCancelledByALeaveRunsAgain(t *testing.T) {
 			}
 			host := c.Index(c.App(0).Region().Why(ctx, "ann").Home)
 			for range 3 {
-				if err := deposit.Send(ctx, c.App((host+sender)%3), "ann", 25*time.Second); err != nil {
+				if err := deposit.Tell(ctx, c.App((host+sender)%3), "ann", 25*time.Second); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -99,7 +99,7 @@ func TestTemporaryErrorsAreNotRemembered(t *testing.T) {
 			case "nested":
 				ctx, cancel := context.WithCancel(c)
 				time.AfterFunc(time.Second, cancel)
-				_, _ = deposit(ctx, typ.On(c), "bob", time.Minute)
+				_, _ = deposit(entity.Repeatable(ctx), typ.On(c), "bob", time.Minute)
 			}
 			return false, ErrFunds
 		})

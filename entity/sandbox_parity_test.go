@@ -127,7 +127,7 @@ func TestASandboxBehavesAsANode(t *testing.T) {
 				}
 				return nil, nil
 			})
-			l.after(0, func(c entity.Ctx) { ok(l.touch(c, l.typ.On(c), "b", 0)) })
+			l.after(0, func(c entity.Ctx) { ok(l.touch(entity.Repeatable(c), l.typ.On(c), "b", 0)) })
 			return cycle.Load()
 		}},
 	} {

@@ -192,7 +192,7 @@ func callInTransaction(ctx context.Context, from *call, to *client, id string, m
 		ctx, cancel = context.WithTimeout(ctx, to.timeout)
 		defer cancel()
 	}
-	nested := txn.Call{Method: m.Method, Key: m.Key, Arg: m.Arg, Empties: m.Empties, Caller: m.Caller, Callers: m.Callers, Sent: m.Sent}
+	nested := txn.Call{Method: m.Method, Key: m.Key, Arg: m.Arg, Empties: m.Empties, Caller: m.Caller, Callers: m.Callers, Sent: m.Sent, KeyTTL: m.KeyTTL}
 	nested.Optimistic, nested.View = isOptimistic(to.of, m.Method), to.of.isView(m.Method)
 	err := from.site.chain.Send(ctx, intercept.Message{Type: to.of.name, ID: id, Name: m.Method}, func(md observe.Metadata) error {
 		nested.Metadata = md

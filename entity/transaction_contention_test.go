@@ -58,7 +58,7 @@ func TestTransactionIsNotOvertakenByItsSender(t *testing.T) {
 		relays := entity.InMemory[int]("relay")
 		sendAll := func(ctx context.Context, to *entity.Client[pouch], id string) {
 			for i, op := range []script{method, transaction, method, method, transaction, method, transaction} {
-				equal(t, op.Send(ctx, to, id, fmt.Sprint(i)), nil)
+				equal(t, op.Tell(ctx, to, id, fmt.Sprint(i)), nil)
 			}
 		}
 		relay := entity.Method(relays, "relay", func(_ *int, c entity.Ctx, id string) (int, error) {
@@ -83,9 +83,9 @@ func TestTransactionThatWasSentAndKeepsFailingStopsNoCall(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		failing := b.transaction(func(*pouch, entity.Ctx, string) (int, error) { return 0, entity.ErrTemporary })
 		b.start()
-		equal(t, failing.Send(t.Context(), b.App(0), "ann", ""), nil)
+		equal(t, failing.Tell(t.Context(), b.App(0), "ann", ""), nil)
 		took := allAtOnce(1, func(int) {
-			equal(t, b.add.Send(t.Context(), b.App(0), "ann", 1), nil)
+			equal(t, b.add.Tell(t.Context(), b.App(0), "ann", 1), nil)
 			equal(t, b.balances("ann"), "1001")
 		})
 		equal(t, took < 200*time.Millisecond, true)
@@ -209,7 +209,7 @@ func TestTransactionsUpgradeASharedLock(t *testing.T) {
 // payTogether has bob busy until all payments wait for him, and returns the time from then on.
 func payTogether(b *bank, hold script, n int, pay func(i int, from string)) time.Duration {
 	allAtOnce(n, func(i int) { b.balances(fmt.Sprint("a", i)) })
-	equal(b.t, hold.Send(b.t.Context(), b.App(0), "bob", ""), nil)
+	equal(b.t, hold.Tell(b.t.Context(), b.App(0), "bob", ""), nil)
 	return allAtOnce(n, func(i int) {
 		time.Sleep(time.Duration(1+i) * time.Millisecond)
 		pay(i, fmt.Sprint("a", i))

@@ -35,7 +35,7 @@ func TestTransactionsAndMessagesTakeTurns(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		for range 100 {
-			equal(t, b.add.Send(t.Context(), b.App(0), "bob", 1), nil)
+			equal(t, b.add.Tell(t.Context(), b.App(0), "bob", 1), nil)
 		}
 		for range 5 {
 			began := time.Now()
@@ -58,7 +58,7 @@ func TestTransactionIsJoinedThroughItsClient(t *testing.T) {
 			_, _ = b.balance(c, b.typ.On(c), "bob", entity.None{}) // a failed lock fails the execution
 			n, err := b.add(t.Context(), client.WithTimeout(3*time.Second), "bob", 100)
 			if how == "rejected" {
-				return 0, cmp.Or[error](b.add.Send(t.Context(), client, "bob", 1), ErrFunds)
+				return 0, cmp.Or[error](b.add.Tell(t.Context(), client, "bob", 1), ErrFunds)
 			}
 			return n, err
 		})

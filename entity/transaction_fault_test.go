@@ -78,9 +78,9 @@ func TestTransactionUsesNoAttemptsBehindAStuckCommit(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		b.start()
 		b.db.stuck.Store(true)
-		equal(t, b.add.Send(t.Context(), b.App(0), "bob", 1), nil)
+		equal(t, b.add.Tell(t.Context(), b.App(0), "bob", 1), nil)
 		time.Sleep(time.Second)
-		equal(t, b.transfer.Send(t.Context(), b.App(0), "ann", remittance{"bob", 100}), nil)
+		equal(t, b.transfer.Tell(t.Context(), b.App(0), "ann", remittance{"bob", 100}), nil)
 		time.Sleep(time.Minute)
 		b.expectWait(1, "waits for pouch/bob")
 		equal(t, observe.Of(b.Node(1)).Meter("pouch").Redeliveries.Load(), 0)
@@ -111,7 +111,7 @@ func TestTransactionThatEndsInAQueueLeavesNothing(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		slow := b.method(func(*pouch, entity.Ctx, string) (int, error) { time.Sleep(500 * time.Millisecond); return 0, nil })
 		b.start()
-		equal(t, slow.Send(t.Context(), b.App(0), "bob", ""), nil)
+		equal(t, slow.Tell(t.Context(), b.App(0), "bob", ""), nil)
 		time.Sleep(10 * time.Millisecond)
 		_, err := b.transfer(t.Context(), b.App(0).WithTimeout(100*time.Millisecond), "ann", remittance{"bob", 1})
 		equal(t, errors.Is(err, context.DeadlineExceeded), true)
@@ -133,7 +133,7 @@ func TestTransactionThatNoticesTheDeadlineFirstTimesOut(t *testing.T) {
 		slow := b.method(func(*pouch, entity.Ctx, string) (int, error) { time.Sleep(500 * time.Millisecond); return 0, nil })
 		b.start()
 		for node := range 2 {
-			equal(t, slow.Send(t.Context(), b.App(0), "bob", ""), nil)
+			equal(t, slow.Tell(t.Context(), b.App(0), "bob", ""), nil)
 			time.Sleep(10 * time.Millisecond)
 			_, err := b.transfer(lateTimer{t.Context(), time.Now().Add(100 * time.Millisecond)}, b.App(node), "ann", remittance{"bob", 1})
 			if !errors.Is(err, context.DeadlineExceeded) {
@@ -153,7 +153,7 @@ func TestTransactionsIntoOneEntityNeverFailDuringLeaves(t *testing.T) {
 			from := fmt.Sprint("az"[i%2:][:1], i) // below and above bob
 			callers.Go(func() {
 				for range 20 {
-					equal(t, b.transfer.Send(t.Context(), b.App(0), from, remittance{"bob", 1}), nil)
+					equal(t, b.transfer.Tell(t.Context(), b.App(0), from, remittance{"bob", 1}), nil)
 					_, err := b.pay("", from, "bob", 1)
 					equal(t, err, nil)
 					time.Sleep(time.Duration(i) * 100 * time.Millisecond)
@@ -175,7 +175,7 @@ func TestTransactionsOfManyTimersAllReachOneEntity(t *testing.T) {
 		})
 		b.start()
 		for i := range 1000 { // more than one entity commits within the wait for a lock
-			equal(t, later.Send(t.Context(), b.App(0), fmt.Sprint("az"[i%2:][:1], i), "bob"), nil)
+			equal(t, later.Tell(t.Context(), b.App(0), fmt.Sprint("az"[i%2:][:1], i), "bob"), nil)
 		}
 		time.Sleep(9 * time.Second)
 		b.expect("1000 0")

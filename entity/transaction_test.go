@@ -198,7 +198,7 @@ func TestTransactionGetsItsTurnAtAnEntityWithABacklog(t *testing.T) {
 			})
 			b.start()
 			for range 100 {
-				equal(t, slow.Send(t.Context(), b.App(0), "bob", through), nil)
+				equal(t, slow.Tell(t.Context(), b.App(0), "bob", through), nil)
 			}
 			time.Sleep(time.Second)
 			began := time.Now()

@@ -28,7 +28,7 @@ func TestGetWithACachedClient(t *testing.T) {
 		wantResponse(t, api, "GET /counters/a", "", 200, "0")
 		wantResponse(t, api, "POST /counters/a", "5", 200, "5")
 		wantResponse(t, api, "GET /counters/a", "", 200, "5")
-		if err := count.Send(t.Context(), client, "a", 2); err != nil {
+		if err := count.Tell(t.Context(), client, "a", 2); err != nil {
 			t.Fatal(err)
 		}
 		wantResponse(t, api, "GET /counters/a", "", 200, "5")

@@ -47,7 +47,7 @@ func TestWhyOfAnEntityNamesItsCommitAndItsTasks(t *testing.T) {
 			return app{client, handler}, errors.Join(err, joinErr, handlerErr)
 		}, func(_ int, c *troupe.Config) { c.Store = db })
 		for _, id := range []string{"locked", "unpaid"} {
-			if err := pay.Send(t.Context(), c.App(0).orders, id, 1); err != nil {
+			if err := pay.Tell(t.Context(), c.App(0).orders, id, 1); err != nil {
 				t.Fatal(err)
 			}
 		}

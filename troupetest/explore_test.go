@@ -136,10 +136,10 @@ var bugs = map[string]struct {
 			expect(s, "holds", 0, a.call(s, a.add, "seat", 0))
 		}
 	}},
-	"an unkeyed nested call": {`committed add.*committed add.*credit: got 10`, func(a *shop) (setup, func(*sim)) {
+	"a nested call that is wrongly marked as repeatable": {`committed add.*committed add.*credit: got 10`, func(a *shop) (setup, func(*sim)) {
 		pay := entity.Method(a.tallies, "pay", func(s *tally, c entity.Ctx, n int) (int, error) {
 			s.N -= n
-			return a.add(entity.WithKey(c, map[bool]string{true: "payment"}[a.mended]), a.tallies.On(c), "bob", n)
+			return a.add(entity.WithKey(entity.Repeatable(c), map[bool]string{true: c.Key("credit")}[a.mended]), a.tallies.On(c), "bob", n)
 		})
 		return a.with(), func(s *sim) {
 			a.call(s, pay, "ann", 5)

@@ -133,14 +133,14 @@ func (c *cluster) want(line string, code int, texts ...string) string {
 func TestDrillStuckHandler(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		c.want("why", 0, "No current problems; 3 of 3")
-		c.check(work.Send(c.t.Context(), c.App(0), "job-7", "hang"))
+		c.check(work.Tell(c.t.Context(), c.App(0), "job-7", "hang"))
 		time.Sleep(45 * time.Second)
 		for i := range 3 {
 			c.want(fmt.Sprintf("why --addr %d/ops", i), exitProblem, "handler:", `"job-7"`, "is blocked in work")
 		}
 		c.want("why job job-7", exitProblem, `job "job-7" is in shard`)
 		c.want("why job job-8", 0, "on 127.0.0.1:")
-		c.check(work.Send(c.t.Context(), c.App(0), "job-\xff\xfe", "hang"))
+		c.check(work.Tell(c.t.Context(), c.App(0), "job-\xff\xfe", "hang"))
 		time.Sleep(5 * time.Second)
 		c.want("why job job-\xff\xfe", exitProblem, "still handling")
 	})
@@ -149,7 +149,7 @@ func TestDrillStuckHandler(t *testing.T) {
 func TestLeaveFailsIfTheNodeIsDowned(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		for i := range 30 {
-			c.check(work.Send(c.t.Context(), c.App(0), fmt.Sprint("job-", i), "hang"))
+			c.check(work.Tell(c.t.Context(), c.App(0), fmt.Sprint("job-", i), "hang"))
 		}
 		time.Sleep(time.Second)
 		c.want("leave -y "+node2, exitFailure, node2+" was downed")
@@ -173,7 +173,7 @@ func TestLeaveThroughTheNodeItself(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		handler := c.handlers[2]
 		for i := range 30 {
-			c.check(work.Send(c.t.Context(), c.App(0), fmt.Sprint("job-", i), "hang"))
+			c.check(work.Tell(c.t.Context(), c.App(0), fmt.Sprint("job-", i), "hang"))
 		}
 		time.Sleep(time.Second)
 		after(c, 2, func(w http.ResponseWriter, r *http.Request) {

@@ -207,7 +207,7 @@ func TestNoMessageSeesTheStandInState(t *testing.T) {
 		d.deploy(2, k.Type)
 		in := k.From(d.ctx)
 		for range 100 { // these wait ahead of the repair
-			d.check(k.deposit.Send(d.ctx, in, "ann", 1))
+			d.check(k.deposit.Tell(d.ctx, in, "ann", 1))
 		}
 		d.check(k.deposit.SendDurable(d.ctx, in, "ann", 7))
 		var flood sync.WaitGroup
@@ -246,7 +246,7 @@ func TestAStateThatBreaksOnActivateCanBeRepaired(t *testing.T) {
 		d.want("call customer panics deposit -2", 0)
 		d.deploy(1, k.Type)
 		for _, id := range []string{"fails", "panics"} {
-			d.check(k.deposit.Send(d.ctx, k.From(d.ctx), id, 1))
+			d.check(k.deposit.Tell(d.ctx, k.From(d.ctx), id, 1))
 			time.Sleep(time.Second)
 			d.set("customer "+id, `{"seq":1,"state":{"Balance":10}}`, 0)
 			d.equal(id, d.want("call customer "+id+" deposit 1", 0), "12\n")
@@ -268,7 +268,7 @@ func TestARepairThatArrivesDuringAFailingActivationIsApplied(t *testing.T) {
 		d.want("call customer ann deposit -1", 0)
 		d.deploy(1, k.Type)
 		d.want("call customer bob deposit 1", 0)
-		d.check(k.deposit.Send(d.ctx, k.From(d.ctx), "ann", 1))
+		d.check(k.deposit.Tell(d.ctx, k.From(d.ctx), "ann", 1))
 		time.Sleep(500 * time.Millisecond)
 		d.set("customer ann", `{"seq":1,"state":{"Balance":10}}`, 0)
 		d.equal("the balance", d.want("call customer ann deposit 1", 0), "12\n")

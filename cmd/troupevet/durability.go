@@ -48,21 +48,6 @@ func exportStates(pass *analysis.Pass) (any, error) {
 
 func (c *checker) inTest(n ast.Node) bool { return strings.HasSuffix(c.lineOf(n).file, "_test.go") }
 
-// checkSend takes a call of Op.Send. It passes a state that is also used in memory, since it cannot tell the types apart.
-func (c *checker) checkSend(call *ast.CallExpr) {
-	client, ok := types.Unalias(c.TypeOf(call.Args[1])).(*types.Pointer)
-	if !ok {
-		return
-	}
-	state := types.Unalias(client.Elem()).(*types.Named).TypeArgs().At(0).String()
-	declared := c.pass.ResultOf[statesAnalyzer].(*declaredStates)
-	durable := slices.Contains(declared.Durable, state) && !slices.Contains(declared.InMemory, state)
-	inMethod := c.computedFrom(call.Args[0], func(v *types.Var) bool { return typeName(v.Type()) == entityPkg+".Ctx" })
-	if durable && !inMethod {
-		c.reportf(call, "this Send to a durable entity is lost if the node crashes; use SendDurable, or pass the Ctx of a durable method")
-	}
-}
-
 // checkStrictReplay takes a call of workflow.New. It passes options that it cannot see through.
 func (c *checker) checkStrictReplay(call *ast.CallExpr) {
 	mayBeStrict := func(option ast.Expr) bool {

@@ -92,8 +92,8 @@ func (c *checker) checkCall(call *ast.CallExpr) {
 		c.checkApply(call.Args[1])
 	case name == workflowPkg+".Step" && len(call.Args) > 2:
 		c.checkNested(c.body(call.Args[2]))
-	case name == entityPkg+".Op.Send" && len(call.Args) == 4 && !c.inTest(call):
-		c.checkSend(call)
+	case name == entityPkg+".Method" && len(call.Args) == 3 && !c.inTest(call):
+		c.checkNestedWrites(call)
 	case name == workflowPkg+".New" && len(call.Args) > 1 && !c.inTest(call):
 		c.checkStrictReplay(call)
 	case requests.MatchString(name):

@@ -78,7 +78,7 @@ func (chat *Chat) ask(c entity.Ctx, q Question) (int, error) {
 	case len(chat.Turns) >= maxTurns:
 		return 0, errChatFull
 	}
-	if _, err := Admit(c, Tenants.On(c), user.Tenant, c.ID()); err != nil {
+	if _, err := Admit(entity.Repeatable(c), Tenants.On(c), user.Tenant, c.ID()); err != nil {
 		return 0, err
 	}
 	if len(chat.Turns) == 0 {

@@ -176,7 +176,7 @@ func TestValues(t *testing.T) {
 		prices, _ := topic.Open[int](c.Node(0), "prices")
 		_ = prices.Publish(1)
 		for _, d := range []time.Duration{2 * time.Millisecond, -1, time.Second, time.Hour, 0} {
-			_ = run.Send(t.Context(), n.jobs, "secret-id", d)
+			_ = run.Tell(t.Context(), n.jobs, "secret-id", d)
 			time.Sleep(10 * time.Second)
 		}
 		_ = run.SendDurable(t.Context(), n.jobs, "secret-id", 0)
@@ -204,7 +204,7 @@ func TestSharedDatabaseFaultsAreNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump", Began: time.Now()})
-		_ = run.Send(t.Context(), c.App(0).jobs, "locked", 0)
+		_ = run.Tell(t.Context(), c.App(0).jobs, "locked", 0)
 		time.Sleep(40 * time.Second)
 		text := c.App(0).scrape(t) + c.Node(0).Why().String()
 		for _, want := range []string{
@@ -226,7 +226,7 @@ func TestScrapeWithoutARequiredTokenNamesNoEntity(t *testing.T) {
 		if n.metrics, err = manage.Handler(c.Node(0), manage.Options{Token: "0123456789abcdef", RequireToken: true, Metrics: n.metrics}); err != nil {
 			t.Fatal(err)
 		}
-		_ = run.Send(t.Context(), n.jobs, "locked", 0)
+		_ = run.Tell(t.Context(), n.jobs, "locked", 0)
 		time.Sleep(40 * time.Second)
 		if text := n.scrape(t); !strings.Contains(text, `troupe_blocked_commit_seconds{entity="",error="",type="job"} 40`) || strings.Contains(text, "lock timeout") {
 			t.Error(text)
@@ -282,7 +282,7 @@ func TestDrillsFireTheirAlerts(t *testing.T) {
 		"TroupeStoreUnavailable":                func(_ *testing.T, c cluster) { c.db.Set(storetest.Hang) },
 		"TroupeMemberUnreachable":               func(_ *testing.T, c cluster) { c.Partition(2) },
 		"TroupeDeadLetters":                     func(t *testing.T, c cluster) { _ = run.SendDurable(t.Context(), c.App(0).jobs, "a", -1) },
-		"TroupeCommitBlocked TroupeStoreUnavailable": func(t *testing.T, c cluster) { _ = run.Send(t.Context(), c.App(0).jobs, "locked", 0) },
+		"TroupeCommitBlocked TroupeStoreUnavailable": func(t *testing.T, c cluster) { _ = run.Tell(t.Context(), c.App(0).jobs, "locked", 0) },
 		"TroupeDatabaseRewound": func(t *testing.T, c cluster) {
 			_, _ = run(t.Context(), c.App(0).jobs, "a", 0)
 			c.db.restored.Store(true)

@@ -90,7 +90,7 @@ func TestErrorIdentities(t *testing.T) {
 				want []func(error) bool
 			}{
 				"oversized ask":     {call(ctx, "a", huge), []func(error) bool{as[*transport.TooLargeError], is(transport.ErrTooLarge), askFailed(actor.NotHandled)}},
-				"oversized tell":    {do.Send(ctx, client, "a", []byte(huge)), []func(error) bool{as[*transport.TooLargeError], is(transport.ErrTooLarge)}},
+				"oversized tell":    {do.Tell(ctx, client, "a", []byte(huge)), []func(error) bool{as[*transport.TooLargeError], is(transport.ErrTooLarge)}},
 				"oversized message": {callDurable(huge), []func(error) bool{is(store.ErrBadArgument)}},
 				"oversized state":   {call(ctx, "a", "grow"), []func(error) bool{is(persist.ErrTooLarge)}},
 				"empty ID":          {call(ctx, "", ""), []func(error) bool{is(shard.ErrNoID), askFailed(actor.NotHandled)}},

@@ -80,7 +80,7 @@ func TestRandomDurableWorkload(t *testing.T) {
 				}
 				if seed%3 == 0 {
 					time.Sleep(r.upTo(time.Second))
-					_ = r.record.Send(t.Context(), r.client(r.Node(0)), poisoned, entry{})
+					_ = r.record.Tell(t.Context(), r.client(r.Node(0)), poisoned, entry{})
 				}
 				time.Sleep(r.upTo(2 * time.Second))
 				r.disturb(5 * time.Millisecond)
@@ -144,7 +144,7 @@ func (r *durableRun) startDurableSender(sender int) (check func()) {
 		for n := 1; n <= 50 && node.Err() == nil; n++ {
 			time.Sleep(gap)
 			if e := (entry{sender, n, takes}); n%askEvery != 0 {
-				if r.record.Send(ctx, r.client(node), id, e) == nil {
+				if r.record.Tell(ctx, r.client(node), id, e) == nil {
 					sent = append(sent, n)
 				}
 			} else if got, err := r.record(ctx, r.client(node), id, e); err == nil {

@@ -58,7 +58,7 @@ func extendAll(ctx context.Context, client *entity.Client[sequence], prefix stri
 	*sent += 3
 	for i := range 8 {
 		id := prefix + strconv.Itoa(i)
-		if err := errors.Join(extend.Send(ctx, client, id, first), extend.Send(ctx, client, id, first+1)); err != nil {
+		if err := errors.Join(extend.Tell(ctx, client, id, first), extend.Tell(ctx, client, id, first+1)); err != nil {
 			return err
 		}
 		if got, err := extend(ctx, client, id, *sent); err != nil || got != (sequence{Last: *sent}) {

@@ -49,7 +49,7 @@ func TestSendsThatFillTheDatabaseDoNotStarveCalls(t *testing.T) {
 	run(t, func(_ *testing.T, s *service) {
 		s.start(1).open()
 		s.db.slowdown.Store(6)
-		s.crowd(600, sec, func(ctx context.Context) error { return s.deposit.Send(ctx, s.App(0).wallets, anyOf(200), 1) })
+		s.crowd(600, sec, func(ctx context.Context) error { return s.deposit.Tell(ctx, s.App(0).wallets, anyOf(200), 1) })
 		callers := s.crowd(20, 10*sec, s.deposits(everybody))
 		callers.wantServed(5, 15, 99, 5*sec)
 		callers.rate.Store(40) // still below a quarter of what the database commits

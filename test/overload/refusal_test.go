@@ -171,7 +171,7 @@ func TestOnlyPlainCallsAreRefused(t *testing.T) {
 				nestedRefusals.Add(1)
 			}
 			return errors.Join(
-				s.deposit.Send(ctx, to, "u0", unit), s.deposit.SendDurable(ctx, to, "u0", unit), errOf(s.deposit.CallDurable(ctx, to, "u0", unit)),
+				s.deposit.Tell(ctx, to, "u0", unit), s.deposit.SendDurable(ctx, to, "u0", unit), errOf(s.deposit.CallDurable(ctx, to, "u0", unit)),
 				errOf(pay(ctx, to, nth(i+1), unit)), errOf(s.deposit(ctx, to, "u0", unit)), // a caller with more time
 				errOf(s.balance(ctx, to.WithTimeout(2*sec), "u0", none{})))
 		})

@@ -177,9 +177,9 @@ func (a *app) attempt(ctx context.Context, s *sequence, m *numbered) (err error)
 	keyed := entity.WithKey(ctx, m.Entry)
 	switch m.form {
 	case "send":
-		err = method.Send(ctx, client, s.to, m.Mark)
+		err = method.Tell(ctx, client, s.to, m.Mark)
 	case "transaction":
-		err = a.markInTxn.Send(ctx, client, s.to, m.Mark)
+		err = a.markInTxn.Tell(ctx, client, s.to, m.Mark)
 	case "call":
 		pos, err = method(ctx, client, s.to, m.Mark)
 	case "keyed call":

@@ -127,7 +127,7 @@ func (sim *simulation) request(ctx context.Context, a *app, o *op) (err error) {
 			sim.locked(func() { a.cached[o.n] = max(a.cached[o.n], r.Pos) })
 		}
 	case "tell":
-		err = a.method(o.effect).Send(ctx, k.client, id, Arg{Effect: o.effect.id})
+		err = a.method(o.effect).Tell(ctx, k.client, id, Arg{Effect: o.effect.id})
 	case "send":
 		err = a.method(o.effect).SendDurable(entity.WithKey(ctx, o.effect.id), k.client, id, Arg{Effect: o.effect.id})
 	case "start":

@@ -127,5 +127,5 @@ func (l *lifetime) sendTicks(random *rand.Rand) {
 func (l *lifetime) sendTick(s *shop, id string, n int) error {
 	ctx, cancel := context.WithTimeout(l.ctx, 5*time.Second)
 	defer cancel()
-	return s.tick.Send(ctx, s.tickers.Client, id, n)
+	return s.tick.Tell(ctx, s.tickers.Client, id, n)
 }

@@ -50,7 +50,7 @@ func lockedNode(t *testing.T) (_ http.Handler, unlock func()) {
 	t.Cleanup(func() { other.Close() })
 	lock, err := other.BeginTx(ctx, nil)
 	check(err)
-	check(edit.Send(ctx, client, "a", 0))
+	check(edit.Tell(ctx, client, "a", 0))
 	return handler, func() { check(lock.Rollback()) }
 }
 

@@ -82,7 +82,7 @@ func TestAPlainSendIsARepeatIfItIsSentBeforeItsKeyExpires(t *testing.T) {
 		}
 		a.payAfterABadRelease()
 		send := func(node int, key, text string) {
-			a.is(a.add.Send(entity.WithKey(a.t.Context(), key), a.App(node), "a", text), nil)
+			a.is(a.add.Tell(entity.WithKey(a.t.Context(), key), a.App(node), "a", text), nil)
 		}
 		payments := func() int { return strings.Count(fmt.Sprint(a.lines("a")), "ring") }
 		time.Sleep(time.Hour - 5*time.Second)

@@ -190,7 +190,7 @@ func TestACallThatWaitsInItsMailboxBeyondTheExpiryStaysADuplicate(t *testing.T) 
 		}
 		a.skip(time.Hour - time.Second)
 		for range 3 {
-			a.is(a.add.Send(a.t.Context(), a.App(0), "a", "slow"), nil)
+			a.is(a.add.Tell(a.t.Context(), a.App(0), "a", "slow"), nil)
 		}
 		paid, err := a.add(ctx, a.App(0).WithTimeout(time.Hour), "a", "pay")
 		a.equal([]any{paid, err}, "[1 <nil>]")

@@ -38,7 +38,7 @@ var keyedSends = map[string]func(context.Context, intOp, intClient) error{
 		_, err := pay.CallDurable(ctx, to, "ann", 1)
 		return err
 	},
-	"send":         func(ctx context.Context, pay intOp, to intClient) error { return pay.Send(ctx, to, "ann", 1) },
+	"send":         func(ctx context.Context, pay intOp, to intClient) error { return pay.Tell(ctx, to, "ann", 1) },
 	"durable send": func(ctx context.Context, pay intOp, to intClient) error { return pay.SendDurable(ctx, to, "ann", 1) },
 }
 

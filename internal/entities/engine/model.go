@@ -61,6 +61,9 @@ type Encoding struct {
 	Fields       func() *structure.Schema
 }
 
+// DefaultKeyTTL is how long an idempotency key is remembered, unless the model says otherwise.
+const DefaultKeyTTL = 24 * time.Hour
+
 // tombstone names the snapshot of a deleted entity. No format can have this name.
 const tombstone = "(deleted)"
 
@@ -81,7 +84,7 @@ type model struct {
 func (m Model) compile() (*model, error) {
 	m.StateName = cmp.Or(m.StateName, "state")
 	m.SnapshotEvery = cmp.Or(m.SnapshotEvery, 1000)
-	m.KeyTTL = cmp.Or(m.KeyTTL, 24*time.Hour)
+	m.KeyTTL = cmp.Or(m.KeyTTL, DefaultKeyTTL)
 	c := &model{Model: m, events: map[string]Encoding{}, oldStates: map[string]Encoding{}, byType: map[reflect.Type]Encoding{}}
 	c.sealer = seal.New(c.Codec)
 	var err error

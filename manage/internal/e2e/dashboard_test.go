@@ -59,8 +59,8 @@ func TestDashboardInChromium(t *testing.T) {
 
 	go func() {
 		for i := 0; t.Context().Err() == nil; i++ {
-			_ = write.Send(t.Context(), first.notes, fmt.Sprint(i%50), "")
-			_ = write.Send(t.Context(), first.notes, markup, markup)
+			_ = write.Tell(t.Context(), first.notes, fmt.Sprint(i%50), "")
+			_ = write.Tell(t.Context(), first.notes, markup, markup)
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()

@@ -135,7 +135,7 @@ func TestAFailureCountsHoweverTheMethodIsReached(t *testing.T) {
 					case "durable call":
 						_, _ = fillLocker.CallDurable(ctx, to, id, tt.item)
 					case "send":
-						succeed(s.t, fillLocker.Send(ctx, to, id, tt.item))
+						succeed(s.t, fillLocker.Tell(ctx, to, id, tt.item))
 					case "durable send":
 						succeed(s.t, fillLocker.SendDurable(ctx, to, id, tt.item))
 					case "run":

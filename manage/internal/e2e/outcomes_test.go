@@ -140,7 +140,7 @@ func TestARareMethodThatAlwaysFailsIsAProblem(t *testing.T) {
 	withParcels(t, func(s *parcels) {
 		s.faults.Store("scan", failWith(errNoTariff))
 		for i, ctx := 1, s.App(0).ctx; i <= 6; i++ {
-			succeed(s.t, s.scan.Send(ctx, s.parcels.From(ctx), "a", 0))
+			succeed(s.t, s.scan.Tell(ctx, s.parcels.From(ctx), "a", 0))
 			time.Sleep(6 * time.Minute)
 			s.want(overviewPath, `"what":"failing"`, i/5)
 		}
@@ -166,7 +166,7 @@ func TestEachCallIsCountedOnce(t *testing.T) {
 		ctx := s.App(0).ctx
 		to := s.parcels.From(ctx)
 		_, err := s.scan.CallDurable(ctx, to, "a", 0)
-		succeed(s.t, err, s.scan.Send(ctx, to, "a", 0), s.scan.SendDurable(ctx, to, "a", 0))
+		succeed(s.t, err, s.scan.Tell(ctx, to, "a", 0), s.scan.SendDurable(ctx, to, "a", 0))
 		time.Sleep(5 * time.Second)
 		if got, want := s.charted("method"), [5]int{6, 3, 3, 6, 3}; got != want {
 			s.t.Errorf("outcomes: %v, want %v", got, want)

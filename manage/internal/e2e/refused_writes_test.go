@@ -215,7 +215,7 @@ func TestRefusedWritesNeitherLoseNorRepeatEffects(t *testing.T) {
 		"call":         {call, 0, nil},
 		"call, move":   {call, 0, leave},
 		"cancellation": {cancelFirst, 0, nil},
-		"send":         {writeWord.Send, 0, nil},
+		"send":         {writeWord.Tell, 0, nil},
 		"message":      {writeWord.SendDurable, good, nil},
 		"move":         {writeWord.SendDurable, good, leave},
 		"crash":        {writeWord.SendDurable, good, (*troupetest.Cluster[context.Context]).Kill},

@@ -240,7 +240,7 @@ func (s *parcels) retryFor(d time.Duration, lastAttempt int, err error) {
 	order := entity.Method(reports, "order", func(_ *int, c entity.Ctx, _ int) (int, error) { entity.Start(c, task, 0, done); return 0, nil })
 	ctx := s.join(export, task.Using(func(ctx context.Context, _ int) (int, error) { return try(ctx) }), reports)
 	for i := range int(d / (2 * time.Second)) {
-		succeed(s.t, export.From(ctx).Start(ctx, fmt.Sprint(i), 0), order.Send(ctx, reports.From(ctx), fmt.Sprint(i), 0))
+		succeed(s.t, export.From(ctx).Start(ctx, fmt.Sprint(i), 0), order.Tell(ctx, reports.From(ctx), fmt.Sprint(i), 0))
 		time.Sleep(2 * time.Second)
 	}
 }

@@ -65,7 +65,7 @@ func newLostShard(t *testing.T) *lostShard {
 }
 
 func (l *lostShard) send(id string, job numberedJob) {
-	must(l.t, l.work.Send(l.t.Context(), l.client, id, job))
+	must(l.t, l.work.Tell(l.t.Context(), l.client, id, job))
 }
 
 // cutOff makes the node lose its lease, and drains it so that it does not get the shard back.

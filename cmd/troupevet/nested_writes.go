@@ -1,0 +1,117 @@
+package main
+
+import (
+	"go/ast"
+	"go/types"
+	"slices"
+)
+
+// checkNestedWrites takes a call of entity.Method, and reports the calls in its function that would
+// fail with entity.ErrKeyRequired. It also reports those that evade that error with an unrelated context.
+func (c *checker) checkNestedWrites(declaration *ast.CallExpr) {
+	if c.isDurable(declaration.Args[0]) && !c.runsInTransactions(declaration) {
+		c.searchWrites(c.body(declaration.Args[2]), map[*ast.BlockStmt]bool{})
+	}
+}
+
+// searchWrites checks a body, which may be nil, and the functions of this package to which it passes its Ctx.
+func (c *checker) searchWrites(body *ast.BlockStmt, seen map[*ast.BlockStmt]bool) {
+	if body == nil || seen[body] {
+		return
+	}
+	seen[body] = true
+	ast.Inspect(body, func(n ast.Node) bool {
+		call, ok := n.(*ast.CallExpr)
+		switch {
+		case !ok:
+		case c.callee(call) == entityPkg+".Ctx.AfterCommit": // that function is not repeated with the method
+			return false
+		case c.isUnkeyedWrite(call):
+			c.reportf(call, "a crash would repeat this call of %s; use a Transaction or Send, "+
+				`or pass entity.WithKey(c, c.Key("name")), or entity.Repeatable(c) if a repeat is harmless`, types.ExprString(call.Fun))
+		case slices.ContainsFunc(call.Args, c.isMethodContext):
+			c.searchWrites(c.body(call.Fun), seen)
+		}
+		return true
+	})
+}
+
+func (c *checker) isMethodContext(e ast.Expr) bool { return typeName(c.TypeOf(e)) == entityPkg+".Ctx" }
+
+func (c *checker) isUnkeyedWrite(call *ast.CallExpr) bool {
+	callsOp := typeName(c.TypeOf(call.Fun)) == entityPkg+".Op" && len(call.Args) == 4
+	return callsOp && c.isDurable(call.Args[1]) && !c.mayTolerateRepeats(call.Args[0])
+}
+
+// mayTolerateRepeats reports whether a context may have a key or come from entity.Repeatable. It
+// passes one that comes from any function which is not known to add neither.
+func (c *checker) mayTolerateRepeats(ctx ast.Expr) bool {
+	return reaches(ctx, func(e ast.Expr) (bool, []ast.Expr) {
+		if c.isMethodContext(e) {
+			return false, nil
+		}
+		call, ok := ast.Unparen(e).(*ast.CallExpr)
+		if !ok {
+			values := c.values[c.object(e)]
+			return len(values) == 0, values
+		}
+		if !derivesContext.MatchString(c.callee(call)) {
+			return true, nil
+		}
+		return false, call.Args[:min(1, len(call.Args))]
+	})
+}
+
+// derivesContext matches the functions whose result has only the key, if any, of their first argument.
+var derivesContext = anyOf(`context\.\w+`, `golang\.org/x/sync/errgroup\.WithContext`)
+
+// isDurable takes an *entity.Type or an *entity.Client. It is false for a state that is also used in
+// memory, since it cannot tell those types apart.
+func (c *checker) isDurable(e ast.Expr) bool {
+	pointer, ok := types.Unalias(c.TypeOf(e)).(*types.Pointer)
+	if !ok {
+		return false
+	}
+	named, ok := types.Unalias(pointer.Elem()).(*types.Named)
+	if !ok || named.TypeArgs().Len() == 0 {
+		return false
+	}
+	state := named.TypeArgs().At(0).String()
+	declared := c.pass.ResultOf[statesAnalyzer].(*declaredStates)
+	return slices.Contains(declared.Durable, state) && !slices.Contains(declared.InMemory, state)
+}
+
+// runsInTransactions reports whether a transaction of this package calls a declared method, directly
+// or through other methods. The method's own calls are then part of that transaction.
+func (c *checker) runsInTransactions(method *ast.CallExpr) bool {
+	for _, file := range c.pass.Files {
+		for n := range ast.Preorder(file) {
+			call, ok := n.(*ast.CallExpr)
+			isTransaction := ok && c.callee(call) == entityPkg+".Transaction"
+			if isTransaction && reaches(call, func(e ast.Expr) (bool, []ast.Expr) { return e == method, c.calledBy(e) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// calledBy returns what a function calls. For an operation, it returns the expressions that lead to its function.
+func (c *checker) calledBy(e ast.Expr) (callees []ast.Expr) {
+	if body := c.body(e); body != nil {
+		each(body, func(call *ast.CallExpr) { callees = append(callees, call.Fun) })
+		return callees
+	}
+	switch e := ast.Unparen(e).(type) {
+	case *ast.CallExpr:
+		if name := c.callee(e); name == entityPkg+".Method" || name == entityPkg+".Transaction" {
+			return e.Args[len(e.Args)-1:]
+		}
+		if option, ok := e.Fun.(*ast.SelectorExpr); ok { // as in entity.Method(...).Creates()
+			return []ast.Expr{option.X}
+		}
+	case *ast.Ident:
+		return c.values[c.object(e)]
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+)
+
+// derivedKeyPrefix begins each result of [Ctx.Key].
+const derivedKeyPrefix = "troupe.call:"
+
+// Key returns an idempotency key for a call that the method makes to another entity:
+//
+//	_, err := Deposit(entity.WithKey(c, c.Key("credit")), Wallets.On(c), to, cents)
+//
+// The key is the same whenever the method runs again for the same call, message or occurrence of a
+// reminder: after a crash, after a temporary error, or because its caller has retried with the same
+// key. Any other call gets another key. Give each call that the method makes to one entity its own
+// name, also in a loop, and repeat it with the same argument.
+//
+// A repeat gets the first call's result or rejection, even if the method has undone that call since.
+// If a method debits a wallet, refunds it and then fails temporarily, its retry is told that the debit
+// has succeeded, although the wallet has its money back. Use a [Transaction] for changes that belong
+// together.
+//
+// The callee remembers the key for the [KeyTTL] of the calling entity, not its own, so that the key
+// expires together with that of the outer call. [OnActivate] and [OnPresence] run for no call, so
+// their keys do not recognize a repeat.
+func (c Ctx) Key(name string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", c.call.site.name, c.ID(), name, c.call.identity()))
+	return fmt.Sprintf("%s%x", derivedKeyPrefix, sum[:16])
+}
+
+// identity is equal in all runs of a method for one call, and differs between the calls to an entity.
+// It must not change between releases, because a repeat may run on the next one.
+func (c *call) identity() string {
+	switch stored := c.stored; {
+	case c.task != "": // a result has no nonce, and may be delivered before it is stored
+		return "result " + string(c.task)
+	case stored != nil && stored.Key != "":
+		// A method that sends itself its own key for later begins a new use of that key, slightly
+		// before the callee would forget the last one.
+		use := inbox.KeyTimesOf(stored.Message).SendersExpiry
+		return keyIdentity(stored.Key, c.message.HTTP, use)
+	case c.message.Key != "":
+		return keyIdentity(c.message.Key, c.message.HTTP, 0)
+	case stored != nil && stored.Repeat != "":
+		return fmt.Sprintf("occurrence %d %d %d", stored.ID, stored.Sent, inbox.Scheduled(stored.Message))
+	case stored != nil && c.message.Nonce == 0: // a single reminder, a request, or a message of an older release
+		return fmt.Sprintf("stored %d %d", stored.ID, stored.Sent)
+	}
+	return fmt.Sprintf("nonce %d", c.nonce())
+}
+
+// keyIdentity treats a gateway's key as the same with and without quotes, as the entity does.
+func keyIdentity(key string, fromHTTP bool, use int64) string {
+	if fromHTTP {
+		key = extension.Unquote(key)
+	}
+	return fmt.Sprintf("key %q %d", key, use)
+}
+
+// nonce returns the message's nonce. It draws one for a message that no crash can repeat, such as
+// the tick of a timer, or a call within a transaction.
+func (c *call) nonce() uint64 {
+	if c.message.Nonce == 0 {
+		c.message.Nonce = newNonce()
+	}
+	return c.message.Nonce
+}
+
+// newNonce never returns 0, which means that a message has none.
+func newNonce() uint64 { return rand.Uint64() | 1 }
+
+// lifetimeOf returns the Message.KeyTTL for a key that is used with ctx. If the callee kept a derived
+// key for longer than the outer key lasts, a new call that reuses the outer key would lose its nested
+// call. If it kept it for less, a timely retry would repeat that call.
+func lifetimeOf(ctx context.Context, key string) time.Duration {
+	if !strings.Contains(key, derivedKeyPrefix) {
+		return 0
+	}
+	from, _ := ctx.Value(callKey{}).(*call)
+	if from == nil {
+		return 0
+	}
+	return cmp.Or(from.message.KeyTTL, from.site.keyTTL, engine.DefaultKeyTTL)
+}
