@@ -29,8 +29,8 @@
 // It may run more than once, so it must have no outside effect. Outside a transaction, such a call needs a key
 // from [Ctx.Key], because a crash can repeat it.
 //
-// [NewIndex] finds entities by their fields, and
-// [Index.Unique] gives each key to at most one entity. An index changes in the same commit as its entity.
+// [NewIndex] finds entities by their fields, and [Index.Unique] gives each key to at most one entity. An index
+// changes in the same commit as its entity.
 //
 // # Messages, reminders and tasks
 //

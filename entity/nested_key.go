@@ -42,22 +42,27 @@ func (c Ctx) Key(name string) string {
 // identity is equal in all runs of a method for one call, and differs between the calls to an entity.
 // It must not change between releases, because a repeat may run on the next one.
 func (c *call) identity() string {
-	switch stored := c.stored; {
-	case c.task != "": // a result has no nonce, and may be delivered before it is stored
+	c.mu.Lock() // the method's goroutines may each ask for a key
+	defer c.mu.Unlock()
+	m, stored := &c.message, c.stored
+	switch {
+	case m.Nonce != 0:
+	case c.task != "": // a result may be delivered before it is stored, when it has no ID yet
 		return "result " + string(c.task)
-	case stored != nil && stored.Key != "":
+	case m.Key != "":
+		return keyIdentity(m.Key, m.HTTP, 0)
+	case stored == nil: // no crash repeats the tick of a timer, or only a part of a transaction
+		m.Nonce = newNonce()
+	case stored.Key != "":
 		// A method that sends itself its own key for later begins a new use of that key, slightly
 		// before the callee would forget the last one.
-		use := inbox.KeyTimesOf(stored.Message).SendersExpiry
-		return keyIdentity(stored.Key, c.message.HTTP, use)
-	case c.message.Key != "":
-		return keyIdentity(c.message.Key, c.message.HTTP, 0)
-	case stored != nil && stored.Repeat != "":
+		return keyIdentity(stored.Key, m.HTTP, inbox.KeyTimesOf(stored.Message).SendersExpiry)
+	case stored.Repeat != "":
 		return fmt.Sprintf("occurrence %d %d %d", stored.ID, stored.Sent, inbox.Scheduled(stored.Message))
-	case stored != nil && c.message.Nonce == 0: // a single reminder, a request, or a message of an older release
+	default: // a single reminder, a request, or a message of an older release
 		return fmt.Sprintf("stored %d %d", stored.ID, stored.Sent)
 	}
-	return fmt.Sprintf("nonce %d", c.nonce())
+	return fmt.Sprintf("nonce %d", m.Nonce)
 }
 
 // keyIdentity treats a gateway's key as the same with and without quotes, as the entity does.
@@ -66,15 +71,6 @@ func keyIdentity(key string, fromHTTP bool, use int64) string {
 		key = extension.Unquote(key)
 	}
 	return fmt.Sprintf("key %q %d", key, use)
-}
-
-// nonce returns the message's nonce. It draws one for a message that no crash can repeat, such as
-// the tick of a timer, or a call within a transaction.
-func (c *call) nonce() uint64 {
-	if c.message.Nonce == 0 {
-		c.message.Nonce = newNonce()
-	}
-	return c.message.Nonce
 }
 
 // newNonce never returns 0, which means that a message has none.

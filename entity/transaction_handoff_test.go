@@ -52,7 +52,7 @@ func startCheckouts(t *testing.T, ring *shard.Ring) *checkoutProgram {
 		if o.Detached {
 			return p.pay(context.Background(), typ.On(c), o.From, o.To)
 		}
-		return p.pay(c, typ.On(c), o.From, o.To)
+		return p.pay(entity.Repeatable(c), typ.On(c), o.From, o.To)
 	})
 	p.Cluster = troupetest.New(t, 3, func(n *troupe.Node) (*entity.Client[int], error) {
 		return typ.Join(n, entity.Sharding{Shards: 3, Ring: ring})

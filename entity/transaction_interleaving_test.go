@@ -153,7 +153,7 @@ func TestTransactionThatIsUndoneLeavesWhatOnActivateHasOpened(t *testing.T) {
 			return h.Uses, nil
 		})
 		using := func(_ *pouch, c entity.Ctx, how string) (int, error) {
-			_, _ = use(c, typ.On(c), "a", how == "fail")
+			_, _ = use(entity.Repeatable(c), typ.On(c), "a", how == "fail")
 			return 0, ErrFunds
 		}
 		ops := []script{b.method(using), b.transaction(using)}

@@ -157,7 +157,7 @@ func TestTransactionGivesWayToAPlainCall(t *testing.T) {
 		onBanks(t, func(t *testing.T, b *bank) {
 			plain := b.method(func(_ *pouch, c entity.Ctx, to string) (int, error) {
 				time.Sleep(100 * time.Millisecond)
-				return b.add(c, b.typ.On(c), to, 1)
+				return b.add(entity.Repeatable(c), b.typ.On(c), to, 1)
 			})
 			later := b.method(func(_ *pouch, c entity.Ctx, to string) (_ int, err error) {
 				switch how {
@@ -191,7 +191,7 @@ func TestTransactionGetsItsTurnAtAnEntityWithABacklog(t *testing.T) {
 			var slow script
 			slow = b.method(func(_ *pouch, c entity.Ctx, other string) (int, error) {
 				if other != "" {
-					return slow(c, b.typ.On(c), other, "")
+					return slow(entity.Repeatable(c), b.typ.On(c), other, "")
 				}
 				time.Sleep(300 * time.Millisecond)
 				return 0, nil

@@ -298,7 +298,7 @@ func TestADefectInANestedCallIsNoOutage(t *testing.T) {
 				case "nested":
 					panic("bug")
 				case "forward":
-					_, err := a.add(c, a.typ.On(c), callee, "nested")
+					_, err := a.add(entity.Repeatable(c), a.typ.On(c), callee, "nested")
 					return errors.New(err.Error())
 				}
 				return nil

@@ -39,7 +39,7 @@ func logOfFullStop(t *testing.T, nodes int, apart time.Duration, rooms *entity.T
 	entity.OnActivate(rooms, func(*Shop, entity.Ctx) (func(), error) { return nil, nil })
 	enter := entity.Method(rooms, "enter", func(s *Shop, c entity.Ctx, n int) (int, error) {
 		s.Items += n
-		return sell(c, shops.On(c), c.ID(), n)
+		return sell(entity.Repeatable(c), shops.On(c), c.ID(), n)
 	})
 	join := func(n *troupe.Node) (*entity.Client[Shop], error) {
 		ignore := projection.AtLeastOnce(func(context.Context, []projection.Event) error { return nil }, nil)

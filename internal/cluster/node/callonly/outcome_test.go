@@ -42,7 +42,7 @@ func TestSendsThatCommitWhileAllMembersLeaveSucceed(t *testing.T) {
 		time.Sleep(25 * time.Second) // the cluster is idle, and no shard has had a request yet
 		var work sync.WaitGroup
 		for i := range sends {
-			work.Go(func() { equal(t, "the error of a send", deposit.Send(t.Context(), to, fmt.Sprint(i), 1), nil) })
+			work.Go(func() { equal(t, "the error of a send", deposit.Tell(t.Context(), to, fmt.Sprint(i), 1), nil) })
 		}
 		time.Sleep(100 * time.Millisecond)
 		for i := range nodes {
