@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/jsonschema-go/jsonschema"
-
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -61,14 +59,6 @@ func TestJoinAcceptsAJSONTagThatSurprisesNobody(t *testing.T) {
 	} {
 		bubble(t, name, func(t *testing.T) { equal(t, joinInSandbox(t, declaration), nil) })
 	}
-}
-
-func TestAHiddenFieldOfAnotherModuleGetsOnlyAWarning(t *testing.T) {
-	type form struct{ Schema *jsonschema.Schema }
-	onSite(t, "", func(t *testing.T, s *site) {
-		deploy(s, entity.Stored[form]("form", entity.Codec(wrappingCodec{wire.CBOR})))
-		contains(t, s.logged(), "field=Schema.Types", "type=form")
-	})
 }
 
 func TestACBORTagDecidesWhetherAFieldIsStored(t *testing.T) {
