@@ -13,7 +13,8 @@ func ExampleCtx_Key() {
 	vouchers := entity.Stored[bool]("voucher")
 	redeem := entity.Method(vouchers, "redeem", func(used *bool, c entity.Ctx, owner string) (int64, error) {
 		balance, err := Deposit(entity.WithKey(c, c.Key("credit")), Wallets.On(c), owner, 500)
-		if failures--; failures >= 0 {
+		if failures > 0 {
+			failures--
 			return 0, entity.ErrTemporary
 		}
 		*used = true

@@ -207,7 +207,8 @@ func TestEachOccurrenceDerivesItsOwnKeys(t *testing.T) {
 		"reminder that sets itself for the same time": func(p *payroll, c entity.Ctx) {
 			at, left := deliver.At(time.Now()), 2
 			p.afterCredit = func(c entity.Ctx) error {
-				if left--; left >= 0 {
+				if left > 0 {
+					left--
 					p.pay.Remind(c, "pay", at, 1)
 				}
 				return nil
@@ -245,9 +246,10 @@ func TestARetriedDeadLetterKeepsItsDerivedKeys(t *testing.T) {
 			p := newPayroll(t, 0, 0)
 			var fixed, paid atomic.Bool
 			p.afterCredit = func(entity.Ctx) error {
-				if paid.Store(fixed.Load()); !paid.Load() {
+				if !fixed.Load() {
 					return errors.New("a bug")
 				}
+				paid.Store(true)
 				return nil
 			}
 			p.start(1)

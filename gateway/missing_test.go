@@ -33,7 +33,9 @@ func TestMissingEntityIs404(t *testing.T) {
 		add := func(score *int, _ entity.Ctx, n int) (int, error) { *score += n; return *score, nil }
 		register, earn := entity.Method(players, "register", add).Creates(), entity.Method(players, "earn", add)
 		score := entity.View(players, "score", func(score *int, _ entity.None) (int, error) { return *score, nil })
-		give := entity.Method(players, "give", func(_ *int, c entity.Ctx, to string) (int, error) { return earn(entity.Repeatable(c), players.On(c), to, 1) })
+		give := entity.Method(players, "give", func(_ *int, c entity.Ctx, to string) (int, error) {
+			return earn(entity.Repeatable(c), players.On(c), to, 1)
+		})
 		gifts := workflow.New("gift", func(w workflow.Ctx, to string) (int, error) {
 			if w.ID() == "nested" {
 				return workflow.Call(w, "give", give, "ann", to)
@@ -69,7 +71,9 @@ func TestAnInvalidIDInANestedCallIs400(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		players := entity.Stored[int]("player")
 		earn := entity.Method(players, "earn", func(score *int, _ entity.Ctx, n int) (int, error) { *score += n; return *score, nil })
-		give := func(_ *int, c entity.Ctx, to string) (int, error) { return earn(entity.Repeatable(c), players.On(c), to, 1) }
+		give := func(_ *int, c entity.Ctx, to string) (int, error) {
+			return earn(entity.Repeatable(c), players.On(c), to, 1)
+		}
 		ops := map[string]entity.Op[int, string, int]{
 			"call": entity.Method(players, "call", give),
 			"long": entity.Method(players, "long", func(_ *int, c entity.Ctx, _ string) (int, error) {
@@ -81,7 +85,9 @@ func TestAnInvalidIDInANestedCallIs400(t *testing.T) {
 			}),
 			"send": entity.Method(players, "send", func(_ *int, c entity.Ctx, to string) (int, error) { return 0, earn.Send(c, players.On(c), to, 1) }),
 		}
-		relay := entity.Method(players, "relay", func(_ *int, c entity.Ctx, to string) (int, error) { return ops["call"](entity.Repeatable(c), players.On(c), "bob", to) })
+		relay := entity.Method(players, "relay", func(_ *int, c entity.Ctx, to string) (int, error) {
+			return ops["call"](entity.Repeatable(c), players.On(c), "bob", to)
+		})
 		ops["relay"] = relay
 		uncertain := entity.Method(players, "uncertain", func(_ *int, c entity.Ctx, to string) (int, error) {
 			_, err := give(nil, c, to)

@@ -33,7 +33,9 @@ func newBrokenCallee(t *testing.T, via string, fail func(entity.Ctx) error, opti
 		}
 		return *n, nil
 	})
-	forward := func(_ *int, c entity.Ctx, _ int) (int, error) { return ship(entity.Repeatable(c), depots.On(c), "other", 0) }
+	forward := func(_ *int, c entity.Ctx, _ int) (int, error) {
+		return ship(entity.Repeatable(c), depots.On(c), "other", 0)
+	}
 	ops := map[string]entity.Op[int, int, int]{
 		"method": ship, "nested call": entity.Method(depots, "forward", forward), "transaction": entity.Transaction(depots, "transact", forward),
 	}

@@ -17,16 +17,11 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A wrappedCBOR is an application's codec, behind which a state may be recursive.
-type wrappedCBOR struct{ wire.Codec }
-
-func (wrappedCBOR) Name() string { return "wrapped" }
-
 func TestAHiddenFieldOfAnotherModuleGetsOnlyAWarning(t *testing.T) {
 	type form struct{ Schema *jsonschema.Schema }
 	var log strings.Builder
 	synctest.Test(t, func(t *testing.T) {
-		forms := entity.Stored[form]("form", entity.Codec(wrappedCBOR{wire.CBOR}))
+		forms := entity.Stored[form]("form", entity.Codec(scrambled{wire.CBOR})) // only such a codec allows a recursive state
 		join := func(n *troupe.Node) (*entity.Client[form], error) { return forms.Join(n) }
 		troupetest.New(t, 1, join, func(_ int, c *troupe.Config) {
 			c.Store, c.Log = store.NewMemory(), slog.New(slog.NewTextHandler(&log, nil))
