@@ -192,7 +192,7 @@ func (s *site) callOnly() app {
 
 // send is a plain send from outside any method.
 func (k kind) send(ctx context.Context, a app, id string, e entry) error {
-	return k.append.Send(ctx, k.typ.From(a.ctx), id, e)
+	return k.append.Tell(ctx, k.typ.From(a.ctx), id, e)
 }
 
 // owner starts an entity, and returns the index of its node.
