@@ -157,7 +157,7 @@ func TestTransactionGivesWayToAPlainCall(t *testing.T) {
 		onBanks(t, func(t *testing.T, b *bank) {
 			plain := b.method(func(_ *pouch, c entity.Ctx, to string) (int, error) {
 				time.Sleep(100 * time.Millisecond)
-				return b.add(c, b.typ.On(c), to, 1)
+				return b.add(entity.Repeatable(c), b.typ.On(c), to, 1)
 			})
 			later := b.method(func(_ *pouch, c entity.Ctx, to string) (_ int, err error) {
 				switch how {
@@ -191,14 +191,14 @@ func TestTransactionGetsItsTurnAtAnEntityWithABacklog(t *testing.T) {
 			var slow script
 			slow = b.method(func(_ *pouch, c entity.Ctx, other string) (int, error) {
 				if other != "" {
-					return slow(c, b.typ.On(c), other, "")
+					return slow(entity.Repeatable(c), b.typ.On(c), other, "")
 				}
 				time.Sleep(300 * time.Millisecond)
 				return 0, nil
 			})
 			b.start()
 			for range 100 {
-				equal(t, slow.Send(t.Context(), b.App(0), "bob", through), nil)
+				equal(t, slow.Tell(t.Context(), b.App(0), "bob", through), nil)
 			}
 			time.Sleep(time.Second)
 			began := time.Now()

@@ -152,7 +152,9 @@ func TestAnOverloadedPersistentActorStaysUseful(t *testing.T) {
 func TestOnlyPlainCallsAreRefused(t *testing.T) {
 	run(t, func(t *testing.T, s *service) {
 		const unit = 1_000_000 // above what the crowd adds
-		forward := func(_ *Wallet, c entity.Ctx, n int) (int, error) { return s.deposit(c, s.wallets.On(c), "u0", n) }
+		forward := func(_ *Wallet, c entity.Ctx, n int) (int, error) {
+			return s.deposit(entity.Repeatable(c), s.wallets.On(c), "u0", n)
+		}
 		pay, relay := entity.Transaction(s.wallets, "pay", forward), entity.Method(s.wallets, "relay", forward)
 		s.start(1).open()
 		ctx, to := t.Context(), s.App(0).wallets
@@ -171,7 +173,7 @@ func TestOnlyPlainCallsAreRefused(t *testing.T) {
 				nestedRefusals.Add(1)
 			}
 			return errors.Join(
-				s.deposit.Send(ctx, to, "u0", unit), s.deposit.SendDurable(ctx, to, "u0", unit), errOf(s.deposit.CallDurable(ctx, to, "u0", unit)),
+				s.deposit.Tell(ctx, to, "u0", unit), s.deposit.SendDurable(ctx, to, "u0", unit), errOf(s.deposit.CallDurable(ctx, to, "u0", unit)),
 				errOf(pay(ctx, to, nth(i+1), unit)), errOf(s.deposit(ctx, to, "u0", unit)), // a caller with more time
 				errOf(s.balance(ctx, to.WithTimeout(2*sec), "u0", none{})))
 		})

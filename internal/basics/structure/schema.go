@@ -9,8 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // A Schema describes the encoding of one Go type. It is immutable. Its JSON form is stored.
@@ -26,6 +24,8 @@ type Schema struct {
 	EncodeExact func(value any) ([]byte, error) `json:"-"`
 	// Skipped decodes data with the codec, and returns the [Schema.UnknownPaths] that the codec reports.
 	Skipped func(data []byte, withHeld bool) (paths []string, _ error) `json:"-"`
+	// HiddenInCBOR is set for CBOR, and for an application's codec, which may wrap it.
+	HiddenInCBOR []HiddenField `json:"-"`
 }
 
 // A Codec is the name of a wire.Codec. The types of all but these two are opaque.
@@ -58,8 +58,6 @@ type Type struct {
 	Name   string  `json:",omitempty"`
 	Elem   *Type   `json:",omitempty"`
 	Fields []Field `json:",omitempty"` // in the order of their declaration
-	// Hidden lists the exported fields that CBOR skips only because of the tag json:"-".
-	Hidden []string `json:"-"`
 	// Holders says how often a struct embeds wire.Unknown, also through other structs.
 	Holders int `json:"-"`
 	// IsText means that a leaf, or a map's key, encodes itself as a string.
@@ -101,17 +99,6 @@ func (s *Schema) HasFields() bool {
 // Equal reports whether two schemas describe the same encoding of the same Go types.
 func (s *Schema) Equal(o *Schema) bool {
 	return s.Codec == o.Codec && s.Inner == nil && o.Inner == nil && reflect.DeepEqual(s.Root, o.Root)
-}
-
-// Hidden returns, as Type.Field, the exported fields that are not encoded because of a json tag.
-func (s *Schema) Hidden() (fields []string) {
-	for t := range s.Root.all {
-		for _, name := range t.Hidden {
-			fields = append(fields, t.Name+"."+name)
-		}
-	}
-	sorting.Ascending(fields)
-	return slices.Compact(fields)
 }
 
 // answersTo reports whether key is what f would be called with other tags.
