@@ -93,7 +93,7 @@ var (
 		return *w, nil
 	})
 	balance = entity.View(wallets, "balance", func(w *Wallet, _ entity.None) (Wallet, error) { return *w, nil })
-	reports = workflow.New("report", func(_ workflow.Ctx, month string) (string, error) { return strings.ToUpper("report for " + month), nil }, workflow.StrictReplay())
+	reports = workflow.New("report", func(_ workflow.Ctx, month string) (string, error) { return strings.ToUpper("report for " + month), nil })
 )
 
 func startService() (url string, stop func()) {

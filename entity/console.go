@@ -14,7 +14,7 @@ import (
 )
 
 func (m *method) console() console.Method {
-	described := console.Method{Name: m.name, View: m.view, DecodeResult: decoder(m.result, m.results), DroppedFromResult: m.results.Dropped}
+	described := console.Method{Name: m.name, View: m.view, DecodeResult: decoder(m.result, m.results), ResultFormat: m.results.Format}
 	if _, takesResult := m.args.Format.(*resultCodec); takesResult {
 		return described
 	}

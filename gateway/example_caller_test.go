@@ -91,7 +91,7 @@ func ExampleRun() {
 	survey := workflow.New("survey", func(w workflow.Ctx, question string) (string, error) {
 		answer, err := answered.Wait(w, "answer", entity.Forever)
 		return question + " " + answer, err
-	}, workflow.StrictReplay())
+	})
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	surveys, err := survey.In(sandbox)

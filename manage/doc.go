@@ -59,7 +59,8 @@
 //	POST   /call/as?caller=NAME        the same, with Options.Caller
 //	PUT    /workflows/{name}/run?id=ID operation=Cancel, Retry, Wake, Delete, Terminate (reason=TEXT) or
 //	                                   Restart (from=STEP or fromBeginning=true, dryRun=true); see [RunRestart]
-//	                                   or RestartWithKeys (also newKeys=["STEP"]); RetryNow; Signal (signal=NAME, value=JSON)
+//	                                   or RestartWithKeys (also newKeys=["STEP"]); RetryNow; Signal (signal=NAME, value=JSON);
+//	                                   Skip (dryRun=true)
 //	POST   /cluster/members            address=A: this node joins through A
 //	PUT    /cluster/members/{address}  operation=Leave or Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves

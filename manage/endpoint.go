@@ -100,7 +100,7 @@ var errorStatuses = []struct {
 		projection.ErrNotFound, projection.ErrUnsupported,
 	}},
 	{http.StatusConflict, []error{
-		workflow.ErrFinished, workflow.ErrNotStalled, workflow.ErrCannotRestart, workflow.ErrFull, errJoinInProgram, runentity.ErrNoRetry,
+		workflow.ErrFinished, workflow.ErrNotStalled, workflow.ErrNotDiverged, workflow.ErrCannotRestart, workflow.ErrFull, errJoinInProgram, runentity.ErrNoRetry,
 		entity.ErrKeyReused, index.ErrDeclared, projection.ErrNoRebuild, shard.ErrUnfit, shard.ErrUnsettled, shard.ErrComputed, troupe.ErrNobody,
 	}},
 	{http.StatusBadRequest, []error{store.ErrBadArgument}},

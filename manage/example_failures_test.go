@@ -25,7 +25,7 @@ func ExampleHandler_failures() {
 		return workflow.Step(w, "greet", func(context.Context) (bool, error) {
 			return false, entity.Permanent(fmt.Errorf("no template for %s", address))
 		})
-	}, workflow.StrictReplay()).Join(node)
+	}).Join(node)
 	if err != nil {
 		panic(err)
 	}

@@ -23,7 +23,7 @@ func ExampleHandler_failedRuns() {
 	defer node.Kill()
 	orders, err := workflow.New("checkout", func(w workflow.Ctx, problem string) (bool, error) {
 		return false, fmt.Errorf("%s: %s", w.ID(), problem)
-	}, workflow.StrictReplay()).Join(node)
+	}).Join(node)
 	if err != nil {
 		panic(err)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
@@ -46,6 +45,8 @@ type Run struct {
 	Continued int       `json:"continued,omitempty"` // how often
 
 	Divergence string `json:"divergence,omitempty"` // how a replay has differed from the stored steps
+
+	Owed []workflow.Compensation `json:"owed,omitempty"` // by a stalled or terminated run
 }
 
 // A RunStep is a step of a [Run].
@@ -98,7 +99,7 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		At: now, Status: d.Status, Version: d.Version, Started: d.Started, Ended: d.Ended, Stalled: d.Since, Cancelling: d.Cancelling,
 		Error: shortError(d.Error), Payloads: v.payloads, Input: v.excerpt(d.Input, longExcerpt), Result: v.excerpt(d.Result, longExcerpt),
 		Queued: len(d.Signals), Steps: []RunStep{},
-		Failing: d.Failing, Held: d.Held, Deadline: d.Deadline, Continued: d.Continued, Divergence: d.Divergence,
+		Failing: d.Failing, Held: d.Held, Deadline: d.Deadline, Continued: d.Continued, Divergence: d.Divergence, Owed: d.Owed,
 		Progress: v.excerpt(workflow.Payload{Data: d.Progress, Codec: wire.JSON.Name()}, longExcerpt),
 	}
 	for _, s := range d.Signals[:min(len(d.Signals), storedItems)] {
@@ -179,14 +180,12 @@ func withExecuting(stored []workflow.StepDetail, executing []workflow.StepInfo) 
 
 // runWaits returns what a run waits for, according to the store and to the nodes that execute it.
 func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (waits []troupe.Wait) {
-	if !strings.Contains(d.Error, d.Divergence) { // it has diverged, and has not stalled because of that
-		waits = append(waits, troupe.Wait{What: observe.WaitDiverged, Why: oneLine(d.Divergence), Act: runentity.DivergedAdvice})
-	}
 	if d.Status == workflow.Stalled {
-		return append(waits, troupe.Wait{
-			What: workflow.WaitStalled, Since: d.Since, Why: oneLine(d.Error),
-			Act: "deploy a fix, and then run: troupe workflows retry " + name + " ID",
-		})
+		act := "deploy a fix, and then run: troupe workflows retry " + name + " ID"
+		if d.Divergence != "" && strings.Contains(d.Error, d.Divergence) {
+			act += "; or accept the difference with: troupe workflows skip " + name + " ID"
+		}
+		return append(waits, troupe.Wait{What: workflow.WaitStalled, Since: d.Since, Why: oneLine(d.Error), Act: act})
 	} else if d.Status.Finished() {
 		return waits
 	} else if d.Held {

@@ -36,23 +36,29 @@ type restartAnswer struct {
 	Revision    string   `json:"revision,omitempty"`    // of a dry run
 }
 
+// A skipAnswer is the response to the operation Skip.
+type skipAnswer struct {
+	Message  string              `json:"message"`
+	Accepted []workflow.StepInfo `json:"accepted"`           // the first 1,000 of Manager.Skip
+	Total    int                 `json:"total"`              // all of those
+	Revision string              `json:"revision,omitempty"` // of a dry run
+}
+
 // A runChange is the form of PUT /workflows/{name}/run.
 type runChange struct {
 	operation, reason, from string
 	signal, value, key      string
 	fromBeginning, dryRun   bool
-	needsKeys               bool            // it is refused if a key is in doubt
 	newKeys                 []string        // nil unless the keys are chosen
 	expect                  workflow.Status // the run must have it; empty for a request that names one run
 	revision                string          // the run must have it, unless it is empty
-	includeDiverged         bool            // a restart with expect accepts steps that were passed over
 }
 
 // anyStatus expects no certain status, only a run to which the operation still applies.
 const anyStatus workflow.Status = "any"
 
 var (
-	runOperations  = []string{"cancel", "retry", "wake", "terminate", "delete", "restart", "retrynow", "signal"}
+	runOperations  = []string{"cancel", "retry", "wake", "terminate", "delete", "restart", "skip", "retrynow", "signal"}
 	errOtherStatus = errors.New("the run has another status now")
 )
 
@@ -65,18 +71,18 @@ func parseRunChange(form func(string) string) (runChange, error) {
 			return c, errors.New("newKeys must be a JSON array of the names of steps, which may be empty")
 		}
 	}
-	var beginningErr, dryErr, keysErr, divergedErr error
-	c.includeDiverged, divergedErr = strconv.ParseBool(cmp.Or(form("includeDiverged"), "false"))
-	c.needsKeys, keysErr = strconv.ParseBool(cmp.Or(form("needsKeys"), "false"))
+	var beginningErr, dryErr error
 	c.fromBeginning, beginningErr = strconv.ParseBool(cmp.Or(form("fromBeginning"), "false"))
 	c.dryRun, dryErr = strconv.ParseBool(cmp.Or(form("dryRun"), "false"))
 	switch {
-	case cmp.Or(beginningErr, dryErr, keysErr, divergedErr) != nil:
-		return c, errors.New("needsKeys, includeDiverged, fromBeginning and dryRun must be true or false")
+	case cmp.Or(beginningErr, dryErr) != nil:
+		return c, errors.New("fromBeginning and dryRun must be true or false")
 	case c.newKeys == nil && form("newKeys") != "":
 		return c, errors.New("only RestartWithKeys takes newKeys")
-	case c.operation != "restart" && (c.from != "" || c.fromBeginning || c.dryRun):
-		return c, errors.New("only Restart takes from, fromBeginning and dryRun")
+	case c.operation != "restart" && (c.from != "" || c.fromBeginning):
+		return c, errors.New("only Restart takes from and fromBeginning")
+	case c.operation != "restart" && c.operation != "skip" && c.dryRun:
+		return c, errors.New("only Restart and Skip take dryRun")
 	case c.operation == "signal" && c.revision != "":
 		return c, errors.New("a signal takes no revision")
 	case c.from != "" && c.fromBeginning:
@@ -141,6 +147,8 @@ func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manage
 		return done("The run is being cancelled", m.Cancel(ctx, id))
 	case "retry":
 		return done("The run is being executed again", m.Retry(ctx, id))
+	case "skip":
+		return c.skip(ctx, m, id, revision)
 	case "wake":
 		return done("The run is being executed once, if it was waiting", m.Wake(ctx, id))
 	case "terminate":
@@ -168,9 +176,7 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revisio
 	}
 	var names []byte
 	for _, s := range steps {
-		if s.Warning != restart.SignalPutBack { // a node of 0.11.0, which lists none, must get the same revision
-			names = strconv.AppendQuote(names, s.Name)
-		}
+		names = strconv.AppendQuote(names, s.Name)
 	}
 	withPlan := fmt.Sprintf("%s%.6x", revision, runlog.Digest(names)) // the plan also depends on the run's children
 	if !slices.Contains([]string{"", revision, withPlan}, c.revision) {
@@ -186,20 +192,30 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revisio
 	return answer, err
 }
 
+func (c runChange) skip(ctx context.Context, m *workflow.Manager, id, revision string) (skipAnswer, error) {
+	answer := skipAnswer{Message: "The run goes on with the current code"}
+	var options []workflow.RestartOption
+	if c.dryRun {
+		answer = skipAnswer{Message: "The difference can be skipped; nothing was changed", Revision: revision + "."}
+		options = append(options, workflow.DryRun())
+	}
+	accepted, err := m.Skip(ctx, id, options...)
+	answer.Accepted, answer.Total = accepted[:min(len(accepted), store.MaxPage)], len(accepted)
+	return answer, err
+}
+
 // review describes the steps of a dry run. It returns an error if one of them needs the operator's decision.
 func (c runChange) review(steps []workflow.StepInfo) (a restartAnswer, _ error) {
 	doubts, others := []workflow.StepInfo{}, []workflow.StepInfo{}
 	for _, s := range steps {
 		switch {
-		case s.Key != "" && c.needsKeys && c.newKeys == nil && !c.dryRun:
+		case s.Key != "" && c.newKeys == nil && !c.dryRun:
 			return a, fmt.Errorf("%w: choose the key of step %q, whose outcome is unknown and which a compensation may have undone", workflow.ErrCannotRestart, s.Name)
-		case s.Warning == restart.PassedOver && c.expect != "" && !c.includeDiverged:
-			return a, fmt.Errorf("%w: diverged runs are left out, and the code has passed over step %q, whose work it may do again", workflow.ErrCannotRestart, s.Name)
 		case s.Warning == restart.MayBeUndone:
 			a.MayBeUndone = append(a.MayBeUndone, s.Name)
 		case s.Warning == restart.SignalPutBack:
 			a.PutBack = append(a.PutBack, s.Name)
-		case s.Key != "" || s.Warning != "":
+		case s.Key != "":
 			doubts = append(doubts, s)
 		default:
 			others = append(others, s)
@@ -222,7 +238,7 @@ func (wr workflowRoutes) change(r *http.Request) (any, error) {
 	}
 	c, err := parseRunChange(r.PostForm.Get)
 	if !slices.Contains(runOperations, c.operation) {
-		return nil, notSupported("Cancel, Retry, RetryNow, Signal, Wake, Terminate, Delete or Restart")
+		return nil, notSupported("Cancel, Retry, RetryNow, Signal, Wake, Terminate, Delete, Restart or Skip")
 	}
 	if err != nil {
 		return nil, badRequest("%w", err)

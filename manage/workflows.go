@@ -131,7 +131,8 @@ func (wr workflowRoutes) show(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	doc, unread := pastOf(ctx, runentity.HostOf(wr.node.Component, m.Name()), q.Get("id")) // first, so that the revision is not newer than what is shown
+	host := runentity.HostOf(wr.node.Component, m.Name())
+	doc, unread := pastOf(ctx, host, q.Get("id")) // first, so that the revision is not newer than what is shown
 	detail, err := m.Inspect(ctx, q.Get("id"))
 	if err != nil || unread != nil {
 		return nil, cmp.Or(err, unread)
@@ -144,6 +145,9 @@ func (wr workflowRoutes) show(r *http.Request) (any, error) {
 	}
 	if payloads || len(executing) == 0 {
 		detail = withHostView(ctx, m, q.Get("id"), detail)
+	}
+	if def := host.Declared(); payloads && !def.Retired { // a stored input lacks its fields with zero values
+		detail.Input.Data = def.Inputs.Fields().Expand(detail.Input.Data)
 	}
 	view := runView{payloads: payloads, troubled: q.Get("steps") == "troubled", after: after, limit: limit}
 	if q.Get("undos") == "grouped" {

@@ -21,7 +21,7 @@ func TestAnOrderIsChargedOnce(t *testing.T) {
 			charges.Store(entity.TaskKey(ctx), cents)
 			return cents, nil
 		})
-	}, workflow.StrictReplay())
+	})
 	type app = *workflow.Runs[int, int]
 	setup := func(n *troupe.Node) (app, error) { return checkout.Join(n) }
 

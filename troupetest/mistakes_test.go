@@ -38,7 +38,7 @@ func TestExploreFindsARefundThatIsRegisteredTooLate(t *testing.T) {
 				w.OnFailure("repay", refund)
 			}
 			return 0, err
-		}, workflow.StrictReplay())
+		})
 		expectReport(t, want, troupetest.Report(t, troupetest.Options{Seeds: *seeds, ExhaustAttempts: true}, a.with(orders), func(s *sim) {
 			a.outside.Clear()
 			start(s, orders)
@@ -75,11 +75,17 @@ func TestExploreLetsTheAttemptsOfATaskRunOut(t *testing.T) {
 func TestExploreCrashesBetweenACommitAndTheNextEffect(t *testing.T) {
 	tier.Need(t, tier.Full)
 	a := newShop(false)
-	orders := workflow.New("order", func(w workflow.Ctx, cents int) (int, error) {
-		if _, err := workflow.Step(w, "quote", func(context.Context) (int, error) { cents = 500; return 0, nil }); err != nil {
+	var orders *workflow.Workflow[int, int]
+	orders = workflow.New("order", func(w workflow.Ctx, _ int) (int, error) {
+		// The mistake: the quote is kept under a key that lasts only as long as its node.
+		if _, err := workflow.Step(w, "quote", func(ctx context.Context) (int, error) { a.outside.Store(orders.From(ctx).Manager, 500); return 0, nil }); err != nil {
 			return 0, err
 		}
-		return workflow.Step(w, "charge", func(context.Context) (int, error) { a.outside.LoadOrStore("charge", cents); return 0, nil })
+		return workflow.Step(w, "charge", func(ctx context.Context) (int, error) {
+			cents, _ := a.outside.LoadOrStore(orders.From(ctx).Manager, 0)
+			a.outside.LoadOrStore("charge", cents)
+			return 0, nil
+		})
 	})
 	expectReport(t, `FAULT.*charged: got 0`, troupetest.Report(t, troupetest.Options{}, a.with(orders), func(s *sim) {
 		a.outside.Clear()
@@ -102,7 +108,7 @@ func TestFastForwardReachesMonthlyRenewals(t *testing.T) {
 			return 0, err
 		}
 		return 0, workflow.Continue(w, 0)
-	}, workflow.StrictReplay())
+	})
 	troupetest.Explore(t, troupetest.Options{Seeds: *seeds}, a.with(plans), func(s *sim) {
 		start(s, plans)
 		var client sync.WaitGroup

@@ -229,7 +229,7 @@ func unfinished(c *fleet) (work string) {
 			if wait.About.Group == observe.FlowGroup { // A consumer may hold a delivery for as long as it likes.
 				continue
 			}
-			if wait.What != "dead letters" && wait.What != observe.WaitUnknownField && wait.What != observe.WaitDiverged {
+			if wait.What != "dead letters" && wait.What != observe.WaitUnknownField {
 				return wait.String()
 			}
 		}

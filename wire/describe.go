@@ -31,7 +31,8 @@ func describe(c Codec, t reflect.Type) *structure.Schema {
 			}
 			return describe(CBOR, t)
 		}
-		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR}
+		decode := func(data []byte, into any) error { return decodeCaught(c.Decode, data, into) }
+		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR, Decode: decode}
 	}
 	key := described{c.Name(), t}
 	s, ok := descriptions.Load(key)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strings"
 	"testing"
 	"time"
 
@@ -52,10 +51,13 @@ func (n nursery) cancel() {
 	equal(n.t, n.Cancel(n.t.Context(), "a"), nil)
 }
 
-// expectEnd waits for three hours. The run must then have the status, and the children must be cancelled.
+// expectEnd waits for three hours, and skips the divergence at which the run must have stalled. The run must then
+// end with the status, and the children must be cancelled.
 func (n nursery) expectEnd(status workflow.Status, children ...string) {
 	n.t.Helper()
 	time.Sleep(3 * time.Hour)
+	n.skip("")
+	time.Sleep(time.Hour)
 	if run := ok(n.Status(n.t.Context(), "a")); run.Status != status {
 		n.t.Errorf("the run is %s (%.120s), want %s", run.Status, run.Error, status)
 	}
@@ -113,8 +115,7 @@ func TestACancellationStopsChildrenThatAreNowSequential(t *testing.T) {
 	})
 }
 
-// The added code has no sleep and no wait for a signal, so the run must not stall.
-func TestACancelledRunDoesNotStallWithoutAnAddedWait(t *testing.T) {
+func TestACancellationReachesAChildBehindAddedStepsThatTakeNoTime(t *testing.T) {
 	for name, added := range map[string]func(nursery, workflow.Ctx) error{
 		"a step depends on Now": func(n nursery, w workflow.Ctx) error {
 			return n.do(w, "audit "+workflow.Now(w, "today").Format(time.DateOnly))
@@ -190,50 +191,8 @@ func TestAnotherBranchDoesNotHideAChildFromACancellation(t *testing.T) {
 	}
 }
 
-// The child is compensating when its parent's request for a repeat leaves the queue. An operator
-// then restarts the child, which does all its work again. The parent must get that result.
-func TestAChildThatAnOperatorHasRepeatedIsNotRepeatedAgain(t *testing.T) {
-	for name, option := range map[string]workflow.RestartOption{"first step": workflow.From("book"), "beginning": workflow.FromBeginning()} {
-		t.Run(name, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				child := workflow.New("booking", func(w workflow.Ctx, _ int) (int, error) {
-					if err := l.do(w, "book"); err != nil {
-						return 0, err
-					}
-					w.OnFailure("undo", func(w workflow.Ctx) error {
-						if err := workflow.Sleep(w, "notice", 30*time.Minute); err != nil {
-							return err
-						}
-						return l.do(w, "unbook")
-					})
-					if err := workflow.Sleep(w, "packing", time.Hour); err != nil {
-						return 0, err
-					}
-					return 0, l.do(w, "ship")
-				})
-				children := ok(child.In(l.sandbox))
-				l.start(func(w workflow.Ctx) (string, error) {
-					_, err := workflow.Child(w, "booking", child, "c", 0)
-					return "", err
-				})
-				ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
-				time.Sleep(time.Minute)
-				equal(t, l.Terminate(t.Context(), "a", "stuck"), nil)
-				time.Sleep(time.Hour)
-				ok(children.Restart(t.Context(), "c", option))
-				time.Sleep(2 * time.Hour)
-				equal(t, strings.Join(l.executed(), " "), "book unbook book ship")
-
-				ok(l.Restart(t.Context(), "a"))
-				time.Sleep(2 * time.Hour)
-				equal(t, strings.Join(l.executed(), " "), "book unbook book ship")
-			})
-		})
-	}
-}
-
-// The run has cancelled its child without waiting for it. A restart must resume that child, whether
-// or not it has ended by then.
+// The run has cancelled its child without waiting for it. A restart must resume that child, once
+// that has ended.
 func TestARestartResumesAChildThatACancelledRunHasPassedOver(t *testing.T) {
 	for _, after := range []time.Duration{time.Minute, time.Hour} {
 		inLab(t, func(t *testing.T, l *lab) {
@@ -248,8 +207,13 @@ func TestARestartResumesAChildThatACancelledRunHasPassedOver(t *testing.T) {
 			l.start(asFunction(order))
 			l.deploy(asFunction(inOrder(l.doing("audit"), order)))
 			check(l.Cancel(t.Context(), "a"))
+			l.skip("")
 			time.Sleep(after)
 			l.expect(workflow.Cancelled, "")
+			if after == time.Minute {
+				l.refusesRestart("has not ended")
+				time.Sleep(time.Hour)
+			}
 			ok(l.Restart(t.Context(), "a"))
 			time.Sleep(time.Hour)
 			l.expect(workflow.Succeeded, "audit ship")

@@ -94,6 +94,7 @@ func TestACancelledRunThatReachesItsCallDoesNotStall(t *testing.T) {
 			l.start(asFunction(order))
 			l.deploy(asFunction(inOrder(l.doing("audit"), order)))
 			check(l.Cancel(t.Context(), "a"))
+			l.skip("")
 			b.open.Store(true)
 			time.Sleep(time.Hour)
 			l.expect(workflow.Cancelled, "audit release")
@@ -114,6 +115,7 @@ func TestACancellationReachesAChildBehindAnAddedStep(t *testing.T) {
 		l.start(asFunction(pay))
 		l.deploy(asFunction(inOrder(quietStep("audit"), pay)))
 		check(l.Cancel(t.Context(), "a"))
+		l.skip("")
 		b.expect(l, workflow.Cancelled, 1, 1)
 	})
 }
@@ -137,13 +139,13 @@ func TestACancelledRunStallsAtAnAddedWaitBeforeACall(t *testing.T) {
 					l.deploy(asFunction(inOrder(wait, b.paying("debit"))))
 					if waitsFirst { // the debit's result wakes the run
 						b.open.Store(true)
-						b.expect(l, workflow.Waiting, 1, 0)
+						b.expect(l, workflow.Stalled, 1, 0)
 					}
 					check(l.Cancel(t.Context(), "a"))
 					b.open.Store(true)
 					b.expect(l, workflow.Stalled, 1, 0)
 					check(l.Retry(t.Context(), "a"))
-					contains(t, l.expect(workflow.Stalled, "").Error, `before the stored step "debit"`)
+					contains(t, l.expect(workflow.Stalled, "").Error, `not reached the stored steps ["debit"]`)
 
 					l.deploy(asFunction(b.paying("debit")))
 					check(l.Retry(t.Context(), "a"))

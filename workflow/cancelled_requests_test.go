@@ -152,7 +152,7 @@ func TestACancelledChildStallsAtARenamedCall(t *testing.T) {
 		l.sandbox.Restart()
 		b.open.Store(true)
 		b.expect(l, workflow.Waiting, 1, 0)
-		contains(t, ok(children.Status(t.Context(), "c")).Error, `would repeat the stored step "debit"`)
+		contains(t, ok(children.Status(t.Context(), "c")).Error, `not reached the stored steps ["debit"]`)
 
 		children, _ = childWith(l, b.paying("debit"))
 		l.sandbox.Restart()

@@ -64,7 +64,7 @@ func TestRestartDoesNotTakeAHandledFailureForTheCause(t *testing.T) {
 					equal(t, len(repeated), 0)
 					if c.refused {
 						is(t, err, workflow.ErrCannotRestart)
-						contains(t, err, `step "coupon" or for another reason, and a restart from there repeats step "charge"`)
+						contains(t, err, `would repeat step "charge"`)
 						l.expect(workflow.Failed, "!coupon charge")
 						return
 					}
@@ -136,7 +136,12 @@ func TestRestartFindsTheCause(t *testing.T) {
 					l.start(version(failure))
 					l.expect(workflow.Failed, c.before)
 					l.deploy(version(nil))
-					ok(l.Restart(t.Context(), "a"))
+					var options []workflow.RestartOption
+					if name == "before a cleanup" { // the restart goes back before a step that has succeeded
+						l.refusesRestart(`dry run from "charge"`)
+						options = append(options, workflow.From("charge"))
+					}
+					ok(l.Restart(t.Context(), "a", options...))
 					l.expect(workflow.Succeeded, c.before+" "+c.after)
 				})
 			})
@@ -187,18 +192,6 @@ func TestRestartRepeatsABranchThatTheFailureHasCancelled(t *testing.T) {
 	})
 }
 
-func TestRestartKeepsNoStepWhoseCompensationIsRunning(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		l.start(func(w workflow.Ctx) (string, error) {
-			check(l.do(w, "reserve"))
-			w.OnFailure("undo", func(w workflow.Ctx) error { return pause(w, "release", 2*time.Minute) })
-			return "", l.refuse(w, "charge", errDeclined)
-		})
-		_, err := l.Restart(t.Context(), "a")
-		contains(t, err, `restart from "reserve"`)
-	})
-}
-
 func TestRestartKeepsTheStepsOfOtherBranches(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		version := func(failure error) function {
@@ -209,12 +202,12 @@ func TestRestartKeepsTheStepsOfOtherBranches(t *testing.T) {
 				})
 				ok(payment.Get(w))
 				_, err := mail.Get(w)
-				return "", errors.Join(err, l.do(w, "report"))
+				return "", err
 			}
 		}
 		l.start(version(errDeclined))
 		l.deploy(version(nil))
-		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a")))), "[report]")
-		l.expect(workflow.Succeeded, "!mail charge report mail report")
+		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a")))), "[]")
+		l.expect(workflow.Succeeded, "!mail charge mail")
 	})
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -52,6 +51,11 @@ func TestARepeatedChildGetsItsParentsNewInput(t *testing.T) {
 				})
 				var price atomic.Int32
 				l.start(quoting(&price, child))
+				if first == "waits" {
+					l.refusesRestart("has not ended", workflow.From("quote"))
+					check(l.Cancel(t.Context(), "a"))
+					l.expect(workflow.Cancelled, "check 0")
+				}
 				price.Store(5)
 				ok(l.Restart(t.Context(), "a", workflow.From("quote")))
 				l.expect(workflow.Succeeded, "check 0 check 5")
@@ -80,6 +84,7 @@ func TestARepeatedChildRepeatsAllItsTurnsAndTheirChildren(t *testing.T) {
 			return turn, nil
 		})
 		l.start(quoting(new(atomic.Int32), child))
+		l.expect(workflow.Succeeded, "p0 p1 p2")
 		for i, effects := range []string{"p0 p1 p2 p0 p1 p2", "p0 p1 p2 p0 p1 p2 p0 p1 p2"} {
 			ok(l.Restart(t.Context(), "a", workflow.From("order")))
 			l.expect(workflow.Succeeded, effects)
@@ -146,102 +151,10 @@ func (l *lab) slowlyUndone() (childFlow, *workflow.Runs[int, int]) {
 	})
 }
 
-func TestRestartWhileAChildCompensates(t *testing.T) {
-	for _, then := range []string{"nothing", "cancel", "terminate"} {
-		t.Run(then, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				ctx := t.Context()
-				child, children := l.slowlyUndone()
-				l.start(quoting(new(atomic.Int32), child))
-				check(l.Cancel(ctx, "a"))
-				l.expect(workflow.Waiting, "book")
-				ok(l.Restart(ctx, "a"))
-				l.expect(workflow.Waiting, "book")
-				l.sandbox.Restart()
-				switch then {
-				case "cancel":
-					check(l.Cancel(ctx, "a"))
-					time.Sleep(time.Hour)
-					l.expect(workflow.Cancelled, "book free")
-				case "terminate":
-					check(children.Terminate(ctx, "c", ""))
-					contains(t, l.expect(workflow.Failed, "book").Error, "terminated")
-				default:
-					time.Sleep(time.Hour)
-					check(ping.Send(ctx, children, "c", 7))
-					l.expect(workflow.Succeeded, "book free book")
-					equal(t, l.result(), "7<nil>")
-				}
-			})
-		})
-	}
-}
-
-func TestRestartDoesNotInterruptAChildsOwnCompensations(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		child, children := l.slowlyUndone()
-		l.start(quoting(new(atomic.Int32), child))
-		check(ping.Send(t.Context(), children, "c", -1))
-		time.Sleep(time.Minute)
-		ok(l.Restart(t.Context(), "a", workflow.From("quote")))
-		time.Sleep(time.Hour)
-		l.expect(workflow.Failed, "book free book free") // it takes its signal again
-	})
-}
-
-// The child's restart takes back the cancellation by its parent's restart. The parent must neither
-// interrupt that work, nor take its result for the answer to a new input.
-func TestAParentRepeatsARestartedChildOnceThatHasEnded(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		ctx := t.Context()
-		child, children := l.slowlyUndone()
-		var price atomic.Int32
-		l.start(func(w workflow.Ctx) (string, error) {
-			if err := workflow.Sleep(w, "sleep", 30*time.Second); err != nil {
-				return "", err
-			}
-			return quoting(&price, child)(w)
-		})
-		price.Store(5)
-		ok(l.Restart(ctx, "a", workflow.FromBeginning()))
-		time.Sleep(time.Second)
-		ok(children.Restart(ctx, "c", workflow.FromBeginning()))
-		time.Sleep(time.Hour)
-		l.expect(workflow.Waiting, "book book")
-
-		check(ping.Send(ctx, children, "c", 7))
-		l.expect(workflow.Succeeded, "book book book") // one for the start, and one for each restart
-		equal(t, l.result(), "12<nil>")
-	})
-}
-
-func TestARunningChildCompensatesAtItsParentsRestart(t *testing.T) {
-	for _, then := range []string{"repeated", "cancelled"} {
-		inLab(t, func(t *testing.T, l *lab) {
-			child, _ := l.slowlyUndone()
-			l.start(func(w workflow.Ctx) (string, error) {
-				if err := workflow.Sleep(w, "sleep", 30*time.Second); err != nil {
-					return "", err
-				}
-				return quoting(new(atomic.Int32), child)(w)
-			})
-			equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", workflow.FromBeginning())))), "[order quote]")
-			if then == "cancelled" {
-				check(l.Cancel(t.Context(), "a"))
-				time.Sleep(time.Hour)
-				l.expect(workflow.Cancelled, "book free")
-				return
-			}
-			time.Sleep(time.Hour)
-			l.expect(workflow.Waiting, "book free book")
-		})
-	}
-}
-
 func TestRestartRefusesToRepeatAChildsStepThatWasNotUndone(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		broken := set()
-		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+		child, children := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
 			check(l.do(w, "lock"))
 			w.Finally("finally", func(w workflow.Ctx) error { return l.do(w, "unlock") })
 			check(l.do(w, "charge"))
@@ -250,8 +163,11 @@ func TestRestartRefusesToRepeatAChildsStepThatWasNotUndone(t *testing.T) {
 		l.start(quoting(new(atomic.Int32), child))
 		broken.Store(false)
 		_, err := l.Restart(t.Context(), "a")
-		contains(t, err, `would also repeat its step "charge"`)
-		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", workflow.From("order"))))), "[order]")
+		contains(t, err, `would keep step "lock"`)
+		contains(t, err, "with the child first")
+		equal(t, fmt.Sprint(names(ok(children.Restart(t.Context(), "c", workflow.From("lock"))))), "[charge lock]")
+		ok(children.Result(t.Context(), "c"))
+		ok(l.Restart(t.Context(), "a"))
 		l.expect(workflow.Succeeded, "lock charge !ship unlock lock charge ship unlock")
 	})
 }
@@ -279,7 +195,10 @@ func TestAFailedChildIsRepeatedIfItsWorkMayBeUndone(t *testing.T) {
 				})
 				broken.Store(false)
 				var options []workflow.RestartOption
-				if how == "from the start" {
+				if how == "refunded" {
+					l.refusesRestart(`would keep its step "charge"`)
+				}
+				if how == "from the start" || how == "refunded" {
 					options = append(options, workflow.FromBeginning())
 				} else if how == "expired" {
 					time.Sleep(2 * time.Hour)
@@ -364,13 +283,12 @@ func TestRestartResumesAChildIfOnlyALaterStepWasUndone(t *testing.T) {
 		})
 		l.start(func(w workflow.Ctx) (string, error) {
 			_, err := workflow.Child(w, "order", child, "c", 0)
-			check(l.do(w, "reserve"))
-			l.undo(w, "release")
+			check(l.paired("reserve")(w))
 			return "", err
 		})
 		broken.Store(false)
 		ok(l.Restart(t.Context(), "a"))
-		l.expect(workflow.Succeeded, "charge !ship reserve release ship reserve")
+		l.expect(workflow.Succeeded, "charge !ship reserve -reserve ship reserve")
 	})
 }
 
@@ -411,49 +329,6 @@ func TestARepeatedDetachWithAChildIDStartsAnotherRun(t *testing.T) {
 		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", workflow.From("quote"))))), "[mail quote]")
 		l.expect(workflow.Succeeded, "mail 0 mail 5")
 	})
-}
-
-func TestRestartIgnoresAChildsEarlierResult(t *testing.T) {
-	bubble(t, "one node", func(t *testing.T) {
-		var price atomic.Int32
-		child := workflow.New("child", func(w workflow.Ctx, n int) (int, error) {
-			_, err := ping.Wait(w, "wait", entity.Forever)
-			return n, err
-		})
-		db := &heldInbox{plainStore: plainStore{store.NewMemory()}}
-		var children *workflow.Runs[int, int]
-		runs := troupetest.New(t, 1, func(n *troupe.Node) (testRuns, error) {
-			children = ok(child.Join(n, few))
-			return declare(quoting(&price, child)).Join(n, few)
-		}, func(_ int, c *troupe.Config) { c.Store = db }).App(0)
-		check(runs.Start(t.Context(), "a", none))
-		time.Sleep(time.Minute)
-		db.held.Store(true)
-		check(ping.Send(t.Context(), children, "c", 0))
-		time.Sleep(time.Second)
-		price.Store(5)
-		ok(runs.Restart(t.Context(), "a", workflow.From("quote")))
-		time.Sleep(time.Second)
-		db.held.Store(false)
-		equal(t, ok(runs.Result(t.Context(), "a")), "5")
-	})
-}
-
-// A heldInbox can stop the delivery of messages to the workflow "test".
-type heldInbox struct {
-	plainStore
-	held atomic.Bool
-}
-
-func (s *heldInbox) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
-	if s.held.Load() && r.Type == "workflow.test" {
-		return nil, errors.New("the inbox cannot be read")
-	}
-	return s.Memory.Receive(ctx, r, entities, now)
-}
-
-func sharedStore(db store.Store) func(int, *troupe.Config) {
-	return func(_ int, c *troupe.Config) { c.Store = db }
 }
 
 func TestANewRunDoesNotInheritTheEndOfAChild(t *testing.T) {
@@ -563,17 +438,6 @@ func TestChildIDIsUniqueToItsRunTurnAndItem(t *testing.T) {
 	})
 }
 
-func TestResettingAChildIsNotSeenByItsParent(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		child, children := l.slowlyUndone()
-		l.start(quoting(new(atomic.Int32), child))
-		ok(children.Restart(t.Context(), "c", workflow.FromBeginning()))
-		l.expect(workflow.Waiting, "book book")
-		check(ping.Send(t.Context(), children, "c", 7))
-		equal(t, l.result(), "7<nil>")
-	})
-}
-
 func TestRestartFindsASharedChildThatEndedAfterItsParent(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		ctx := t.Context()
@@ -595,7 +459,12 @@ func TestRestartRepeatsAChildThatAnOperatorHasCancelled(t *testing.T) {
 		l.start(quoting(new(atomic.Int32), child))
 		check(children.Cancel(ctx, "c"))
 		equal(t, l.result(), "workflow: cancelled")
-		ok(l.Restart(ctx, "a"))
+		l.refusesRestart(`would keep step "book"`)
+		ok(l.Restart(ctx, "a", workflow.From("quote")))
 		l.expect(workflow.Waiting, "book free book")
 	})
+}
+
+func sharedStore(db store.Store) func(int, *troupe.Config) {
+	return func(_ int, c *troupe.Config) { c.Store = db }
 }

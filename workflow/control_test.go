@@ -289,7 +289,7 @@ func TestRestartKeepsEarlierStepsAndTheKeysOfUnknownOutcomes(t *testing.T) {
 		is(t, err, workflow.ErrCannotRestart)
 		_, err = l.Restart(ctx, "a", workflow.From("typo"))
 		contains(t, err, `no step "typo"`)
-		equal(t, fmt.Sprint(names(ok(l.Restart(ctx, "a", workflow.From("approval"), workflow.DryRun())))), "[charge reserve ship]")
+		equal(t, fmt.Sprint(names(ok(l.Restart(ctx, "a", workflow.From("approval"), workflow.DryRun())))), "[approval charge reserve ship]")
 		expect(workflow.Succeeded, "load ship", "1 2")
 		for range 2 {
 			ok(l.Restart(entity.WithKey(ctx, "k"), "a", workflow.From("approval")))
@@ -316,7 +316,7 @@ func TestRestartKeepsNoCompensatedStep(t *testing.T) {
 		for _, options := range [][]workflow.RestartOption{nil, {workflow.From("charge")}, {workflow.DryRun()}} {
 			_, err := l.Restart(t.Context(), "a", options...)
 			is(t, err, workflow.ErrCannotRestart)
-			contains(t, err, `compensation "on release" has run, and may have undone a step that would be kept; restart from "load" only if the steps ["load" "reserve"] were undone or may be repeated`)
+			contains(t, err, `would keep step "load", which compensation "on release" may have undone; make a dry run from "reserve", and restart from there only if the steps that it keeps were not undone`)
 		}
 		broken.Store(true)
 		ok(l.Restart(t.Context(), "a", workflow.From("reserve")))
@@ -351,7 +351,11 @@ func TestRestartOfARunThatWasStopped(t *testing.T) {
 				} else if how == "terminated" {
 					check(l.Terminate(ctx, "a", ""))
 				}
-				ok(l.Restart(ctx, "a"))
+				if how == "running" {
+					l.refusesRestart("has not ended")
+				} else {
+					ok(l.Restart(ctx, "a"))
+				}
 				equal(t, l.expect(workflow.Waiting, "first in child").Cancelling, false)
 				check(ping.Send(ctx, children, "c", 7))
 				equal(t, l.result(), "7 1<nil>")
@@ -368,6 +372,8 @@ func TestWakeExecutesARunWhoseWaitWasRemoved(t *testing.T) {
 		l.deploy(func(w workflow.Ctx) (string, error) { return "", l.do(w, "step") })
 		equal(t, l.Retry(t.Context(), "a"), error(workflow.ErrNotStalled))
 		check(l.Wake(t.Context(), "a"))
+		l.expect(workflow.Stalled, "")
+		ok(l.Skip(t.Context(), "a"))
 		l.expect(workflow.Succeeded, "step")
 		equal(t, l.Wake(t.Context(), "a"), error(workflow.ErrFinished))
 	})
@@ -429,11 +435,17 @@ func TestReplayReportsStepsForThePast(t *testing.T) {
 		finished := ok(l.Export(t.Context(), "a"))
 		l.deploy(version(0))
 		_, err := l.Replay(t.Context(), "past", waiting)
-		contains(t, err, `3 new steps at places that the run had passed: ["receipt 0" "receipt 1" "receipt 2"]`)
+		contains(t, err, `it has asked for "receipt 0"`)
 		l.deploy(version(11))
 		ok(l.Replay(t.Context(), "future", waiting))
 		_, err = l.Replay(t.Context(), "finished", finished)
-		contains(t, err, `["receipt 11"]`)
+		contains(t, err, `it has asked for "receipt 11"`)
+		l.deploy(func(w workflow.Ctx) (string, error) {
+			ok(version(12)(w))
+			return "", l.do(w, "farewell")
+		})
+		_, err = l.Replay(t.Context(), "longer", finished)
+		contains(t, err, `1 new steps at places that the run had passed: ["farewell"]`)
 	})
 }
 
@@ -477,7 +489,8 @@ func TestRestartRepeatsWhatACompensationHasUndone(t *testing.T) {
 		})
 		check(l.Cancel(ctx, "a"))
 		l.expect(workflow.Cancelled, "book void free")
-		equal(t, fmt.Sprint(names(ok(l.Restart(ctx, "a", workflow.From("book"))))), "[book charge]")
+		l.refusesRestart("NewKeys", workflow.From("book"))
+		equal(t, fmt.Sprint(names(ok(l.Restart(ctx, "a", workflow.From("book"), workflow.NewKeys("charge"))))), "[book charge]")
 		l.expect(workflow.Waiting, "book void free book")
 		check(l.Cancel(ctx, "a"))
 		l.expect(workflow.Cancelled, "book void free book void free")
@@ -498,7 +511,8 @@ func TestRestartRepeatsOnlyTheItemsThatFailed(t *testing.T) {
 			return "", errors.Join(err, l.do(w, "report"))
 		})
 		broken.Store(false)
-		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a")))), "[report]")
+		l.refusesRestart(`would repeat step "report", which has succeeded and has no Undo; if a dry run from "payouts/1/1"`)
+		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", workflow.From("payouts/1/1"))))), "[report]")
 		l.expect(workflow.Succeeded, "0 !1 2 !3 4 report 1 3 report")
 	})
 }
@@ -517,9 +531,10 @@ func TestReplayReportsARenamedWaitAndARemovedCompensation(t *testing.T) {
 		synctest.Wait()
 		exported := ok(l.Export(t.Context(), "a"))
 		for want, changed := range map[string]function{
-			`had passed: ["renamed"]`:           version("renamed", "undo", "sleep"),
+			`asked for "renamed"`:               version("renamed", "undo", "sleep"),
 			`"on undo" is no longer registered`: version("approval", "other", "sleep"),
-			"<nil>":                             version("approval", "undo", "other"),
+			`stored steps ["sleep"]`:            version("approval", "undo", "other"),
+			"<nil>":                             version("approval", "undo", "sleep"),
 		} {
 			l.deploy(changed)
 			_, err := l.Replay(t.Context(), want, exported)

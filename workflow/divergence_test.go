@@ -23,8 +23,6 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-var strict = workflow.StrictReplay()
-
 // A logText collects what Sandboxes log.
 type logText struct {
 	mu   sync.Mutex
@@ -75,14 +73,14 @@ func TestADivergedRunStallsBeforeItsNextEffect(t *testing.T) {
 	for _, accept := range []bool{false, true} {
 		inLab(t, func(t *testing.T, l *lab) {
 			var flag atomic.Bool
-			l.start(chargeByFlag(l, &flag, false), strict)
+			l.start(chargeByFlag(l, &flag, false))
 			flag.Store(true)
 			_, err := l.Result(t.Context(), "a")
 			matches(t, err, flagReport)
 			check(l.Retry(t.Context(), "a")) // the cause is still there
 			matches(t, l.expect(workflow.Stalled, "old").Divergence, flagReport)
 			if accept {
-				ok(l.Restart(t.Context(), "a"))
+				ok(l.Skip(t.Context(), "a"))
 				equal(t, l.expect(workflow.Succeeded, "old new ship").Divergence, "")
 			} else {
 				flag.Store(false)
@@ -97,28 +95,15 @@ func TestAFlagInAStepMayChange(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		var flag atomic.Bool
 		log := captureLog(t)
-		l.start(chargeByFlag(l, &flag, true), strict)
+		l.start(chargeByFlag(l, &flag, true))
 		flag.Store(true)
 		time.Sleep(time.Hour)
 		equal(t, l.expect(workflow.Succeeded, "old ship").Divergence+log.String(), "")
 	})
 }
 
-func TestByDefaultADivergenceIsOnlyReported(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		var flag atomic.Bool
-		log := captureLog(t)
-		l.start(chargeByFlag(l, &flag, false))
-		flag.Store(true)
-		check(l.Wake(t.Context(), "a"))
-		time.Sleep(time.Hour)
-		matches(t, l.expect(workflow.Succeeded, "old new ship").Divergence, flagReport)
-		equal(t, strings.Count(log.String(), "run diverged"), 1)
-	})
-}
-
 func TestWhyNamesADivergedRun(t *testing.T) {
-	for _, option := range []workflow.Option{strict, workflow.Version(0)} {
+	for _, option := range []workflow.Option{workflow.Version(0)} {
 		synctest.Test(t, func(t *testing.T) {
 			var flag atomic.Bool
 			s := newSite(t, 1, chargeByFlag(new(lab), &flag, false), option)
@@ -148,12 +133,12 @@ func TestAPaidOrderDoesNotExpireInAReplay(t *testing.T) {
 				return "", cmp.Or(l.do(w, "charge"), workflow.Sleep(w, "packing", time.Hour))
 			}
 		}
-		l.start(order(func(workflow.Ctx) time.Time { return time.Now() }), strict)
+		l.start(order(func(workflow.Ctx) time.Time { return time.Now() }))
 		time.Sleep(time.Hour)
 		matches(t, l.expect(workflow.Stalled, "charge").Error, `function at workflow_test.go:\d+ has not reached the stored steps \["charge" "packing"\]`)
 
 		deadline = time.Now().Add(10 * time.Minute)
-		l.deploy(order(func(w workflow.Ctx) time.Time { return workflow.Now(w, "placed") }), strict)
+		l.deploy(order(func(w workflow.Ctx) time.Time { return workflow.Now(w, "placed") }))
 		check(l.Retry(t.Context(), "a"))
 		l.expect(workflow.Succeeded, "charge") // so the failure was not stored
 		check(l.Start(t.Context(), "b", none))
@@ -179,7 +164,7 @@ func TestASandboxReplaysAfterEveryStep(t *testing.T) {
 			charged := ok(workflow.Step(w, "charge", func(context.Context) (string, error) { return fmt.Sprint(assigned, returned), nil }))
 			_, err := slow.Get(w)
 			return charged, err
-		}, strict)
+		})
 		equal(t, ok(l.Result(t.Context(), "a")), "0 500")
 		equal(t, strings.Count(log.String(), "\n"), 3)
 	})
@@ -202,7 +187,7 @@ func TestCallsInTheOrderOfAMapDiverge(t *testing.T) {
 					ok(workflow.Call(w, fmt.Sprint("pay ", i), Reserve, seller, 1))
 				}
 				return "", nil
-			}, strict)
+			})
 			_, err := l.Result(t.Context(), "a")
 			matches(t, err, want)
 			for seller := range shares {
@@ -223,48 +208,46 @@ func TestWhichDeploymentsDiverge(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		code
-		stalls, reported bool // with and without the option
+		stalls bool
 	}{
-		"reordered":      {code{"b a", debit, pong}, false, false},
-		"versioned":      {code{"a versioned b", debit, pong}, false, false},
-		"added":          {code{"a c b", debit, pong}, true, false},
-		"removed":        {code{"a", debit, pong}, true, true},
-		"another method": {code{"a b", credit, pong}, true, true},
-		"another signal": {code{"a b", debit, workflow.NewSignal[int]("other")}, true, true},
+		"reordered":      {code{"b a", debit, pong}, false},
+		"versioned":      {code{"a versioned b", debit, pong}, false},
+		"added":          {code{"a c b", debit, pong}, true},
+		"removed":        {code{"a", debit, pong}, true},
+		"another method": {code{"a b", credit, pong}, true},
+		"another signal": {code{"a b", debit, workflow.NewSignal[int]("other")}, true},
 	} {
-		for isStrict, option := range map[bool]workflow.Option{true: strict, false: workflow.Version(0)} {
-			t.Run(fmt.Sprint(name, " ", isStrict), func(t *testing.T) {
-				inLab(t, func(t *testing.T, l *lab) {
-					build := func(c code) function {
-						return func(w workflow.Ctx) (string, error) {
-							for step := range strings.FieldsSeq(c.steps) {
-								if step != "versioned" || w.Version() > 0 {
-									check(l.do(w, step))
-								}
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				build := func(c code) function {
+					return func(w workflow.Ctx) (string, error) {
+						for step := range strings.FieldsSeq(c.steps) {
+							if step != "versioned" || w.Version() > 0 {
+								check(l.do(w, step))
 							}
-							ok(workflow.Call(w, "call", c.method, w.ID(), 0))
-							_, err := c.signal.Wait(w, "wait", time.Hour)
-							return "", err
 						}
+						ok(workflow.Call(w, "call", c.method, w.ID(), 0))
+						_, err := c.signal.Wait(w, "wait", time.Hour)
+						return "", err
 					}
-					ok(tills.In(l.sandbox))
-					l.start(build(code{"a b", debit, pong}), option)
-					exported := ok(l.Export(t.Context(), "a"))
-					l.deploy(build(c.code), option, workflow.Version(1))
-					check(l.Wake(t.Context(), "a"))
-					time.Sleep(time.Minute)
-					run, stalls := ok(l.Status(t.Context(), "a")), isStrict && c.stalls
-					equal(t, run.Status == workflow.Stalled, stalls)
-					equal(t, run.Divergence != "", stalls || c.reported)
-					_, err := l.Replay(t.Context(), "copy", exported)
-					equal(t, strings.Contains(fmt.Sprint(err), "diverged"), stalls)
+				}
+				ok(tills.In(l.sandbox))
+				l.start(build(code{"a b", debit, pong}))
+				exported := ok(l.Export(t.Context(), "a"))
+				l.deploy(build(c.code), workflow.Version(1))
+				check(l.Wake(t.Context(), "a"))
+				time.Sleep(time.Minute)
+				run, stalls := ok(l.Status(t.Context(), "a")), c.stalls
+				equal(t, run.Status == workflow.Stalled, stalls)
+				equal(t, run.Divergence != "", stalls)
+				_, err := l.Replay(t.Context(), "copy", exported)
+				equal(t, strings.Contains(fmt.Sprint(err), "diverged"), stalls)
 
-					of06 := regexp.MustCompile(`,\s*"digest": ".*"`).ReplaceAll(exported, nil)
-					run, _ = l.Replay(t.Context(), "as release 0.6.0 stores it", of06)
-					equal(t, run.Divergence+string(run.Status), "waiting")
-				})
+				of06 := regexp.MustCompile(`,\s*"digest": ".*"`).ReplaceAll(exported, nil)
+				run, _ = l.Replay(t.Context(), "as release 0.6.0 stores it", of06)
+				equal(t, run.Divergence+string(run.Status), "waiting")
 			})
-		}
+		})
 	}
 }
 
@@ -275,7 +258,7 @@ func TestACompensationCanDiverge(t *testing.T) {
 			w.OnFailure("second", func(w workflow.Ctx) error { _, err := chargeByFlag(l, &flag, false)(w); return err })
 			l.undo(w, "first")
 			return "", errors.New("failed")
-		}, strict)
+		})
 		flag.Store(true)
 		time.Sleep(time.Hour)
 		matches(t, l.expect(workflow.Stalled, "first old").Divergence, flagReport)
@@ -317,7 +300,7 @@ func TestAmountsInTheOrderOfAMapDiverge(t *testing.T) {
 				ok(workflow.Call(w, fmt.Sprint("pay ", i), Reserve, "ledger", amount))
 			}
 			return "", nil
-		}, strict)
+		})
 		matches(t, l.result(), `call "pay \d+" at divergence_test.go:\d+ is stored with another argument`)
 	})
 }
@@ -364,19 +347,19 @@ func TestWhichArgumentsDiverge(t *testing.T) {
 			t.Run(name+" "+kind, func(t *testing.T) {
 				var exported []byte
 				inLab(t, func(t *testing.T, l *lab) {
-					l.start(passing(l, kind, c.codec, before{shares}), strict)
+					l.start(passing(l, kind, c.codec, before{shares}))
 					time.Sleep(time.Minute)
 					exported = ok(l.Export(t.Context(), "a"))
-					l.deploy(passing(l, kind, c.codec, c.value), strict)
+					l.deploy(passing(l, kind, c.codec, c.value))
 					equal(t, strings.Contains(l.result(), "another argument"), c.stalls)
 					if c.stalls {
-						ok(l.Restart(t.Context(), "a"))
+						ok(l.Skip(t.Context(), "a"))
 					}
 					ok(l.Result(t.Context(), "a"))
 				})
 				inLab(t, func(t *testing.T, l *lab) {
 					time.Sleep(time.Second)
-					l.deploy(passing(l, kind, c.codec, c.value), strict)
+					l.deploy(passing(l, kind, c.codec, c.value))
 					_, err := l.Replay(t.Context(), "a", exported)
 					equal(t, err != nil, c.stalls)
 					ok(l.Replay(t.Context(), "another ID", exported))
@@ -388,7 +371,7 @@ func TestWhichArgumentsDiverge(t *testing.T) {
 
 func TestASandboxReturnsEveryStallOfAStrictRun(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
-		l.start(func(w workflow.Ctx) (string, error) { return "", cmp.Or(l.do(w, "pay"), l.do(w, "pay")) }, strict)
+		l.start(func(w workflow.Ctx) (string, error) { return "", cmp.Or(l.do(w, "pay"), l.do(w, "pay")) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := l.Result(ctx, "a")
@@ -409,7 +392,7 @@ func (r *cachedRate) UnmarshalText([]byte) error {
 func TestAnArgumentWithTheSameEncodingDoesNotDiverge(t *testing.T) {
 	for _, kind := range []string{"call", "child"} {
 		inLab(t, func(t *testing.T, l *lab) {
-			l.start(passing(l, kind, wire.JSON, cachedRate{}), strict)
+			l.start(passing(l, kind, wire.JSON, cachedRate{}))
 			equal(t, l.result(), "<nil>")
 		})
 	}

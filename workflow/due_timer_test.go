@@ -36,7 +36,7 @@ func TestATimerThatBecomesDueDuringAnExecutionFires(t *testing.T) {
 					}
 				}
 				return "done", nil
-			}, workflow.StrictReplay()).In(sandbox)
+			}).In(sandbox)
 			check(err)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()

@@ -14,7 +14,7 @@ import (
 var (
 	Added      = workflow.NewSignal[string]("added")
 	CheckedOut = workflow.NewSignal[entity.None]("checked-out")
-	Cart       = workflow.New("cart", cart, workflow.StrictReplay())
+	Cart       = workflow.New("cart", cart)
 )
 
 func cart(w workflow.Ctx, items []string) ([]string, error) {
@@ -57,7 +57,7 @@ func ExampleSelect() {
 			w.SetProgress("overdue") // the approval is still awaited
 		}
 		return approval.Get(w)
-	}, workflow.StrictReplay()).In(sandbox)
+	}).In(sandbox)
 	check(err)
 	ctx := context.Background()
 	check(reviews.Start(ctx, "budget", entity.None{}))
@@ -78,7 +78,7 @@ func ExampleSelect() {
 func ExampleEach() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	audit := workflow.New("audit", func(_ workflow.Ctx, pages int) (int, error) { return pages, nil }, workflow.StrictReplay())
+	audit := workflow.New("audit", func(_ workflow.Ctx, pages int) (int, error) { return pages, nil })
 	audits, err := audit.In(sandbox)
 	check(err)
 	crawls, err := workflow.New("crawl", func(w workflow.Ctx, urls []string) ([]string, error) {
@@ -86,7 +86,7 @@ func ExampleEach() {
 		return workflow.Each(w, "pages", urls, 10, func(w workflow.Ctx, url string) (string, error) {
 			return workflow.Step(w, "fetch", func(context.Context) (string, error) { return strings.ToUpper(url), nil })
 		})
-	}, workflow.StrictReplay()).In(sandbox)
+	}).In(sandbox)
 	check(err)
 	ctx := context.Background()
 	check(crawls.Start(ctx, "docs", []string{"a", "b"}))
@@ -123,7 +123,7 @@ func void(invoice, _ string) error {
 func ExampleDeadline() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	collections, err := workflow.New("collect", collect, workflow.Deadline(50*time.Millisecond), workflow.StrictReplay()).In(sandbox)
+	collections, err := workflow.New("collect", collect, workflow.Deadline(50*time.Millisecond)).In(sandbox)
 	check(err)
 	ctx := context.Background()
 	check(collections.Start(ctx, "1", "invoice-1"))
@@ -185,7 +185,7 @@ func ExampleStartOnSignal() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx := context.Background()
-	uploads, err := workflow.New("upload", upload, workflow.StartOnSignal(), workflow.StrictReplay()).In(sandbox)
+	uploads, err := workflow.New("upload", upload, workflow.StartOnSignal()).In(sandbox)
 	check(err)
 	for _, line := range []string{"a", "b", "c", "d"} {
 		check(Logged.SendOrStart(ctx, uploads, "device-1", "logs", line))
@@ -200,12 +200,12 @@ func ExampleStartOnSignal() {
 func ExampleCtx_ChildID() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	label := workflow.New("label", func(_ workflow.Ctx, address string) (string, error) { return "to " + address, nil }, workflow.StrictReplay())
+	label := workflow.New("label", func(_ workflow.Ctx, address string) (string, error) { return "to " + address, nil })
 	_, err := label.In(sandbox)
 	check(err)
 	parcels, err := workflow.New("parcel", func(w workflow.Ctx, address string) (string, error) {
 		return workflow.Child(w, "label", label, w.ChildID("label"), address)
-	}, workflow.StrictReplay()).In(sandbox)
+	}).In(sandbox)
 	check(err)
 	ctx := context.Background()
 	for _, address := range []string{"Oslo", "Lima"} {

@@ -59,7 +59,7 @@ func Example_encryption() {
 		runs, err := workflow.New("verify", func(w workflow.Ctx, phone string) (string, error) {
 			entered, err := code.Wait(w, "code", time.Hour)
 			return phone + " entered " + entered, err
-		}, workflow.Codec(keys), workflow.StrictReplay()).In(sandbox)
+		}, workflow.Codec(keys)).In(sandbox)
 		check(err)
 		return runs
 	}

@@ -22,7 +22,7 @@ func ExampleSleep() {
 		}
 		return 0, workflow.Continue(w, month+1)
 	}
-	Subscriptions := workflow.New("subscription", subscription, workflow.StrictReplay())
+	Subscriptions := workflow.New("subscription", subscription)
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Subscriptions)
@@ -39,7 +39,7 @@ func ExampleSleep() {
 func ExampleChild_forEachEntity() {
 	Restock := workflow.New("restock", func(w workflow.Ctx, id string) (int, error) {
 		return workflow.Call(w, "reserve", Reserve, id, 10)
-	}, workflow.StrictReplay())
+	})
 	nightly := func(w workflow.Ctx, due time.Time) ([]int, error) {
 		ids, err := workflow.Step(w, "list", func(ctx context.Context) (ids []string, _ error) {
 			for id, err := range Stocks.From(ctx).IDs(ctx, "") {
@@ -58,12 +58,12 @@ func ExampleChild_forEachEntity() {
 			return workflow.Child(w, "restock", Restock, entity.JoinID(day, id), id)
 		})
 	}
-	Nightly := workflow.New("nightly", nightly, workflow.StrictReplay())
+	Nightly := workflow.New("nightly", nightly)
 	Large := workflow.New("large", func(w workflow.Ctx, day string) (int, error) {
 		return workflow.Sweep(w, "stocks", Stocks.IDs(""), 200, func(ctx context.Context, id string) error {
 			return Restock.From(ctx).Start(ctx, entity.JoinID(day, id), id)
 		})
-	}, workflow.StrictReplay())
+	})
 
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
@@ -108,7 +108,7 @@ func ExampleNew() {
 		return workflow.Step(w, "send", func(context.Context) (string, error) {
 			return "Hello, " + name, nil // I/O goes here, and is retried
 		})
-	}, workflow.StrictReplay())
+	})
 
 	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
@@ -135,7 +135,7 @@ func ExampleVersion() {
 	}
 	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
-	runs, err := workflow.New("pay", pay, workflow.Version(2), workflow.StrictReplay()).In(sandbox)
+	runs, err := workflow.New("pay", pay, workflow.Version(2)).In(sandbox)
 	check(err)
 	check(runs.Start(ctx, "order-1", entity.None{}))
 	fmt.Println(runs.Result(ctx, "order-1"))

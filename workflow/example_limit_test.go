@@ -14,7 +14,7 @@ var (
 	Exporter = entity.NewLimit("exporter", entity.PerKey(1), entity.Rate(100, time.Second))
 	Export   = workflow.New("export", func(w workflow.Ctx, tenant string) (string, error) {
 		return workflow.Step(w, "export", exportFiles, Exporter.For(tenant))
-	}, workflow.StrictReplay())
+	})
 	exporting sync.Mutex // stands for a service that refuses a second request at once
 )
 

@@ -14,7 +14,7 @@ var (
 	Devices  = entity.Stored[Device]("device")
 	Update   = entity.Method(Devices, "update", (*Device).Update)
 	Firmware = entity.View(Devices, "firmware", func(d *Device, _ entity.None) (int, error) { return d.Version, nil })
-	Install  = workflow.New("install", install, workflow.StrictReplay())
+	Install  = workflow.New("install", install)
 	Updated  entity.Op[Device, entity.Result[int], entity.TaskID] // its method leads back to it
 )
 

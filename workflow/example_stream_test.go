@@ -15,7 +15,7 @@ var (
 	Tokens = entity.NewStream[string]("tokens")
 	Turn   = workflow.New("turn", func(w workflow.Ctx, _ string) (entity.None, error) {
 		return workflow.Step(w, "answer", generate, entity.Backoff(time.Millisecond, time.Second))
-	}, workflow.StrictReplay())
+	})
 )
 
 func generate(ctx context.Context) (entity.None, error) {
@@ -66,7 +66,7 @@ func Example_oldestChunk() {
 			return entity.None{}, err
 		}
 		return entity.None{}, workflow.Continue(w, turn+1)
-	}, workflow.StrictReplay()).In(sandbox)
+	}).In(sandbox)
 	check(err)
 	check(logs.Start(ctx, "build", 0))
 	_, err = logs.Result(ctx, "build")

@@ -18,7 +18,7 @@ var Samples = workflow.New("samples", func(w workflow.Ctx, shop string) (int, er
 		_, err := Reserve(entity.WithKey(ctx, workflow.ItemKey(ctx)), Stocks.From(ctx), id, 1)
 		return err
 	})
-}, workflow.StrictReplay())
+})
 
 func ExampleSweep() {
 	sandbox := entity.NewStrictSandbox()
@@ -55,7 +55,7 @@ func ExampleSweep_source() {
 			fmt.Println("invoice", n)
 			return nil
 		})
-	}, workflow.StrictReplay())
+	})
 	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	runs, err := Mailing.In(sandbox)
@@ -78,7 +78,7 @@ func ExampleManager_RetryItems() {
 			}
 			return nil
 		})
-	}, workflow.StrictReplay())
+	})
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Counts)
@@ -117,7 +117,7 @@ func ExampleSchedule() {
 		})
 	}
 	when := deliver.Every(100 * time.Millisecond) // or cron.Schedule("@daily", "Europe/Oslo")
-	Reports := workflow.New("report", report, workflow.Schedule(when), workflow.CatchUp(time.Hour), workflow.NoOverlap(), workflow.StrictReplay())
+	Reports := workflow.New("report", report, workflow.Schedule(when), workflow.CatchUp(time.Hour), workflow.NoOverlap())
 
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()

@@ -27,7 +27,7 @@ var (
 	})
 
 	Confirmed = workflow.NewSignal[entity.None]("confirmed")
-	Checkout  = workflow.New("checkout", checkout, workflow.StrictReplay())
+	Checkout  = workflow.New("checkout", checkout)
 )
 
 func checkout(w workflow.Ctx, o Order) (receipt string, err error) {
@@ -96,7 +96,7 @@ var (
 		}
 		by, err := approval.Get(w)
 		return "approved by " + by, err
-	}, workflow.StrictReplay())
+	})
 )
 
 func ExampleRace() {

@@ -21,7 +21,7 @@ func Example_undeclared() {
 		}
 		runs, err := workflow.New(name, func(w workflow.Ctx, _ int) (int, error) {
 			return 0, workflow.Sleep(w, "trial", 24*time.Hour)
-		}, workflow.StrictReplay()).Join(node)
+		}).Join(node)
 		if err != nil {
 			panic(err)
 		}

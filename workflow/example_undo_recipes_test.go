@@ -101,7 +101,7 @@ func ExampleUndoOutcome() {
 			return "", err
 		}
 		return "", errors.New("no carrier")
-	}, workflow.StrictReplay())
+	})
 	ctx, stop := joinInSandbox(Orders)
 	defer stop()
 	for _, id := range []string{"order-1", "order-2"} {
@@ -133,7 +133,7 @@ func ExampleUndoOutcome_providerThatCannotBlockAKey() {
 			return provider.Charge(entity.TaskKey(ctx))
 		}, entity.Attempts(0), entity.RetryFor(entity.Forever), entity.Uninterruptible())
 		return "", errors.Join(err, errors.New("no carrier"))
-	}, workflow.StrictReplay(), workflow.StepDefaults(entity.Backoff(time.Millisecond, time.Second)))
+	}, workflow.StepDefaults(entity.Backoff(time.Millisecond, time.Second)))
 	ctx, stop := joinInSandbox(Orders)
 	defer stop()
 	check(Orders.From(ctx).Start(ctx, "order-1", entity.None{}))
@@ -151,7 +151,7 @@ func ExampleCtx_Undo_pointOfNoReturn() {
 			return 0, err
 		}
 		return workflow.Call(w, "ship", Reserve, "coffee", 1)
-	}, workflow.StrictReplay())
+	})
 	Subscriptions := workflow.New("subscription", func(w workflow.Ctx, month int) (int, error) {
 		_, err := workflow.Child(w, "month", Month, w.ChildID("month"), entity.None{})
 		if err != nil || month == 12 {
@@ -161,7 +161,7 @@ func ExampleCtx_Undo_pointOfNoReturn() {
 			return month, err
 		}
 		return 0, workflow.Continue(w, month+1)
-	}, workflow.StrictReplay())
+	})
 	ctx, stop := joinInSandbox(Stocks, Month, Subscriptions)
 	defer stop()
 	runs := Subscriptions.From(ctx)
@@ -182,7 +182,7 @@ func ExampleCtx_Undo_pointOfNoReturn() {
 func ExampleCtx_Undo_fallback() {
 	provider := newCardProvider()
 	provider.lostReplies = 1
-	ByCard := workflow.New("by-card", provider.pay, workflow.StrictReplay())
+	ByCard := workflow.New("by-card", provider.pay)
 	sendInvoice := func(context.Context) (string, error) { return "invoice", nil }
 	Orders := workflow.New("order", func(w workflow.Ctx, none entity.None) (string, error) {
 		w.Undo("card", func(w workflow.Ctx) error { // runs only if the child has succeeded
@@ -197,7 +197,7 @@ func ExampleCtx_Undo_fallback() {
 			return receipt, err
 		}
 		return workflow.Step(w, "invoice", sendInvoice)
-	}, workflow.StrictReplay())
+	})
 	ctx, stop := joinInSandbox(ByCard, Orders)
 	defer stop()
 	check(Orders.From(ctx).Start(ctx, "order-1", entity.None{}))
@@ -230,7 +230,7 @@ func ExampleManager_Restart_webhook() {
 			settled = event.Receipt == receipt
 		}
 		return workflow.Step(w, "ship", func(context.Context) (int, error) { return webhooks, carrier }, entity.Attempts(1))
-	}, workflow.StrictReplay())
+	})
 	ctx, stop := joinInSandbox(Orders)
 	defer stop()
 	runs := Orders.From(ctx)
@@ -278,7 +278,7 @@ func ExampleCtx_Undo_keyThatSurvivesARestore() {
 			return "", err
 		}
 		return workflow.Step(w, "ship", func(context.Context) (string, error) { return receipt, carrier }, entity.Attempts(1))
-	}, workflow.StrictReplay())
+	})
 	report := func(ctx context.Context) {
 		receipt, err := Orders.From(ctx).Result(ctx, "order-1")
 		fmt.Printf("%q %v: %v\n", receipt, err, provider)

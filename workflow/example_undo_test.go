@@ -31,7 +31,7 @@ func ExampleCtx_Undo() {
 	}
 	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
-	runs, err := workflow.New("pay", pay, workflow.StrictReplay()).In(sandbox)
+	runs, err := workflow.New("pay", pay).In(sandbox)
 	check(err)
 	check(runs.Start(ctx, "order-1", entity.None{}))
 	_, err = runs.Result(ctx, "order-1")

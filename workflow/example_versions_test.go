@@ -12,7 +12,7 @@ func ExampleStartVersion() {
 	pay := func(w workflow.Ctx, _ entity.None) (int, error) { return w.Version(), nil }
 	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
-	payments := workflow.New("pay", pay, workflow.StrictReplay(), workflow.Version(2), workflow.StartVersion(1))
+	payments := workflow.New("pay", pay, workflow.Version(2), workflow.StartVersion(1))
 	runs, err := payments.In(sandbox)
 	check(err)
 	check(runs.Start(ctx, "order-1", entity.None{}))
@@ -26,7 +26,7 @@ func ExampleManager_Check() {
 	deploy := func(step string) *workflow.Runs[entity.None, int] {
 		runs, err := workflow.New("pay", func(w workflow.Ctx, _ entity.None) (int, error) {
 			return workflow.Step(w, step, func(context.Context) (int, error) { return 100, nil })
-		}, workflow.StrictReplay()).In(sandbox)
+		}).In(sandbox)
 		check(err)
 		return runs
 	}

@@ -111,8 +111,8 @@ func startModelWorld(t *testing.T, s *modelScript, plain bool) *modelWorld {
 		var errs [6]error
 		version, few := workflow.Version(int(m.deployed.Load())), entity.Sharding{Shards: s.nodes}
 		app.stocks, errs[0] = Stocks.Join(n, few)
-		app.children, errs[1] = workflow.New("child", m.run, version, workflow.StrictReplay()).Join(n, few)
-		app.root, errs[2] = workflow.New("root", m.run, version, workflow.StrictReplay(), workflow.Deadline(time.Duration(s.deadline)*time.Minute)).Join(n, few)
+		app.children, errs[1] = workflow.New("child", m.run, version).Join(n, few)
+		app.root, errs[2] = workflow.New("root", m.run, version, workflow.Deadline(time.Duration(s.deadline)*time.Minute)).Join(n, few)
 		app.relays, errs[3] = relays.Join(n, few)
 		errs[4], errs[5] = modelLimit.Join(n, few), words.Join(n, few)
 		return app, errors.Join(errs[:]...)

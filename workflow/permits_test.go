@@ -51,7 +51,8 @@ func TestAParkedRunStaysUnderControl(t *testing.T) {
 		"cancelled":  {func(ctx context.Context, l *lab) error { return l.Cancel(ctx, "a") }, workflow.Running, workflow.Cancelled, "", "undo"},
 		"terminated": {func(ctx context.Context, l *lab) error { return l.Terminate(ctx, "a", "") }, workflow.Terminated, workflow.Terminated, "", ""},
 		"restarted": {func(ctx context.Context, l *lab) error {
-			_, err := l.Restart(ctx, "a", workflow.FromBeginning())
+			check(l.Terminate(ctx, "a", ""))
+			_, err := l.Restart(ctx, "a")
 			return err
 		}, workflow.Running, workflow.Succeeded, "", "work winner-0"},
 		"ID reused": {func(ctx context.Context, l *lab) error {

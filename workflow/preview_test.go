@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,6 +28,23 @@ func (l *lab) preview(options ...workflow.RestartOption) string {
 	return fmt.Sprint(shown)
 }
 
+// differences returns the names and the warnings of what a skip would accept, in alphabetical order.
+func (l *lab) differences() string {
+	var shown []string
+	for _, s := range ok(l.Skip(l.t.Context(), "a", workflow.DryRun())) {
+		shown = append(shown, fmt.Sprintf("{%s %s}", s.Name, s.Warning))
+	}
+	slices.Sort(shown)
+	return fmt.Sprint(shown)
+}
+
+// skip expects that the run stalls with the given effects, and follows the advice of its error.
+func (l *lab) skip(effects string) {
+	l.t.Helper()
+	contains(l.t, l.expect(workflow.Stalled, effects).Error, "accept the difference with Skip")
+	ok(l.Skip(l.t.Context(), "a"))
+}
+
 func TestAPreviewNamesTheStepsThatTheCodeHasPassedOver(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		order := func(debit string) function {
@@ -35,45 +52,43 @@ func TestAPreviewNamesTheStepsThatTheCodeHasPassedOver(t *testing.T) {
 				return "", cmp.Or(l.do(w, "reserve"), l.do(w, debit), workflow.Sleep(w, "packing", time.Hour))
 			}
 		}
-		l.start(order("debit"), strict)
-		l.deploy(order("charge"), strict)
+		l.start(order("debit"))
+		l.deploy(order("charge"))
 		check(l.Wake(t.Context(), "a"))
 		l.expect(workflow.Stalled, "reserve debit")
-		equal(t, l.preview(), "[{debit passed over}]")
+		equal(t, l.differences(), "[{debit passed over} {packing passed over}]")
 		equal(t, l.preview(workflow.From("debit")), "[{debit }]")
 	})
 }
 
-func TestARestartAcceptsOnlyTheReportedDivergence(t *testing.T) {
-	for _, options := range [][]workflow.Option{nil, {strict}} {
-		inLab(t, func(t *testing.T, l *lab) {
-			stocks := ok(Stocks.In(l.sandbox))
-			order := func(first, second string) function {
-				return func(w workflow.Ctx) (string, error) {
-					ok(workflow.Call(w, first, Reserve, "bolt", 1))
-					ok(workflow.Call(w, second, Reserve, "nut", 1))
-					return "", workflow.Sleep(w, "packing", time.Hour)
-				}
+func TestASkipAcceptsOnlyTheReportedDivergence(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		stocks := ok(Stocks.In(l.sandbox))
+		order := func(first, second string) function {
+			return func(w workflow.Ctx) (string, error) {
+				ok(workflow.Call(w, first, Reserve, "bolt", 1))
+				ok(workflow.Call(w, second, Reserve, "nut", 1))
+				return "", workflow.Sleep(w, "packing", time.Hour)
 			}
-			l.start(order("bolt", "nut"), options...)
-			l.deploy(order("bolt", "take nut"), options...)
-			check(l.Wake(t.Context(), "a"))
-			l.expect(workflow.Stalled, "")
-			equal(t, l.preview(), "[{nut passed over}]")
+		}
+		l.start(order("bolt", "nut"))
+		l.deploy(order("bolt", "take nut"))
+		check(l.Wake(t.Context(), "a"))
+		l.expect(workflow.Stalled, "")
+		equal(t, l.differences(), "[{nut passed over} {packing passed over}]")
 
-			l.deploy(order("take bolt", "take nut"), options...)
-			ok(l.Restart(t.Context(), "a"))
-			time.Sleep(time.Minute)
-			equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
-			l.expect(workflow.Stalled, "")
-			matches(t, l.preview(), "{bolt passed over}")
-			ok(l.Restart(t.Context(), "a"))
-			equal(t, l.result(), "<nil>")
-		})
-	}
+		l.deploy(order("take bolt", "take nut"))
+		ok(l.Skip(t.Context(), "a"))
+		time.Sleep(time.Minute)
+		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
+		l.expect(workflow.Stalled, "")
+		matches(t, l.differences(), "{bolt passed over}")
+		ok(l.Skip(t.Context(), "a"))
+		equal(t, l.result(), "<nil>")
+	})
 }
 
-func TestOneRestartAcceptsAllChangedRequests(t *testing.T) {
+func TestOneSkipAcceptsAllChangedRequests(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		stocks := ok(Stocks.In(l.sandbox))
 		order := func(amount int, part, last string) function {
@@ -84,11 +99,11 @@ func TestOneRestartAcceptsAllChangedRequests(t *testing.T) {
 				return "", cmp.Or(l.do(w, last), workflow.Sleep(w, "packing", time.Hour))
 			}
 		}
-		l.start(order(1, "nut", "old"), strict)
-		l.deploy(order(2, "screw", "new"), strict)
+		l.start(order(1, "nut", "old"))
+		l.deploy(order(2, "screw", "new"))
 		check(l.Wake(t.Context(), "a"))
 		l.expect(workflow.Stalled, "old")
-		ok(l.Restart(t.Context(), "a"))
+		ok(l.Skip(t.Context(), "a"))
 		equal(t, l.result(), "<nil>")
 		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
 	})
@@ -107,14 +122,14 @@ func undoneTogether(l *lab, w workflow.Ctx, broken *atomic.Bool, late bool) erro
 	return err
 }
 
-func TestRestartNeitherChoosesNorAdvisesKeepingAnUndoneStep(t *testing.T) {
+func TestRestartDoesNotChooseToKeepAnUndoneStep(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		inLab(t, func(t *testing.T, l *lab) {
 			broken := set()
 			l.start(func(w workflow.Ctx) (string, error) { return "", undoneTogether(l, w, broken, late) })
 			broken.Store(false)
 			_, err := l.Restart(t.Context(), "a", workflow.DryRun())
-			contains(t, err, `restart from "reserve" only if the steps ["reserve" "charge"]`)
+			contains(t, err, `would keep step "reserve"`)
 			equal(t, l.preview(workflow.From("charge")), "[{charge } {reserve may be undone}]")
 			ok(l.Restart(t.Context(), "a", workflow.From("reserve")))
 			l.expect(workflow.Succeeded, "reserve charge !ship undo reserve charge ship")
@@ -136,20 +151,19 @@ func TestRestartNeitherChoosesNorAdvisesKeepingAnUndoneStep(t *testing.T) {
 	}
 }
 
-func TestARenamedRequestStallsByDefault(t *testing.T) {
+func TestARenamedRequestStalls(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind, before string // of the request; what the deployment adds ahead of it
 		codec        wire.Codec
 		amount       int
-		stalls       bool
 	}{
-		"call":             {"call", "", wire.CBOR, 10, true},
-		"after a new step": {"call", "step", wire.CBOR, 10, true},
-		"after a new wait": {"call", "sleep", wire.CBOR, 10, true},
-		"encrypted":        {"call", "", newRotating(), 10, true},
-		"child":            {"child", "", wire.CBOR, 10, true},
-		"another amount":   {"call", "", wire.CBOR, 0, false},
-		"the same child":   {"fixed child", "", wire.CBOR, 10, false},
+		"call":             {"call", "", wire.CBOR, 10},
+		"after a new step": {"call", "step", wire.CBOR, 10},
+		"after a new wait": {"call", "sleep", wire.CBOR, 10},
+		"encrypted":        {"call", "", newRotating(), 10},
+		"child":            {"child", "", wire.CBOR, 10},
+		"another amount":   {"call", "", wire.CBOR, 0},
+		"the same child":   {"fixed child", "", wire.CBOR, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
@@ -180,13 +194,9 @@ func TestARenamedRequestStallsByDefault(t *testing.T) {
 				l.deploy(order(c.before, "charge", c.amount))
 				time.Sleep(2 * time.Hour)
 				equal(t, ok(debit(t.Context(), client, "ann", 0)), 10)
-				stalled := ok(l.Status(t.Context(), "a")).Status == workflow.Stalled
-				equal(t, stalled, c.stalls)
-				if stalled {
-					equal(t, l.preview(), "[{debit passed over}]")
-					ok(l.Restart(t.Context(), "a"))
-					equal(t, l.result(), "<nil>")
-				}
+				contains(t, l.differences(), "{debit passed over}")
+				l.skip("")
+				equal(t, l.result(), "<nil>")
 			})
 		})
 	}
@@ -210,7 +220,7 @@ func TestRenumberedCallsStall(t *testing.T) {
 			time.Sleep(2 * time.Hour)
 			equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), reserved)
 			l.expect(workflow.Stalled, "")
-			equal(t, l.preview(), "[{line-0 passed over} {line-1 passed over}]")
+			equal(t, l.differences(), "[{line-0 passed over} {line-1 changed} {packing passed over}]")
 		})
 	}
 }
@@ -233,8 +243,7 @@ func TestARenamedCompensationDoesNotRepeatItsCall(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		l.expect(workflow.Stalled, "")
 		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
-		contains := strings.Contains(l.preview(workflow.From("delay")), "{return passed over}")
-		equal(t, contains, true)
+		contains(t, l.differences(), "{on return passed over}")
 		l.deploy(order("return"))
 		check(l.Retry(t.Context(), "a"))
 		time.Sleep(2 * time.Hour)
@@ -318,102 +327,6 @@ func TestTheErrorOfARunThatHasEndedIsFinal(t *testing.T) {
 	}
 }
 
-func TestAPreviewNamesABegunStepThatTheRestartGoesBackFrom(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		l.start(func(w workflow.Ctx) (string, error) {
-			check(l.do(w, "charge"))
-			return workflow.Step(w, "ship", func(context.Context) (string, error) { return "", entity.ErrTemporary }, entity.Backoff(time.Hour, time.Hour))
-		})
-		time.Sleep(time.Second)
-		equal(t, l.preview(workflow.From("charge")), "[{charge } {ship unfinished}]")
-		equal(t, l.preview(workflow.From("ship")), "[]")
-	})
-}
-
-func TestAPreviewNamesAStepInItsFirstAttempt(t *testing.T) {
-	order := func(l *lab, w workflow.Ctx) (string, error) {
-		check(cmp.Or(l.do(w, "reserve"), workflow.Sleep(w, "pause", time.Minute)))
-		return workflow.Step(w, "charge", func(context.Context) (string, error) {
-			time.Sleep(20 * time.Second)
-			return "", nil
-		})
-	}
-	inLab(t, func(t *testing.T, l *lab) {
-		defer time.Sleep(time.Hour)
-		l.start(func(w workflow.Ctx) (string, error) { return order(l, w) })
-		time.Sleep(2 * time.Second)
-		equal(t, l.preview(workflow.From("reserve")), "[{reserve } {charge unfinished}]")
-		equal(t, l.preview(workflow.FromBeginning()), "[{reserve } {charge unfinished}]")
-		equal(t, l.preview(), "[]")
-		equal(t, len(ok(l.Restart(t.Context(), "a", workflow.From("reserve")))), 2)
-		time.Sleep(500 * time.Millisecond) // the run is not back at the charge yet
-		equal(t, l.preview(workflow.From("reserve")), "[{reserve } {charge unfinished}]")
-	})
-	inLab(t, func(t *testing.T, l *lab) {
-		defer time.Sleep(time.Minute)
-		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
-			_, err := order(l, w)
-			return 0, err
-		})
-		l.start(func(w workflow.Ctx) (string, error) {
-			_, err := workflow.Child(w, "order", child, "c", 0)
-			return "", err
-		})
-		time.Sleep(2 * time.Second)
-		check(l.Terminate(t.Context(), "a", "a test"))
-		time.Sleep(time.Second)
-		equal(t, l.preview(workflow.FromBeginning()), "[{order } {order/charge unfinished}]")
-	})
-}
-
-func TestAPreviewNamesACallThatIsUnderWay(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		accounts := entity.Stored[int]("account")
-		debit := entity.Method(accounts, "debit", func(*int, entity.Ctx, int) (int, error) { return 0, entity.ErrTemporary })
-		ok(accounts.In(l.sandbox))
-		l.start(func(w workflow.Ctx) (string, error) {
-			check(l.do(w, "reserve"))
-			_, err := workflow.Call(w, "charge", debit, "ann", 1)
-			return "", err
-		})
-		equal(t, l.preview(workflow.From("reserve")), "[{reserve } {charge unfinished}]")
-	})
-}
-
-func TestAnEqualCallCanBeAddedAheadOfAStoredOne(t *testing.T) {
-	for names, want := range map[string]string{
-		"dues rent": "succeeded 8", "dues fine rent": "succeeded 12", "dues tax step sleep rent": "succeeded 11",
-		"dues": "stalled 4", "dues tax step sleep": "stalled 4", "dues poll": "stalled 4",
-	} {
-		inLab(t, func(t *testing.T, l *lab) {
-			stocks := ok(Stocks.In(l.sandbox))
-			bill := func(names string) function {
-				return func(w workflow.Ctx) (string, error) {
-					for name := range strings.FieldsSeq(names) {
-						switch name {
-						case "step":
-							check(l.do(w, name))
-						case "sleep":
-							check(workflow.Sleep(w, name, time.Minute))
-						case "poll":
-							for i, done := 0, false; !done; i++ {
-								done, _ = workflow.Step(w, fmt.Sprint(name, i), func(context.Context) (bool, error) { return true, nil })
-							}
-						default:
-							ok(workflow.Call(w, name, Reserve, "bolt", len(name)))
-						}
-					}
-					return "", workflow.Sleep(w, "wait", time.Hour)
-				}
-			}
-			l.start(bill("rent"))
-			l.deploy(bill(names))
-			time.Sleep(2 * time.Hour)
-			equal(t, fmt.Sprint(names, ": ", ok(l.Status(t.Context(), "a")).Status, " ", ok(Reserve(t.Context(), stocks, "bolt", 0))), names+": "+want)
-		})
-	}
-}
-
 func TestAPreviewOmitsTheWorkOfCompensations(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		stocks := ok(Stocks.In(l.sandbox))
@@ -431,43 +344,14 @@ func TestAPreviewOmitsTheWorkOfCompensations(t *testing.T) {
 			})
 			return "", cmp.Or(l.do(w, "0 charge"), error(errDeclined))
 		})
+		time.Sleep(2 * time.Hour)
 		equal(t, l.preview(workflow.FromBeginning()), "[{0 charge }]")
-		equal(t, l.preview(workflow.From("4 child")), "[{4 child } {5 running child }]")
-		_, err := l.Restart(t.Context(), "a")
-		contains(t, err, `only if the steps ["0 charge"] were undone`)
+		l.refusesRestart("of a compensation", workflow.From("4 child"))
+		l.refusesRestart(`would keep step "0 charge"`)
 
 		ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
 		time.Sleep(2 * time.Hour)
 		l.expect(workflow.Failed, "0 charge 1 step mail mail mail 0 charge 1 step mail mail mail")
 		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 2)
 	})
-}
-
-func TestAPreviewNamesTheUnfinishedWorkOfACompensation(t *testing.T) {
-	for _, kind := range []string{"call", "retried step", "first attempt"} {
-		t.Run(kind, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				accounts := entity.Stored[int]("account")
-				credit := entity.Method(accounts, "credit", func(*int, entity.Ctx, int) (int, error) { return 0, entity.ErrTemporary })
-				ok(accounts.In(l.sandbox))
-				l.start(func(w workflow.Ctx) (string, error) {
-					w.OnFailure("undo", func(w workflow.Ctx) (err error) {
-						switch kind {
-						case "call":
-							_, err = workflow.Call(w, "refund", credit, "ann", 1)
-						case "retried step":
-							_, err = workflow.Step(w, "refund", func(context.Context) (int, error) { return 0, entity.ErrTemporary }, entity.Backoff(time.Hour, time.Hour))
-						default:
-							err = pause(w, "refund", 20*time.Second)
-						}
-						return err
-					})
-					return "", cmp.Or(workflow.Sleep(w, "pause", time.Minute), error(errDeclined))
-				})
-				time.Sleep(2 * time.Second)
-				equal(t, l.preview(workflow.FromBeginning()), "[{refund unfinished}]")
-				equal(t, l.preview(), "[{refund unfinished}]")
-			})
-		})
-	}
 }

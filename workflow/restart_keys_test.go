@@ -46,7 +46,7 @@ func keysInDoubt(steps []workflow.StepInfo) (text string) {
 }
 
 func TestRestartNamesAndChoosesTheKeysInDoubt(t *testing.T) {
-	for steps, guess := range map[string]string{"reserve void charge": "same", "void reserve charge": "same", "charge void": "same", "void charge": "new"} {
+	for _, steps := range []string{"reserve void charge", "void reserve charge", "charge void", "void charge"} {
 		for choice, distinct := range map[string]int{"charge": 3, "": 1} {
 			bubble(t, steps+"/"+choice, func(t *testing.T) {
 				var keys []string
@@ -54,8 +54,10 @@ func TestRestartNamesAndChoosesTheKeysInDoubt(t *testing.T) {
 				s.start("a")
 				for range 2 {
 					equal(t, s.result("a"), "no answer")
-					equal(t, keysInDoubt(ok(s.App(0).Restart(t.Context(), "a", all, workflow.DryRun()))), "charge:"+guess)
-					_, err := s.App(0).Restart(t.Context(), "a", all, workflow.NewKeys("charges"))
+					equal(t, keysInDoubt(ok(s.App(0).Restart(t.Context(), "a", all, workflow.DryRun()))), "charge:same")
+					_, err := s.App(0).Restart(t.Context(), "a", all)
+					contains(t, err, "NewKeys")
+					_, err = s.App(0).Restart(t.Context(), "a", all, workflow.NewKeys("charges"))
 					is(t, err, workflow.ErrCannotRestart)
 					contains(t, keysInDoubt(ok(s.App(0).Restart(t.Context(), "a", all, workflow.NewKeys(strings.Fields(choice)...)))), "charge:")
 				}
@@ -83,8 +85,9 @@ func TestRestartNamesTheKeysInDoubtOfAChild(t *testing.T) {
 		children := ok(child.Join(s.Node(0), few))
 		s.start("a")
 		s.result("a")
-		equal(t, keysInDoubt(ok(s.App(0).Restart(t.Context(), "a", workflow.DryRun()))), "pay/charge:same")
-		_, err := s.App(0).Restart(t.Context(), "a", workflow.NewKeys("pay/charge"))
+		_, err := s.App(0).Restart(t.Context(), "a", workflow.DryRun())
+		contains(t, err, `step "pay/charge" is unknown`)
+		_, err = s.App(0).Restart(t.Context(), "a", workflow.NewKeys("pay/charge"))
 		contains(t, fmt.Sprint(err), "restart that child first")
 		ok(children.Restart(t.Context(), "c", workflow.NewKeys("charge")))
 		ok(s.App(0).Restart(t.Context(), "a"))

@@ -80,7 +80,7 @@ type Run struct {
 	Continued int             `json:"continued,omitempty"` // how often
 	Untaken   int             `json:"untaken,omitempty"`   // signals, also after its end
 
-	// Divergence says how a replay has differed from the stored steps, and is empty if none has. See [StrictReplay].
+	// Divergence says how a replay has differed from the stored steps, and is empty if none has. See [Manager.Skip].
 	Divergence string `json:"divergence,omitempty"`
 }
 
@@ -97,11 +97,18 @@ type StepInfo struct {
 	Unhosted bool      `json:"unhosted,omitempty"` // no member has its workflow or method; only set by Inspect
 	Key      string    `json:"key,omitempty"`      // "new" or "same"; only set by Restart, for a step in doubt (see NewKeys)
 
-	// Warning is only set by Restart. It is "passed over" if a diverged replay has not reached the step, so that the
-	// code may do its work again under another name. In a dry run, it is "may be undone" if the step is kept and not
-	// repeated, although a compensation has run. It is "unfinished" if the step has begun, and the restart goes
-	// back to an earlier one, or from the step's compensation to the function. In a dry run of a run with a
-	// [Ctx.Undo], it is "signal put back" for a wait that is repeated, and so takes its old signal again.
+	// Warning is set by a dry run of Restart, to one of these:
+	//
+	//   - "may be undone": the step is kept, although an OnFailure or a Finally has run.
+	//   - "signal put back": the wait is repeated, and so takes its old signal again.
+	//
+	// Skip sets it to one of these:
+	//
+	//   - "passed over": the replay has not reached the step. The code may reach it after its new
+	//     steps, or may do its work again under another name.
+	//   - "changed": the code passes another recipient or argument, and gets the stored result.
+	//   - "not registered": the code lacks this compensation, which will never run.
+	//   - "field ignored": Name is no step but a stored field, as Type.key. The code goes on without its data.
 	Warning string `json:"warning,omitempty"`
 
 	// Undo is only set by Inspect, for a step with a [Ctx.Undo]. It is "done" once that has run, "owed" if it runs
@@ -269,6 +276,16 @@ type Detail struct {
 	Input, Result Payload
 	Steps         []StepDetail   // in the order in which they began
 	Signals       []QueuedSignal // that the run has not taken
+	// Owed has the compensations that a stalled or terminated run has not finished, with the latest
+	// registration first. Its children are runs of their own, and have their own lists.
+	Owed []Compensation
+}
+
+// A Compensation is one that a run has registered.
+type Compensation struct {
+	Kind string `json:"kind"`          // "Undo", "OnFailure" or "Finally"
+	Name string `json:"name"`          // for an Undo, that of its step
+	Key  string `json:"key,omitempty"` // the [Ctx.UndoKey] of an Undo whose step is a [Step]
 }
 
 // A Payload is an encoded value.
@@ -331,6 +348,27 @@ func undoOf(h *runlog.History, s *runlog.Step) string {
 	return "not needed"
 }
 
+// owedBy returns [Detail.Owed].
+func owedBy(host *runentity.Host, id string, h *runlog.History) (all []Compensation) {
+	if h.Status != runlog.StatusStalled && h.Status != runlog.StatusTerminated {
+		return nil
+	}
+	for _, e := range h.Owed() {
+		step, paired := e.Undoes()
+		c := Compensation{Kind: "OnFailure", Name: step}
+		if paired {
+			c.Kind = "Undo"
+		} else if e.Always {
+			c.Kind = "Finally"
+		}
+		if paired && h.Steps[step].Kind == runlog.KindStep {
+			c.Key = runlog.StepKey(host.Node.Name(), host.Type.TypeName, id, h, step)
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
 func attemptsOf(s *runlog.Step) (all []Attempt) {
 	for _, e := range s.Attempts {
 		i := len(all)
@@ -370,7 +408,7 @@ func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 		return Detail{}, err
 	}
 	codec := j.Type.CodecName()
-	d := Detail{Input: Payload{h.Start.Input, codec}, Result: Payload{Codec: codec}}
+	d := Detail{Input: Payload{h.Start.Input, codec}, Result: Payload{Codec: codec}, Owed: owedBy(j.Host, id, h)}
 	if h.Outcome != nil {
 		d.Result.Data = h.Outcome.Result
 	}

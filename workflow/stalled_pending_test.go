@@ -33,7 +33,7 @@ func TestAStalledRunListsNoStepThatHasOnlyPanicked(t *testing.T) {
 							panic("boom")
 						}
 						return "", errors.New("no reply")
-					}), workflow.StrictReplay())
+					}))
 					detail := ok(l.Inspect(t.Context(), "a"))
 					equal(t, fmt.Sprint(names(l.expect(workflow.Stalled, "").Pending)), want)
 					equal(t, fmt.Sprint(names(detail.Pending)), want)
@@ -41,10 +41,10 @@ func TestAStalledRunListsNoStepThatHasOnlyPanicked(t *testing.T) {
 
 					// The stored start still protects the step from being renamed, and still gets it undone.
 					declined := func(context.Context) (string, error) { return "", entity.Error("declined") }
-					l.deploy(charging("pay", declined), workflow.StrictReplay())
+					l.deploy(charging("pay", declined))
 					check(l.Retry(t.Context(), "a"))
 					contains(t, l.expect(workflow.Stalled, "").Error, "diverged")
-					l.deploy(charging("charge", declined), workflow.StrictReplay())
+					l.deploy(charging("charge", declined))
 					check(l.Retry(t.Context(), "a"))
 					l.expect(workflow.Failed, "refund")
 				})

@@ -47,7 +47,7 @@ func (w Ctx) Log() *slog.Logger { return function.Ctx(w).Log() }
 func (w Ctx) SetProgress(v any) { function.Ctx(w).SetProgress(v) }
 
 // Undo registers the compensation of the named [Step], [Call] or [Child], which must follow it
-// directly. The workflow needs [StrictReplay]. Any other use stalls the run before that step.
+// directly. Any other use stalls the run before that step.
 //
 // If the function returns an error, the undos run in reverse order, each to its end once: that of a
 // Step if the step has begun, and that of a Call, a Child or a SQL step if it has succeeded. The steps
@@ -60,8 +60,8 @@ func (w Ctx) SetProgress(v any) { function.Ctx(w).SetProgress(v) }
 // answer, with entity.RetryFor(entity.Forever) and without entity.Interruptible.
 //
 // Read the step's result with [UndoOutcome]. An undo must not read a named result of the function,
-// which a return statement overwrites, or a variable that another undo assigns, because a replay skips
-// the undos that have ended. In a loop, give the steps of each undo names of their own.
+// which a return statement overwrites. It may read a variable that an earlier undo has assigned, because
+// a replay passes through the undos that have ended. In a loop, give the steps of each undo names of their own.
 //
 // [Manager.Restart] then knows which steps were undone, and repeats them with new keys. To convert a
 // workflow from [Ctx.OnFailure], raise its [Version].
@@ -93,8 +93,8 @@ func UndoOutcome[R any](w Ctx) (result R, outcome entity.Outcome, err error) {
 	return result, outcome, err
 }
 
-// OnFailure registers a compensation that belongs to no step. To undo a step, prefer [Ctx.Undo],
-// because a restart can only guess what an OnFailure has undone.
+// OnFailure is [Ctx.Finally] for a function that runs only after a failure, such as a notification. To undo a
+// step, prefer [Ctx.Undo]. [Manager.Restart] cannot know what an OnFailure has undone, and asks you instead.
 //
 // If the function returns an error, its compensations run in
 // reverse order, each to its end once. Their steps ignore a cancellation. If one returns an error the
@@ -106,8 +106,8 @@ func (w Ctx) OnFailure(name string, undo func(Ctx) error) {
 	function.Ctx(w).Register(name, false, func(w function.Ctx) error { return undo(Ctx(w)) })
 }
 
-// Finally is [Ctx.OnFailure] for a function that also runs after a success, and before the run
-// continues. It does not run if the run is terminated.
+// Finally registers a compensation that runs however the function ends: after a failure, after a success, and
+// before the run continues. It does not run if the run is terminated. See [Ctx.OnFailure] for the order and for errors.
 func (w Ctx) Finally(name string, f func(Ctx) error) {
 	function.Ctx(w).Register(name, true, func(w function.Ctx) error { return f(Ctx(w)) })
 }
@@ -190,6 +190,21 @@ func Sleep(w Ctx, name string, d time.Duration) error {
 func Now(w Ctx, name string) time.Time {
 	s, _ := function.Ctx(w).Perform(&scheduler.Op{Name: name, Kind: runlog.KindNow}) // it has no error
 	return runlog.TimeOf(s.End.Began)
+}
+
+// WithoutCancel calls f, whose steps, waits and children ignore the run's cancellation and its deadline, and
+// returns what f returns. Use it for a point of no return together with the steps that must follow it, such as
+// delivering energy and billing it. f is called even if the run was cancelled before.
+//
+// The cancellation takes effect after f, at the next step or wait. If there is none, the run can succeed with
+// f's result. Likewise, a branch that has lost a [Race] finishes f first. [Manager.Terminate] does not wait for f,
+// and nothing else ends its waits, so give each a timeout.
+//
+// f must use the Ctx that it is given. The branches that it has started are cancelled when it returns.
+// WithoutCancel is not a step, so putting existing steps into it needs no new [Version].
+func WithoutCancel[R any](w Ctx, f func(Ctx) (R, error)) (r R, err error) {
+	function.Ctx(w).WithoutCancel(func(w function.Ctx) { r, err = f(Ctx(w)) })
+	return r, err
 }
 
 // A Future is the result of a branch.

@@ -121,7 +121,7 @@ func TestARepeatedStepResetsItsChunks(t *testing.T) {
 			check(say(w, "first", "kept"))
 			return "", writing(w, "s", func(ctx context.Context) error { panic(fmt.Sprint(words.Write(ctx, "void"))) })
 		})
-		l.deploy(func(w workflow.Ctx) (string, error) { return "", l.do(w, "s") })
+		l.deploy(func(w workflow.Ctx) (string, error) { return "", errors.Join(say(w, "first", "kept"), l.do(w, "s")) })
 		check(l.Retry(t.Context(), "a"))
 		expectWords(t, l.Runs, "first:kept s:void s:(reset) ")
 	})

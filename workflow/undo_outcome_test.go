@@ -53,7 +53,7 @@ func TestAnUndoGetsTheOutcomeOfItsStep(t *testing.T) {
 						return "receipt", c.attempts[entity.TaskAttempt(ctx)-1]
 					}, entity.Attempts(2))
 					return "", errors.Join(err, errors.New("no carrier"))
-				}, strict)
+				})
 				l.expect(workflow.Failed, c.want)
 			})
 		})
@@ -92,7 +92,7 @@ func TestTheOutcomeOfAnInterruptedStepIsUnknown(t *testing.T) {
 					<-ctx.Done()
 					return "", ctx.Err()
 				}, entity.Timeout(time.Hour), entity.Interruptible())
-			}, strict)
+			})
 			s.start("a")
 			time.Sleep(time.Second)
 			c.interrupt(s)
@@ -105,7 +105,7 @@ func TestTheOutcomeOfAnInterruptedStepIsUnknown(t *testing.T) {
 func TestAnUndoGetsTheStoredResultOfEachKindOfStep(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		ok(Stocks.In(l.sandbox))
-		seats := workflow.New("seats", func(_ workflow.Ctx, row int) ([]int, error) { return []int{row, 2}, nil }, strict)
+		seats := workflow.New("seats", func(_ workflow.Ctx, row int) ([]int, error) { return []int{row, 2}, nil })
 		ok(seats.In(l.sandbox))
 		reports := func(name string, describe func(workflow.Ctx) any) body {
 			return func(w workflow.Ctx) error { return l.do(w, fmt.Sprint(name, "=", describe(w))) }
@@ -127,7 +127,7 @@ func TestAnUndoGetsTheStoredResultOfEachKindOfStep(t *testing.T) {
 				return 0, nil
 			}))
 			return "", errDeclined
-		}, strict)
+		})
 		l.expect(workflow.Failed, "step=map[a:4] step=map[a:3] child=[1 2] call=7")
 	})
 }
@@ -141,14 +141,14 @@ func TestAMisuseOfUndoOutcomeStallsTheRunUntilItIsFixed(t *testing.T) {
 				return "", errDeclined
 			}
 		}
-		l.start(paying(reportsOutcome[int](l)), strict)
+		l.start(paying(reportsOutcome[int](l)))
 		contains(t, l.expect(workflow.Stalled, "").Error, "a result of type int, but the step returns string")
-		l.deploy(paying(reportsOutcome[string](l)), strict)
+		l.deploy(paying(reportsOutcome[string](l)))
 		check(l.Retry(t.Context(), "a"))
 		l.expect(workflow.Failed, "receipt, succeeded, <nil>")
 	})
 	inLab(t, func(t *testing.T, l *lab) {
-		l.start(asFunction(reportsOutcome[string](l)), strict)
+		l.start(asFunction(reportsOutcome[string](l)))
 		contains(t, l.expect(workflow.Stalled, "").Error, "UndoOutcome needs")
 	})
 }

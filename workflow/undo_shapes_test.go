@@ -49,7 +49,7 @@ func TestUndosThatShareAStepsNameStallUntilTheNamesDiffer(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
 				ok(Stocks.In(l.sandbox))
-				l.start(l.chargesInALoop(func(int) body { return refund(l, "refund") }), strict)
+				l.start(l.chargesInALoop(func(int) body { return refund(l, "refund") }))
 				check(l.Cancel(t.Context(), "a"))
 				for range 3 {
 					contains(t, l.expect(workflow.Stalled, charged+" refund").Error, "is used twice")
@@ -58,10 +58,10 @@ func TestUndosThatShareAStepsNameStallUntilTheNamesDiffer(t *testing.T) {
 				}
 				l.expect(workflow.Stalled, charged+" refund")
 				// The first charge, which is undone last, must not inherit the refund of the third.
-				l.deploy(l.chargesInALoop(func(i int) body { return refund(l, []string{"refund", "refund1", "refund2"}[i]) }), strict)
+				l.deploy(l.chargesInALoop(func(i int) body { return refund(l, []string{"refund", "refund1", "refund2"}[i]) }))
 				_ = l.Retry(t.Context(), "a")
 				contains(t, l.expect(workflow.Stalled, charged+" refund refund1").Error, "is used twice")
-				l.deploy(l.chargesInALoop(func(i int) body { return refund(l, fmt.Sprint("refund", i)) }), strict)
+				l.deploy(l.chargesInALoop(func(i int) body { return refund(l, fmt.Sprint("refund", i)) }))
 				_ = l.Retry(t.Context(), "a")
 				l.expect(workflow.Cancelled, charged+" refund refund1 refund0")
 			})
@@ -75,10 +75,10 @@ func TestAnUndoKeepsItsStepsWhenADeploymentAddsACompensation(t *testing.T) {
 		undo := inOrder(l.doing("refund"), shipFailsOnce(errDeclined), sleepsADay)
 		pay := inOrder(func(w workflow.Ctx) error { w.Undo("charge", undo); return nil }, l.doing("charge"))
 		fails := func(workflow.Ctx) error { return errDeclined }
-		l.start(asFunction(inOrder(pay, fails)), strict)
+		l.start(asFunction(inOrder(pay, fails)))
 		l.expect(workflow.Stalled, "charge refund")
 		notifies := func(w workflow.Ctx) error { w.OnFailure("notify", inOrder()); return nil }
-		l.deploy(asFunction(inOrder(pay, notifies, fails)), strict)
+		l.deploy(asFunction(inOrder(pay, notifies, fails)))
 		check(l.Retry(t.Context(), "a"))
 		l.expect(workflow.Waiting, "charge refund")
 		l.sandbox.Restart()
@@ -120,7 +120,7 @@ func TestNewKeysRenewsAStepWithoutAnUndoOnlyIfSomethingWasUndone(t *testing.T) {
 				if c.undone {
 					order = l.paired("order")
 				}
-				l.start(asFunction(inOrder(order, charge)), strict)
+				l.start(asFunction(inOrder(order, charge)))
 				preview := ok(l.Restart(t.Context(), "a", append(c.options, workflow.DryRun())...))
 				renews := slices.ContainsFunc(preview, func(s workflow.StepInfo) bool { return s.Name == "charge" && s.Key == "new" })
 				equal(t, renews, c.wantKeys == 2)
@@ -132,7 +132,7 @@ func TestNewKeysRenewsAStepWithoutAnUndoOnlyIfSomethingWasUndone(t *testing.T) {
 	}
 }
 
-var decliningChild = workflow.New("declining", func(workflow.Ctx, int) (int, error) { return 0, errDeclined }, strict)
+var decliningChild = workflow.New("declining", func(workflow.Ctx, int) (int, error) { return 0, errDeclined })
 
 // A seatChain is a chain of runs without undos, whose last child books a seat with an undo and then waits.
 type seatChain struct {
@@ -151,7 +151,7 @@ func newSeatChain(t *testing.T, ancestors int, options ...workflow.Option) *seat
 			return 0, err
 		}
 		return 0, workflow.Sleep(w, "boarding", 3*time.Minute)
-	}, strict)
+	})
 	flows := []*workflow.Workflow[int, int]{flow}
 	for i := range ancestors - 1 {
 		flows = append(flows, workflow.New(fmt.Sprint("middle", i), func(w workflow.Ctx, _ int) (int, error) {
@@ -175,37 +175,35 @@ func newSeatChain(t *testing.T, ancestors int, options ...workflow.Option) *seat
 
 func TestTheChildOfATerminatedParentWithoutUndosIsStillUndone(t *testing.T) {
 	for _, ancestors := range []int{1, 2} {
-		for _, options := range [][]workflow.Option{{strict}, nil} {
-			for _, then := range []string{"cancel", "terminate again", "finish"} {
-				for _, pause := range []time.Duration{0, time.Minute} {
-					bubble(t, fmt.Sprintf("%d ancestors/strict %t/%s/pause %v", ancestors, options != nil, then, pause), func(t *testing.T) {
-						r := newSeatChain(t, ancestors, options...)
-						// The commands of one method reach the run before it can replay.
-						commands := r.inMethod(func(c entity.Ctx, runs *workflow.Runs[entity.None, string]) error {
-							_, err := runs.Restart(c, "a")
-							if then == "terminate again" {
-								err = errors.Join(err, runs.Terminate(c, "a", ""))
-								ok(runs.Restart(c, "a"))
-							}
-							if then == "finish" {
-								return err
-							}
-							return errors.Join(err, runs.Cancel(c, "a"))
-						})
-						r.start("a")
-						time.Sleep(time.Minute)
-						check(r.App(0).Terminate(t.Context(), "a", ""))
-						time.Sleep(pause)
-						commands("operator")
-						time.Sleep(4 * time.Minute)
-						want := "cancelled 0"
-						if then == "finish" {
-							want = "succeeded 1"
+		for _, then := range []string{"cancel", "terminate again", "finish"} {
+			for _, pause := range []time.Duration{0, time.Minute} {
+				bubble(t, fmt.Sprintf("%d ancestors/%s/pause %v", ancestors, then, pause), func(t *testing.T) {
+					r := newSeatChain(t, ancestors)
+					// The commands of one method reach the run before it can replay.
+					commands := r.inMethod(func(c entity.Ctx, runs *workflow.Runs[entity.None, string]) error {
+						_, err := runs.Restart(c, "a")
+						if then == "terminate again" {
+							err = errors.Join(err, runs.Terminate(c, "a", ""))
+							ok(runs.Restart(c, "a"))
 						}
-						equal(t, fmt.Sprint(r.status("a").Status, " ", r.seats.Load()), want)
-						equal(t, len(r.deadLetters()), 0)
+						if then == "finish" {
+							return err
+						}
+						return errors.Join(err, runs.Cancel(c, "a"))
 					})
-				}
+					r.start("a")
+					time.Sleep(time.Minute)
+					check(r.App(0).Terminate(t.Context(), "a", ""))
+					time.Sleep(pause)
+					commands("operator")
+					time.Sleep(4 * time.Minute)
+					want := "cancelled 0"
+					if then == "finish" {
+						want = "succeeded 1"
+					}
+					equal(t, fmt.Sprint(r.status("a").Status, " ", r.seats.Load()), want)
+					equal(t, len(r.deadLetters()), 0)
+				})
 			}
 		}
 	}
@@ -214,7 +212,7 @@ func TestTheChildOfATerminatedParentWithoutUndosIsStillUndone(t *testing.T) {
 func TestAJoiningNodeRestartsARunWithUndos(t *testing.T) {
 	bubble(t, "joining", func(t *testing.T) {
 		l := &lab{t: t}
-		s := newSite(t, 2, asFunction(inOrder(l.paired("charge"), shipFailsOnce(errDeclined))), strict)
+		s := newSite(t, 2, asFunction(inOrder(l.paired("charge"), shipFailsOnce(errDeclined))))
 		l.Runs = s.App(0).Runs
 		s.start("a")
 		l.expect(workflow.Failed, "charge -charge")
@@ -241,7 +239,7 @@ func TestThePreviewListsTheSignalsThatARestartPutsBack(t *testing.T) {
 			}
 		}
 		child, children := strictChild(l, inOrder(l.paired("book"), waits("ticket")), sameInput)
-		l.start(asFunction(inOrder(waits("approval"), l.paired("charge"), waits("webhook"), l.undoOf("child"), child, shipFailsOnce(errDeclined))), strict)
+		l.start(asFunction(inOrder(waits("approval"), l.paired("charge"), waits("webhook"), l.undoOf("child"), child, shipFailsOnce(errDeclined))))
 		l.signal(1)
 		l.signal(2)
 		time.Sleep(time.Minute)
@@ -259,54 +257,24 @@ func TestThePreviewListsTheSignalsThatARestartPutsBack(t *testing.T) {
 	})
 }
 
-// An operator terminates a run, deploys code that no longer needs its child, and restarts it.
-func TestARestartDoesNotResumeAChildThatTheCodeHasDropped(t *testing.T) {
-	for _, options := range [][]workflow.Option{{strict}, nil} {
-		for _, changed := range []string{"root", "middle"} {
-			t.Run(fmt.Sprintf("%s/strict %t", changed, options != nil), func(t *testing.T) {
-				inLab(t, func(t *testing.T, l *lab) {
-					leaf, _ := strictChild(l, inOrder(l.paired("book"), sleepsADay, l.paired("pay")), sameInput)
-					through := func(f body) body {
-						if changed == "root" {
-							return f
-						}
-						middle := workflow.New("middle", func(w workflow.Ctx, _ int) (int, error) { return 0, f(w) }, options...)
-						ok(middle.In(l.sandbox))
-						return func(w workflow.Ctx) error {
-							_, err := workflow.Child(w, "middle", middle, "m", 0)
-							return err
-						}
-					}
-					l.start(asFunction(through(leaf)), options...)
-					check(l.Terminate(t.Context(), "a", ""))
-					l.expect(workflow.Terminated, "book")
-					l.deploy(asFunction(through(inOrder(l.doing("by hand"), func(w workflow.Ctx) error { return workflow.Sleep(w, "week", 7*24*time.Hour) }))), options...)
-					ok(l.Restart(t.Context(), "a"))
-					time.Sleep(8 * 24 * time.Hour)
-					l.expect(workflow.Succeeded, "book by hand")
-				})
-			})
-		}
-	}
-}
-
 // The child stores its first undo while its parent's termination is still on its way.
 func TestARestartSeesAnUndoThatAChildStoresBeforeItsTermination(t *testing.T) {
 	bubble(t, "late termination", func(t *testing.T) {
 		l := &lab{t: t}
 		leg := workflow.New("leg", func(w workflow.Ctx, _ int) (int, error) {
 			return 0, inOrder(func(w workflow.Ctx) error { return pause(w, "search", 1500*time.Millisecond) }, l.paired("book"), sleepsADay)(w)
-		}, strict)
+		})
 		s := newSite(t, 1, func(w workflow.Ctx) (string, error) {
 			_, err := workflow.Child(w, "child", leg, w.ChildID("child"), 0)
 			return "", err
-		}, strict)
+		})
 		ok(leg.Join(s.Node(0), few))
 		l.Runs = s.App(0).Runs
 		s.start("a")
 		time.Sleep(time.Second)
 		s.db.undelivered.Store(true)
 		check(l.Terminate(t.Context(), "a", ""))
+		time.Sleep(time.Second)
 		l.refusesRestart("was terminated", workflow.FromBeginning())
 		ok(l.Restart(t.Context(), "a"))
 		check(l.Cancel(t.Context(), "a"))
@@ -326,78 +294,11 @@ func (l *lab) childOf(name string, f body, options ...workflow.Option) body {
 	}
 }
 
-// A descendant with undos must not change what a restart does to the runs that have none.
-func TestARunBetweenAParentAndASagaRestartsLikeAnyChild(t *testing.T) {
-	leg := func(l *lab) body { return l.childOf("leg", inOrder(l.paired("book"), sleepsADay), strict) }
-	beside := func(first, second body) body {
-		return func(w workflow.Ctx) error {
-			other := workflow.Go(w, asFunction(second))
-			if err := first(w); err != nil {
-				return err
-			}
-			_, err := other.Get(w)
-			return err
-		}
-	}
-	needsFourAttempts := func() body {
-		var attempts atomic.Int64
-		return func(w workflow.Ctx) error {
-			return writing(w, "flaky", func(context.Context) error {
-				if attempt := attempts.Add(1); attempt < 4 {
-					return entity.RetryAfter(50*time.Second, errors.New("down"))
-				}
-				return nil
-			}, entity.Attempts(3))
-		}
-	}
-	for name, c := range map[string]struct {
-		middle    func(*lab) body
-		cancelled bool
-	}{
-		"its step gets all attempts": {middle: func(l *lab) body { return beside(needsFourAttempts(), leg(l)) }},
-		"the step of its other child gets all attempts": {middle: func(l *lab) body {
-			return beside(l.childOf("other", needsFourAttempts()), leg(l))
-		}},
-		"its failure is taken back": {middle: func(l *lab) body {
-			apology := leg(l)
-			return inOrder(func(w workflow.Ctx) error { w.OnFailure("apology", apology); return nil }, shipFailsOnce(errDeclined))
-		}},
-		"its cancellation is taken back": {cancelled: true, middle: func(l *lab) body {
-			slow := func(w workflow.Ctx) error {
-				return writing(w, "book", func(ctx context.Context) error {
-					select {
-					case <-time.After(5 * time.Minute):
-						return nil
-					case <-ctx.Done():
-						return ctx.Err()
-					}
-				}, entity.Timeout(time.Hour))
-			}
-			return inOrder(l.childOf("leg", inOrder(l.undoOf("book"), slow), strict), l.doing("book"))
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				l.start(asFunction(l.childOf("middle", c.middle(l))))
-				if c.cancelled {
-					check(l.Cancel(t.Context(), "a"))
-					time.Sleep(time.Second)
-				}
-				check(l.Terminate(t.Context(), "a", ""))
-				time.Sleep(time.Minute)
-				ok(l.Restart(t.Context(), "a"))
-				time.Sleep(25 * time.Hour)
-				l.expect(workflow.Succeeded, "book")
-			})
-		})
-	}
-}
-
 func TestAResumedChildThatHasLostARaceIsStillUndone(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		slowUndo := func(w workflow.Ctx) error { w.Undo("book", inOrder(sleepsADay, l.doing("-book"))); return nil }
 		waits := func(d time.Duration) body { return func(w workflow.Ctx) error { return workflow.Sleep(w, "wait", d) } }
-		leg := l.childOf("leg", inOrder(slowUndo, l.doing("book"), waits(time.Hour)), strict)
+		leg := l.childOf("leg", inOrder(slowUndo, l.doing("book"), waits(time.Hour)))
 		l.start(func(w workflow.Ctx) (string, error) {
 			workflow.Race(w, "race", workflow.Go(w, asFunction(leg)), workflow.Go(w, asFunction(waits(time.Second))))
 			return "", sleepsADay(w)
@@ -407,80 +308,6 @@ func TestAResumedChildThatHasLostARaceIsStillUndone(t *testing.T) {
 		ok(l.Restart(t.Context(), "a"))
 		time.Sleep(25 * time.Hour)
 		l.expect(workflow.Succeeded, "book -book")
-	})
-}
-
-// undoneInADay is a step whose undo takes a day.
-func (l *lab) undoneInADay(name string) body {
-	return func(w workflow.Ctx) error {
-		w.Undo(name, inOrder(sleepsADay, l.doing("-"+name)))
-		return l.do(w, name)
-	}
-}
-
-// The child has outlived its parent's termination, so the restart has no termination to take back.
-func TestARestartRepeatsAChildThatIsStillUndoing(t *testing.T) {
-	for name, prepare := range map[string]func(*lab, *workflow.Runs[int, int]){
-		"the child was restarted": func(l *lab, children *workflow.Runs[int, int]) {
-			check(l.Terminate(l.t.Context(), "a", ""))
-			time.Sleep(time.Minute)
-			ok(children.Restart(l.t.Context(), "c"))
-		},
-		"the parent's request was queued": func(l *lab, _ *workflow.Runs[int, int]) {
-			ok(l.Restart(l.t.Context(), "a", workflow.From("child")))
-			time.Sleep(time.Minute)
-			check(l.Terminate(l.t.Context(), "a", ""))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				child, children := strictChild(l, inOrder(l.undoneInADay("book"), shipFailsOnce(errDeclined)), sameInput)
-				l.start(asFunction(child))
-				prepare(l, children)
-				time.Sleep(time.Minute)
-				ok(l.Restart(t.Context(), "a"))
-				time.Sleep(25 * time.Hour)
-				l.expect(workflow.Succeeded, "book -book book")
-			})
-		})
-	}
-}
-
-func TestATerminatedRunAboveASagaTakesAnotherInput(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		leg := l.childOf("leg", inOrder(l.paired("book"), sleepsADay), strict)
-		middle := workflow.New("middle", func(w workflow.Ctx, byHand bool) (int, error) {
-			if byHand {
-				return 0, l.do(w, "by hand")
-			}
-			return 0, leg(w)
-		})
-		ok(middle.In(l.sandbox))
-		asks := func(byHand bool) function {
-			return func(w workflow.Ctx) (string, error) {
-				_, err := workflow.Child(w, "middle", middle, "m", byHand)
-				return "", err
-			}
-		}
-		l.start(asks(false))
-		check(l.Terminate(t.Context(), "a", ""))
-		l.expect(workflow.Terminated, "book")
-		l.deploy(asks(true))
-		ok(l.Restart(t.Context(), "a"))
-		l.expect(workflow.Succeeded, "book by hand")
-	})
-}
-
-// A restart leaves the compensations of a child, just as it leaves those of the run itself.
-func TestASagaInACompensationDoesNotPreventARestart(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		apology := l.childOf("apology", inOrder(l.paired("voucher"), sleepsADay), strict)
-		registers := func(w workflow.Ctx) error { w.OnFailure("on failure", apology); return nil }
-		l.start(asFunction(l.childOf("middle", inOrder(registers, shipFailsOnce(errDeclined)))))
-		check(l.Terminate(t.Context(), "a", ""))
-		l.expect(workflow.Terminated, "voucher")
-		ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
-		l.expect(workflow.Succeeded, "voucher")
 	})
 }
 
@@ -497,12 +324,12 @@ func TestARemovedFieldDoesNotChangeARestart(t *testing.T) {
 	before, after := quotes(struct{ Price, Tax int }{1, 2}), quotes(struct{ Price int }{1})
 	t.Run("a saga that had diverged", func(t *testing.T) {
 		inLab(t, func(t *testing.T, l *lab) {
-			l.start(asFunction(inOrder(before, l.paired("book"), sleepsADay)), strict)
-			l.deploy(asFunction(l.doing("other")), strict)
+			l.start(asFunction(inOrder(before, l.paired("book"), sleepsADay)))
+			l.deploy(asFunction(l.doing("other")))
 			time.Sleep(25 * time.Hour)
 			l.expect(workflow.Stalled, "book")
 			check(l.Terminate(t.Context(), "a", ""))
-			l.deploy(asFunction(inOrder(after, l.paired("book"), sleepsADay)), strict)
+			l.deploy(asFunction(inOrder(after, l.paired("book"), sleepsADay)))
 			ok(l.Restart(t.Context(), "a"))
 			l.expect(workflow.Succeeded, "book")
 		})

@@ -50,7 +50,7 @@ func sleepsADay(w workflow.Ctx) error { return workflow.Sleep(w, "day", 24*time.
 
 // strictChild returns a step "child", whose run has the ID "c".
 func strictChild(l *lab, f body, input func() int) (body, *workflow.Runs[int, int]) {
-	child := workflow.New("child", func(w workflow.Ctx, _ int) (int, error) { return 0, f(w) }, strict)
+	child := workflow.New("child", func(w workflow.Ctx, _ int) (int, error) { return 0, f(w) })
 	return func(w workflow.Ctx) error {
 		_, err := workflow.Child(w, "child", child, "c", input())
 		return err
@@ -84,15 +84,11 @@ func TestAMisplacedUndoStallsBeforeTheNextEffect(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
-				l.start(asFunction(inOrder(l.undoOf("day"), c.next(l))), strict)
+				l.start(asFunction(inOrder(l.undoOf("day"), c.next(l))))
 				contains(t, l.expect(workflow.Stalled, "").Error, c.want)
 			})
 		})
 	}
-	inLab(t, func(t *testing.T, l *lab) {
-		l.start(asFunction(l.paired("charge")))
-		contains(t, l.expect(workflow.Stalled, "").Error, "StrictReplay")
-	})
 }
 
 func TestAStepThatHasNotBegunIsNotUndone(t *testing.T) {
@@ -109,9 +105,9 @@ func TestAStepThatHasNotBegunIsNotUndone(t *testing.T) {
 			is(t, err, store.ErrBadArgument)
 			return nil
 		}
-		l.start(asFunction(inOrder(l.undoOf("call"), unsendable, limited("first"), limited("second"))), strict)
+		l.start(asFunction(inOrder(l.undoOf("call"), unsendable, limited("first"), limited("second"))))
 		equal(t, ok(l.Inspect(t.Context(), "a")).Steps[0].Undo, "owed")
-		l.deploy(asFunction(inOrder(limited("first"), limited("renamed"))), strict)
+		l.deploy(asFunction(inOrder(limited("first"), limited("renamed"))))
 		check(l.Cancel(t.Context(), "a"))
 		l.expect(workflow.Cancelled, "-first")
 		steps := ok(l.Inspect(t.Context(), "a")).Steps
@@ -121,7 +117,7 @@ func TestAStepThatHasNotBegunIsNotUndone(t *testing.T) {
 
 func TestARestartRepeatsOnlyWhatWasUndoneOrVouchedFor(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
-		l.start(asFunction(inOrder(l.doing("greet"), l.paired("charge"), l.doing("mail"), shipFailsOnce(errDeclined))), strict)
+		l.start(asFunction(inOrder(l.doing("greet"), l.paired("charge"), l.doing("mail"), shipFailsOnce(errDeclined))))
 		l.refusesRestart(`would repeat step "mail"`)
 		l.refusesRestart(`dry run from "charge"`, workflow.From("ship"))
 		l.refusesRestart("of a compensation", workflow.From("-charge"))
@@ -138,7 +134,7 @@ func TestOtherCompensationsDoNotSwitchOffTheRulesOfUndo(t *testing.T) {
 	for _, register := range []func(workflow.Ctx, string, func(workflow.Ctx) error){workflow.Ctx.OnFailure, workflow.Ctx.Finally} {
 		inLab(t, func(t *testing.T, l *lab) {
 			unlocks := func(w workflow.Ctx) error { register(w, "release", l.doing("unlock")); return nil }
-			l.start(asFunction(inOrder(l.doing("lock"), unlocks, l.paired("charge"), shipFailsOnce(errors.New("no reply")), sleepsADay)), strict)
+			l.start(asFunction(inOrder(l.doing("lock"), unlocks, l.paired("charge"), shipFailsOnce(errors.New("no reply")), sleepsADay)))
 			l.refusesRestart(`would keep step "lock"`)
 			l.refusesRestart(`would keep step "lock"`, workflow.From("charge"))
 			l.refusesRestart("NewKeys", workflow.FromBeginning())
@@ -154,14 +150,16 @@ func TestADivergedAndTerminatedRunWithUndosCanStillEnd(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		child, _ := strictChild(l, inOrder(l.paired("book"), sleepsADay), sameInput)
 		trip := func(name string) function { return asFunction(inOrder(l.paired(name), l.undoOf("child"), child)) }
-		l.start(trip("charge"), strict)
-		l.deploy(trip("pay"), strict)
+		l.start(trip("charge"))
+		l.deploy(trip("pay"))
 		check(l.Cancel(t.Context(), "a"))
 		l.expect(workflow.Stalled, "charge book")
 		l.refusesRestart("has not ended")
 		check(l.Terminate(t.Context(), "a", ""))
-		l.refusesRestart("has diverged")
-		l.deploy(trip("charge"), strict)
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Stalled, "charge book")
+		check(l.Terminate(t.Context(), "a", ""))
+		l.deploy(trip("charge"))
 		l.refusesRestart("was terminated", workflow.FromBeginning())
 		ok(l.Restart(t.Context(), "a"))
 		l.expect(workflow.Cancelled, "charge book -book -charge")
@@ -171,7 +169,7 @@ func TestADivergedAndTerminatedRunWithUndosCanStillEnd(t *testing.T) {
 func TestAParentCannotVouchForAChildsStepWithAnUndo(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		child, children := strictChild(l, l.paired("book"), sameInput)
-		l.start(asFunction(inOrder(child, shipFailsOnce(errDeclined))), strict)
+		l.start(asFunction(inOrder(child, shipFailsOnce(errDeclined))))
 		l.refusesRestart("has succeeded as a child", workflow.FromBeginning())
 		_, err := children.Restart(t.Context(), "c", workflow.FromBeginning())
 		is(t, err, workflow.ErrCannotRestart)
@@ -183,7 +181,7 @@ func TestAParentCannotVouchForAChildsStepWithAnUndo(t *testing.T) {
 func TestATerminatedChildMustEndBeforeItsParentRestarts(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		child, children := strictChild(l, inOrder(l.paired("book"), sleepsADay), sameInput)
-		l.start(asFunction(inOrder(l.undoOf("child"), child)), strict)
+		l.start(asFunction(inOrder(l.undoOf("child"), child)))
 		check(children.Terminate(t.Context(), "c", ""))
 		l.expect(workflow.Failed, "book")
 		l.refusesRestart("restart that child first")
@@ -200,7 +198,7 @@ func TestAnotherInputDoesNotRepeatAChildsSuccess(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		var input atomic.Int64
 		child, _ := strictChild(l, inOrder(l.doing("mail"), l.paired("book"), shipFailsOnce(errDeclined)), func() int { return int(input.Load()) })
-		l.start(asFunction(inOrder(l.undoOf("child"), child)), strict)
+		l.start(asFunction(inOrder(l.undoOf("child"), child)))
 		input.Add(1)
 		ok(l.Restart(t.Context(), "a"))
 		contains(t, l.expect(workflow.Failed, "mail book -book").Error, `would repeat step "mail"`)
@@ -222,10 +220,10 @@ func TestAChargeThatIsRenamedInItsFirstAttemptStalls(t *testing.T) {
 				}, entity.Timeout(time.Hour))
 			}
 		}
-		s := newSite(t, 1, pay("charge"), strict)
+		s := newSite(t, 1, pay("charge"))
 		s.start("a")
 		time.Sleep(time.Second)
-		s.flow.Store(declare(pay("pay"), strict))
+		s.flow.Store(declare(pay("pay")))
 		s.redeploy()
 		time.Sleep(time.Minute)
 		equal(t, fmt.Sprint(s.status("a").Status, " ", charges.Load()), "stalled 1")
@@ -279,7 +277,7 @@ func TestRetryRepeatsTheItemsThatHaveFailedACompensation(t *testing.T) {
 		inLab(t, func(t *testing.T, l *lab) {
 			sweep := l.sweepsTwoItems()
 			declares := func(w workflow.Ctx) error { register(w, name, sweep); return nil }
-			l.start(asFunction(inOrder(declares, l.doing("charge"), sleepsADay)), strict)
+			l.start(asFunction(inOrder(declares, l.doing("charge"), sleepsADay)))
 			check(l.Cancel(t.Context(), "a"))
 			l.expect(workflow.Stalled, "charge 1 2")
 			equal(t, l.Check(t.Context(), "a"), nil)
@@ -303,7 +301,7 @@ func TestARunWithUndosRestartsAtTheItemsThatHaveFailedIt(t *testing.T) {
 				l.start(func(w workflow.Ctx) (string, error) {
 					failed := sweep(w)
 					return "", errors.Join(failed, c.next(l)(w))
-				}, strict)
+				})
 				if c.want == "" {
 					l.refusesRestart(`would repeat step "mail"`)
 					return

@@ -21,9 +21,9 @@ func TestRollingBackAStartVersionStrandsNoRun(t *testing.T) {
 			}
 			return fmt.Sprint(w.Version()), err
 		}
-		s := newSite(t, 3, charge, strict, workflow.Version(1))
+		s := newSite(t, 3, charge, workflow.Version(1))
 		deploy := func(options ...workflow.Option) {
-			s.flow.Store(declare(charge, append(options, strict)...))
+			s.flow.Store(declare(charge, append(options)...))
 			s.redeploy()
 		}
 		for release, starts := range []int{1, 2, 1} {
@@ -61,7 +61,7 @@ func TestARunThatWaitsForNewerCodeSaysSo(t *testing.T) {
 func TestCheckNamesCodeThatDoesNotFitARun(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		charge := l.paired("charge")
-		l.start(asFunction(inOrder(charge, sleepsADay)), strict, workflow.Version(1))
+		l.start(asFunction(inOrder(charge, sleepsADay)), workflow.Version(1))
 		for _, c := range []struct {
 			code    body
 			version int
@@ -76,7 +76,7 @@ func TestCheckNamesCodeThatDoesNotFitARun(t *testing.T) {
 			{func(workflow.Ctx) error { panic("no such field") }, 1, "no such field"},
 			{func(workflow.Ctx) error { time.Sleep(time.Minute); return nil }, 1, "reached no step"},
 		} {
-			l.deploy(asFunction(c.code), strict, workflow.Version(c.version))
+			l.deploy(asFunction(c.code), workflow.Version(c.version))
 			contains(t, l.Check(t.Context(), "a"), c.want)
 			l.expect(workflow.Waiting, "charge")
 		}

@@ -209,10 +209,12 @@ func TestDeploymentAddsRemovesAndReordersSteps(t *testing.T) {
 			l.start(version("a", "b", "removed", "charge"), workflow.Version(1))
 			if l.deploy(version("b", "added", "a", "charge"), workflow.Version(2)); cancel {
 				equal(t, l.Cancel(t.Context(), "a"), nil)
+				l.skip("a b removed charge")
 				l.expect(workflow.Cancelled, "a b removed charge added refund")
 				return
 			}
 			l.signal(0)
+			l.skip("a b removed charge")
 			l.expect(workflow.Succeeded, "a b removed charge added")
 			equal(t, l.result(), "1<nil>")
 		})
@@ -260,22 +262,34 @@ func TestFaultyCodeStallsUntilItIsFixed(t *testing.T) {
 					return text, err
 				}
 				l.start(good)
-				exported := ok(l.Export(t.Context(), "a"))
 				equal(t, l.Retry(t.Context(), "a"), error(workflow.ErrNotStalled))
-				l.deploy(broken)
-				_, err := l.Replay(t.Context(), "replay", exported)
-				contains(t, err, want)
+				if inPlaceOfFirst := strings.Contains(want, `"first"`) || want == "but is now a sleep"; inPlaceOfFirst {
+					l.deploy(broken)
+				} else {
+					l.deploy(func(w workflow.Ctx) (string, error) {
+						ok(step(w, "first"))
+						if want != "no longer registered" {
+							l.undo(w, "undo")
+						}
+						ok(ping.Wait(w, "wait", time.Hour))
+						return broken(w)
+					})
+				}
 				l.signal(0)
 				contains(t, l.expect(workflow.Stalled, "").Error, want)
+				_, err := l.Replay(t.Context(), "replay", ok(l.Export(t.Context(), "a")))
+				contains(t, err, want)
 				l.deploy(good)
 				equal(t, l.Retry(t.Context(), "a"), nil)
-				if want == "no longer registered" { // the failure is stored
-					l.expect(workflow.Failed, "undo")
-					return
+				if stored := len(ok(l.Steps(t.Context(), "a"))); stored > 2 { // the faulty code has stored a step of its own
+					l.skip("")
 				}
 				equal(t, l.result(), "text<nil>")
 				equal(t, ok(l.Replay(t.Context(), "again", ok(l.Export(t.Context(), "a")))).Status, workflow.Succeeded)
-				l.deploy(func(workflow.Ctx) (string, error) { return "other", nil })
+				l.deploy(func(w workflow.Ctx) (string, error) {
+					_, err := good(w)
+					return "other", err
+				})
 				_, err = l.Replay(t.Context(), "changed", ok(l.Export(t.Context(), "a")))
 				contains(t, err, "another result")
 				l.deploy(func(w workflow.Ctx) (string, error) {

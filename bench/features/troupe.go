@@ -66,9 +66,9 @@ var (
 	}).Unique()
 
 	paid        = workflow.NewSignal[int]("paid")
-	threeSteps  = workflow.New("steps", runSteps, workflow.StrictReplay())
-	withWebhook = workflow.New("webhook", runWebhook, workflow.StrictReplay())
-	threeCalls  = workflow.New("saga", runCalls, workflow.StrictReplay())
+	threeSteps  = workflow.New("steps", runSteps)
+	withWebhook = workflow.New("webhook", runWebhook)
+	threeCalls  = workflow.New("saga", runCalls)
 )
 
 func runSteps(w workflow.Ctx, _ []string) (int, error) {

@@ -81,7 +81,7 @@ var (
 	Clear    = entity.Method(Carts, "clear", func(k *Cart, _ entity.Ctx, _ none) (none, error) { k.Lines = nil; return none{}, nil })
 	Checkout = entity.Transaction(Carts, "checkout", (*Cart).Checkout)
 	Submit   = entity.Transaction(Carts, "submit", (*Cart).Submit)
-	Saga     = workflow.New("checkout", saga, workflow.StrictReplay())
+	Saga     = workflow.New("checkout", saga)
 
 	// An order's events are its audit log.
 	Orders = entity.EventSourced("order", (*Order).Apply, entity.Event[Invoice]("invoiced"), entity.Event[string]("status"))

@@ -48,7 +48,7 @@ func (s *selection) add(id, revision string) {
 func (s *selection) read(ctx context.Context, a *app, c *runChange, status workflow.Status, progress func()) error {
 	f := runFilter{c.filter.name, status, c.filter.prefix}
 	asks := !a.yes && !c.dryRun
-	if asks || c.name == "restart" || len(c.search) > 0 { // only a search reads the runs, and has their revisions
+	if asks || c.hasPreview() || len(c.search) > 0 { // only a search reads the runs, and has their revisions
 		return searchRuns(ctx, a, f, c.search, manage.MaxRunCount, func(r console.FoundRun) bool {
 			id, _ := url.QueryUnescape(r.QueryID) // the node has escaped it
 			s.add(id, r.Revision)
@@ -140,6 +140,9 @@ func changeInBulk(ctx context.Context, a *app, c *runChange) error {
 		return err
 	}
 	selected, err := selectRuns(ctx, a, c)
+	if err == nil && c.name == "skip" && !c.dryRun && !a.yes {
+		selected, err = c.previewSkips(ctx, a, token, selected)
+	}
 	if err != nil {
 		return err
 	}
@@ -205,7 +208,7 @@ func (c *runChange) start(ctx context.Context, a *app, token string, selected *s
 		workers.Go(func() {
 			for i := taken.Add(1) - 1; i < int64(len(ids)) && ctx.Err() == nil; i = taken.Add(1) - 1 {
 				o := bulkOutcome{id: ids[i]}
-				if !c.dryRun || c.name == "restart" {
+				if !c.dryRun || c.hasPreview() {
 					form := url.Values{"expect": {expect}, "dryRun": {fmt.Sprint(c.dryRun)}, "revision": {selected.revisions[o.id]}}
 					o.answer, o.err = c.send(context.WithoutCancel(ctx), a, token, o.id, form)
 				}
@@ -242,12 +245,13 @@ func (s *bulkSummary) record(t *terminal, o bulkOutcome) {
 			ID          string              `json:"id"`
 			Repeated    []workflow.StepInfo `json:"repeated,omitempty"`
 			MayBeUndone []string            `json:"mayBeUndone,omitempty"`
-		}{o.id, o.answer.Repeated, o.answer.MayBeUndone})
+			Accepted    []workflow.StepInfo `json:"accepted,omitempty"`
+		}{o.id, o.answer.Repeated, o.answer.MayBeUndone, o.answer.Accepted})
 	case s.DryRun:
 		s.Done++
 		t.line("%s", o.id)
 		if o.answer.Total+len(o.answer.MayBeUndone) > 0 {
-			printRepeated(func(format string, args ...any) { t.line("  "+format, args...) }, o.answer)
+			printPreview(func(format string, args ...any) { t.line("  "+format, args...) }, o.answer)
 		}
 	default:
 		s.Done++

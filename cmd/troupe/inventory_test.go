@@ -292,10 +292,13 @@ func checkRestartOfAnImport(d *repairCluster, k *rowImport) {
 	}
 	d.want("workflows show import plain", 0, "10 of 100 items have failed")
 	k.mended.Store(true)
-	d.want("workflows restart -y import report-own-error", exitFailure, `restart from "rows/failures"`)
-	d.want("workflows restart -y import report-own-error --from rows/failures", 0)
-	for _, id := range ids[:5] {
-		d.want("workflows restart -y import "+id, 0)
+	for _, id := range ids {
+		restart := "workflows restart -y import " + id
+		if strings.Contains(id, "report") || id == "twice" { // a step has succeeded after the first sweep
+			d.want(restart, exitFailure, `dry run from "rows/failures"`)
+			restart += " --from rows/failures"
+		}
+		d.want(restart, 0)
 	}
 	for _, id := range ids {
 		_, err := k.flow.From(d.ctx).Result(d.ctx, id)

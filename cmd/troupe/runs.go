@@ -34,6 +34,7 @@ var runOperations = []runOperation{
 	{"terminate", "End runs at once, without compensations", "A run and its children will end at once. No compensation will run.", unfinished},
 	{"delete", "Terminate runs and erase their data", "A run will be terminated, and its input, results and signals erased permanently.", listedStatuses},
 	{"restart", "Execute runs again from a step", "The effects of a repeated step or call will happen again.", listedStatuses},
+	{"skip", "Let diverged runs go on with the current code", "A run will execute the new steps of the code. A renamed step will have its effect again.", []workflow.Status{workflow.Stalled}},
 }
 
 // A runChange is an operation with its flags.
@@ -44,17 +45,17 @@ type runChange struct {
 	reason, from          string
 	fromBeginning, dryRun bool
 	newKeys               []string
-	sameKeys              bool // for the steps in doubt that are not in newKeys, which implies it
-	includeDiverged       bool
+	sameKeys              bool   // for the steps in doubt that are not in newKeys, which implies it
 	revision              string // that the run must have, or ""
 }
 
 // A runAnswer is the response to an operation.
 type runAnswer struct {
 	manage.RunRestart
-	MayBeUndone []string `json:"mayBeUndone,omitempty"`
-	PutBack     []string `json:"putBack,omitempty"`
-	Revision    string   `json:"revision,omitempty"`
+	MayBeUndone []string            `json:"mayBeUndone,omitempty"`
+	PutBack     []string            `json:"putBack,omitempty"`
+	Revision    string              `json:"revision,omitempty"`
+	Accepted    []workflow.StepInfo `json:"accepted,omitempty"` // by a skip
 }
 
 func changeRunsCommand(a *app, op runOperation) *cobra.Command {
@@ -87,7 +88,6 @@ func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 		flags.StringVar(&c.from, "from", "", "repeat this `step` and those after it; by default, the one that has failed")
 		flags.BoolVar(&c.fromBeginning, "from-beginning", false, "keep no step")
 		flags.StringArrayVar(&c.newKeys, "new-key", nil, "a compensation has undone this `step`, whose outcome is unknown; can be repeated")
-		flags.BoolVar(&c.includeDiverged, "include-diverged", false, "with filters: also restart the runs whose code has passed over stored steps")
 		flags.StringVar(&c.revision, "revision", "", "restart only if the run is as in the dry run that has printed this `text`")
 		flags.BoolVar(&c.sameKeys, "same-keys", false, "no compensation has undone a step whose outcome is unknown")
 	}
@@ -106,7 +106,7 @@ func (c *runChange) checkUsage(hasID bool) error {
 		return fail(exitUsage, "give --from or --from-beginning, not both")
 	case c.revision != "" && bulk:
 		return fail(exitUsage, "--revision needs an ID")
-	case c.dryRun && hasID && c.name != "restart":
+	case c.dryRun && hasID && !c.hasPreview():
 		return fail(exitUsage, "for %s, --dry-run needs --status or --prefix", c.name)
 	}
 	return nil
@@ -115,22 +115,21 @@ func (c *runChange) checkUsage(hasID bool) error {
 // send makes the request for one run. more has further fields of the form.
 func (c *runChange) send(ctx context.Context, a *app, token, id string, more url.Values) (answer runAnswer, _ error) {
 	form := url.Values{"operation": {strings.ReplaceAll(c.name, "-", "")}, "reason": {c.reason}, "from": {c.from}, "fromBeginning": {fmt.Sprint(c.fromBeginning)}}
-	form.Set("includeDiverged", fmt.Sprint(c.includeDiverged))
 	form.Set("revision", c.revision)
 	maps.Copy(form, more)
-	form.Set("needsKeys", "true")
 	if c.choosesKeys() {
 		names, _ := json.Marshal(append([]string{}, c.newKeys...)) // strings
 		form["operation"], form["newKeys"] = []string{"RestartWithKeys"}, []string{string(names)}
 	}
 	err := a.do(ctx, http.MethodPut, runPath(c.filter.name, id), token, form, &answer)
-	if refusal, ok := errors.AsType[*statusError](err); ok && strings.Contains(refusal.message, "diverged runs are left out") {
-		err = fmt.Errorf("%w: pass --include-diverged to accept that", err)
-	} else if ok && strings.Contains(refusal.message, "choose the key") {
+	if refusal, ok := errors.AsType[*statusError](err); ok && strings.Contains(refusal.message, "choose the key") {
 		err = fmt.Errorf("%w: pass --new-key STEP if it has, and otherwise --same-keys", err)
 	}
 	return answer, err
 }
+
+// hasPreview reports whether the node can make a dry run of the operation.
+func (c *runChange) hasPreview() bool { return c.name == "restart" || c.name == "skip" }
 
 func (c *runChange) choosesKeys() bool { return c.sameKeys || len(c.newKeys) > 0 }
 
@@ -161,16 +160,16 @@ func (c *runChange) changeOne(ctx context.Context, a *app, id string) error {
 	if err != nil {
 		return err
 	}
-	if c.name == "restart" && (c.dryRun || !a.yes) {
+	if c.hasPreview() && (c.dryRun || !a.yes) {
 		plan, err := c.send(ctx, a, token, id, url.Values{"dryRun": {"true"}})
 		if err != nil {
 			return err
 		}
 		if c.dryRun {
-			return printRestart(&a.terminal, plan)
+			return c.printAnswer(&a.terminal, plan)
 		}
 		c.revision = plan.Revision
-		printRepeated(a.note, plan)
+		printPreview(a.note, plan)
 		if err := c.askForKeys(ctx, &a.terminal, plan); err != nil {
 			return err
 		}
@@ -186,33 +185,33 @@ func (c *runChange) changeOne(ctx context.Context, a *app, id string) error {
 	if err != nil {
 		return err
 	}
-	if c.name == "restart" {
-		return printRestart(&a.terminal, answer)
+	if c.hasPreview() {
+		return c.printAnswer(&a.terminal, answer)
 	}
 	return a.done(answer.Message)
 }
 
-func printRestart(t *terminal, r runAnswer) error {
+func (c *runChange) printAnswer(t *terminal, r runAnswer) error {
 	if err := t.result(r, r.Message); err != nil || t.json {
 		return err
 	}
-	printRepeated(t.line, r)
-	if r.Revision != "" {
+	printPreview(t.line, r)
+	if r.Revision != "" && c.name == "restart" {
 		t.line("To restart the run only as it is shown here, pass --revision %s", r.Revision)
 	}
 	return nil
 }
 
-func printRepeated(line func(string, ...any), r runAnswer) {
+func printPreview(line func(string, ...any), r runAnswer) {
+	if len(r.Accepted) > 0 {
+		printAccepted(line, r)
+		return
+	}
 	line("Completed steps and calls to repeat: %d", r.Total)
 	for _, s := range r.Repeated {
 		line("  %s", strings.TrimSpace(fmt.Sprintf("%s %s %s", s.Kind, printable.Quote(s.Name), s.Target)))
 		if s.Key != "" {
 			line("    its outcome is unknown, and a compensation may have undone it; key: %s", s.Key)
-		} else if s.Warning == "unfinished" {
-			line("    it has begun and may have had its effect, which is not undone if the run fails before it gets there again")
-		} else if s.Warning != "" {
-			line("    the code has passed over it, and may do its work again under another name")
 		}
 	}
 	if more := r.Total - len(r.Repeated); more > 0 {

@@ -386,7 +386,7 @@ func TestARestartsPreviewNamesTheSignalsThatArePutBack(t *testing.T) {
 		}
 		_, err := confirmed.Wait(w, "webhook", time.Hour)
 		return 0, errors.Join(err, errors.New("no carrier"))
-	}, workflow.StrictReplay())
+	})
 	withCluster(t, 1, func(c *cluster) {
 		runs, err := paying.Join(c.Node(0), fewShards)
 		c.check(err)
@@ -447,15 +447,48 @@ func TestOnlyOneOfManyConfirmationsOfAPreviewApplies(t *testing.T) {
 	})
 }
 
-func TestABulkRestartLeavesOutDivergedRuns(t *testing.T) {
+func TestSkipFreesAllRunsWithOneDivergence(t *testing.T) {
 	withBilling(t, fewShards, func(b *billing) {
-		b.start("r", "renamed", 2)
+		b.start("r", "renamed", 3)
 		b.deployed.Store(true)
 		b.want("workflows wake bill --prefix r -y", 0)
 		time.Sleep(2 * time.Minute)
-		b.want("why workflow.bill r0", exitProblem, "another bug", "has not reached the stored steps")
-		b.want("workflows restart bill r0 --dry-run", 0, `to repeat: 1 step "debit-false"`, "passed over")
-		b.want("workflows restart bill --status stalled -y", exitFailure, "0 of 2", `"debit-false"`, "--include-diverged")
-		b.want("workflows restart bill --status stalled -y --include-diverged", 0, "2 of 2")
+		b.want("why workflow.bill r0", exitProblem, "has not reached the stored steps", "troupe workflows skip bill ID")
+		b.want("workflows restart bill --status stalled -y", exitFailure, "0 of 3", "accept the difference with Skip")
+		b.want("workflows skip bill r0 --dry-run", 0, "nothing was changed", `"debit-false": the code has not reached this step`)
+		b.want("workflows skip bill r0 -y", 0, "goes on with the current code")
+		time.Sleep(2 * time.Minute)
+
+		var out strings.Builder
+		run(b.t.Context(), b, strings.Fields("workflows skip bill --prefix r"), strings.NewReader("y\n"), &out, &out)
+		for _, want := range []string{`In 2 of the runs, "debit-false"`, `"r0" is left out`, "skip: 2 of 2 runs done"} {
+			if !strings.Contains(out.String(), want) {
+				t.Errorf("want %q in:\n%s", want, &out)
+			}
+		}
+	})
+}
+
+func TestShowListsWhatATerminatedRunOwesAndItsWholeInput(t *testing.T) {
+	type session struct {
+		Charger   string `json:"charger"`
+		Connector int    `json:"connector"`
+	}
+	var key atomic.Value
+	charging := workflow.New("charging", func(w workflow.Ctx, _ session) (int, error) {
+		w.Finally("unlock", func(workflow.Ctx) error { return nil })
+		w.Undo("hold", func(workflow.Ctx) error { return nil })
+		if _, err := workflow.Step(w, "hold", func(ctx context.Context) (int, error) { key.Store(entity.TaskKey(ctx)); return 0, nil }); err != nil {
+			return 0, err
+		}
+		return 0, workflow.Sleep(w, "charge", time.Hour)
+	})
+	withCluster(t, 1, func(c *cluster) {
+		runs, err := charging.Join(c.Node(0), fewShards)
+		c.check(err)
+		c.check(runs.Start(c.t.Context(), "a", session{Charger: "c5"}))
+		time.Sleep(10 * time.Second)
+		c.check(runs.Terminate(c.t.Context(), "a", ""))
+		c.want("workflows show charging a", 0, `{"charger":"c5","connector":0}`, `Finally "unlock"`, fmt.Sprint(`Undo "hold", whose step has the idempotency key `, key.Load()))
 	})
 }

@@ -192,6 +192,13 @@ func printRun(t *terminal, name, id string, run manage.Run) {
 			t.line("%-10s %s", field[0]+":", field[1])
 		}
 	}
+	for _, c := range run.Owed {
+		owed := c.Kind + " " + printable.Quote(c.Name)
+		if c.Key != "" {
+			owed += ", whose step has the idempotency key " + c.Key
+		}
+		t.line("owes:      %s", owed)
+	}
 	for _, s := range run.Signals {
 		t.line("signal:    %s, sent %s and not taken %s", s.Name, localTime(s.Sent), excerptText(s.Value))
 	}

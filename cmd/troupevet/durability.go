@@ -62,14 +62,3 @@ func (c *checker) checkSend(call *ast.CallExpr) {
 		c.reportf(call, "this Send to a durable entity is lost if the node crashes; use SendDurable, or pass the Ctx of a durable method")
 	}
 }
-
-// checkStrictReplay takes a call of workflow.New. It passes options that it cannot see through.
-func (c *checker) checkStrictReplay(call *ast.CallExpr) {
-	mayBeStrict := func(option ast.Expr) bool {
-		made, ok := c.resolve(option).(*ast.CallExpr)
-		return !ok || c.callee(made) == workflowPkg+".StrictReplay" || !strings.HasPrefix(c.callee(made), workflowPkg+".")
-	}
-	if !slices.ContainsFunc(call.Args[2:], mayBeStrict) {
-		c.reportf(call, "a run of this workflow goes on after its replay has diverged, and may repeat or skip an effect; add workflow.StrictReplay()")
-	}
-}

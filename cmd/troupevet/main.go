@@ -10,12 +10,12 @@
 //   - a step's function that assigns a variable of its workflow, or contains a step;
 //   - an Undo that does not directly precede the step that it names;
 //   - an undo in a loop whose step has a constant name;
-//   - an undo that reads a named result which a return overwrites, or a variable that another undo assigns;
+//   - an undo that reads a named result which a return overwrites;
 //   - steps that follow the order of a map, and whose names lack the key;
 //   - an argument of a call or a child that has the order in which branches have run;
 //   - a method with a value receiver that assigns a field of an entity's state;
 //   - a discarded error of a step, and a discarded future of workflow.Go;
-//   - outside tests, a Send to a durable type without a method's Ctx, and a workflow without StrictReplay.
+//   - outside tests, a Send to a durable type without a method's Ctx.
 //
 // To silence a finding, write "//troupevet:ignore REASON" at the end of its line, or alone on the line above.
 //

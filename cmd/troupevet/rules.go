@@ -94,8 +94,6 @@ func (c *checker) checkCall(call *ast.CallExpr) {
 		c.checkNested(c.body(call.Args[2]))
 	case name == entityPkg+".Op.Send" && len(call.Args) == 4 && !c.inTest(call):
 		c.checkSend(call)
-	case name == workflowPkg+".New" && len(call.Args) > 1 && !c.inTest(call):
-		c.checkStrictReplay(call)
 	case requests.MatchString(name):
 		for _, slice := range c.order.sharedIn(call.Args[len(call.Args)-1]) {
 			c.reportf(slice, "branches append to %s in an order that may differ in a replay; sort it, or build it from the results of Each or Get", slice.Name)

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// This file finds the variables that do not have the expected value when an undo reads them. An undo
-// runs after its function has returned, and a replay skips the undos that have ended. Reading the
-// function's variables is correct otherwise, so both rules need the statement that spoils the value.
+// This file finds the named results that do not have the expected value when an undo reads them. An
+// undo runs after its function has returned. Reading the function's variables is correct otherwise,
+// so the rule needs the return statement that spoils the value.
 
-// A closureUndo is a call of Undo with a function literal, which can capture variables.
+// A closureUndo is a call of Undo or OnFailure with a function literal, which can capture variables.
 type closureUndo struct {
 	call *ast.CallExpr
 	*ast.FuncLit
@@ -21,7 +21,8 @@ type closureUndo struct {
 func (c *checker) checkUndoVariables(function ast.Node, body *ast.BlockStmt) {
 	var undos []closureUndo
 	each(body, func(call *ast.CallExpr) {
-		if c.callee(call) != undoMethod || len(call.Args) != 2 {
+		runsAfterFailure := c.callee(call) == undoMethod || c.callee(call) == workflowPkg+".Ctx.OnFailure"
+		if !runsAfterFailure || len(call.Args) != 2 {
 			return
 		}
 		if literal, ok := c.resolve(call.Args[1]).(*ast.FuncLit); ok {
@@ -32,13 +33,7 @@ func (c *checker) checkUndoVariables(function ast.Node, body *ast.BlockStmt) {
 		for _, read := range c.capturedReads(function, undo.FuncLit) {
 			v := c.object(root(read)).(*types.Var)
 			if at := c.overwritingReturn(body, undo.call, read); at != nil {
-				c.reportf(read, "the undo reads the named result %s, which the return at %s overwrites; get the step's result from workflow.UndoOutcome", v.Name(), c.lineOf(at))
-			}
-			for _, other := range undos {
-				if at := c.assignmentOf(other.Body, read); at != nil && !declares(other.FuncLit, v) && mayRunBefore(body, other, undo, v) {
-					c.reportf(read, "the undo reads %s, which an undo assigns at %s, but a replay skips an undo that has ended; "+
-						"do both parts in one undo, or look the value up in a step", types.ExprString(read), c.lineOf(at))
-				}
+				c.reportf(read, "the undo reads the named result %s, which the return at %s overwrites; use an ordinary variable, or get the step's result from workflow.UndoOutcome", v.Name(), c.lineOf(at))
 			}
 		}
 	}
@@ -100,30 +95,6 @@ func (c *checker) isPartOfAny(part ast.Expr, wholes []ast.Expr) bool {
 	return slices.ContainsFunc(wholes, func(whole ast.Expr) bool { return c.isPartOf(part, whole) })
 }
 
-// assignmentOf returns the target with which a body assigns what an expression reads, or nil.
-func (c *checker) assignmentOf(body *ast.BlockStmt, read ast.Expr) ast.Expr {
-	for _, target := range c.assigned(body) {
-		if c.isPartOf(read, target) {
-			return target
-		}
-	}
-	return nil
-}
-
-// mayRunBefore reports whether one undo may run before another, with the same instance of a variable.
-// That is so if it is registered later, or by a later iteration of a loop that the variable outlives.
-func mayRunBefore(body *ast.BlockStmt, first, second closureUndo, v *types.Var) bool {
-	registersFirst := func(s ast.Stmt) bool { return encloses(s, first.call) }
-	found := slices.ContainsFunc(statementsAfter(body, second.call), registersFirst)
-	each(body, func(s ast.Stmt) {
-		switch s.(type) {
-		case *ast.ForStmt, *ast.RangeStmt:
-			found = found || registersFirst(s) && encloses(s, second.call) && !declares(s, v)
-		}
-	})
-	return found
-}
-
 // overwritingReturn returns a statement that overwrites a named result after the function has assigned it, and
 // then has an undo run. It returns nil if there is none. A named error is left alone, because an undo may want
 // to know why the function has failed.
@@ -132,12 +103,12 @@ func (c *checker) overwritingReturn(body *ast.BlockStmt, undo *ast.CallExpr, rea
 	if v.Kind() != types.ResultVar || v.Pos() > body.Pos() || isError(v.Type()) {
 		return nil
 	}
-	owed := c.whileOwed(body, undo)
+	owed := append(c.whileOwed(body, undo), nextIterations(body, undo)...)
 	eachOwn(body, func(assignment *ast.AssignStmt) {
 		if !c.isPartOfAny(read, assignment.Lhs) {
 			return
 		}
-		later := c.afterSuccess(assignment, statementsAfter(body, assignment))
+		later := append(c.afterSuccess(assignment, statementsAfter(body, assignment)), nextIterations(body, assignment)...)
 		eachOwn(&ast.BlockStmt{List: later}, func(r *ast.ReturnStmt) {
 			runsUndo := slices.ContainsFunc(owed, func(s ast.Stmt) bool { return encloses(s, r) })
 			if found == nil && runsUndo && c.failsWithout(r, v) {
@@ -148,12 +119,30 @@ func (c *checker) overwritingReturn(body *ast.BlockStmt, undo *ast.CallExpr, rea
 	return found
 }
 
+// nextIterations returns the bodies of the loops around a node, which can run again after it. A list
+// that one iteration has extended is cleared by the next one's "return nil, err".
+func nextIterations(body *ast.BlockStmt, n ast.Node) (bodies []ast.Stmt) {
+	eachOwn(body, func(s ast.Stmt) {
+		var repeated *ast.BlockStmt
+		switch loop := s.(type) {
+		case *ast.ForStmt:
+			repeated = loop.Body
+		case *ast.RangeStmt:
+			repeated = loop.Body
+		}
+		if repeated != nil && encloses(repeated, n) && !endsWithReturn(repeated.List) {
+			bodies = append(bodies, repeated)
+		}
+	})
+	return bodies
+}
+
 // whileOwed returns the statements in which a failure has an undo run. For a Step, those are all that follow
 // the undo. The undo of any other kind of step runs only if that step has succeeded.
 func (c *checker) whileOwed(body *ast.BlockStmt, undo *ast.CallExpr) []ast.Stmt {
 	later := statementsAfter(body, undo)
-	if len(later) == 0 {
-		return nil
+	if len(later) == 0 || c.callee(undo) != undoMethod {
+		return later
 	}
 	first := later[0]
 	if check, ok := first.(*ast.IfStmt); ok && check.Init != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // Deletions deletes the tenant with which a run's ID begins.
-var Deletions = workflow.New("deletion", deleteTenant, workflow.StrictReplay())
+var Deletions = workflow.New("deletion", deleteTenant)
 
 // deleteTenant ends all writers before it erases what they write.
 func deleteTenant(w workflow.Ctx, none entity.None) (entity.None, error) {

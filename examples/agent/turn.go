@@ -13,7 +13,7 @@ import (
 
 // The workflow of a turn, and what its steps share across the cluster.
 var (
-	Turns      = workflow.New("turn", answer, workflow.Deadline(time.Hour), workflow.StrictReplay())
+	Turns      = workflow.New("turn", answer, workflow.Deadline(time.Hour))
 	ModelCalls = entity.NewLimit("model", entity.PerKey(5), entity.Rate(10, time.Second))
 	Tokens     = entity.NewStream[string]("tokens")
 )

@@ -10,7 +10,7 @@ import (
 
 // A rollout gives every twin a version of the firmware. Its device gets that with its desired state.
 var (
-	Rollout = workflow.New("rollout", rollout, workflow.StrictReplay())
+	Rollout = workflow.New("rollout", rollout)
 	Upgrade = entity.Method(Twins, "upgrade", (*Twin).upgrade)
 )
 

@@ -56,10 +56,10 @@ var (
 	Positions = entity.EventSourced("position", (*Position).Apply, entity.Event[Traded]("traded"), entity.Event[Settled]("settled"))
 	Trade     = entity.Method(Positions, "trade", (*Position).Trade)
 	Close     = entity.Method(Positions, "close", (*Position).Close)
-	Settle    = workflow.New("settle", settle, workflow.StrictReplay())
+	Settle    = workflow.New("settle", settle)
 )
 
-var Nightly = workflow.New("nightly", nightly, workflow.StrictReplay(),
+var Nightly = workflow.New("nightly", nightly,
 	workflow.Schedule(cron.Schedule("0 2 * * *", "UTC")),
 	workflow.CatchUp(6*time.Hour), workflow.NoOverlap(), workflow.Deadline(12*time.Hour))
 

@@ -16,7 +16,7 @@ func start(checkout func(workflow.Ctx, Order) (entity.None, error), version int,
 	return func(_ context.Context, n *app.Node) (http.Handler, error) {
 		stock, stockErr := Stocks.Join(n.Node, n.Sharding)
 		purchases, purchasesErr := Purchases.Join(n.Node, n.Sharding)
-		flow := workflow.New("checkout", listed(checkout), workflow.StrictReplay(), workflow.Version(version), workflow.StartVersion(*startVersion))
+		flow := workflow.New("checkout", listed(checkout), workflow.Version(version), workflow.StartVersion(*startVersion))
 		orders, err := flow.Join(n.Node, n.Sharding)
 		if err := errors.Join(stockErr, purchasesErr, err); err != nil {
 			return nil, err

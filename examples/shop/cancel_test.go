@@ -41,7 +41,7 @@ func TestAnOrderThatIsStoppedDuringItsChargeIsRefunded(t *testing.T) {
 			sandbox := entity.NewStrictSandbox()
 			defer sandbox.Close()
 			s := shop{payments: "http://bank.invalid", confirmWithin: time.Hour}
-			orders, err := workflow.New("checkout", s.checkout, workflow.StrictReplay(), workflow.Version(checkoutVersion), workflow.Deadline(2*time.Minute)).In(sandbox)
+			orders, err := workflow.New("checkout", s.checkout, workflow.Version(checkoutVersion), workflow.Deadline(2*time.Minute)).In(sandbox)
 			if err := errors.Join(err, orders.Start(t.Context(), "1", Order{})); err != nil {
 				t.Fatal(err)
 			}

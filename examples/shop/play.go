@@ -48,7 +48,7 @@ func play(out io.Writer) (err error) {
 		settings := &shop{payments: fmt.Sprint(bank.URL, "/", joined), confirmWithin: time.Minute}
 		joined++
 		stock, stockErr := Stocks.Join(n)
-		orders, err := workflow.New("checkout", settings.checkout, workflow.StrictReplay(), workflow.Version(checkoutVersion)).Join(n)
+		orders, err := workflow.New("checkout", settings.checkout, workflow.Version(checkoutVersion)).Join(n)
 		return clients{stock, orders}, errors.Join(stockErr, err)
 	}, func(_ int, c *troupe.Config) {
 		const brisk = 50 * time.Millisecond

@@ -18,7 +18,7 @@ var Welcome = workflow.New("welcome", func(w workflow.Ctx, name string) (int, er
 		err = tx.QueryRowContext(ctx, `UPDATE users SET cents = cents + 500 WHERE name = $1 RETURNING cents`, name).Scan(&cents)
 		return cents, err
 	})
-}, workflow.StrictReplay())
+})
 
 func signUp(ctx context.Context, db *sql.DB, name string) error {
 	tx, err := db.BeginTx(ctx, nil)

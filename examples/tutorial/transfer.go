@@ -15,7 +15,7 @@ type Transfer struct {
 
 var Approved = workflow.NewSignal[entity.None]("approved")
 
-var Transfers = workflow.New("transfer", transfer, workflow.StrictReplay(), workflow.Version(1))
+var Transfers = workflow.New("transfer", transfer, workflow.Version(1))
 
 func transfer(w workflow.Ctx, t Transfer) (none entity.None, err error) {
 	w.Undo("debit", func(w workflow.Ctx) error {

@@ -15,7 +15,7 @@ func init() {
 			return transferOfVersion0(w, t)
 		}
 		return transfer(w, t)
-	}, workflow.StrictReplay(), workflow.Version(1))
+	}, workflow.Version(1))
 }
 
 func transferOfVersion0(w workflow.Ctx, t Transfer) (none entity.None, err error) {

@@ -15,7 +15,7 @@ func TestAStoredTransferOfVersion0IsRefunded(t *testing.T) {
 		ctx, sandbox := t.Context(), entity.NewStrictSandbox()
 		defer sandbox.Close()
 		wallets, _ := Wallets.In(sandbox)
-		transfers, _ := workflow.New("transfer", transferOfVersion0, workflow.StrictReplay()).In(sandbox)
+		transfers, _ := workflow.New("transfer", transferOfVersion0).In(sandbox)
 		_, _ = Deposit(ctx, wallets, "ann", Amount{250})
 		_ = transfers.Start(ctx, "t1", Transfer{"ann", "bob", 100})
 		time.Sleep(time.Hour)

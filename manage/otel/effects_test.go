@@ -172,7 +172,7 @@ func TestEffectsAndLogLinesLeadToTheirRequestsAfterACrash(t *testing.T) {
 		c.Kill(0)
 		check(c.Restart(0))
 		time.Sleep(4 * time.Minute)
-		_, err := e.errand.From(c.App(0)).Restart(t.Context(), "restart", workflow.FromBeginning())
+		_, err := e.errand.From(c.App(0)).Restart(t.Context(), "restart")
 		check(err, nudge.Send(requestFor("signal after the end"), e.listener.From(c.App(0)), "a", "signal after the end"))
 		time.Sleep(2 * time.Minute)
 		for name, request := range want {

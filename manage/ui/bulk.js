@@ -6,14 +6,14 @@ import { reason, Refused } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
 import { count, plural } from "./format.js";
-import { fieldsOf, formOf, keyChoices, operations, stepWarnings } from "./operations.js";
+import { differences, fieldsOf, formOf, hasPreview, keyChoices, operations, stepWarnings } from "./operations.js";
 import { unescapeId } from "./route.js";
-import { facts, select } from "./widgets.js";
+import { facts } from "./widgets.js";
 import { changeRun, findRuns } from "./workflows.js";
 
 /**
  * @typedef {Map<string, string>} Revisions of runs, by their escaped IDs
- * @typedef {{done: Revisions, skipped: number, failed: number, repeated: number, doubts: Set<string>, passedOver: Set<string>,
+ * @typedef {{done: Revisions, skipped: number, failed: number, repeated: number, doubts: Set<string>, accepted: Map<string, {name: string, warning?: string}>,
  *   mayBeUndone: Set<string>, putBack: Set<string>, errors: Map<string, {first: string, runs: number}>}} Summary
  */
 
@@ -61,16 +61,16 @@ function addFailure(summary, id, error) {
  */
 async function changeRuns({ signal, show }, workflow, ids, form) {
   /** @type {Summary} */
-  const summary = { done: new Map(), skipped: 0, failed: 0, repeated: 0, doubts: new Set(), passedOver: new Set(), mayBeUndone: new Set(), putBack: new Set(), errors: new Map() };
+  const summary = { done: new Map(), skipped: 0, failed: 0, repeated: 0, doubts: new Set(), accepted: new Map(), mayBeUndone: new Set(), putBack: new Set(), errors: new Map() };
   const remaining = ids.entries();
   let stopped = false;
   const work = async () => {
     for (const [id, shown] of remaining) {
       if (signal.aborted || stopped) return;
       try {
-        const { total = 0, repeated = [], mayBeUndone = [], putBack = [], revision = shown } = await changeRun(workflow, id, { ...form, revision: shown });
+        const { total = 0, repeated = [], accepted = [], mayBeUndone = [], putBack = [], revision = shown } = await changeRun(workflow, id, { ...form, revision: shown });
         for (const s of repeated) if (s.key) summary.doubts.add(s.name);
-        for (const s of repeated) if (s.warning === "passed over") summary.passedOver.add(s.name);
+        for (const { name, warning } of accepted) summary.accepted.set(`${warning} ${name}`, { name, warning });
         for (const name of mayBeUndone) summary.mayBeUndone.add(name);
         for (const name of putBack) summary.putBack.add(name);
         summary.done.set(id, revision);
@@ -100,20 +100,20 @@ function bulkAction(workflow, filter, operation) {
   /** @param {Job} job */
   const preview = async (job) => {
     const { ids, more } = await selectRuns(job, workflow, filter, statuses);
-    const checked = label === "Restart" ? await changeRuns(job, workflow, ids, { ...form(job), dryRun: "true" }) : undefined;
+    const checked = hasPreview(operation) ? await changeRuns(job, workflow, ids, { ...form(job), dryRun: "true" }) : undefined;
     job.signal.throwIfAborted();
     planned = checked?.done ?? ids;
     job.show(h("b", {}, `${plural(ids.size, "run matches", "runs match")}. Nothing has been changed yet.`),
       h("p", { class: "muted" }, [...ids.keys()].slice(0, maxShown).map(unescapeId).join(", "), ids.size > maxShown && ", …"),
       more && h("p", { class: "warn" }, "There are more: repeat the action afterwards, or narrow the filter."),
-      checked && h("p", {}, `${count(planned.size)} can be restarted from there. Completed steps and calls to repeat: ${count(checked.repeated)}.`),
-      ...(checked ? [...errorList(checked), ...stepWarnings(checked.passedOver, checked.mayBeUndone, checked.putBack), ...keyChoices(checked.doubts)] : []));
+      checked && h("p", {}, label === "Skip" ? `${count(planned.size)} can go on with the current code.`
+        : `${count(planned.size)} can be restarted from there. Completed steps and calls to repeat: ${count(checked.repeated)}.`),
+      ...(checked ? [...errorList(checked), ...differences([...checked.accepted.values()]), ...stepWarnings(checked.mayBeUndone, checked.putBack), ...keyChoices(checked.doubts)] : []));
     return planned.size > 0 ? `${label} ${plural(planned.size, "run", "runs")}` : "";
   };
   return {
     label, danger, preview, subject: `matching runs of ${workflow}`, effect: `${effect} Closing this dialog stops the action.`,
-    fields: () => [facts("facts", filter), ...fieldsOf(operation, []),
-      label === "Restart" && select("Diverged runs", "includeDiverged", [["false", "leave them out"], ["true", "restart them too"]])],
+    fields: () => [facts("facts", filter), ...fieldsOf(operation, [])],
     run: async (job) => void (await changeRuns(job, workflow, planned, form(job))),
   };
 }

@@ -9,6 +9,7 @@ import { statuses, unfinished } from "./workflows.js";
 export const operations = [
   { label: "Retry now", effect: "Retries the failing steps without waiting for their backoff. They keep their idempotency keys.", statuses: ["failing"] },
   { label: "Retry", effect: "Executes a stalled run again. Its stored steps are not repeated.", statuses: ["stalled"] },
+  { label: "Skip", effect: "Lets a diverged run go on with the current code. It executes the new steps, so a renamed step has its effect again.", statuses: ["stalled"], danger: true },
   { label: "Restart", effect: "Executes a run again from a step. The effects of a repeated step or call happen again.", statuses, danger: true },
   { label: "Wake", effect: "Executes a waiting run once, for example after a deployment has removed its wait.", statuses: ["waiting", "failing"] },
   { label: "Cancel", effect: "A run stops after its current steps, and runs its compensations.", statuses: unfinished, danger: true },
@@ -29,12 +30,31 @@ export function fieldsOf({ label }, steps) {
   ];
 }
 
+/** @param {Operation} operation */
+export const hasPreview = ({ label }) => label === "Restart" || label === "Skip";
+
+/** The warnings of a skip. @type {Record<string, string>} */
+const differenceTexts = {
+  "passed over": "The code has not reached these steps. If it has renamed them, it does their work again",
+  changed: "The code passes another recipient or argument to these steps, and gets their stored results",
+  "not registered": "The code lacks these compensations, so they will never run",
+  "field ignored": "The code goes on without the data in these fields",
+};
+
+const maxNames = 50;
+
+/** Names the differences that a skip accepts. @param {{name: string, warning?: string}[]} accepted */
+export const differences = (accepted) => Object.entries(differenceTexts).map(([warning, text]) => {
+  const names = [...new Set(accepted.filter((s) => s.warning === warning).map((s) => s.name))];
+  const more = names.length > maxNames ? ` and ${names.length - maxNames} more` : "";
+  return names.length > 0 && h("p", { class: "warn" }, `${text}: ${names.slice(0, maxNames).join(", ")}${more}`);
+});
+
 /**
  * Names the steps that a restart's preview warns of.
- * @param {Iterable<string>} passedOver @param {Iterable<string>} mayBeUndone @param {Iterable<string>} putBack
+ * @param {Iterable<string>} mayBeUndone @param {Iterable<string>} putBack
  */
-export const stepWarnings = (passedOver, mayBeUndone, putBack) => Object.entries({
-  "The code has passed over these steps, and may do their work again under other names": [...passedOver],
+export const stepWarnings = (mayBeUndone, putBack) => Object.entries({
   "These steps are kept, although a compensation may have undone them": [...mayBeUndone],
   "The signals of these waits are put back, so the waits get the same values again": [...putBack],
 }).map(([text, names]) => names.length > 0 && h("p", { class: "warn" }, `${text}: ${names.join(", ")}`));
@@ -48,10 +68,10 @@ export const keyChoices = (steps) => [...steps].map((name) =>
     h("option", { value: "same" }, "No: use the same key, so that it does not take effect twice"))));
 
 /** Returns the request for the values of the dialog. @param {Operation} operation @param {Record<string, string>} values @returns {Record<string, string>} */
-export function formOf({ label }, { reason = "", start, step, includeDiverged = "false", ...rest }) {
+export function formOf({ label }, { reason = "", start, step, ...rest }) {
   if (label !== "Restart") return { operation: label.replace(" ", ""), reason };
   if (start === "step" && !step) throw new Error("Name the step.");
-  const form = { operation: label, needsKeys: "true", includeDiverged, from: start === "step" ? step : "", fromBeginning: String(start === "beginning") };
+  const form = { operation: label, from: start === "step" ? step : "", fromBeginning: String(start === "beginning") };
   const chosen = Object.keys(rest).filter((name) => name.startsWith(keyField));
   const renewed = chosen.filter((name) => rest[name] === "new").map((name) => decodeURIComponent(name.slice(keyField.length)));
   return chosen.length === 0 ? form : { ...form, operation: "RestartWithKeys", newKeys: JSON.stringify(renewed) };

@@ -18,7 +18,7 @@ const advice = {
 /** The titles of problems by their kind. "%" stands for the subject. @type {Record<string, string>} */
 const titles = {
   failing: "% is failing", slow: "% is too slow", refusing: "% refuses nearly everything", overload: "% is overloaded", hanging: "% has hanging attempts",
-  "dead letters": "% has dead letters", "stalled run": "% has stalled runs", "diverged run": "% has diverged runs", "undeclared workflow": "% is not declared",
+  "dead letters": "% has dead letters", "stalled run": "% has stalled runs", "undeclared workflow": "% is not declared",
   limit: "% holds up work", commit: "% cannot commit", handler: "% is stuck in a method", unreadable: "% cannot be read", "unknown field": "% has unknown fields",
   store: "The database is not available", "database rewound": "The database has lost commits", "old transaction": "An old transaction blocks vacuum",
   inbox: "Durable messages are held up", projection: "A projection is held up", host: "Shards wait for a node", member: "A member needs attention",

@@ -7,7 +7,7 @@ import { json, newKey } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
 import { count, duration, moment } from "./format.js";
-import { fieldsOf, formOf, keyChoices, operations, stepWarnings, suggestions } from "./operations.js";
+import { differences, fieldsOf, formOf, hasPreview, keyChoices, operations, stepWarnings, suggestions } from "./operations.js";
 import { redraw, Resource } from "./resource.js";
 import { subjectUrl, unescapeId, url, workflowPrefix } from "./route.js";
 import { timeline } from "./steps.js";
@@ -22,7 +22,7 @@ const pageSize = 40;
 
 /** The actions that fit a run's status. The others are in a menu. @type {Record<string, string[]>} */
 const mainActions = {
-  running: ["Cancel"], waiting: ["Cancel"], failing: ["Retry now", "Cancel"], stalled: ["Retry", "Restart"],
+  running: ["Cancel"], waiting: ["Cancel"], failing: ["Retry now", "Cancel"], stalled: ["Retry"],
   failed: ["Restart"], cancelled: ["Restart"], terminated: ["Restart"], succeeded: ["Delete"],
 };
 
@@ -41,15 +41,19 @@ function change({ workflow, id }, operation, run) {
   let revision = run?.revision ?? "";
   /** @param {Job} job */
   const preview = async (job) => {
-    const { repeated = [], total, mayBeUndone = [], putBack = [], revision: previewed = "" } = await changeRun(workflow, id, { ...formOf(operation, job.values), dryRun: "true" });
+    const { repeated = [], accepted, total, mayBeUndone = [], putBack = [], revision: previewed = "" } = await changeRun(workflow, id, { ...formOf(operation, job.values), dryRun: "true" });
     job.signal.throwIfAborted();
     revision = previewed;
+    if (accepted) {
+      job.show(h("b", {}, `Differences to accept: ${total}`), ...differences(accepted));
+      return operation.label;
+    }
     job.show(h("b", {}, `Completed steps and calls to repeat: ${total}`), h("ul", {}, ...repeated.map((s) => h("li", {}, `${s.kind} ${s.name} ${s.target ?? ""}`))),
-      ...stepWarnings(repeated.filter((s) => s.warning === "passed over").map((s) => s.name), mayBeUndone, putBack), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
+      ...stepWarnings(mayBeUndone, putBack), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
     return operation.label;
   };
   return {
-    ...operation, subject: `run ${unescapeId(id)}`, preview: operation.label === "Restart" ? preview : undefined,
+    ...operation, subject: `run ${unescapeId(id)}`, preview: hasPreview(operation) ? preview : undefined,
     fields: () => fieldsOf(operation, run?.steps.map((s) => s.name) ?? []), run: ({ values }) => changeRun(workflow, id, { ...formOf(operation, values), revision }),
   };
 }
@@ -74,7 +78,7 @@ function signal({ workflow, id }, run) {
 /** @param {RunId} of @param {Run | undefined} run @param {string} error why the run cannot be read */
 function buttons(of, run, error) {
   const damaged = error.includes("at sequence number");
-  const possible = operations.filter((o) => (run ? o.statuses.includes(statusOf(run)) : damaged && o.label === "Delete"));
+  const possible = operations.filter((o) => (run ? o.statuses.includes(statusOf(run)) && o.label !== "Skip" : damaged && o.label === "Delete"));
   const actions = [...(run && !run.ended ? [signal(of, run)] : []), ...possible.map((o) => change(of, o, run))];
   const main = actions.filter((a) => !run || mainActionsOf(run).includes(a.label));
   const others = actions.filter((a) => !main.includes(a));
@@ -83,10 +87,19 @@ function buttons(of, run, error) {
 
 /** @param {RunId} of @param {Run} run */
 function divergence(of, run) {
-  const stalled = run.status === "stalled";
-  const tools = operations.filter((o) => stalled && ["Retry", "Restart"].includes(o.label)).map((o) => actionButton(change(of, o, run)));
-  return card({ id: "divergence", title: "The replay has diverged from the stored steps", tools }, h("pre", { class: "failure warn" }, run.divergence),
-    h("p", { class: "empty" }, stalled ? "The run has stopped before any further effect. Remove the cause and choose Retry, or accept the new path with Restart." : "The run has gone on. Unless a deployment has changed these steps on purpose, check it for repeated effects."));
+  const text = run.divergence ?? "";
+  const hasStalledIt = run.status === "stalled" && (run.error ?? "").includes(text);
+  const tools = operations.filter((o) => hasStalledIt && ["Retry", "Skip"].includes(o.label)).map((o) => actionButton(change(of, o, run)));
+  const alike = link("Show all stalled runs with this difference.", url("runs", { workflow: of.workflow, status: "stalled", error: text }));
+  const advice = hasStalledIt ? ["The run has stopped before any further effect. Remove the cause and choose Retry, or accept the difference with Skip. ", alike]
+    : ["Unless a deployment has changed these steps on purpose, check the run for repeated effects."];
+  return card({ id: "divergence", title: "The replay has diverged from the stored steps", tools }, h("pre", { class: "failure warn" }, text), h("p", { class: "empty" }, ...advice));
+}
+
+/** @param {Run} run */
+function owed(run) {
+  const note = run.status === "terminated" ? "they run only after a Restart" : "they have not run yet";
+  return run.owed && card({ id: "owed", title: "Compensations owed", note }, table(["Compensation", "Name", "Idempotency key of the step"], run.owed.map((c) => [c.kind, c.name, c.key])));
 }
 
 /** @param {RunId} of @param {Run} run */
@@ -138,7 +151,7 @@ export function runPage(fields) {
     return [
       heading({ title: unescapeId(id), status, parent: link(`Runs / ${workflow}`, url("runs", { workflow })) }, ...buttons(of, run, stored.error)),
       stored.show((run) => [
-        summary(of, run), run.error && h("pre", { class: "failure bad" }, run.held && "The run is not executed: ", run.error), run.divergence && divergence(of, run),
+        summary(of, run), run.error && h("pre", { class: "failure bad" }, run.held && "The run is not executed: ", run.error), run.divergence && divergence(of, run), owed(run),
         card({ id: "steps", title: "Steps", note: count(run.total) }, timeline(run, open, toggle), run.total > pageSize && stepPager(fields, run)),
         run.restarts && card({ id: "restarts", title: "Restarts and retries", note: "newest first" },
           table(["Time", "Status before", "Step", "Error"], run.restarts.map((r) => [moment(r.at), badge(r.status), r.step, errorText(r.error)]))),

@@ -48,9 +48,10 @@
  *   cancelling?: boolean, error?: string, payloads: boolean, input?: Excerpt, result?: Excerpt,
  *   signals?: {name: string, sent: string, value?: Excerpt}[], queued: number,
  *   failing?: boolean, held?: boolean, progress?: Excerpt, deadline?: string, continued?: number, divergence?: string,
+ *   owed?: {kind: string, name: string, key?: string}[],
  *   parent?: {type: string, queryId: string}, restarts?: {at: string, status: string, step?: string, error?: string}[],
  *   total: number, troubled: number, steps: Step[], undoes?: Record<string, string>, revision?: string}} Run
- * @typedef {{message: string, repeated?: Step[], total?: number, mayBeUndone?: string[], putBack?: string[], revision?: string}} Changed
+ * @typedef {{message: string, repeated?: Step[], accepted?: Step[], total?: number, mayBeUndone?: string[], putBack?: string[], revision?: string}} Changed
  * @typedef {{outcomes?: number[], durations?: number[], seconds?: number}} Tally outcomes are succeeded, rejected, refused, failed and timed out
  * @typedef {{kind: string, type: string, label: string, total: Tally, counts: number[], errors: number[], timed: number[], seconds: number[],
  *   nodes: {node: string, total: Tally, latest?: {at: string, text: string, queryId?: string}}[]}} WorkRow

@@ -23,7 +23,7 @@ func Example_outbox() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 
-	welcome := workflow.New("welcome", func(_ workflow.Ctx, name string) (string, error) { return "Welcome, " + name, nil }, workflow.StrictReplay())
+	welcome := workflow.New("welcome", func(_ workflow.Ctx, name string) (string, error) { return "Welcome, " + name, nil })
 	runs, err := welcome.In(sandbox)
 	check(err)
 	relay, err := outbox.Join(ctx, sandbox, db)

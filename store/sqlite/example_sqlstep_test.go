@@ -29,7 +29,7 @@ func Example_sqlstep() {
 			err = tx.QueryRowContext(ctx, `INSERT INTO users (name) VALUES ($1) RETURNING id`, name).Scan(&id)
 			return id, err
 		})
-	}, workflow.StrictReplay())
+	})
 	check(sqlstep.Join(ctx, sandbox, db))
 	runs, err := signup.In(sandbox)
 	check(err)
@@ -65,7 +65,7 @@ func Example_sqlstepIsolation() {
 			_, err := tx.ExecContext(ctx, `INSERT INTO seats VALUES ($1)`, guest)
 			return taken + 1, err
 		}, sqlstep.Isolation(sql.LevelSerializable), entity.Attempts(3))
-	}, workflow.StrictReplay())
+	})
 	check(sqlstep.Join(ctx, sandbox, db))
 	runs, err := booking.In(sandbox)
 	check(err)

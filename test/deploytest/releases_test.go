@@ -181,7 +181,7 @@ func charging(addsFrom int, options ...workflow.Option) *workflow.Workflow[int, 
 		}
 		must(workflow.Step(w, "begin", step))
 		return 0, workflow.Sleep(w, "charge", time.Duration(days)*day)
-	}, append(options, workflow.StrictReplay())...)
+	}, options...)
 }
 
 var executed atomic.Int64 // steps

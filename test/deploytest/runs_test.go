@@ -16,7 +16,7 @@ import (
 
 // trips starts three runs of a function.
 func trips(f func(workflow.Ctx) error) program {
-	w := workflow.New("trip", func(w workflow.Ctx, _ int) (int, error) { return 0, f(w) }, workflow.StrictReplay())
+	w := workflow.New("trip", func(w workflow.Ctx, _ int) (int, error) { return 0, f(w) })
 	return func(n *app.Node) (func(context.Context), error) {
 		runs, err := w.Join(n.Node)
 		return func(ctx context.Context) {
@@ -102,8 +102,8 @@ func TestAFieldOfAStepsResultIsFound(t *testing.T) {
 		type stored struct{ ID, Note string }
 		s.start(booking(stored{ID: "b-1"}))
 		wantFinding(s.T, s.config(), booking(struct{ ID string }{}), "")
-		wantFinding(s.T, s.config(), booking(struct{ Ref string }{}), `3 of its open runs.*\n.*a step's result .*\.ID`)
-		wantFinding(s.T, s.config(), booking(keeps{}), `3 of its open runs.*\n.*a step's result .*keeps\.ID`)
+		wantFinding(s.T, s.config(), booking(struct{ Ref string }{}), `3 of its open runs.*\n.*step "book" .*\.ID.* renamed`)
+		wantFinding(s.T, s.config(), booking(keeps{}), `3 of its open runs.*\n.*step "book" .*keeps\.ID.* renamed`)
 	})
 }
 

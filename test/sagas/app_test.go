@@ -51,13 +51,13 @@ func newApp(orders map[string]*order, deploy string) *app {
 	a := &app{orders: orders, deploy: deploy, stocks: entity.Stored[balance]("stock")}
 	a.add = entity.Method(a.stocks, "add", a.book)
 	a.count = entity.View(a.stocks, "count", func(b *balance, _ none) (balance, error) { return *b, nil })
-	options := []workflow.Option{workflow.StepDefaults(entity.Attempts(3)), workflow.StrictReplay()}
+	options := []workflow.Option{workflow.StepDefaults(entity.Attempts(3))}
 	if deploy == "versioned" {
 		options = append(options, workflow.Version(2))
 	}
 	a.saga, a.child = workflow.New("saga", a.turn, options...), workflow.New("child", a.turn, options...)
 	a.timed = workflow.New("timed", a.turn, append(options, workflow.Deadline(15*sec))...)
-	a.undoer = workflow.New("undoer", func(w flow, in input) ([]effect, error) { return nil, a.undo(w, in.Done) }, workflow.StrictReplay())
+	a.undoer = workflow.New("undoer", func(w flow, in input) ([]effect, error) { return nil, a.undo(w, in.Done) })
 	return a
 }
 
@@ -111,8 +111,14 @@ func (a *app) performOne(w flow, e effect, name string, p *part) (_ []effect, er
 			return err
 		})
 	}
+	if p.kind == "guarded" {
+		w.OnFailure("guard "+name, func(w flow) error {
+			_, err := workflow.Step(w, "void "+name, func(ctx context.Context) (none, error) { return none{}, a.orders[e.Order].voidAll(ctx, e) })
+			return err
+		})
+	}
 	switch p.kind {
-	case "charge", "mail", "read":
+	case "charge", "mail", "read", "guarded":
 		stops := entity.Uninterruptible()
 		if p.interruptible {
 			stops = entity.Interruptible()
@@ -120,9 +126,17 @@ func (a *app) performOne(w flow, e effect, name string, p *part) (_ []effect, er
 		return workflow.Step(w, name, func(ctx context.Context) ([]effect, error) {
 			return []effect{e.withKey(entity.TaskKey(ctx))}, a.orders[e.Order].charge(ctx, e)
 		}, stops)
-	case "call":
+	case "call", "held", "meter":
 		_, err = workflow.Call(w, name, a.add, e.String(), booking{e, 1})
+		if p.kind == "held" && err == nil {
+			w.OnFailure("guard "+name, func(w flow) error {
+				_, err := workflow.Call(w, "release "+name, a.add, e.String(), booking{e, -1})
+				return err
+			})
+		}
 		return []effect{e}, err
+	case "session":
+		return workflow.WithoutCancel(w, func(w flow) ([]effect, error) { return a.perform(w, e, p.parts...) })
 	case "child", "parent":
 		return workflow.Child(w, name, a.child, w.ChildID(name), input{Of: effect{Order: e.Order, Item: e.Item, Part: e.Part}})
 	case "finally":

@@ -15,8 +15,10 @@ import (
 // All operators retry a stalled run.
 //
 //	retry  does nothing else
-//	plain  calls Restart without options on a failed, cancelled or stalled run
+//	plain  calls Restart on a failed, cancelled or stalled run, without naming a step
 //	wild   terminates, restarts from any step and cancels, whatever the run's status is
+//
+// An operator who is asked for the keys in doubt answers truthfully.
 var operators = []string{"retry", "plain", "wild"}
 
 // An operator is both the client and the operator of one order.
@@ -76,7 +78,7 @@ func (o operator) meddle(d workflow.Detail) {
 		time.Sleep(pick(o.r, 0, sec, 10*sec))
 	}
 	if len(d.Steps) == 0 || o.r.IntN(3) == 0 {
-		o.restart("from the beginning", workflow.FromBeginning(), workflow.NewKeys())
+		o.restart("from the beginning", workflow.FromBeginning())
 	} else if o.r.IntN(3) > 0 {
 		step := pick(o.r, d.Steps...).Name
 		o.restart("from "+step, workflow.From(step))
@@ -88,17 +90,41 @@ func (o operator) meddle(d workflow.Detail) {
 }
 
 func (o operator) restart(how string, options ...workflow.RestartOption) {
-	err := o.do("restart "+how, func(ctx context.Context, r runs, id string) error {
+	var before workflow.Run
+	_ = o.do("", func(ctx context.Context, r runs, id string) (err error) { before, err = r.Status(ctx, id); return err })
+	hasCompensated, namesAStep := before.Status == workflow.Failed || before.Status == workflow.Cancelled, len(options) > 0
+	send := func(ctx context.Context, r runs, id string) error {
 		_, err := r.Restart(ctx, id, options...)
 		return err
-	})
+	}
+	err := o.do("restart "+how, send)
+	if err != nil && strings.Contains(err.Error(), "restart its run with NewKeys") {
+		options = append(options, workflow.NewKeys(o.voidedSteps(options)...))
+		err = o.do("restart with keys", send)
+	}
 	o.lastRestart = err
+	o.repeatsVouched = o.repeatsVouched || err == nil && namesAStep && !hasCompensated
 	if err != nil {
 		o.refusals++
 		return
 	}
 	o.restarts++
 	o.approve()
+}
+
+// voidedSteps returns the steps in doubt that an OnFailure has voided.
+func (o operator) voidedSteps(options []workflow.RestartOption) (names []string) {
+	var steps []workflow.StepInfo
+	_ = o.do("", func(ctx context.Context, r runs, id string) (err error) {
+		steps, err = r.Restart(ctx, id, append(options, workflow.DryRun())...)
+		return err
+	})
+	for _, s := range steps {
+		if s.Key != "" && strings.Contains(s.Name, "guarded") {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 // restartIfPostponed follows the advice of a restart that was refused because a child was still undoing its steps.

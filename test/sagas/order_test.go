@@ -40,16 +40,19 @@ func (b *balance) add(n int) {
 // An order is one run of a story, with its account at the bank.
 type order struct {
 	*story
-	id, operator       string
-	began              time.Time
-	restarts, refusals int
-	lastRestart        error
+	id, operator              string
+	began                     time.Time
+	restarts, refusals, skips int
+	lastRestart               error
+	repeatsVouched            bool // its operator has had it go back although its compensations had not run
+	skipsVouched              bool // its operator has accepted a difference that may repeat or abandon an effect
 
 	mu       sync.Mutex
 	diary    []string
 	attempts map[string]int
 	answers  map[string]error // by idempotency key
 	paid     map[string]balance
+	unvoided map[string]int // the charges that voidAll would refund
 }
 
 func (o *order) String() string {
@@ -82,6 +85,7 @@ func (o *order) charge(ctx context.Context, e effect) error {
 			return errDeclined
 		}
 		o.book(e, 1)
+		o.unvoided[e.String()]++
 		return nil
 	})
 }
@@ -98,6 +102,15 @@ func (o *order) void(ctx context.Context, e effect) error {
 		} else if answer == nil {
 			o.book(e, -1)
 		}
+		return nil
+	})
+}
+
+// voidAll refunds all charges of an effect, as an OnFailure must, because it does not know their keys.
+func (o *order) voidAll(ctx context.Context, e effect) error {
+	return o.request(ctx, "void all "+e.Item+e.Part, "", func() error {
+		o.book(e, -o.unvoided[e.String()])
+		delete(o.unvoided, e.String())
 		return nil
 	})
 }

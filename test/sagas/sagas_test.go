@@ -86,6 +86,7 @@ func newSite(t *testing.T, seed int, deploy string) *site {
 		for _, kind := range operators {
 			o := &order{story: newStory(seed, i), id: fmt.Sprint(i, ".", kind), operator: kind}
 			o.attempts, o.answers, o.paid = map[string]int{}, map[string]error{}, map[string]balance{}
+			o.unvoided = map[string]int{}
 			o.began, s.orders[o.id] = time.Now().Add(o.start), o
 		}
 	}
@@ -150,12 +151,11 @@ func (s *site) play() {
 	}
 }
 
-// retryAll retries the stalled runs a few times, and returns the orders with a run that stays stalled.
-func (s *site) retryAll() map[string]bool {
-	stalled := map[string]bool{}
-	for range 6 {
-		clear(stalled)
+// followAdvice does what the error of each stalled run says, until none has stalled for some minutes.
+func (s *site) followAdvice() {
+	for round, quiet := 0, 0; quiet < 4 && round < 40; round++ {
 		time.Sleep(time.Minute)
+		quiet++
 		for _, m := range workflow.Managers(s.Node(0)) {
 			var ids []string
 			for e, err := range m.List(s.t.Context(), workflow.Stalled, 0) {
@@ -163,41 +163,60 @@ func (s *site) retryAll() map[string]bool {
 				ids = append(ids, e.ID)
 			}
 			for _, id := range ids {
-				root, _, _ := strings.Cut(id, "/")
-				stalled[root] = true
-				s.must(m.Retry(s.t.Context(), id))
+				quiet = 0
+				s.free(m, id)
 			}
 		}
 	}
-	return stalled
 }
 
-// judge checks each order. Only a change without a version may keep a run from its end.
+// free skips the divergence of a stalled run if its error offers that, and otherwise retries it.
+func (s *site) free(m *workflow.Manager, id string) {
+	root, _, _ := strings.Cut(id, "/")
+	o := s.orders[root]
+	run, err := m.Status(s.t.Context(), id)
+	s.must(err)
+	if !strings.Contains(run.Error, "Skip") {
+		s.must(m.Retry(s.t.Context(), id))
+		return
+	}
+	if s.deploy != "unversioned" {
+		s.t.Errorf("%s has diverged, although its code fits: %s", id, run.Error)
+	}
+	accepted, err := m.Skip(s.t.Context(), id)
+	s.must(err)
+	o.notef("skip in %s: %v", id, accepted)
+	o.skips++
+	for _, difference := range accepted { // the replay gets back to the steps behind an added one
+		o.skipsVouched = o.skipsVouched || !o.adds || difference.Warning != "passed over"
+	}
+}
+
+// judge checks each order. All runs must end.
 func (s *site) judge(sums map[string]int) {
-	stalled, restarts := s.retryAll(), 0
+	s.followAdvice()
+	restarts := 0
 	for _, o := range s.orders {
 		restarted := operator{order: o, site: s}.restartIfPostponed()
 		if restarted {
-			stalled = s.retryAll()
+			s.followAdvice()
 		}
 	}
 	for _, o := range s.orders {
 		run, err := s.App(0).runsOf(o).Status(s.t.Context(), o.id)
 		s.must(err)
 		ended := run.Status.Finished() && run.Status != workflow.Terminated
-		excused := s.deploy == "unversioned" && (stalled[o.id] || run.Divergence != "")
 		want := span{0, 0}
 		if run.Status == workflow.Succeeded {
 			want = span{1, 1}
-		} else if !ended {
-			want = span{0, 1}
 		}
-		if wrong := s.audit(o, "", o.parts, want, run.Continued); len(wrong) > 0 || !ended && !excused {
+		if wrong := s.audit(o, "", o.parts, want, run.Continued); len(wrong) > 0 && !o.skipsVouched || !ended {
 			s.t.Errorf("the run is %s (%s), and these effects are wrong: %v\n%v", run.Status, run.Error, wrong, o)
 		}
 		sums[string(run.Status)]++
 		sums[o.operator+" restarts"] += o.restarts
 		sums[o.operator+" refusals"] += o.refusals
+		sums["skips"] += o.skips
 		restarts += o.restarts
 	}
 	if restarts < 20 {
@@ -228,9 +247,13 @@ func (s *site) audit(o *order, item string, parts []*part, whole span, turns int
 			for _, item := range items {
 				wrong = append(wrong, s.audit(o, item, p.parts, want, -1)...)
 			}
-		case "call", "charge", "mail":
+		case "session":
+			wrong = append(wrong, s.auditSession(o, p, want)...)
+			wrong = append(wrong, s.audit(o, item, p.parts[3:], want, -1)...)
+		case "call", "charge", "mail", "guarded", "held":
 			// A step without an undo is repeated if an operator vouches for it, if it is renamed, or if its whole child was undone.
 			mayRepeat := p.kind == "mail" && (o.operator == "wild" || s.deploy == "unversioned" || turns < 0 && o.restarts > 0)
+			mayRepeat = mayRepeat || o.repeatsVouched && (p.kind == "guarded" || p.kind == "held")
 			b := s.balanceOf(o, e)
 			exact := b.Least >= 0 && b.Most <= 1 && b.Now >= want.least && b.Now <= want.most
 			if !exact && !mayRepeat {
@@ -243,8 +266,20 @@ func (s *site) audit(o *order, item string, parts []*part, whole span, turns int
 	return wrong
 }
 
+// auditSession requires that what a session has delivered is billed, however its run has ended.
+func (s *site) auditSession(o *order, p *part, want span) (wrong []string) {
+	delivered := s.balanceOf(o, effect{Order: o.id, Part: p.parts[0].name}).Now
+	billed := s.balanceOf(o, effect{Order: o.id, Part: p.parts[2].name}).Now
+	isExact := delivered == billed && delivered <= 1
+	isRepeated := o.operator == "wild" && delivered > 0 && billed > 0
+	if delivered < want.least || !isExact && !isRepeated {
+		return []string{fmt.Sprintf("%s: delivered %d, billed %d", p.name, delivered, billed)}
+	}
+	return nil
+}
+
 func (s *site) balanceOf(o *order, e effect) balance {
-	if o.named[e.Part].kind != "call" {
+	if !slices.Contains([]string{"call", "held", "meter"}, o.named[e.Part].kind) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		return o.paid[e.String()]

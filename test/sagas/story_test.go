@@ -24,6 +24,10 @@ const sec = time.Second
 //	race      its parts against a timeout, which fails the function
 //	both      its parts in parallel
 //	finally   a Finally with a Step
+//	guarded   a Step at the bank, behind an OnFailure that voids all its keys
+//	held      a Call, followed by an OnFailure with the opposite call
+//	session   a WithoutCancel with two meters, a sleep between them, and perhaps a further part
+//	meter     a Call without a compensation; the second of a session bills what the first has delivered
 //	continue  the end of a turn, after which the earlier parts are no longer undone
 //	wait, sleep
 type part struct {
@@ -42,6 +46,7 @@ func (p *part) String() string {
 type story struct {
 	parts []*part
 	named map[string]*part
+	adds  bool // the deployment only adds a part
 
 	start, signal, cancel time.Duration // cancel may be 0
 	deadline              bool
@@ -88,8 +93,13 @@ func (a *author) part(kind string, depth int) *part {
 		}
 		a.lists = append(a.lists, &p.parts)
 	case "each", "loop":
-		p.parts = []*part{a.part(pick(a.r, inner...), depth+1)}
-	case "charge", "call", "mail", "read":
+		p.parts = []*part{a.part(pick(a.r, append(inner, "guarded", "held")...), depth+1)}
+	case "session":
+		p.parts = []*part{a.part("meter", depth+1), a.part("sleep", depth+1), a.part("meter", depth+1)}
+		if a.r.IntN(2) == 0 {
+			p.parts = append(p.parts, a.part(pick(a.r, inner...), depth+1))
+		}
+	case "charge", "call", "mail", "read", "guarded", "held":
 		a.leaves = append(a.leaves, p.name)
 	}
 	return p
@@ -99,9 +109,10 @@ func newStory(seed, index int) *story {
 	r := rand.New(rand.NewPCG(uint64(seed), uint64(index)))
 	s := &story{named: map[string]*part{}, salt: r.Uint64()}
 	a := &author{story: s, r: r, lists: []*[]*part{&s.parts, &s.parts, &s.parts}}
-	kinds := []string{pick(r, "charge", "call")}
+	kinds := []string{pick(r, "charge", "call", "charge", "call", "guarded", "held")}
 	for range 1 + r.IntN(3) {
-		kinds = append(kinds, pick(r, "charge", "call", "child", "child", "each", "loop", "race", "both", "read", "mail", "sleep", "finally", "continue"))
+		kinds = append(kinds, pick(r, "charge", "call", "child", "child", "each", "loop", "race", "both", "read", "mail", "sleep", "finally", "continue",
+			"guarded", "held", "session", "session"))
 	}
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	if r.IntN(2) == 0 {
@@ -116,10 +127,10 @@ func newStory(seed, index int) *story {
 	list := pick(r, a.lists...)
 	change := pick(r, "add", "remove", "rename")
 	switch {
-	case kinds[0] == "parent": // its code stays as it is, because the restart of a run without undos accepts a divergence
+	case kinds[0] == "parent": // nothing would undo its child after an added part has failed
 	case change == "add":
 		p := a.part(pick(r, "read", "read", "charge", "call"), 0)
-		p.change, *list = change, slices.Insert(*list, r.IntN(len(*list)+1), p)
+		s.adds, p.change, *list = true, change, slices.Insert(*list, r.IntN(len(*list)+1), p)
 	default:
 		if p := pick(r, *list...); p.kind != "continue" {
 			p.change = change

@@ -62,7 +62,7 @@ func (a *app) declare() {
 	a.task = entity.NewTask[string, Reply]("task", backoff, timeout, entity.Parallel(slots), entity.Codec(a.codec()))
 	a.failingTask = entity.NewTask[string, Reply]("failing", backoff, timeout, entity.Attempts(fewAttempts), entity.Codec(a.codec()))
 	a.signal = workflow.NewSignal[string]("signal")
-	a.flow = workflow.New("flow", a.saga, workflow.StrictReplay(), workflow.StepDefaults(backoff, timeout), workflow.Version(a.version-1), codec, parallel)
+	a.flow = workflow.New("flow", a.saga, workflow.StepDefaults(backoff, timeout), workflow.Version(a.version-1), codec, parallel)
 	a.collector = workflow.New("collector", a.collect, workflow.StartOnSignal(), codec, parallel)
 	a.declareAccounts(0)
 	a.declareAccounts(1)

@@ -38,8 +38,6 @@ func (l *lifetime) nextRelease() shopRelease {
 	}
 	if l.on[renames] {
 		r.debit = pick(l.random, "debit", "debit again")
-	}
-	if l.on[renames] && l.on["strict"] { // only StrictReplay guards against a renamed Step
 		r.charge = pick(l.random, "charge", "charge again")
 	}
 	otherIndexes := map[string][]string{"": {"plain", "unique"}, "plain": {"", "unique", "unique", "unique"}, "unique": {"", "plain", "plain", "plain"}}

@@ -25,7 +25,7 @@ const (
 
 var (
 	shopFeatures = strings.Fields(`payments orders people stock coupons ticker`)
-	shopOptions  = strings.Fields(`ring cipher callOnly strict readModel promptRetries badReleases renames`)
+	shopOptions  = strings.Fields(`ring cipher callOnly readModel promptRetries badReleases renames`)
 	shopEvents   = strings.Fields(`deployments pauses restores atStep`)
 	shopFaults   = strings.Fields(`crash crashAtWrite crashAll leave partition oneWay reset outage nodeOutage failover lostReply lostRequest lateWrite slowStore`)
 )

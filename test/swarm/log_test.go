@@ -66,10 +66,10 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "a message has overtaken a sent transaction") {
 		j.overtaken.Store(true)
 	}
-	diverges := !j.on[renames] && strings.HasPrefix(r.Message, "run diverged")
+	mayDiverge := !j.on[renames] && r.Message == "run stalled"
 	restarts := r.Message == "actor failed"
 	violates := strings.HasPrefix(r.Message, "invariant violated")
-	if !*verbose && !restarts && !diverges && !violates {
+	if !*verbose && !restarts && !mayDiverge && !violates {
 		return nil
 	}
 	text := r.Message
@@ -79,7 +79,7 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if violates {
 		j.failf("invariant: %s", text)
 	}
-	if diverges {
+	if mayDiverge && strings.Contains(text, "the replay has diverged") {
 		j.failf("divergence: %s", text)
 	}
 	// An entity ends itself on purpose if its shard moves while it waits for the build of an index.

@@ -17,14 +17,14 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// A preview is the answer to the dry run of a restart.
+// A preview is the answer to the dry run of a restart or a skip.
 type preview struct {
-	Message, Revision string
-	Repeated          []workflow.StepInfo
-	MayBeUndone       []string
+	Message, Revision  string
+	Repeated, Accepted []workflow.StepInfo
+	MayBeUndone        []string
 }
 
-var advisedStep = regexp.MustCompile(`restart from (?:its beginning|"([^"]+)")`)
+var advisedStep = regexp.MustCompile(`dry run from (?:the beginning|"([^"]+)")`)
 
 // pickOrder returns an order whose run has one of the statuses, or nil.
 func (l *lifetime) pickOrder(random *rand.Rand, statuses ...workflow.Status) *order {
@@ -70,15 +70,27 @@ func (l *lifetime) repairOrder(random *rand.Rand) {
 }
 
 // restartOrder previews a restart, and confirms it after some thought. from may be empty. The operator follows the
-// advice of a refusal blindly, and gives up a step of their own choice if the preview warns of it.
+// advice of a refusal, and goes back to the beginning if that would keep a step which may be undone. They give up
+// a step of their own choice if the preview warns of it.
 func (l *lifetime) restartOrder(random *rand.Rand, o *order, from string) {
 	var shown preview
 	form := url.Values{"operation": {"Restart"}, "dryRun": {"true"}, "from": {from}}
 	status := l.changeRun(random, o, form, &shown)
-	if advice := advisedStep.FindStringSubmatch(shown.Message); advice != nil {
-		form.Set("from", advice[1])
-		form.Set("fromBeginning", fmt.Sprint(advice[1] == ""))
+	if strings.Contains(shown.Message, "use Retry") {
+		l.freeOrder(random, o)
+		return
+	}
+	previewFrom := func(step string) {
+		shown = preview{}
+		form.Set("from", step)
+		form.Set("fromBeginning", fmt.Sprint(step == ""))
 		status = l.changeRun(random, o, form, &shown)
+	}
+	if advice := advisedStep.FindStringSubmatch(shown.Message); advice != nil {
+		previewFrom(advice[1])
+		if len(shown.MayBeUndone) > 0 {
+			previewFrom("")
+		}
 	} else if from != "" && len(shown.MayBeUndone) > 0 {
 		return
 	}
@@ -98,9 +110,24 @@ func (l *lifetime) restartOrder(random *rand.Rand, o *order, from string) {
 	form.Set("revision", shown.Revision)
 	time.Sleep(pick(random, 0, 100*time.Millisecond, 2*time.Second))
 	status = l.changeRun(random, o, form, nil)
+	l.announce(o, status, shown.Repeated)
+}
+
+// freeOrder previews and skips the divergence of a stalled run. It retries a run that has none.
+func (l *lifetime) freeOrder(random *rand.Rand, o *order) {
+	var shown preview
+	if l.changeRun(random, o, url.Values{"operation": {"Skip"}, "dryRun": {"true"}}, &shown) != http.StatusOK {
+		l.changeRun(random, o, url.Values{"operation": {"Retry"}}, nil)
+		return
+	}
+	l.announce(o, l.changeRun(random, o, url.Values{"operation": {"Skip"}, "revision": {shown.Revision}}, nil), shown.Accepted)
+}
+
+// announce records the steps of a preview, unless the change was refused.
+func (l *lifetime) announce(o *order, status int, steps []workflow.StepInfo) {
 	if status == http.StatusOK || status >= http.StatusInternalServerError {
 		l.locked(func() {
-			for _, step := range shown.Repeated {
+			for _, step := range steps {
 				o.announced[fmt.Sprint(step.Name, step.Began, step.Warning)] = true
 			}
 		})

@@ -55,9 +55,6 @@ func (s *shop) joinOrders() (err error) {
 	t := entity.Stored[Record]("ledger", entity.KeyTTL(keyTTL), entity.Codec(s.codec))
 	s.enter = entity.Method(t, "enter", (*Record).add)
 	options := []workflow.Option{workflow.Codec(s.codec), workflow.Retention(keyTTL), workflow.StepDefaults(entity.Backoff(200*time.Millisecond, 5*time.Second))}
-	if s.life.on["strict"] {
-		options = append(options, workflow.StrictReplay())
-	}
 	s.runs, err = workflow.New("checkout", s.checkout, options...).Join(s.node, s.sharding)
 	return errors.Join(err, s.ledgers.join(s, t))
 }

@@ -13,9 +13,6 @@ import (
 // WaitUnknownField is documented in package persist.
 const WaitUnknownField member.WaitKind = "unknown field"
 
-// WaitDiverged is the kind of the entries for workflow runs that have diverged and gone on.
-const WaitDiverged member.WaitKind = "diverged run"
-
 const (
 	maxUnknownFields = 64
 	unknownFieldTTL  = 24 * time.Hour // since it was last read

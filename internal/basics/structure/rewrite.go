@@ -99,6 +99,18 @@ func (s *Schema) Compact(data []byte) []byte {
 	})
 }
 
+// Expand adds the fields that [Schema.Compact] has removed, and any others that the type has gained since.
+func (s *Schema) Expand(data []byte) []byte {
+	return s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
+		for i, f := range t.Fields {
+			if f.Zero != nil && itemOf(fields, &t.Fields[i]) == nil {
+				fields = append(fields, item{key: s.Codec.encodeKey(f.Key, f.IntKey), value: f.Zero})
+			}
+		}
+		return fields
+	})
+}
+
 // Disambiguator returns a function that removes the unset fields that a version without them would
 // take for data, such as a zero decimal. It changes no JSON, which other programs may read.
 func (s *Schema) Disambiguator() func([]byte) []byte {

@@ -22,6 +22,8 @@ type Schema struct {
 	Inner func() (_ *Schema, builtIn bool) `json:"-"`
 	// AsCBOR is set for an application's codec, and does not call it. It returns the schema in CBOR.
 	AsCBOR func() *Schema `json:"-"`
+	// Decode is set for an application's codec, and is its method of that name.
+	Decode func(data []byte, into any) error `json:"-"`
 	// EncodeExact is set for an application's codec, and encodes a value together with its empties.
 	EncodeExact func(value any) ([]byte, error) `json:"-"`
 }

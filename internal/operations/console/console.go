@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
@@ -40,8 +41,11 @@ type Method struct {
 	Argument func(fill func(into any) error) ([]byte, error)
 	// DecodeArgument and DecodeResult return pointers.
 	DecodeArgument, DecodeResult func([]byte) (any, error)
-	// DroppedFromResult names the fields with data that DecodeResult skips.
-	DroppedFromResult func([]byte) []string
+	ResultFormat                 interface {
+		Fields() *structure.Schema
+		// Dropped names the fields with data that DecodeResult skips.
+		Dropped(data []byte) []string
+	}
 }
 
 // An Update is an entity.Update with an encoded value.

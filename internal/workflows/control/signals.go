@@ -30,7 +30,7 @@ type signalType struct {
 	codec *erased.Codec
 }
 
-// DeclareSignal makes a signal known to [SignalFromJSON].
+// DeclareSignal makes a signal known to [SignalFromJSON] and [Client.CheckUntaken].
 func DeclareSignal(name string, value erased.Type, codec *erased.Codec) {
 	signalTypes.Lock()
 	defer signalTypes.Unlock()
@@ -44,14 +44,18 @@ func DeclareSignal(name string, value erased.Type, codec *erased.Codec) {
 	}
 }
 
+func declaredSignals(name string) []signalType {
+	signalTypes.Lock()
+	defer signalTypes.Unlock()
+	return signalTypes.byName[name]
+}
+
 // SignalFromJSON encodes a signal as the application would, so that a wrong value cannot stall a run.
 // The text may be empty if the type has no data. If several signals have the name, the text must suit
 // them all, or else the selector must have the form NAME:TYPE.
 func SignalFromJSON(selector, text string) (runlog.SignalMessage, error) {
 	name, _, _ := strings.Cut(selector, ":")
-	signalTypes.Lock()
-	declared := signalTypes.byName[name]
-	signalTypes.Unlock()
+	declared := declaredSignals(name)
 	var selected []signalType
 	var choices []string
 	for _, s := range declared {

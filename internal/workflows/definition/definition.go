@@ -43,7 +43,6 @@ type Settings struct {
 	CatchUp             time.Duration
 	NoOverlap           bool
 	StartOnSignal       bool
-	StrictReplay        bool
 	Retired             bool
 }
 
@@ -71,6 +70,7 @@ type Definition struct {
 	Recurrence      *Recurrence                                       // nil without Schedule
 	policy          work.Policy                                       // of a step without options
 	steps           atomic.Value                                      // a map[reflect.Type]*erased.Codec, by the type of the result; replaced to add one
+	inputKeys       atomic.Value                                      // a string
 }
 
 // New fills in the defaults and creates the codecs. An invalid declaration is kept in Err, for Join
@@ -164,7 +164,18 @@ func (d *Definition) StartRequest(input any) (runlog.StartRequest, error) {
 	if err != nil {
 		return runlog.StartRequest{}, err
 	}
-	return runlog.StartRequest{Input: data, Empties: d.Inputs.Empties(input)}, nil
+	return runlog.StartRequest{Input: data, Empties: d.Inputs.Empties(input), Keys: d.InputKeys()}, nil
+}
+
+// InputKeys returns the structure.Keys of the input. A stored input lacks its fields with zero values,
+// so only these keys show whether a later build has renamed a field or has removed it.
+func (d *Definition) InputKeys() string {
+	keys, isKnown := d.inputKeys.Load().(string)
+	if !isKnown {
+		keys = string(d.Inputs.Fields().Keys())
+		d.inputKeys.Store(keys)
+	}
+	return keys
 }
 
 // EncodeStart returns that request as a call, for a sender that stores it. input is a pointer.

@@ -45,11 +45,6 @@ func NewExecutor(host *runentity.Host, c *function.Code, idle time.Duration) *Ex
 	return e
 }
 
-// NextSteps implements runentity.Executor.
-func (e *Executor) NextSteps(ctx context.Context, id string, h *runlog.History) ([]runlog.StepInfo, error) {
-	return function.NextSteps(ctx, e.Code.Load(), e.host.Node, id, h)
-}
-
 // Check implements runentity.Executor.
 func (e *Executor) Check(ctx context.Context, id string, h *runlog.History) error {
 	return function.Check(ctx, e.Code.Load(), e.host.Node, id, h)

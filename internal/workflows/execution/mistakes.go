@@ -12,10 +12,6 @@ import (
 func reportMistakes(host *runentity.Host, f *function.Function) {
 	if e := f.Divergence(); e != nil {
 		f.Store(e)
-		if f.Problem == nil { // otherwise the run is reported as stalled
-			host.Diverged.Add(f.ID, e.Text)
-			host.Warnings.Warn("run diverged from its stored steps", "diverged", slog.String("run", host.Caller(f.ID)), slog.String("divergence", e.Text))
-		}
 	}
 	if steps := f.Abandoned(); steps != nil {
 		host.LogAbandoned(f.ID, slog.Any("steps", steps))

@@ -10,12 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 )
@@ -97,24 +95,6 @@ func mayLackField(c *erased.Codec, data []byte) bool {
 	return len(contents) == 0 || slices.Contains(slices.Collect(maps.Values(contents)), structure.NoKey)
 }
 
-// noteCall takes the stored result of a call. It can judge that only if the node has joined the called type.
-func (d *Details) noteCall(node work.Node, call entity.Encoded, result []byte) {
-	if d == nil {
-		return
-	}
-	called := console.Find(node.Component, call.Type)
-	if called == nil {
-		return
-	}
-	m, isDeclared := called.Methods[call.Method]
-	if !isDeclared {
-		return
-	}
-	if _, err := m.DecodeResult(result); err == nil { // the replay reports a failure itself
-		d.ignore("a call's result", m.DroppedFromResult(result))
-	}
-}
-
 func (d *Details) ignore(in string, fields []string) {
 	if d.ignored == nil && len(fields) > 0 {
 		d.ignored = fmt.Errorf("%w: %s has the unknown fields %.200q", runlog.ErrIgnoresField, in, fields)
@@ -142,12 +122,10 @@ func misfit(f *Function, undoFails bool) error {
 	c, h := &f.check, f.History
 	unused := c.unused(f)
 	switch {
-	case f.Problem != nil && !undoFails: // no code could have avoided a failed step
-		return f.Problem
-	case h.Divergence != nil && !f.Def.StrictReplay && (h.Status != runlog.StatusStalled || undoFails):
-		return nil // the run has gone on after an earlier change, and no code reaches all its steps
 	case c.finding != "":
 		return errors.New("the replay has diverged: " + c.finding)
+	case f.Problem != nil && !undoFails: // no code could have avoided a failed step
+		return f.Problem
 	case len(unused) > 0 && !passesUnstoredSteps(f):
 		return errors.New("the replay has diverged: " + c.describe(f, unused))
 	}
@@ -159,7 +137,7 @@ func misfit(f *Function, undoFails bool) error {
 		return nil
 	}
 	for _, name := range sorting.Keys(f.unreached.compensations) {
-		if h.Owes(h.Compensations[name]) && !isDischarged(h, name) {
+		if h.Owes(h.Compensations[name]) && !h.IsDischarged(name) {
 			return fmt.Errorf("the stored compensation %q is no longer registered, so the run stalls if it fails", name)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"math"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 )
@@ -18,9 +17,6 @@ import (
 
 // searchSeconds is how long the function or its codec may block after a dropped or invented result.
 const searchSeconds = 20
-
-// zeroResult lets a step succeed in a trial with the zero value. It is never changed.
-var zeroResult = &runlog.Step{End: new(runlog.Ended)}
 
 // try replays the function until all its branches wait for steps to which answer returns no result. It
 // then calls inspect.
@@ -100,14 +96,6 @@ func (f *Function) awaitedSteps() (steps []runlog.StepInfo) {
 		}
 	}
 	return steps
-}
-
-// NextSteps returns the steps at which a function blocks with the results in a history. It gives up when ctx ends.
-func NextSteps(ctx context.Context, def *Code, node work.Node, id string, h *runlog.History) (steps []runlog.StepInfo, err error) {
-	f := &Function{Def: def, Node: node, ID: id}
-	patient, noAnswer := func(*scheduler.Branch, int) error { return nil }, func(*scheduler.Branch) *runlog.Step { return nil }
-	err = f.try(ctx, h, patient, noAnswer, func(trial *Function) { steps = trial.awaitedSteps() })
-	return steps, err
 }
 
 // Abandoned returns the steps and calls that were under way at a restart, if the function has ended without reaching them.

@@ -13,7 +13,7 @@ import (
 
 // This file pairs an undo with its step. The undo is registered when its branch reaches the step,
 // so it is stored no later than the step's beginning, which in turn precedes any effect. A step
-// that is not stored therefore needs no undo, and StrictReplay gets back to every one that is.
+// that is not stored therefore needs no undo, and a replay gets back to every one that is.
 
 // A pendingUndo has been declared, and its step comes next. No branch blocks while there is one.
 type pendingUndo struct {
@@ -38,9 +38,6 @@ type undoneStep struct {
 func (w Ctx) Undo(step string, run func(Ctx) error) {
 	f, stored := w.Resolve(step)
 	w.checkNoPendingUndo()
-	if !f.Def.StrictReplay {
-		w.Stall(fmt.Errorf("the Undo of %q needs the option workflow.StrictReplay", stored))
-	}
 	f.undo = &pendingUndo{step: stored, run: run}
 }
 
@@ -124,23 +121,6 @@ func (w Ctx) pair(o *scheduler.Op) {
 		w.undone = w.describeUndone(u)
 		return u.run(w)
 	})
-}
-
-// checkNotOfSkippedCompensation stalls a run with undos if a branch has reached a step that another
-// compensation has stored. s may be nil. A replay skips a compensation that has ended, so claimName
-// does not see the names of its steps. Without this check, a second undo would get the stored result
-// of the first one's refund, and end without an effect.
-//
-// A run without undos is not checked. Its restart can reopen a compensation and keep the end of a
-// later one, after which the log does not say whose step is whose.
-func (w Ctx) checkNotOfSkippedCompensation(s *runlog.Step) {
-	if s == nil || !s.Compensating {
-		return
-	}
-	h, owner := w.f.History, w.f.check.endedCompensation(s)
-	if w.f.names[owner] && h.MayOwn(h.Compensations[owner], s) && h.HasPairs() {
-		w.Stall(fmt.Errorf("the name %q is used twice, first by the compensation %q; in a loop, add the index or a key to it (%s)", s.Step, owner, callsite.Capture()))
-	}
 }
 
 // RefuseUndo stalls the run if an Undo precedes work that has no single outcome and key.

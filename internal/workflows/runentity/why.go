@@ -91,7 +91,7 @@ func (host *Host) publish() {
 	observe.Of(host.Node).Reporters.Add(func() []troupe.Wait {
 		name := host.Type.Name
 		return slices.Concat(host.stalledWaits(), host.scheduleWaits(), host.Outdated.waits(name), host.Blocked.waits(name),
-			host.suspects.waits(name), host.Slowed.waits(name), host.Outages.waits(name), host.Crowded.waits(name), host.Diverged.waits(name))
+			host.suspects.waits(name), host.Slowed.waits(name), host.Outages.waits(name), host.Crowded.waits(name))
 	})
 	go jobs.Job{Name: "stalled_runs", Every: 5 * time.Second, PerType: true}.Run(host.Node, host.findStalled)
 }

@@ -70,6 +70,7 @@ func (h *History) Rewritten(start Started, events []Event) []Event {
 	for _, e := range InOrder(events) {
 		log = append(log, clone(e))
 	}
+	UncheckSteps(log, func(step string) bool { return h.excused[step] != nil }) // the new log lacks the reports
 	return log
 }
 

@@ -2,21 +2,8 @@ package runlog
 
 import "maps"
 
-// This file handles the steps that a restart has dropped while some step was under way.
-
-// DroppedOf returns what a restart keeps of a step.
-func DroppedOf(s *Step, unsure bool) *Dropped {
-	e := &Dropped{Header: Header{At: s.Last().At}, Step: s.Step, Kind: s.Kind, Unsure: unsure}
-	if s.Done() {
-		e.At, e.Done, e.Result, e.Error, e.Winner = s.Moment.At, true, s.Result(), s.End.Error, s.End.Winner
-	}
-	if s.Signal != nil {
-		e.Codec = s.Signal.Codec
-	} else if s.Kind == KindNow {
-		e.At = s.Began()
-	}
-	return e
-}
+// This file handles the steps that a restart has dropped while some step was under way. Only
+// releases up to 0.12.0 allow such a restart.
 
 // AtRestart returns the finished step of a kind as the search for begun steps must see it, or nil. e may be nil.
 func (e *Dropped) AtRestart(kind StepKind) *Step {

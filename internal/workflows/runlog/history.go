@@ -47,9 +47,10 @@ type turn struct {
 	Unsearched    bool                // some of them are Unsure
 	Sweeps        SweepStates
 	Failure       *Failing
-	bytes         int  // of the input and the steps, without failed attempts
-	retrying      int  // steps that are listed
-	MayRepeat     bool // the run was retried, and no compensation's step has failed since
+	excused       map[string]*Diverged // the reports that excuse steps from the check; see divergence.go
+	bytes         int                  // of the input and the steps, without failed attempts
+	retrying      int                  // steps that are listed
+	MayRepeat     bool                 // the run was retried, and no compensation's step has failed since
 }
 
 // IsFailing reports whether the run is listed as workflow.Failing.
@@ -130,9 +131,10 @@ func (h *History) fold(e Event) {
 	case *Progressed:
 		h.Progress = e
 	case *Diverged:
-		h.Divergence = e
+		h.addDivergence(e)
 	case *Stalled:
 		h.Status, h.Stall = StatusStalled, e
+		h.withdrawExcuses()
 		x.end(e.Complete)
 	case *Finished:
 		h.Status, h.Stall, h.Outcome = e.Status, nil, e

@@ -53,6 +53,24 @@ func (h *History) Owes(e *Registered) bool {
 	return s.MayHaveEffect() && !rolledBack
 }
 
+// Owed returns the compensations that a failure would have to run, with the latest registration first.
+func (h *History) Owed() (owed []*Registered) {
+	for name, e := range h.Compensations {
+		if h.Owes(e) && !h.IsDischarged(name) {
+			owed = append(owed, e)
+		}
+	}
+	sorting.Func(owed, func(a, b *Registered) int { return ByOrder(b, a) })
+	return owed
+}
+
+// IsDischarged reports whether a compensation had ended before a restart, and has not been
+// registered since; see [Reset].
+func (h *History) IsDischarged(compensation string) bool {
+	reset := h.Resets[compensation]
+	return reset != nil && reset.Repeats > 0
+}
+
 // MayOwn reports whether a step can belong to a compensation's execution for the current failure.
 // A step that precedes the failure is left over from before a restart. One that precedes the
 // registration belongs to another compensation, which was under way when a deployment added this one.

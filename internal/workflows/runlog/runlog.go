@@ -91,6 +91,7 @@ const (
 	ErrOtherInput    = entity.Error("workflow: the run was started with another input")
 	ErrFinished      = entity.Error("workflow: the run has finished")
 	ErrNotStalled    = entity.Error("workflow: the run is not stalled")
+	ErrNotDiverged   = entity.Error("workflow: the run has not stalled because of a divergence")
 	ErrCannotRestart = entity.Error("workflow: the run cannot be restarted there")
 	ErrFull          = entity.Error("workflow: the run is full")
 )

@@ -64,7 +64,7 @@ func (s *Scheduler) Spawn(parent *Branch, f func(*Branch)) *Branch {
 	if parent != nil {
 		parent.Forked = true
 		b.Compensating, b.Unsure, b.Stored, b.Added = parent.Compensating, parent.Unsure, parent.Stored, parent.Added
-		b.Failures, b.Refusals = parent.Failures, parent.Refusals
+		b.Failures, b.Refusals, b.Shielded = parent.Failures, parent.Refusals, parent.Shielded
 		b.Rank = Rank{parent.Rank.Clock, parent.Rank.Clock}
 	}
 	s.Branches, s.Active, s.runnable = append(s.Branches, b), append(s.Active, b), append(s.runnable, b)

@@ -41,7 +41,7 @@ func TestARunsPageShowsItsUndosInChromium(t *testing.T) {
 		w.OnFailure("apologize", func(w workflow.Ctx) error { return workflow.Sleep(w, "apology", 0) })
 		_, err := paid.Wait(w, "webhook", time.Hour)
 		return 0, errors.Join(err, entity.Error("no carrier"))
-	}, workflow.StrictReplay())
+	})
 	var ctx context.Context
 	c := troupetest.New(t, 1, func(n *troupe.Node) (_ http.Handler, err error) {
 		ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, pay)
@@ -60,6 +60,10 @@ func TestARunsPageShowsItsUndosInChromium(t *testing.T) {
 	p.Await(`text(".steps .name button") == "reserve,undo reserve,settle reserve,charge,undo charge,settle charge,webhook,apology,apologize"`)
 	p.Await(`text(".steps .undoing .target") == "Undoes reserve,Undoes reserve,Undoes charge,Undoes charge"`)
 	p.InBothLayouts("undos")
+
+	p.Check(pay.From(ctx).Terminate(ctx, "order", ""))
+	p.Await(`/Undo,reserve,[0-9a-f]{32}/.test(text("#owed td"))`)
+	p.InBothLayouts("owed")
 
 	p.Unlock(pageToken)
 	p.Goto("workflow=pay&id=ended")

@@ -246,7 +246,7 @@ func TestFailedItemsAndADivergenceInChromium(t *testing.T) {
 			panic("a bug")
 		}
 		return n, err
-	}, workflow.StrictReplay())
+	})
 	c := troupetest.New(t, 1, func(n *troupe.Node) (http.Handler, error) {
 		ctx, err := entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, rows, fickle)
 		succeed(t, err, rows.From(ctx).Start(ctx, "a", 0), fickle.From(ctx).Start(ctx, "b", 0))
@@ -270,19 +270,15 @@ func TestFailedItemsAndADivergenceInChromium(t *testing.T) {
 	p.Confirm("^Retry", "executed again")
 	p.Await(`text("#divergence").includes("mended false")`)
 	p.Screenshot("divergence")
-	p.Offline.Store(true) // the console reports the refusal
-	p.Goto("/runs?workflow=fickle&status=stalled")
-	p.Click("#runs", "^Restart")
-	p.Await(`/0 can be restarted.*passed over step "mended false"/s.test(text("#outcome"))`)
-	p.Fill("[name=includeDiverged]", "true")
-	p.Click("#dialog", "Preview")
-	p.Await(`/1 can be restarted.*passed over.*mended false/s.test(text("#outcome"))`)
+	p.Click("#divergence", "Show all stalled runs")
+	p.Click("#runs", "^Skip")
+	p.Await(`/1 can go on.*not reached.*mended false/s.test(text("#outcome"))`)
 	p.InBothLayouts("diverged-bulk")
 	p.Click("#dialog", "Close")
 	p.Goto("/run?workflow=fickle&id=b")
-	p.Click("#divergence", "Restart")
-	p.Await(`/to repeat: 1.*passed over.*mended false/s.test(text("#outcome"))`)
-	p.Confirm("Restart", "is restarted")
+	p.Click("#divergence", "Skip")
+	p.Await(`/to accept: 1.*not reached.*mended false/s.test(text("#outcome"))`)
+	p.Confirm("Skip", "goes on")
 	p.Await(`text(".heading .badge") == "succeeded"`)
 }
 

@@ -241,10 +241,15 @@ func TestUnstoredResultIsKeptForWeeks(t *testing.T) {
 				time.Sleep(weeks)
 				db.isSealed(t, `SELECT result FROM troupe_steps`)
 				broken.Store(false)
-				if how == "deleted" {
+				switch how {
+				case "deleted":
 					check(r.Delete(t.Context(), "a"))
-				} else {
+				case "stalled":
+					check(r.Retry(t.Context(), "a"))
+				default:
 					must(r.Restart(t.Context(), "a"))
+				}
+				if how != "deleted" {
 					equal(t, "result", outcome(t, r), "secret 1")
 				}
 				time.Sleep(5 * time.Second)

@@ -30,7 +30,7 @@ func TestOnlyACommittedTransactionIsUndone(t *testing.T) {
 				return "", err
 			}
 			return workflow.Step(w, "ship", func(context.Context) (string, error) { return "", failIn(1) })
-		}, workflow.StrictReplay(), workflow.StepDefaults(entity.Attempts(1))))
+		}, workflow.StepDefaults(entity.Attempts(1))))
 		check(r.Start(t.Context(), "a", 0))
 		for i, want := range [][2]int{{0, 0}, {0, 1}, {1, 1}} {
 			round.Store(int64(i))

@@ -93,7 +93,7 @@ func payouts(w workflow.Ctx, o shop.Order) (sum int, err error) {
 
 func declare(delays map[string]time.Duration) {
 	for name, d := range delays {
-		workflow.New(name, func(w workflow.Ctx, _ int) (int, error) { return 0, workflow.Sleep(w, "delay", d) }, workflow.StrictReplay())
+		workflow.New(name, func(w workflow.Ctx, _ int) (int, error) { return 0, workflow.Sleep(w, "delay", d) })
 	}
 }
 

@@ -209,3 +209,46 @@ func aLaterReturnAfterAFailedChild(w workflow.Ctx, book *workflow.Workflow[strin
 	}
 	return price, workflow.Sleep(w, "rest", 0)
 }
+
+// A replay passes through the undos that have ended, so they may share variables.
+func undosShareAFee(w workflow.Ctx) error {
+	fee := 0
+	w.Undo("charge", func(w workflow.Ctx) error {
+		return payBack(w, "refund", 1000-fee)
+	})
+	if _, err := workflow.Step(w, "charge", shop.Pay); err != nil {
+		return err
+	}
+	w.Undo("book", func(w workflow.Ctx) (err error) {
+		fee, err = workflow.Step(w, "cancel", shop.Pay)
+		return err
+	})
+	_, err := workflow.Step(w, "book", shop.Pay)
+	return err
+}
+
+func undosOfALoopShareATotal(w workflow.Ctx, guests []string) error {
+	var total struct{ Fee int }
+	for _, guest := range guests {
+		w.Undo(guest, func(w workflow.Ctx) error {
+			total.Fee += 100
+			return payBack(w, "refund "+guest, 1000-total.Fee)
+		})
+		if _, err := workflow.Step(w, guest, shop.Pay); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func aLoopReturnsItsNamedList(w workflow.Ctx, guests []string) (prices []int, err error) {
+	w.OnFailure("refund all", func(w workflow.Ctx) error { return payBack(w, "refund", len(prices)) })
+	for _, guest := range guests {
+		price, err := workflow.Step(w, guest, shop.Pay)
+		if err != nil {
+			return prices, err
+		}
+		prices = append(prices, price)
+	}
+	return prices, nil
+}

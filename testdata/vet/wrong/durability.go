@@ -6,15 +6,9 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/testdata/vet/shop"
-	"github.com/troupe-go/troupe/workflow"
 )
 
-func echo(_ workflow.Ctx, n int) (int, error) { return n, nil }
-
 var (
-	_ = workflow.New("plain", echo)                          // want `add workflow.StrictReplay`
-	_ = workflow.New("versioned", echo, workflow.Version(2)) // want `add workflow.StrictReplay`
-
 	counters  = entity.Stored[int]("counter")
 	increment = entity.Method(counters, "increment", func(*int, entity.Ctx, int) (int, error) { return 0, nil })
 )

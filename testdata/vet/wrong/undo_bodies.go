@@ -80,36 +80,6 @@ func undoReadsAFieldOfANamedResult(w workflow.Ctx) (b booking, err error) {
 	return workflow.Step(w, "ship", func(context.Context) (booking, error) { return booking{}, nil })
 }
 
-func undosShareAFee(w workflow.Ctx) error {
-	fee := 0
-	w.Undo("charge", func(w workflow.Ctx) error {
-		return payBack(w, "refund", 1000-fee) // want `reads fee, which an undo assigns`
-	})
-	if _, err := workflow.Step(w, "charge", shop.Pay); err != nil {
-		return err
-	}
-	w.Undo("book", func(w workflow.Ctx) (err error) {
-		fee, err = workflow.Step(w, "cancel", shop.Pay)
-		return err
-	})
-	_, err := workflow.Step(w, "book", shop.Pay)
-	return err
-}
-
-func undosOfALoopShareATotal(w workflow.Ctx, guests []string) error {
-	var total booking
-	for _, guest := range guests {
-		w.Undo(guest, func(w workflow.Ctx) error {
-			total.Fee += 100
-			return payBack(w, "refund "+guest, 1000-total.Fee) // want `reads total.Fee, which an undo assigns`
-		})
-		if _, err := workflow.Step(w, guest, shop.Pay); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // A Step that has failed may have had its effect, so its undo runs.
 func aReturnAfterAFailedStep(w workflow.Ctx) (price int, err error) {
 	price = 1000
@@ -126,4 +96,28 @@ func aReturnAfterASuccessfulChild(w workflow.Ctx, book *workflow.Workflow[string
 		return 0, err
 	}
 	return 0, workflow.Sleep(w, "rest", 0)
+}
+
+func aLoopClearsANamedList(w workflow.Ctx, book *workflow.Workflow[string, int], guests []string) (prices []int, err error) {
+	for i, guest := range guests {
+		w.Undo(guest, func(w workflow.Ctx) error { return payBack(w, "refund "+guest, prices[i]) }) // want `reads the named result prices`
+		price, err := workflow.Child(w, guest, book, w.ChildID(guest), guest)
+		if err != nil {
+			return nil, err
+		}
+		prices = append(prices, price)
+	}
+	return prices, nil
+}
+
+func aLoopClearsTheListOfAnOnFailure(w workflow.Ctx, guests []string) (prices []int, err error) {
+	w.OnFailure("refund all", func(w workflow.Ctx) error { return payBack(w, "refund", len(prices)) }) // want `reads the named result prices`
+	for _, guest := range guests {
+		price, err := workflow.Step(w, guest, shop.Pay)
+		if err != nil {
+			return nil, err
+		}
+		prices = append(prices, price)
+	}
+	return prices, nil
 }

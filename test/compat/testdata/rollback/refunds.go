@@ -20,7 +20,7 @@ var refundCases = []runCase{
 		wantErr: errRefused, attempts: map[string]int{"refund": 2},
 	},
 	{
-		name: "refunding", since: 10, body: hangInRefund, verify: verifyTwoRefunds,
+		name: "refunding", since: 10, until: 12, body: hangInRefund, verify: verifyTwoRefunds,
 		leave: func(r run) {
 			r.awaitAttempts("refund", 1)
 			must(r.Restart(r.ctx, r.id, workflow.From("charge")))

@@ -63,7 +63,7 @@ var renewedCases = []runCase{
 		want: "first 2", attempts: map[string]int{"quote": 2, "order": 2, "free": 0},
 	},
 	{
-		name: "queued-parent", since: 5, refusable: true, body: quoteAndOrder,
+		name: "queued-parent", since: 5, until: 12, refusable: true, body: quoteAndOrder,
 		leave: func(r run) {
 			r.order().awaitStep("word")
 			check(r.Cancel(r.ctx, r.id))

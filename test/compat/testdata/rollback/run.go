@@ -31,9 +31,16 @@ type runCase struct {
 
 	// since is the minor version of the first release that starts the case.
 	since int
+	// until is that of the last one, or 0. Later releases only finish its runs.
+	until int
 	// refusable lets an older release refuse the run. It must then not
 	// execute the run, and the next generation must finish it.
 	refusable bool
+}
+
+// startsIn reports whether the release of a generation starts the case.
+func (c runCase) startsIn(g int) bool {
+	return minorOf(g) >= c.since && (c.until == 0 || minorOf(g) <= c.until)
 }
 
 // newWorkflow declares a workflow whose finished runs outlast a recording.
@@ -75,7 +82,7 @@ func (c joinedCase) run(ctx context.Context, from int) run {
 }
 
 func (c joinedCase) leave(ctx context.Context) {
-	if minorOf(*generation) < c.since {
+	if !c.startsIn(*generation) {
 		return
 	}
 	r := c.run(ctx, *generation)
@@ -85,8 +92,7 @@ func (c joinedCase) leave(ctx context.Context) {
 
 func (c joinedCase) resume(ctx context.Context, from int) {
 	r := c.run(ctx, from)
-	neverStarted := minorOf(from) < c.since
-	if neverStarted {
+	if !c.startsIn(from) {
 		return
 	}
 	refusable := c.refusable && minorOf(*generation) < c.since

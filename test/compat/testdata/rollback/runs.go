@@ -42,7 +42,11 @@ var runCases = []runCase{
 		want: "greet first second", attempts: map[string]int{"greet": 1},
 	},
 	{
-		name: "diverged", since: 7, body: diverge, leave: awaitDivergence, finish: sendBothWords,
+		name: "diverged", since: 7, until: 12, body: diverge, leave: awaitDivergence, finish: sendBothWords,
+		want: "greet first second", attempts: map[string]int{"skipped": 1, "greet": 1},
+	},
+	{
+		name: "skipped", since: 13, body: diverge, leave: skipDivergence, finish: sendBothWords,
 		want: "greet first second", attempts: map[string]int{"skipped": 1, "greet": 1},
 	},
 	{
@@ -54,7 +58,7 @@ var runCases = []runCase{
 		want: "label", attempts: map[string]int{"label": 3},
 	},
 	{
-		name: "rewound", since: 8, body: chargeAndShip, leave: restartDuringAStep,
+		name: "rewound", since: 8, until: 12, body: chargeAndShip, leave: restartDuringAStep,
 		want: "ship", attempts: map[string]int{"charge": 2}, repeated: []string{"ship"},
 	},
 	{
@@ -152,6 +156,17 @@ func awaitDivergence(r run) {
 	r.awaitStatus(workflow.Waiting)
 	sendFirstWord(r)
 	equal("the divergence of "+r.id+" is stored", bytes.Contains(must(r.Export(r.ctx, r.id)), []byte(`"kind": "diverged"`)), true)
+}
+
+// skipDivergence uses the management API, because the program must also build with releases that have no Skip.
+func skipDivergence(r run) {
+	r.awaitStatus(workflow.Waiting)
+	r.send("first")
+	r.awaitStatus(workflow.Stalled)
+	await(r.ctx, "status of Skip", http.StatusOK, func() any {
+		return request(http.MethodPut, "/workflows/skipped/run?id="+r.id, "operation=Skip").Code
+	})
+	r.awaitStep("second")
 }
 
 // backOffForDecades fails once. Its second attempt lasts until the crash, so the next generation

@@ -1,0 +1,171 @@
+package structure
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// This file tells a renamed field from one that was only added or only removed. After a rename, an
+// encoded struct has data under a key that its type lacks, and also lacks one of its type's keys.
+//
+// An encoder may have left that key out because the field was empty. The writer's [Keys] then
+// decide. Without them, the field counts as the new name if it could hold the data.
+
+// Keys identify the fields that a type has declared, as text. Their form is stored.
+type Keys string
+
+const (
+	maxKeys = 128
+	keySize = 8 // the characters of a field's hash
+)
+
+func hashOfKey(t *Type, key string) string {
+	sum := sha256.Sum256([]byte(t.Name + "." + key))
+	return base64.RawStdEncoding.EncodeToString(sum[:])[:keySize]
+}
+
+// Keys returns those of the schema's type. It returns none if there are too many to store with each value.
+func (s *Schema) Keys() Keys {
+	var all []string
+	for t := range s.Root.all {
+		for _, f := range t.Fields {
+			if hash := hashOfKey(t, f.Key); !slices.Contains(all, hash) {
+				all = append(all, hash)
+			}
+		}
+		if len(all) > maxKeys {
+			return ""
+		}
+	}
+	return Keys(strings.Join(all, ""))
+}
+
+func (k Keys) has(t *Type, key string) bool {
+	hash := hashOfKey(t, key)
+	for ; len(k) >= keySize; k = k[keySize:] {
+		if string(k[:keySize]) == hash {
+			return true
+		}
+	}
+	return false
+}
+
+// A Writer says how a value was encoded.
+type Writer struct {
+	Compacts bool // it has called [Schema.Compact]
+	Keys     Keys // empty if they are not known
+}
+
+// Renamed returns, as Type.key, the keys with data whose fields the schema's type seems to have renamed.
+// It leaves out the ignored ones, and returns at most 16. Its error is that of an application's codec.
+func (s *Schema) Renamed(data []byte, w Writer, ignored []string) (renamed []string, _ error) {
+	if s.Decode != nil {
+		inner, plain, err := s.unwrap(data)
+		if inner == nil {
+			return nil, err
+		}
+		s, data, w.Compacts = inner, plain, false
+	}
+	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
+		for _, it := range fields {
+			isRead := it.field != nil && (!it.retagged || s.Codec.mayHold(it.field.Type, it.value))
+			if isRead || len(renamed) == 16 || s.Codec.blank(it.value, 0) {
+				continue
+			}
+			name := lineOf(t.Name + "." + string(s.Codec.keyText(it.key)))
+			isListed := slices.Contains(renamed, name) || slices.Contains(ignored, name)
+			if !isListed && (it.retagged || s.hasNewName(t, fields, it, w)) {
+				renamed = append(renamed, name)
+			}
+		}
+		return fields
+	})
+	return renamed, nil
+}
+
+// lineOf returns a name that may come from any bytes as one short line of UTF-8.
+func lineOf(name string) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(fmt.Sprintf("%.200s", name), "\n", " "), "?")
+}
+
+// hasNewName reports whether a struct's type has a field that may have taken the place of an unknown item.
+func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool {
+	knowsKeys := w.Keys.has(t, string(s.Codec.keyText(unknown.key))) // not so if the struct was renamed too
+	for i := range t.Fields {
+		f := &t.Fields[i]
+		var isNew bool
+		switch mayBeLeftOut := w.Compacts || f.Zero == nil || !s.Codec.blank(f.Zero, 0); {
+		case itemOf(fields, f) != nil:
+		case knowsKeys:
+			isNew = !w.Keys.has(t, f.Key)
+		case mayBeLeftOut:
+			isNew = s.Codec.mayHold(f.Type, unknown.value)
+		default:
+			isNew = true
+		}
+		if isNew {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHold reports whether an encoded value has the general form of a type. It reports true if in doubt.
+func (c Codec) mayHold(t *Type, value []byte) bool {
+	for t.Kind == Pointer {
+		t = t.Elem
+	}
+	_, isMap, isComposite := c.split(value)
+	isText, isBool := value[0]>>5 == cborText, value[0] == 0xf5 // false is no data
+	if c == JSON {
+		isText, isBool = value[0] == '"', value[0] == 't'
+	}
+	switch {
+	case t.Kind == Struct || t.Kind == Map:
+		return isMap
+	case t.Kind == List || t.Kind == Tuple:
+		return isComposite && !isMap
+	case t.Name == "string":
+		return isText
+	case t.Name == "bool":
+		return isBool
+	case slices.Contains([]string{"int", "uint", "float"}, strings.TrimRight(t.Name, "0123456789")):
+		return !isComposite && !isText && !isBool
+	}
+	return true
+}
+
+// unwrap returns what an application's codec passes to the built-in codec that it wraps, and the schema
+// of that. The schema is nil if it wraps none.
+func (s *Schema) unwrap(data []byte) (inner *Schema, plain []byte, _ error) {
+	var got capture
+	if err := s.Decode(data, &got); err != nil {
+		return nil, nil, err
+	}
+	switch got.codec {
+	case CBOR:
+		inner = s.AsCBOR()
+	case JSON:
+		inner, _ = s.Inner()
+	}
+	return inner, got.data, nil
+}
+
+// A capture keeps the bytes that a built-in codec is asked to decode.
+type capture struct {
+	codec Codec
+	data  []byte
+}
+
+func (c *capture) UnmarshalCBOR(data []byte) error {
+	c.codec, c.data = CBOR, slices.Clone(data)
+	return nil
+}
+
+func (c *capture) UnmarshalJSON(data []byte) error {
+	c.codec, c.data = JSON, slices.Clone(data)
+	return nil
+}

@@ -1,0 +1,153 @@
+//go:build full || acceptance
+
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/workflows/control"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/wire"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// The versions of a quote. Each declares its own type, so that the name stays the same.
+var quoteVersions = map[string]func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager{
+	"stored": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct{ Cents, Tax, Legacy int }
+		return deployQuote(t, l, where, quote{Cents: 250, Legacy: 1}, func(q quote) int { return q.Cents }, options)
+	},
+	"renamed": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct{ Amount, Tax, Legacy int }
+		return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount }, options)
+	},
+	"renamed and kept": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct {
+			wire.Unknown
+			Amount, Tax, Legacy int
+		}
+		return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount }, options)
+	},
+	"renamed with another type": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct {
+			Amount      struct{ Cents int }
+			Tax, Legacy int
+		}
+		return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount.Cents }, options)
+	},
+	"tagged": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct {
+			Amount      int `json:"Cents"`
+			Tax, Legacy int
+		}
+		return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount }, options)
+	},
+	"added": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct{ Cents, Tax, Legacy, Tip int }
+		return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Cents }, options)
+	},
+	"removed": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct{ Cents, Tax int } // the stored input lacks Tax, which is zero
+		return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Cents }, options)
+	},
+}
+
+// deployQuote deploys a workflow that gets a quote from somewhere, waits for a day, and then bills it. It starts
+// the run "a" unless that exists.
+func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(Q) int, options []workflow.Option) *workflow.Manager {
+	quoted := workflow.NewSignal[Q]("quoted")
+	shops := entity.Stored[int]("shop")
+	ask := entity.Method(shops, "ask", func(*int, entity.Ctx, int) (Q, error) { return value, nil })
+	ok(shops.In(l.sandbox))
+	child := workflow.New("child", func(workflow.Ctx, int) (Q, error) { return value, nil }, options...)
+	ok(child.In(l.sandbox))
+	runs := ok(workflow.New("billing", func(w workflow.Ctx, q Q) (int, error) {
+		switch where {
+		case "step":
+			q = ok(workflow.Step(w, "quote", func(context.Context) (Q, error) { return value, nil }))
+		case "call":
+			q = ok(workflow.Call(w, "quote", ask, "shop", 0))
+		case "child":
+			q = ok(workflow.Child(w, "quote", child, "c", 0))
+		case "signal":
+			q = ok(quoted.Wait(w, "quote", entity.Forever))
+		}
+		check(sleepsADay(w))
+		return 0, l.do(w, fmt.Sprint("bill ", cents(q)))
+	}, options...).In(l.sandbox))
+	l.sandbox.Restart()
+	if _, err := runs.Status(t.Context(), "a"); errors.Is(err, workflow.ErrNotFound) {
+		var input Q
+		if where == "input" {
+			input = value
+		}
+		check(runs.Start(t.Context(), "a", input))
+		check(quoted.Send(t.Context(), runs, "a", value))
+	}
+	time.Sleep(time.Minute)
+	return runs.Manager
+}
+
+func TestARenamedFieldStallsItsRun(t *testing.T) {
+	for codecName, codec := range map[string]wire.Codec{"cbor": wire.CBOR, "json": wire.JSON, "encrypted": newRotating()} {
+		for _, where := range []string{"input", "step", "call", "child", "signal"} {
+			for version, deploy := range quoteVersions {
+				if version == "renamed and kept" && codecName == "json" { // wire.Unknown needs CBOR
+					continue
+				}
+				t.Run(codecName+"/"+where+"/"+version, func(t *testing.T) {
+					inLab(t, func(t *testing.T, l *lab) {
+						quoteVersions["stored"](t, l, where, workflow.Codec(codec))
+						runs := deploy(t, l, where, workflow.Codec(codec))
+						time.Sleep(24 * time.Hour)
+						want := "[bill 250]"
+						if strings.HasPrefix(version, "renamed") {
+							contains(t, ok(runs.Status(t.Context(), "a")).Error, `fields ["quote.Cents"], which the code seems to have renamed`)
+							equal(t, fmt.Sprint(names(ok(runs.Skip(t.Context(), "a")))), "[quote.Cents]")
+							want = "[bill 0]"
+						}
+						time.Sleep(time.Minute)
+						equal(t, fmt.Sprint(l.executed()), want)
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestARetryGoesOnOnceARenamedFieldHasItsKeyAgain(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		quoteVersions["stored"](t, l, "step")
+		contains(t, quoteVersions["renamed"](t, l, "step").Check(t.Context(), "a"), "seems to have renamed")
+		time.Sleep(24 * time.Hour)
+		check(quoteVersions["tagged"](t, l, "step").Retry(t.Context(), "a"))
+		time.Sleep(time.Minute)
+		equal(t, fmt.Sprint(l.executed()), "[bill 250]")
+	})
+}
+
+// A signal that this program sent through the API would also declare its old type, and so would fit.
+func TestACheckDecodesTheUntakenSignals(t *testing.T) {
+	type offer struct{ Amount int }
+	workflow.NewSignal[offer]("offer")
+	for want, stored := range map[string]any{
+		"<nil>":                     map[string]int{"Amount": 250},
+		"seems to have renamed":     map[string]int{"Cents": 250},
+		"unknown fields":            map[string]int{"Amount": 250, "Tax": 1},
+		"decode the untaken signal": "text",
+	} {
+		inLab(t, func(t *testing.T, l *lab) {
+			l.start(asFunction(sleepsADay))
+			message := runlog.SignalMessage{Name: "offer", Value: ok(wire.CBOR.Append(nil, stored))}
+			check(control.Client{Host: runentity.HostOf(l.sandbox.Component, "test")}.Signal(t.Context(), "a", message))
+			contains(t, l.Check(t.Context(), "a"), want)
+		})
+	}
+}

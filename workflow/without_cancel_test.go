@@ -1,0 +1,106 @@
+//go:build full || acceptance
+
+package workflow_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/workflow"
+)
+
+func withoutCancel(f body) body {
+	return func(w workflow.Ctx) error {
+		_, err := workflow.WithoutCancel(w, asFunction(f))
+		return err
+	}
+}
+
+func TestWithoutCancelFinishesItsBodyAndReturnsItsValue(t *testing.T) {
+	for _, how := range []string{"cancel", "deadline"} {
+		for _, follows := range []bool{false, true} {
+			t.Run(fmt.Sprint(how, ", a step follows: ", follows), func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					var options []workflow.Option
+					if how == "deadline" {
+						options = append(options, workflow.Deadline(time.Hour))
+					}
+					meter := l.childOf("meter", inOrder(sleepsADay, l.doing("read")))
+					l.start(func(w workflow.Ctx) (string, error) {
+						invoice, err := workflow.WithoutCancel(w, func(w workflow.Ctx) (string, error) {
+							return "invoice", inOrder(l.doing("deliver"), meter, waitsForPing, l.doing("bill"))(w)
+						})
+						if follows {
+							return "", l.do(w, "advertise")
+						}
+						return invoice, err
+					}, options...)
+					if how == "cancel" {
+						check(l.Cancel(t.Context(), "a"))
+					}
+					l.sandbox.Restart()
+					time.Sleep(25 * time.Hour)
+					equal(t, l.expect(workflow.Waiting, "deliver read").Cancelling, true)
+					l.signal(0)
+					result, err := l.Result(t.Context(), "a")
+					equal(t, fmt.Sprint(l.executed()), "[deliver read bill]")
+					if follows {
+						is(t, err, workflow.ErrCancelled)
+					} else {
+						equal(t, fmt.Sprint(result, err), "invoice<nil>")
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestWithoutCancelBeginsAfterACancellation(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			stopped := sleepsADay(w)
+			return "", errors.Join(stopped, withoutCancel(l.doing("bill"))(w))
+		})
+		check(l.Cancel(t.Context(), "a"))
+		l.expect(workflow.Cancelled, "bill")
+		l.refusesRestart(`would repeat step "bill"`)
+	})
+}
+
+func TestWithoutCancelOutlastsALostRaceButNotItsOwnEnd(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			leavesABranch := func(w workflow.Ctx) error { waitIn(w, ping, "left behind"); return nil }
+			work := workflow.Go(w, asFunction(inOrder(withoutCancel(inOrder(leavesABranch, sleepsADay, l.doing("bill"))), l.doing("advertise"))))
+			return fmt.Sprint(workflow.Race(w, "race", work, sleepIn(w, "timeout", time.Second))), nil
+		})
+		l.expect(workflow.Waiting, "")
+		time.Sleep(24 * time.Hour)
+		l.expect(workflow.Succeeded, "bill")
+	})
+}
+
+func TestARestartGoesOnAfterAWithoutCancelThatHasEnded(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(asFunction(inOrder(withoutCancel(inOrder(l.doing("deliver"), sleepsADay, l.doing("bill"))), l.doing("advertise"))))
+		check(l.Cancel(t.Context(), "a"))
+		time.Sleep(24 * time.Hour)
+		l.expect(workflow.Cancelled, "deliver bill")
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Succeeded, "deliver bill advertise")
+	})
+}
+
+func TestACancellationDoesNotEndADivergedRunInsideWithoutCancel(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		session := withoutCancel(inOrder(l.doing("deliver"), sleepsADay, l.doing("bill")))
+		l.start(asFunction(inOrder(l.doing("greet"), session)))
+		l.deploy(asFunction(session))
+		check(l.Cancel(t.Context(), "a"))
+		l.skip("greet deliver")
+		time.Sleep(24 * time.Hour)
+		l.expect(workflow.Succeeded, "greet deliver bill")
+	})
+}
