@@ -294,7 +294,7 @@ func checkRestartOfAnImport(d *repairCluster, k *rowImport) {
 	k.mended.Store(true)
 	for _, id := range ids {
 		restart := "workflows restart -y import " + id
-		if strings.Contains(id, "report") || id == "twice" { // a step has succeeded after the first sweep
+		if strings.Contains(id, "report") { // a step has succeeded after the sweep
 			d.want(restart, exitFailure, `dry run from "rows/failures"`)
 			restart += " --from rows/failures"
 		}

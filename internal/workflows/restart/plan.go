@@ -127,6 +127,7 @@ func (p *Plan) divide(origins []*runlog.Step, isCause func(*runlog.Step) bool) {
 	sorting.Func(steps, func(a, b *runlog.Step) int { return beginning(a) - beginning(b) })
 	affected, lastCause := affectedItems(origins), endOfCauses(origins, isCause)
 	dependencies := newDependencies(p.History, isCause)
+	var failedPages endsByItem
 	p.dropped = map[*runlog.Step]bool{}
 	for _, s := range steps {
 		if !s.Done() {
@@ -138,9 +139,13 @@ func (p *Plan) divide(origins []*runlog.Step, isCause func(*runlog.Step) bool) {
 		// an item of Each that has no part in the restart, and for a wait that has outlasted all causes.
 		inOtherItem := s.Item() != "" && !affected[s.Item()]
 		mayStay := inOtherItem || s.Succeeded() && (s.Kind.HasEffect() || s.End.Order > lastCause)
-		independent := mayStay && !dependencies.mayFollow(s)
-		if mustRepeat || s.End.Order >= p.backTo && !independent {
-			p.dropped[s] = true
+		// If several sweeps have failed the run, each keeps the items that have succeeded.
+		followsSweep := failedPages.anyBefore(s) && !p.inFailedSweep(s)
+		independent := mayStay && !dependencies.mayFollow(s) && !followsSweep
+		p.dropped[s] = mustRepeat || s.End.Order >= p.backTo && !independent
+		if p.failedPages[s] {
+			failedPages.add(s)
+		} else if p.dropped[s] {
 			dependencies.add(s)
 		}
 	}

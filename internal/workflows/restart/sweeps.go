@@ -1,6 +1,7 @@
 package restart
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -33,6 +34,13 @@ func failedSweeps(h *runlog.History) map[*runlog.Step]bool {
 		return others
 	}
 	return pages
+}
+
+// inFailedSweep reports whether a step is the key or a page of a sweep whose failed items the plan retries.
+func (p Plan) inFailedSweep(s *runlog.Step) bool {
+	ofPage := strings.TrimSuffix(strings.TrimRight(s.Step, "0123456789"), "/")
+	sweep := cmp.Or(p.History.Sweeps[s.Step], p.History.Sweeps[ofPage])
+	return sweep != nil && p.failedPages[p.History.Steps[sweep.Page]]
 }
 
 // retriesItems reports whether a plan repeats only the failed items of a sweep.
