@@ -26,6 +26,8 @@ type runOperation struct {
 
 var unfinished = slices.DeleteFunc(slices.Clone(listedStatuses), workflow.Status.Finished)
 
+var restartable = []workflow.Status{workflow.Stalled, workflow.Succeeded, workflow.Failed, workflow.Cancelled, workflow.Terminated}
+
 var runOperations = []runOperation{
 	{"cancel", "Cancel runs", "A run will stop after its current steps, and run its compensations.", unfinished},
 	{"retry", "Execute stalled runs again", "", []workflow.Status{workflow.Stalled}},
@@ -33,7 +35,7 @@ var runOperations = []runOperation{
 	{"wake", "Execute waiting runs once", "", []workflow.Status{workflow.Waiting, workflow.Failing}},
 	{"terminate", "End runs at once, without compensations", "A run and its children will end at once. No compensation will run.", unfinished},
 	{"delete", "Terminate runs and erase their data", "A run will be terminated, and its input, results and signals erased permanently.", listedStatuses},
-	{"restart", "Execute runs again from a step", "The effects of a repeated step or call will happen again.", listedStatuses},
+	{"restart", "Execute runs again from a step", "The effects of a repeated step or call will happen again.", restartable},
 	{"skip", "Let diverged runs go on with the current code", "A run will execute the new steps of the code. A renamed step will have its effect again.", []workflow.Status{workflow.Stalled}},
 }
 

@@ -53,7 +53,8 @@ func (c *runChange) previewSkips(ctx context.Context, a *app, token string, sele
 			stopped = o.err
 			stop()
 		case o.err != nil:
-			if refused++; refused <= maxPrintedErrors {
+			refused++
+			if refused <= maxPrintedErrors {
 				a.note("%s is left out: %v", printable.Quote(o.id), o.err)
 			}
 		default:

@@ -10,7 +10,7 @@ export const operations = [
   { label: "Retry now", effect: "Retries the failing steps without waiting for their backoff. They keep their idempotency keys.", statuses: ["failing"] },
   { label: "Retry", effect: "Executes a stalled run again. Its stored steps are not repeated.", statuses: ["stalled"] },
   { label: "Skip", effect: "Lets a diverged run go on with the current code. It executes the new steps, so a renamed step has its effect again.", statuses: ["stalled"], danger: true },
-  { label: "Restart", effect: "Executes a run again from a step. The effects of a repeated step or call happen again.", statuses, danger: true },
+  { label: "Restart", effect: "Executes a run again from a step. The effects of a repeated step or call happen again.", statuses: statuses.filter((s) => s === "stalled" || !unfinished.includes(s)), danger: true },
   { label: "Wake", effect: "Executes a waiting run once, for example after a deployment has removed its wait.", statuses: ["waiting", "failing"] },
   { label: "Cancel", effect: "A run stops after its current steps, and runs its compensations.", statuses: unfinished, danger: true },
   { label: "Terminate", effect: "A run and its children end at once. No compensation runs.", statuses: unfinished, danger: true },

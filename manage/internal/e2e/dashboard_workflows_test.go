@@ -132,8 +132,13 @@ func checkOperations(p *page) {
 	chooseAction(p, "^Restart")
 	p.Fill("[name=start]", "step")
 	p.Fill("[name=step]", "pack")
+	p.Offline.Store(true) // the console reports the refusal
 	p.Click("#dialog", "Preview")
-	p.Await(`/to repeat: 1\s+step pack/.test(text("#outcome")) && text(".heading .badge") == "terminated"`)
+	p.Await(`text("#outcome").includes("a step may be under way")`)
+	p.Fill("[name=start]", "failed")
+	p.Click("#dialog", "Preview")
+	p.Await(`text("#outcome").includes("to repeat: 0") && text(".heading .badge") == "terminated"`)
+	p.Offline.Store(false)
 	p.Confirm("^Restart", "is restarted")
 	p.Await(`!["", "terminated"].includes(text(".heading .badge"))`)
 }
