@@ -12,9 +12,9 @@ import (
 // Energy that was delivered is billed, although the run is cancelled during the session.
 func ExampleWithoutCancel() {
 	Unplugged, switchedOn := workflow.NewSignal[int]("unplugged"), make(chan struct{})
-	switchOn := func(context.Context) (entity.None, error) {
+	switchOn := func(context.Context) (time.Time, error) {
 		close(switchedOn)
-		return entity.None{}, nil
+		return time.Now(), nil
 	}
 	session := func(w workflow.Ctx, _ entity.None) (string, error) {
 		return workflow.WithoutCancel(w, func(w workflow.Ctx) (string, error) {

@@ -23,7 +23,7 @@ func TestRollingBackAStartVersionStrandsNoRun(t *testing.T) {
 		}
 		s := newSite(t, 3, charge, workflow.Version(1))
 		deploy := func(options ...workflow.Option) {
-			s.flow.Store(declare(charge, append(options)...))
+			s.flow.Store(declare(charge, options...))
 			s.redeploy()
 		}
 		for release, starts := range []int{1, 2, 1} {
