@@ -32,9 +32,10 @@ func describe(c Codec, t reflect.Type) *structure.Schema {
 			}
 			return describe(CBOR, t)
 		}
+		decode := func(data []byte, into any) error { return decodeCaught(c.Decode, data, into) }
 		return &structure.Schema{
 			Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR,
-			Skipped: skippedPaths(c, t), HiddenInCBOR: hiddenFields(t),
+			Decode: decode, Skipped: skippedPaths(c, t), HiddenInCBOR: hiddenFields(t),
 		}
 	}
 	key := described{c.Name(), t}

@@ -102,7 +102,7 @@ func (s *site) declareSaga() {
 			return n, err
 		}, entity.Attempts(1))
 		return 0, errRejected
-	}, workflow.StrictReplay())
+	})
 }
 
 func undoneStep(ctx context.Context, s *site, a app, id string, e entry) entity.Outcome {

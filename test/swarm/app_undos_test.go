@@ -38,7 +38,7 @@ func (a *app) joinUndos() (err error) {
 			return pos, err
 		}, entity.Attempts(1))
 		return 0, errRefused
-	}, workflow.StrictReplay()).Join(a.node, sharding)
+	}).Join(a.node, sharding)
 	return err
 }
 
