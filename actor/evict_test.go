@@ -21,7 +21,8 @@ func TestEvictSplitsTheMessagesWithTheRunner(t *testing.T) {
 		cell, err := actor.NewCell(sys, actor.CellConfig[int]{
 			Start: func(*actor.Ctx[int]) (actor.Behavior[int], error) {
 				return func(_ *actor.Ctx[int], n int) error {
-					if handled = append(handled, n); n%16 == 0 {
+					handled = append(handled, n)
+					if n%16 == 0 {
 						runtime.Gosched()
 					}
 					return nil

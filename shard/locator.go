@@ -207,14 +207,17 @@ func (l *locator) receive(from troupe.ID, frame []byte) {
 	}
 }
 
-// leave waits until every message has a route, and then copies the unacknowledged ones to members.
+// leave copies the unacknowledged messages to members. It first waits for their routes, because an
+// acknowledgement is more certain than a copy, and because no member may be running yet. That wait
+// gets half of the time: the members also take messages for a shard that has no home.
 func (l *locator) leave(ctx context.Context) (isComplete bool) {
-	for l.isBuffering() {
-		if running := wake.Sleep(ctx, ackEvery); !running || l.router.ended.Load() {
-			return false
-		}
+	deadline, _ := ctx.Deadline()
+	routing, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	for inTime := true; inTime && l.isBuffering() && !l.router.ended.Load(); {
+		inTime = wake.Sleep(routing, ackEvery)
 	}
-	return l.router.departure.transferAll(ctx)
+	return l.router.departure.transferAll(ctx) && !l.router.ended.Load()
 }
 
 func (l *locator) isBuffering() bool {

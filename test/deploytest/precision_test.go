@@ -202,7 +202,7 @@ func TestAnAddedStepIsOneFinding(t *testing.T) {
 				}
 			}
 			return 0, workflow.Sleep(w, "travel", time.Duration(n/len(paths))*day) // the first four runs end
-		}, workflow.StrictReplay())
+		})
 		return func(n *app.Node) (func(context.Context), error) {
 			runs, err := w.Join(n.Node)
 			return func(ctx context.Context) {

@@ -250,7 +250,7 @@ func firstOfEach(log []int) (first []int) {
 	return first
 }
 
-func name(parts ...any) string { return strings.Trim(fmt.Sprint(parts), "[]") }
+func name(parts ...any) string { return strings.TrimSpace(fmt.Sprintln(parts...)) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
