@@ -138,3 +138,22 @@ func TestACheckOfAnEndedRunSeesInsideItsCompensations(t *testing.T) {
 		}
 	}
 }
+
+// The added compensation runs first, so it ends between the steps of the undo that was under way.
+func TestAnUndoKeepsItsVariableIfACompensationIsAddedWhileItRuns(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		stored := l.cancellingAFee(func(w workflow.Ctx) (int, error) {
+			return 30, inOrder(l.doing("cancel"), addedWaits["sleep"])(w)
+		})
+		l.start(stored)
+		l.deploy(func(w workflow.Ctx) (string, error) {
+			result, err := stored(w)
+			w.OnFailure("apologize", l.doing("mail"))
+			return result, err
+		})
+		time.Sleep(48 * time.Hour)
+		l.skip("charge book cancel")
+		time.Sleep(25 * time.Hour)
+		l.expect(workflow.Failed, "charge book cancel mail refund 70")
+	})
+}

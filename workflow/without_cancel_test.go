@@ -3,6 +3,7 @@
 package workflow_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -102,5 +103,67 @@ func TestACancellationDoesNotEndADivergedRunInsideWithoutCancel(t *testing.T) {
 		l.skip("greet deliver")
 		time.Sleep(24 * time.Hour)
 		l.expect(workflow.Succeeded, "greet deliver bill")
+	})
+}
+
+func TestASkipGetsACancelledRunBackIntoWithoutCancel(t *testing.T) {
+	for _, change := range []string{"added before a wait", "added before a child", "renamed wait"} {
+		t.Run(change, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				version := func(delivery body) body {
+					return inOrder(withoutCancel(inOrder(l.doing("deliver"), delivery, l.doing("bill"))), l.doing("advertise"))
+				}
+				stored := version(sleepsADay)
+				if change == "added before a child" {
+					stored = version(l.childOf("meter", sleepsADay))
+				}
+				changed, want := inOrder(l.doing("greet"), l.doing("audit"), stored), "deliver greet audit bill"
+				if change == "renamed wait" {
+					changed, want = version(addedWaits["sleep"]), "deliver bill"
+				}
+				l.start(asFunction(stored))
+				l.deploy(asFunction(changed))
+				time.Sleep(25 * time.Hour)
+				check(l.Cancel(t.Context(), "a"))
+				l.skip("deliver")
+				time.Sleep(49 * time.Hour)
+				l.expect(workflow.Cancelled, want)
+			})
+		})
+	}
+}
+
+func TestARestartKeepsTheErrorsThatWithoutCancelHasHandled(t *testing.T) {
+	for name, delivery := range map[string]body{
+		"a timeout": func(w workflow.Ctx) error {
+			_, _ = ping.Wait(w, "unplugged", time.Hour)
+			return nil
+		},
+		"a lost race": func(w workflow.Ctx) error {
+			workflow.Race(w, "race", waitIn(w, ping, "unplugged"), sleepIn(w, "limit", time.Hour))
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				l.start(asFunction(inOrder(withoutCancel(inOrder(l.doing("deliver"), delivery, l.doing("bill"))), l.doing("advertise"))))
+				check(l.Cancel(t.Context(), "a"))
+				time.Sleep(time.Hour)
+				l.expect(workflow.Cancelled, "deliver bill")
+				ok(l.Restart(t.Context(), "a"))
+				l.expect(workflow.Succeeded, "deliver bill advertise")
+			})
+		})
+	}
+}
+
+func TestARunThatIsFullInsideWithoutCancelAdvisesATermination(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(asFunction(withoutCancel(func(w workflow.Ctx) error {
+			for i := 0; ; i++ {
+				ok(workflow.Step(w, fmt.Sprint("read ", i), func(context.Context) ([]byte, error) { return make([]byte, 200<<10), nil }))
+			}
+		})))
+		contains(t, l.expect(workflow.Stalled, "").Error, "terminate the run")
 	})
 }

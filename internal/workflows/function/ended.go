@@ -53,7 +53,8 @@ func (w Ctx) checkEnded(o *scheduler.Op) {
 	w.exitIfAbandoned()
 	name := w.prefix + o.Name
 	s := f.History.Steps[name]
-	if s.Done() && s.Kind == o.Kind && f.check.endedCompensation(s) == f.ended.compensation {
+	// Another compensation may have ended since the step began, if a deployment has added that one.
+	if s.Done() && s.Kind == o.Kind && s.Compensating && s.First().Order < f.History.Steps[f.ended.compensation].End.Order {
 		return
 	}
 	if f.check.comparesEnded && !passesUnstoredSteps(f) {

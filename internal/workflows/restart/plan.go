@@ -96,7 +96,7 @@ func (p Plan) origins(isCause func(*runlog.Step) bool) (origins []*runlog.Step, 
 	var stopped []*runlog.Step
 	first = never
 	for _, s := range h.Steps {
-		failedAfterCancel := s.Failed() && h.Cancel != nil && s.End.Order > h.Cancel.Order
+		failedAfterCancel := s.Failed() && !s.Shielded && h.Cancel != nil && s.End.Order > h.Cancel.Order
 		switch {
 		case h.Undone(s):
 			origins, first = append(origins, s), min(first, beginning(s))
