@@ -66,17 +66,6 @@ func (c *Cell[M]) skipped() *backlog[M] {
 	return c.owner.backlog.Load()
 }
 
-// keep adds s to the backlog unless it was just released, and reports whether it did.
-func (c *Cell[M]) keep(b *backlog[M], s *slot[M]) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s == b.released {
-		return false
-	}
-	b.slots = append(b.slots, *s)
-	return true
-}
-
 // release takes out the next message to handle. It returns nil if there is none.
 func (b *backlog[M]) release() *chunk[M] {
 	needed := func(s slot[M]) bool { return b.triage.Needed(s.m) }

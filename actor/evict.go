@@ -52,22 +52,47 @@ func (c *Cell[M]) takeQueuedLocked() (all []slot[M]) {
 	return all
 }
 
-// claim is next for a managed cell. It leaves the last chunk in hand, for fetch to recycle under
-// the lock that it takes anyway.
-func (c *Cell[M]) claim() *slot[M] {
+// claim is next for a managed cell. It passes the messages to a backlog unless that is nil. It leaves
+// the last chunk in hand, for fetch to recycle under the lock that it takes anyway.
+func (c *Cell[M]) claim(b *backlog[M]) (s *slot[M]) {
 	for k := c.hand; k != nil; k = c.hand {
-		if !k.isSpent() {
-			if end := atomic.AddInt32(&k.r, 1); end <= k.w {
-				return &k.slots[end-1]
-			}
+		if b == nil {
+			s = k.claim()
+		} else {
+			s = c.claimUnskipped(k, b)
 		}
-		if k.next == nil {
-			return nil
+		if s != nil || k.next == nil {
+			return s
 		}
 		c.mu.Lock()
 		c.hand = k.next
 		c.mu.Unlock()
 		c.kind.chunks.put(k)
+	}
+	return nil
+}
+
+// claimUnskipped moves a chunk's messages to the backlog, up to one that a curtailed cell handles.
+// The lock keeps Evict from missing a message on its way there.
+func (c *Cell[M]) claimUnskipped(k *chunk[M], b *backlog[M]) *slot[M] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for s := k.claim(); s != nil; s = k.claim() {
+		if s.note() != nil || s == b.released {
+			return s
+		}
+		b.slots = append(b.slots, *s)
+	}
+	return nil
+}
+
+// claim takes the next message, or returns nil.
+func (k *chunk[M]) claim() *slot[M] {
+	if k.isSpent() {
+		return nil
+	}
+	if end := atomic.AddInt32(&k.r, 1); end <= k.w {
+		return &k.slots[end-1]
 	}
 	return nil
 }

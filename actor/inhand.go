@@ -73,8 +73,8 @@ func (c *Cell[M]) show(s *slot[M]) {
 	}
 }
 
-// skips reports whether a managed cell passes over s, because it is curtailed or because s is an
-// abandoned ask. Otherwise it marks the ask in s as running and stores it in ask.
+// skips reports whether a managed cell passes over s, because s is an abandoned ask.
+// Otherwise it marks the ask in s as running and stores it in ask.
 func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
 	if c.owner.has(flagWatched) {
 		c.owner.flags.And(^uint32(flagWatched))
@@ -82,9 +82,6 @@ func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
 	}
 	if s.note() != nil { // a timer, a watch or a Go result
 		return false
-	}
-	if b := c.owner.backlog.Load(); b != nil && c.keep(b, s) {
-		return true
 	}
 	if !c.owner.has(flagAskable) {
 		return false

@@ -209,7 +209,7 @@ func (c *Cell[M]) drainedLocked() bool { return c.draining && c.aside == 0 }
 // next gives the next message in hand, nil when there is none.
 func (c *Cell[M]) next() *slot[M] {
 	if c.owner != nil {
-		return c.claim()
+		return c.claim(c.owner.backlog.Load())
 	}
 	for k := c.hand; k != nil; k = c.turn() {
 		if k.r < k.w {

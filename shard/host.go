@@ -128,8 +128,10 @@ func (h *host) tellEntity(e *entity, p *message, fromSelf bool) error {
 	if fromSelf && h.ending {
 		l.ending = true // e may not have been told to stop yet, but its successor gets the message
 	}
+	// A full mailbox does not refuse the numbered tells of this node, so they would keep its asks out.
+	mayQueue := l.ending || h.s.r.keepsLocal && p.isAsk()
 	switch {
-	case !l.ending:
+	case !mayQueue:
 		return h.s.r.refuse(p.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
 	case !fromSelf, p.isAsk(): // a drain looks there for the asks that it must serve
 		return h.s.r.enqueue(&l.wait, p)

@@ -102,9 +102,12 @@ func (in *intake) arriveKept(from troupe.ID, e envelope.Header, p *message) {
 
 // forgetStaleLocked prepares hosting a shard again whose last handoff from here did not finish. What
 // this node knows of a sender is outdated if part of its backlog has left, or if another node has
-// hosted the shard since. Such senders redeliver.
+// hosted the shard since. Such senders redeliver. So does this node, whose own part of a backlog is
+// discarded without being counted as carried.
 func (in *intake) forgetStaleLocked(hostedElsewhere bool) {
-	maps.DeleteFunc(in.senders, func(_ troupe.ID, from *inbound) bool { return hostedElsewhere || from.carried > 0 })
+	maps.DeleteFunc(in.senders, func(id troupe.ID, from *inbound) bool {
+		return hostedElsewhere || from.carried > 0 || id == in.s.r.self
+	})
 	in.cached = nil
 	for _, p := range in.s.route.backlog.takeOut(func(p *message) bool { return p.receipt != nil && in.senders[p.receipt.from.sender] == nil }) {
 		in.s.r.refund(&p)

@@ -7,6 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -20,6 +21,7 @@ type locations struct {
 	From       troupe.ID
 	DataCenter string
 	Shards     []location // without those whose home is still unknown
+	Moving     []int      // those of the others whose handoff is within its timeouts
 }
 
 // A location says where a call-only node sends the messages of one shard.
@@ -44,6 +46,11 @@ func (r *router) locations(ctx context.Context, shards []int) locations {
 				answer.Shards = append(answer.Shards, at)
 			}
 			return isKnown
+		})
+	}
+	if len(shards) > 0 {
+		r.control.Query(func(now time.Time) {
+			answer.Moving = slices.DeleteFunc(shards, func(shard int) bool { return !r.control.Moving(placement.ShardText(shard), now) })
 		})
 	}
 	return answer

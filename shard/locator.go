@@ -136,6 +136,13 @@ func (l *locator) lookUp(members []troupe.Member, shards []int) {
 		return
 	}
 	l.dataCenter = best.DataCenter
+	for _, shard := range best.Moving { // as on a member, a handoff does not count towards DeliverWithin
+		if s, exists := l.router.slots.numbered(shard); exists {
+			s.mu.Lock()
+			s.lastSign = time.Now()
+			s.mu.Unlock()
+		}
+	}
 	for _, at := range best.Shards {
 		if changed := l.apply(at, best.From, members); changed {
 			l.informant = best.From

@@ -101,15 +101,16 @@ func (s *slot) placeLocked(ctx context.Context, p *message) (err error) {
 		return s.r.refuse(p.id, ErrEnded)
 	}
 	// An entity's message to itself stays with it, so that those which it sends while it stops
-	// cannot overtake it.
-	if e := s.host.caller(ctx, p.id); e != nil {
+	// cannot overtake it. A numbered one keeps its place by its number.
+	to := s.route.direct.Load()
+	isKept := to.local() && s.r.keepsLocally(p)
+	if e := s.host.caller(ctx, p.id); e != nil && (!isKept || e.isEnding()) {
 		return s.host.tellEntity(e, p, true)
 	}
-	to := s.route.direct.Load()
 	switch {
 	case to == nil:
 		return s.bufferLocked(p)
-	case to.local() && s.r.keepsLocally(p):
+	case isKept:
 		if err := s.r.encode(p); err != nil {
 			return s.r.refuse(p.id, err)
 		}

@@ -38,13 +38,6 @@ func (l *lab) differences() string {
 	return fmt.Sprint(shown)
 }
 
-// skip expects that the run stalls with the given effects, and follows the advice of its error.
-func (l *lab) skip(effects string) {
-	l.t.Helper()
-	contains(l.t, l.expect(workflow.Stalled, effects).Error, "accept the difference with Skip")
-	ok(l.Skip(l.t.Context(), "a"))
-}
-
 func TestAPreviewNamesTheStepsThatTheCodeHasPassedOver(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		order := func(debit string) function {

@@ -16,23 +16,6 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// undoOf declares the undo of a step, which has the effect "-NAME".
-func (l *lab) undoOf(name string) body {
-	return func(w workflow.Ctx) error {
-		w.Undo(name, l.doing("-"+name))
-		return nil
-	}
-}
-
-func (l *lab) paired(name string) body { return inOrder(l.undoOf(name), l.doing(name)) }
-
-func (l *lab) refusesRestart(why string, options ...workflow.RestartOption) {
-	l.t.Helper()
-	_, err := l.Restart(l.t.Context(), "a", options...)
-	is(l.t, err, workflow.ErrCannotRestart)
-	contains(l.t, err, why)
-}
-
 // shipFailsOnce is a step whose first execution ends with err.
 func shipFailsOnce(err error) body {
 	var failed atomic.Bool

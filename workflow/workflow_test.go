@@ -123,6 +123,30 @@ func (l *lab) result() string { return fmt.Sprint(l.Result(l.t.Context(), "a")) 
 
 func (l *lab) signal(n int) { equal(l.t, ping.Send(l.t.Context(), l.Runs, "a", n), nil) }
 
+// undoOf declares the undo of a step, which has the effect "-NAME".
+func (l *lab) undoOf(name string) body {
+	return func(w workflow.Ctx) error {
+		w.Undo(name, l.doing("-"+name))
+		return nil
+	}
+}
+
+func (l *lab) paired(name string) body { return inOrder(l.undoOf(name), l.doing(name)) }
+
+func (l *lab) refusesRestart(why string, options ...workflow.RestartOption) {
+	l.t.Helper()
+	_, err := l.Restart(l.t.Context(), "a", options...)
+	is(l.t, err, workflow.ErrCannotRestart)
+	contains(l.t, err, why)
+}
+
+// skip expects that the run stalls with the given effects, and follows the advice of its error.
+func (l *lab) skip(effects string) {
+	l.t.Helper()
+	contains(l.t, l.expect(workflow.Stalled, effects).Error, "accept the difference with Skip")
+	ok(l.Skip(l.t.Context(), "a"))
+}
+
 func TestSignalsAreKeptInOrderAndTimeoutsAreFinal(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		l.deploy(func(w workflow.Ctx) (seen string, _ error) {

@@ -383,7 +383,8 @@ func TestATransactionErasesNoFieldOfAParticipant(t *testing.T) {
 		rolledBack(s).stop()
 		carts := cartsOf[plainCart]()
 		add := entity.Method(carts, "add", func(cart *plainCart, c entity.Ctx, n int) (int, error) {
-			if cart.Total += n; n == 0 {
+			cart.Total += n
+			if n == 0 {
 				c.Delete()
 			}
 			return cart.Total, nil

@@ -184,3 +184,26 @@ func TestACallOnlyNodeReachesATypeThatIsDeliveredAtMostOnce(t *testing.T) {
 		wantInOrder(t, s.applied(s.memory, "a"), 20)
 	})
 }
+
+// A call-only node's calls wait for a handoff that a slow method delays beyond DeliverWithin.
+func TestACallOnlyNodeWaitsForASlowHandoff(t *testing.T) {
+	onEachPlacement(t, func(t *testing.T, sharding entity.Sharding) {
+		sharding.Shards, sharding.DeliverWithin = 1, 3*time.Second
+		s := newSite(t, sharding).start(3)
+		a := s.owner(s.memory, "a")
+		must(t, s.memory.send(t.Context(), s.App(a), "slow", entry{Takes: 15 * time.Second}))
+		var all sync.WaitGroup
+		all.Go(func() { must(t, s.Leave(a)) })
+		time.Sleep(time.Second)
+		for who, from := range map[string]app{"member": s.App((a + 1) % 3), "job": s.callOnly()} {
+			all.Go(func() {
+				_, err := s.memory.append(t.Context(), s.memory.typ.From(from.ctx).WithTimeout(time.Minute), who, entry{})
+				if err != nil {
+					t.Error(who, err)
+				}
+			})
+		}
+		all.Wait()
+		time.Sleep(time.Minute)
+	})
+}

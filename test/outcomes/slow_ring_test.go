@@ -198,3 +198,32 @@ func TestTheLastNodeLeavesNoDeadLetters(t *testing.T) {
 		}
 	})
 }
+
+// The store does not answer for a moment, and is 280 ms away otherwise.
+func TestARingRidesOutAShortSilence(t *testing.T) {
+	lost := 0
+	for offset := range 12 {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, entity.Sharding{Shards: 1, Ring: new(shard.Ring)}).start(1)
+			s.conns[0].setLatency(280 * time.Millisecond)
+			time.Sleep(5*time.Second + time.Duration(offset)*50*time.Millisecond)
+			client := s.memory.typ.From(s.App(0).ctx).WithTimeout(time.Minute)
+			_, err := s.memory.append(t.Context(), client, "a", entry{})
+			must(t, err)
+			s.conns[0].setLatency(time.Hour)
+			time.Sleep(1300 * time.Millisecond)
+			s.conns[0].setLatency(280 * time.Millisecond)
+			time.Sleep(20 * time.Second)
+			n, err := s.memory.append(t.Context(), client, "a", entry{})
+			must(t, err)
+			if n != 2 {
+				lost++
+			}
+			s.Close()
+			time.Sleep(2 * time.Hour)
+		})
+	}
+	if lost > 0 {
+		t.Errorf("the lease, and the in-memory state, was lost in %d of 12 runs", lost)
+	}
+}

@@ -115,6 +115,9 @@ func (m *Machine) answer(now time.Time, a Answer, out *Output) {
 		m.limit.Failed(now.Sub(m.sent))
 		m.cause = a.Cause
 		m.retry = now.Add(m.cfg.retry())
+		if m.cfg.Adapts { // without a pause after a timeout, the longer second attempt leaves time for a third
+			m.retry = m.sent.Add(m.cfg.retry())
+		}
 		if op == Acquire {
 			m.doubt = true
 			m.void = now.Add(2 * m.cfg.TTL)
