@@ -13,22 +13,7 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-type body = func(workflow.Ctx) error
-
-func inOrder(bodies ...body) body {
-	return func(w workflow.Ctx) error {
-		for _, f := range bodies {
-			if err := f(w); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
 func asFunction(f body) function { return func(w workflow.Ctx) (string, error) { return "", f(w) } }
-
-func (l *lab) doing(name string) body { return func(w workflow.Ctx) error { return l.do(w, name) } }
 
 func quietStep(name string) body { return func(w workflow.Ctx) error { return pause(w, name, 0) } }
 

@@ -123,6 +123,21 @@ func (l *lab) result() string { return fmt.Sprint(l.Result(l.t.Context(), "a")) 
 
 func (l *lab) signal(n int) { equal(l.t, ping.Send(l.t.Context(), l.Runs, "a", n), nil) }
 
+type body = func(workflow.Ctx) error
+
+func inOrder(bodies ...body) body {
+	return func(w workflow.Ctx) error {
+		for _, f := range bodies {
+			if err := f(w); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func (l *lab) doing(name string) body { return func(w workflow.Ctx) error { return l.do(w, name) } }
+
 // undoOf declares the undo of a step, which has the effect "-NAME".
 func (l *lab) undoOf(name string) body {
 	return func(w workflow.Ctx) error {
