@@ -17,6 +17,13 @@ import (
 // derivedKeyPrefix begins each result of [Ctx.Key].
 const derivedKeyPrefix = "troupe.call:"
 
+const (
+	// maxCoveredRetries bounds the lifetime that [RetryFor] gives to a derived key, because it may be [Forever].
+	maxCoveredRetries = 30 * 24 * time.Hour
+	// lastRetryMargin covers a message's last attempt, which begins after its time for retries has ended.
+	lastRetryMargin = time.Hour
+)
+
 // Key returns an idempotency key for a call that the method makes to another entity:
 //
 //	_, err := Deposit(entity.WithKey(c, c.Key("credit")), Wallets.On(c), to, cents)
@@ -32,8 +39,9 @@ const derivedKeyPrefix = "troupe.call:"
 // together.
 //
 // The callee remembers the key for the [KeyTTL] of the calling entity, not its own, so that the key
-// expires together with that of the outer call. [OnActivate] and [OnPresence] run for no call, so
-// their keys do not recognize a repeat.
+// expires together with that of the outer call. For a reminder, or a stored message without a key,
+// it also remembers the key for as long as that can be retried, up to 30 days. [OnActivate] and
+// [OnPresence] run for no call, so their keys do not recognize a repeat.
 func (c Ctx) Key(name string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", c.call.site.name, c.ID(), name, c.call.identity()))
 	return fmt.Sprintf("%s%x", derivedKeyPrefix, sum[:16])
@@ -87,5 +95,15 @@ func lifetimeOf(ctx context.Context, key string) time.Duration {
 	if from == nil {
 		return 0
 	}
-	return cmp.Or(from.message.KeyTTL, from.site.keyTTL, engine.DefaultKeyTTL)
+	lifetime := cmp.Or(from.message.KeyTTL, from.site.keyTTL, engine.DefaultKeyTTL)
+	if from.isStoredWithoutKey() { // no later call can have its identity, so a longer lifetime is safe
+		retries := min(cmp.Or(from.site.retryFor, inbox.DefaultRetryFor), maxCoveredRetries)
+		return max(lifetime, retries+lastRetryMargin)
+	}
+	return lifetime
+}
+
+// isStoredWithoutKey reports whether the inbox may retry a call that has no idempotency key.
+func (c *call) isStoredWithoutKey() bool {
+	return c.task != "" || c.stored != nil && c.stored.Key == "" && c.message.Key == ""
 }

@@ -309,3 +309,22 @@ func TestADerivedKeyExpiresWithTheOuterKey(t *testing.T) {
 		p.expectBalance(1)
 	})
 }
+
+func TestADerivedKeyOutlastsTheRetriesOfAStoredMessage(t *testing.T) {
+	for _, way := range []string{"durable message", "reminder", "request", "result"} {
+		bubble(t, way, func(t *testing.T) {
+			p := newPayroll(t, time.Hour, time.Hour)
+			p.start(1)
+			recovery := time.Now().Add(90 * time.Minute)
+			p.afterCredit = func(entity.Ctx) error {
+				if time.Now().Before(recovery) {
+					return entity.ErrTemporary
+				}
+				return nil
+			}
+			equal(t, waysToPay[way](p, "ann", 0), nil)
+			time.Sleep(2 * time.Hour)
+			p.expectBalance(1)
+		})
+	}
+}

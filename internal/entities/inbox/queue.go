@@ -18,6 +18,9 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
+// DefaultRetryFor is how long a message that fails temporarily is retried, unless its type sets another time.
+const DefaultRetryFor = inboxstate.DefaultOutage
+
 // A Host gives messages to the entities of one type.
 type Host interface {
 	// Locate is shard.Local.Locate.

@@ -75,7 +75,7 @@ func TestAnOutageCountsEveryAttemptAndWritesFew(t *testing.T) {
 		}
 		now = now.Add(d.Delay)
 	}
-	if took := now.Sub(epoch); took.Truncate(time.Minute) != defaultOutage || writes > d.Attempts/9 {
+	if took := now.Sub(epoch); took.Truncate(time.Minute) != DefaultOutage || writes > d.Attempts/9 {
 		t.Errorf("given up after %v, %d attempts and %d writes", took, d.Attempts, writes)
 	}
 }

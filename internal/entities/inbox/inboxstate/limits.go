@@ -10,8 +10,10 @@ import (
 const (
 	defaultAttempts = 10
 	defaultRollOut  = 15 * time.Minute
-	defaultOutage   = 24 * time.Hour
 )
+
+// DefaultOutage is how long a message that fails temporarily is retried, unless its type has RetryFor.
+const DefaultOutage = 24 * time.Hour
 
 // The delay between two attempts doubles from firstRetry to LongestRetry.
 const (
@@ -32,7 +34,7 @@ type Limits struct {
 func NewLimits(attempts int, rollOut, retryFor time.Duration) Limits {
 	l := Limits{attempts: cmp.Or(attempts, defaultAttempts), rollOut: cmp.Or(rollOut, defaultRollOut), retryFor: retryFor}
 	if attempts == 0 {
-		l.outage = cmp.Or(retryFor, defaultOutage)
+		l.outage = cmp.Or(retryFor, DefaultOutage)
 	}
 	return l
 }
