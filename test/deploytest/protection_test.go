@@ -400,3 +400,49 @@ func TestATransactionErasesNoFieldOfAParticipant(t *testing.T) {
 		wantText(s.T, old.do("bob", addOne), "would erase")
 	})
 }
+
+func TestANewFieldIsRefusedInTheReleaseThatAddsKeepEvents(t *testing.T) {
+	atSite(t, func(s *site) {
+		first := host(s, metersOf(func(s *one, e one) { s.N += e.N }))
+		emit(first, one{1}, 6)
+		first.stop()
+		counts := func(s *two, e one) { s.N, s.Extra = s.N+e.N, s.Extra+1 }
+		_, err := tryToHost(s, metersOf(counts, entity.KeepEvents(100)))
+		wantText(s.T, err, "field Extra is new")
+		host(s, metersOf(counts, entity.KeepEvents(100), entity.StateName("state.v2"))).wantState("a", "{6 6}")
+	})
+}
+
+func TestAnEarlierRemovalDoesNotCoverTheRenameOfAnEventsField(t *testing.T) {
+	type renamed struct{ N, Tip int }
+	atSite(t, func(s *site) {
+		first := host(s, metersOf(func(s *two, e two) { s.N, s.Extra = s.N+e.N+e.Extra, e.Extra }))
+		emit(first, two{1, 100}, 2)
+		first.stop()
+		host(s, metersOf(func(s *one, e two) { s.N += e.N + e.Extra }, entity.Removed("Extra"))).stop()
+
+		adds := func(s *one, e renamed) { s.N += e.N + e.Tip }
+		_, err := tryToHost(s, metersOf(adds, entity.Removed("Extra")))
+		wantText(s.T, err, `event "charged": field Extra is gone`, `entity.Removed("charged:Extra")`)
+		host(s, metersOf(adds, entity.Removed("Extra", "charged:Extra")))
+	})
+}
+
+func TestAStructInPlaceOfAMapErasesNoEntry(t *testing.T) {
+	type (
+		withMap    struct{ Limits map[string]int }
+		limits     struct{ Daily int }
+		withStruct struct{ Limits limits }
+	)
+	atSite(t, func(s *site) {
+		first := host(s, cartsOf[withMap]())
+		must(0, first.set("ann", withMap{map[string]int{"Daily": 1, "Weekly": 5}}))
+		must(0, first.set("bob", withMap{map[string]int{"Daily": 1}}))
+		first.stop()
+		next := host(s, cartsOf[withStruct]())
+		wantText(s.T, next.set("ann", withStruct{limits{2}}), `entity.Removed("Limits.Weekly")`)
+		must(0, next.set("bob", withStruct{limits{2}}))
+		next.stop()
+		must(0, host(s, cartsOf[withStruct](entity.Removed("Limits.Weekly"))).set("ann", withStruct{limits{2}}))
+	})
+}

@@ -48,7 +48,8 @@ func (r Record) KeysHash() string {
 	return string(hash.Sum(nil))
 }
 
-// Declares reports whether r stores a field under a key.
+// Declares reports whether r stores a field under a key. A map declares every key, because a struct in its place reads
+// its entries as fields.
 func (r Record) Declares(k Key) bool {
 	forms := r.written(k.Role, k.Name)
 	if forms[k.Path] != "" {
@@ -57,7 +58,7 @@ func (r Record) Declares(k Key) bool {
 	wanted, isInRecursion, hasLastKey := fold(k.Path), false, false
 	for path, form := range forms {
 		path = fold(path)
-		if path == wanted {
+		if path == wanted || strings.Contains(form, "map[") && strings.HasPrefix(wanted, path+".") {
 			return true
 		}
 		isInRecursion = isInRecursion || form == Recursive && isBelow(wanted, path)

@@ -3,6 +3,7 @@ package builds
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
@@ -38,7 +39,7 @@ func (h *History) RefusalsOf(t Type) (refusals []Refusal) {
 			continue
 		}
 		refusals = append(refusals, h.lostKeys(t, old.Type)...)
-		if t.Storage == structure.EventSourced && !wasPruned { // otherwise no replay could compute a new field
+		if old.Storage == structure.EventSourced && !wasPruned { // otherwise no replay could compute a new field
 			refusals = append(refusals, h.gainedKeys(t, old.Type)...)
 		}
 	}
@@ -97,7 +98,7 @@ func storageID(typ string, is structure.Storage) string {
 // lostKeys includes the keys that a wire.Unknown would keep, because a renamed field reads as zero there too.
 func (h *History) lostKeys(t, old Type) (refusals []Refusal) {
 	for _, k := range old.KeysNotIn(t.Record) {
-		if !k.IsSelected(t.Removed) {
+		if !t.givesUp(k, old) {
 			refusals = append(refusals, Refusal{
 				ID: KeyID(t.Name, k), Type: t.Name, Lost: k, IsAccepted: h.StandingOf(t.Name, k) == GivenUp,
 				Problem: fmt.Sprintf("%s %q: field %s is gone", k.Role, k.Name, k.Field()), Advice: AdviceFor(k),
@@ -105,6 +106,14 @@ func (h *History) lostKeys(t, old Type) (refusals []Refusal) {
 		}
 	}
 	return refusals
+}
+
+// givesUp reports whether t has removed a key of old on purpose. A bare path that old had in entity.Removed too was
+// written for another state or event, because old still declares this key.
+func (t Type) givesUp(k structure.Key, old Type) bool {
+	return k.IsSelected(slices.DeleteFunc(slices.Clone(t.Removed), func(selector string) bool {
+		return k.Role == structure.Event && !strings.HasPrefix(selector, k.Name+":") && slices.Contains(old.Removed, selector)
+	}))
 }
 
 // AdviceFor says what to do about a stored key that the code lacks.
