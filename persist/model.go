@@ -71,7 +71,7 @@ func newFormat[Old, New any](name string, convert func(Old) New, current bool) F
 				return nil, nil, err
 			}
 			if unknown && current { // an upcast leaves fields out on purpose
-				dropped = v.Dropped(data)
+				dropped = append([]string{}, v.Dropped(data)...)
 			}
 			return convert(old), dropped, nil
 		}}

@@ -32,17 +32,18 @@ func describe(c Codec, t reflect.Type) *structure.Schema {
 			}
 			return describe(CBOR, t)
 		}
+		asJSON := func() *structure.Schema { return describe(JSON, t) }
 		decode := func(data []byte, into any) error { return decodeCaught(c.Decode, data, into) }
 		return &structure.Schema{
-			Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR,
-			Decode: decode, Skipped: skippedPaths(c, t), HiddenInCBOR: hiddenFields(t),
+			Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner, AsCBOR: asCBOR, AsJSON: asJSON,
+			Decode: decode, Skipped: skippedValues(c, t), HiddenInCBOR: hiddenFields(t),
 		}
 	}
 	key := described{c.Name(), t}
 	s, ok := descriptions.Load(key)
 	if !ok {
 		d := &describer{codec: builtIn, walk: walk{rules: builtIn.rules()}, enclosing: typeSchemas{}, first: typeSchemas{}}
-		schema := &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct"), Skipped: skippedPaths(c, t)}
+		schema := &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct"), Skipped: skippedValues(c, t)}
 		if schema.Codec == structure.CBOR {
 			schema.HiddenInCBOR = hiddenFields(t)
 		}
@@ -187,6 +188,10 @@ func (d *describer) addFields(s *structure.Type, t reflect.Type, embedding ...re
 				field.Type = &structure.Type{Name: field.Type.Name + tag.note}
 			}
 			field.Zero, field.Needed = d.zeroOf(f)
+			if kind := field.Type.Kind; kind == structure.Leaf || kind == structure.List {
+				again, _ := d.zeroOf(f)
+				field.ZeroVaries = !slices.Equal(again, field.Zero)
+			}
 			d.fields++
 			s.Fields = append(s.Fields, field)
 		}

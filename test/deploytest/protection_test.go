@@ -447,3 +447,81 @@ func TestAStructInPlaceOfAMapErasesNoEntry(t *testing.T) {
 		must(0, host(s, cartsOf[withStruct](entity.Removed("Limits.Weekly"))).set("ann", withStruct{limits{2}}))
 	})
 }
+
+// A tier is stored as text, so its zero value does not look empty.
+type tier int
+
+func (t tier) MarshalText() ([]byte, error) { return []byte([]string{"none", "gold"}[t]), nil }
+
+func (t *tier) UnmarshalText(text []byte) error {
+	if string(text) == "gold" {
+		*t = 1
+	}
+	return nil
+}
+
+func TestARollbackJudgesAValueByItsRecordedType(t *testing.T) {
+	type inner struct {
+		Tier  tier
+		Flag  *bool
+		Names map[string]int
+	}
+	type wide struct {
+		N      int
+		Flag   *bool
+		Counts map[string]int
+		Text   string
+		Bytes  []byte
+		Tier   tier
+		Array  [3]int
+		At     time.Time
+		Inner  inner
+	}
+	unset := map[string]wide{"zero": {N: 1}, "empty": {N: 1, Counts: map[string]int{}, Bytes: []byte{}}}
+	set := map[string]wide{
+		"Flag": {Flag: new(false)}, "Counts": {Counts: map[string]int{"k": 0}}, "Text": {Text: "0"}, "Bytes": {Bytes: []byte{0}},
+		"Tier": {Tier: 1}, "Array": {Array: [3]int{2: 1}}, "Inner": {Inner: inner{Flag: new(false)}},
+	}
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}, scrambled{wire.JSON}} {
+		t.Run(codec.Name(), func(t *testing.T) {
+			atSite(t, func(s *site) {
+				host(s, cartsOf[one](entity.Codec(codec))).stop()
+				next := host(s, cartsOf[wide](entity.Codec(codec)))
+				for _, states := range []map[string]wide{unset, set} {
+					for id, state := range states {
+						must(0, next.set(id, state))
+					}
+				}
+				next.stop()
+				old := host(s, cartsOf[one](entity.Codec(codec)))
+				for id := range unset {
+					must(0, old.set(id, one{2}))
+				}
+				for field := range set {
+					wantText(s.T, old.set(field, one{2}), "would erase the data in the field "+field)
+				}
+			})
+		})
+	}
+}
+
+func TestOlderCodeStoresNoSnapshotWithoutAnEventsPointerToFalse(t *testing.T) {
+	type flagged struct {
+		N    int
+		Flag *bool
+	}
+	for flag, isData := range map[*bool]bool{nil: false, new(false): true} {
+		atSite(t, func(s *site) {
+			adds := func(s *one, e one) { s.N += e.N }
+			host(s, metersOf(adds)).stop()
+			next := host(s, metersOf(func(s *one, e flagged) { s.N += e.N }))
+			emit(next, flagged{1, flag}, 1)
+			next.stop()
+			old := host(s, metersOf(adds))
+			emit(old, one{1}, 9)
+			if why := old.why(); strings.Contains(why, "no snapshot") != isData {
+				t.Errorf("with the flag %v, /why has: %s", flag, why)
+			}
+		})
+	}
+}

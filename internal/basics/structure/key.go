@@ -49,18 +49,19 @@ func (k Key) IsSelected(selectors []string) bool {
 	})
 }
 
-// UnknownPaths returns the paths at which data has a non-zero value under a key that the type does not declare.
-// Unless withHeld is set, it leaves out the keys that a wire.Unknown keeps.
-func (s *Schema) UnknownPaths(data []byte, withHeld bool) []string {
-	f := pathFinder{Schema: s, withHeld: withHeld, found: map[string]bool{}}
+// UnknownValues returns the values other than null that data has under keys that the type does not declare. Their keys
+// have only a path. Unless withHeld is set, it leaves out the keys that a wire.Unknown keeps.
+func (s *Schema) UnknownValues(data []byte, withHeld bool) []SkippedValue {
+	f := pathFinder{Schema: s, withHeld: withHeld}
 	f.search(s.Root, "", data)
-	return sorting.Keys(f.found)
+	sorting.Func(f.found, func(a, b SkippedValue) int { return strings.Compare(a.Path, b.Path) })
+	return f.found
 }
 
 type pathFinder struct {
 	*Schema
 	withHeld bool
-	found    map[string]bool
+	found    []SkippedValue
 	pathOf   map[*Type]string // nil until a recursive type needs it
 }
 
@@ -87,8 +88,9 @@ func (f *pathFinder) search(t *Type, path string, data []byte) {
 			f.search(t.Elem, path+"[]", it.value)
 		case it.field != nil && !it.retagged:
 			f.search(it.field.Type, path+"."+it.field.Key, it.value)
-		case (t.Holders == 0 || f.withHeld) && !f.Codec.blank(it.value, 0):
-			f.found[path+"."+string(f.Codec.keyText(it.key))] = true
+		case (t.Holders == 0 || f.withHeld) && string(it.value) != string(f.Codec.null()):
+			k := Key{Path: path + "." + string(f.Codec.keyText(it.key))}
+			f.found = WithSkipped(f.found, SkippedValue{k, f.Codec, string(it.value)})
 		}
 	}
 }

@@ -26,13 +26,17 @@ type Record struct {
 	Holders []string `json:"holders,omitempty"`
 	// Texts lists the self-encoded values and map keys that are strings, likewise.
 	Texts []string `json:"texts,omitempty"`
+	// Pointers lists the pointers in states and events, likewise. Release 0.12.0 neither stores nor reads it and Zeros.
+	Pointers []string `json:"pointers,omitempty"`
+	// Zeros has the encoded zero values of their arrays and self-encoded fields, by a built-in codec's name and the place.
+	Zeros map[string][]byte `json:"zeros,omitempty"`
 }
 
 func placeOf(role Role, name, path string) string { return string(role) + " " + name + " " + path }
 
 // Record returns the record of d.
 func (d Declaration) Record() Record {
-	r := Record{Upcasts: d.Upcasts, GoNames: map[string]string{}}
+	r := Record{Upcasts: d.Upcasts, GoNames: map[string]string{}, Zeros: map[string][]byte{}}
 	convert := func(role Role, schemas map[string]*Schema) map[string]*Schema {
 		converted := map[string]*Schema{}
 		for name, s := range schemas {
@@ -50,14 +54,22 @@ func (d Declaration) Record() Record {
 	r.Absent, r.isPointer = nil, nil // whether a change to or from a pointer does harm depends on the code
 	sorting.Ascending(r.Holders)
 	sorting.Ascending(r.Texts)
+	sorting.Ascending(r.Pointers)
+	r.Pointers = slices.Compact(r.Pointers)
 	return r
 }
 
 // add notes the facts about one value, and returns the schema to summarize.
 func (r *Record) add(role Role, name string, s *Schema) *Schema {
-	codec := s.Codec
+	codec, asJSON, isStored := s.Codec, s.AsJSON, role == State || role == Event
 	if s.AsCBOR != nil {
 		r.Codec, codec, s = string(s.Codec), "custom", s.AsCBOR()
+	}
+	if isStored {
+		r.addZeros(s.Codec, s.Root, placeOf(role, name, ""))
+	}
+	if isStored && asJSON != nil && s.Codec == CBOR {
+		r.addZeros(JSON, asJSON().Root, placeOf(role, name, ""))
 	}
 	var visit func(t *Type, path string) *Type
 	visit = func(t *Type, path string) *Type {

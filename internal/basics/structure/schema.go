@@ -20,12 +20,14 @@ type Schema struct {
 	Inner func() (_ *Schema, builtIn bool) `json:"-"`
 	// AsCBOR is set for an application's codec, and does not call it. It returns the schema in CBOR.
 	AsCBOR func() *Schema `json:"-"`
+	// AsJSON is like AsCBOR, and returns the schema in JSON.
+	AsJSON func() *Schema `json:"-"`
 	// Decode is set for an application's codec, and is its method of that name.
 	Decode func(data []byte, into any) error `json:"-"`
 	// EncodeExact is set for an application's codec, and encodes a value together with its empties.
 	EncodeExact func(value any) ([]byte, error) `json:"-"`
-	// Skipped decodes data with the codec, and returns the [Schema.UnknownPaths] that the codec reports.
-	Skipped func(data []byte, withHeld bool) (paths []string, _ error) `json:"-"`
+	// Skipped decodes data with the codec, and returns the [Schema.UnknownValues] that the codec reports.
+	Skipped func(data []byte, withHeld bool) ([]SkippedValue, error) `json:"-"`
 	// HiddenInCBOR is set for CBOR, and for an application's codec, which may wrap it.
 	HiddenInCBOR []HiddenField `json:"-"`
 }
@@ -77,6 +79,8 @@ type Field struct {
 	Type    *Type
 	Zero    []byte `json:",omitempty"` // the encoded zero value; nil if that is omitted or not encodable
 	Needed  bool   `json:",omitempty"` // Zero decodes to more than the zero value, so it must be kept
+	// ZeroVaries means that each encoding of the zero value differs, as with a type that encrypts itself.
+	ZeroVaries bool `json:"-"`
 }
 
 // all yields t and every type below it.

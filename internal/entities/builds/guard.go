@@ -43,6 +43,11 @@ type Guard struct {
 type verdict struct {
 	of        *History
 	protected []structure.Key // the key itself, unless its codec has not named it
+	field     structure.FieldType
+}
+
+func (v verdict) refuses(value structure.SkippedValue) bool {
+	return len(v.protected) > 0 && v.field.HasData(value)
 }
 
 // A refusedKey is an entry in /why.
@@ -59,11 +64,11 @@ func (r *Recorder) Guard(name string, declare func() Joined) *Guard {
 }
 
 // CheckErasure implements engine.Guard.
-func (g *Guard) CheckErasure(ctx context.Context, id string, keys []structure.Key) error {
-	read := g.node.records.newerThan(ctx, g.maxAge(keys))
-	protected, err := g.judge(read, keys)
+func (g *Guard) CheckErasure(ctx context.Context, id string, values []structure.SkippedValue) error {
+	read := g.node.records.newerThan(ctx, g.maxAge(values))
+	protected, err := g.judge(read, values)
 	if err != nil {
-		return fmt.Errorf("the entity has data in %v, which this build lacks, and the recorded builds cannot be read: %w", keys[0], err)
+		return fmt.Errorf("the entity has a value in %v, which this build lacks, and the recorded builds cannot be read: %w", values[0].Key, err)
 	}
 	if len(protected) == 0 {
 		return nil
@@ -80,24 +85,24 @@ func (g *Guard) remedies(k structure.Key) string {
 }
 
 // maxAge returns how recent the records must be. A new key needs a new read, because its build may have started after the last.
-func (g *Guard) maxAge(keys []structure.Key) time.Duration {
+func (g *Guard) maxAge(values []structure.SkippedValue) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	age := allowedFor
-	for _, k := range keys {
-		v, isKnown := g.verdicts[k]
+	for _, value := range values {
+		v, isKnown := g.verdicts[value.Key]
 		if !isKnown {
 			return 0
 		}
-		if len(v.protected) > 0 {
+		if v.refuses(value) {
 			age = AcceptedWithin
 		}
 	}
 	return age
 }
 
-// judge returns the protected keys. After a failed read, earlier verdicts stand.
-func (g *Guard) judge(read *reading, keys []structure.Key) (protected []structure.Key, _ error) {
+// judge returns the protected keys that have data. After a failed read, earlier verdicts stand.
+func (g *Guard) judge(read *reading, values []structure.SkippedValue) (protected []structure.Key, _ error) {
 	own, _ := g.own() // a type that cannot be described is not recorded either
 	own.Name = g.name
 	g.mu.Lock()
@@ -105,16 +110,19 @@ func (g *Guard) judge(read *reading, keys []structure.Key) (protected []structur
 	if len(g.verdicts) > maxKeys {
 		clear(g.verdicts)
 	}
-	for _, k := range keys {
+	for _, value := range values {
+		k := value.Key
 		v, isKnown := g.verdicts[k]
 		if !isKnown && read.err != nil {
 			return nil, read.err
 		}
 		if v.of != read.history && read.err == nil {
-			v = verdict{read.history, read.history.protectedAmong(own, []structure.Key{k})}
+			v = verdict{read.history, read.history.protectedAmong(own, []structure.Key{k}), read.history.typeOf(g.name, k)}
 			g.verdicts[k] = v
 		}
-		protected = append(protected, v.protected...)
+		if v.refuses(value) && !slices.Contains(protected, k) {
+			protected = append(protected, v.protected...)
+		}
 	}
 	return protected, nil
 }

@@ -89,6 +89,16 @@ func (h *History) StandingOf(typ string, k structure.Key) (s Standing) {
 	return s
 }
 
+// typeOf describes a field as the build that was started last among those that have it.
+func (h *History) typeOf(typ string, k structure.Key) structure.FieldType {
+	for _, b := range slices.Backward(h.hostsOf(typ)) {
+		if field, ok := b.TypeOf(k); ok {
+			return field
+		}
+	}
+	return structure.FieldType{}
+}
+
 // protectedAmong returns the protected ones of the keys whose data t has skipped.
 func (h *History) protectedAmong(t Type, skipped []structure.Key) []structure.Key {
 	var keys []structure.Key

@@ -68,8 +68,12 @@ func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ err
 	var dropped []string
 	var keys []structure.Key
 	m := *j.model
-	m.dropped = func(_ string, fields []string, skipped []structure.Key) {
-		keys = withKeys(keys, skipped)
+	m.dropped = func(_ string, fields []string, skipped []structure.SkippedValue) {
+		for _, v := range skipped {
+			if !v.LooksZero() && !slices.Contains(keys, v.Key) {
+				keys = append(keys, v.Key)
+			}
+		}
 		dropped = slices.Compact(slices.Sorted(slices.Values(append(dropped, fields...))))
 	}
 	m.Unreadable = func(r BadRecord) error { return fmt.Errorf("it would not load: %w", r.Err) }

@@ -13,47 +13,38 @@ import (
 
 // A Guard knows which stored keys other builds of the application need.
 type Guard interface {
-	// CheckErasure returns an error unless the data under all the keys may be lost. It may read the store.
-	CheckErasure(ctx context.Context, id string, keys []structure.Key) error
+	// CheckErasure returns an error unless all the values are unset or may be lost. It may read the store.
+	CheckErasure(ctx context.Context, id string, values []structure.SkippedValue) error
 }
 
-// skippedData lists the stored fields with data that an entity's state in memory lacks. It has a position instead of
+// skippedData lists the stored values that an entity's state in memory lacks. It has a position instead of
 // being a part of one, so that it needs no undo, and costs other entities no memory.
 type skippedData struct {
-	keys        []structure.Key
+	values      []structure.SkippedValue
 	seq, origin int64
 }
 
-// remaining returns the keys whose data is still stored. A deletion erases all, and so does the save of a state without events.
-func (s *skippedData) remaining(m *model, at position) []structure.Key {
+// remaining returns the values that are still stored. A deletion erases all, and so does the save of a state without events.
+func (s *skippedData) remaining(m *model, at position) []structure.SkippedValue {
 	if s == nil || s.origin != at.origin || m.Apply == nil && s.seq != at.seq {
 		return nil
 	}
-	return s.keys
+	return s.values
 }
 
-func skippedBy(e *Entity) []structure.Key {
+func skippedBy(e *Entity) []structure.SkippedValue {
 	if e.weight == nil {
 		return nil
 	}
 	return e.weight.skipped.remaining(e.gate.model, e.image.position)
 }
 
-// noteSkipped adds keys whose data the entity's current state lacks.
-func noteSkipped(e *Entity, keys []structure.Key) {
-	if len(keys) > 0 && e.gate.model.Guard != nil {
-		all := withKeys(skippedBy(e), keys)
+// noteSkipped adds values that the entity's current state lacks.
+func noteSkipped(e *Entity, values []structure.SkippedValue) {
+	if len(values) > 0 && e.gate.model.Guard != nil {
+		all := structure.WithSkipped(skippedBy(e), values...)
 		weightOf(e).skipped = &skippedData{all, e.image.seq, e.image.origin}
 	}
-}
-
-func withKeys(all, added []structure.Key) []structure.Key {
-	for _, k := range added {
-		if !slices.Contains(all, k) {
-			all = append(all, k)
-		}
-	}
-	return all
 }
 
 // checkErasure returns an error if the command must not store its state.
@@ -61,40 +52,38 @@ func checkErasure(tx *Tx) error {
 	if tx.model.Guard == nil {
 		return nil
 	}
-	keys := skippedBy(tx.entity)
-	if len(keys) == 0 {
+	values := skippedBy(tx.entity)
+	if len(values) == 0 {
 		return nil
 	}
 	a := tx.entity.gate.actor
-	return tx.model.Guard.CheckErasure(a, a.Name(), keys)
+	return tx.model.Guard.CheckErasure(a, a.Name(), values)
 }
 
 // decodeEmitted decodes a new event. Even that can have unknown fields, which a wire.Unknown has kept from an argument.
-func decodeEmitted(m *model, f Encoding, data []byte) (event any, skipped []structure.Key, err error) {
+func decodeEmitted(m *model, f Encoding, data []byte) (event any, skipped []structure.SkippedValue, err error) {
 	event, dropped, err := f.Decode(data)
-	if len(dropped) > 0 && err == nil {
-		skipped, _, err = m.skippedKeys(structure.Event, store.Record{Name: f.Name, Data: data}, f.Fields(), dropped)
+	if dropped != nil && err == nil {
+		skipped, _, err = m.skippedValues(structure.Event, store.Record{Name: f.Name, Data: data}, f.Fields(), dropped)
 	}
 	return event, skipped, err
 }
 
-// skippedKeys takes the fields that a record's decoding has dropped, as Type.key. It returns their keys and those names,
-// both without the removed fields.
-func (m *model) skippedKeys(role structure.Role, r store.Record, s *structure.Schema, dropped []string) (keys []structure.Key, names []string, _ error) {
-	if len(dropped) == 0 {
-		return nil, nil, nil
-	}
-	paths, err := s.Skipped(r.Data, m.Apply != nil) // see withoutHeldFields
-	for _, path := range paths {
-		if k := (structure.Key{Role: role, Name: r.Name, Path: path}); !k.IsSelected(m.Removed) {
-			keys = withKeys(keys, []structure.Key{k})
+// skippedValues takes the fields that a record's decoding has dropped, as Type.key. It returns the values of all unknown
+// fields and those names, both without the removed fields.
+func (m *model) skippedValues(role structure.Role, r store.Record, s *structure.Schema, dropped []string) (values []structure.SkippedValue, names []string, _ error) {
+	all, err := s.Skipped(r.Data, m.Apply != nil) // see withoutHeldFields
+	for _, v := range all {
+		v.Role, v.Name = role, r.Name
+		if !v.IsSelected(m.Removed) {
+			values = append(values, v)
 		}
 	}
 	if len(m.Removed) == 0 {
-		return keys, dropped, err
+		return values, dropped, err
 	}
-	return keys, slices.DeleteFunc(dropped, func(name string) bool {
-		return !slices.ContainsFunc(keys, func(k structure.Key) bool { return isNameOf(k, name) })
+	return values, slices.DeleteFunc(dropped, func(name string) bool {
+		return !slices.ContainsFunc(values, func(v structure.SkippedValue) bool { return !v.LooksZero() && isNameOf(v.Key, name) })
 	}), err
 }
 

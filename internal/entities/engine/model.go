@@ -59,8 +59,9 @@ func NewFormat(name string, yields reflect.Type, compile func(wire.Codec) (Encod
 type Encoding struct {
 	Name, Schema string
 	Encode       func(any) ([]byte, error) // nil for an old version
-	Decode       func([]byte) (value any, dropped []string, err error)
-	Fields       func() *structure.Schema
+	// Decode names the unknown fields that look like data. dropped is empty but not nil if all of them look like zero.
+	Decode func([]byte) (value any, dropped []string, err error)
+	Fields func() *structure.Schema
 }
 
 // DefaultKeyTTL is how long an idempotency key is remembered, unless the model says otherwise.
@@ -80,7 +81,7 @@ type model struct {
 	sealer       *seal.Sealer
 	encodeExact  func(state any) ([]byte, error) // nil for a built-in codec
 	disambiguate func(state []byte) []byte
-	dropped      func(in string, fields []string, keys []structure.Key) // reports unknown fields that hold data
+	dropped      func(in string, fields []string, values []structure.SkippedValue) // reports unknown fields that hold data
 }
 
 func (m Model) compile() (*model, error) {
@@ -171,11 +172,11 @@ func withoutHeldFields(f Encoding, yields reflect.Type) func([]byte) (any, []str
 		}
 		settable := reflect.New(yields)
 		settable.Elem().Set(reflect.ValueOf(value))
-		_, held := structure.DropHeld(settable.Interface())
-		if f.Encode == nil { // an upcast leaves fields out on purpose
-			held = nil
+		hasHeld, held := structure.DropHeld(settable.Interface())
+		if hasHeld && f.Encode != nil { // an upcast leaves fields out on purpose
+			dropped = append(append([]string{}, dropped...), held...)
 		}
-		return settable.Elem().Interface(), append(dropped, held...), nil
+		return settable.Elem().Interface(), dropped, nil
 	}
 }
 
@@ -232,7 +233,9 @@ func (m *model) declaration() structure.Declaration {
 // reportTo makes the model warn of stored fields that it drops.
 func (m *model) reportTo(n Node) {
 	observed := observe.Of(n)
-	m.dropped = func(in string, fields []string, _ []structure.Key) { observed.Unknown.Add(n.Log(), m.Name, in, fields) }
+	m.dropped = func(in string, fields []string, _ []structure.SkippedValue) {
+		observed.Unknown.Add(n.Log(), m.Name, in, fields)
+	}
 	for _, field := range m.declaration().Hidden() {
 		n.Log().Warn(`a field with the tag json:"-" is not stored`,
 			slog.String("type", m.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
@@ -241,8 +244,8 @@ func (m *model) reportTo(n Node) {
 
 var errChecksum = errors.New("checksum mismatch")
 
-// decodeEvent also returns the fields with data that this version lacks, unless it has removed them.
-func (m *model) decodeEvent(r store.Record) (event any, skipped []structure.Key, err error) {
+// decodeEvent also returns the values of the fields that this version lacks, unless it has removed them.
+func (m *model) decodeEvent(r store.Record) (event any, skipped []structure.SkippedValue, err error) {
 	f, ok := m.events[r.Name]
 	if !ok {
 		return nil, nil, fmt.Errorf("unknown event %.80q", r.Name)
@@ -251,10 +254,10 @@ func (m *model) decodeEvent(r store.Record) (event any, skipped []structure.Key,
 		return nil, nil, errChecksum
 	}
 	event, dropped, err := f.Decode(r.Data)
-	if len(dropped) == 0 || err != nil {
+	if dropped == nil || err != nil {
 		return event, nil, err
 	}
-	skipped, dropped, err = m.skippedKeys(structure.Event, r, f.Fields(), dropped)
+	skipped, dropped, err = m.skippedValues(structure.Event, r, f.Fields(), dropped)
 	m.dropped("event "+r.Name, dropped, skipped)
 	return event, skipped, err
 }
@@ -264,10 +267,10 @@ func (m *model) decodeState(r store.Record) (any, error) {
 	return state, err
 }
 
-// decodeSnapshot also returns the fields with data that this version lacks, unless it has removed them. It is strict about
+// decodeSnapshot also returns the values of the fields that this version lacks, unless it has removed them. It is strict about
 // an event-sourced state, because replay can rebuild a renamed field. Where events are deleted, it accepts unknown fields
 // that are unset or removed.
-func (m *model) decodeSnapshot(r store.Record) (state any, skipped []structure.Key, err error) {
+func (m *model) decodeSnapshot(r store.Record) (state any, skipped []structure.SkippedValue, err error) {
 	defer errtree.Catch(&err)
 	state = m.State.New()
 	switch old, isOld := m.oldStates[r.Name]; {
@@ -293,7 +296,7 @@ func (m *model) decodeSnapshot(r store.Record) (state any, skipped []structure.K
 	if !unknown && !hasHeld {
 		return state, nil, err
 	}
-	skipped, dropped, err := m.skippedKeys(structure.State, r, m.state.Fields(), append(m.state.Dropped(r.Data), held...))
+	skipped, dropped, err := m.skippedValues(structure.State, r, m.state.Fields(), append(m.state.Dropped(r.Data), held...))
 	if err != nil {
 		return state, nil, err
 	}

@@ -30,7 +30,7 @@ func compiled(t *testing.T, m Model) *model {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.dropped = func(string, []string, []structure.Key) {}
+	c.dropped = func(string, []string, []structure.SkippedValue) {}
 	return c
 }
 
