@@ -525,3 +525,27 @@ func TestOlderCodeStoresNoSnapshotWithoutAnEventsPointerToFalse(t *testing.T) {
 		})
 	}
 }
+
+func TestJoinRefusesARenamedFieldInTheOldStructOfAnUpcast(t *testing.T) {
+	type renamed struct{ N, Tip int }
+	upcasting := func(options ...entity.Option) *entity.Type[renamed] {
+		return cartsOf[renamed](append(options, entity.StateName("state.v2"))...)
+	}
+	wrong := entity.Upcast("state", func(old renamed) renamed { return old })
+	atSite(t, func(s *site) {
+		first := host(s, cartsOf[two]())
+		must(0, first.set("ann", two{1, 2}))
+		first.stop()
+		_, err := tryToHost(s, upcasting(wrong))
+		wantText(s.T, err, `the upcast of state "state" lacks the field Extra`, "Tip", `cbor:"Extra"`, `entity.Removed("Extra")`)
+
+		right := host(s, upcasting(entity.Upcast("state", func(old two) renamed { return renamed{old.N, old.Extra} })))
+		right.wantState("ann", "{1 2}")
+		right.stop()
+		_, err = tryToHost(s, upcasting(wrong)) // only the upcast differs from the last build
+		wantText(s.T, err, "lacks the field Extra")
+
+		host(s, upcasting(entity.Upcast("state", func(old one) renamed { return renamed{N: old.N} }))).stop()
+		host(s, upcasting(wrong, entity.Removed("Extra"))).wantState("ann", "{1 0}")
+	})
+}

@@ -38,6 +38,12 @@ func (r Record) Values() (roots []Key) {
 // Stores reports whether r writes a state or an event under a name.
 func (r Record) Stores(role Role, name string) bool { return r.written(role, name) != nil }
 
+// WithUpcastsStored returns a copy of r that counts its upcast states and events as stored, so that their keys can be compared.
+func (r Record) WithUpcastsStored() Record {
+	r.Upcasts = nil
+	return r
+}
+
 // KeysHash is equal for two records that store the same keys in the same way.
 func (r Record) KeysHash() string {
 	hash := sha256.New()

@@ -28,9 +28,10 @@ type Refusal struct {
 // RefusalsOf judges a type that a node is about to host.
 func (h *History) RefusalsOf(t Type) (refusals []Refusal) {
 	hosts, own := h.hostsOf(t.Name), t.KeysHash()
+	refusals = h.misreadByUpcasts(hosts, t)
 	// Restarts and rollbacks must always work. Their saves are refused instead.
 	if slices.ContainsFunc(hosts, func(b host) bool { return b.KeysHash() == own }) {
-		return nil
+		return refusals
 	}
 	wasPruned := slices.ContainsFunc(hosts, func(b host) bool { return b.Storage == structure.Pruned })
 	for _, old := range h.predecessors(hosts, t) {
@@ -103,6 +104,41 @@ func (h *History) lostKeys(t, old Type) (refusals []Refusal) {
 				ID: KeyID(t.Name, k), Type: t.Name, Lost: k, IsAccepted: h.StandingOf(t.Name, k) == GivenUp,
 				Problem: fmt.Sprintf("%s %q: field %s is gone", k.Role, k.Name, k.Field()), Advice: AdviceFor(k),
 			})
+		}
+	}
+	return refusals
+}
+
+// misreadByUpcasts finds the renamed fields in the old structs of t's upcasts. Such a struct may declare fewer fields than
+// were stored, so a missing key is refused only if the struct also has a key that no build has stored.
+func (h *History) misreadByUpcasts(hosts []host, t Type) (refusals []Refusal) {
+	reader := t.WithUpcastsStored()
+	for _, v := range reader.Values() {
+		if t.Stores(v.Role, v.Name) {
+			continue
+		}
+		keysOnlyIn := func(r, other structure.Record) []structure.Key {
+			return slices.DeleteFunc(r.KeysNotIn(other), func(k structure.Key) bool { return k.Role != v.Role || k.Name != v.Name })
+		}
+		hasRun := slices.ContainsFunc(hosts, func(b host) bool { // restarts and rollbacks must always work
+			other := b.WithUpcastsStored()
+			return other.Stores(v.Role, v.Name) && len(keysOnlyIn(reader, other))+len(keysOnlyIn(other, reader)) == 0
+		})
+		writers := slices.DeleteFunc(newestFirst(hosts), func(b host) bool { return !b.Stores(v.Role, v.Name) })
+		if hasRun || len(writers) == 0 {
+			continue
+		}
+		neverStored := slices.DeleteFunc(keysOnlyIn(reader, writers[0].Record), func(k structure.Key) bool {
+			return slices.ContainsFunc(writers, func(b host) bool { return b.Declares(k) })
+		})
+		for _, k := range keysOnlyIn(writers[0].Record, reader) {
+			if len(neverStored) > 0 && !t.givesUp(k, writers[0].Type) {
+				refusals = append(refusals, Refusal{
+					ID: KeyID(t.Name, k), Type: t.Name, Lost: k, IsAccepted: h.StandingOf(t.Name, k) == GivenUp, Advice: AdviceFor(k),
+					Problem: fmt.Sprintf("the upcast of %s %q lacks the field %s, and reads the field %s, which no recorded build has stored",
+						k.Role, k.Name, k.Field(), neverStored[0].Field()),
+				})
+			}
 		}
 	}
 	return refusals
