@@ -40,8 +40,9 @@ const (
 //
 // The callee remembers the key for the [KeyTTL] of the calling entity, not its own, so that the key
 // expires together with that of the outer call. For a reminder, or a stored message without a key,
-// it also remembers the key for as long as that can be retried, up to 30 days. [OnActivate] and
-// [OnPresence] run for no call, so their keys do not recognize a repeat.
+// it also remembers the key for as long as that can be retried, up to 30 days. A stored message
+// with a key that still fails after KeyTTL becomes a dead letter instead of repeating the call.
+// [OnActivate] and [OnPresence] run for no call, so their keys do not recognize a repeat.
 func (c Ctx) Key(name string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", c.call.site.name, c.ID(), name, c.call.identity()))
 	return fmt.Sprintf("%s%x", derivedKeyPrefix, sum[:16])
@@ -101,6 +102,17 @@ func lifetimeOf(ctx context.Context, key string) time.Duration {
 		return max(lifetime, retries+lastRetryMargin)
 	}
 	return lifetime
+}
+
+// mayHaveOutlivedKey reports whether ctx has a derived key that an earlier attempt of a stored message with its own key may
+// have used, and that may have expired since. The time of that attempt is not stored, but it was not before the message was due.
+func (c *call) mayHaveOutlivedKey(ctx context.Context) bool {
+	if c.stored == nil || c.stored.Attempts == 0 || c.isStoredWithoutKey() || ctx.Value(repeatableKey{}) != nil {
+		return false
+	}
+	key, _ := ctx.Value(idempotencyKey{}).(string)
+	lifetime, due := lifetimeOf(ctx, key), max(c.stored.Sent, inbox.Scheduled(c.stored.Message))
+	return lifetime > 0 && time.Since(time.UnixMicro(due)) >= lifetime
 }
 
 // isStoredWithoutKey reports whether the inbox may retry a call that has no idempotency key.

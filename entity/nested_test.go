@@ -328,3 +328,31 @@ func TestADerivedKeyOutlastsTheRetriesOfAStoredMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestAMessageWithAKeyIsNotRetriedBeyondItsDerivedKey(t *testing.T) {
+	for ttl, wantLetters := range map[time.Duration]int{time.Hour: 1, 2 * time.Hour: 0} {
+		bubble(t, ttl.String(), func(t *testing.T) {
+			p := newPayroll(t, ttl, ttl)
+			p.start(1)
+			recovery, paid := time.Now().Add(90*time.Minute), 0
+			p.afterCredit = func(entity.Ctx) error {
+				if time.Now().Before(recovery) {
+					return entity.ErrTemporary
+				}
+				paid++
+				return nil
+			}
+			equal(t, waysToPay["durable message with a key"](p, "ann", 0), nil)
+			time.Sleep(100 * time.Minute)
+			p.expectBalance(1)
+			letters := ok(deliver.DeadLetters(t.Context(), p.Node(0), 0, 10))
+			equal(t, len(letters), wantLetters)
+			for _, letter := range letters {
+				contains(t, errors.New(letter.Error), "pay of payer calls credit of payee", "longer than KeyTTL")
+				equal(t, deliver.Retry(t.Context(), p.Node(0), letter.ID), nil)
+			}
+			time.Sleep(time.Minute)
+			equal(t, paid, 1)
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -34,14 +35,25 @@ func checkNestedWrite(ctx context.Context, to *client, m *method) error {
 	}
 	from := methodOf(ctx, to)
 	commitsSeparately := from != nil && from.tx != nil && from.scope == nil && from.running()
-	if !commitsSeparately || toleratesRepeat(ctx) {
+	if !commitsSeparately {
+		return nil
+	}
+	if from.mayHaveOutlivedKey(ctx) {
+		return from.refuse(fmt.Errorf("%s of %s calls %s of %s: %w", from.message.Method, from.site.name, m.name, m.of.name, inbox.ErrNestedKeyExpired))
+	}
+	if toleratesRepeat(ctx) {
 		return nil
 	}
 	err := fmt.Errorf(`%w: %s of %s calls %s of %s, which a crash would repeat; use a Transaction or Send, `+
 		`or pass entity.WithKey(c, c.Key("name")), or entity.Repeatable(c) if a repeat is harmless`,
 		ErrKeyRequired, from.message.Method, from.site.name, m.name, m.of.name)
-	err = persist.Portable(engine.MarkDefect(err), true)
-	from.refused.CompareAndSwap(nil, new(err))
+	return from.refuse(engine.MarkDefect(err))
+}
+
+// refuse fails a nested call and its calling method. The error is temporary, so that it is not stored as the method's result.
+func (c *call) refuse(err error) error {
+	err = persist.Portable(err, true)
+	c.refused.CompareAndSwap(nil, new(err))
 	return withOutcome(err, NotHandled)
 }
 

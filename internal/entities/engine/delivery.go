@@ -55,7 +55,7 @@ func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate boo
 		return
 	}
 	_, rejection := errors.AsType[actor.Error](err)
-	final := duplicate || rejection && !retry
+	final := duplicate || rejection && !retry || errors.Is(err, inbox.ErrNestedKeyExpired)
 	if !retry && d.IsRefusal != nil && d.IsRefusal(err, final) {
 		d.Refuse(w, err)
 		return
