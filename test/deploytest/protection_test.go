@@ -12,6 +12,8 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -354,6 +356,12 @@ func TestAFieldIsRemovedFromAStateWhoseEventsAreDeleted(t *testing.T) {
 		first.stop()
 		adds := func(s *one, e one) { s.N += e.N }
 		_, err := tryToHost(s, metersOf(adds, entity.KeepEvents(1)))
+		wantText(s.T, err, "field Extra is gone", `entity.Removed("Extra")`)
+		if strings.Contains(err.Error(), "accept") {
+			t.Errorf("the refusal offers an acceptance, after which the entity would not load: %v", err)
+		}
+		accept(s.T, s.node(), "troupe accept "+builds.KeyID("meter", structure.Key{Role: structure.State, Name: "state", Path: ".Extra"}))
+		_, err = tryToHost(s, metersOf(adds, entity.KeepEvents(1)))
 		wantText(s.T, err, "field Extra is gone")
 		host(s, metersOf(adds, entity.KeepEvents(1), entity.Removed("Extra"))).wantState("a", "{6}")
 	})

@@ -34,7 +34,7 @@ func (c *checker) checkRefusals(ctx context.Context, isCallOnly bool) error {
 		}
 		if found.Count > 0 {
 			c.report.adoptStale(r)
-			c.report.explain(Finding{ID: r.ID, Kind: kindEntities, Type: r.Type, Cause: r.Problem, Remedy: r.Advice, group: found, key: r.Lost})
+			c.report.explain(Finding{ID: r.ID, Kind: kindEntities, Type: r.Type, Cause: r.Problem, Remedy: r.Advice, group: found, key: r.Lost, needsCode: r.NeedsCode})
 		}
 	}
 	return nil
@@ -54,7 +54,7 @@ func (r *Report) adoptStale(refusal builds.Refusal) {
 // isAccepted reports whether a finding was accepted by a setting or in the store, or its key was given up.
 func (h *history) isAccepted(f *Finding) bool {
 	if f.key.Path != "" {
-		return h.StandingOf(f.Type, f.key) == builds.GivenUp
+		return !f.needsCode && h.StandingOf(f.Type, f.key) == builds.GivenUp
 	}
 	return h.IsAccepted(f.ID)
 }

@@ -45,6 +45,7 @@ type Finding struct {
 
 	key         structure.Key // the stored field that the build lacks, if that is the cause
 	isExplained bool          // Cause names a change of the declarations
+	needsCode   bool          // see builds.Refusal.NeedsCode
 }
 
 // A group counts items, and has the first IDs.
@@ -201,7 +202,9 @@ func (r *Report) find(key string, f Finding) *Finding {
 // explain adds a harmful change of the declarations. If the data has already shown its effect, both become one finding.
 func (r *Report) explain(change Finding) {
 	change.isExplained = true
-	if f := r.find(change.Type+" "+change.Cause, change); !f.isExplained {
+	f := r.find(change.Type+" "+change.Cause, change)
+	f.needsCode = f.needsCode || change.needsCode
+	if !f.isExplained {
 		f.Cause, f.Remedy, f.isExplained = change.Cause+"; "+f.Cause, change.Remedy, true
 	}
 }

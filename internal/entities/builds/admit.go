@@ -131,10 +131,15 @@ func refusalError(refusals []Refusal, file string) error {
 		if r.Projection != "" {
 			subject = "projection " + r.Projection
 		}
-		fmt.Fprintf(&text, "\n%s\n  Cause:  %s\n  Remedy: %s\n  ID:     %s", subject, r.Problem, r.Advice, r.ID)
-		ids = append(ids, r.ID)
+		fmt.Fprintf(&text, "\n%s\n  Cause:  %s\n  Remedy: %s", subject, r.Problem, r.Advice)
+		if !r.NeedsCode {
+			fmt.Fprintf(&text, "\n  ID:     %s", r.ID)
+			ids = append(ids, r.ID)
+		}
 	}
-	fmt.Fprintf(&text, "\nTo start anyway, pass -check-accept %s, or run \"troupe accept %s\" on a running node.", strings.Join(ids, ","), strings.Join(ids, " "))
+	if len(ids) == len(refusals) {
+		fmt.Fprintf(&text, "\nTo start anyway, pass -check-accept %s, or run \"troupe accept %s\" on a running node.", strings.Join(ids, ","), strings.Join(ids, " "))
+	}
 	if file != "" {
 		fmt.Fprintf(&text, "\nIf %s has only development data, you can delete that file instead.", file)
 	}

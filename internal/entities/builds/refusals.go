@@ -23,6 +23,8 @@ type Refusal struct {
 	// GainedIn is the Go name of the state's field that snapshots lack, or that contains what they lack. It may be empty.
 	GainedIn   string
 	IsAccepted bool
+	// NeedsCode means that an acceptance does not apply, because the entities would not load.
+	NeedsCode bool
 }
 
 // RefusalsOf judges a type that a node is about to host.
@@ -39,7 +41,7 @@ func (h *History) RefusalsOf(t Type) (refusals []Refusal) {
 			refusals = append(refusals, h.otherStorage(t, old.Type))
 			continue
 		}
-		refusals = append(refusals, h.lostKeys(t, old.Type)...)
+		refusals = append(refusals, h.lostKeys(t, old.Type, wasPruned)...)
 		if old.Storage == structure.EventSourced && !wasPruned { // otherwise no replay could compute a new field
 			refusals = append(refusals, h.gainedKeys(t, old.Type)...)
 		}
@@ -97,11 +99,13 @@ func storageID(typ string, is structure.Storage) string {
 }
 
 // lostKeys includes the keys that a wire.Unknown would keep, because a renamed field reads as zero there too.
-func (h *History) lostKeys(t, old Type) (refusals []Refusal) {
+func (h *History) lostKeys(t, old Type, wasPruned bool) (refusals []Refusal) {
 	for _, k := range old.KeysNotIn(t.Record) {
+		// A snapshot with data in an unknown field is rejected, and deleted events cannot replace it.
+		needsCode := k.Role == structure.State && t.Storage == structure.Pruned && wasPruned
 		if !t.givesUp(k, old) {
 			refusals = append(refusals, Refusal{
-				ID: KeyID(t.Name, k), Type: t.Name, Lost: k, IsAccepted: h.StandingOf(t.Name, k) == GivenUp,
+				ID: KeyID(t.Name, k), Type: t.Name, Lost: k, NeedsCode: needsCode, IsAccepted: !needsCode && h.StandingOf(t.Name, k) == GivenUp,
 				Problem: fmt.Sprintf("%s %q: field %s is gone", k.Role, k.Name, k.Field()), Advice: AdviceFor(k),
 			})
 		}
