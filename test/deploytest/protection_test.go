@@ -557,3 +557,26 @@ func TestJoinRefusesARenamedFieldInTheOldStructOfAnUpcast(t *testing.T) {
 		host(s, upcasting(wrong, entity.Removed("Extra"))).wantState("ann", "{1 0}")
 	})
 }
+
+func TestACodecThatWrapsJSONProtectsAFieldWithAnotherCBORTag(t *testing.T) {
+	type member struct {
+		Tier tier `cbor:"t" json:"tier"`
+	}
+	type tagged struct {
+		N      int
+		Member member `cbor:"m" json:"member"`
+	}
+	codec := entity.Codec(scrambled{wire.JSON})
+	atSite(t, func(s *site) {
+		host(s, cartsOf[one](codec)).stop()
+		next := host(s, cartsOf[tagged](codec))
+		must(0, next.set("ann", tagged{1, member{1}}))
+		must(0, next.set("bob", tagged{N: 1}))
+		next.stop()
+		old := host(s, cartsOf[one](codec))
+		wantText(s.T, old.set("ann", one{2}), "would erase", `entity.Removed("m")`)
+		must(0, old.set("bob", one{2}))
+		old.stop()
+		must(0, host(s, cartsOf[one](codec, entity.Removed("m"))).set("ann", one{2}))
+	})
+}

@@ -30,13 +30,15 @@ type Record struct {
 	Pointers []string `json:"pointers,omitempty"`
 	// Zeros has the encoded zero values of their arrays and self-encoded fields, by a built-in codec's name and the place.
 	Zeros map[string][]byte `json:"zeros,omitempty"`
+	// JSONPaths is for an application's codec, which may wrap JSON. It maps each place in JSON to its recorded path, if they differ.
+	JSONPaths map[string]string `json:"jsonPaths,omitempty"`
 }
 
 func placeOf(role Role, name, path string) string { return string(role) + " " + name + " " + path }
 
 // Record returns the record of d.
 func (d Declaration) Record() Record {
-	r := Record{Upcasts: d.Upcasts, GoNames: map[string]string{}, Zeros: map[string][]byte{}}
+	r := Record{Upcasts: d.Upcasts, GoNames: map[string]string{}, Zeros: map[string][]byte{}, JSONPaths: map[string]string{}}
 	convert := func(role Role, schemas map[string]*Schema) map[string]*Schema {
 		converted := map[string]*Schema{}
 		for name, s := range schemas {
@@ -70,6 +72,7 @@ func (r *Record) add(role Role, name string, s *Schema) *Schema {
 	}
 	if isStored && asJSON != nil && s.Codec == CBOR {
 		r.addZeros(JSON, asJSON().Root, placeOf(role, name, ""))
+		r.addJSONPaths(Key{role, name, ""}, asJSON().Root, "", s.Root)
 	}
 	var visit func(t *Type, path string) *Type
 	visit = func(t *Type, path string) *Type {
@@ -96,6 +99,39 @@ func (r *Record) add(role Role, name string, s *Schema) *Schema {
 		return c
 	}
 	return &Schema{Codec: codec, Root: visit(s.Root, "")}
+}
+
+// addJSONPaths takes the same Go type in JSON and in CBOR, each with its position.
+func (r *Record) addJSONPaths(k Key, inJSON *Type, path string, inCBOR *Type) {
+	if fold(k.Path) != fold(path) {
+		r.JSONPaths[placeOf(k.Role, k.Name, k.Path)] = path
+	}
+	switch {
+	case inJSON.Kind != inCBOR.Kind:
+		return
+	case inJSON.Kind == Pointer:
+		r.addJSONPaths(k, inJSON.Elem, path, inCBOR.Elem)
+	case inJSON.Elem != nil:
+		r.addJSONPaths(Key{k.Role, k.Name, k.Path + "[]"}, inJSON.Elem, path+"[]", inCBOR.Elem)
+	}
+	for _, f := range inJSON.Fields {
+		// Embedded structs may use a Go name twice, so the json tag must match too.
+		i := slices.IndexFunc(inCBOR.Fields, func(other Field) bool {
+			return other.Name == f.Name && (other.Key == f.Key || cmp.Or(other.JSONKey, other.Name) == f.Key)
+		})
+		if i >= 0 {
+			r.addJSONPaths(Key{k.Role, k.Name, k.Path + "." + f.Key}, f.Type, path+"."+inCBOR.Fields[i].Key, inCBOR.Fields[i].Type)
+		}
+	}
+}
+
+// RecordedKey returns the key under which r lists the field of a value. It is another one than the value's own if a
+// codec wraps JSON and the field has a different cbor tag.
+func (r Record) RecordedKey(v SkippedValue) Key {
+	if path, differs := r.JSONPaths[placeOf(v.Role, v.Name, v.Path)]; differs && v.Codec == JSON {
+		v.Path = path
+	}
+	return v.Key
 }
 
 const selfEncoded = "self-encoded"

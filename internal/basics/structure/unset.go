@@ -39,7 +39,7 @@ func WithSkipped(all []SkippedValue, added ...SkippedValue) []SkippedValue {
 			continue
 		}
 		if sameKey >= maxSkippedValues || len(v.Encoded) > maxSkippedSize {
-			v = SkippedValue{Key: v.Key}
+			v.Encoded = ""
 		}
 		if !slices.Contains(all, v) {
 			all = append(all, v)
@@ -74,8 +74,9 @@ type FieldType struct {
 	zeros    map[string]string
 }
 
-// TypeOf describes a field of a state or an event that r stores. ok is false if r does not list the key's path.
-func (r Record) TypeOf(k Key) (t FieldType, ok bool) {
+// TypeOf describes the field of a value. ok is false if r does not list its path.
+func (r Record) TypeOf(v SkippedValue) (t FieldType, ok bool) {
+	k := v.Key
 	t = FieldType{map[string]string{}, map[string]bool{}, map[string]string{}}
 	inField := func(place, prefix string) (rest string, ok bool) {
 		path, hasPrefix := strings.CutPrefix(place, prefix)
@@ -88,6 +89,11 @@ func (r Record) TypeOf(k Key) (t FieldType, ok bool) {
 		}
 	}
 	root := placeOf(k.Role, k.Name, "")
+	for place, path := range r.JSONPaths {
+		if rest, ok := inField(place, root); ok && v.Codec == JSON {
+			t.forms[rest] = r.written(k.Role, k.Name)[path]
+		}
+	}
 	for _, place := range r.Pointers {
 		if rest, ok := inField(place, root); ok {
 			t.pointers[rest] = true

@@ -42,7 +42,7 @@ type Guard struct {
 // A verdict has what a history says about one skipped key.
 type verdict struct {
 	of        *History
-	protected []structure.Key // the key itself, unless its codec has not named it
+	protected []structure.Key // the key as it is recorded, unless its codec has not named it
 	field     structure.FieldType
 }
 
@@ -117,10 +117,11 @@ func (g *Guard) judge(read *reading, values []structure.SkippedValue) (protected
 			return nil, read.err
 		}
 		if v.of != read.history && read.err == nil {
-			v = verdict{read.history, read.history.protectedAmong(own, []structure.Key{k}), read.history.typeOf(g.name, k)}
+			recorded, field := read.history.fieldOf(g.name, value)
+			v = verdict{read.history, read.history.protectedAmong(own, []structure.Key{recorded}), field}
 			g.verdicts[k] = v
 		}
-		if v.refuses(value) && !slices.Contains(protected, k) {
+		if v.refuses(value) {
 			protected = append(protected, v.protected...)
 		}
 	}

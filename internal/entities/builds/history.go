@@ -89,14 +89,14 @@ func (h *History) StandingOf(typ string, k structure.Key) (s Standing) {
 	return s
 }
 
-// typeOf describes a field as the build that was started last among those that have it.
-func (h *History) typeOf(typ string, k structure.Key) structure.FieldType {
+// fieldOf returns the recorded key and the type of a value's field, from the build that was started last among those that have it.
+func (h *History) fieldOf(typ string, v structure.SkippedValue) (structure.Key, structure.FieldType) {
 	for _, b := range slices.Backward(h.hostsOf(typ)) {
-		if field, ok := b.TypeOf(k); ok {
-			return field
+		if field, ok := b.TypeOf(v); ok {
+			return b.RecordedKey(v), field
 		}
 	}
-	return structure.FieldType{}
+	return v.Key, structure.FieldType{}
 }
 
 // protectedAmong returns the protected ones of the keys whose data t has skipped.
