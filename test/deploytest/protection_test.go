@@ -12,6 +12,8 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -354,6 +356,12 @@ func TestAFieldIsRemovedFromAStateWhoseEventsAreDeleted(t *testing.T) {
 		first.stop()
 		adds := func(s *one, e one) { s.N += e.N }
 		_, err := tryToHost(s, metersOf(adds, entity.KeepEvents(1)))
+		wantText(s.T, err, "field Extra is gone", `entity.Removed("Extra")`)
+		if strings.Contains(err.Error(), "accept") {
+			t.Errorf("the refusal offers an acceptance, after which the entity would not load: %v", err)
+		}
+		accept(s.T, s.node(), "troupe accept "+builds.KeyID("meter", structure.Key{Role: structure.State, Name: "state", Path: ".Extra"}))
+		_, err = tryToHost(s, metersOf(adds, entity.KeepEvents(1)))
 		wantText(s.T, err, "field Extra is gone")
 		host(s, metersOf(adds, entity.KeepEvents(1), entity.Removed("Extra"))).wantState("a", "{6}")
 	})
@@ -445,5 +453,130 @@ func TestAStructInPlaceOfAMapErasesNoEntry(t *testing.T) {
 		must(0, next.set("bob", withStruct{limits{2}}))
 		next.stop()
 		must(0, host(s, cartsOf[withStruct](entity.Removed("Limits.Weekly"))).set("ann", withStruct{limits{2}}))
+	})
+}
+
+// A tier is stored as text, so its zero value does not look empty.
+type tier int
+
+func (t tier) MarshalText() ([]byte, error) { return []byte([]string{"none", "gold"}[t]), nil }
+
+func (t *tier) UnmarshalText(text []byte) error {
+	if string(text) == "gold" {
+		*t = 1
+	}
+	return nil
+}
+
+func TestARollbackJudgesAValueByItsRecordedType(t *testing.T) {
+	type inner struct {
+		Tier  tier
+		Flag  *bool
+		Names map[string]int
+	}
+	type wide struct {
+		N      int
+		Flag   *bool
+		Counts map[string]int
+		Text   string
+		Bytes  []byte
+		Tier   tier
+		Array  [3]int
+		At     time.Time
+		Inner  inner
+	}
+	unset := map[string]wide{"zero": {N: 1}, "empty": {N: 1, Counts: map[string]int{}, Bytes: []byte{}}}
+	set := map[string]wide{
+		"Flag": {Flag: new(false)}, "Counts": {Counts: map[string]int{"k": 0}}, "Text": {Text: "0"}, "Bytes": {Bytes: []byte{0}},
+		"Tier": {Tier: 1}, "Array": {Array: [3]int{2: 1}}, "Inner": {Inner: inner{Flag: new(false)}},
+	}
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}, scrambled{wire.JSON}} {
+		t.Run(codec.Name(), func(t *testing.T) {
+			atSite(t, func(s *site) {
+				host(s, cartsOf[one](entity.Codec(codec))).stop()
+				next := host(s, cartsOf[wide](entity.Codec(codec)))
+				for _, states := range []map[string]wide{unset, set} {
+					for id, state := range states {
+						must(0, next.set(id, state))
+					}
+				}
+				next.stop()
+				old := host(s, cartsOf[one](entity.Codec(codec)))
+				for id := range unset {
+					must(0, old.set(id, one{2}))
+				}
+				for field := range set {
+					wantText(s.T, old.set(field, one{2}), "would erase the data in the field "+field)
+				}
+			})
+		})
+	}
+}
+
+func TestOlderCodeStoresNoSnapshotWithoutAnEventsPointerToFalse(t *testing.T) {
+	type flagged struct {
+		N    int
+		Flag *bool
+	}
+	for flag, isData := range map[*bool]bool{nil: false, new(false): true} {
+		atSite(t, func(s *site) {
+			adds := func(s *one, e one) { s.N += e.N }
+			host(s, metersOf(adds)).stop()
+			next := host(s, metersOf(func(s *one, e flagged) { s.N += e.N }))
+			emit(next, flagged{1, flag}, 1)
+			next.stop()
+			old := host(s, metersOf(adds))
+			emit(old, one{1}, 9)
+			if why := old.why(); strings.Contains(why, "no snapshot") != isData {
+				t.Errorf("with the flag %v, /why has: %s", flag, why)
+			}
+		})
+	}
+}
+
+func TestJoinRefusesARenamedFieldInTheOldStructOfAnUpcast(t *testing.T) {
+	type renamed struct{ N, Tip int }
+	upcasting := func(options ...entity.Option) *entity.Type[renamed] {
+		return cartsOf[renamed](append(options, entity.StateName("state.v2"))...)
+	}
+	wrong := entity.Upcast("state", func(old renamed) renamed { return old })
+	atSite(t, func(s *site) {
+		first := host(s, cartsOf[two]())
+		must(0, first.set("ann", two{1, 2}))
+		first.stop()
+		_, err := tryToHost(s, upcasting(wrong))
+		wantText(s.T, err, `the upcast of state "state" lacks the field Extra`, "Tip", `cbor:"Extra"`, `entity.Removed("Extra")`)
+
+		right := host(s, upcasting(entity.Upcast("state", func(old two) renamed { return renamed{old.N, old.Extra} })))
+		right.wantState("ann", "{1 2}")
+		right.stop()
+		_, err = tryToHost(s, upcasting(wrong)) // only the upcast differs from the last build
+		wantText(s.T, err, "lacks the field Extra")
+
+		host(s, upcasting(entity.Upcast("state", func(old one) renamed { return renamed{N: old.N} }))).stop()
+		host(s, upcasting(wrong, entity.Removed("Extra"))).wantState("ann", "{1 0}")
+	})
+}
+
+func TestACodecThatWrapsJSONProtectsAFieldWithAnotherCBORTag(t *testing.T) {
+	type member struct {
+		Tier tier `cbor:"t" json:"tier"`
+	}
+	type tagged struct {
+		N      int
+		Member member `cbor:"m" json:"member"`
+	}
+	codec := entity.Codec(scrambled{wire.JSON})
+	atSite(t, func(s *site) {
+		host(s, cartsOf[one](codec)).stop()
+		next := host(s, cartsOf[tagged](codec))
+		must(0, next.set("ann", tagged{1, member{1}}))
+		must(0, next.set("bob", tagged{N: 1}))
+		next.stop()
+		old := host(s, cartsOf[one](codec))
+		wantText(s.T, old.set("ann", one{2}), "would erase", `entity.Removed("m")`)
+		must(0, old.set("bob", one{2}))
+		old.stop()
+		must(0, host(s, cartsOf[one](codec, entity.Removed("m"))).set("ann", one{2}))
 	})
 }

@@ -89,6 +89,16 @@ func (h *History) StandingOf(typ string, k structure.Key) (s Standing) {
 	return s
 }
 
+// fieldOf returns the recorded key and the type of a value's field, from the build that was started last among those that have it.
+func (h *History) fieldOf(typ string, v structure.SkippedValue) (structure.Key, structure.FieldType) {
+	for _, b := range slices.Backward(h.hostsOf(typ)) {
+		if field, ok := b.TypeOf(v); ok {
+			return b.RecordedKey(v), field
+		}
+	}
+	return v.Key, structure.FieldType{}
+}
+
 // protectedAmong returns the protected ones of the keys whose data t has skipped.
 func (h *History) protectedAmong(t Type, skipped []structure.Key) []structure.Key {
 	var keys []structure.Key

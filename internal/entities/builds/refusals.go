@@ -23,14 +23,17 @@ type Refusal struct {
 	// GainedIn is the Go name of the state's field that snapshots lack, or that contains what they lack. It may be empty.
 	GainedIn   string
 	IsAccepted bool
+	// NeedsCode means that an acceptance does not apply, because the entities would not load.
+	NeedsCode bool
 }
 
 // RefusalsOf judges a type that a node is about to host.
 func (h *History) RefusalsOf(t Type) (refusals []Refusal) {
 	hosts, own := h.hostsOf(t.Name), t.KeysHash()
+	refusals = h.misreadByUpcasts(hosts, t)
 	// Restarts and rollbacks must always work. Their saves are refused instead.
 	if slices.ContainsFunc(hosts, func(b host) bool { return b.KeysHash() == own }) {
-		return nil
+		return refusals
 	}
 	wasPruned := slices.ContainsFunc(hosts, func(b host) bool { return b.Storage == structure.Pruned })
 	for _, old := range h.predecessors(hosts, t) {
@@ -38,7 +41,7 @@ func (h *History) RefusalsOf(t Type) (refusals []Refusal) {
 			refusals = append(refusals, h.otherStorage(t, old.Type))
 			continue
 		}
-		refusals = append(refusals, h.lostKeys(t, old.Type)...)
+		refusals = append(refusals, h.lostKeys(t, old.Type, wasPruned)...)
 		if old.Storage == structure.EventSourced && !wasPruned { // otherwise no replay could compute a new field
 			refusals = append(refusals, h.gainedKeys(t, old.Type)...)
 		}
@@ -96,13 +99,50 @@ func storageID(typ string, is structure.Storage) string {
 }
 
 // lostKeys includes the keys that a wire.Unknown would keep, because a renamed field reads as zero there too.
-func (h *History) lostKeys(t, old Type) (refusals []Refusal) {
+func (h *History) lostKeys(t, old Type, wasPruned bool) (refusals []Refusal) {
 	for _, k := range old.KeysNotIn(t.Record) {
+		// A snapshot with data in an unknown field is rejected, and deleted events cannot replace it.
+		needsCode := k.Role == structure.State && t.Storage == structure.Pruned && wasPruned
 		if !t.givesUp(k, old) {
 			refusals = append(refusals, Refusal{
-				ID: KeyID(t.Name, k), Type: t.Name, Lost: k, IsAccepted: h.StandingOf(t.Name, k) == GivenUp,
+				ID: KeyID(t.Name, k), Type: t.Name, Lost: k, NeedsCode: needsCode, IsAccepted: !needsCode && h.StandingOf(t.Name, k) == GivenUp,
 				Problem: fmt.Sprintf("%s %q: field %s is gone", k.Role, k.Name, k.Field()), Advice: AdviceFor(k),
 			})
+		}
+	}
+	return refusals
+}
+
+// misreadByUpcasts finds the renamed fields in the old structs of t's upcasts. Such a struct may declare fewer fields than
+// were stored, so a missing key is refused only if the struct also has a key that no build has stored.
+func (h *History) misreadByUpcasts(hosts []host, t Type) (refusals []Refusal) {
+	reader := t.WithUpcastsStored()
+	for _, v := range reader.Values() {
+		if t.Stores(v.Role, v.Name) {
+			continue
+		}
+		keysOnlyIn := func(r, other structure.Record) []structure.Key {
+			return slices.DeleteFunc(r.KeysNotIn(other), func(k structure.Key) bool { return k.Role != v.Role || k.Name != v.Name })
+		}
+		hasRun := slices.ContainsFunc(hosts, func(b host) bool { // restarts and rollbacks must always work
+			other := b.WithUpcastsStored()
+			return other.Stores(v.Role, v.Name) && len(keysOnlyIn(reader, other))+len(keysOnlyIn(other, reader)) == 0
+		})
+		writers := slices.DeleteFunc(newestFirst(hosts), func(b host) bool { return !b.Stores(v.Role, v.Name) })
+		if hasRun || len(writers) == 0 {
+			continue
+		}
+		neverStored := slices.DeleteFunc(keysOnlyIn(reader, writers[0].Record), func(k structure.Key) bool {
+			return slices.ContainsFunc(writers, func(b host) bool { return b.Declares(k) })
+		})
+		for _, k := range keysOnlyIn(writers[0].Record, reader) {
+			if len(neverStored) > 0 && !t.givesUp(k, writers[0].Type) {
+				refusals = append(refusals, Refusal{
+					ID: KeyID(t.Name, k), Type: t.Name, Lost: k, IsAccepted: h.StandingOf(t.Name, k) == GivenUp, Advice: AdviceFor(k),
+					Problem: fmt.Sprintf("the upcast of %s %q lacks the field %s, and reads the field %s, which no recorded build has stored",
+						k.Role, k.Name, k.Field(), neverStored[0].Field()),
+				})
+			}
 		}
 	}
 	return refusals
