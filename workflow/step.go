@@ -194,7 +194,8 @@ func Now(w Ctx, name string) time.Time {
 
 // WithoutCancel calls f, whose steps, waits and children ignore the run's cancellation and its deadline, and
 // returns what f returns. Use it for a point of no return together with the steps that must follow it, such as
-// delivering energy and billing it. f is called even if the run was cancelled before.
+// delivering energy and billing it. f is called even if the run was cancelled before. The exception is a turn
+// that was cancelled before it began (see [Continue]): until a step has returned that error, f is not protected.
 //
 // The cancellation takes effect after f, at the next step or wait. If there is none, the run can succeed with
 // f's result. Likewise, a branch that has lost a [Race] finishes f first. [Manager.Terminate] does not wait for f,

@@ -167,3 +167,22 @@ func TestARunThatIsFullInsideWithoutCancelAdvisesATermination(t *testing.T) {
 		contains(t, l.expect(workflow.Stalled, "").Error, "terminate the run")
 	})
 }
+
+func TestATurnThatIsCancelledFromItsStartDoesNotBeginWithoutCancel(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			w.Finally("log", func(w workflow.Ctx) error { return workflow.Sleep(w, "flush", time.Hour) })
+			w.OnFailure("unsubscribe", l.doing("revoke"))
+			if err := inOrder(withoutCancel(l.doing("bill")), sleepsADay)(w); err != nil {
+				return "", errors.Join(err, withoutCancel(l.doing("farewell"))(w))
+			}
+			return "", workflow.Continue(w, none)
+		})
+		time.Sleep(24*time.Hour + 30*time.Minute)
+		check(l.Cancel(t.Context(), "a"))
+		time.Sleep(time.Hour)
+		l.sandbox.Restart()
+		time.Sleep(100 * time.Hour)
+		l.expect(workflow.Cancelled, "bill farewell revoke")
+	})
+}

@@ -7,7 +7,8 @@ import (
 )
 
 // This file gets a cancelled run back into a workflow.WithoutCancel after a skip. The cancellation
-// would otherwise end the function at a step that a deployment has added before that body.
+// would otherwise end the function at a step that a deployment has added before that body. It
+// also keeps a turn that is cancelled from its start out of such a body.
 
 // skippedShields returns the steps of such bodies that a skip has passed over, and whose results
 // the function has not seen. It leaves out a request that has ended in an item of Each, because
@@ -41,4 +42,25 @@ func (w Ctx) reachShield(name string, s *runlog.Step) {
 		isLater := s == nil || s.First().Order > passed.First().Order
 		return isLater && passed.Item() == w.prefix
 	})
+}
+
+// opensCancelledTurn reports whether the run was cancelled before its turn began, and the branch has
+// not yet got that error from a step. A workflow.WithoutCancel at this point would begin the work of
+// a turn that must not happen. One that follows the error cleans up, and so must run.
+func (w Ctx) opensCancelledTurn() bool {
+	h := w.f.History
+	c := h.Cancel
+	if c == nil || h.Start.Turn == 0 || w.b.Stored > 0 || w.b.IgnoresRunCancel() {
+		return false
+	}
+	// A compaction moves the start to the front of the log, after which only the times show the order.
+	if c.Order > h.Start.Order && c.At >= h.Start.At {
+		return false
+	}
+	for _, s := range h.Steps {
+		if s.First().Order < c.Order { // the clocks of two nodes have differed
+			return false
+		}
+	}
+	return true
 }
