@@ -103,8 +103,16 @@ func TestAnUndoThatHasEndedMayChangeAndHasNoFurtherEffect(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
 				l.start(l.cancellingAFee(l.fee("cancel")))
 				l.deploy(l.cancellingAFee(changed(l)))
-				check(l.Check(t.Context(), "a"))
+				problem := l.Check(t.Context(), "a")
 				time.Sleep(24 * time.Hour)
+				if name == "no step" { // the replay gets to its end
+					check(problem)
+				} else {
+					contains(t, problem, "cannot be replayed")
+					contains(t, l.expect(workflow.Stalled, "charge book cancel").Error, "accept the difference with Skip")
+					equal(t, l.differences(), "[{troupe.undo book not replayed}]")
+					l.skip("charge book cancel")
+				}
 				l.expect(workflow.Failed, "charge book cancel refund 100")
 			})
 		})
@@ -155,5 +163,33 @@ func TestAnUndoKeepsItsVariableIfACompensationIsAddedWhileItRuns(t *testing.T) {
 		l.skip("charge book cancel")
 		time.Sleep(25 * time.Hour)
 		l.expect(workflow.Failed, "charge book cancel mail refund 70")
+	})
+}
+
+func TestARetryRefundsTheRightAmountOnceAnEndedUndoHasItsStepsAgain(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		version := func(stepOf map[string]string) function {
+			return func(w workflow.Ctx) (string, error) {
+				fees := 0
+				w.Undo("charge", func(w workflow.Ctx) error { return l.do(w, fmt.Sprint("refund ", 100-fees)) })
+				check(l.do(w, "charge"))
+				for _, guest := range []string{"ann", "bob"} {
+					w.Undo(guest, func(w workflow.Ctx) error {
+						fee, err := workflow.Step(w, stepOf[guest], func(context.Context) (int, error) { return 10, nil })
+						fees += fee
+						return err
+					})
+					check(l.do(w, guest))
+				}
+				return "", errDeclined
+			}
+		}
+		l.start(version(map[string]string{"ann": "cancel", "bob": "cancel"}))
+		l.deploy(version(map[string]string{"ann": "cancel ann", "bob": "cancel bob"}))
+		check(l.Retry(t.Context(), "a"))
+		contains(t, l.expect(workflow.Stalled, "charge ann bob").Error, `compensation "troupe.undo bob" has ended and cannot be replayed`)
+		l.deploy(version(map[string]string{"ann": "cancel ann", "bob": "cancel"}))
+		check(l.Retry(t.Context(), "a"))
+		l.expect(workflow.Failed, "charge ann bob refund 80")
 	})
 }

@@ -108,6 +108,8 @@ type StepInfo struct {
 	//     steps, or may do its work again under another name.
 	//   - "changed": the code passes another recipient or argument, and gets the stored result.
 	//   - "not registered": the code lacks this compensation, which will never run.
+	//   - "not replayed": this compensation has ended and has changed since. Later ones may read
+	//     variables that it leaves unset.
 	//   - "field ignored": Name is no step but a stored field, as Type.key. The code goes on without its data.
 	Warning string `json:"warning,omitempty"`
 

@@ -60,6 +60,8 @@ func TestUndosThatShareAStepsNameStallUntilTheNamesDiffer(t *testing.T) {
 				// The first charge, which is undone last, must not inherit the refund of the third.
 				l.deploy(l.chargesInALoop(func(i int) body { return refund(l, []string{"refund", "refund1", "refund2"}[i]) }))
 				_ = l.Retry(t.Context(), "a")
+				contains(t, l.expect(workflow.Stalled, charged+" refund").Error, "cannot be replayed")
+				l.skip(charged + " refund")
 				contains(t, l.expect(workflow.Stalled, charged+" refund refund1").Error, "is used twice")
 				l.deploy(l.chargesInALoop(func(i int) body { return refund(l, fmt.Sprint("refund", i)) }))
 				_ = l.Retry(t.Context(), "a")

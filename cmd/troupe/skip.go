@@ -17,6 +17,7 @@ var differenceTexts = map[string]string{
 	"passed over":    "the code has not reached this step; if it was renamed, its work is done again",
 	"changed":        "the code passes another recipient or argument, and gets the stored result",
 	"not registered": "the code lacks this compensation, so it will never run",
+	"not replayed":   "this compensation has ended and has changed since, so later ones may read variables that it leaves unset",
 	"field ignored":  "the code goes on without the data in this field",
 }
 

@@ -38,6 +38,7 @@ const differenceTexts = {
   "passed over": "The code has not reached these steps. If it has renamed them, it does their work again",
   changed: "The code passes another recipient or argument to these steps, and gets their stored results",
   "not registered": "The code lacks these compensations, so they will never run",
+  "not replayed": "These compensations have ended and have changed since, so later ones may read variables that they leave unset",
   "field ignored": "The code goes on without the data in these fields",
 };
 

@@ -10,34 +10,63 @@ import (
 
 // This file replays the compensations that have ended, so that the later ones see the variables
 // which they assign. Such a compensation must have no further effect. If its code has changed and
-// leaves its stored steps, the replay abandons it there and goes on with the next.
+// leaves its stored steps, the replay abandons it there. Its variables may then be unset, so the run
+// stalls before it executes another compensation, unless an operator has accepted that with a skip.
 
 // An endedReplay is the replay of a compensation that has ended. It is zero at all other times.
 type endedReplay struct {
 	compensation string
 	caller       *scheduler.Branch // that runs the compensations
-	abandoned    bool
+	abandoned    error             // why the replay has left it, or nil
+}
+
+// An abandonment is a compensation that has ended, and that the replay has left before its end.
+type abandonment struct {
+	compensation string
+	reason       error
 }
 
 // replayEnded ignores the compensation's error, because it has succeeded with the code of its time.
 func (w Ctx) replayEnded(c compensation) {
-	w.f.ended = endedReplay{compensation: c.Compensation, caller: w.b}
+	f := w.f
+	f.ended = endedReplay{compensation: c.Compensation, caller: w.b}
 	_, _ = w.scope(true, c.run)
-	w.f.ended = endedReplay{}
+	isAccepted := !f.History.IsChecked(f.History.Steps[c.Compensation])
+	if f.ended.abandoned != nil && !isAccepted {
+		f.check.abandoned = append(f.check.abandoned, abandonment{c.Compensation, f.ended.abandoned})
+	}
+	f.ended = endedReplay{}
+}
+
+// checkNoneAbandoned does not return if the next compensation could read a variable that an
+// abandoned one has left unset.
+func (w Ctx) checkNoneAbandoned(next string) {
+	c := &w.f.check
+	if len(c.abandoned) == 0 || passesUnstoredSteps(w.f) {
+		return
+	}
+	for _, a := range c.abandoned {
+		c.changed = append(c.changed, a.compensation)
+	}
+	first := c.abandoned[0]
+	c.find(fmt.Sprintf("compensation %q has ended and cannot be replayed (%v), so %q may read variables that it has left unset", first.compensation, first.reason, next), endedAdvice)
+	w.Stall(c.stall())
 }
 
 // inEnded reports whether the branch belongs to a compensation that has ended.
 func (w Ctx) inEnded() bool { return w.f.ended.caller != nil && w.f.ended.caller != w.b }
 
 // abandonEnded ends the branch, and the compensation's other branches when they next run. It does not return.
-func (w Ctx) abandonEnded() {
-	w.f.ended.abandoned = true
+func (w Ctx) abandonEnded(reason error) {
+	if w.f.ended.abandoned == nil {
+		w.f.ended.abandoned = reason
+	}
 	w.b.Exit()
 }
 
 // exitIfAbandoned keeps a branch from going on with the result of one that abandonEnded has ended.
 func (w Ctx) exitIfAbandoned() {
-	if w.f.ended.abandoned && w.inEnded() {
+	if w.f.ended.abandoned != nil && w.inEnded() {
 		w.b.Exit()
 	}
 }
@@ -60,7 +89,7 @@ func (w Ctx) checkEnded(o *scheduler.Op) {
 	if f.check.comparesEnded && !passesUnstoredSteps(f) {
 		f.check.find(fmt.Sprintf("compensation %q has not stored the %s %.80q, for which it now asks at %s", f.ended.compensation, o.Kind, name, callsite.Capture()), stepAdvice)
 	}
-	w.abandonEnded()
+	w.abandonEnded(fmt.Errorf("it has not stored the %s %.80q", o.Kind, name))
 }
 
 // checkNotOfEnded stalls the run if a compensation has reached a step that an earlier one has stored.

@@ -37,6 +37,8 @@ func (k Skip) Accepted() (all []RepeatedStep) {
 	for _, s := range k.history.SortedSteps() {
 		switch {
 		case !differs(s) || !k.history.IsChecked(s) || s.Kind == runlog.KindNow:
+		case isChanged(s.Step) && s.Kind == runlog.KindCompensation:
+			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: NotReplayed})
 		case isChanged(s.Step):
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: Changed})
 		default:
