@@ -106,6 +106,10 @@ type StepInfo struct {
 	//
 	//   - "passed over": the replay has not reached the step. The code may reach it after its new
 	//     steps, or may do its work again under another name.
+	//   - "may stay uncompensated": a cancelled run passes over a call or a child whose result it has
+	//     not seen. It ends at its first new step, without an OnFailure that follows the request.
+	//   - "may stay unfinished": a cancelled run passes over the step at which a [WithoutCancel]
+	//     waits. It leaves that body unfinished if a new wait or child precedes it.
 	//   - "changed": the code passes another recipient or argument, and gets the stored result.
 	//   - "not registered": the code lacks this compensation, which will never run.
 	//   - "not replayed": this compensation has ended and has changed since. Later ones may read

@@ -176,3 +176,39 @@ func TestATerminatedRunListsAllThatItOwes(t *testing.T) {
 		equal(t, fmt.Sprint(ok(l.Inspect(t.Context(), "a")).Owed), fmt.Sprintf("[{Undo charge %s} {Undo reserve } {OnFailure on notify } {Finally unlock }]", key.Load()))
 	})
 }
+
+func TestASkipWarnsOfWhatACancelledRunMayLose(t *testing.T) {
+	for name, c := range map[string]struct {
+		stored                 func(*lab) body
+		problem, preview, want string
+	}{
+		"an OnFailure after a child": {
+			stored: func(l *lab) body {
+				refunds := func(w workflow.Ctx) error { w.OnFailure("refund", l.doing("repay")); return nil }
+				return inOrder(l.childOf("pay", inOrder(sleepsADay, l.doing("charge"))), refunds)
+			},
+			problem: `the effect of "pay" will stay uncompensated`, preview: "{pay may stay uncompensated}", want: "charge repay",
+		},
+		"the rest of a WithoutCancel": {
+			stored: func(l *lab) body {
+				return withoutCancel(inOrder(l.childOf("pay", inOrder(sleepsADay, l.doing("charge"))), l.doing("bill")))
+			},
+			problem: `the WithoutCancel around "pay" will stay unfinished`, preview: "{pay may stay unfinished}", want: "charge bill",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				stored := inOrder(c.stored(l), waitsForPing)
+				l.start(asFunction(stored))
+				l.deploy(asFunction(inOrder(addedWaits["sleep"], stored)))
+				time.Sleep(25 * time.Hour)
+				check(l.Cancel(t.Context(), "a"))
+				contains(t, l.expect(workflow.Stalled, "charge").Error, c.problem)
+				contains(t, l.differences(), c.preview)
+				l.deploy(asFunction(stored))
+				check(l.Retry(t.Context(), "a"))
+				l.expect(workflow.Cancelled, c.want)
+			})
+		})
+	}
+}

@@ -19,6 +19,9 @@ var differenceTexts = map[string]string{
 	"not registered": "the code lacks this compensation, so it will never run",
 	"not replayed":   "this compensation has ended and has changed since, so later ones may read variables that it leaves unset",
 	"field ignored":  "the code goes on without the data in this field",
+
+	"may stay uncompensated": "the code has not reached this call or child; the cancelled run ends at its first new step, and this effect then stays uncompensated",
+	"may stay unfinished":    "the code has not reached this step of a WithoutCancel; the cancelled run leaves that body unfinished if a new wait or child precedes it",
 }
 
 func describeDifference(s workflow.StepInfo) string {

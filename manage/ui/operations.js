@@ -36,6 +36,8 @@ export const hasPreview = ({ label }) => label === "Restart" || label === "Skip"
 /** The warnings of a skip. @type {Record<string, string>} */
 const differenceTexts = {
   "passed over": "The code has not reached these steps. If it has renamed them, it does their work again",
+  "may stay uncompensated": "The code has not reached these calls or children. The run is cancelled, so it ends at its first new step, and their effects then stay uncompensated",
+  "may stay unfinished": "The code has not reached these steps of a WithoutCancel. The run is cancelled, so that body stays unfinished if a new wait or child precedes it",
   changed: "The code passes another recipient or argument to these steps, and gets their stored results",
   "not registered": "The code lacks these compensations, so they will never run",
   "not replayed": "These compensations have ended and have changed since, so later ones may read variables that they leave unset",

@@ -34,6 +34,7 @@ func NewSkip(h *runlog.History) (Skip, error) {
 // Accepted describes the steps, the compensations and the fields in which the run differs from its code.
 func (k Skip) Accepted() (all []RepeatedStep) {
 	differs, isChanged := k.report.Selector(), k.report.Changed.Matcher()
+	riskOf := k.history.SkipRisks()
 	for _, s := range k.history.SortedSteps() {
 		switch {
 		case !differs(s) || !k.history.IsChecked(s) || s.Kind == runlog.KindNow:
@@ -41,6 +42,10 @@ func (k Skip) Accepted() (all []RepeatedStep) {
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: NotReplayed})
 		case isChanged(s.Step):
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: Changed})
+		case riskOf(s) == runlog.RiskUncompensated:
+			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: MayStayUncompensated})
+		case riskOf(s) == runlog.RiskUnfinished:
+			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: MayStayUnfinished})
 		default:
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: PassedOver})
 		}

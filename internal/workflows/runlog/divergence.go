@@ -71,3 +71,36 @@ func splitFields(stored string) []string {
 	}
 	return strings.Split(stored, "\n")
 }
+
+// A SkipRisk is what a cancelled run may lose if a skip passes over one of its steps. The
+// cancellation may end the function at a new step, before it has got back to the stored one.
+type SkipRisk int
+
+// The risks.
+const (
+	NoRisk SkipRisk = iota
+	// RiskUncompensated is that of a request whose result the function has not seen, so that an
+	// OnFailure which follows it is not stored.
+	RiskUncompensated
+	// RiskUnfinished is that of the step at which a workflow.WithoutCancel waits.
+	RiskUnfinished
+)
+
+// SkipRisks returns a function that gives the risk of passing over a step.
+func (h *History) SkipRisks() func(*Step) SkipRisk {
+	seenUpTo := h.PassedUpTo()
+	return func(s *Step) SkipRisk {
+		if h.Cancel == nil || s == nil || s.Compensating {
+			return NoRisk
+		}
+		isUnseen := !s.Done() || s.Kind.IsRequest() && s.End.Order > seenUpTo
+		hasUndo := h.Compensations[UndoName(s.Step)] != nil
+		switch {
+		case isUnseen && s.Shielded:
+			return RiskUnfinished
+		case isUnseen && s.Kind.IsRequest() && !s.Failed() && !hasUndo:
+			return RiskUncompensated
+		}
+		return NoRisk
+	}
+}
