@@ -151,3 +151,43 @@ func TestACheckDecodesTheUntakenSignals(t *testing.T) {
 		})
 	}
 }
+
+func TestAFieldThatIsRemovedBesideAnOmittedOneIsNoRename(t *testing.T) {
+	type deployment = func(*testing.T, *lab, string, ...workflow.Option) *workflow.Manager
+	stored := func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+		type quote struct {
+			Cents, Legacy int
+			Tip           int `json:",omitempty"`
+		}
+		return deployQuote(t, l, where, quote{Cents: 250, Legacy: 1}, func(q quote) int { return q.Cents }, options)
+	}
+	for want, deploy := range map[string]deployment{
+		"[bill 250]": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+			type quote struct {
+				Cents int
+				Tip   int `json:",omitempty"`
+			}
+			return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Cents }, options)
+		},
+		"[]": func(t *testing.T, l *lab, where string, options ...workflow.Option) *workflow.Manager {
+			type quote struct {
+				Legacy      int
+				Amount, Tip int `json:",omitempty"`
+			}
+			return deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount }, options)
+		},
+	} {
+		for _, codec := range []wire.Codec{wire.CBOR, wire.JSON} {
+			for _, where := range []string{"input", "step", "signal"} {
+				t.Run(codec.Name()+"/"+where+"/"+want, func(t *testing.T) {
+					inLab(t, func(t *testing.T, l *lab) {
+						stored(t, l, where, workflow.Codec(codec))
+						deploy(t, l, where, workflow.Codec(codec))
+						time.Sleep(25 * time.Hour)
+						equal(t, fmt.Sprint(l.executed()), want)
+					})
+				})
+			}
+		}
+	}
+}

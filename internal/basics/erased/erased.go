@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"reflect"
 	"sync"
+	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/wire"
@@ -42,6 +43,17 @@ type Codec struct {
 	Decode func(data []byte, into any) (unknownFields bool, err error)
 
 	empties func() func(reflect.Value) []byte
+	keys    atomic.Value // the result of KeysIfOmitting
+}
+
+// KeysIfOmitting returns [structure.Schema.KeysIfOmitting], which it computes once.
+func (c *Codec) KeysIfOmitting() string {
+	keys, isKnown := c.keys.Load().(string)
+	if !isKnown {
+		keys = string(c.Fields().KeysIfOmitting())
+		c.keys.Store(keys)
+	}
+	return keys
 }
 
 // HasEmpties reports whether [Codec.Empties] can find anything in a value of the type.

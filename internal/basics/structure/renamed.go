@@ -43,6 +43,19 @@ func (s *Schema) Keys() Keys {
 	return Keys(strings.Join(all, ""))
 }
 
+// KeysIfOmitting is [Schema.Keys] for a value that is not compacted. Such a value shows its own keys,
+// so this returns none unless the codec may leave out one of the type's fields.
+func (s *Schema) KeysIfOmitting() Keys {
+	for t := range s.Root.all {
+		if slices.ContainsFunc(t.Fields, s.mayOmit) {
+			return s.Keys()
+		}
+	}
+	return ""
+}
+
+func (s *Schema) mayOmit(f Field) bool { return f.Zero == nil || !s.Codec.blank(f.Zero, 0) }
+
 func (k Keys) has(t *Type, key string) bool {
 	hash := hashOfKey(t, key)
 	for ; len(k) >= keySize; k = k[keySize:] {
@@ -97,7 +110,7 @@ func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool
 	for i := range t.Fields {
 		f := &t.Fields[i]
 		var isNew bool
-		switch mayBeLeftOut := w.Compacts || f.Zero == nil || !s.Codec.blank(f.Zero, 0); {
+		switch mayBeLeftOut := w.Compacts || s.mayOmit(*f); {
 		case itemOf(fields, f) != nil:
 		case knowsKeys:
 			isNew = !w.Keys.has(t, f.Key)

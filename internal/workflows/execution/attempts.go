@@ -117,6 +117,7 @@ func (a *attempts) judge(ctx context.Context, o *scheduler.Op, subject work.Subj
 	switch {
 	case err == nil:
 		monitor.Count(subject, work.Succeeded)
+		e.Keys = o.Keys
 		return attemptResult{o, e, nil}
 	case a.ctx.Err() != nil:
 		monitor.Count(subject, work.Interrupted)

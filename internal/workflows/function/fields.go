@@ -21,6 +21,8 @@ func (w Ctx) checkFields(s *runlog.Step, schema *structure.Schema, data []byte) 
 	var writer structure.Writer
 	if s == nil {
 		writer = structure.Writer{Compacts: true, Keys: structure.Keys(start.Keys)}
+	} else {
+		writer.Keys = structure.Keys(s.End.Keys)
 	}
 	var renamed []string
 	// The value has been decoded, so an error other than an outage means that the codec has its own format.
