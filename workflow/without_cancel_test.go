@@ -186,3 +186,20 @@ func TestATurnThatIsCancelledFromItsStartDoesNotBeginWithoutCancel(t *testing.T)
 		l.expect(workflow.Cancelled, "bill farewell revoke")
 	})
 }
+
+func TestARestartKeepsTheWaitsOfWithoutCancelInTheItemsOfEach(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			_, err := workflow.Each(w, "each", []int{0, 1}, 2, func(w workflow.Ctx, i int) (int, error) {
+				delivers := func(w workflow.Ctx) error { return workflow.Sleep(w, "deliver", time.Duration(i+1)*time.Hour) }
+				return 0, inOrder(withoutCancel(inOrder(delivers, l.doing(fmt.Sprint("bill", i)))), l.doing("mail"))(w)
+			})
+			return "", err
+		})
+		check(l.Cancel(t.Context(), "a"))
+		time.Sleep(3 * time.Hour)
+		l.expect(workflow.Cancelled, "bill0 bill1")
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Succeeded, "bill0 bill1 mail mail")
+	})
+}

@@ -127,6 +127,7 @@ func (p *Plan) divide(origins []*runlog.Step, isCause func(*runlog.Step) bool) {
 	sorting.Func(steps, func(a, b *runlog.Step) int { return beginning(a) - beginning(b) })
 	affected, lastCause := affectedItems(origins), endOfCauses(origins, isCause)
 	dependencies := newDependencies(p.History, isCause)
+	stopped := firstStops(origins)
 	var failedPages endsByItem
 	p.dropped = map[*runlog.Step]bool{}
 	for _, s := range steps {
@@ -138,7 +139,9 @@ func (p *Plan) divide(origins []*runlog.Step, isCause func(*runlog.Step) bool) {
 		// A wait or a failure beside a dropped step may be its timeout or its fallback. That is ruled out in
 		// an item of Each that has no part in the restart, and for a wait that has outlasted all causes.
 		inOtherItem := s.Item() != "" && !affected[s.Item()]
-		mayStay := inOtherItem || s.Succeeded() && (s.Kind.HasEffect() || s.End.Order > lastCause)
+		// It is also ruled out in a WithoutCancel that has ended the step before its item was stopped.
+		precedesStop := s.Shielded && s.End.Order < stopped[s.Item()]
+		mayStay := inOtherItem || precedesStop || s.Succeeded() && (s.Kind.HasEffect() || s.End.Order > lastCause)
 		// If several sweeps have failed the run, each keeps the items that have succeeded.
 		followsSweep := failedPages.anyBefore(s) && !p.inFailedSweep(s)
 		independent := mayStay && !dependencies.mayFollow(s) && !followsSweep
@@ -149,6 +152,25 @@ func (p *Plan) divide(origins []*runlog.Step, isCause func(*runlog.Step) bool) {
 			dependencies.add(s)
 		}
 	}
+}
+
+// firstStops returns, by the prefix of each item of Each, when the first of its origins has begun. That
+// is 0 unless the run itself has stopped all of them.
+func firstStops(origins []*runlog.Step) map[string]int {
+	first := map[string]int{}
+	for _, s := range origins {
+		order := 0
+		if s.StoppedByRun() {
+			order = beginning(s)
+		}
+		for _, l := range levelsOf(s) {
+			earlier, isKnown := first[l.item]
+			if !isKnown || order < earlier {
+				first[l.item] = order
+			}
+		}
+	}
+	return first
 }
 
 // endOfCauses returns when the last of the origins has ended, or never unless all of them are causes.
