@@ -167,3 +167,39 @@ func TestARunThatIsFullInsideWithoutCancelAdvisesATermination(t *testing.T) {
 		contains(t, l.expect(workflow.Stalled, "").Error, "terminate the run")
 	})
 }
+
+func TestATurnThatIsCancelledFromItsStartDoesNotBeginWithoutCancel(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			w.Finally("log", func(w workflow.Ctx) error { return workflow.Sleep(w, "flush", time.Hour) })
+			w.OnFailure("unsubscribe", l.doing("revoke"))
+			if err := inOrder(withoutCancel(l.doing("bill")), sleepsADay)(w); err != nil {
+				return "", errors.Join(err, withoutCancel(l.doing("farewell"))(w))
+			}
+			return "", workflow.Continue(w, none)
+		})
+		time.Sleep(24*time.Hour + 30*time.Minute)
+		check(l.Cancel(t.Context(), "a"))
+		time.Sleep(time.Hour)
+		l.sandbox.Restart()
+		time.Sleep(100 * time.Hour)
+		l.expect(workflow.Cancelled, "bill farewell revoke")
+	})
+}
+
+func TestARestartKeepsTheWaitsOfWithoutCancelInTheItemsOfEach(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			_, err := workflow.Each(w, "each", []int{0, 1}, 2, func(w workflow.Ctx, i int) (int, error) {
+				delivers := func(w workflow.Ctx) error { return workflow.Sleep(w, "deliver", time.Duration(i+1)*time.Hour) }
+				return 0, inOrder(withoutCancel(inOrder(delivers, l.doing(fmt.Sprint("bill", i)))), l.doing("mail"))(w)
+			})
+			return "", err
+		})
+		check(l.Cancel(t.Context(), "a"))
+		time.Sleep(3 * time.Hour)
+		l.expect(workflow.Cancelled, "bill0 bill1")
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Succeeded, "bill0 bill1 mail mail")
+	})
+}
