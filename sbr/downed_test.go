@@ -21,3 +21,19 @@ func TestADownedMemberThatNoNodeSuspectsCountsForTheOtherSide(t *testing.T) {
 		t.Errorf("downed %v, want this node, which is one of five", out.Down)
 	}
 }
+
+// An exiting member cannot be downed, so giving up changes nothing in its view.
+func TestAnExitingNodeOnTheSmallerSideAsksForNoTickInThePast(t *testing.T) {
+	r := NewResolver(nodeID(1), "default", Settings{Strategy: LeaseMajority{}})
+	r.AllowPause()
+	r.Step(at(0), ViewChanged{viewOf(1, 5)})
+	v := viewOf(1, 5, 2, 3, 4)
+	v.Members[1].Status, v.Leader = member.Exiting, nodeID(0)
+	out := r.Step(at(1), ViewChanged{v})
+	for ticks := 0; !out.Wake.IsZero(); ticks++ {
+		if ticks > 100 {
+			t.Fatalf("the resolver keeps asking for a tick at %v", out.Wake)
+		}
+		out = r.Step(out.Wake, Tick{})
+	}
+}
