@@ -12,9 +12,9 @@ import (
 // Energy that was delivered is billed, although the run is cancelled during the session.
 func ExampleWithoutCancel() {
 	Unplugged, switchedOn := workflow.NewSignal[int]("unplugged"), make(chan struct{})
-	switchOn := func(context.Context) (time.Time, error) {
+	switchOn := func(ctx context.Context) (time.Time, error) {
 		close(switchedOn)
-		return time.Now(), nil
+		return time.Now(), ctx.Err()
 	}
 	session := func(w workflow.Ctx, _ entity.None) (string, error) {
 		return workflow.WithoutCancel(w, func(w workflow.Ctx) (string, error) {

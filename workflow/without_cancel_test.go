@@ -134,16 +134,16 @@ func TestASkipGetsACancelledRunBackIntoWithoutCancel(t *testing.T) {
 }
 
 func TestARestartKeepsTheErrorsThatWithoutCancelHasHandled(t *testing.T) {
-	for name, delivery := range map[string]body{
-		"a timeout": func(w workflow.Ctx) error {
-			_, _ = ping.Wait(w, "unplugged", time.Hour)
-			return nil
-		},
-		"a lost race": func(w workflow.Ctx) error {
+	for name, deliver := range map[string]func(workflow.Ctx){
+		"a timeout": func(w workflow.Ctx) { _, _ = ping.Wait(w, "unplugged", time.Hour) },
+		"a lost race": func(w workflow.Ctx) {
 			workflow.Race(w, "race", waitIn(w, ping, "unplugged"), sleepIn(w, "limit", time.Hour))
-			return nil
 		},
 	} {
+		delivery := body(func(w workflow.Ctx) error {
+			deliver(w)
+			return nil
+		})
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
 				l.start(asFunction(inOrder(withoutCancel(inOrder(l.doing("deliver"), delivery, l.doing("bill"))), l.doing("advertise"))))

@@ -21,8 +21,11 @@ func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
 // keepLedger runs the generations of testdata/ledger.
 func keepLedger(t *testing.T, b backend) {
 	later := []struct{ version, flags string }{
-		{current, "-generation 2"}, {previous, "-generation 3"}, {current, "-generation 4"},
-		{current, "-generation 5 -changed"}, {current, "-generation 6"}, // a rollback starts only if its build was recorded
+		{current, "-generation 2"},
+		{previous, "-generation 3"},
+		{current, "-generation 4"},
+		{current, "-generation 5 -changed"},
+		{current, "-generation 6"}, // a rollback starts only if its build was recorded
 	}
 	for name, recorded := range map[string]int{"0.2.0/first": 1, "0.2.0/rolled-back": 3} {
 		inParallel(t, name, func(t *testing.T) {
