@@ -53,7 +53,7 @@ func (c Ctx) Key(name string) string {
 func (c *call) identity() string {
 	c.mu.Lock() // the method's goroutines may each ask for a key
 	defer c.mu.Unlock()
-	m, stored := &c.message, c.stored
+	m, stored := &c.message, inboxDeliveryOf(c)
 	switch {
 	case m.Nonce != 0:
 	case c.task != "": // a result may be delivered before it is stored, when it has no ID yet
@@ -107,15 +107,23 @@ func lifetimeOf(ctx context.Context, key string) time.Duration {
 // mayHaveOutlivedKey reports whether ctx has a derived key that an earlier attempt of a stored message with its own key may
 // have used, and that may have expired since. The time of that attempt is not stored, but it was not before the message was due.
 func (c *call) mayHaveOutlivedKey(ctx context.Context) bool {
-	if c.stored == nil || c.stored.Attempts == 0 || c.isStoredWithoutKey() || ctx.Value(repeatableKey{}) != nil {
+	stored := inboxDeliveryOf(c)
+	if stored == nil || stored.Attempts == 0 || c.isStoredWithoutKey() || ctx.Value(repeatableKey{}) != nil {
 		return false
 	}
 	key, _ := ctx.Value(idempotencyKey{}).(string)
-	lifetime, due := lifetimeOf(ctx, key), max(c.stored.Sent, inbox.Scheduled(c.stored.Message))
+	lifetime, due := lifetimeOf(ctx, key), max(stored.Sent, inbox.Scheduled(stored.Message))
 	return lifetime > 0 && time.Since(time.UnixMicro(due)) >= lifetime
 }
 
 // isStoredWithoutKey reports whether the inbox may retry a call that has no idempotency key.
 func (c *call) isStoredWithoutKey() bool {
-	return c.task != "" || c.stored != nil && c.stored.Key == "" && c.message.Key == ""
+	stored := inboxDeliveryOf(c)
+	return c.task != "" || stored != nil && stored.Key == "" && c.message.Key == ""
+}
+
+// inboxDeliveryOf returns nil unless the call's message comes from the inbox.
+func inboxDeliveryOf(c *call) *inbox.Delivery {
+	stored, _ := c.stored.(*inbox.Delivery)
+	return stored
 }

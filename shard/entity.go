@@ -87,12 +87,6 @@ func (e *entity) become(next life.State) {
 // incarnated reports whether e has an incarnation, which says itself when it has ended.
 func (e *entity) incarnated() bool { return e.state == life.Active || e.state == life.Passivating }
 
-// isEnding reports whether e's cell is known to be closed.
-func (e *entity) isEnding() bool {
-	l := e.pending.Load()
-	return l != nil && l.ending
-}
-
 // shut ends the direct route into e's cell. The slot's lock is held, as for all
 // that follows.
 func (e *entity) shut(ending bool) *pending {

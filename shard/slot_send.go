@@ -104,7 +104,7 @@ func (s *slot) placeLocked(ctx context.Context, p *message) (err error) {
 	// cannot overtake it. A numbered one keeps its place by its number.
 	to := s.route.direct.Load()
 	isKept := to.local() && s.r.keepsLocally(p)
-	if e := s.host.caller(ctx, p.id); e != nil && (!isKept || e.isEnding()) {
+	if e := s.host.caller(ctx, p.id); e != nil && !isKept {
 		return s.host.tellEntity(e, p, true)
 	}
 	switch {

@@ -140,13 +140,13 @@ func TestARestartKeepsTheErrorsThatWithoutCancelHasHandled(t *testing.T) {
 			workflow.Race(w, "race", waitIn(w, ping, "unplugged"), sleepIn(w, "limit", time.Hour))
 		},
 	} {
-		delivery := body(func(w workflow.Ctx) error {
-			deliver(w)
-			return nil
-		})
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
-				l.start(asFunction(inOrder(withoutCancel(inOrder(l.doing("deliver"), delivery, l.doing("bill"))), l.doing("advertise"))))
+				deliverAndBill := func(w workflow.Ctx) error {
+					deliver(w)
+					return l.doing("bill")(w)
+				}
+				l.start(asFunction(inOrder(withoutCancel(inOrder(l.doing("deliver"), deliverAndBill)), l.doing("advertise"))))
 				check(l.Cancel(t.Context(), "a"))
 				time.Sleep(time.Hour)
 				l.expect(workflow.Cancelled, "deliver bill")

@@ -450,7 +450,7 @@ func TestAnOwnerRefusesAFieldThatItLacks(t *testing.T) {
 		_, err := newCustomers(false).Join(d.nodes.Node(1), sharding)
 		d.check(err)
 		d.want("call customer ann deposit 5 --addr 1", 0)
-		_, err = entity.Stored[later]("customer").Join(d.nodes.Node(0), sharding)
+		_, err = entity.Stored[later]("customer", entity.Removed("Email")).Join(d.nodes.Node(0), sharding)
 		d.check(err)
 		d.set("customer ann", `{"seq":1,"state":{"Limit":9}}`, exitFailure, "on the entity's node")
 		d.set("customer ann", `{"seq":1,"state":{"Balance":9}}`, 0)

@@ -286,13 +286,18 @@ func TestOnlyTheLatestDeploymentReplacesAnotherVersionsSnapshot(t *testing.T) {
 func TestAReadKeepsTheFieldsOfANewerSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := store.NewMemory()
-		d := startDiaries(t, 1, db)
-		d.must(d.write("ann", entries{N: 2000}))
-		d.must(d.Leave(0))
 		old := entity.EventSourced("diary", func(w *Wallet, _ any) { w.Cents++ }, entity.Event[int]("written"))
 		count := entity.View(old, "count", func(w *Wallet, _ none) (int, error) { return w.Cents, nil })
 		join := func(n *troupe.Node) (*entity.Client[Wallet], error) { return old.Join(n, entity.Sharding{Shards: 10}) }
 		c := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) { c.Store = db })
+		time.Sleep(time.Minute) // only a build that has been recorded may be rolled back to
+		if err := c.Leave(0); err != nil {
+			t.Fatal(err)
+		}
+		d := startDiaries(t, 1, db)
+		d.must(d.write("ann", entries{N: 2000}))
+		d.must(d.Leave(0))
+		d.must(c.Restart(0))
 		d.must(errOf(count(t.Context(), c.App(0), "ann", none{})))
 		d.must(c.Leave(0))
 		d.must(d.Restart(0))

@@ -28,8 +28,7 @@ const ErrAmbiguousKey = actor.Error("deliver: the message was sent before its id
 	"so it may be a repeat or a further occurrence; to apply it, retry it by its ID, and otherwise discard it")
 
 // ErrNestedKeyExpired makes a dead letter of a message whose method could repeat a nested call.
-const ErrNestedKeyExpired = actor.Error("deliver: the message has failed and has been due for longer than KeyTTL, so a call that its method " +
-	"makes with a key from Ctx.Key could take effect twice; check whether that call has succeeded, because a retry makes it again")
+const ErrNestedKeyExpired = actor.Error("deliver: the message has failed and has been due for longer than KeyTTL, so a call that its method makes with a key from Ctx.Key could take effect twice; check whether that call has succeeded, because a retry makes it again")
 
 // Loaded learns from an entity's first page whether the store keeps keys. s may be nil.
 func (s *Service) Loaded(h *store.History) {

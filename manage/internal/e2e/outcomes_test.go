@@ -306,7 +306,7 @@ func TestARequestLeadsToItsRunInChromium(t *testing.T) {
 	const buttons = `all(".heading button").filter(b => b.checkVisibility()).map(b => b.innerText).join() == %q`
 	p.Await(buttons, "Signal,Cancel,More ▾")
 	p.Click(".heading", "More")
-	p.Await(buttons, "Signal,Cancel,More ▾,Restart,Wake,Terminate,Delete")
+	p.Await(buttons, "Signal,Cancel,More ▾,Wake,Terminate,Delete")
 	p.InBothLayouts("parcels-menu")
 	do(func(*parcels) { time.Sleep(2 * time.Minute) })
 	p.Await(`text(".steps").includes("timed out") && all(".steps :is(.bad, .failed)").length == 0`)

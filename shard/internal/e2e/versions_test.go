@@ -26,7 +26,7 @@ type (
 
 // A visit returns the profile's points. The old code returns 0, and erases them.
 var (
-	oldProfiles = entity.Stored[oldProfile]("profile")
+	oldProfiles = entity.Stored[oldProfile]("profile", entity.Removed("Points")) // so that a save shows where old code has run
 	newProfiles = entity.Stored[newProfile]("profile")
 
 	_ = entity.Method(oldProfiles, "visit", func(p *oldProfile, _ entity.Ctx, _ int) (int, error) {
