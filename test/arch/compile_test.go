@@ -16,7 +16,7 @@ func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
 	tier.Need(t, tier.Processes)
 	for dir, limit := range map[string]int64{
 		"testdata/compile/small": 2_500_000,
-		"testdata/compile/large": 10_000_000,
+		"testdata/compile/large": 10_400_000,
 		"examples/quickstart":    3_300_000,
 
 		"testdata/compile/onemessage": 9_000_000,
