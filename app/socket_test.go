@@ -58,7 +58,7 @@ func TestSocketsHaveTheirOwnLimitAndCloseBeforeTheNodeLeaves(t *testing.T) {
 			if err != nil {
 				return nil, err
 			}
-			gateway.Socket(api, "/{id}/live", client, []entity.Operation[struct{ N int }]{add})
+			gateway.Socket(api, "/{id}/live", client, []entity.Operation[struct{ N int }]{add}, gateway.Reauthorize())
 			return api, n.WhenUp(ctx)
 		})
 		var sockets []*websocket.Conn

@@ -22,7 +22,7 @@ func TestGetWithACachedClient(t *testing.T) {
 		}
 		var denial error
 		api := gateway.New(func(*http.Request, gateway.Call) error { return denial })
-		gateway.Get(api, "/counters/{id}", client.WithMaxAge(time.Second), current)
+		gateway.Get(api, "/counters/{id}", client.WithMaxAge(time.Second), current, gateway.Reauthorize())
 		gateway.Post(api, "/counters/{id}", client, count)
 
 		wantResponse(t, api, "GET /counters/a", "", 200, "0")

@@ -4,7 +4,7 @@
 //
 //	api := gateway.New(authorize)
 //	gateway.Post(api, "/wallets/{id}/withdraw", wallets, Withdraw, gateway.OnError(ErrNoFunds, 402))
-//	gateway.Get(api, "/wallets/{id}", wallets, Balance)
+//	gateway.Get(api, "/wallets/{id}", wallets, Balance, gateway.Reauthorize())
 //
 // Any node can serve any request. The API describes its routes in an OpenAPI 3.1 document at
 // /openapi.json, and package client calls them from Go.
@@ -33,11 +33,11 @@
 //   - Every route of one entity or run takes [FixedID] or [IDFrom], in place of a wildcard.
 //   - Routes with a body, and Socket, take [AllowUnknownFields].
 //   - Post, Put, Patch and Delete of a durable entity, and Run, take [IgnoreAsync].
-//   - Get, Status and Stream take [Reauthorize]. A Socket always behaves as if it had that option.
+//   - Get, Status, Stream and Socket need [Reauthorize] or [AuthorizeOnce], unless they admit everyone.
 //   - Only Run takes [Wait].
 //   - Only Socket takes [SocketsPerCaller] and [CallRate].
 //
-// Reauthorize, Wait, SocketsPerCaller and CallRate panic on any other route.
+// Reauthorize, AuthorizeOnce, Wait, SocketsPerCaller and CallRate panic on any other route.
 //
 // The settings of all routes are fields of the API. Set them before it serves. [API.Timeout],
 // [API.MaxBody], [API.MaxRequests] and [API.MaxStreams] are its limits, and [API.Stats] counts the

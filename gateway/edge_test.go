@@ -124,23 +124,23 @@ type edge struct {
 
 func (e *edge) addRoutes(api *gateway.API) {
 	gateway.Post(api, "/rooms/{id}", e.rooms, say)
-	gateway.Get(api, "/rooms/{id}", e.rooms, heard)
-	gateway.Get(api, "/rooms/{id}/mine", e.rooms, mine)
+	gateway.Get(api, "/rooms/{id}", e.rooms, heard, gateway.Reauthorize())
+	gateway.Get(api, "/rooms/{id}/mine", e.rooms, mine, gateway.Reauthorize())
 	gateway.Post(api, "/rooms/{id}/now", e.rooms, say, gateway.IgnoreAsync())
 	gateway.Post(api, "/tenants/{t}/rooms/{id}", e.rooms, say)
 	gateway.Post(api, "/lobby", e.rooms, say, gateway.FixedID("lobby"))
 	gateway.Post(api, "/me", e.rooms, say, gateway.IDFrom(func(r *http.Request, _ string) string { return nameIn(r.Context()) }))
-	gateway.Get(api, "/me", e.rooms, heard, gateway.IDFrom(func(r *http.Request, _ entity.None) string { return nameIn(r.Context()) }))
+	gateway.Get(api, "/me", e.rooms, heard, gateway.IDFrom(func(r *http.Request, _ entity.None) string { return nameIn(r.Context()) }), gateway.Reauthorize())
 	gateway.Post(api, "/hook", e.rooms, hooked, gateway.AllowUnknownFields(), gateway.IDFrom(func(_ *http.Request, h hook) string { return h.Room }))
 	gateway.Post(api, "/strict-hook/{id}", e.rooms, hooked)
 
 	status := func(run workflow.Run, result string) string { return string(run.Status) + " " + result }
-	gateway.Status(api, "/reports/{id}/status", e.reports, status)
+	gateway.Status(api, "/reports/{id}/status", e.reports, status, gateway.Reauthorize())
 	gateway.Run(api, "/reports/{id}", e.reports)
 	gateway.Run(api, "/reports/{id}/patiently", e.reports, gateway.Wait(2*time.Hour), gateway.IgnoreAsync(), gateway.OnError(errLocked, http.StatusLocked))
 	gateway.Cancel(api, "/reports/{id}/cancel", e.reports)
 	gateway.SignalOrStart(api, "/reports/{id}/vote", e.reports, voted, func(string) string { return "votes" })
-	gateway.Status(api, "/tenants/{t}/reports/{id}", e.reports, status)
+	gateway.Status(api, "/tenants/{t}/reports/{id}", e.reports, status, gateway.Reauthorize())
 	gateway.Start(api, "/tenants/{t}/reports/{id}", e.reports)
 	gateway.Run(api, "/report", e.reports, gateway.IDFrom(func(r *http.Request, kind string) string { return entity.JoinID(nameIn(r.Context()), kind) }))
 }
@@ -492,7 +492,7 @@ func TestMistakesInNewKindsOfRoutesPanic(t *testing.T) {
 		"function for the input": func(a *gateway.API) { gateway.SignalOrStart(a, "/a/{id}", reports, voted, nil) },
 		"in another order": func(a *gateway.API) {
 			gateway.Post(a, "/t/{tenant}/r/{room}", nil, say)
-			gateway.Get(a, "/r/{room}/t/{tenant}", nil, heard)
+			gateway.Get(a, "/r/{room}/t/{tenant}", nil, heard, gateway.Reauthorize())
 		},
 		"restricted.ReadOnly": func(*gateway.API) {
 			gateway.Authenticated(func(*http.Request, gateway.Call) (restricted, error) { return restricted{}, nil })

@@ -107,7 +107,8 @@ func (x *exchange) prefersAsync() bool {
 // query parameters fill. With a client from WithMaxAge, the node's cache answers authorized requests.
 //
 // A client that accepts text/event-stream gets the view's result after each change,
-// as an event whose id is the entity's Seq. Last-Event-ID resumes the stream, on any node.
+// as an event whose id is the entity's Seq. Last-Event-ID resumes the stream, on any node. Because of
+// those streams, the route needs [Reauthorize] or [AuthorizeOnce].
 func Get[S, A, R any](api *API, path string, to *entity.Client[S], view entity.ViewOp[S, A, R], options ...Option) {
 	api.addView(path, bind(to, entity.Op[S, A, R](view)), options, func(ctx context.Context, id string, arg any, after int64, yield func(update) bool) {
 		for u, err := range view.Watch(ctx, to, id, *arg.(*A), after) {

@@ -66,7 +66,7 @@ func ExampleAuthenticated() {
 
 	api := gateway.Authenticated(authenticate)
 	gateway.Post(api, "/tenants/{tenant}/chats/{id}/say", chats, Say)
-	gateway.Get(api, "/tenants/{tenant}/chats/{id}/my-posts", chats, MyPosts)
+	gateway.Get(api, "/tenants/{tenant}/chats/{id}/my-posts", chats, MyPosts, gateway.Reauthorize())
 
 	for _, token := range []string{"Bearer a", "Bearer a", "Bearer b"} {
 		serve(api, "POST", "/tenants/acme/chats/news/say", `"hello"`, "Authorization", token, "Idempotency-Key", "1")

@@ -48,7 +48,7 @@ func Example() {
 
 	api := gateway.New(authorize)
 	gateway.Post(api, "/wallets/{id}/add", wallets, Add, gateway.OnError(ErrFunds, http.StatusConflict))
-	gateway.Get(api, "/wallets/{id}", wallets, Balance)
+	gateway.Get(api, "/wallets/{id}", wallets, Balance, gateway.Reauthorize())
 
 	send := func(verb, path, key, body string) {
 		request, response := httptest.NewRequest(verb, path, strings.NewReader(body)), httptest.NewRecorder()

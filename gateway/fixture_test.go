@@ -172,23 +172,23 @@ func newServer(t *testing.T, n *troupe.Node, o setup) (*server, error) {
 	gateway.Put(s.API, "/notes/{id}", s.notes, write, gateway.OnError(errLocked, http.StatusLocked))
 	gateway.Patch(s.API, "/notes/{id}", s.notes, write)
 	gateway.Delete(s.API, "/notes/{id}", s.notes, erase)
-	gateway.Get(s.API, "/notes/{id}", s.notes, read)
-	gateway.Get(s.API, "/notes/{id}/show", s.notes, show)
-	gateway.Get(s.API, "/notes/{id}/ratio", s.notes, ratio)
+	gateway.Get(s.API, "/notes/{id}", s.notes, read, gateway.Reauthorize())
+	gateway.Get(s.API, "/notes/{id}/show", s.notes, show, gateway.Reauthorize())
+	gateway.Get(s.API, "/notes/{id}/ratio", s.notes, ratio, gateway.Reauthorize())
 	gateway.Post(s.API, "/unjoined/{id}", nil, write)
 	gateway.Post(s.API, "/counters/{id}", inMemory, count)
-	gateway.Get(s.API, "/counters/{id}", inMemory, current)
+	gateway.Get(s.API, "/counters/{id}", inMemory, current, gateway.Reauthorize())
 	gateway.Start(s.API, "/polls/{id}", polls)
 	gateway.Signal(s.API, "/polls/{id}/vote", polls, voted)
 	gateway.Signal(s.API, "/polls/{id}/late", polls, voted, gateway.OnError(workflow.ErrFinished, http.StatusAccepted))
-	gateway.Status(s.API, "/polls/{id}/run", polls, func(run workflow.Run, _ string) workflow.Run { return run })
+	gateway.Status(s.API, "/polls/{id}/run", polls, func(run workflow.Run, _ string) workflow.Run { return run }, gateway.Reauthorize())
 	s.polls = polls
 	gateway.Status(s.API, "/polls/{id}", polls, func(run workflow.Run, result string) string {
 		if result == "panic" {
 			panic(secret)
 		}
 		return string(run.Status) + result
-	})
+	}, gateway.Reauthorize())
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", http.StripPrefix("/v1", s.API))
 	s.http = &http.Server{ReadTimeout: 20 * time.Second, WriteTimeout: 20 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

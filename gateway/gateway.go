@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -57,6 +58,7 @@ type API struct {
 	CrossOrigin *http.CrossOriginProtection
 
 	authorize func(*exchange, Call) error // returns a problem
+	allowsAll bool                        // the authorization function is AllowAll
 	shapes    map[shape]bool
 	statuses  map[string][]*route // by type
 	paths     []*path
@@ -84,12 +86,14 @@ func New(authorize func(*http.Request, Call) error) *API {
 	if authorize == nil {
 		panic("gateway: New needs an authorization function, such as gateway.AllowAll")
 	}
-	return newAPI(func(x *exchange, call Call) error {
+	a := newAPI(func(x *exchange, call Call) error {
 		if err := authorize(x.r, call); err != nil {
 			return x.denial(err)
 		}
 		return nil
 	})
+	a.allowsAll = reflect.ValueOf(authorize).Pointer() == reflect.ValueOf(AllowAll).Pointer()
+	return a
 }
 
 // Authenticated is [New] with a function that also returns who has made the request. That becomes the

@@ -20,15 +20,50 @@ const authorizeEvery = time.Minute
 // otherID is the code of the problem that IDFrom no longer gives the ID of a socket or stream.
 const otherID = "other-id"
 
-// Reauthorize has a route's event streams authorized again every minute, as sockets always are. A refusal, another
-// caller, or another result of [IDFrom] ends the stream with a problem event. If only the caller's other fields have
-// changed, it ends without one, and the client resumes it with those. It survives entity.ErrTemporary.
-func Reauthorize() Option {
-	return func(r *route) {
-		if !r.streams && r.socket == nil {
-			r.refuse("Reauthorize is for routes that can stream")
-		}
-		r.reauthorizes = true
+// A renewal says whether a route's streams and sockets are authorized again while they are open.
+type renewal uint8
+
+const (
+	renewalUnset renewal = iota
+	renewEveryMinute
+	renewNever
+)
+
+// Reauthorize has a route's event streams and sockets authorized again every minute, so that they
+// end when access is revoked. The authorization function then sees a copy of the opening request.
+// [Get], [Status], [Stream] and [Socket] need this option or [AuthorizeOnce], unless the API has
+// [AllowAll] and the route has no [IDFrom].
+//
+// A refusal, another caller, or another result of IDFrom ends the stream or socket with a problem.
+// If only the caller's other fields have changed, a stream ends without one, and the client resumes
+// it with those. Both survive entity.ErrTemporary.
+func Reauthorize() Option { return func(r *route) { r.setRenewal(renewEveryMinute) } }
+
+// AuthorizeOnce is the opposite of [Reauthorize]: a stream or socket that was admitted keeps
+// delivering until it closes, even if its user loses access. It suits credentials that can be checked
+// only once, such as a single-use ticket. The calls that a client makes on a socket are still authorized.
+func AuthorizeOnce() Option { return func(r *route) { r.setRenewal(renewNever) } }
+
+func (r *route) staysOpen() bool { return r.streams || r.socket != nil }
+
+func (r *route) setRenewal(choice renewal) {
+	if !r.staysOpen() {
+		r.refuse("Reauthorize and AuthorizeOnce are for routes that can stream")
+	}
+	if r.renewal != renewalUnset && r.renewal != choice {
+		r.refuse("Reauthorize and AuthorizeOnce exclude each other")
+	}
+	r.renewal = choice
+}
+
+// checkRenewal demands a choice, because neither default is safe: one leaks data to a user who has
+// lost access, and the other ends streams whose credentials can be checked only once. IDFrom
+// counts as authorization, since it may derive the ID from the credentials.
+func (a *API) checkRenewal(r *route) {
+	if r.staysOpen() && r.renewal == renewalUnset && (!a.allowsAll || r.deriveID != nil) {
+		r.refuse("a client can keep a stream or socket open after its access is revoked, so add one of these options:\n" +
+			"\tgateway.Reauthorize()   // authorize it again every minute, and end it after a refusal\n" +
+			"\tgateway.AuthorizeOnce() // authorize it only when it opens")
 	}
 }
 
@@ -70,7 +105,7 @@ func nameOf(caller context.Context) string { return live.NameOf(extension.Caller
 
 // renewals returns the times at which a stream is authorized again. It is nil without [Reauthorize].
 func (x *exchange) renewals() <-chan time.Time {
-	if !x.route.reauthorizes {
+	if x.route.renewal != renewEveryMinute {
 		return nil
 	}
 	return time.Tick(authorizeEvery)

@@ -42,7 +42,7 @@ type route struct {
 	waits      bool // for a run's result
 	repeatable bool // a repeat with the same key is not applied again
 
-	reauthorizes bool // its streams
+	renewal renewal // of its streams or sockets
 }
 
 // A path has the routes of one pattern. http.ServeMux cannot do this job: it redirects IDs that are
@@ -86,6 +86,7 @@ func (a *API) add(verb, text string, r *route, options []Option) {
 	for _, o := range options {
 		o(r)
 	}
+	a.checkRenewal(r)
 	a.checkDocument(r)
 	r.path = a.pathFor(r, verb, text)
 	a.checkID(r)

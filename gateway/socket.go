@@ -34,6 +34,7 @@ type socket struct {
 	conn  *live.Conn
 	views []*socketView
 
+	withheld  []atomic.Bool    // for each watched view, whether authorization refuses its name
 	grants    map[string]grant // by method; belongs to the reader
 	lastWrite atomic.Int64     // in nanoseconds since opened
 	opened    time.Time
@@ -81,7 +82,9 @@ func (s *socket) open() {
 	s.reader.Go(s.read)
 	s.repeat(keepAlive, s.ping)
 	s.repeat(keepAlive, s.showLife)
-	s.repeat(authorizeEvery, s.renew)
+	if s.route.renewal == renewEveryMinute {
+		s.repeat(authorizeEvery, s.renew)
+	}
 	s.writeAll()
 }
 

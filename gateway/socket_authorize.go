@@ -50,6 +50,24 @@ func (s *socket) confirmRefusal(method string) (context.Context, *problem) {
 	return nil, p
 }
 
+// authorizeViews asks for each watched view by its name, and withholds the results of those that are
+// refused. Such a view is still watched, because its error may be what keeps the client off the
+// socket. An outage of the authorization function changes no view's access, and is returned.
+func (s *socket) authorizeViews() (outage error) {
+	for i, o := range s.route.socket.watched {
+		_, p := s.reauthorize(s.caller, o.Name)
+		if p != nil && p.provisional {
+			_, p = s.confirmRefusal(o.Name)
+		}
+		if p != nil && p.Status == http.StatusServiceUnavailable {
+			outage = p
+		} else if was := s.withheld[i].Swap(p != nil); was && p == nil {
+			s.wake()
+		}
+	}
+	return outage
+}
+
 // renew authorizes the socket again. If the caller's fields have changed, such as its roles, its personal views follow.
 func (s *socket) renew() time.Duration {
 	caller, p := s.reauthorize(s.caller, s.route.call.Method)
@@ -59,6 +77,7 @@ func (s *socket) renew() time.Duration {
 		}
 		return authorizeEvery
 	}
+	_ = s.authorizeViews() // an open socket survives an outage
 	for _, v := range s.views {
 		if v.op.Personal && !bytes.Equal(v.feed.caller, extension.CallerOf(caller)) {
 			v.unsubscribe()

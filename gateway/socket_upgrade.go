@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/coder/websocket"
 	"go.opentelemetry.io/otel/attribute"
@@ -31,6 +32,10 @@ func (x *exchange) serveSocket() error {
 	}
 	if err == nil {
 		s.caller, s.id, err = s.authorizeCopy(x.route.call.Method)
+	}
+	if err == nil {
+		s.withheld = make([]atomic.Bool, len(x.route.socket.watched))
+		err = s.authorizeViews()
 	}
 	if err == nil {
 		err = x.route.socket.callers.acquire(s.caller)

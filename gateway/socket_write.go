@@ -47,7 +47,10 @@ func (s *socket) takeNews() bool {
 
 func (s *socket) writeRound() {
 	s.writePushes()
-	for _, v := range s.views {
+	for i, v := range s.views {
+		if s.withheld[i].Load() {
+			continue
+		}
 		latest := *v.latest.Load()
 		if s.draining.Load() || !s.conn.Admitted() { // checked after the load, which may have a result from after the closure
 			return

@@ -31,12 +31,12 @@ func (s *settings) start(ctx context.Context, n *app.Node) (http.Handler, error)
 	api.Title = "Agent"
 	api.Security = []gateway.SecurityScheme{gateway.BearerAuth(), gateway.CookieAuth(tokenCookie)}
 	const chat = "/tenants/{tenant}/users/{user}/chats/{chat}"
-	gateway.Get(api, chat, chats, History)
+	gateway.Get(api, chat, chats, History, gateway.Reauthorize())
 	gateway.Post(api, chat+"/ask", chats, Ask, gateway.IgnoreAsync()) // a stored call could outlive its tenant
 	gateway.Post(api, chat+"/decide", chats, Decide)
 	gateway.Post(api, chat+"/stop", chats, Stop)
-	gateway.Stream(api, chat+"/turns/{turn}/tokens", turns, Tokens)
-	gateway.Status(api, "/tenants/{tenant}/delete", deletions, func(run workflow.Run, _ entity.None) workflow.Status { return run.Status })
+	gateway.Stream(api, chat+"/turns/{turn}/tokens", turns, Tokens, gateway.Reauthorize())
+	gateway.Status(api, "/tenants/{tenant}/delete", deletions, func(run workflow.Run, _ entity.None) workflow.Status { return run.Status }, gateway.Reauthorize())
 	gateway.Run(api, "/tenants/{tenant}/delete", deletions)
 
 	mux := http.NewServeMux()

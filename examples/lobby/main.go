@@ -123,7 +123,7 @@ func main() {
 		api := gateway.Authenticated(func(r *http.Request, _ gateway.Call) (Player, error) {
 			return Player(r.URL.Query().Get("name")), nil // a real service checks a cookie or a token
 		})
-		gateway.Socket(api, "/rooms/{id}/live", rooms, []entity.Operation[Room]{Say, History, Seats, Said})
+		gateway.Socket(api, "/rooms/{id}/live", rooms, []entity.Operation[Room]{Say, History, Seats, Said}, gateway.Reauthorize())
 		mux := http.NewServeMux()
 		mux.Handle("/", api)
 		mux.Handle("/page/", http.FileServerFS(page))

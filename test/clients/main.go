@@ -119,11 +119,11 @@ func routes(node *troupe.Node) (*gateway.API, error) {
 	api := gateway.Authenticated(authenticate)
 	api.Title, api.Security = "Chats", []gateway.SecurityScheme{gateway.BearerAuth()}
 	gateway.Post(api, "/tenants/{tenant}/chats/{id}/say", chatClient, say, gateway.Name("say"), gateway.OnError(errRude, http.StatusConflict))
-	gateway.Get(api, "/tenants/{tenant}/chats/{id}", chatClient, read, gateway.Name("getChat"), gateway.Summary("Returns a chat."))
-	gateway.Socket(api, "/tenants/{tenant}/chats/{id}/live", chatClient, []entity.Operation[chat]{say, read})
+	gateway.Get(api, "/tenants/{tenant}/chats/{id}", chatClient, read, gateway.Name("getChat"), gateway.Summary("Returns a chat."), gateway.Reauthorize())
+	gateway.Socket(api, "/tenants/{tenant}/chats/{id}/live", chatClient, []entity.Operation[chat]{say, read}, gateway.Reauthorize())
 	gateway.Post(api, "/hooks/payment", accountClient, pay, gateway.AllowUnknownFields(), gateway.Security(gateway.HeaderAuth("X-Hook-Key")),
 		gateway.IDFrom(func(_ *http.Request, p payment) string { return p.Account }))
-	gateway.Status(api, "/reports/{id}", runs, func(run workflow.Run, _ report) progress { return progress{string(run.Status)} })
+	gateway.Status(api, "/reports/{id}", runs, func(run workflow.Run, _ report) progress { return progress{string(run.Status)} }, gateway.Reauthorize())
 	gateway.Run(api, "/reports/{id}", runs, gateway.Name("makeReport"))
 	gateway.Run(api, "/reports/{id}/briefly", runs, gateway.Wait(time.Millisecond))
 	gateway.Start(api, "/reports/{id}/start", runs)

@@ -168,7 +168,7 @@ func (h halls) start(b *testing.B, db store.Store, role string) (*troupe.Node, *
 func (h halls) api(client *entity.Client[hall]) *gateway.API {
 	api := gateway.Authenticated(byQuery)
 	api.MaxStreams = 10_000
-	gateway.Socket(api, "/{id}/live", client, []entity.Operation[hall]{h.say, h.present, h.said})
+	gateway.Socket(api, "/{id}/live", client, []entity.Operation[hall]{h.say, h.present, h.said}, gateway.Reauthorize())
 	return api
 }
 

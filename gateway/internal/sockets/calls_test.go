@@ -41,7 +41,7 @@ func withProviders(fails func(n int) bool) (*game, []entity.Operation[room]) {
 
 func providerSetup(fails func(n int) bool) setup {
 	g, operations := withProviders(fails)
-	return setup{game: g, change: func(s *server) { gateway.Socket(s.API, "/{id}/type", s.rooms, operations) }}
+	return setup{game: g, change: func(s *server) { gateway.Socket(s.API, "/{id}/type", s.rooms, operations, gateway.Reauthorize()) }}
 }
 
 func TestViewsPassACallThatIsBeingRetried(t *testing.T) {

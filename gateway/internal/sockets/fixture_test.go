@@ -106,10 +106,10 @@ func newServer(t *testing.T, n *troupe.Node, o setup) *server {
 	s.rooms = must(g.Join(n, entity.Sharding{Role: "host", Shards: 2, FastFailover: true}))
 	s.http = &http.Server{Handler: s.API, ReadTimeout: time.Second, WriteTimeout: time.Minute}
 	common := []entity.Operation[room]{g.say, g.whisper, g.move, g.write, g.said}
-	gateway.Socket(s.API, "/{id}/chat", s.rooms, common, gateway.OnError(errBanned, 403))
-	gateway.Socket(s.API, "/{id}/board", s.rooms, append(common, g.board), gateway.OnError(errBanned, 403))
-	gateway.Socket(s.API, "/{id}/seat", s.rooms, append(common, g.seat))
-	gateway.Socket(s.API, "/{id}/text", s.rooms, append(common, g.text))
+	gateway.Socket(s.API, "/{id}/chat", s.rooms, common, gateway.OnError(errBanned, 403), gateway.Reauthorize())
+	gateway.Socket(s.API, "/{id}/board", s.rooms, append(common, g.board), gateway.OnError(errBanned, 403), gateway.Reauthorize())
+	gateway.Socket(s.API, "/{id}/seat", s.rooms, append(common, g.seat), gateway.Reauthorize())
+	gateway.Socket(s.API, "/{id}/text", s.rooms, append(common, g.text), gateway.Reauthorize())
 	gateway.Post(s.API, "/{id}/move", s.rooms, g.move)
 	if o.change != nil {
 		o.change(s)

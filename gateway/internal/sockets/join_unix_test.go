@@ -101,7 +101,7 @@ func timeJoins(b *testing.B, rooms *entity.Type[hall], list entity.Operation[hal
 	defer node.Kill()
 	api := gateway.Authenticated(byQuery)
 	api.MaxStreams = int64(clients)
-	gateway.Socket(api, "/{id}/live", client, []entity.Operation[hall]{list})
+	gateway.Socket(api, "/{id}/live", client, []entity.Operation[hall]{list}, gateway.Reauthorize())
 	server := httptest.NewServer(api)
 	defer server.Close()
 	joiners := exec.CommandContext(b.Context(), must(os.Executable()))

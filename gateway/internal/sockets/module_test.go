@@ -29,16 +29,16 @@ func TestTheModuleInNode(t *testing.T) {
 		return player{Name: strings.TrimLeft(strings.TrimPrefix(r.Header.Get("Sec-WebSocket-Protocol"), "bearer"), ", ")}, nil
 	})
 	for path, g := range map[string]*game{"/stored/{id}": guardedStored, "/memory/{id}": guardedInMemory} {
-		gateway.Socket(api, path, must(g.In(sandbox)), []entity.Operation[room]{g.say, g.ban, g.board, g.said, g.move, g.write, g.text})
+		gateway.Socket(api, path, must(g.In(sandbox)), []entity.Operation[room]{g.say, g.ban, g.board, g.said, g.move, g.write, g.text}, gateway.Reauthorize())
 	}
 	var attempts atomic.Int64
 	typing, operations := withTyping(func(int) bool { return attempts.Add(1)%4 == 1 })
-	gateway.Socket(api, "/typing/{id}", must(typing.In(sandbox)), append(operations, typing.seat))
+	gateway.Socket(api, "/typing/{id}", must(typing.In(sandbox)), append(operations, typing.seat), gateway.Reauthorize())
 	provided, operations := withProviders(func(n int) bool {
 		time.Sleep(time.Duration(n) * time.Millisecond)
 		return n < 0
 	})
-	gateway.Socket(api, "/provided/{id}", must(provided.In(sandbox)), operations)
+	gateway.Socket(api, "/provided/{id}", must(provided.In(sandbox)), operations, gateway.Reauthorize())
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	mux.HandleFunc("/guarded", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })

@@ -38,7 +38,9 @@ func withTyping(fails func(n int) bool) (*game, []entity.Operation[room]) {
 
 func typingSetup(fails func(n int) bool, options ...gateway.Option) setup {
 	g, operations := withTyping(fails)
-	return setup{game: g, change: func(s *server) { gateway.Socket(s.API, "/{id}/type", s.rooms, operations, options...) }}
+	return setup{game: g, change: func(s *server) {
+		gateway.Socket(s.API, "/{id}/type", s.rooms, operations, append(options, gateway.Reauthorize())...)
+	}}
 }
 
 // typeLines checks that each line is stored at its own position.

@@ -57,7 +57,7 @@ func TestAChangeOfTeamEndsSocketsAndStreams(t *testing.T) {
 		return p.Role
 	})
 	change := func(s *server) {
-		gateway.Socket(s.API, "/team", s.rooms, []entity.Operation[room]{stored.say, stored.said}, own)
+		gateway.Socket(s.API, "/team", s.rooms, []entity.Operation[room]{stored.say, stored.said}, own, gateway.Reauthorize())
 		gateway.Get(s.API, "/state", s.rooms, stored.state, own, gateway.Reauthorize())
 	}
 	onNode(t, setup{game: stored, authenticate: authenticate, change: change}, func(t *testing.T, s *server) {
@@ -82,7 +82,7 @@ func TestAStreamIsAuthorizedAgainIfItsRouteAsks(t *testing.T) {
 	}
 	change := func(s *server) {
 		gateway.Get(s.API, "/{id}/renewed", s.rooms, stored.state, gateway.Reauthorize())
-		gateway.Get(s.API, "/{id}/once", s.rooms, stored.state)
+		gateway.Get(s.API, "/{id}/once", s.rooms, stored.state, gateway.AuthorizeOnce())
 	}
 	onNode(t, setup{game: stored, authenticate: changing, change: change}, func(_ *testing.T, s *server) {
 		once, streams := s.stream("/a/once?token=expires"), map[string]*client{}
@@ -100,7 +100,9 @@ func TestAStreamIsAuthorizedAgainIfItsRouteAsks(t *testing.T) {
 func TestASocketToAMissingEntityGets4404(t *testing.T) {
 	for _, g := range []*game{declare(entity.Stored[room]("room")), guarded(entity.Stored[room]("room"))} {
 		g.write.Creates()
-		change := func(s *server) { gateway.Socket(s.API, "/{id}/pushes", s.rooms, []entity.Operation[room]{g.said}) }
+		change := func(s *server) {
+			gateway.Socket(s.API, "/{id}/pushes", s.rooms, []entity.Operation[room]{g.said}, gateway.Reauthorize())
+		}
 		onNode(t, setup{game: g, change: change}, func(t *testing.T, s *server) {
 			for range 2 { // missing, and then erased
 				early := s.connect("/a/pushes")
@@ -124,7 +126,7 @@ func TestASocketToAMissingEntityGets4404(t *testing.T) {
 func TestAWatchedViewNeverUsesTheCache(t *testing.T) {
 	g := stored
 	change := func(s *server) {
-		gateway.Socket(s.API, "/{id}/cached", s.rooms.WithMaxAge(time.Hour), []entity.Operation[room]{g.board})
+		gateway.Socket(s.API, "/{id}/cached", s.rooms.WithMaxAge(time.Hour), []entity.Operation[room]{g.board}, gateway.Reauthorize())
 	}
 	onCluster(t, 2, setup{game: g, change: change}, func(_ *testing.T, c *cluster) {
 		c.App(1).say("hi")
@@ -139,7 +141,7 @@ func TestAWatchedViewNeverUsesTheCache(t *testing.T) {
 
 func TestOneCallersSocketsAndCallsAreLimited(t *testing.T) {
 	change := func(s *server) {
-		gateway.Socket(s.API, "/{id}/limited", s.rooms, []entity.Operation[room]{inMemory.say}, gateway.SocketsPerCaller(2), gateway.CallRate(3, 3*time.Second))
+		gateway.Socket(s.API, "/{id}/limited", s.rooms, []entity.Operation[room]{inMemory.say}, gateway.SocketsPerCaller(2), gateway.CallRate(3, 3*time.Second), gateway.Reauthorize())
 	}
 	onNode(t, setup{change: change}, func(t *testing.T, s *server) {
 		const call, refused = `{"id":1,"call":"say","arg":"hi"}`, `"status":429`

@@ -135,7 +135,7 @@ func TestSocketOptionsAndDocument(t *testing.T) {
 	}
 	change := func(s *server) {
 		gateway.Socket(s.API, "/mine", s.rooms, []entity.Operation[room]{inMemory.move, inMemory.say},
-			gateway.IDFrom(own), gateway.AllowUnknownFields(), gateway.OnError(errRefused, 409), gateway.Name("mine"))
+			gateway.IDFrom(own), gateway.AllowUnknownFields(), gateway.OnError(errRefused, 409), gateway.Name("mine"), gateway.Reauthorize())
 	}
 	onNode(t, setup{change: change}, func(t *testing.T, s *server) {
 		s.connect("/mine").want(`"status":400`, "closed 4400")
@@ -163,7 +163,7 @@ func TestAnInvalidSocketRoutePanics(t *testing.T) {
 		} {
 			func() {
 				defer func() { match(t, []string{fmt.Sprint(recover())}, text) }()
-				gateway.Socket(s.API, "/{id}/invalid", s.rooms, operations)
+				gateway.Socket(s.API, "/{id}/invalid", s.rooms, operations, gateway.Reauthorize())
 			}()
 		}
 	})
