@@ -19,7 +19,7 @@ func (a *app) copyToCassandra(ctx context.Context, source, target, schema string
 	if !hasAllFeatures(target) {
 		return fail(exitUsage, "the target must have the form cassandra://HOST/KEYSPACE?features=all, and so must the nodes' URL")
 	}
-	from, err := driver.OpenReader(ctx, source, schema, a.timeout)
+	from, err := a.openMoveSource(ctx, driver, source, schema)
 	if err != nil {
 		return err
 	}
@@ -48,6 +48,27 @@ func moveSource(url, schema string) (drivers.Store, error) {
 		return drivers.Store{}, fail(exitUsage, "--schema needs a postgres:// URL")
 	}
 	return drivers.Stores["sqlite"], checkCopiedFile(url)
+}
+
+func (a *app) openMoveSource(ctx context.Context, driver drivers.Store, url, schema string) (storecopy.Reader, error) {
+	from, err := driver.OpenReader(ctx, url, schema, a.timeout)
+	if err != nil {
+		return nil, err
+	}
+	return loggedReader{from, a.note}, nil
+}
+
+// A loggedReader prints a line when a sort fails, because the copy can then take many times as long.
+type loggedReader struct {
+	storecopy.Reader
+	note func(format string, args ...any)
+}
+
+func (r loggedReader) Scan(ctx context.Context, s storecopy.Scan, each func(storecopy.Row) error) error {
+	s.SortFailed = func(err error) {
+		r.note("cannot sort table %s, so it is read through its index, which can be much slower: %v", s.Name, err)
+	}
+	return r.Reader.Scan(ctx, s, each)
 }
 
 // A moveLog prints a line when a step begins, and then at most one of each kind every two seconds.

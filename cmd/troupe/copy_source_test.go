@@ -3,10 +3,12 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -49,6 +51,48 @@ func copyReadsFewPages(c *copying) {
 		}
 		if few := visited <= 4*pages; few != sorts {
 			c.Errorf("with %q, the scan has visited %d pages of %d", settings, visited, pages)
+		}
+	}
+}
+
+// A lock keeps the count from answering for three timeouts, as a large table would.
+func copyWaitsForASlowCount(c *copying) {
+	const timeout = 2 * time.Second
+	c.check(c.target().Close())
+	from, err := drivers.Stores["postgres"].OpenReader(c.ctx, c.url, c.schema, timeout)
+	c.check(err)
+	defer from.Close()
+	pool, err := drivers.Stores["postgres"].OpenSQL(c.url)
+	c.check(err)
+	defer pool.Close()
+	first := func(ctx context.Context) error {
+		_, err := from.Count(ctx, storecopy.Sorted("journal_events").Table)
+		return err
+	}
+	for _, count := range []func(context.Context) error{first, from.CheckUnchanged} {
+		tx, err := pool.BeginTx(c.ctx, nil)
+		c.check(err)
+		_, err = tx.ExecContext(c.ctx, `LOCK `+pgx.Identifier{c.schema, "journal_events"}.Sanitize())
+		c.check(err)
+		time.AfterFunc(3*timeout, func() { _ = tx.Rollback() })
+		c.check(count(c.ctx))
+	}
+}
+
+func copyReportsAFailedSort(c *copying) {
+	c.check(c.target().Close())
+	c.inSchema(`INSERT INTO journal_events SELECT 'c', 't', i % 500, i / 500 + 1, 1, i, now(), 0, 'n', repeat('x', 100)::bytea FROM generate_series(0, 20000) i`, "")
+	for settings, fails := range map[string]bool{"": false, "&temp_file_limit=1MB&work_mem=1MB": true} {
+		var log strings.Builder
+		a := &app{client{timeout: time.Minute}, terminal{stderr: &log}}
+		from, err := a.openMoveSource(c.ctx, drivers.Stores["postgres"], c.url+settings, c.schema)
+		c.check(err)
+		c.check(from.Scan(c.ctx, storecopy.ByEntity("journal_events", "seq"), func(storecopy.Row) error { return nil }))
+		c.check(from.Close())
+		if fails {
+			c.contains(&log, "journal_events", "through its index", "temp_file_limit")
+		} else {
+			c.equal("the log", log.String(), "")
 		}
 	}
 }

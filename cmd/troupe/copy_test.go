@@ -46,6 +46,8 @@ func TestCopy(t *testing.T) {
 		"interrupted":                 copyInterrupted,
 		"two at once":                 copyTwiceAtOnce,
 		"reads few pages":             copyReadsFewPages,
+		"waits for a slow count":      copyWaitsForASlowCount,
+		"reports a failed sort":       copyReportsAFailedSort,
 		"old data is deleted":         copyKeepsTheGuardOfReadModels,
 		"verifies":                    copyVerifies,
 		"PgBouncer":                   copyBehindPgBouncer,

@@ -51,8 +51,9 @@ func openCopyReader(ctx context.Context, url, schema string, timeout time.Durati
 	return &copyReader{s, map[string]tableStamp{}}, nil
 }
 
-// sortPatience is the number of timeouts that a sort may take, because it sends no row until it has ended.
-const sortPatience = 30
+// firstRowTimeouts is the number of timeouts that a query may take until its first row. A sort or a count sends none until it has
+// read the whole table, and other queries may first have to pass many dead rows.
+const firstRowTimeouts = 30
 
 // query has a connection of its own, so any number can be under way. With sorts, PostgreSQL reads each page of a table once,
 // and needs as much temporary space. Otherwise, or if the session has enable_sort=off, it reads in the order of an index,
@@ -70,19 +71,21 @@ func (c *copyReader) query(ctx context.Context, sorts bool, sql string, fields [
 	begin.add(`BEGIN READ ONLY`)
 	begin.add(`SELECT set_config(name, '0', true) FROM pg_settings
 		WHERE name IN ('transaction_timeout', 'idle_in_transaction_session_timeout', 'statement_timeout', 'jit', 'row_security')`)
-	firstRow := c.store.timeout
 	if sorts {
 		begin.add(`SELECT set_config('enable_indexscan', 'off', true) WHERE current_setting('enable_sort')::boolean`)
-		firstRow *= sortPatience
 	} else {
 		begin.add(`SET LOCAL enable_sort = off`)
 	}
 	if err := c.store.data.exchange(starting, conn, &begin); err != nil {
 		return err
 	}
-	err = streamRows(ctx, conn, firstRow, c.store.timeout, sql, fields, each, args...)
+	patience := firstRowTimeouts * c.store.timeout
+	err = streamRows(ctx, conn, patience, c.store.timeout, sql, fields, func() error {
+		patience = c.store.timeout
+		return each()
+	}, args...)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("PostgreSQL has sent no row for %v: raise --timeout for a large table: %w", c.store.timeout, err)
+		return fmt.Errorf("PostgreSQL has sent no row for %v: raise --timeout for a large table: %w", patience, err)
 	}
 	return err
 }
@@ -147,6 +150,9 @@ func (c *copyReader) Scan(ctx context.Context, s storecopy.Scan, each func(store
 	}
 	err := c.query(ctx, sorts, s.SQL(quotedName, `"C"`), fields, deliver)
 	if sortFailed := err != nil && sorts && !began; sortFailed && ctx.Err() == nil {
+		if s.SortFailed != nil {
+			s.SortFailed(err)
+		}
 		return c.query(ctx, false, s.SQL(quotedName, `"C"`), fields, deliver)
 	}
 	return err

@@ -16,6 +16,8 @@ type Scan struct {
 	Table
 	From  string   // replaces the table's name, if set
 	Order []string // the columns to sort by; text sorts by its bytes in UTF-8
+	// SortFailed, if not nil, is called with the cause before a [Reader] falls back from a sort to a slower method.
+	SortFailed func(error)
 }
 
 // Sorted returns a scan of one of [Tables].
