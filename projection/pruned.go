@@ -3,6 +3,7 @@ package projection
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/storage/optional"
@@ -12,8 +13,12 @@ import (
 // The store retains deleted events for a registered projection, so a gap in a shard's positions is older than the projection.
 // Deleted entities leave gaps too. Only KeepEvents leaves an entity whose stored events lack their beginning.
 
-// maxSeen bounds progress.seen.
-const maxSeen = 100_000
+const (
+	// maxSeen bounds progress.seen.
+	maxSeen = 100_000
+	// snapshotsAtOnce bounds the snapshots in one request, because each can hold a large state.
+	snapshotsAtOnce = 250
+)
 
 // firstAfterGap returns each entity's first event in a backlog, if a gap precedes it that could hide its earlier events. A later
 // event says nothing, because the ones before it may have been pruned while they waited for the projection.
@@ -49,14 +54,34 @@ func (p *Projection) findPruned(ctx context.Context, events []store.ShardEvent) 
 	if err != nil {
 		return "", false, err
 	}
+	var oldest []store.ShardEvent // no earlier event of their entities is stored
 	for i, e := range events {
-		if stored := previous[i].Events; len(stored) == 0 || stored[0].Seq < e.Seq {
-			continue
+		if stored := previous[i].Events; len(stored) > 0 && stored[0].Seq >= e.Seq {
+			oldest = append(oldest, e)
 		}
-		// An entity that was created again begins after its deletion, which is its snapshot's Origin.
-		h, err := db.Load(ctx, p.feed.Ring(), []store.Query{{Entity: e.Entity, Limit: 1, Snapshot: true}})
-		if err != nil || h[0].Snapshot.Origin+1 < e.Seq {
-			return e.Entity, err == nil, err
+	}
+	for part := range slices.Chunk(oldest, snapshotsAtOnce) {
+		if entity, found, err := p.findLateStart(ctx, part); found || err != nil {
+			return entity, found, err
+		}
+	}
+	return "", false, nil
+}
+
+// findLateStart returns an entity whose history began before the given event, if there is one. An entity that was created after a
+// deletion or a purge does not begin with event 1, but after its snapshot's Origin.
+func (p *Projection) findLateStart(ctx context.Context, events []store.ShardEvent) (entity string, found bool, _ error) {
+	queries := make([]store.Query, len(events))
+	for i, e := range events {
+		queries[i] = store.Query{Entity: e.Entity, Limit: 1, Snapshot: true}
+	}
+	histories, err := optional.Of(p.node).Journal.Load(ctx, p.feed.Ring(), queries)
+	if err != nil {
+		return "", false, err
+	}
+	for i, e := range events {
+		if histories[i].Snapshot.Origin+1 < e.Seq {
+			return e.Entity, true, nil
 		}
 	}
 	return "", false, nil

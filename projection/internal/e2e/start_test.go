@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
@@ -279,4 +280,59 @@ func TestTheOldChangesOfAStoredTypeAreNotMissed(t *testing.T) {
 		equal(t, handled.Load() < 200, true)
 		equal(t, must(a.Status(t.Context())).MissedPruned, false)
 	})
+}
+
+// countedLoads counts the requests that load entities.
+type countedLoads struct {
+	*store.Memory
+	loads atomic.Int64
+}
+
+func (s *countedLoads) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	s.loads.Add(1)
+	return s.Memory.Load(ctx, r, queries)
+}
+
+// An entity that is created after a purge, or again after its deletion, does not begin with event 1. It looks like a pruned one
+// until its snapshot is read.
+func TestANewProjectionLooksForPrunedEventsInFewRequests(t *testing.T) {
+	const entities = 2000
+	for name, purges := range map[string]bool{"after a purge": true, "created again": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				typ := entity.EventSourced("cart", func(*Shop, any) {}, entity.Event[Sold]("sold"), entity.Purge())
+				add := entity.Method(typ, "add", func(_ *Shop, c entity.Ctx, n int) (int, error) { c.Emit(Sold{n}); return 0, nil })
+				db := &countedLoads{Memory: store.NewMemory()}
+				c := troupetest.New(t, 1, func(n *troupe.Node) (a app, err error) {
+					a.client, err = typ.Join(n, entity.Sharding{Shards: 1})
+					return a, err
+				}, func(_ int, c *troupe.Config) { c.Store = db })
+				client, erased := c.App(0).client, entities
+				if purges {
+					erased = 1
+				}
+				for i := range erased {
+					must(add(t.Context(), client, fmt.Sprint(i), 1))
+					check(client.Erase(t.Context(), fmt.Sprint(i)))
+				}
+				for floor := int64(0); purges && floor == 0; {
+					time.Sleep(time.Hour)
+					floor = must(db.Load(t.Context(), client.Feed().Ring(), []store.Query{{Entity: "none", Limit: 1, Snapshot: true}}))[0].Floor
+				}
+				for i := range entities {
+					must(add(t.Context(), client, fmt.Sprint(i), 1))
+				}
+				must(db.ReleaseEvents(t.Context(), client.Feed().Ring(), 5000))
+				db.loads.Store(0)
+				var handled atomic.Int64
+				a := joinOn(c, 0, projection.Config{Name: "sales", Handler: counting(&handled)})
+				a.catchUp(t)
+				equal(t, handled.Load() >= entities, true)
+				equal(t, must(a.Status(t.Context())).MissedPruned, false)
+				if got := db.loads.Load(); got > 12 {
+					t.Errorf("the projection made %d loads for %d entities, want at most 12", got, entities)
+				}
+			})
+		})
+	}
 }
