@@ -15,9 +15,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
 )
 
 type handleFunc = func(context.Context, []projection.Event) error
@@ -320,4 +323,90 @@ func TestAThrottledHandlerGetsWholeBatches(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each handler can take a full batch within the timeout of 30 s, and much of its time does not depend on the size.
+func TestAHandlerReturnsToFullBatchesAfterRequestsHaveHung(t *testing.T) {
+	for name, c := range map[string]struct {
+		fixed, each time.Duration
+		hung        []int
+	}{
+		"12 s and 14 ms":     {12 * time.Second, 14 * time.Millisecond, []int{1, 2}},
+		"5 s and 24 ms":      {5 * time.Second, 24 * time.Millisecond, []int{1, 2}},
+		"14 s and 15 ms":     {14 * time.Second, 15 * time.Millisecond, []int{1, 2, 3, 4, 5}},
+		"20 s and 9 ms":      {20 * time.Second, 9 * time.Millisecond, []int{1, 2}},
+		"hangs now and then": {12 * time.Second, 14 * time.Millisecond, []int{1, 2, 6, 7, 8, 9, 12}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newTally(t)
+				var sizes []int
+				a := startBacklog(t, 1, 100, func(ctx context.Context, events []projection.Event) error {
+					if sizes = append(sizes, len(events)); slices.Contains(c.hung, len(sizes)) {
+						<-ctx.Done()
+					}
+					return m.inGroups(store.MaxPage, always(c.fixed+time.Duration(len(events))*c.each))(ctx, events)
+				})
+				a.sellIn(t, 100, 220)
+				m.await(30_000, time.Hour)
+				check(a.Pause(t.Context()))
+				if last := sizes[len(sizes)-11 : len(sizes)-1]; slices.Min(last) < store.MaxPage {
+					t.Errorf("the batches had %v events, want ten full ones before the last", sizes)
+				}
+			})
+		})
+	}
+}
+
+// A batch is also full at about 1 MiB, which here is 256 events and takes 26 s.
+func TestAHandlerOfLargeEventsReturnsToFullBatches(t *testing.T) {
+	type Scanned struct{ Image []byte }
+	typ := entity.EventSourced("scanner", func(*Shop, any) {}, entity.Event[Scanned]("scanned"))
+	scan := entity.Method(typ, "scan", func(_ *Shop, c entity.Ctx, size int) (int, error) {
+		c.Emit(Scanned{make([]byte, size)})
+		return 0, nil
+	})
+	synctest.Test(t, func(t *testing.T) {
+		c := troupetest.New(t, 1, func(n *troupe.Node) (a app, err error) {
+			a.client, err = typ.Join(n, entity.Sharding{Shards: 1})
+			return a, err
+		}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
+		for range 5000 {
+			must(scan(t.Context(), c.App(0).client, "desk", 4096))
+		}
+		m := newTally(t)
+		var sizes []int
+		a := joinOn(c, 0, projection.Config{Name: "scans", Workers: 1, Handler: projection.AtLeastOnce(func(ctx context.Context, events []projection.Event) error {
+			if sizes = append(sizes, len(events)); len(sizes) <= 2 {
+				<-ctx.Done()
+			}
+			return m.inGroups(store.MaxPage, always(12*time.Second+time.Duration(len(events))*55*time.Millisecond))(ctx, events)
+		}, nil)})
+		m.await(5000, time.Hour)
+		check(a.Pause(t.Context()))
+		if last := sizes[len(sizes)-9 : len(sizes)-1]; slices.Min(last) < sizes[0] {
+			t.Errorf("the batches had %v events, want eight full ones before the last", sizes)
+		}
+	})
+}
+
+// The time for the first 600 events suggests that a full batch would fit, but the further ones are much slower.
+func TestAFullBatchThatKeepsTimingOutIsRarelyTried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newTally(t)
+		var timeouts atomic.Int64
+		a := startBacklog(t, 1, 100, func(ctx context.Context, events []projection.Event) error {
+			delay := 12*time.Second + time.Duration(len(events))*16*time.Millisecond + time.Duration(max(len(events)-600, 0))*time.Second
+			err := m.inGroups(store.MaxPage, always(delay))(ctx, events)
+			if err != nil {
+				timeouts.Add(1)
+			}
+			return err
+		})
+		a.sellIn(t, 100, 720)
+		m.await(80_000, 2*time.Hour)
+		if got := timeouts.Load(); got > 10 {
+			t.Errorf("%d batches timed out, want at most 10", got)
+		}
+	})
 }
