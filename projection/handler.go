@@ -24,7 +24,8 @@ type Handler struct {
 // A sink is one worker's connection to a read model.
 type sink interface {
 	// open fences out earlier workers. It returns the sink's offsets, or nil if it stores none.
-	open(ctx context.Context, generation int64, epoch store.Epoch) (map[string]int64, error)
+	// A sink that stores offsets fails if it has none although hasProgress reports true.
+	open(ctx context.Context, generation int64, epoch store.Epoch, hasProgress func(context.Context) (bool, error)) (map[string]int64, error)
 	// apply handles the events up to the offsets. If uncertain is set, open must be called again.
 	// times has the times of the events that were read, and may be nil.
 	apply(ctx context.Context, events []Event, offsets []store.Offset, times timesByPlace) (uncertain bool, err error)
@@ -53,7 +54,7 @@ type funcSink struct {
 	onReset func(context.Context) error
 }
 
-func (funcSink) open(context.Context, int64, store.Epoch) (none map[string]int64, err error) {
+func (funcSink) open(context.Context, int64, store.Epoch, func(context.Context) (bool, error)) (none map[string]int64, err error) {
 	return none, nil
 }
 

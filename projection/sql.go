@@ -29,7 +29,7 @@ const OffsetTable = `CREATE TABLE IF NOT EXISTS troupe_offsets (
 // ExactlyOnce returns a handler that commits each batch together with its offsets, so that its
 // changes in the transaction take effect once. db is any PostgreSQL or SQLite database. reset
 // empties the read model for [Projection.Rebuild], and may be nil. Neither function may end the
-// transaction.
+// transaction. If db loses the offsets in its table troupe_offsets, the projection stops until it is rebuilt.
 func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) error, reset func(context.Context, *sql.Tx) error) Handler {
 	if db == nil || handle == nil {
 		return Handler{}
@@ -39,7 +39,7 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 		return &sqlSink{
 			node: p.node, db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status, readTimes: p.readTimes,
 			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
-			abridges: isWitness && !batch.IsPerEntity(p.db),
+			abridges: isWitness && !batch.IsPerEntity(p.db), errNoRow: offsetsLost(p.id.Name, reset != nil && !p.feed.Prunes()),
 		}
 	}, reset != nil, inTransactions(db, handle, reset)}
 }
@@ -59,6 +59,7 @@ type sqlSink struct {
 	worker, workers int
 	timeout         time.Duration
 	abridges        bool // the journal's commits have a common order; see keptTimes
+	errNoRow        error
 
 	version string // of the database; empty until connected
 	batches int64
@@ -126,17 +127,36 @@ func (s *sqlSink) transact(ctx context.Context, f func(*sql.Tx) error) error {
 	return tx.Commit()
 }
 
-func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch) (map[string]int64, error) {
+// offsetsLost is the error of a worker that has made progress, and whose row is missing. A read model that has lost only its
+// offsets looks like an empty one, and would get every event a second time.
+func offsetsLost(projection string, canRebuild bool) error {
+	remedy := "empty the read model and give the projection a new Name"
+	if canRebuild {
+		remedy = fmt.Sprintf(`run "troupe projections rebuild %s" or call Projection.Rebuild`, projection)
+	}
+	return fmt.Errorf("troupe_offsets lacks the offsets of events that were already handled, which must not be applied twice: "+
+		"check that the handler uses the right database, or %s", remedy)
+}
+
+func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch, hasProgress func(context.Context) (bool, error)) (map[string]int64, error) {
 	if err := s.connect(ctx); err != nil {
+		return nil, err
+	}
+	needsRow, err := hasProgress(ctx) // before the transaction, whose lock on SQLite would block the store
+	if err != nil {
 		return nil, err
 	}
 	var text []byte
 	var batches int64
-	err := s.transact(ctx, func(tx *sql.Tx) error { // the update waits for a commit that is in flight
-		return tx.QueryRowContext(ctx, `INSERT INTO troupe_offsets AS o SELECT $1, $2, $3, $4, $5, 0, '{}' WHERE `+s.idleLimit()+`
+	err = s.transact(ctx, func(tx *sql.Tx) error { // the update waits for a commit that is in flight
+		err := tx.QueryRowContext(ctx, `INSERT INTO troupe_offsets AS o SELECT $1, $2, $3, $4, $5, 0, '{}' WHERE `+s.idleLimit()+`
 			ON CONFLICT (projection, worker) DO UPDATE SET term = excluded.term, n = excluded.n, batches = o.batches + 1
 			WHERE o.generation = excluded.generation AND (o.term, o.n) <= (excluded.term, excluded.n)
 			RETURNING batches, offsets`, s.name, s.worker, generation, int64(epoch.Term), int64(epoch.N)).Scan(&batches, &text)
+		if isNew := batches == 0; err == nil && isNew && needsRow {
+			return s.errNoRow // the rollback leaves the row missing, so the next attempt fails too
+		}
+		return err
 	})
 	if err == nil {
 		s.batches = batches
