@@ -53,7 +53,7 @@
 //
 //   - Any type: [Codec], and with sockets [BatchJoins].
 //   - An [InMemory] type: [KeepOnMove] or [KeepTimers], and with those [StateName] and [Upcast].
-//   - A durable type's data: [StateName], [Upcast], [Removed], [KeyTTL], [Expire], [Purge], [Changes], [KeepEvents] and [StrictFind].
+//   - A durable type's data: [StateName], [Upcast], [Removed], [KeyTTL], [Expire], [Purge], [Changes], [KeepEvents], [StrictFind] and [UncheckedFind].
 //   - A durable type's messages: [Backlog], [Attempts], [RetryFor] and [KeepDeadLetters].
 //   - An [EventSourced] type: also [Event], [SnapshotEvery] and [StartsAtZero].
 //   - A task or a workflow's step: [Attempts], [RetryFor], [Backoff], [Timeout], [Priority] and a [Limit].

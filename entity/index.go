@@ -87,7 +87,7 @@ func (x *Index[S, V]) Hashed(secret []byte) *Index[S, V] {
 }
 
 // PlainKeys accepts that the keys are stored in the clear although the type's codec encrypts, and returns x. Without
-// it or [Index.Hashed], Join logs a warning. Use it in the declaration.
+// it or [Index.Hashed], Join refuses such an index. Use it in the declaration.
 func (x *Index[S, V]) PlainKeys() *Index[S, V] {
 	x.of.Encrypts = nil
 	return x

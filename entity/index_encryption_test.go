@@ -5,11 +5,9 @@ package entity_test
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -133,27 +131,27 @@ func TestIndexWithHashedKeys(t *testing.T) {
 	})
 }
 
-func TestIndexOfAnEncryptedTypeWarnsOfClearKeys(t *testing.T) {
-	for key, warnings := range []int{0, 1} {
+func TestIndexOfAnEncryptedTypeMustChooseItsKeys(t *testing.T) {
+	none := func(*profile) ([]entity.IndexKey, int) { return nil, 0 }
+	for key, encrypts := range []bool{false, true} {
 		bubble(t, key, func(t *testing.T) {
 			keys := new(maskCodec)
 			keys.current.Store(int32(key))
-			typ := entity.Stored[profile]("profile", entity.Codec(keys))
-			none := func(*profile) ([]entity.IndexKey, int) { return nil, 0 }
-			entity.NewIndex(typ, "forgotten", none)
-			entity.NewIndex(typ, "accepted", none).PlainKeys()
-			entity.NewIndex(typ, "hashed", none).Hashed(make([]byte, 16))
-			var log strings.Builder
-			join := func(n *troupe.Node) (*entity.Client[profile], error) { return typ.Join(n) }
-			nodes := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) {
-				c.Store, c.Log = store.NewMemory(), slog.New(slog.NewTextHandler(&log, nil))
-			})
-			synctest.Wait()
-			equal(t, [2]int{strings.Count(log.String(), "in the clear"), strings.Count(log.String(), "index=forgotten")}, [2]int{warnings, warnings})
-			unset := entity.Stored[profile]("unset")
-			entity.NewIndex(unset, "hashed", none).Hashed(nil)
-			_, err := unset.Join(nodes.Node(0))
-			equal(t, strings.Contains(fmt.Sprint(err), "a secret of at least 16 bytes"), true)
+			node := troupetest.New[int](t, 1, nil, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() }).Node(0)
+			join := func(name string, choose func(*entity.Index[profile, int])) string {
+				typ := entity.Stored[profile](name, entity.Codec(keys))
+				entity.NewIndex(typ, "other", none).PlainKeys()
+				choose(entity.NewIndex(typ, "email", none))
+				_, err := typ.Join(node)
+				return fmt.Sprint(err)
+			}
+			refusal := join("forgotten", func(x *entity.Index[profile, int]) { x.Unique() })
+			for _, part := range []string{`"email", f).Hashed(secret)`, `"email", f).PlainKeys()`} {
+				equal(t, strings.Contains(refusal, part), encrypts)
+			}
+			equal(t, join("plain", func(x *entity.Index[profile, int]) { x.PlainKeys() }), "<nil>")
+			equal(t, join("hashed", func(x *entity.Index[profile, int]) { x.Hashed(make([]byte, 16)) }), "<nil>")
+			equal(t, strings.Contains(join("unset", func(x *entity.Index[profile, int]) { x.Hashed(nil) }), "a secret of at least 16 bytes"), true)
 		})
 	}
 }
@@ -174,4 +172,21 @@ func TestIndexWithAnOldSecretServesUntilTheNewOneIsReady(t *testing.T) {
 		d.db.paused.Store(false)
 		equal(t, ok(idsIn(t.Context(), next, d.App(0).Client, prefix("a"))), "u")
 	})
+}
+
+// awayCodec is a codec whose key service does not answer.
+type awayCodec struct{ wire.Codec }
+
+func (awayCodec) Name() string                       { return "away" }
+func (awayCodec) Append([]byte, any) ([]byte, error) { return nil, entity.ErrTemporary }
+
+func TestIndexOfAnUnavailableCodecMustChooseItsKeys(t *testing.T) {
+	sandbox := entity.NewStrictSandbox()
+	defer sandbox.Close()
+	typ := entity.Stored[profile]("profile", entity.Codec(awayCodec{wire.CBOR}))
+	x := entity.NewIndex(typ, "email", func(*profile) ([]entity.IndexKey, int) { return nil, 0 })
+	_, err := typ.In(sandbox)
+	equal(t, strings.Contains(fmt.Sprint(err), "PlainKeys()"), true)
+	x.PlainKeys()
+	ok(typ.In(sandbox))
 }

@@ -193,7 +193,7 @@ func (d *directory) declareIndexes(typ *entity.Type[profile], p *profiles) {
 			panic("no such team")
 		}
 		return []entity.IndexKey{{s.Team, s.Joined}}, s.Points / 100
-	})
+	}).PlainKeys()
 	folds := d.folds
 	p.byEmail = entity.NewIndex(typ, "email", func(s *profile) (keys []entity.IndexKey, level int) {
 		for email := range strings.FieldsSeq(s.Email) {
@@ -203,7 +203,7 @@ func (d *directory) declareIndexes(typ *entity.Type[profile], p *profiles) {
 			keys = append(keys, entity.IndexKey{email})
 		}
 		return keys, s.Points / 100
-	})
+	}).PlainKeys()
 	if d.secret != nil {
 		p.byEmail.Hashed(d.secret)
 	}

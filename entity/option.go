@@ -31,7 +31,7 @@ type settings struct {
 	removed, startAtZero string         // the arguments of those options, likewise
 	batchJoins           bool
 	keepOnMove           bool
-	strictFind           bool
+	find                 findMode
 	keepTimers           bool
 	twoLimits            bool
 }

@@ -53,7 +53,7 @@ func apply(options []Option) settings {
 func (s settings) forTask() bool {
 	stored := *s.Options
 	stored.Codec = nil
-	return s.backlog == 0 && s.keepDead == nil && !s.keepOnMove && !s.batchJoins && !s.strictFind && reflect.ValueOf(stored).IsZero()
+	return s.backlog == 0 && s.keepDead == nil && !s.keepOnMove && !s.batchJoins && s.find == findUnset && reflect.ValueOf(stored).IsZero()
 }
 
 func (s settings) policy() (work.Policy, error) {

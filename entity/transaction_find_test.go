@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/troupetest"
 )
 
 // A hotel books rooms. A pouch's Email is its room.
@@ -121,24 +121,33 @@ type unisolatedStore struct{ *bankStore }
 
 func (unisolatedStore) Isolates() bool { return false }
 
+func TestAnIndexedTypeMustChooseItsFindWithoutAnIsolator(t *testing.T) {
+	bubble(t, "memory", func(t *testing.T) {
+		db := unisolatedStore{newBank(t, false).db}
+		node := troupetest.New[int](t, 1, nil, func(_ int, c *troupe.Config) { c.Store = db }).Node(0)
+		stays := entity.Stored[int]("stay") // a transaction of any other type could read its index
+		entity.NewIndex(stays, "room", func(room *int) ([]entity.IndexKey, int) { return []entity.IndexKey{{*room}}, 0 })
+		_, err := stays.Join(node)
+		for _, option := range []string{"entity.StrictFind()", "entity.UncheckedFind()"} {
+			equal(t, strings.Contains(fmt.Sprint(err), option), true)
+		}
+		ok(entity.Stored[int]("without-an-index").Join(node))
+	})
+}
+
 func TestTransactionFindWithoutAnIsolator(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		bubble(t, strict, func(t *testing.T) {
-			var options []entity.Option
+			choice := entity.UncheckedFind()
 			if strict {
-				options = append(options, entity.StrictFind())
+				choice = entity.StrictFind()
 			}
-			h := newHotel(newBank(t, false, options...))
-			var log strings.Builder
-			logger := slog.New(slog.NewTextHandler(&log, nil))
-			h.start(func(_ int, c *troupe.Config) { c.Log, c.Store = logger, unisolatedStore{h.db} })
+			h := newHotel(newBank(t, false, choice))
+			h.start(func(_ int, c *troupe.Config) { c.Store = unisolatedStore{h.db} })
 			for _, room := range []string{"1", "2"} {
 				_, err := h.run(h.book, "cy", room)
 				equal(t, [2]bool{err == nil, strings.Contains(fmt.Sprint(err), "StrictFind") && errors.Is(err, entity.ErrTemporary)}, [2]bool{!strict, strict})
 			}
-			h.Close()
-			time.Sleep(time.Minute)
-			equal(t, strings.Count(log.String(), "entity.StrictFind") == 1, !strict)
 		})
 	}
 }

@@ -18,7 +18,7 @@ type Purchase struct {
 
 // The purchases, and their index.
 var (
-	Purchases  = entity.Stored[Purchase]("purchase")
+	Purchases  = entity.Stored[Purchase]("purchase", entity.StrictFind())
 	Record     = entity.Method(Purchases, "record", (*Purchase).record)
 	ByCustomer = entity.NewIndex(Purchases, "customer", func(p *Purchase) ([]entity.IndexKey, Purchase) {
 		return []entity.IndexKey{{p.Customer, p.Placed}}, *p

@@ -129,7 +129,7 @@ func (a *app) declareAccounts(i int) {
 			_ = a.misbehave(a.ctx, indexFunction) // it cannot fail
 			p, _ := s.summary(entity.None{})
 			return []entity.IndexKey{{s.Balance}}, p
-		})
+		}).PlainKeys()
 	}
 	if a.on["unique"] {
 		k.byName = entity.NewIndex(k.typ, "name", func(s *Account) (keys []entity.IndexKey, _ Summary) {
@@ -138,7 +138,7 @@ func (a *app) declareAccounts(i int) {
 			}
 			p, _ := s.summary(entity.None{})
 			return keys, p
-		}).Unique()
+		}).Unique().PlainKeys()
 	}
 	if a.on["live"] {
 		a.declareConnections(i)

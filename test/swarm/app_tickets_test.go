@@ -24,7 +24,7 @@ func (a *app) declareTickets() {
 		return entity.None{}, nil
 	})
 	a.ticket = entity.View(a.tickets, "get", func(t *Ticket, _ entity.None) (Ticket, error) { return *t, nil })
-	a.bySeat = entity.NewIndex(a.tickets, "seat", func(t *Ticket) ([]entity.IndexKey, string) { return []entity.IndexKey{{t.Seat}}, t.Seat }).Unique()
+	a.bySeat = entity.NewIndex(a.tickets, "seat", func(t *Ticket) ([]entity.IndexKey, string) { return []entity.IndexKey{{t.Seat}}, t.Seat }).Unique().PlainKeys()
 	entity.OnPresence(a.tickets, func(*Ticket, entity.Ctx, []Guest) error { return nil })
 	entity.OnActivate(a.tickets, func(_ *Ticket, c entity.Ctx) (func(), error) { return a.activate(c) })
 }

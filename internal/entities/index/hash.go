@@ -1,15 +1,11 @@
 package index
 
 import (
-	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"log/slog"
 	"slices"
-
-	"github.com/troupe-go/troupe/internal/basics/codecwait"
 )
 
 const (
@@ -66,15 +62,22 @@ func (d *Definition) encodeKey(parts ...any) (_ string, err error) {
 	return string(key), nil
 }
 
-// warnOfClearKeys waits for a codec that is unavailable.
-func (r *Reader) warnOfClearKeys(ctx context.Context, log *slog.Logger) {
-	var encrypts bool
-	err := codecwait.Retry(ctx, nil, func() (err error) {
-		encrypts, err = r.Encrypts()
-		return err
-	})
-	if err == nil && encrypts {
-		log.Warn("an index of an encrypted type stores its keys in the clear", slog.String("type", r.Type), slog.String("index", r.Name),
-			slog.String("advice", "declare it with Hashed, or accept that with PlainKeys"))
+// checkClearKeys refuses an index that would store readable keys beside encrypted values, unless its
+// declaration accepts that. A codec that gives no answer, as when its key service is away, may
+// encrypt, so it needs the choice too.
+func checkClearKeys(d *Definition) error {
+	if d.Encrypts == nil {
+		return nil
 	}
+	encrypts, err := d.Encrypts()
+	if err == nil && !encrypts {
+		return nil
+	}
+	codec := "encrypts"
+	if err != nil {
+		codec = fmt.Sprintf("may encrypt (a test of it has failed: %v)", err)
+	}
+	return fmt.Errorf("%v: the type's codec %s, but the index's keys would be readable in the store; choose one of:\n"+
+		"\tentity.NewIndex(t, %[3]q, f).Hashed(secret) // store keyed hashes; queries then take a prefix, but no bounds\n"+
+		"\tentity.NewIndex(t, %[3]q, f).PlainKeys()    // accept readable keys", d, codec, d.Name)
 }

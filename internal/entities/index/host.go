@@ -28,7 +28,7 @@ type Host struct {
 	stop    context.CancelFunc
 }
 
-// NewHost does no I/O.
+// NewHost does not use the store.
 func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 	ring := store.Ring{Cluster: n.Name(), Type: typ}
 	records := newCatalog(n.Store(), ring)
@@ -44,7 +44,7 @@ func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 	h.Commands = newCommands(optional.Of(n), ring, declared)
 	cursors := &Cursors{catalog: newCatalog(n.Store(), store.Ring{Cluster: n.Name(), Type: "troupe.cursors"})}
 	for _, d := range declared {
-		if err := checkSecret(d); err != nil {
+		if err := errors.Join(checkSecret(d), checkClearKeys(d)); err != nil {
 			return nil, err
 		}
 		log := n.Log().With(slog.String("type", typ), slog.String("index", d.Name))
@@ -78,9 +78,6 @@ func (h *Host) Start(in components, region shard.Region, entities Entities) {
 	for _, r := range h.readers {
 		observe.Of(h.node).Reporters.Add(r.builder.waits)
 		go r.builder.run(ctx)
-		if r.Encrypts != nil {
-			go r.warnOfClearKeys(ctx, h.node.Log())
-		}
 	}
 	go func() {
 		<-h.node.Done()

@@ -33,12 +33,12 @@ const (
 var fields = []func(user) string{func(u user) string { return u.Group }, func(u user) string { return u.Email }}
 
 func declare(which int, indexed bool) *kind {
-	k := &kind{typ: entity.Stored[user]("stored")}
+	k := &kind{typ: entity.Stored[user]("stored", entity.StrictFind())}
 	switch which {
 	case eventSourced:
-		k.typ = entity.EventSourced("sourced", func(u *user, event any) { *u = event.(user) }, entity.Event[user]("set"))
+		k.typ = entity.EventSourced("sourced", func(u *user, event any) { *u = event.(user) }, entity.Event[user]("set"), entity.StrictFind())
 	case expiring:
-		k.typ = entity.Stored[user]("expiring", entity.Expire(expireAfter))
+		k.typ = entity.Stored[user]("expiring", entity.Expire(expireAfter), entity.StrictFind())
 	}
 	k.set = entity.Method(k.typ, "set", func(u *user, c entity.Ctx, next user) (entity.None, error) {
 		switch {

@@ -36,7 +36,7 @@ type railway struct {
 }
 
 func newRailway() *railway {
-	r := &railway{stations: entity.Stored[station]("station")}
+	r := &railway{stations: entity.Stored[station]("station", entity.UncheckedFind())}
 	r.byTrip = entity.NewIndex(r.stations, "trip", func(s *station) ([]entity.IndexKey, entity.None) {
 		return []entity.IndexKey{{s.Trip}}, entity.None{}
 	})

@@ -97,7 +97,7 @@ type (
 )
 
 var (
-	accountType = entity.Stored[account]("account", entity.Attempts(1000))
+	accountType = entity.Stored[account]("account", entity.Attempts(1000), entity.StrictFind())
 	byOwner     = entity.NewIndex(accountType, "owner", func(a *account) ([]entity.IndexKey, int) {
 		return []entity.IndexKey{{a.Owner}}, a.Balance
 	}).Unique()

@@ -20,7 +20,7 @@ func joinSince060(node *troupe.Node) []subject {
 }
 
 var (
-	patientType = entity.Stored[string]("patient", entity.Codec(cipherCodec{}))
+	patientType = entity.Stored[string]("patient", entity.Codec(cipherCodec{}), entity.StrictFind())
 	byEmail     = entity.NewIndex(patientType, "email", func(email *string) ([]entity.IndexKey, string) {
 		return []entity.IndexKey{{*email}}, *email
 	}).Unique().Hashed([]byte("0123456789abcdef"))
