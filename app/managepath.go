@@ -44,7 +44,7 @@ func (p *process) mountManagement(application http.Handler, o manage.Options) (h
 
 // forPublicPort requires the token for all but the health checks.
 func forPublicPort(o manage.Options) manage.Options {
-	o.RequireToken, o.Metrics = true, refuseAnonymous(o.Metrics)
+	o.RequireToken, o.OpenReads, o.Metrics = true, false, refuseAnonymous(o.Metrics)
 	o.Token = cmp.Or(o.Token, rand.Text()) // known to no client
 	return o
 }

@@ -302,6 +302,7 @@ func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)
 
 func (p *process) managementOptions(running context.Context) manage.Options {
 	o := p.Management
+	o.OpenReads = !o.RequireToken // the settings have chosen, by default from the port's address
 	o.Ready = append(slices.Clip(o.Ready), manage.Check{Name: "shutdown", Ask: func(context.Context) error {
 		if running.Err() != nil {
 			return errors.New("this node is shutting down")

@@ -59,7 +59,7 @@ func TestChanges(t *testing.T) {
 		{"PUT", "/cluster/", "operation=Prepare-For-Full-Shutdown", 200, "Preparing for full cluster shutdown", "shutdown :0"},
 		{"PUT", "/cluster", "operation=stop", 400, "Operation not supported", ""},
 	} {
-		h, n := handled(threeNodes(), nil, Options{Token: token})
+		h, n := handled(threeNodes(), nil, Options{Token: token, OpenReads: true})
 		w := send(h, tt.method, tt.path, tt.form, "Bearer "+token)
 		if got := w.Body.String(); w.Code != tt.status || got != message(tt.answer) || strings.Join(n.told, "; ") != tt.told {
 			t.Errorf("%s %s %s = %d %s and told the node %q, want %d %s and %q",
@@ -83,7 +83,7 @@ func TestOnlyWhoKnowsTheTokenChanges(t *testing.T) {
 		{"Bearer " + token[1:], `Bearer realm="troupe", error="invalid_token"`, 401},
 		{"Bearer " + strings.ToUpper(token), `Bearer realm="troupe", error="invalid_token"`, 401},
 	} {
-		h, n := handled(threeNodes(), nil, Options{Token: token})
+		h, n := handled(threeNodes(), nil, Options{Token: token, OpenReads: true})
 		w := send(h, "DELETE", "/cluster/members/Sys@10.0.0.2:25520", "", tt.authorization)
 		if got := w.Header().Get("WWW-Authenticate"); w.Code != tt.status || got != tt.challenge || len(n.told) > 0 != (tt.status == 200) {
 			t.Errorf("Authorization %q = %d %q and told the node %q, want %d %q", tt.authorization, w.Code, got, n.told, tt.status, tt.challenge)
@@ -98,7 +98,7 @@ func TestOnlyWhoKnowsTheTokenChanges(t *testing.T) {
 }
 
 func TestRefusedChangesAreLoggedOnce(t *testing.T) {
-	h, n := handled(threeNodes(), nil, Options{Token: token})
+	h, n := handled(threeNodes(), nil, Options{Token: token, OpenReads: true})
 	for range 100 {
 		send(h, "PUT", "/cluster", "operation=x", "Bearer guess")
 	}
@@ -136,7 +136,7 @@ func TestWithoutATokenNothingChanges(t *testing.T) {
 }
 
 func TestMethodsThatATargetHas(t *testing.T) {
-	h := served(threeNodes(), nil, Options{Token: token})
+	h := served(threeNodes(), nil, Options{Token: token, OpenReads: true})
 	for path, want := range map[string]string{
 		"/cluster/members":          "GET, HEAD, POST",
 		"/cluster/members/Sys@host": "GET, HEAD, PUT, DELETE",
@@ -172,7 +172,7 @@ func TestForms(t *testing.T) {
 		{"too large a multipart", form.FormDataContentType(), manyParts, 413},
 		{"in the query", "application/x-www-form-urlencoded", "", 400},
 	} {
-		h, n := handled(threeNodes(), nil, Options{Token: token})
+		h, n := handled(threeNodes(), nil, Options{Token: token, OpenReads: true})
 		path := "/cluster/members/Sys@10.0.0.2:25520"
 		if tt.name == "in the query" {
 			path += "?operation=Down"
@@ -189,7 +189,7 @@ func TestForms(t *testing.T) {
 }
 
 func TestANodeThatTakesNoNoteSaysSo(t *testing.T) {
-	h, n := handled(threeNodes(), nil, Options{Token: token})
+	h, n := handled(threeNodes(), nil, Options{Token: token, OpenReads: true})
 	n.err = errors.New("busy")
 	if w := send(h, "DELETE", "/cluster/members/Sys@10.0.0.2:25520", "", "Bearer "+token); w.Code != 503 || !strings.Contains(w.Body.String(), "busy") {
 		t.Errorf("DELETE at a busy node = %d %s, want 503 busy", w.Code, w.Body)
@@ -244,7 +244,7 @@ func TestRefusalsHintAtWhatToSend(t *testing.T) {
 		{"PUT", "/cluster/members/Sys@10.0.0.2:25520", "Leave, Down, Drain or Resume"},
 		{"PUT", "/cluster", "prepare-for-full-shutdown"},
 	} {
-		h, _ := handled(threeNodes(), nil, Options{Token: token})
+		h, _ := handled(threeNodes(), nil, Options{Token: token, OpenReads: true})
 		if got := send(h, tt.method, tt.path, "operation=stop", "Bearer "+token).Header().Get("Troupe-Hint"); !strings.Contains(got, tt.want) {
 			t.Errorf("%s %s hints %q, want …%s…", tt.method, tt.path, got, tt.want)
 		}

@@ -89,7 +89,8 @@
 //
 // # Authorization
 //
-// Reading is open to everybody who reaches the port, unless [Options.RequireToken] is set. On the
+// Without a token, reading is open to everybody who reaches the port. With one, the program chooses
+// [Options.RequireToken] or [Options.OpenReads]. On the
 // loopback interface, a foreign host name gets 421; see [Options.Hosts]. A change needs the header
 // "Authorization: Bearer TOKEN". Without one the answer is 401 with a challenge,
 // with a wrong one 401 with error="invalid_token" (RFC 6750, section 3), before

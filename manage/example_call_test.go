@@ -25,7 +25,7 @@ func ExampleCallResult() {
 		panic(err)
 	}
 	const token = "0123456789abcdef"
-	handler, err := manage.Handler(node, manage.Options{Token: token, AllowCalls: true})
+	handler, err := manage.Handler(node, manage.Options{Token: token, AllowCalls: true, RequireToken: true})
 	if err != nil {
 		panic(err)
 	}

@@ -28,7 +28,7 @@ func ExampleOptions_repairs() {
 	if _, err := wallets.Join(node); err != nil {
 		panic(err)
 	}
-	options := manage.Options{Token: "0123456789abcdef", AllowCalls: true, AllowRepairs: true}
+	options := manage.Options{Token: "0123456789abcdef", AllowCalls: true, AllowRepairs: true, RequireToken: true}
 	options.Caller = func(ctx context.Context, name string) (context.Context, error) {
 		return entity.WithCaller(ctx, supportAgent(name))
 	}

@@ -37,7 +37,7 @@ func FuzzRequests(f *testing.F) {
 		if strings.HasPrefix(u.Path, "/cluster/domain-events") && method == http.MethodGet {
 			method = http.MethodHead // a stream does not end
 		}
-		h, n := handled(threeNodes(), []shard.Region{&fakeRegion{name: "Dad"}}, Options{Token: token, Level: levelAt("INFO")})
+		h, n := handled(threeNodes(), []shard.Region{&fakeRegion{name: "Dad"}}, Options{Token: token, Level: levelAt("INFO"), OpenReads: true})
 		r := httptest.NewRequest(http.MethodGet, "/", strings.NewReader(body))
 		r.Method, r.URL = method, u
 		r.Header = http.Header{"Content-Type": {kind}, "Authorization": {authorization}}

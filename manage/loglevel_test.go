@@ -15,7 +15,7 @@ func levelAt(text string) *slog.LevelVar {
 
 func TestLogLevel(t *testing.T) {
 	level := levelAt("INFO")
-	h := served(threeNodes(), nil, Options{Token: token, Level: level})
+	h := served(threeNodes(), nil, Options{Token: token, Level: level, OpenReads: true})
 	for _, tt := range []struct {
 		method, query string
 		status        int

@@ -35,7 +35,7 @@ func TestOperationsOnShards(t *testing.T) {
 		{"Dad/5", "operation=Release", shard.ErrUndecided, 503, shard.ErrUndecided.Error(), []string{"release 5"}},
 	} {
 		dad := &fakeRegion{name: "Dad", refuses: tt.refuses}
-		h, _ := handled(threeNodes(), []shard.Region{dad}, Options{Token: token})
+		h, _ := handled(threeNodes(), []shard.Region{dad}, Options{Token: token, OpenReads: true})
 		w := send(h, "PUT", "/cluster/shards/"+tt.path, tt.form, "Bearer "+token)
 		if got := w.Body.String(); w.Code != tt.status || got != message(tt.answer) || !slices.Equal(dad.told, tt.told) {
 			t.Errorf("PUT %s %s = %d %s and told %q, want %d %s and %q", tt.path, tt.form, w.Code, got, dad.told, tt.status, message(tt.answer), tt.told)

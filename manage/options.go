@@ -42,6 +42,10 @@ type Options struct {
 	// RequireToken makes reading need the token too. Only /ready, /alive, /startup, /metrics and the
 	// dashboard's static files stay open, and without the token they omit entity IDs and error texts.
 	RequireToken bool
+	// OpenReads is the opposite of RequireToken: everybody who reaches the port can read without the token,
+	// including the IDs of entities and dead letters. States and payloads still need it. A Token needs
+	// exactly one of the two.
+	OpenReads bool
 	// AllowCalls lets a client with the token call any declared method or view of this node's entity
 	// types, as "troupe call" does. It needs a Token.
 	AllowCalls bool
@@ -86,6 +90,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+// chooseReads is the refusal of a Token alone. The handler cannot know which machines reach it, and a
+// program with a token looks protected although its reads are not.
+const chooseReads = "a Token alone does not protect reads, which show the IDs of entities and dead letters; choose one of:\n" +
+	"\tmanage.Options{Token: token, RequireToken: true} // reads need the token too\n" +
+	"\tmanage.Options{Token: token, OpenReads: true}    // everybody who reaches the port can read"
+
 // check tells all that is wrong with the options together.
 func (o Options) check() error {
 	var found problems.List
@@ -97,6 +107,8 @@ func (o Options) check() error {
 	}
 	found.Check(o.ReadToken == "" || o.Token != "" && o.Token != o.ReadToken, "ReadToken needs a Token that differs from it")
 	found.Check(!o.RequireToken || o.Token != "", "RequireToken needs a Token")
+	found.Check(!o.RequireToken || !o.OpenReads, "RequireToken and OpenReads exclude each other")
+	found.Check(o.Token == "" || o.RequireToken || o.OpenReads, "%s", chooseReads)
 	found.Check(!o.AllowCalls || o.Token != "", "AllowCalls needs a Token")
 	found.Check(!o.AllowRepairs || o.Token != "", "AllowRepairs needs a Token")
 	for _, name := range o.Hosts {

@@ -39,7 +39,7 @@ func TestDeadLettersHideKeysInErrors(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * time.Minute)
-			h, err := manage.Handler(c.Node(0), manage.Options{Token: token})
+			h, err := manage.Handler(c.Node(0), manage.Options{Token: token, OpenReads: true})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -73,7 +73,7 @@ func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 func withWallets(t *testing.T, test func(*cluster, *entity.Client[int64], *http.Server)) {
 	withCluster(t, 0, func(c *cluster) {
 		var client *entity.Client[int64]
-		for i, o := range []manage.Options{{Token: token, AllowCalls: true}, {Token: token}, {}} {
+		for i, o := range []manage.Options{{Token: token, AllowCalls: true, OpenReads: true}, {Token: token, OpenReads: true}, {}} {
 			var errs [5]error
 			var h http.Handler
 			o.BasePath = "/ops"

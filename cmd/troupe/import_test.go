@@ -84,7 +84,7 @@ func serveImports(t *testing.T, url string) {
 	node := ok(troupe.Start(ctx, troupe.Config{Name: "import", Store: ok(postgres.Open(ctx, postgres.Config{URL: url})), Log: log}))
 	ok(entity.Join(ctx, node, entity.Sharding{Shards: 8, Limit: 5000}, products, supplier, workflow.New("import", importProducts)))
 	ok(0, node.WhenUp(ctx))
-	server := httptest.NewServer(ok(manage.Handler(node, manage.Options{Token: token, AllowCalls: true})))
+	server := httptest.NewServer(ok(manage.Handler(node, manage.Options{Token: token, AllowCalls: true, OpenReads: true})))
 	defer server.Close()
 	fmt.Println(server.URL)
 	ok(io.Copy(io.Discard, os.Stdin))

@@ -49,7 +49,7 @@ func TestIndexes(t *testing.T) {
 		c.want("why", exitProblem, `index "tag" of note can be read, but`)
 
 		c.check(c.Leave(0))
-		c.handlers[0], err = manage.Handler(c.Node(1), manage.Options{BasePath: "/ops", Token: token})
+		c.handlers[0], err = manage.Handler(c.Node(1), manage.Options{BasePath: "/ops", Token: token, OpenReads: true})
 		c.check(err)
 		time.Sleep(5 * time.Second)
 		c.want("indexes", 0, "undeclared")

@@ -70,7 +70,7 @@ func withCluster(t *testing.T, managed int, test func(*cluster), options ...trou
 			return jobs.Join(n, entity.Sharding{Shards: 6})
 		}, append(options, func(_ int, cfg *troupe.Config) { cfg.Store = c.db })...)
 		for i := range managed {
-			h, err := manage.Handler(c.Node(i), manage.Options{BasePath: "/ops", Token: token})
+			h, err := manage.Handler(c.Node(i), manage.Options{BasePath: "/ops", Token: token, OpenReads: true})
 			c.check(err)
 			c.handlers = append(c.handlers, h)
 		}

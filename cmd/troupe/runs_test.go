@@ -104,7 +104,7 @@ func (b *billing) deploy(join func(node int)) {
 		b.check(b.Restart(i))
 		join(i)
 		var err error
-		b.handlers[i], err = manage.Handler(b.Node(i), manage.Options{BasePath: "/ops", Token: token})
+		b.handlers[i], err = manage.Handler(b.Node(i), manage.Options{BasePath: "/ops", Token: token, OpenReads: true})
 		b.check(err)
 		time.Sleep(10 * time.Second)
 	}

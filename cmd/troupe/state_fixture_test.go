@@ -189,7 +189,7 @@ func (d *repairCluster) deploy(nodes int, declarations ...entity.Joinable) {
 		c.Name, c.Store, c.Log = "repairs", d.store, slog.New(slog.NewTextHandler(d, nil))
 	})
 	for i := range nodes {
-		h, err := manage.Handler(d.nodes.Node(i), manage.Options{Token: token, AllowCalls: true, AllowRepairs: true, Caller: lookUpClerk})
+		h, err := manage.Handler(d.nodes.Node(i), manage.Options{Token: token, AllowCalls: true, AllowRepairs: true, Caller: lookUpClerk, OpenReads: true})
 		d.check(err)
 		d.handlers = append(d.handlers, h)
 	}

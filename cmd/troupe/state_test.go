@@ -404,7 +404,7 @@ func TestRepairsThatAreRefused(t *testing.T) {
 		d.input = "ann\nbob \n"
 		d.want("state erase -y customer --ids -", exitUsage, "line 2")
 		d.set("ledger a", `{"seq":0,"state":1}`, exitFailure, "event-sourced")
-		h, err := manage.Handler(d.nodes.Node(0), manage.Options{Token: token, AllowCalls: true})
+		h, err := manage.Handler(d.nodes.Node(0), manage.Options{Token: token, AllowCalls: true, OpenReads: true})
 		d.check(err)
 		d.handlers[0] = h
 		d.want("state erase -y customer ann", exitDenied, "AllowRepairs")

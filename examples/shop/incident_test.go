@@ -111,7 +111,7 @@ func (in *incident) join(ctx context.Context, n *troupe.Node, s *shop) (incident
 	if err != nil {
 		return incidentNode{}, err
 	}
-	handler, err := manage.Handler(n, manage.Options{Token: onCallToken, AllowRepairs: true})
+	handler, err := manage.Handler(n, manage.Options{Token: onCallToken, AllowRepairs: true, OpenReads: true})
 	return incidentNode{ctx, checkout.From(ctx), handler}, err
 }
 

@@ -56,7 +56,7 @@ func TestAcceptanceRepairsOutlastARollback(t *testing.T) {
 	tallies, err := entity.Stored[int]("tally").Join(node, entity.Sharding{Shards: 1})
 	check(t, err)
 	const token = "0123456789abcdef"
-	handler, err := manage.Handler(node, manage.Options{Token: token, AllowRepairs: true})
+	handler, err := manage.Handler(node, manage.Options{Token: token, AllowRepairs: true, OpenReads: true})
 	check(t, err)
 	set := func(id, want string) {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "/entity/state?type=tally&id="+id, strings.NewReader(`{"seq":0,"state":40}`))

@@ -150,7 +150,7 @@ func changeCartsWithOldCode(t *testing.T, codec wire.Codec, shared troupetest.Op
 	defer cluster.Close()
 	api := gateway.New(gateway.AllowAll)
 	gateway.Post(api, "/carts/{id}", cluster.App(1), add, gateway.AllowUnknownFields())
-	ops := must(manage.Handler(cluster.Node(2), manage.Options{Token: token, AllowRepairs: true}))
+	ops := must(manage.Handler(cluster.Node(2), manage.Options{Token: token, AllowRepairs: true, OpenReads: true}))
 	for i := range 10 {
 		id := fmt.Sprint(i)
 		if _, err := move(t.Context(), cluster.App(0), id, true); !errors.Is(err, errUndone) {

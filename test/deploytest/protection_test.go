@@ -80,7 +80,7 @@ func accept(t *testing.T, n *troupe.Node, refusal any) {
 	if command == nil {
 		t.Fatalf("want a command in: %v", refusal)
 	}
-	ops := must(manage.Handler(n, manage.Options{Token: token}))
+	ops := must(manage.Handler(n, manage.Options{Token: token, OpenReads: true}))
 	wantText(t, request(ops, "PUT", "/findings/accepted?id="+command[1], ""), "200", "is accepted")
 }
 
@@ -248,7 +248,7 @@ func TestAFieldIsRemovedByItsPath(t *testing.T) {
 
 func TestARepairErasesNoField(t *testing.T) {
 	atSite(t, func(s *site) {
-		ops := must(manage.Handler(rolledBack(s).node, manage.Options{Token: token, AllowRepairs: true}))
+		ops := must(manage.Handler(rolledBack(s).node, manage.Options{Token: token, AllowRepairs: true, OpenReads: true}))
 		wantText(s.T, request(ops, "PUT", "/entity/state?type=cart&id=ann", `{"base":{"Total":1},"state":{"Total":5}}`), "would erase")
 		wantText(s.T, request(ops, "PUT", "/findings/accepted?id=Gift", ""), "400", "8 hexadecimal digits")
 	})

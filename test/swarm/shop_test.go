@@ -57,7 +57,7 @@ func (l *lifetime) joinShop(a *app, n *troupe.Node) (err error) {
 	joins := map[string]func() error{
 		"payments": s.joinPayments, "orders": s.joinOrders, "people": s.joinPeople, "stock": s.joinStock, "coupons": s.joinCoupons, "ticker": s.joinTicker,
 	}
-	s.management, err = manage.Handler(n, manage.Options{Token: token, AllowRepairs: true})
+	s.management, err = manage.Handler(n, manage.Options{Token: token, AllowRepairs: true, OpenReads: true})
 	for _, feature := range l.enabled(shopFeatures) {
 		err = errors.Join(err, joins[feature]())
 	}

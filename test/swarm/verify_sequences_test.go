@@ -48,7 +48,7 @@ func (v *verifier) retryRejected() {
 		return
 	}
 	time.Sleep(time.Until(v.db.Disarm()))
-	api, err := manage.Handler(v.app.node, manage.Options{Token: token})
+	api, err := manage.Handler(v.app.node, manage.Options{Token: token, OpenReads: true})
 	if err != nil {
 		v.failf("operator: %v", err)
 		return

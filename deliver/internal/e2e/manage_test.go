@@ -28,7 +28,7 @@ func TestManagementRoutes(t *testing.T) {
 		}
 		a.start(1)
 		a.send("a", "x")
-		handler, err := manage.Handler(a.Node(0), manage.Options{Token: token})
+		handler, err := manage.Handler(a.Node(0), manage.Options{Token: token, OpenReads: true})
 		a.is(err, nil)
 		for _, tt := range []struct{ request, token, want string }{
 			{"GET /inbox ", "", `^200.*"pending":0,"deadLetters":1`},

@@ -22,7 +22,7 @@ var errOutage = fmt.Errorf("the bank is down: %w", entity.ErrTemporary)
 func (a *app) api(request, want string) []byte {
 	a.t.Helper()
 	const token = "0123456789abcdef"
-	handler, err := manage.Handler(a.Node(0), manage.Options{Token: token})
+	handler, err := manage.Handler(a.Node(0), manage.Options{Token: token, OpenReads: true})
 	a.is(err, nil)
 	parts, w := strings.Split(request+" ", " "), httptest.NewRecorder()
 	r := httptest.NewRequestWithContext(a.t.Context(), parts[0], parts[1], strings.NewReader(parts[2]))

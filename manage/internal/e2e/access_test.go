@@ -104,7 +104,7 @@ func TestRequireToken(t *testing.T) {
 
 func TestDNSRebinding(t *testing.T) {
 	t.Parallel()
-	c := startManaged(t, 1, manage.Options{Token: pageToken, Hosts: []string{"Ops.example"}})
+	c := startManaged(t, 1, manage.Options{Token: pageToken, Hosts: []string{"Ops.example"}, OpenReads: true})
 	server := httptest.NewServer(c.App(0))
 	defer server.Close()
 	direct, _ := url.Parse(server.URL)

@@ -31,7 +31,7 @@ func TestAnIndexIsSearchedInChromium(t *testing.T) {
 	c := troupetest.New(t, 1, func(n *troupe.Node) (_ http.Handler, err error) {
 		offices, err = typ.Join(n, entity.Sharding{Shards: 4})
 		p.Check(err)
-		return manage.Handler(n, manage.Options{Token: secret})
+		return manage.Handler(n, manage.Options{Token: secret, OpenReads: true})
 	}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
 	for floor := 1; floor <= 23; floor++ {
 		_, err := open(t.Context(), offices, fmt.Sprint("a&b ", floor), floor)

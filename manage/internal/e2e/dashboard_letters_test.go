@@ -50,7 +50,7 @@ func TestRecoveryFromABadDayInChromium(t *testing.T) {
 	c := troupetest.New(t, 1, func(n *troupe.Node) (_ http.Handler, err error) {
 		ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, typ, pay)
 		p.Check(err)
-		return manage.Handler(n, manage.Options{Token: pageToken})
+		return manage.Handler(n, manage.Options{Token: pageToken, OpenReads: true})
 	}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
 	for _, text := range []string{"1", "2", "3"} {
 		p.Check(write.SendDurable(ctx, typ.From(ctx), "a&b", text))

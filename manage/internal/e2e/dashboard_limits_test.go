@@ -29,7 +29,7 @@ func TestChangingALimitInChromium(t *testing.T) {
 	c := troupetest.New(t, 1, func(n *troupe.Node) (_ http.Handler, err error) {
 		ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, model, ask)
 		p.Check(err)
-		return manage.Handler(n, manage.Options{Token: pageToken})
+		return manage.Handler(n, manage.Options{Token: pageToken, OpenReads: true})
 	}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
 	server := httptest.NewServer(c.App(0))
 	defer server.Close()

@@ -40,7 +40,7 @@ func TestRepairsInChromium(t *testing.T) {
 		failing := projection.AtLeastOnce(func(context.Context, []projection.Event) error { return errors.New(markup) }, nil)
 		_, err = projection.Join(n, typ.From(ctx), projection.Config{Name: "report", Handler: failing})
 		p.Check(errors.Join(err, fill.SendDurable(ctx, typ.From(ctx), "a&b", markup+"\u202e")))
-		return manage.Handler(n, manage.Options{Token: pageToken, AllowRepairs: true})
+		return manage.Handler(n, manage.Options{Token: pageToken, AllowRepairs: true, OpenReads: true})
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 	server := httptest.NewServer(c.App(0))
 	defer server.Close()

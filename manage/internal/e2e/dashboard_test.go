@@ -38,7 +38,7 @@ func TestDashboardInChromium(t *testing.T) {
 	}
 	c := troupetest.New(t, 3, func(n *troupe.Node) (a app, err error) {
 		if a.notes, err = notes.Join(n, entity.Sharding{Shards: 12}); err == nil {
-			a.handler, err = manage.Handler(n, manage.Options{BasePath: "/ops", Token: pageToken})
+			a.handler, err = manage.Handler(n, manage.Options{BasePath: "/ops", Token: pageToken, OpenReads: true})
 		}
 		return a, err
 	}, releasetest.NextOn(2), func(_ int, c *troupe.Config) {

@@ -46,7 +46,7 @@ func TestARunsPageShowsItsUndosInChromium(t *testing.T) {
 	c := troupetest.New(t, 1, func(n *troupe.Node) (_ http.Handler, err error) {
 		ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, pay)
 		p.Check(err)
-		return manage.Handler(n, manage.Options{Token: pageToken})
+		return manage.Handler(n, manage.Options{Token: pageToken, OpenReads: true})
 	}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
 	p.Check(paid.SendOrStart(ctx, pay.From(ctx), "order", time.Hour, 1))
 	p.Check(paid.SendOrStart(ctx, pay.From(ctx), "ended", time.Duration(0), 1))

@@ -213,7 +213,7 @@ func TestUndeclaredWorkflowInChromium(t *testing.T) {
 			runs, err := old.Join(n)
 			succeed(t, err, runs.Start(t.Context(), markup, 0))
 		}
-		return manage.Handler(n, manage.Options{Token: pageToken})
+		return manage.Handler(n, manage.Options{Token: pageToken, OpenReads: true})
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 	removed.Store(true)
 	succeed(t, c.Restart(0))
@@ -255,7 +255,7 @@ func TestFailedItemsAndADivergenceInChromium(t *testing.T) {
 	c := troupetest.New(t, 1, func(n *troupe.Node) (http.Handler, error) {
 		ctx, err := entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, rows, fickle)
 		succeed(t, err, rows.From(ctx).Start(ctx, "a", 0), fickle.From(ctx).Start(ctx, "b", 0))
-		return manage.Handler(n, manage.Options{Token: pageToken})
+		return manage.Handler(n, manage.Options{Token: pageToken, OpenReads: true})
 	}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
 	server := httptest.NewServer(c.App(0))
 	defer server.Close()

@@ -108,7 +108,7 @@ func newParcels(t *testing.T) *parcels {
 		a.ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 6}, s.carrier, s.ship, s.order, printer, s.merchants, s.parcels, s.text, s.delivery)
 		if err == nil {
 			a.api = s.api(a.ctx, n)
-			a.Handler, err = manage.Handler(n, manage.Options{Token: pageToken, ReadToken: readToken, AllowCalls: true, AllowRepairs: true})
+			a.Handler, err = manage.Handler(n, manage.Options{Token: pageToken, ReadToken: readToken, AllowCalls: true, AllowRepairs: true, OpenReads: true})
 		}
 		return a, err
 	}, func(_ int, c *troupe.Config) {

@@ -47,7 +47,7 @@ func TestScreenshotOfARun(t *testing.T) {
 	defer n.Kill()
 	runs, err := exampleCheckout().Join(n)
 	p.Check(err)
-	handler, err := manage.Handler(n, manage.Options{Token: pageToken})
+	handler, err := manage.Handler(n, manage.Options{Token: pageToken, OpenReads: true})
 	p.Check(err)
 	server := httptest.NewServer(handler)
 	defer server.Close()

@@ -40,7 +40,7 @@ func TestTheTimelineHasOutagesAndChangesOfAllNodes(t *testing.T) {
 		c := troupetest.New(t, 2, func(n *troupe.Node) (http.Handler, error) {
 			_, err := entity.Stored[int]("wallet").Join(n)
 			succeed(t, err)
-			return manage.Handler(n, manage.Options{Token: pageToken, AllowRepairs: true})
+			return manage.Handler(n, manage.Options{Token: pageToken, AllowRepairs: true, OpenReads: true})
 		}, func(_ int, c *troupe.Config) { c.Store = db })
 		send := func(node int, method, path, body string) []byte {
 			r, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()

@@ -152,7 +152,7 @@ func newShops(t *testing.T, size int, fixed *atomic.Bool) *troupetest.Cluster[sh
 		s.ledgers, errs[0] = ledgers.Join(n, entity.Sharding{Shards: 6})
 		s.orders, errs[1] = order.Join(n, entity.Sharding{Shards: 6})
 		_, errs[2] = shipping.Join(n, entity.Sharding{Shards: 6})
-		s.Handler, errs[3] = manage.Handler(n, manage.Options{Token: pageToken})
+		s.Handler, errs[3] = manage.Handler(n, manage.Options{Token: pageToken, OpenReads: true})
 		return s, errors.Join(errs[:]...)
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 }

@@ -121,7 +121,7 @@ func wantHTTP(t *testing.T, n *troupe.Node, method, path, want string) {
 	r, w := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader("operation="+operation)), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+token)
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	must(manage.Handler(n, manage.Options{Token: token})).ServeHTTP(w, r)
+	must(manage.Handler(n, manage.Options{Token: token, OpenReads: true})).ServeHTTP(w, r)
 	if got := fmt.Sprint(w.Code, w.Body); !strings.Contains(got, want) {
 		t.Fatalf("%s %s = %s, want %s", method, path, got, want)
 	}

@@ -193,7 +193,7 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 	runs, err := approving("flow").Join(n, entity.Sharding{Shards: 2})
 	must(t, err)
 	const token = "a-token-of-sufficient-length"
-	handler, err := manage.Handler(n, manage.Options{Token: token})
+	handler, err := manage.Handler(n, manage.Options{Token: token, OpenReads: true})
 	must(t, err)
 	ids := make([]string, deleted+kept)
 	for i := range ids {

@@ -103,7 +103,7 @@ func (d *badDay) put(path, form, want string) {
 	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, path, strings.NewReader(form))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Authorization", "Bearer "+token)
-	must(manage.Handler(d.node, manage.Options{Token: token})).ServeHTTP(w, r)
+	must(manage.Handler(d.node, manage.Options{Token: token, RequireToken: true})).ServeHTTP(w, r)
 	equal(fmt.Sprint(want, " in ", w.Body), strings.Contains(w.Body.String(), want), true)
 }
 

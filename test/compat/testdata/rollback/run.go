@@ -65,7 +65,7 @@ func joinRuns(node *troupe.Node) (subjects []subject) {
 	check(slots.Join(node, sharding))
 	check(diary.Join(node, sharding))
 	children = must(child.Join(node, sharding))
-	management = must(manage.Handler(node, manage.Options{Token: token}))
+	management = must(manage.Handler(node, manage.Options{Token: token, RequireToken: true}))
 	orderRuns = must(orders.Join(node, sharding))
 	for _, c := range slices.Concat(runCases, refundCases, renewedCases, sweepCases) {
 		declared := newWorkflow(c.name, func(w workflow.Ctx, from int) (string, error) {
