@@ -26,7 +26,7 @@ import (
 )
 
 // A server puts a real PostgreSQL on the virtual clock. The nodes use the real store, whose transactions are one
-// message each. One real session executes them in turn while the clock stands still. Each then takes its measured
+// round trip each. One real session executes them in turn while the clock stands still. Each then takes its measured
 // CPU time on one of the virtual cores, a round trip, and a flush if it has written. No lock is ever contended,
 // and the session's caches are always warm, which flatters the product.
 type server struct {
@@ -97,30 +97,61 @@ func (s *server) serve(conn net.Conn) {
 		client.Send(&pgproto3.ParameterStatus{Name: name, Value: value})
 	}
 	client.Send(&pgproto3.ReadyForQuery{TxStatus: 'I'})
+	var next request
 	for err := client.Flush(); err == nil; {
 		message, _ := client.Receive()
 		switch m := message.(type) {
+		case *pgproto3.Parse, *pgproto3.Bind, *pgproto3.Execute:
+			next.add(m)
 		case *pgproto3.Query:
-			_, err = conn.Write(s.query(m.String))
+			next.add(m)
+			_, err = conn.Write(s.query(next))
+			next = request{}
 		case nil, *pgproto3.Terminate:
 			return
 		default:
-			panic(fmt.Sprintf("this server knows only the simple query protocol, and no %T", m))
+			panic(fmt.Sprintf("this server knows only portals and queries, and no %T", m))
 		}
 	}
 }
 
-var subject = regexp.MustCompile(`(?:FROM|INTO|UPDATE|SELECT) ((?:journal|inbox|projection|shards|state|runners|leases|rings|clusters)\w*)`)
+// A request has the messages of one transaction.
+type request struct {
+	messages []byte
+	text     []byte // its statements, and the parameters that are text
+}
 
-func (s *server) query(sql string) []byte {
+func (r *request) add(message pgproto3.FrontendMessage) {
+	r.messages, _ = message.Encode(r.messages) // it was decoded from this form
+	switch m := message.(type) {
+	case *pgproto3.Parse:
+		r.text = append(r.text, m.Query...)
+	case *pgproto3.Query:
+		r.text = append(r.text, m.String...)
+	case *pgproto3.Bind:
+		for i, value := range m.Parameters {
+			if m.ParameterFormatCodes[i] == pgproto3.TextFormat {
+				r.text = append(r.text, value...)
+			}
+		}
+	}
+	r.text = append(r.text, '\n')
+}
+
+var subject = regexp.MustCompile(`(?:FROM|INTO|UPDATE|SELECT) (?:"troupe"\.)?((?:journal|inbox|projection|shards|state|runners|leases|rings|clusters)\w*)`)
+
+func (s *server) query(r request) []byte {
+	sql := string(r.text)
 	s.cores <- struct{}{}
 	s.mu.Lock()
 	if time.Since(s.clock) > 20*time.Millisecond {
 		s.clock = time.Now()
-		s.exchange(fmt.Sprintf("SET virtual.now = '%s'", s.clock.Format(time.RFC3339Nano)))
+		var set request
+		set.add(&pgproto3.Query{String: fmt.Sprintf("SET virtual.now = '%s'", s.clock.Format(time.RFC3339Nano))})
+		s.exchange(set)
 		s.spent()
 	}
-	reply, statements := s.exchange(sql)
+	reply, statements := s.exchange(r)
 	cost := min(s.spent(), 50*time.Millisecond)
 	s.mu.Unlock()
 	delay := s.delay.Load()
@@ -163,9 +194,8 @@ func (s *server) spent() (d time.Duration) {
 	return d
 }
 
-func (s *server) exchange(sql string) (reply []byte, statements int) {
-	request, _ := (&pgproto3.Query{String: sql}).Encode(nil)
-	if _, err := s.session.Write(request); err != nil {
+func (s *server) exchange(r request) (reply []byte, statements int) {
+	if _, err := s.session.Write(r.messages); err != nil {
 		panic(err)
 	}
 	for {

@@ -56,8 +56,7 @@ func (b backup) Reminders(ctx context.Context, r store.Ring, entity, from string
 func (b backup) Receive(ctx context.Context, r store.Ring, entities []string, now int64) (_ []store.MessagePage, err error) {
 	pages := make([]store.MessagePage, len(entities))
 	for i := 0; i < len(pages) && err == nil; i++ {
-		var where script
-		where.add(`type = $1 AND entity = $2 AND due <= $3 AND reminder = '' AND sent <> -1`, r.Type, store.EntityKey(entities[i]), now)
+		where := newFragment(`type = $1 AND entity = $2 AND due <= $3 AND reminder = '' AND sent <> -1`, r.Type, store.EntityKey(entities[i]), now)
 		pages[i].Messages, err = b.store.messagePage(ctx, r.Cluster, where, `due, id`, store.ReceiveMessages)
 	}
 	return pages, err

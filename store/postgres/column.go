@@ -1,9 +1,11 @@
 package postgres
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
-// A column builds an array literal. The server parses it as one token, which is much cheaper than
-// an ARRAY expression with one constant for each element.
+// A column builds the text of an array.
 type column []byte
 
 func (c *column) int(n int64) { *c = strconv.AppendInt(append(*c, ','), n, 10) }
@@ -20,8 +22,24 @@ func (c *column) text(s string) {
 	*c = b
 }
 
-func (c column) appendLiteral(b []byte) []byte {
-	return append(appendEscaped(append(b, `E'{`...), c[min(1, len(c)):]), `}'`...)
+// appendArray appends the text of the array.
+func (c column) appendArray(b []byte) []byte {
+	b = slices.Grow(b, len(c)+2)
+	return append(append(append(b, '{'), c[min(1, len(c)):]...), '}')
+}
+
+func textColumn(values []string) (c column) {
+	for _, v := range values {
+		c.text(v)
+	}
+	return c
+}
+
+func intColumn(values []int64) (c column) {
+	for _, v := range values {
+		c.int(v)
+	}
+	return c
 }
 
 // blobs are the columns that locate byte strings in a shared payload.
@@ -42,10 +60,13 @@ type functionCall struct {
 	args argumentList
 }
 
+// A composite is written as a row with these fields.
+type composite []any
+
 // A boolean is written as true or false.
 type boolean bool
 
-// A number is written as an untyped literal, which needs neither a cast nor a conversion. It is for a function's argument.
+// A number is written without a type, so it needs neither a cast nor a conversion. It is for a function's argument.
 type number int64
 
 // A null is written as NULL.

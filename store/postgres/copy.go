@@ -88,9 +88,9 @@ func (c *copyTarget) Begin(ctx context.Context) (occupied string, err error) {
 		return occupied, err
 	}
 	var create, prepare script
-	create.add(`DO $1`, admitNodes)
+	create.add(`DO $1`, literal(admitNodes))
 	migrator{schema: c.store.schema}.addMigrations(&create)
-	create.add(`DO $1`, blockNodes)
+	create.add(`DO $1`, literal(blockNodes))
 	create.add(`COMMIT`)
 	if err := c.run(ctx, &create); err != nil {
 		return "", err
@@ -126,9 +126,9 @@ func (c *copyTarget) beginEmpty(ctx context.Context) (occupied string, err error
 	begin.add(`BEGIN`)
 	begin.add(`SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('transaction_timeout', 'idle_in_transaction_session_timeout')`)
 	begin.add(`SELECT set_config('lock_timeout', $1, true)`, milliseconds(min(copyLockWait, c.store.timeout/2)))
-	begin.add(`SELECT pg_advisory_xact_lock($1, hashtext($2))`, number(copyLock), c.store.schema)
+	begin.add(`SELECT pg_advisory_xact_lock($1, hashtext($2))`, number(copyLock), literal(c.store.schema))
 	begin.add(`SELECT name FROM string_to_array($1, ', ') names, unnest(names) name WHERE to_regclass(name) IS NOT NULL AND (`+versionTable+`) IS NOT NULL`,
-		copyTables()).into(&name).each(func() { existing = append(existing, name) })
+		literal(copyTables())).into(&name).each(func() { existing = append(existing, name) })
 	if err := c.run(ctx, &begin); err != nil || len(existing) == 0 {
 		return "", err
 	}
@@ -170,7 +170,7 @@ func (c *copyTarget) Write(ctx context.Context, t storecopy.Table, rows []storec
 
 func (c *copyTarget) SetLastID(ctx context.Context, t storecopy.Table, id int64) error {
 	var s script
-	s.add(`SELECT setval(pg_get_serial_sequence($1, 'id'), greatest($2, 1), $2 > 0)`, t.Name, id)
+	s.add(`SELECT setval(pg_get_serial_sequence($1, 'id'), greatest($2, 1), $2 > 0)`, literal(t.Name), id)
 	return c.run(ctx, &s)
 }
 
@@ -188,7 +188,7 @@ func (c *copyTarget) Read(ctx context.Context, t storecopy.Table, each func(stor
 func (c *copyTarget) Commit(ctx context.Context) error {
 	var s script
 	if c.loading {
-		s.add(`DO $1`, admitNodes)
+		s.add(`DO $1`, literal(admitNodes))
 	}
 	s.add(barrier)
 	s.add(`COMMIT`)

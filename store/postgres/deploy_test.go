@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -76,14 +76,12 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// gooseOn returns the migration tool as release 0.1.0 configures it.
+// gooseOn returns the migration tool as release 0.1.0 configures it, with the migrations that releases up to 0.12.0 applied.
 func gooseOn(t testing.TB, c Config) *goose.Provider {
 	t.Helper()
 	db := stdlib.OpenDB(*session(t, c).Config())
 	t.Cleanup(func() { db.Close() })
-	files, err := fs.Sub(migrations, "migrations")
-	must(t, err)
-	p, err := goose.NewProvider(goose.DialectPostgres, db, files, goose.WithTableName("migrations"))
+	p, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("testdata/migrations"), goose.WithTableName("migrations"))
 	must(t, err)
 	return p
 }

@@ -10,7 +10,7 @@ import (
 
 var _ store.Indexer = (*Store)(nil)
 
-// See migration 15.
+// The table is that of migration 15.
 const entriesOfIndex = ` FROM journal_index_entries WHERE cluster = $1 AND type = $2 AND name = $3 AND length(key) > 0`
 
 // IndexRows implements [store.Indexer].

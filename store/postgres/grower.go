@@ -111,7 +111,7 @@ func (g *grower) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = conn.Exec(ctx, `SELECT set_config(name, $1, false) FROM pg_settings WHERE name = 'idle_session_timeout'`, milliseconds(2*extraIdle))
+	_, err = conn.Exec(ctx, `SELECT set_config(name, $1, false) FROM pg_settings WHERE name = 'idle_session_timeout'`, string(milliseconds(2*extraIdle)))
 	if err != nil {
 		_ = conn.Close(ctx) // the first error is the cause
 		return err

@@ -44,11 +44,10 @@ func (s *Store) queryInbox(ctx context.Context, what, name string, v hintView, a
 		after = number(v.timed.id)
 	}
 	var state string
-	q.add(`SELECT inbox_start($1)`, argumentList{boolean(v.probe), v.cluster, after}).raw = func(values [][]byte) error {
+	q.addCall(`SELECT $1`, functionCall{"inbox_start", argumentList{boolean(v.probe), v.cluster, after}}).raw = func(values [][]byte) error {
 		state = string(values[0])
 		return nil
 	}
-	defer q.release()
 	add(q)
 	if err := s.query(ctx, what, name, q); err != nil {
 		return 0, false, err
@@ -72,7 +71,7 @@ func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
 		var admitted bool
 		var report string
 		_, valid, err := s.queryInbox(ctx, "enqueue for", b.Ring.String(), v, func(q *script) {
-			q.add(`SELECT admitted, backlogs, CASE WHEN admitted THEN $2 END FROM $1`,
+			q.addCall(`SELECT admitted, backlogs, CASE WHEN admitted THEN $2 END FROM $1`,
 				admitCall(&b, recipients, added, v), insertCall(b.Ring.Cluster, b.Messages)).raw = func(values [][]byte) error {
 				admitted, report = string(values[0]) == "t", string(values[1])
 				return nil
@@ -117,7 +116,7 @@ func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, no
 				r.Cluster, r.Type, entity, floors, number(max(v.timed.due, 1)), number(now),
 				number(store.ReceiveMessages), number(store.ReceiveBytes), number(store.PageBytes),
 			}
-			q.add(`SELECT id, `+messageColumns+`, entity FROM inbox_pages($1)`, args).raw = func(values [][]byte) error {
+			q.addCall(`SELECT id, `+messageColumns+`, entity FROM $1`, functionCall{"inbox_pages", args}).raw = func(values [][]byte) error {
 				row, i := textRow{values: values}, index[string(values[dataColumn+1])]
 				m := row.message()
 				if received++; m.Due == 0 && heads[i] == 0 {

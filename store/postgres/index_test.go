@@ -20,14 +20,17 @@ import (
 func outdated(t *testing.T) (*postgrestest.Server, Config, *pgx.Conn) {
 	server := pgtest.New(t)
 	c := Config{URL: server.URL(), Schema: "troupe"}
+	admin := migratedTo(t, c, 27)
+	// Today's store writes the rows. It can use version 27, and must not migrate it, since there is no way back.
+	execute(t, admin, fmt.Sprintf(`INSERT INTO migrations (version_id, is_applied) VALUES (%d, true)`, len(steps())))
 	s := connect(t, c)
 	must(t, s.Claim(t.Context(), owner))
 	w := store.Write{Tenure: owner, Entity: "a", Events: []store.Record{{Seq: 1, Name: "e"}}, Snapshot: &store.Snapshot{Record: store.Record{Seq: 1, Name: "s"}}}
 	w.Mail.Outbox = []store.Message{{Type: wallets.Type, Entity: "a", Reminder: "r", Position: store.Position{Due: 5}}}
 	must(t, s.Commit(t.Context(), store.Batch{Writer: "w", Number: 1, Writes: []store.Write{w}}))
 	must(t, s.Close())
+	execute(t, admin, `DELETE FROM migrations WHERE version_id > 27`)
 	must(t, errOf(gooseOn(t, c).DownTo(t.Context(), 8)))
-	admin := session(t, c)
 	execute(t, admin, `ALTER ROLE postgres SET statement_timeout = '300ms'`, `ALTER ROLE postgres SET lock_timeout = '100ms'`)
 	return server, c, admin
 }
@@ -118,9 +121,7 @@ func TestNoMigrateReportsAMissingIndex(t *testing.T) {
 
 func TestMigrationNamesTheTransactionThatHoldsItsTable(t *testing.T) {
 	c := fresh(t)
-	must(t, Migrate(t.Context(), c))
-	must(t, errOf(gooseOn(t, c).DownTo(t.Context(), 6)))
-	backup := session(t, c)
+	backup := migratedTo(t, c, 6)
 	execute(t, backup, `BEGIN; SELECT FROM shards`)
 	want := fmt.Sprintf("process %d ", backup.PgConn().PID())
 	if err := Migrate(t.Context(), c); err == nil || !strings.Contains(err.Error(), want) {

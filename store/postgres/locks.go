@@ -31,7 +31,7 @@ func at(r store.Ring) *change {
 	return c
 }
 
-// do adds a statement.
+// do adds a statement. The arguments must be copies, because the caller may stop waiting before they are sent.
 func (c *change) do(sql string, args ...any) *result {
 	return c.add(sql, append([]any{c.ring.Cluster, c.ring.Type}, args...)...)
 }
@@ -61,7 +61,7 @@ RETURNING token`
 	var token int64
 	c := at(r)
 	c.do(count, seat.Runner)
-	c.do(sit, seat.Runner, seat.Note, ttl).into(&token)
+	c.do(sit, seat.Runner, slices.Clone(seat.Note), ttl).into(&token)
 	if err := s.carry(ctx, "sit down in", c); err != nil {
 		return 0, err
 	}
@@ -113,7 +113,7 @@ WHERE r.cluster = $1 AND r.type = $2
 ON CONFLICT (ring, shard) DO UPDATE SET token = excluded.token, term = excluded.term, n = excluded.n`
 	c := at(r)
 	c.shards = len(shards)
-	c.do(take, runner, int64(token), shards)
+	c.do(take, runner, int64(token), slices.Clone(shards))
 	if err := s.carry(ctx, "take shards of", c); err != nil {
 		return nil, err
 	}

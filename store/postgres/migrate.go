@@ -45,15 +45,15 @@ func Migrate(ctx context.Context, c Config) error {
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// steps returns the Up part of each migration. Step i leads to version i+1.
-func steps() (up []string) {
+// steps returns the migrations. Step i leads to version i+1. A function is defined only by the last step that has changed
+// it, unless a trigger needs it sooner. That is enough, because one transaction applies all missing steps.
+func steps() (all []string) {
 	files, _ := migrations.ReadDir("migrations") // embedded files are always readable
 	for _, f := range files {
 		text, _ := migrations.ReadFile("migrations/" + f.Name())
-		sql, _, _ := strings.Cut(string(text), "-- +goose Down")
-		up = append(up, sql)
+		all = append(all, string(text))
 	}
-	return up
+	return all
 }
 
 // objects returns what the migrations create.
@@ -62,8 +62,8 @@ var objects = sync.OnceValue(func() pgtables.Objects { return pgtables.ObjectsOf
 // storeTables returns an SQL array of the store's tables, with the version table.
 func storeTables() string { return `array_append(` + objects().Tables + `, ` + versionTable + `)` }
 
-// A migrator applies migrations. The files, the version table and the lock are those of earlier
-// releases, which run goose. Goose itself is not used because it holds locks across round trips.
+// A migrator applies migrations. The version table has the form of goose's. Goose itself is not used
+// because it holds locks across round trips.
 type migrator struct {
 	pool   pool
 	schema string
@@ -146,7 +146,7 @@ func (m migrator) apply(ctx context.Context) error {
 func (m migrator) addMigrations(s *script) {
 	s.add(`SELECT set_config(name, '0', true)` + fromTimeouts)
 	s.add(`SELECT pg_advisory_xact_lock($1)`, lock)
-	s.add(`DO $1`, migrationBlock(m.schema))
+	s.add(`DO $1`, literal(migrationBlock(m.schema)))
 }
 
 // migrationBlock returns the PL/pgSQL block that applies the missing migrations. The schema must be the search path.

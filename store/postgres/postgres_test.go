@@ -143,33 +143,6 @@ func TestOpenOfManyAtOnce(t *testing.T) {
 	wg.Wait()
 }
 
-// TestMigrations: a schema of any earlier version is brought up to date with what
-// is in it, and every step can be taken back.
-func TestMigrations(t *testing.T) {
-	c := fresh(t)
-	s := connect(t, c)
-	defer s.Close()
-	if _, err := s.Acquire(t.Context(), "lease", "a", time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	p := gooseOn(t, c)
-	as := store.Tenure{Shard: store.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: store.Epoch{Term: 1}}
-	for _, version := range []int64{2, 1, 0} {
-		if _, err := p.DownTo(t.Context(), version); err != nil {
-			t.Fatalf("down to version %d: %v", version, err)
-		}
-		if err := connect(t, c).Close(); err != nil {
-			t.Fatal(err)
-		}
-		if h, err := s.Holder(t.Context(), "lease"); err != nil || (h.Owner == "a") != (version > 0) {
-			t.Errorf("Holder in a schema of version %d = %+v, %v; want a if there were leases", version, h, err)
-		}
-		if err := s.Claim(t.Context(), as); err != nil {
-			t.Errorf("Claim in a schema of version %d = %v", version, err)
-		}
-	}
-}
-
 // TestServerClock: without a test's clock, time is the server's.
 func TestServerClock(t *testing.T) {
 	s := connect(t, fresh(t))

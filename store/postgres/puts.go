@@ -25,8 +25,7 @@ func (s *Store) putMany(ctx context.Context, all []*puts.Put) error {
 		at.int(int64(p.At))
 		values.add(&payload, p.Value)
 	}
-	var list script
-	list.add(`unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::text[], $7::bigint[], $8::int[], $9::int[])`,
+	list := newFragment(`unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::text[], $7::bigint[], $8::int[], $9::int[])`,
 		cluster, typ, shard, term, n, key, at, values.at, values.size)
 	q := indexed()
 	q.add(`

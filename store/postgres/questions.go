@@ -56,7 +56,7 @@ func (all *questions) addTo(q *script, share int) {
 	var row textRow
 	lists := []rows{all.loads, all.results, all.shardKeys, all.ascending, all.descending}
 	args := argumentList{all.cluster, all.payload, lists, number(store.PageBytes), number(share)}
-	q.add(`SELECT * FROM journal_read_all($1)`, args).raw = func(values [][]byte) error {
+	q.addCall(`SELECT * FROM $1`, functionCall{"journal_read_all", args}).raw = func(values [][]byte) error {
 		row.values = values
 		one := all.asked[row.int(questionColumn)]
 		switch {

@@ -76,17 +76,17 @@ func (r *relayTable) exchange(ctx context.Context, mailbox string, at relayCurso
 	wake.Signal(r.used)
 	writes, checked := at.deleted < at.read || len(out) > 0, r.checked.Load()
 	q := r.begin(!writes && checked != nil && time.Since(*checked) < checkServerEvery)
-	defer q.release()
 	var text sql.NullString
 	next = relayCursor{at.read, at.read}
-	q.add(`SELECT added a,encode(data,'base64')d FROM relay_read($1,$2,$3)`, mailbox, number(at.read), number(chunksPerRead)).into(&next.read, &text).each(func() {
+	q.add(`SELECT added a,encode(data,'base64')d FROM relay_read($1,$2,$3)`, literal(mailbox), number(at.read), number(chunksPerRead)).into(&next.read, &text).each(func() {
 		data, _ := base64.StdEncoding.DecodeString(text.String) // the server has encoded it
 		in = append(in, data)
 	})
 	if writes {
 		keys, mailboxes, chunks := inLockOrder(out)
 		q.add(`SET LOCAL synchronous_commit = off`)
-		q.add(`SELECT FROM relay_write($1, $2, $3, $4, $5, $6) OFFSET 1`, mailbox, at.deleted, at.read, keys, mailboxes, chunks)
+		args := argumentList{mailbox, number(at.deleted), number(at.read), intColumn(keys), textColumn(mailboxes), chunks}
+		q.addCall(`SELECT FROM $1 OFFSET 1`, functionCall{"relay_write", args})
 	}
 	err = r.choosePool(ctx).run(ctx, q)
 	if err != nil {
@@ -104,8 +104,8 @@ func (r *relayTable) exchange(ctx context.Context, mailbox string, at relayCurso
 // bytes, so a poll sets only what its one query needs.
 func (r *relayTable) begin(onlyPolls bool) *script {
 	if onlyPolls {
-		q := &script{sql: *buffers.Get().(*[]byte), bare: true, replication: unconfirmed}
-		q.add(`SET LOCAL search_path=$1`, r.schema)
+		q := &script{bare: true, replication: unconfirmed}
+		q.add(`SET LOCAL search_path=$1`, literal(r.schema))
 		return q
 	}
 	q := shortScript(r.timeout)

@@ -9,7 +9,7 @@ import (
 var _ store.Reminders = (*Store)(nil)
 
 // messagePage reads up to limit messages that match a condition, in the order of an index.
-func (s *Store) messagePage(ctx context.Context, cluster string, where script, order string, limit int) (page []store.Message, err error) {
+func (s *Store) messagePage(ctx context.Context, cluster string, where fragment, order string, limit int) (page []store.Message, err error) {
 	q := indexed()
 	q.add(`SET LOCAL enable_sort = off`)
 	q.add(`SELECT id, `+messageColumns+` FROM (
@@ -22,15 +22,13 @@ func (s *Store) messagePage(ctx context.Context, cluster string, where script, o
 
 // Messages implements [store.Reminders].
 func (s *Store) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
-	var where script
-	where.add(`(due, id) > ($1, $2) AND sent <> -1`, after.Due, after.ID)
+	where := newFragment(`(due, id) > ($1, $2) AND sent <> -1`, after.Due, after.ID)
 	return s.messagePage(ctx, cluster, where, `due, id`, limit)
 }
 
 // Reminders implements [store.Reminders].
 func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
-	var where script
-	where.add(`type = $1 AND entity = $2 AND reminder <> '' AND reminder >= $3`, r.Type, store.EntityKey(entity), from)
+	where := newFragment(`type = $1 AND entity = $2 AND reminder <> '' AND reminder >= $3`, r.Type, store.EntityKey(entity), from)
 	return s.messagePage(ctx, r.Cluster, where, `reminder`, limit)
 }
 

@@ -31,7 +31,6 @@ FROM journal_events`+ofEntity+` AND seq > $4 ORDER BY seq LIMIT $5) TO STDOUT (F
 	(SELECT seq FROM journal_snapshots`+ofEntity+`))) TO STDOUT (FORMAT binary)`, args...)
 	page := &pageDecoder{limit: limit}
 	q.copy = page
-	defer q.release()
 	err = s.query(ctx, "load from", r.String(), q)
 	return page.history, !page.tooLarge, err
 }

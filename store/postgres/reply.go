@@ -16,6 +16,8 @@ import (
 type reply struct {
 	types   *pgtype.Map
 	pending []*result // of the statements that have not completed
+	ignored int       // statements that precede the script, and have not completed
+	unbound int       // statements and portals that the server has not bound yet
 	copy    io.Writer
 	fields  []pgconn.FieldDescription // of the current statement's columns that are scanned
 }
@@ -23,7 +25,12 @@ type reply struct {
 // take handles one message.
 func (r *reply) take(message pgproto3.BackendMessage) error {
 	current := r.pending[0]
+	if r.ignored > 0 {
+		current = new(result)
+	}
 	switch m := message.(type) {
+	case *pgproto3.BindComplete:
+		r.unbound--
 	case *pgproto3.RowDescription:
 		r.fields = r.fields[:0]
 		for _, f := range m.Fields[:min(len(current.dest), len(m.Fields))] {
@@ -36,7 +43,11 @@ func (r *reply) take(message pgproto3.BackendMessage) error {
 		return err
 	case *pgproto3.CommandComplete:
 		current.rows = pgconn.NewCommandTag(string(m.CommandTag)).RowsAffected()
-		r.pending = r.pending[1:]
+		if r.ignored > 0 {
+			r.ignored--
+		} else {
+			r.pending = r.pending[1:]
+		}
 	case *pgproto3.ErrorResponse:
 		return pgconn.ErrorResponseToPgError(m)
 	case *pgproto3.NoticeResponse:

@@ -221,18 +221,21 @@ func (r *request) addTo(q *script) *outcome {
 		r.acks, r.cancels, r.outbox, r.recalls, r.inboxes, r.cleared, r.revalued, r.plainKeys, r.uniqueKeys,
 	}
 	if mayExist := r.attempts[0].mayExist; mayExist || slices.ContainsFunc(lists, func(list rows) bool { return list != nil }) {
-		more = functionCall{"ROW", argumentList{boolean(mayExist), r.indexes.argument(), lists}}
+		more = composite{boolean(mayExist), r.indexes.argument(), lists}
 	}
 	call := functionCall{"journal_apply_all", argumentList{r.cluster, r.payload, r.parts, r.bound, r.events, r.results, more}}
 	if r.bindings != nil || r.prunings != nil || r.shards.anyExclusive() {
 		call.name = "journal_apply_all_or_wait"
 	}
-	statement, o := `SELECT * FROM $1`, &outcome{locks: r.shards.places}
-	if r.uniqueKeys != nil {
-		statement = `SELECT * FROM $1 WHERE kind <> 'undo' OR journal_undo()`
-	}
+	o := &outcome{locks: r.shards.places}
 	q.replication = alwaysWrites // the writer's row in journal_batches
-	q.add(statement, call).raw = o.take
+	if r.uniqueKeys == nil {
+		q.addCall(`SELECT * FROM $1`, call).raw = o.take
+		return o
+	}
+	// A call that fails returns no row, and its rows name the refused writes. So a later statement rolls it back.
+	q.addCall(`SELECT * FROM $1 WHERE kind <> 'undo' OR set_config('troupe.undo', 'on', true) IS NULL`, call).raw = o.take
+	q.add(`SELECT journal_undo() WHERE current_setting('troupe.undo', true) = 'on'`)
 	return o
 }
 

@@ -116,10 +116,10 @@ func (b *ringBatches) tryAll(ctx context.Context, changes []*change) (failed int
 	var q script
 	begun := q.add(`SET LOCAL lock_timeout = $1`, milliseconds(ringLockWait))
 	for _, c := range changes {
-		q.sql, q.results = append(q.sql, c.sql...), append(q.results, c.results...)
+		q.statements = append(q.statements, c.statements...)
 	}
 	const incomplete = -1
-	for _, r := range q.results {
+	for _, r := range q.statements {
 		r.rows = incomplete
 	}
 	err = b.control.run(ctx, &q)
@@ -130,7 +130,7 @@ func (b *ringBatches) tryAll(ctx context.Context, changes []*change) (failed int
 	if code == codeLockTimeout {
 		err = errLocked
 	}
-	return slices.IndexFunc(changes, func(c *change) bool { return c.results[len(c.results)-1].rows == incomplete }), err
+	return slices.IndexFunc(changes, func(c *change) bool { return c.statements[len(c.statements)-1].rows == incomplete }), err
 }
 
 // statementError returns the code of an error that has certainly rolled a script back, or "".

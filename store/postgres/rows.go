@@ -8,7 +8,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// rows builds a literal for an array of a composite type. Without a row it is NULL.
+// rows builds the text of an array of a composite type. Without a row it is NULL.
 type rows []byte // each field is followed by a comma
 
 // row begins a row, whose fields follow in the order of the type.
@@ -80,9 +80,10 @@ func (r *rows) address(a rowAddress) *rows {
 	return r
 }
 
-func (r rows) appendLiteral(b []byte) []byte {
+// array returns the text of the array, or nil for NULL.
+func (r rows) array() []byte {
 	if r == nil {
-		return append(b, "NULL"...)
+		return nil
 	}
-	return append(appendEscaped(append(b, `E'{"(`...), r[:len(r)-1]), `)"}'`...)
+	return slices.Concat([]byte(`{"(`), r[:len(r)-1], []byte(`)"}`))
 }

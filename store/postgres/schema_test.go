@@ -5,8 +5,11 @@ package postgres
 import (
 	"flag"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 )
 
 var updateSchema = flag.Bool("schema.update", false, "rewrite schema.sql")
@@ -15,18 +18,10 @@ const schemaHeader = `-- The current schema, for readers. The store applies the 
 -- each part. To update this file, run: go test -tags full ./store/postgres -run TestSchemaFile -schema.update
 `
 
-// retiredFunctions are called only by releases before 0.9.0. No migration drops them, because that
-// would stop such a node while it runs.
-const retiredFunctions = `journal_apply journal_apply_entries journal_apply_events journal_apply_or_wait journal_apply_states
-journal_bind_shards journal_check_reads journal_compare journal_find_reminders journal_insert_unique journal_load
-journal_lock_shards journal_mark journal_mark_after journal_read_key journal_read_results journal_recall_after`
-
 // describeSchema prints the catalog as SQL. The output of pg_dump differs between its versions.
 const describeSchema = `
 WITH relations AS (
 	SELECT * FROM pg_class WHERE relnamespace = quote_ident(current_schema())::regnamespace AND relname NOT LIKE 'migrations%'
-), retired AS (
-	SELECT regexp_split_to_table('` + retiredFunctions + `', '\s+')
 ), parts AS (
 	SELECT 1 AS section, relname, 0 AS kind, format(E'\nCREATE TABLE %I (\n\t%s\n)%s;', relname, concat_ws(E',\n\t',
 		(SELECT string_agg(concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod),
@@ -53,12 +48,7 @@ WITH relations AS (
 	FROM pg_type t JOIN pg_enum ON enumtypid = t.oid WHERE typnamespace = quote_ident(current_schema())::regnamespace GROUP BY typname
 	UNION ALL
 	SELECT 2, proname, 0, E'\n' || rtrim(pg_get_functiondef(oid), E'\n') || ';' FROM pg_proc
-	WHERE pronamespace = quote_ident(current_schema())::regnamespace AND proname NOT IN (TABLE retired)
-	UNION ALL
-	SELECT 4, '', 0, E'\n-- Only releases before 0.9.0 call these functions. The migrations have their definitions.'
-	UNION ALL
-	SELECT 4, proname, 0, '--   ' || proname FROM pg_proc
-	WHERE pronamespace = quote_ident(current_schema())::regnamespace AND proname IN (TABLE retired)
+	WHERE pronamespace = quote_ident(current_schema())::regnamespace
 	UNION ALL
 	SELECT 3, relname, 0, E'\n' || pg_get_triggerdef(t.oid, true) || ';' FROM relations r JOIN pg_trigger t ON tgrelid = r.oid WHERE NOT tgisinternal
 )
@@ -68,11 +58,6 @@ func TestSchemaFileIsCurrent(t *testing.T) {
 	c := fresh(t)
 	opened(t, c)
 	want := schemaHeader + scalar[string](t, session(t, c), describeSchema) + "\n"
-	for name := range strings.FieldsSeq(retiredFunctions) {
-		if strings.Contains(want, name+"(") {
-			t.Errorf("a current function calls %s, which is listed as retired", name)
-		}
-	}
 	if *updateSchema {
 		must(t, os.WriteFile("schema.sql", []byte(want), 0o644))
 	}
@@ -81,4 +66,35 @@ func TestSchemaFileIsCurrent(t *testing.T) {
 	if strings.ReplaceAll(string(got), "\r\n", "\n") != want {
 		t.Error("schema.sql is outdated: run this test with -schema.update")
 	}
+}
+
+func TestEveryVersionMigratesToTheSameSchema(t *testing.T) {
+	c := fresh(t)
+	must(t, Migrate(t.Context(), c))
+	want := scalar[string](t, session(t, c), describeSchema)
+	for _, source := range gooseOn(t, c).ListSources() {
+		t.Run(strconv.FormatInt(source.Version, 10), func(t *testing.T) {
+			c := fresh(t)
+			admin := migratedTo(t, c, source.Version)
+			execute(t, admin, `INSERT INTO leases VALUES ('lease', 'a', 1, '2200-01-01')`)
+			must(t, Migrate(t.Context(), c))
+			if scalar[string](t, admin, describeSchema) != want {
+				t.Error("the schema differs from a new one")
+			}
+			s := opened(t, c)
+			if h, err := s.Holder(t.Context(), "lease"); err != nil || h.Owner != "a" {
+				t.Errorf("Holder = %+v, %v; want a", h, err)
+			}
+			must(t, s.Claim(t.Context(), owner))
+		})
+	}
+}
+
+// migratedTo creates the schema as an earlier release did, and returns a session in it.
+func migratedTo(t testing.TB, c Config, version int64) *pgx.Conn {
+	t.Helper()
+	admin := session(t, c)
+	execute(t, admin, `CREATE SCHEMA IF NOT EXISTS `+pgx.Identifier{c.Schema}.Sanitize())
+	must(t, errOf(gooseOn(t, c).UpTo(t.Context(), version)))
+	return admin
 }

@@ -106,7 +106,7 @@ func (c schemaChoice) extendPath(ctx context.Context, conn *pgx.Conn) error {
 	if own, err := isOwnSession(ctx, conn); !own {
 		return err
 	}
-	var q script
-	q.add(`SELECT set_config('search_path', `+fmt.Sprintf(appendToPath, "$1")+`, false), set_config($2, $1, false)`, c.named, drivers.SchemaParameter)
-	return conn.PgConn().Exec(ctx, string(q.sql)).Close()
+	query := plainQuery(`SELECT set_config('search_path', `+fmt.Sprintf(appendToPath, "$1")+`, false), set_config($2, $1, false)`,
+		literal(c.named), literal(drivers.SchemaParameter))
+	return conn.PgConn().Exec(ctx, query).Close()
 }

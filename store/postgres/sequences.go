@@ -19,6 +19,6 @@ FROM (VALUES ('inbox_messages', 'sent <> -1', 'AND due = 0'), ('inbox_dead_lette
 // checkSequences returns an error if new rows would get IDs below those of stored ones.
 func (s *Store) checkSequences(ctx context.Context) error {
 	q := script{replication: unconfirmed}
-	q.add(`DO $1`, pgtables.CheckSequences(lastIDs))
+	q.add(`DO $1`, literal(pgtables.CheckSequences(lastIDs)))
 	return s.control.run(ctx, &q)
 }

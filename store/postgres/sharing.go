@@ -55,7 +55,6 @@ func (s *sharedRequests) script(timeout time.Duration) *script {
 // send runs a script. If the server or the connection has failed, that is the answer to the calls. An error of the statement
 // may be the fault of just one, and leaves them unanswered.
 func (s *sharedRequests) send(ctx context.Context, q *script, calls []*batch.Call) error {
-	defer q.release()
 	err := s.pool.run(ctx, q)
 	if _, fromServer := errors.AsType[*pgconn.PgError](err); err != nil && !fromServer {
 		for _, c := range calls {
@@ -68,7 +67,6 @@ func (s *sharedRequests) send(ctx context.Context, q *script, calls []*batch.Cal
 // sendRepeatable runs a script whose calls can safely be made again. It gives up soon after the server would have, so a
 // connection that freezes delays them only briefly.
 func (s *sharedRequests) sendRepeatable(ctx context.Context, q *script) error {
-	defer q.release()
 	ctx, cancel := context.WithTimeout(ctx, 3*sharedTimeout)
 	defer cancel()
 	return s.pool.run(ctx, q)
@@ -117,7 +115,6 @@ func (s *sharedRequests) read(ctx context.Context, cluster string, kind batch.Ki
 	one := &reading{cluster: cluster, ask: ask}
 	return s.do(ctx, &s.reads, &batch.Call{Item: one, Rows: n, Kind: kind}, func() error {
 		all, q := &questions{cluster: cluster}, shortScript(s.timeout)
-		defer q.release()
 		all.add(one)
 		share := math.MaxInt32
 		if all.ifLarge != nil {
@@ -168,7 +165,8 @@ func (s *sharedRequests) prepareClaims(calls []*batch.Call) func(context.Context
 	var place int
 	var epoch store.Epoch
 	q := s.script(sharedTimeout)
-	q.add(`SELECT * FROM journal_claim_all($1, $2)`, cluster, list).into(&place, &epoch.Term, &epoch.N).each(func() {
+	call := functionCall{"journal_claim_all", argumentList{cluster, list}}
+	q.addCall(`SELECT * FROM $1`, call).into(&place, &epoch.Term, &epoch.N).each(func() {
 		included[place-1].Item.(*claim).fence.Epoch = epoch
 		claimed = append(claimed, included[place-1])
 	})

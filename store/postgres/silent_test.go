@@ -4,6 +4,7 @@ package postgres
 
 import (
 	"context"
+	"encoding/binary"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -12,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// A haltingConn calls halt in the middle of each write, before its last byte, and after it.
+// A haltingConn calls halt before the last byte of each message, and after that byte.
 type haltingConn struct {
 	net.Conn
 	armed atomic.Bool // the connection is established
@@ -20,7 +21,7 @@ type haltingConn struct {
 }
 
 func (c *haltingConn) Write(b []byte) (sent int, err error) {
-	for _, end := range []int{len(b) / 2, len(b) - 1, len(b)} {
+	for _, end := range c.haltsIn(b) {
 		n, err := c.Conn.Write(b[sent:end])
 		if sent += n; err != nil {
 			return sent, err
@@ -32,8 +33,20 @@ func (c *haltingConn) Write(b []byte) (sent int, err error) {
 	return sent, nil
 }
 
+func (c *haltingConn) haltsIn(b []byte) (ends []int) {
+	if !c.armed.Load() {
+		return []int{len(b)}
+	}
+	ends = []int{min(3, len(b)-1)} // within the first header
+	for end := 0; end < len(b); {
+		end += 1 + int(binary.BigEndian.Uint32(b[end+1:]))
+		ends = append(ends, end-1, end)
+	}
+	return ends
+}
+
 // Wherever a client falls silent, in Open or in any change, the server ends up waiting for it
-// with no lock held.
+// with no lock held on anything but its own virtual transaction ID, which every transaction has from its first message.
 func TestDWN03SilentClientHoldsNoLock(t *testing.T) {
 	c, ctx := fresh(t), t.Context()
 	observer, halts := session(t, c), 0
@@ -42,7 +55,7 @@ func TestDWN03SilentClientHoldsNoLock(t *testing.T) {
 		eventually(t, "the silent client's locks to be released", func() bool {
 			return scalar[bool](t, observer, `
 SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'silent'
-	AND (wait_event IS DISTINCT FROM 'ClientRead' OR pid IN (SELECT pid FROM pg_locks)))`)
+	AND (wait_event IS DISTINCT FROM 'ClientRead' OR pid IN (SELECT pid FROM pg_locks WHERE locktype <> 'virtualxid')))`)
 		})
 	}
 	config, err := pgxpool.ParseConfig(c.URL + "&application_name=silent")
@@ -67,6 +80,12 @@ SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'silent
 	must(t, s.Claim(ctx, owner))
 	must(t, errOf(s.Put(ctx, owner, "k", 1, nil)))
 	must(t, errOf(s.Delete(ctx, owner, "k", 2)))
+	for name, call := range secretCalls(t, s) {
+		if name != "put" { // the key's revision is no longer the first
+			must(t, call())
+			must(t, call())
+		}
+	}
 	if halts < 3*len(calls) {
 		t.Errorf("the client halted only %d times", halts)
 	}

@@ -28,7 +28,7 @@ func asSingleWrite(a *attempt) *singleWrite {
 	return nil
 }
 
-// addTo appends the statement. Migration 27 describes its arguments.
+// addTo appends the statement. Migration 28 describes its arguments.
 func (s *singleWrite) addTo(q *script) {
 	w, plan := &s.batch.Writes[0], &s.plans[0]
 	writer := argumentList{s.batch.Writer, number(s.previous), number(s.batch.Number), number(s.fence), number(plan.shard.binding.id)}
@@ -38,7 +38,7 @@ func (s *singleWrite) addTo(q *script) {
 		result = argumentList{r.Key, number(r.TTL.Milliseconds()), r.Data}
 	}
 	q.replication = alwaysWrites // the writer's row, or else another request follows
-	q.add(`SELECT journal_apply_one($1)`, argumentList{writer, entity, s.record(), result}).into(&s.written)
+	q.addCall(`SELECT $1`, functionCall{"journal_apply_one", argumentList{writer, entity, s.record(), result}}).into(&s.written)
 }
 
 func (s *singleWrite) record() argumentList {

@@ -1,5 +1,3 @@
--- +goose Up
-
 -- The clock that decides what has run out: the server's, at the moment of the
 -- call and not at the start of the transaction, which may have waited.
 CREATE FUNCTION clock() RETURNS timestamptz LANGUAGE sql VOLATILE AS 'SELECT clock_timestamp()';
@@ -26,10 +24,3 @@ CREATE TABLE runners (
 	until       timestamptz NOT NULL,
 	PRIMARY KEY (cluster, address)
 );
-
--- +goose Down
-
-DROP TABLE runners;
-DROP TABLE clusters;
-DROP TABLE leases;
-DROP FUNCTION clock();

@@ -1,5 +1,3 @@
--- +goose Up
-
 CREATE TABLE shards (
 	id      bigint NOT NULL PRIMARY KEY GENERATED ALWAYS AS IDENTITY,
 	cluster text   NOT NULL,
@@ -20,8 +18,3 @@ CREATE TABLE state (
 	value    bytea            NOT NULL,
 	PRIMARY KEY (shard, key)
 );
-
--- +goose Down
-
-DROP TABLE state;
-DROP TABLE shards;

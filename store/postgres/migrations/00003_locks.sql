@@ -1,5 +1,3 @@
--- +goose Up
-
 CREATE TABLE rings (
 	id      bigint NOT NULL PRIMARY KEY GENERATED ALWAYS AS IDENTITY,
 	cluster text   NOT NULL,
@@ -27,9 +25,3 @@ CREATE TABLE locks (
 	n     bigint           NOT NULL,
 	PRIMARY KEY (ring, shard)
 );
-
--- +goose Down
-
-DROP TABLE locks;
-DROP TABLE seats;
-DROP TABLE rings;

@@ -1,5 +1,3 @@
--- +goose Up
-
 CREATE TABLE projections (
 	id         bigint           NOT NULL PRIMARY KEY GENERATED ALWAYS AS IDENTITY,
 	cluster    text             NOT NULL,
@@ -33,7 +31,6 @@ CREATE TABLE journal_retained (
 	PRIMARY KEY (shard, position)
 );
 
--- +goose StatementBegin
 CREATE FUNCTION journal_retain() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog AS $$
 BEGIN
 	PERFORM set_config('search_path', quote_ident(TG_TABLE_SCHEMA), true); -- until the function returns
@@ -46,14 +43,8 @@ BEGIN
 	RETURN NULL;
 END
 $$;
--- +goose StatementEnd
 
 -- Commits queue behind CREATE TRIGGER, so give up if another transaction holds the table.
 SET LOCAL lock_timeout = '2s';
 CREATE TRIGGER journal_retain AFTER DELETE ON journal_events REFERENCING OLD TABLE AS deleted
 FOR EACH STATEMENT EXECUTE FUNCTION journal_retain();
-
--- +goose Down
-
-DROP FUNCTION journal_retain CASCADE;
-DROP TABLE journal_retained, projection_offsets, projections;

@@ -1,5 +1,3 @@
--- +goose Up
-
 -- Every stored entity has a snapshot or its first event, so these two indexes list a type. Neither
 -- has a column that a commit changes.
 -- +troupe Index journal_snapshots_type ON journal_snapshots (cluster, type, entity)
@@ -8,7 +6,6 @@
 -- Tables that were never used get them now, because a concurrent build waits for every older
 -- transaction of the database.
 SET LOCAL lock_timeout = '2s';
--- +goose StatementBegin
 DO $$
 BEGIN
 	IF pg_relation_size('journal_snapshots') = 0 THEN
@@ -19,7 +16,6 @@ BEGIN
 	END IF;
 END
 $$;
--- +goose StatementEnd
 
 CREATE TABLE journal_floors (
 	cluster text COLLATE "C" NOT NULL,
@@ -27,8 +23,3 @@ CREATE TABLE journal_floors (
 	seq     bigint           NOT NULL, -- the highest of a purged entity
 	PRIMARY KEY (cluster, type)
 );
-
--- +goose Down
-
-DROP TABLE journal_floors;
-DROP INDEX IF EXISTS journal_snapshots_type, journal_events_first;

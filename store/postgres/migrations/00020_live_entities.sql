@@ -1,5 +1,3 @@
--- +goose Up
-
 SET LOCAL lock_timeout = '2s';
 
 -- A purge that finds an entity alive copies its origin here, which takes the row out of the index below.
@@ -11,7 +9,6 @@ DROP INDEX IF EXISTS journal_snapshots_deleted;
 
 -- A table that was never used gets it now, because a concurrent build waits for every older
 -- transaction of the database.
--- +goose StatementBegin
 DO $$
 BEGIN
 	IF pg_relation_size('journal_snapshots') = 0 THEN
@@ -19,9 +16,3 @@ BEGIN
 	END IF;
 END
 $$;
--- +goose StatementEnd
-
--- +goose Down
-
-ALTER TABLE journal_snapshots DROP COLUMN live_origin;
-CREATE INDEX IF NOT EXISTS journal_snapshots_deleted ON journal_snapshots (cluster, type, entity) WHERE origin > 0;

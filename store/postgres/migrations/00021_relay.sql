@@ -1,5 +1,3 @@
--- +goose Up
-
 -- Chunks of the links between nodes that cannot connect to each other. The table is empty unless a cluster
 -- uses that mode. A crash or a failover empties it, which only breaks the links.
 CREATE UNLOGGED TABLE relay_chunks (
@@ -19,7 +17,6 @@ CREATE INDEX relay_chunks_by_age ON relay_chunks ((added / 1000000));
 
 -- relay_read returns the next chunks of a mailbox. If the clock is behind the cursor, because it was set back or
 -- is that of another server, it returns one row with the time 0 instead.
--- +goose StatementBegin
 CREATE FUNCTION relay_read(own text, after bigint, most integer) RETURNS TABLE (added bigint, data bytea)
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -30,12 +27,10 @@ BEGIN
 	END IF;
 END
 $$;
--- +goose StatementEnd
 
 -- relay_write deletes the caller's confirmed chunks, and adds one chunk to each given mailbox. It locks a mailbox
 -- from before it reads the clock until the commit. Chunks therefore become visible in the order of their times,
 -- and none appears behind a cursor. The keys of the locks must be in ascending order.
--- +goose StatementBegin
 CREATE FUNCTION relay_write(own text, after bigint, through bigint, keys bigint[], mailboxes text[], chunks bytea[]) RETURNS void
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -48,9 +43,3 @@ BEGIN
 	END LOOP;
 END
 $$;
--- +goose StatementEnd
-
--- +goose Down
-
-DROP FUNCTION relay_read, relay_write;
-DROP TABLE relay_chunks;

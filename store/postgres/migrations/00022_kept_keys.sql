@@ -1,5 +1,3 @@
--- +goose Up
-
 -- A result outlives its TTL while a message or a dead letter of its entity has its idempotency key. The trigger stores
 -- such a result again with a later expiry. So the cleanup of every release follows the rule, and does not meet the same
 -- rows in each pass. The delay is a fiftieth of the message's age, between a minute and a day.
@@ -15,7 +13,6 @@ SET LOCAL lock_timeout = '2s';
 
 -- A store that was never used gets them now, because a concurrent build waits for every older
 -- transaction of the database.
--- +goose StatementBegin
 DO $$
 BEGIN
 	IF pg_relation_size('shards') + pg_relation_size('inbox_messages') + pg_relation_size('inbox_dead_letters') = 0 THEN
@@ -24,9 +21,7 @@ BEGIN
 	END IF;
 END
 $$;
--- +goose StatementEnd
 
--- +goose StatementBegin
 CREATE FUNCTION journal_keep_keys() RETURNS trigger LANGUAGE plpgsql
 SET search_path = pg_catalog SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off AS $$
 BEGIN
@@ -55,12 +50,6 @@ BEGIN
 	RETURN NULL;
 END
 $$;
--- +goose StatementEnd
 
 CREATE TRIGGER journal_keep_keys AFTER DELETE ON journal_results REFERENCING OLD TABLE AS deleted
 FOR EACH STATEMENT EXECUTE FUNCTION journal_keep_keys();
-
--- +goose Down
-
-DROP FUNCTION journal_keep_keys CASCADE;
-DROP INDEX IF EXISTS inbox_messages_key, inbox_dead_letters_key;

@@ -1,5 +1,3 @@
--- +goose Up
-
 -- A READ MUST LOCK ITS TABLES BEFORE IT TAKES ITS SNAPSHOT
 --
 -- pg_repack, and an ALTER TABLE that rewrites a table, replace its rows with copies that older snapshots cannot see. A
@@ -18,7 +16,6 @@ ALTER FUNCTION journal_read_all RENAME TO journal_read_locked;
 -- journal_read_all has the arguments and results that migration 25 describes. All answers still come from one snapshot,
 -- which an index's rows and its status need. It locks only the tables that the questions read, so that the maintenance of
 -- one table delays no reads of others.
--- +goose StatementBegin
 CREATE FUNCTION journal_read_all(
 	_cluster text, payload bytea, loads journal_load_query[], results journal_typed_key[], shard_keys journal_typed_key[],
 	ascending journal_index_range[], descending journal_index_range[], room bigint, share bigint
@@ -54,10 +51,3 @@ BEGIN
 	END LOOP;
 END
 $$;
--- +goose StatementEnd
-
--- +goose Down
-
-DROP FUNCTION journal_read_all;
-ALTER FUNCTION journal_read_locked RENAME TO journal_read_all;
-ALTER FUNCTION inbox_pages STABLE;

@@ -1,0 +1,709 @@
+-- +goose Up
+
+-- One request serves all types of a node: journal_apply_all commits, journal_read_all reads, and journal_claim_all claims
+-- shards. No table changes. The functions of migrations 17 and 19 remain for release 0.8.0.
+--
+-- THE ORDER OF LOCKS
+--
+--   1. the advisory locks of indexes, by number
+--   2. for each type in the order of their names: its shards by name, and then the fences of their writers by name
+--   3. the writers' rows in journal_batches, by name
+--   4. messages, by ID
+--   5. new events, by type, entity and sequence number
+--   6. new results, by type, entity and key, and then shared markers, by key
+--   7. snapshots, by type and entity
+--   8. new unique keys, by type, key and index
+--   9. the unique keys that the request gives up or changes
+--
+-- Inserting a key counts as locking it. Two kinds of row need no place: an entity's old events are changed only with its
+-- snapshot locked, and its index rows only with its snapshot or its shard locked against all other commits.
+--
+-- A request waits only for a lock that comes after all that it holds. It takes an earlier one with SKIP LOCKED, and is
+-- rolled back if that is busy. An owner's batch takes lock 2 in that way, after 7, so that a slow write delays no claim.
+--
+-- Release 0.8.0 takes locks 2 to 9 of one type before those of the next. The orders agree for a single type, and for
+-- shards and fences. They can form a cycle only if two requests of several types want the same entity or unique key at
+-- once. lock_timeout ends that cycle.
+--
+-- The error codes are those of migration 17.
+
+-- In these types, at and len select bytes of the payload, and write is the index of a write in its batch. Empty text is NULL.
+
+-- A part is one writer's batch. Its bound shards are the elements from low to high of the argument bound.
+CREATE TYPE journal_part AS (
+	writer text, previous bigint, number bigint,
+	fence bigint, -- the oldest at which one of the bound shards was confirmed; NULL if the batch locks its shards first
+	low int, high int
+);
+-- A shared lock only keeps claims out. An exclusive one also ends the shard's binding, or passes it to writer.
+CREATE TYPE journal_shard_lock AS (type text, shard text, term bigint, n bigint, exclusive boolean, writer text);
+-- binding is the place of the entity's shard in journal_request.bindings, from 1, or else 0.
+CREATE TYPE journal_expected_head AS (write int, type text, entity text, after bigint, snapshot bigint, binding int);
+CREATE TYPE journal_creation AS (type text, new_at bigint);
+CREATE TYPE journal_index_range AS (i int, type text, name text, low_at int, low_len int, high_at int, high_len int, after text, size int, backward boolean, digest text);
+-- shard is the ID of a bound shard, the negated place of one in journal_request.locks, or 0 for one that is yet to be
+-- bound. In the last two cases, position counts within the request.
+CREATE TYPE journal_typed_event AS (type text, entity text, seq bigint, name text, checksum bigint, at int, len int, shard bigint, position bigint);
+CREATE TYPE journal_typed_snapshot AS (type text, entity text, seq bigint, name text, checksum bigint, at int, len int, origin bigint, after bigint, address tid);
+CREATE TYPE journal_typed_pruning AS (type text, entity text, after bigint, up_to bigint);
+CREATE TYPE journal_typed_key AS (i int, type text, owner text, key text);
+CREATE TYPE journal_typed_ack AS (write int, type text, entity text, due bigint, id bigint, next bigint);
+CREATE TYPE journal_typed_cancel AS (type text, entity text, name text, due bigint); -- no name means all; due is the earliest time, or -1
+CREATE TYPE journal_typed_value AS (type text, entity text, name text, at int, len int);
+CREATE TYPE journal_typed_entry AS (write int, type text, entity text, name text, at int, len int, key_at int, key_len int);
+
+-- Rows that take locks are in the order of locks, apart from shards, messages and unique keys. An empty list is NULL.
+CREATE TYPE journal_request AS (
+	may_exist boolean,              -- of results; ON CONFLICT probes the index twice, so it is rarely set
+	indexes int[],                  -- advisory locks; an exclusive one is given as its complement
+	locks journal_shard_lock[],     -- of the parts that lock their shards first
+	bindings journal_shard_lock[],  -- the shards that the other parts bind after their writes
+	heads journal_expected_head[], creations journal_creation[],
+	reads journal_index_range[], promises journal_promise[],
+	markers journal_typed_key[],    -- of transactions, which must not exist; listed only with may_exist
+	revocations journal_typed_key[], -- markers that must exist
+	added journal_typed_snapshot[], replaced journal_typed_snapshot[], prunings journal_typed_pruning[],
+	acks journal_typed_ack[], cancels journal_typed_cancel[], outbox journal_message[], recalls journal_message_id[],
+	inboxes journal_message_id[],   -- whose first message is wanted; none has a lower ID
+	cleared journal_typed_value[], revalued journal_typed_value[], plain_keys journal_typed_entry[], unique_keys journal_typed_entry[]
+);
+
+-- The outcome of a request is a set of findings. They have the kinds of journal_fact_kind, with an address or a server in
+-- detail, and with these differences:
+--
+--   done     has no value
+--   fence    item: the place of a part, from 1; value: its writer's fence, which may have risen
+--   aborted  item: a write whose promise or revocation is invalid, or whose transaction already has its marker
+--   changed  item: a read of an index whose rows have changed
+--
+-- Only a request with one part gets the reasons of a refusal reliably. Without done, nothing is applied.
+CREATE TYPE journal_finding AS (kind text, item bigint, value bigint, detail text);
+
+-- A load. keys is how many keys of the entity's commands it also wants.
+CREATE TYPE journal_load_query AS (i int, type text, entity text, after bigint, most int, snapshot boolean, keys int);
+
+-- +goose StatementBegin
+CREATE FUNCTION journal_found(kind text, item bigint DEFAULT NULL, value bigint DEFAULT NULL, detail text DEFAULT NULL)
+RETURNS journal_finding LANGUAGE sql IMMUTABLE AS 'SELECT ROW(kind, item, value, detail)::journal_finding';
+
+CREATE FUNCTION journal_batch_of(p journal_part) RETURNS journal_batch LANGUAGE sql IMMUTABLE
+AS 'SELECT ROW(NULL, NULL, p.writer, p.previous, p.number, p.fence, NULL, NULL, NULL, NULL)::journal_batch';
+
+-- Takes lock 1. A request shares the lock of an index that it changes, and has it alone if it checks a read.
+CREATE FUNCTION journal_lock_indexes(indexes int[]) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+	one int;
+	locked text;
+BEGIN
+	FOREACH one IN ARRAY coalesce(indexes, '{}') LOOP
+		IF one < 0 THEN
+			locked := pg_advisory_xact_lock('journal_index_entries'::regclass::int, ~one);
+		ELSE
+			locked := pg_advisory_xact_lock_shared('journal_index_entries'::regclass::int, one);
+		END IF;
+	END LOOP;
+	RETURN true;
+END
+$$;
+
+-- Waits for lock 2 of some shards, whatever their epochs.
+CREATE FUNCTION journal_await_shards(_cluster text, locks journal_shard_lock[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	_type text;
+	writers text[];
+BEGIN
+	FOR _type IN SELECT DISTINCT type COLLATE "C" FROM unnest(locks) ORDER BY 1 LOOP
+		writers := ARRAY(SELECT CASE WHEN t.exclusive
+			THEN (SELECT nullif(writer, t.writer) FROM shards WHERE cluster = _cluster AND type = _type AND shard = t.shard FOR NO KEY UPDATE)
+			ELSE (SELECT NULL FROM shards WHERE cluster = _cluster AND type = _type AND shard = t.shard FOR SHARE) END
+			FROM (SELECT * FROM unnest(locks) WHERE type = _type ORDER BY shard, exclusive DESC OFFSET 0) t);
+		PERFORM FROM journal_fences WHERE writer = ANY (writers) ORDER BY writer FOR NO KEY UPDATE;
+	END LOOP;
+END
+$$;
+
+-- Locks the fences of writers that are about to lose a shard, out of order.
+CREATE FUNCTION journal_try_fences(writers text[]) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM FROM journal_fences f WHERE writer = ANY (writers)
+		AND (SELECT true FROM journal_fences WHERE writer = f.writer FOR NO KEY UPDATE SKIP LOCKED) IS NULL;
+	IF FOUND THEN
+		RAISE 'a fence is busy' USING ERRCODE = 'TR008';
+	END IF;
+END
+$$;
+
+-- Returns NULL if the epochs and sequence numbers are the stored ones.
+CREATE FUNCTION journal_compare_all(_cluster text, tenures journal_shard_lock[], heads journal_expected_head[]) RETURNS journal_finding[] LANGUAGE plpgsql AS $$
+BEGIN
+	RETURN (
+		SELECT array_agg(journal_found('epoch', s.term, s.n)) FROM unnest(tenures) t
+		LEFT JOIN LATERAL (SELECT term, n FROM shards WHERE cluster = _cluster AND type = t.type AND shard = t.shard LIMIT 1) s ON true
+		HAVING bool_or((s.term, s.n) IS DISTINCT FROM (t.term, t.n))
+	) || array_agg(journal_found('head', write, head)) FROM (
+		SELECT h.write, h.after, greatest(0,
+			(SELECT seq FROM journal_events WHERE entity = h.entity AND type = h.type AND cluster = _cluster ORDER BY seq DESC LIMIT 1),
+			(SELECT seq FROM journal_snapshots WHERE entity = h.entity AND type = h.type AND cluster = _cluster)) AS head
+		FROM unnest(heads) h OFFSET 0
+	) h WHERE head <> after;
+END
+$$;
+
+-- Returns NULL if all that the transactions of a request depend on still holds. The caller has locks 1 and 2.
+CREATE FUNCTION journal_check_transactions(
+	_cluster text, payload bytea, reads journal_index_range[], promises journal_promise[], markers journal_typed_key[], revocations journal_typed_key[]
+) RETURNS journal_finding[] LANGUAGE plpgsql AS $$
+DECLARE
+	refusals journal_finding[];
+	invalid int[];
+BEGIN
+	IF reads IS NOT NULL THEN
+		SELECT array_agg(journal_found('changed', q.i)) INTO refusals FROM unnest(reads) q WHERE decode(coalesce(q.digest, ''), 'hex') <> (
+			SELECT sha256(coalesce(string_agg(
+				int4send(length(r_key)) || r_key || int4send(length(textsend(r_entity))) || textsend(r_entity) || int4send(length(r_value)) || r_value, ''), ''))
+			FROM journal_read_index(_cluster, q.type, q.name,
+				substr(payload, q.low_at, q.low_len), substr(payload, q.high_at, q.high_len), coalesce(q.after, ''), q.backward, q.size));
+	END IF;
+	IF promises IS NOT NULL THEN
+		invalid := journal_check_promises(_cluster, promises);
+	END IF;
+	IF invalid IS NOT NULL OR markers IS NOT NULL OR revocations IS NOT NULL THEN
+		refusals := refusals || array_agg(journal_found(kind, i)) FROM (
+			SELECT 'aborted', i FROM unnest(invalid) i WHERE i >= 0
+			UNION ALL
+			SELECT 'aborted', i FROM unnest(revocations) k
+			WHERE (SELECT true FROM journal_results WHERE entity = k.owner AND type = k.type AND cluster = _cluster AND key = k.key) IS NULL
+			UNION ALL
+			SELECT 'aborted', i FROM unnest(markers) k
+			WHERE (SELECT true FROM journal_results WHERE entity = k.owner AND type = k.type AND cluster = _cluster AND key = k.key)
+		) f(kind, i);
+	END IF;
+	RETURN refusals;
+END
+$$;
+
+-- Records the batches of several writers, or fails.
+CREATE FUNCTION journal_record_all(parts journal_part[]) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+	recorded bigint;
+BEGIN
+	UPDATE journal_batches b SET batch = p.number, written = now() FROM unnest(parts) p
+	WHERE b.ctid = (SELECT ctid FROM journal_batches WHERE writer = p.writer AND batch = p.previous) AND (b.batch = p.previous) IS TRUE;
+	GET DIAGNOSTICS recorded = ROW_COUNT;
+	IF recorded < cardinality(parts) THEN
+		RAISE 'the last batch of a writer is not the expected one' USING ERRCODE = 'TR005';
+	END IF;
+	RETURN true;
+END
+$$;
+
+-- Is journal_find_reminders for any types.
+CREATE FUNCTION journal_find_cancelled(_cluster text, cancels journal_typed_cancel[]) RETURNS journal_message_row[] LANGUAGE plpgsql AS $$
+DECLARE
+	setting text := set_config('enable_sort', 'off', true);
+	reminders journal_message_row[];
+BEGIN
+	reminders := ARRAY(SELECT ROW(m.id, m.address)::journal_message_row FROM (
+		SELECT c.*, c.name IS NOT NULL AND c.due >= 0 AND NOT EXISTS (SELECT FROM inbox_messages
+			WHERE entity = c.entity AND type = c.type AND cluster = _cluster AND due >= c.due OFFSET 8) AS few
+		FROM unnest(cancels) c OFFSET 0
+	) c, LATERAL (
+		SELECT id, ctid FROM inbox_messages WHERE c.few AND entity = c.entity AND type = c.type AND cluster = _cluster
+			AND due >= c.due AND (reminder = c.name) IS TRUE
+		UNION ALL
+		(SELECT id, ctid FROM inbox_messages WHERE NOT c.few AND entity = c.entity AND type = c.type AND cluster = _cluster
+			AND reminder <> '' AND reminder BETWEEN c.name AND c.name ORDER BY reminder)
+		UNION ALL
+		(SELECT id, ctid FROM inbox_messages WHERE c.name IS NULL AND entity = c.entity AND type = c.type AND cluster = _cluster
+			AND reminder <> '' ORDER BY reminder)
+		OFFSET 0
+	) m(id, address));
+	setting := set_config('enable_sort', 'on', true);
+	RETURN reminders;
+END
+$$;
+
+-- Gives repeating messages their next due times, unless they are cancelled. The caller has locked them. It returns false if
+-- one has changed meanwhile.
+CREATE FUNCTION journal_repeat(_cluster text, acks journal_typed_ack[], gone journal_message_row[]) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+	changed bigint;
+BEGIN
+	acks := ARRAY(SELECT a FROM unnest(acks) a WHERE a.next <> 0 AND a.id NOT IN (SELECT id FROM unnest(gone)));
+	UPDATE inbox_messages m SET due = a.next, attempts = 0, error = '' FROM unnest(acks) a
+	WHERE m.ctid = (SELECT ctid FROM inbox_messages WHERE entity = a.entity AND type = a.type AND cluster = _cluster AND due = a.due AND id = a.id);
+	GET DIAGNOSTICS changed = ROW_COUNT;
+	RETURN changed = cardinality(acks);
+END
+$$;
+
+-- Binds shards to their writers after the writes, and gives positions to their new events, which have shard 0.
+CREATE FUNCTION journal_bind_all(_cluster text, bindings journal_shard_lock[], heads journal_expected_head[]) RETURNS SETOF journal_finding LANGUAGE plpgsql AS $$
+DECLARE
+	ids bigint[];
+	bases bigint[];
+	losers text[];
+	winners text[];
+BEGIN
+	SELECT array_agg(s.id), array_agg(t.writer), array_agg(s.writer) FILTER (WHERE s.writer NOT IN ('', t.writer)) INTO ids, winners, losers
+	FROM unnest(bindings) t, LATERAL (
+		SELECT id, writer FROM shards WHERE cluster = _cluster AND type = t.type AND shard = t.shard AND term = t.term AND n = t.n
+		FOR NO KEY UPDATE SKIP LOCKED) s;
+	IF cardinality(ids) IS DISTINCT FROM cardinality(bindings) THEN
+		RAISE 'a shard is busy or was claimed' USING ERRCODE = 'TR008';
+	ELSIF losers IS NOT NULL THEN
+		PERFORM journal_try_fences(losers);
+	END IF;
+	UPDATE shards SET writer = winners[array_position(ids, id)] WHERE id = ANY (ids) AND writer IS DISTINCT FROM winners[array_position(ids, id)];
+
+	PERFORM FROM unnest(heads) h WHERE h.binding > 0 AND coalesce(
+		(SELECT true FROM journal_events WHERE entity = h.entity AND type = h.type AND cluster = _cluster AND seq > h.after AND shard <> 0 LIMIT 1),
+		(SELECT seq > greatest(h.after, h.snapshot) FROM journal_snapshots WHERE entity = h.entity AND type = h.type AND cluster = _cluster));
+	IF FOUND THEN
+		RAISE 'an entity was changed concurrently' USING ERRCODE = 'TR005';
+	END IF;
+	bases := journal_positions(ids);
+	UPDATE journal_events e SET shard = ids[h.binding], position = bases[h.binding] + position FROM unnest(heads) h, LATERAL (
+		SELECT ctid AS address FROM journal_events WHERE entity = h.entity AND type = h.type AND cluster = _cluster AND seq > h.after OFFSET 0) one
+	WHERE h.binding > 0 AND e.ctid = one.address;
+	RETURN QUERY SELECT 'bound', id, base, NULL FROM unnest(ids, bases) s(id, base);
+END
+$$;
+
+CREATE FUNCTION journal_insert_unique_keys(_cluster text, payload bytea, keys journal_typed_entry[], OUT inserted bigint) LANGUAGE plpgsql AS $$
+BEGIN
+	INSERT INTO journal_index_entries (cluster, type, entity, name, key, is_unique, value)
+	SELECT _cluster, type COLLATE "C", entity, name, substr(payload, key_at, key_len), true, substr(payload, at, len) FROM unnest(keys) ORDER BY 2, 5, 4
+	ON CONFLICT DO NOTHING;
+	GET DIAGNOSTICS inserted = ROW_COUNT;
+END
+$$;
+
+-- Applies index entries, and returns NULL or the writes whose unique keys are taken.
+CREATE FUNCTION journal_index_all(
+	_cluster text, payload bytea, cleared journal_typed_value[], revalued journal_typed_value[], plain_keys journal_typed_entry[], unique_keys journal_typed_entry[]
+) RETURNS journal_finding[] LANGUAGE plpgsql AS $$
+DECLARE
+	old_plain tid[];
+	old_unique tid[];
+	missing bigint := 0;
+	refusals journal_finding[];
+BEGIN
+	IF cleared IS NOT NULL THEN
+		SELECT array_agg(e.ctid) FILTER (WHERE NOT is_unique), array_agg(e.ctid) FILTER (WHERE is_unique) INTO old_plain, old_unique
+		FROM unnest(cleared) c, LATERAL (
+			SELECT ctid, is_unique FROM journal_index_entries WHERE entity = c.entity AND name = c.name AND type = c.type AND cluster = _cluster OFFSET 0) e;
+	END IF;
+	IF old_plain IS NOT NULL THEN
+		DELETE FROM journal_index_entries WHERE ctid = ANY (old_plain);
+	END IF;
+
+	IF unique_keys IS NOT NULL THEN
+		missing := cardinality(unique_keys) - journal_insert_unique_keys(_cluster, payload, unique_keys);
+	END IF;
+	IF missing > 0 THEN
+		SELECT array_agg(journal_found('key_taken', k.write)) INTO refusals FROM unnest(unique_keys) k LEFT JOIN LATERAL (
+			SELECT ctid, entity FROM journal_index_entries
+			WHERE key = substr(payload, k.key_at, k.key_len) AND name = k.name AND type = k.type AND cluster = _cluster AND is_unique LIMIT 1) e ON true
+		WHERE (e.entity = k.entity OR e.ctid IN (SELECT unnest(old_unique))) IS NOT TRUE;
+		IF refusals IS NOT NULL THEN
+			RETURN refusals;
+		END IF;
+	END IF;
+	IF old_unique IS NOT NULL THEN
+		DELETE FROM journal_index_entries WHERE ctid = ANY (old_unique);
+	END IF;
+	IF missing > 0 THEN -- these keys stay within the request, which has just locked them
+		missing := missing - journal_insert_unique_keys(_cluster, payload, unique_keys);
+		IF missing > 0 THEN
+			RAISE 'an index was changed concurrently' USING ERRCODE = 'TR005';
+		END IF;
+	END IF;
+
+	IF revalued IS NOT NULL THEN
+		UPDATE journal_index_entries e SET value = substr(payload, v.at, v.len) FROM unnest(revalued) v, LATERAL (
+			SELECT ctid AS address FROM journal_index_entries WHERE entity = v.entity AND name = v.name AND type = v.type AND cluster = _cluster OFFSET 0) one
+		WHERE e.ctid = one.address;
+	END IF;
+	IF plain_keys IS NOT NULL THEN
+		INSERT INTO journal_index_entries (cluster, type, entity, name, key, is_unique, value)
+		SELECT _cluster, type, entity, name, substr(payload, key_at, key_len), false, substr(payload, at, len) FROM unnest(plain_keys);
+	END IF;
+	RETURN NULL;
+END
+$$;
+
+-- Commits the batches of any writers and types, or none of them. r is NULL if they have nothing but events and new results,
+-- of entities that their writers know. Most of a small commit's cost is that of its calls and statements, so the usual steps
+-- are not functions of their own.
+CREATE FUNCTION journal_apply_all(
+	_cluster text, payload bytea, parts journal_part[], bound bigint[], events journal_typed_event[], results journal_typed_result[], r journal_request
+) RETURNS SETOF journal_finding LANGUAGE plpgsql AS $$
+DECLARE
+	setting text := set_config('plan_cache_mode', 'force_generic_plan', true) || set_config('jit', 'off', true)
+		|| set_config('enable_seqscan', 'off', true) || set_config('enable_bitmapscan', 'off', true);
+	p journal_part := parts[1];
+	has_more boolean := r IS DISTINCT FROM NULL;
+	refusals journal_finding[];
+	ids bigint[];
+	bases bigint[];
+	taken bigint[];
+	losers text[];
+	gone journal_message_row[];
+	repeated journal_message_row[];
+	changed bigint;
+	_now timestamptz;
+	ok boolean;
+BEGIN
+	IF current_setting('synchronous_commit') <> 'on' THEN
+		setting := journal_plan();
+	END IF;
+
+	-- Locks 1 and 2, and the checks.
+	IF has_more THEN
+		IF r.indexes IS NOT NULL THEN
+			ok := journal_lock_indexes(r.indexes);
+		END IF;
+		IF r.locks IS NOT NULL THEN
+			SELECT array_agg(id), array_agg(position_floor), array_agg(id) FILTER (WHERE writer <> ''), array_agg(writer) FILTER (WHERE writer <> '')
+			INTO ids, bases, taken, losers FROM (
+				SELECT s.* FROM (SELECT * FROM unnest(r.locks) WITH ORDINALITY ORDER BY type COLLATE "C", shard OFFSET 0) t, LATERAL (
+					SELECT * FROM (SELECT id, position_floor, writer FROM shards
+						WHERE t.exclusive AND cluster = _cluster AND type = t.type AND shard = t.shard AND term = t.term AND n = t.n FOR NO KEY UPDATE) x
+					UNION ALL
+					SELECT id, NULL, NULL FROM (SELECT id FROM shards
+						WHERE NOT t.exclusive AND cluster = _cluster AND type = t.type AND shard = t.shard AND term = t.term AND n = t.n FOR SHARE) x
+				) s ORDER BY t.ordinality + 0 * s.id) s; -- the sort must follow the locks
+			IF cardinality(ids) IS DISTINCT FROM cardinality(r.locks) THEN
+				refusals := journal_compare_all(_cluster, r.locks, r.heads);
+				IF refusals IS NULL THEN
+					RAISE 'a shard was claimed concurrently' USING ERRCODE = 'TR005';
+				END IF;
+			ELSIF taken IS NOT NULL THEN
+				PERFORM journal_try_fences(losers);
+				UPDATE shards SET writer = '' WHERE id = ANY (taken);
+			END IF;
+			IF events IS NOT NULL THEN
+				bases := ARRAY(SELECT CASE WHEN s.base IS NOT NULL THEN
+					coalesce((SELECT position FROM journal_events WHERE shard = s.id AND position > s.base ORDER BY position DESC LIMIT 1), s.base) END
+					FROM (SELECT unnest(ids), unnest(bases)) s(id, base));
+			END IF;
+			IF num_nonnulls(r.reads, r.promises, r.markers, r.revocations) > 0 THEN
+				refusals := refusals || journal_check_transactions(_cluster, payload, r.reads, r.promises, r.markers, r.revocations);
+			END IF;
+		END IF;
+		IF r.heads IS NOT NULL AND refusals IS NULL THEN
+			IF r.bindings IS NULL THEN
+				-- Without a lower bound, the probe compares every entry of the entity on its index page.
+				PERFORM FROM unnest(r.heads) h WHERE h.after <> greatest(0,
+					(SELECT seq FROM journal_events WHERE entity = h.entity AND type = h.type AND cluster = _cluster AND seq >= h.after ORDER BY seq DESC LIMIT 1),
+					(SELECT seq FROM journal_snapshots WHERE entity = h.entity AND type = h.type AND cluster = _cluster));
+			END IF;
+			IF FOUND OR r.bindings IS NOT NULL THEN
+				refusals := journal_compare_all(_cluster, r.bindings, r.heads);
+			END IF;
+		END IF;
+		IF r.creations IS NOT NULL AND refusals IS NULL THEN -- after the heads, because a purge removes an entity and raises the floor at once
+			SELECT ARRAY[journal_found('floor', value => f.seq)] INTO refusals FROM unnest(r.creations) c,
+			LATERAL (SELECT seq FROM journal_floors WHERE cluster = _cluster AND type = c.type AND seq >= c.new_at LIMIT 1) f;
+		END IF;
+		IF r.acks IS NOT NULL AND refusals IS NULL THEN
+			SELECT array_agg(m) FILTER (WHERE next = 0), array_agg(m) FILTER (WHERE next <> 0), array_agg(journal_found('no_message', write)) FILTER (WHERE m IS NULL)
+			INTO gone, repeated, refusals FROM (
+				SELECT a.write, a.next, (SELECT ROW(id, ctid)::journal_message_row FROM inbox_messages
+					WHERE entity = a.entity AND type = a.type AND cluster = _cluster AND due = a.due AND id = a.id) AS m
+				FROM unnest(r.acks) a OFFSET 0) a;
+		END IF;
+	END IF;
+
+	-- 3: the writers. A wrong batch number precedes other refusals, because a repeated batch conflicts with itself.
+	IF cardinality(parts) = 1 THEN
+		UPDATE journal_batches SET batch = p.number, written = now() WHERE writer = p.writer AND batch = p.previous
+			AND refusals IS NULL AND (p.fence IS NULL OR EXISTS (SELECT FROM journal_fences WHERE writer = p.writer AND fence = p.fence));
+		IF NOT FOUND THEN
+			SELECT coalesce(array_agg(journal_found(kind::text, item, value)), refusals) INTO refusals
+			FROM unnest(journal_record(journal_batch_of(p), bound, CASE WHEN refusals IS NOT NULL THEN '{}'::journal_fact[] END));
+			IF refusals IS NOT NULL THEN
+				RETURN QUERY SELECT * FROM unnest(refusals);
+				RETURN;
+			END IF;
+		END IF;
+	ELSIF refusals IS NULL THEN
+		ok := journal_record_all(parts);
+	ELSE
+		RETURN;
+	END IF;
+
+	-- 4: messages. New ones take no lock that another commit could want.
+	IF has_more THEN
+		IF r.cancels IS NOT NULL THEN
+			gone := gone || journal_find_cancelled(_cluster, r.cancels);
+		END IF;
+		IF cardinality(gone) > 0 OR repeated IS NOT NULL THEN
+			ok := journal_acknowledge(NULL, '{}', gone, repeated);
+			IF ok AND repeated IS NOT NULL THEN
+				ok := journal_repeat(_cluster, r.acks, gone);
+			END IF;
+			IF NOT ok THEN
+				RAISE 'a message was changed during the commit' USING ERRCODE = 'TR005';
+			END IF;
+		END IF;
+	END IF;
+
+	-- 5 and 6: events and results.
+	IF events IS NOT NULL THEN
+		INSERT INTO journal_events (cluster, type, entity, seq, shard, position, checksum, name, data)
+		SELECT _cluster, type, entity, seq, CASE WHEN shard < 0 THEN ids[-shard] ELSE shard END,
+			CASE WHEN shard < 0 THEN bases[-shard] + position ELSE position END, checksum, name, substr(payload, at, len)
+		FROM unnest(events);
+	END IF;
+	IF results IS NOT NULL THEN
+		_now := clock();
+		IF has_more AND r.may_exist THEN
+			WITH stored AS (
+				INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+				SELECT _cluster, type, entity, key, _now + ttl_ms * interval '1 millisecond', substr(payload, at, len) FROM unnest(results)
+				ON CONFLICT DO NOTHING RETURNING type, entity, key
+			) SELECT count(*) = 0 INTO ok FROM unnest(r.markers) WHERE (type, owner, key) NOT IN (TABLE stored);
+			IF NOT ok THEN
+				RAISE 'a transaction was aborted concurrently' USING ERRCODE = 'TR005';
+			END IF;
+		ELSE
+			INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+			SELECT _cluster, type, entity, key, _now + ttl_ms * interval '1 millisecond', substr(payload, at, len) FROM unnest(results);
+		END IF;
+	END IF;
+
+	IF has_more THEN
+		IF r.outbox IS NOT NULL THEN
+			RETURN QUERY INSERT INTO inbox_messages (cluster, type, entity, due, sent, reply_to, reminder, repeat, metadata, recipient, key, data)
+			SELECT _cluster, type, entity, due, sent, coalesce(reply_to, ''), coalesce(reminder, ''), coalesce(repeat, ''), coalesce(metadata, ''),
+				substr(payload, at, recipient_len), substr(payload, at + recipient_len, key_len), substr(payload, at + recipient_len + key_len, data_len)
+			FROM unnest(r.outbox) RETURNING 'message'::text, NULL::bigint, id, NULL::text;
+		END IF;
+
+		-- 7: snapshots. A replaced one is found by its address, because the index would lead through all of its dead versions.
+		IF r.added IS NOT NULL THEN
+			RETURN QUERY INSERT INTO journal_snapshots AS stored (cluster, type, entity, seq, origin, checksum, name, data)
+			SELECT _cluster, type, entity, seq, origin, checksum, name, substr(payload, at, len) FROM unnest(r.added)
+			ON CONFLICT (entity, type, cluster) DO UPDATE
+				SET seq = excluded.seq, origin = excluded.origin, checksum = excluded.checksum, name = excluded.name, data = excluded.data
+				WHERE stored.seq <= ((SELECT jsonb_object_agg(quote_literal(type) || ' ' || entity, after) FROM unnest(r.added))
+					-> (quote_literal(stored.type) || ' ' || stored.entity))::bigint
+			RETURNING 'snapshot'::text, NULL::bigint, NULL::bigint, ctid::text;
+			GET DIAGNOSTICS changed = ROW_COUNT;
+			IF changed < cardinality(r.added) THEN
+				RAISE 'a snapshot was changed concurrently' USING ERRCODE = 'TR005';
+			END IF;
+			IF r.replaced IS NOT NULL THEN -- those that precede an added one are locked out of order
+				PERFORM FROM unnest(r.replaced) s
+				WHERE (s.type COLLATE "C", s.entity COLLATE "C") < (SELECT r.added[changed].type, r.added[changed].entity)
+					AND (SELECT true FROM journal_snapshots WHERE ctid = s.address -- which another row may have by now
+						AND (entity = s.entity AND type = s.type AND cluster = _cluster) IS TRUE FOR NO KEY UPDATE SKIP LOCKED) IS NULL;
+				IF FOUND THEN
+					RAISE 'a snapshot is busy or has moved' USING ERRCODE = 'TR005';
+				END IF;
+			END IF;
+		END IF;
+		IF r.replaced IS NOT NULL THEN
+			RETURN QUERY UPDATE journal_snapshots stored
+			SET seq = s.seq, origin = s.origin, checksum = s.checksum, name = s.name, data = substr(payload, s.at, s.len)
+			FROM unnest(r.replaced) s WHERE stored.ctid = s.address
+				AND (stored.entity = s.entity AND stored.type = s.type AND stored.cluster = _cluster AND stored.seq = s.after) IS TRUE
+			RETURNING 'snapshot'::text, NULL::bigint, NULL::bigint, stored.ctid::text;
+			GET DIAGNOSTICS changed = ROW_COUNT;
+			IF changed < cardinality(r.replaced) THEN
+				RAISE 'a snapshot has moved' USING ERRCODE = 'TR005';
+			END IF;
+		END IF;
+
+		-- Lock 2 of the owners' batches. Old events may be many, so they are pruned first. New ones need their positions.
+		IF r.prunings IS NOT NULL THEN
+			setting := journal_plan();
+			PERFORM journal_delete_events(ARRAY(SELECT e.ctid FROM unnest(r.prunings) g, LATERAL (
+				SELECT ctid FROM journal_events WHERE entity = g.entity AND type = g.type AND cluster = _cluster AND seq <= least(g.up_to, g.after) OFFSET 0) e));
+		END IF;
+		IF r.bindings IS NOT NULL THEN
+			RETURN QUERY SELECT * FROM journal_bind_all(_cluster, r.bindings, r.heads);
+		END IF;
+		IF r.prunings IS NOT NULL AND events IS NOT NULL THEN
+			PERFORM journal_delete_events(ARRAY(SELECT e.ctid FROM unnest(r.prunings) g, LATERAL (
+				SELECT ctid FROM journal_events WHERE entity = g.entity AND type = g.type AND cluster = _cluster AND seq > g.after AND seq <= g.up_to OFFSET 0) e
+				WHERE g.up_to > g.after));
+		END IF;
+	END IF;
+	IF cardinality(parts) > 1 THEN
+		RETURN QUERY SELECT 'fence', q.ordinality, journal_confirm(journal_batch_of(parts[q.ordinality]), bound[q.low:q.high]), NULL
+		FROM unnest(parts) WITH ORDINALITY q
+		WHERE q.fence IS NOT NULL AND (SELECT true FROM journal_fences WHERE writer = q.writer AND fence = q.fence FOR SHARE SKIP LOCKED) IS NULL;
+	ELSIF p.fence IS NOT NULL THEN
+		PERFORM FROM journal_fences WHERE writer = p.writer AND fence = p.fence FOR SHARE SKIP LOCKED;
+		IF NOT FOUND THEN
+			RETURN NEXT journal_found('fence', 1, journal_confirm(journal_batch_of(p), bound));
+		END IF;
+	END IF;
+
+	IF has_more THEN
+		-- 8 and 9: index entries.
+		IF r.indexes IS NOT NULL THEN
+			refusals := journal_index_all(_cluster, payload, r.cleared, r.revalued, r.plain_keys, r.unique_keys);
+			IF refusals IS NOT NULL THEN
+				RETURN QUERY SELECT * FROM unnest(refusals || journal_found('undo'));
+				RETURN;
+			END IF;
+		END IF;
+		IF r.recalls IS NOT NULL THEN
+			ok := journal_recall(_cluster, r.recalls);
+		END IF;
+		IF r.inboxes IS NOT NULL THEN
+			RETURN QUERY SELECT 'first', NULL::bigint, (SELECT id FROM inbox_messages
+				WHERE entity = i.entity AND type = i.type AND cluster = _cluster AND due = 0 AND id >= i.id ORDER BY id LIMIT 1), NULL
+			FROM unnest(r.inboxes) i;
+			setting := inbox_state(false);
+			RETURN NEXT journal_found('inbox', detail => split_part(setting, '|', 1), value => split_part(setting, '|', 2)::bigint);
+		END IF;
+	END IF;
+	RETURN NEXT journal_found('done');
+END
+$$;
+
+-- Is journal_apply_all for a request that may take lock 2 out of order. If a shard or fence is busy, it rolls back, waits
+-- for locks 1 and 2, and starts again.
+CREATE FUNCTION journal_apply_all_or_wait(
+	_cluster text, payload bytea, parts journal_part[], bound bigint[], events journal_typed_event[], results journal_typed_result[], r journal_request
+) RETURNS SETOF journal_finding LANGUAGE plpgsql AS $$
+DECLARE
+	setting text := journal_plan();
+BEGIN
+	RETURN QUERY SELECT * FROM journal_apply_all(_cluster, payload, parts, bound, events, results, r);
+EXCEPTION WHEN SQLSTATE 'TR008' THEN
+	PERFORM journal_lock_indexes(r.indexes);
+	PERFORM journal_await_shards(_cluster, r.locks || r.bindings || ARRAY(
+		SELECT ROW(type, shard, term, n, true, writer)::journal_shard_lock FROM shards WHERE id = ANY (bound) AND type IN (SELECT type FROM unnest(r.prunings))));
+	RETURN QUERY SELECT * FROM journal_apply_all(_cluster, payload, parts, bound, events, results, r);
+END
+$$;
+
+-- Claims shards, and returns the epoch that each has afterwards. It holds up no claim for a shard or fence that is busy:
+-- such a claim gets no row, and must be made by itself.
+CREATE FUNCTION journal_claim_all(_cluster text, claims journal_typed_tenure[]) RETURNS TABLE (r_claim bigint, r_term bigint, r_n bigint) LANGUAGE plpgsql AS $$
+DECLARE
+	setting text := journal_plan();
+BEGIN
+	INSERT INTO shards (cluster, type, shard, term, n, deleted) SELECT _cluster, type COLLATE "C", shard, term, n, 0 FROM unnest(claims) c
+	WHERE (SELECT true FROM shards WHERE cluster = _cluster AND type = c.type AND shard = c.shard) IS NULL ORDER BY 2, 3 ON CONFLICT DO NOTHING;
+	RETURN QUERY UPDATE shards s SET term = greatest(s.term, c.term), n = CASE WHEN (s.term, s.n) < (c.term, c.n) THEN c.n ELSE s.n END
+	FROM unnest(ARRAY(SELECT (
+		SELECT id FROM (SELECT id, writer FROM shards WHERE cluster = _cluster AND type = c.type AND shard = c.shard FOR NO KEY UPDATE SKIP LOCKED) l
+		WHERE coalesce(l.writer, '') = '' OR (SELECT true FROM journal_fences WHERE writer = l.writer FOR NO KEY UPDATE SKIP LOCKED)
+	) FROM unnest(claims) c), claims) WITH ORDINALITY c(id)
+	WHERE s.id = ANY (ARRAY[c.id]) RETURNING c.ordinality, s.term, s.n;
+END
+$$;
+
+-- Answers questions about any types. All answers are from one snapshot, because the function is STABLE. r_question is the i
+-- of a question, and r_kind is one of:
+--
+--   head    r_a: the entity's sequence number; r_b: its origin or its type's floor; the rest: its snapshot
+--   event   an event of a load
+--   key     r_name: a key of a loaded entity's commands
+--   result  r_data; r_a: when it expires, and r_b: the server's time, both in Unix microseconds
+--   value   r_data: that of a shard's key; r_seq: its revision; r_a and r_b: its epoch
+--   row     r_key, r_name and r_data: the key, entity and value of an index row
+--   large   the answer has more bytes than share, and is incomplete
+--
+-- room is the size of a page of events.
+CREATE FUNCTION journal_read_all(
+	_cluster text, payload bytea, loads journal_load_query[], results journal_typed_key[], shard_keys journal_typed_key[],
+	ascending journal_index_range[], descending journal_index_range[], room bigint, share bigint
+) RETURNS TABLE (r_question int, r_kind text, r_seq bigint, r_checksum bigint, r_name text, r_data bytea, r_a bigint, r_b bigint, r_key bytea)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	setting text := journal_plan_read() || set_config('enable_sort', 'off', true);
+	_now bigint;
+BEGIN
+	IF loads IS NOT NULL THEN
+		RETURN QUERY SELECT q.i, CASE WHEN a.total > share THEN 'large' ELSE a.kind END, a.seq, a.checksum, a.name,
+			CASE WHEN a.total <= share THEN a.data END, a.head, a.origin, NULL::bytea
+		FROM (
+			SELECT q.*, (SELECT seq FROM journal_events WHERE cluster = _cluster AND type = q.type AND entity = q.entity ORDER BY seq DESC LIMIT 1) AS last
+			FROM unnest(loads) q OFFSET 0
+		) q LEFT JOIN LATERAL (SELECT * FROM journal_snapshots WHERE cluster = _cluster AND type = q.type AND entity = q.entity LIMIT 1) s ON true,
+		LATERAL (
+			SELECT 'head', s.seq, s.checksum, s.name, s.data, CASE WHEN q.snapshot THEN length(s.data)::bigint END, greatest(0, s.seq, q.last),
+				coalesce(s.origin, CASE WHEN q.snapshot AND q.last IS NULL THEN (SELECT seq FROM journal_floors WHERE cluster = _cluster AND type = q.type) END)
+			UNION ALL
+			SELECT 'event', seq, checksum, name, data, total, NULL, NULL FROM (
+				SELECT seq, checksum, name, data, sum(length(data)) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) AS total FROM journal_events
+				WHERE cluster = _cluster AND type = q.type AND entity = q.entity AND seq > greatest(q.after, CASE WHEN q.snapshot THEN s.seq END)
+				ORDER BY seq LIMIT CASE WHEN q.last IS NULL THEN 0 ELSE q.most END
+			) e WHERE total - length(data) < least(room, share + 1)
+			UNION ALL
+			(SELECT 'key', NULL, NULL, key, NULL, NULL, NULL, NULL FROM journal_results
+			WHERE cluster = _cluster AND type = q.type AND entity = q.entity AND key > 'key:' LIMIT q.keys)
+		) a(kind, seq, checksum, name, data, total, head, origin);
+	END IF;
+	IF results IS NOT NULL THEN
+		_now := date_part('epoch', clock()) * 1000000;
+		RETURN QUERY SELECT q.i, CASE WHEN length(data) > share THEN 'large' ELSE 'result' END, NULL::bigint, NULL::bigint, NULL,
+			CASE WHEN length(data) <= share THEN data END, ((date_part('epoch', expires) - kept_s) * 1000000)::bigint, _now, NULL::bytea
+		FROM unnest(results) q,
+		LATERAL (SELECT data, expires, kept_s FROM journal_results WHERE cluster = _cluster AND type = q.type AND entity = q.owner AND key = q.key LIMIT 1) r;
+	END IF;
+	IF shard_keys IS NOT NULL THEN
+		RETURN QUERY SELECT q.i, CASE WHEN length(value) > share THEN 'large' ELSE 'value' END, coalesce(v.revision, s.deleted), NULL::bigint, NULL,
+			CASE WHEN length(value) <= share THEN value END, v.term, v.n, NULL::bytea
+		FROM unnest(shard_keys) q, LATERAL (SELECT id, deleted FROM shards WHERE cluster = _cluster AND type = q.type AND shard = q.owner LIMIT 1) s
+		LEFT JOIN LATERAL (SELECT * FROM state WHERE shard = s.id AND key = q.key LIMIT 1) v ON true;
+	END IF;
+	IF ascending IS NOT NULL THEN
+		RETURN QUERY SELECT q.i, CASE WHEN total > share THEN 'large' ELSE 'row' END, NULL::bigint, NULL::bigint, entity, value, NULL::bigint, NULL::bigint, key
+		FROM unnest(ascending) q, LATERAL (
+			SELECT key, entity, value, sum(length(key) + length(value)) OVER (ORDER BY key, entity ROWS UNBOUNDED PRECEDING) AS total
+			FROM journal_index_entries WHERE cluster = _cluster AND type = q.type AND name = q.name AND length(key) > 0
+				AND (key, entity) > (substr(payload, q.low_at, q.low_len), coalesce(q.after, '')) AND key < substr(payload, q.high_at, q.high_len)
+			ORDER BY key, entity LIMIT q.size
+		) e WHERE total - length(key) - length(value) <= share;
+	END IF;
+	IF descending IS NOT NULL THEN
+		RETURN QUERY SELECT q.i, CASE WHEN total > share THEN 'large' ELSE 'row' END, NULL::bigint, NULL::bigint, entity, value, NULL::bigint, NULL::bigint, key
+		FROM unnest(descending) q, LATERAL (
+			SELECT key, entity, value, sum(length(key) + length(value)) OVER (ORDER BY key DESC, entity DESC ROWS UNBOUNDED PRECEDING) AS total
+			FROM journal_index_entries WHERE cluster = _cluster AND type = q.type AND name = q.name AND length(key) > 0
+				AND (key, entity) < (substr(payload, q.high_at, q.high_len), coalesce(q.after, '')) AND key >= substr(payload, q.low_at, q.low_len)
+			ORDER BY key DESC, entity DESC LIMIT q.size
+		) e WHERE total - length(key) - length(value) <= share;
+	END IF;
+END
+$$;
+-- +goose StatementEnd
+
+-- Only releases up to 0.5.0 call these.
+DROP FUNCTION IF EXISTS
+	inbox_acknowledge, inbox_admit, inbox_apply, inbox_begin, inbox_missing, inbox_read, inbox_receive,
+	journal_add_events, journal_add_results, journal_add_snapshots, journal_append, journal_begin, journal_bind, journal_check, journal_commit,
+	journal_end, journal_index, journal_last, journal_lock, journal_lost, journal_prune, journal_refuse, journal_replace_snapshots, journal_write;
+
+-- +goose Down
+
+-- The dropped functions come back only as names, for the earlier migrations to drop. Those restore the other two.
+-- +goose StatementBegin
+DO $$
+DECLARE
+	name text;
+BEGIN
+	FOREACH name IN ARRAY '{inbox_acknowledge, inbox_admit, inbox_apply, inbox_begin, inbox_missing, inbox_read, inbox_receive,
+		journal_add_events, journal_add_results, journal_add_snapshots, journal_append, journal_begin, journal_bind, journal_check,
+		journal_end, journal_index, journal_last, journal_lock, journal_prune, journal_refuse, journal_replace_snapshots, journal_write}'::text[]
+	LOOP
+		EXECUTE format('CREATE FUNCTION %I() RETURNS void LANGUAGE sql AS %L', name, '');
+	END LOOP;
+END
+$$;
+-- +goose StatementEnd
+
+-- The other new functions depend on these types.
+DROP FUNCTION journal_lock_indexes, journal_try_fences, journal_claim_all;
+DROP TYPE journal_request, journal_part, journal_shard_lock, journal_expected_head, journal_creation, journal_index_range,
+	journal_typed_event, journal_typed_snapshot, journal_typed_pruning, journal_typed_key, journal_typed_ack, journal_typed_cancel,
+	journal_typed_value, journal_typed_entry, journal_finding, journal_load_query CASCADE;
