@@ -123,9 +123,9 @@ bench-cassandra-operations: #other# transactions and server CPU of each operatio
 	.ci/provision
 	$(GO) test -tags acceptance -v -run '^$$' -bench Costs -benchtime 1x ./store/cassandra/internal/costs
 
-cassandra-large: #soak# the tests of all features on Cassandra at full size, and reads after many deletions (Linux)
+cassandra-large: #soak# the tests of the features on Cassandra at full size, and reads after many deletions (Linux)
 	.ci/provision
-	$(GO) test -tags acceptance -v -count 1 -timeout 60m -run TestCassandra/Full -bench AfterDeletions -benchtime 1x ./store/cassandra -large
+	$(GO) test -tags acceptance -v -count 1 -timeout 60m -run TestCassandra/Features -bench AfterDeletions -benchtime 1x ./store/cassandra -large
 
 cassandra-replicas: #soak# freeze, partition and kill three Cassandra replicas under load (Linux, 4 GB of memory)
 	.ci/provision

@@ -8,7 +8,7 @@
 //
 //   - [github.com/troupe-go/troupe/store/postgres] is for nodes on several machines, and has every feature.
 //   - [github.com/troupe-go/troupe/store/sqlite] is for nodes on one machine.
-//   - [github.com/troupe-go/troupe/store/cassandra] needs features=all for most features.
+//   - [github.com/troupe-go/troupe/store/cassandra] is for data that outgrows one server.
 //   - [NewMemory] is for tests, and keeps nothing.
 //
 // From this package, an application may need the errors, and [NewLease] for a lock across the cluster.

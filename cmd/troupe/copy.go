@@ -19,7 +19,7 @@ It copies everything that Troupe stores into an empty target, and reads it back.
 never changed, and no node starts on an unfinished copy.
 
 FROM is sqlite:FILE or postgres://USER@HOST/DATABASE.
-TO is postgres://USER@HOST/DATABASE or cassandra://HOST/KEYSPACE?features=all.
+TO is postgres://USER@HOST/DATABASE or cassandra://HOST/KEYSPACE.
 PGPASSWORD keeps a password off the command line.
 --timeout limits each wait for PostgreSQL, and how long a request to Cassandra is repeated.
 
@@ -67,7 +67,7 @@ func (a *app) copyToPostgres(ctx context.Context, source, target, schema string)
 	return a.printCopy(report)
 }
 
-var errCopyUsage = fail(exitUsage, "copy from sqlite:FILE to postgres://USER@HOST/DATABASE, or from either to cassandra://HOST/KEYSPACE?features=all")
+var errCopyUsage = fail(exitUsage, "copy from sqlite:FILE to postgres://USER@HOST/DATABASE, or from either to cassandra://HOST/KEYSPACE")
 
 func isPostgresURL(url string) bool {
 	return strings.HasPrefix(url, "postgres://") || strings.HasPrefix(url, "postgresql://")

@@ -47,7 +47,7 @@ func BenchmarkCassandraCopy(b *testing.B) {
 		mustRun(b, "migrate", source, "--schema", name)
 		_, err := db.ExecContext(b.Context(), fmt.Sprintf(copiedSource, name, events/1000*100))
 		noError(b, err)
-		cmd := exec.CommandContext(b.Context(), troupe, "copy", source, "cassandra://"+server.Address+"/"+name+"?features=all&replication=1", "--schema", name)
+		cmd := exec.CommandContext(b.Context(), troupe, "copy", source, "cassandra://"+server.Address+"/"+name+"?replication=1", "--schema", name)
 		began, serverBefore := time.Now(), cpuTimeOf(b, server.PID())
 		out, err := cmd.CombinedOutput()
 		if err != nil {

@@ -16,9 +16,6 @@ func (a *app) copyToCassandra(ctx context.Context, source, target, schema string
 	if err != nil {
 		return err
 	}
-	if !hasAllFeatures(target) {
-		return fail(exitUsage, "the target must have the form cassandra://HOST/KEYSPACE?features=all, and so must the nodes' URL")
-	}
 	from, err := a.openMoveSource(ctx, driver, source, schema)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math"
 	"slices"
@@ -53,7 +54,7 @@ func TestCassandraCopy(t *testing.T) {
 	t.Cleanup(session.Close)
 	newMoving := func(t *testing.T, onPostgres bool) *moving {
 		keyspace := fmt.Sprint("moved", movedKeyspaces.Add(1))
-		return &moving{newCopying(t, sql), onPostgres, keyspace, "cassandra://" + server.Address + "/" + keyspace + "?replication=1&features=all", session}
+		return &moving{newCopying(t, sql), onPostgres, keyspace, "cassandra://" + server.Address + "/" + keyspace + "?replication=1", session}
 	}
 	t.Run("outlasts a restart", func(t *testing.T) { moveOutlastsARestart(newMoving(t, true), server) })
 	t.Run("example", func(t *testing.T) { moveExample(newMoving(t, true)) })
@@ -144,9 +145,9 @@ func (m *moving) moveWith(ctx context.Context, step string, f func()) (retries i
 	return repeated.Load(), err
 }
 
-func (m *moving) moved() *cassandra.Full {
+func (m *moving) moved() *cassandra.Store {
 	m.Helper()
-	db, err := cassandra.OpenFull(m.ctx, cassandra.Config{URL: m.to})
+	db, err := cassandra.Open(m.ctx, cassandra.Config{URL: m.to})
 	m.check(err)
 	m.Cleanup(func() { _ = db.Close() }) // never fails
 	return db
@@ -173,10 +174,8 @@ func (m *moving) wantUnfinished(err error) {
 	m.Helper()
 	advice := "DROP KEYSPACE " + m.keyspace
 	m.contains(err, "nodes refuse an unfinished copy", advice)
-	_, err = cassandra.OpenFull(m.ctx, cassandra.Config{URL: m.to})
+	_, err = cassandra.Open(m.ctx, cassandra.Config{URL: m.to})
 	m.contains(err, "is running or was interrupted", advice)
-	_, err = cassandra.Open(m.ctx, cassandra.Config{URL: strings.TrimSuffix(m.to, "&features=all")})
-	m.contains(err, "is running or was interrupted")
 	m.move(exitFailure, "is running or was interrupted", advice)
 }
 
@@ -206,7 +205,7 @@ func moveKeepsEverything(m *moving) {
 }
 
 // wantCountersGoOn checks the numbers that [copying.seed] has reached.
-func (m *moving) wantCountersGoOn(db *cassandra.Full) {
+func (m *moving) wantCountersGoOn(db *cassandra.Store) {
 	err := db.Claim(m.ctx, store.Tenure{Shard: copyOwner.Shard, Epoch: store.Epoch{Term: 7}})
 	m.equal("an earlier epoch is stale", errors.Is(err, store.ErrStaleEpoch), true)
 	_, err = db.Found(m.ctx, "shop", "second", time.Hour)
@@ -261,19 +260,13 @@ func moveRefusals(m *moving) {
 		m.wantNoKeyspace()
 		m.inSource(tt.mend)
 	}
-	full := m.to
-	m.to = strings.TrimSuffix(full, "&features=all")
-	m.move(exitUsage, "features=all")
-	m.wantNoKeyspace()
-
-	m.to = full
 	_, err = m.moveWith(m.ctx, storecopy.Checked, func() {
 		m.cql(`CREATE KEYSPACE $keyspace WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND durable_writes = false`)
 	})
 	m.contains(err, "prepare the target's tables", "durable_writes", "this command has copied no row")
 	m.equal("the error invites a repeat", strings.Contains(err.Error(), "repeat"), false) // a change of the schema may be under way
 	m.cql(`ALTER KEYSPACE $keyspace WITH durable_writes = true`)
-	m.check(migrate(m.ctx, strings.TrimSuffix(full, "&features=all"), "")) // empty tables are accepted
+	m.equal("the exit code of migrate", run(m.ctx, nil, []string{"migrate", m.to}, nil, io.Discard, io.Discard), 0) // empty tables are accepted
 
 	// The copy cannot close a keyspace that another has renamed, just as without the permission ALTER. Nodes then accept it.
 	m.cql(`ALTER TABLE $keyspace.troupe_archive RENAME bucket TO bucket_since_release_0_11`)
@@ -483,7 +476,7 @@ func moveErasesInEachFeed(m *moving, feeds string, shardCounts ...int) {
 	model.wantInOrder("behind", early, events)
 	model.wantInOrder("behind", ids[4:], events+1)
 
-	db := r.db.(*cassandra.Full)
+	db := r.db.(*cassandra.Store)
 	starts, err := db.Offsets(r.ctx, store.ProjectionID{Cluster: r.name, Name: "behind"})
 	r.check(err)
 	for i := range starts {

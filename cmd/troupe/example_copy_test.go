@@ -17,7 +17,7 @@ func Example_copy() {
 	}
 }
 
-// troupe copy "$DATABASE_URL" 'cassandra://db1/shop?features=all&replication=3'
+// troupe copy "$DATABASE_URL" 'cassandra://db1/shop?replication=3'
 func Example_copyToCassandra() {
 	args := []string{"copy", os.Getenv("DATABASE_URL"), os.Getenv("CASSANDRA_URL")}
 	if run(context.Background(), nil, args, os.Stdin, os.Stdout, os.Stderr) != 0 {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -33,7 +32,7 @@ func migrateCommand(a *app) *cobra.Command {
 		if printOnly {
 			return printMigration(a, strings.Join(args, ""), schema)
 		}
-		if hasAllFeatures(args[0]) && schema == "" {
+		if strings.HasPrefix(strings.TrimSpace(args[0]), "cassandra:") && schema == "" {
 			return indexKeyspace(ctx, a, args[0])
 		}
 		ctx, cancel := context.WithTimeout(ctx, a.timeout)
@@ -44,7 +43,7 @@ func migrateCommand(a *app) *cobra.Command {
 		return a.done("the schema is up to date")
 	})
 	cmd.Long = cmd.Short + ". It needs no running node and is safe to repeat.\n\nURL is " + databaseURLs + ".\nPGPASSWORD keeps a PostgreSQL password off the command line.\n\n" +
-		"With features=all in a Cassandra URL, it also indexes what nodes without that\nparameter have written. That runs beside traffic, and --timeout does not limit it."
+		"On Cassandra, it also passes over all entities, and adds those that are missing\nto the lists, indexes and feeds. That runs beside traffic, and --timeout\ndoes not limit it."
 	cmd.Flags().StringVar(&schema, "schema", "", "PostgreSQL schema `name` (default troupe)")
 	cmd.Flags().BoolVar(&printOnly, "print", false, "print the SQL of all Troupe's tables on PostgreSQL instead; URL is then optional")
 	return cmd
@@ -62,15 +61,10 @@ func printMigration(a *app, url, schema string) error {
 	return err
 }
 
-func hasAllFeatures(database string) bool {
-	u, err := url.Parse(strings.TrimSpace(database))
-	return err == nil && u.Scheme == "cassandra" && u.Query().Has("features")
-}
-
 func indexKeyspace(ctx context.Context, a *app, database string) error {
 	opening, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	db, err := cassandra.OpenFull(opening, cassandra.Config{URL: database})
+	db, err := drivers.Stores["cassandra"].OpenToConvert(opening, database)
 	if err != nil {
 		return err
 	}
@@ -82,7 +76,7 @@ func indexKeyspace(ctx context.Context, a *app, database string) error {
 	for _, r := range restored {
 		a.note("turning on the feeds of type %q in cluster %q, and copying all its stored events, because the URL has no feeds=%s:0", r.Type, r.Cluster, r.Type)
 	}
-	entities, err := db.Index(ctx)
+	entities, err := db.(*cassandra.Store).Index(ctx)
 	if err != nil {
 		return fmt.Errorf("indexing stopped after %d entities, and is safe to repeat: %w", entities, err)
 	}
@@ -98,8 +92,6 @@ func migrate(ctx context.Context, url, schema string) (err error) {
 		return fail(exitUsage, "--schema needs a postgres:// URL")
 	case kind == "sqlite" && rest != "" && !strings.HasPrefix(rest, "//"):
 		db, err = sqlite.Open(ctx, sqlite.Config{Path: rest})
-	case kind == "cassandra":
-		db, err = cassandra.Open(ctx, cassandra.Config{URL: url})
 	default:
 		return fail(exitUsage, "unknown database: use %s", databaseURLs)
 	}

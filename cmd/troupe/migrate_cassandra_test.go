@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -19,12 +20,12 @@ func TestCassandra(t *testing.T) {
 	address := servertest.StartCassandra(t).Address
 	url := "cassandra://" + address + "/test?replication=1"
 	t.Run("ReshardCreatesNothing", func(t *testing.T) { reshardCreatesNothing(t, address) })
-	t.Run("IndexedOnlyWithAllFeatures", func(t *testing.T) { indexedOnlyWithAllFeatures(t, url) })
+	t.Run("CountsTheEntities", func(t *testing.T) { migrateCountsTheEntities(t, url) })
 	t.Run("NamesTheFeedsThatItTurnsOn", func(t *testing.T) { namesTheFeedsThatItTurnsOn(t, address) })
 	t.Run("ExactlyOnce", func(t *testing.T) { exactlyOnceOnCassandra(t, url) })
 	t.Run("Inventory", func(t *testing.T) {
 		useToken(t)
-		own := "cassandra://" + address + "/inventory?replication=1&features=all"
+		own := "cassandra://" + address + "/inventory?replication=1"
 		checkInventory(repairClusterOn(t, own), 1)
 		other := repairClusterOn(t, sqliteURL(t))
 		live := repairClusterOn(t, own)
@@ -36,19 +37,18 @@ func TestCassandra(t *testing.T) {
 	})
 	t.Run("Reshard", func(t *testing.T) {
 		c := &cluster{t: t}
-		c.want("migrate "+url+"&features=all", 0, "up to date")
-		testReshard(t, url+"&features=all")
+		c.want("migrate "+url, 0, "up to date")
+		testReshard(t, url)
 	})
-	t.Run("ReshardWithoutAllFeatures", func(t *testing.T) { reshardWithoutAllFeatures(t, url) })
 	t.Run("MendBadRecords", func(t *testing.T) {
 		useToken(t)
-		(&cluster{t: t}).want("migrate "+url+"&features=all", 0, "up to date")
-		mendBadRecords(repairClusterOn(t, url+"&features=all"), 20)
+		(&cluster{t: t}).want("migrate "+url, 0, "up to date")
+		mendBadRecords(repairClusterOn(t, url), 20)
 	})
 	t.Run("NewClusterIsWarned", func(t *testing.T) { newClusterIsWarned(t, url) })
 }
 
-func indexedOnlyWithAllFeatures(t *testing.T, url string) {
+func migrateCountsTheEntities(t *testing.T, url string) {
 	ctx := t.Context()
 	db, err := cassandra.Open(ctx, cassandra.Config{URL: url})
 	if err != nil {
@@ -56,25 +56,22 @@ func indexedOnlyWithAllFeatures(t *testing.T, url string) {
 	}
 	defer db.Close()
 	owner := store.Tenure{Shard: store.Shard{Cluster: "c", Type: "t", ID: "1"}, Epoch: store.Epoch{Term: 1}}
-	for i, step := range []struct{ parameter, want string }{
-		{"", "the schema is up to date\n"},
-		{"&features=all", "the schema is up to date; entities indexed: 2\n"},
-		{"&features=all", "the schema is up to date; entities indexed: 3\n"},
-	} {
+	for i := range 2 {
+		want := fmt.Sprintln("the schema is up to date; entities indexed:", i+1)
 		w := store.Write{Tenure: owner, Entity: strings.Repeat("a", i+1), Events: []store.Record{{Seq: 1, Name: "e"}}}
 		if err := errors.Join(db.Claim(ctx, owner), db.Commit(ctx, store.Batch{Writer: "w", Number: int64(i + 1), Writes: []store.Write{w}})); err != nil {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		if code := run(ctx, &cluster{}, []string{"migrate", url + step.parameter}, nil, &out, &out); code != 0 || out.String() != step.want {
-			t.Errorf("migrate with %q: exit %d, %q; want %q", step.parameter, code, &out, step.want)
+		if code := run(ctx, &cluster{}, []string{"migrate", url}, nil, &out, &out); code != 0 || out.String() != want {
+			t.Errorf("migrate: exit %d, %q; want %q", code, &out, want)
 		}
 	}
 }
 
 func namesTheFeedsThatItTurnsOn(t *testing.T, address string) {
-	ctx, url := t.Context(), "cassandra://"+address+"/feedless?replication=1&features=all"
-	db, err := cassandra.OpenFull(ctx, cassandra.Config{URL: url + "&feeds=cart:0&feeds=order:0"})
+	ctx, url := t.Context(), "cassandra://"+address+"/feedless?replication=1"
+	db, err := cassandra.Open(ctx, cassandra.Config{URL: url + "&feeds=cart:0&feeds=order:0"})
 	if err != nil {
 		t.Fatal(err)
 	}

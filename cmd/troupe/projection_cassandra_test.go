@@ -19,7 +19,7 @@ import (
 )
 
 // lostCheckpoints leaves the store's offsets behind those of the read model, as a crash does.
-type lostCheckpoints struct{ *cassandra.Full }
+type lostCheckpoints struct{ *cassandra.Store }
 
 func (lostCheckpoints) SaveOffsets(context.Context, store.Checkpoint) error { return nil }
 
@@ -59,8 +59,8 @@ func exactlyOnceOnCassandra(t *testing.T, url string) {
 		c.Emit(ticked{})
 		return 0, nil
 	})
-	open := func() *cassandra.Full {
-		db, err := cassandra.OpenFull(ctx, cassandra.Config{URL: url})
+	open := func() *cassandra.Store {
+		db, err := cassandra.Open(ctx, cassandra.Config{URL: url})
 		check(err)
 		t.Cleanup(func() { _ = db.Close() })
 		return db

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -102,12 +101,6 @@ func (r *resharding) wantNoWrites(stale *entity.Client[int], ids []string) {
 func reshardRaisesEpochs(r *resharding) {
 	ids, ring := purseIDs(2), r.storeRing("purse")
 	r.seed(ids, 2)
-	// The command will not see the ring, so it cannot wait for a lease whose release has timed out.
-	r.eventually("the ring has no lease", true, func() any {
-		seats, _, err := r.db.Table(r.ctx, ring)
-		return err == nil && len(seats) == 0
-	})
-	r.url = strings.TrimSuffix(r.url, "&features=all") // on Cassandra, the command then does not see the ring
 	db := r.open()
 	known, err := db.RaiseTerm(r.ctx, ring, 50)
 	r.check(err)

@@ -12,8 +12,8 @@ import (
 
 // TestCassandra is the fault test with another store. Its dump covers only the SQL database.
 func TestCassandra(t *testing.T) {
-	url := "cassandra://" + servertest.StartCassandra(t).Address + "/agent?features=all&replication=1"
-	db, err := cassandra.OpenFull(t.Context(), cassandra.Config{URL: url}) // creates the tables
+	url := "cassandra://" + servertest.StartCassandra(t).Address + "/agent?replication=1"
+	db, err := cassandra.Open(t.Context(), cassandra.Config{URL: url}) // creates the tables
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -147,7 +147,7 @@ func settleAcrossAMove(t *testing.T, address, parameters string, observe func(li
 	const token = "0123456789abcdef0123456789abcdef"
 	t.Setenv("TROUPE_MANAGE_TOKEN", token)
 	t.Setenv("TROUPE_TOKEN", token)
-	from, to := pgtest.New(t).URL(), "cassandra://"+address+"/settlement?features=all&"+parameters
+	from, to := pgtest.New(t).URL(), "cassandra://"+address+"/settlement?"+parameters
 	db, err := sql.Open("pgx", from)
 	x := &exchange{t: t, db: db, troupe: faulttest.BuildCommand(t)}
 	x.check(err)

@@ -31,19 +31,19 @@ func init() {
 		return
 	}
 	drivers.Stores["cassandra"] = drivers.Store{Open: func(ctx context.Context, url string) (store.Store, error) {
-		return cassandra.OpenFull(ctx, cassandra.Config{URL: url, Configure: func(c *gocql.ClusterConfig) {
+		return cassandra.Open(ctx, cassandra.Config{URL: url, Configure: func(c *gocql.ClusterConfig) {
 			c.ProtoVersion, c.Dialer = 4, servertest.FailPercent(4)
 		}})
 	}}
 }
 
 func TestCassandraOrdersEndCorrectlyUnderFaults(t *testing.T) {
-	url := "cassandra://" + servertest.StartCassandra(t).Address + "/shop?features=all&replication=1"
+	url := "cassandra://" + servertest.StartCassandra(t).Address + "/shop?replication=1"
 	buyOnCassandra(t, faulttest.Setup{Store: url, Placement: "coordinator"}, func(*market) {})
 }
 
 func TestCassandraOrdersSurviveACopy(t *testing.T) {
-	to := "cassandra://" + servertest.StartCassandra(t).Address + "/shop?features=all&replication=1"
+	to := "cassandra://" + servertest.StartCassandra(t).Address + "/shop?replication=1"
 	buyAcrossACopy(t, faulttest.Setup{Store: pgtest.New(t).URL(), Placement: "ring"}, to, func(string) {})
 }
 
@@ -54,7 +54,7 @@ func TestReplicas(t *testing.T) {
 	}
 	servers := servertest.StartCassandraCluster(t, 3)
 	setup := func(placement string) faulttest.Setup {
-		url := fmt.Sprintf("cassandra://%s/%s?features=all&replication=3&host=%s", servers[0].Address, placement, servers[1].Address)
+		url := fmt.Sprintf("cassandra://%s/%s?replication=3&host=%s", servers[0].Address, placement, servers[1].Address)
 		return faulttest.Setup{Store: url, Placement: placement}
 	}
 	t.Run("Frozen", func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestReplicas(t *testing.T) {
 
 // buyOnCassandra kills a node, which comes back with the store that the URL selects, and lets faults do more.
 func buyOnCassandra(t *testing.T, s faulttest.Setup, faults func(*market)) {
-	db, err := cassandra.OpenFull(t.Context(), cassandra.Config{URL: s.Store}) // creates the tables
+	db, err := cassandra.Open(t.Context(), cassandra.Config{URL: s.Store}) // creates the tables
 	if err != nil || db.Close() != nil {
 		t.Fatal(err)
 	}

@@ -7,10 +7,8 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Splitter = (*Store)(nil)
-
 // Abandon implements [store.Splitter]. Each entity recognizes a repeated write by itself.
-func (*journal) Abandon(_ context.Context, b store.Batch) (applied bool, err error) {
+func (journal) Abandon(_ context.Context, b store.Batch) (applied bool, err error) {
 	return false, b.Check()
 }
 

@@ -35,7 +35,7 @@ type agedKeyspace struct {
 
 func newAgedKeyspace(b *testing.B, server *servertest.Cassandra, name string) *agedKeyspace {
 	k := keyspace("cassandra://" + server.Address + "/" + name + "?replication=3")
-	a := &agedKeyspace{fixture: newFixture(b, k.openFull(b)), keyspace: k}
+	a := &agedKeyspace{fixture: newFixture(b, k.open(b)), keyspace: k}
 	for i := range 40 { // these stay pending, in the first repaired files
 		a.send(text(fmt.Sprint("stuck", i), "m"))
 	}
@@ -161,7 +161,7 @@ func (a *agedKeyspace) expireRuns(round, n int) {
 // BenchmarkBusyRecipient compares an entity's own commits with and without two processes that keep sending to it.
 func BenchmarkBusyRecipient(b *testing.B) {
 	k := keyspace("cassandra://" + servertest.CassandraOptions{Production: true}.Start(b).Address + "/test?replication=1")
-	f, senders := newFixture(b, k.openFull(b)), []store.Inbox{k.openFull(b), k.openFull(b)}
+	f, senders := newFixture(b, k.open(b)), []store.Inbox{k.open(b), k.open(b)}
 	var commits [2]float64
 	for round := range 22 {
 		id, end := fmt.Sprint(round), time.Now().Add(3*time.Second)

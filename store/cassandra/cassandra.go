@@ -1,65 +1,132 @@
-// Package cassandra is a store on Apache Cassandra. [OpenFull] supports every feature of Troupe. [Open]
-// costs less, and holds only the journal, snapshots and state of durable entities, fenced state, leases
-// and the table of nodes.
+// Package cassandra is a store on Apache Cassandra. Call [Open], or import the package so that package app
+// accepts cassandra:// URLs.
 //
 // Every change is a lightweight transaction on one partition, so the journal is fenced per entity. An
 // entity's partition also holds its messages and its outbox, which any node can relay after a crash.
 package cassandra
 
 import (
-	"cmp"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/dsn"
 )
 
-//go:embed schema.cql
-var schema string
-
-// A Store implements [store.Store] and [store.Journal]. It is safe for concurrent use.
+// A Store implements [store.Store]. It is safe for concurrent use.
 type Store struct {
+	//lint:ignore U1000 batch.IsPerEntity finds its method
+	perEntity
 	leases
 	runners
-	noLocks
 	describer
 	*state
-	basicJournal
-	db           *database
-	stopWatchdog *func() // a pointer keeps Store comparable, as it was released
+	journal
+	transactor
+	*inbox
+	*scanner
+	reminders
+	deadLetters
+	listing
+	indexes
+	projections
+	retention
+	ringLocks
+	indexer
+	feedDeferrer
+	db            *database
+	collector     *collector
+	stopCollector func()
 }
 
-var (
-	_ store.Store   = (*Store)(nil)
-	_ store.Journal = (*Store)(nil)
-)
+// perEntity keeps the embedded field out of the API.
+type perEntity = batch.PerEntity
+
+var _ interface {
+	store.Store
+	store.Confirmer
+	store.BacklogCounter
+} = (*Store)(nil)
 
 // Open connects and creates the tables if they are missing. Let one process do that first:
-// Cassandra does not serialize schema changes. Open fails if too few replicas are up for a quorum, or if a
-// setting would lose acknowledged writes.
+// Cassandra does not serialize schema changes. Open fails if too few replicas are up for a quorum, if a
+// setting would lose acknowledged writes, or if "troupe migrate" must first convert the keyspace.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
+	return cfg.open(ctx, func(*settings) {})
+}
+
+// open is Open with settings that no URL can express.
+func (cfg Config) open(ctx context.Context, adjust func(*settings)) (*Store, error) {
 	set, err := cfg.parse()
 	if err != nil {
 		return nil, badConfig(err)
 	}
-	if set.allFeatures {
-		return nil, badConfig(errors.New("the URL has features=all: call OpenFull instead of Open"))
+	adjust(&set)
+	db, err := openDatabase(ctx, cfg.URL, set)
+	if err != nil {
+		return nil, err
 	}
-	return open(ctx, cfg.URL, set)
+	return newStore(db), nil
+}
+
+func newStore(db *database) *Store {
+	state := newState(db)
+	hints := newHints(db, newLanes(db))
+	entities := &entities{db: db, hints: hints}
+	feeds := &feeds{db: db, headerLife: feedHeaderLife}
+	relay := &relay{entities: entities, feeds: feeds, modes: &feedModes{db: db}}
+	relay.publisher = newPublisher(relay)
+	settler := &settler{entities: entities, relay: relay, fenceAfter: fenceAfter, timeout: settleTimeout}
+	projections := projections{db, feeds}
+	scanner := &scanner{entities: entities, settler: settler}
+	mover := mover{entities, settler}
+	journal := journal{entities, relay, settler}
+	resolver := &resolver{commits: journal}
+	db.awaitPrepared = resolver.await
+	s := &Store{
+		leases:       leases{db},
+		runners:      runners{db},
+		state:        state,
+		journal:      journal,
+		transactor:   transactor{journal, resolver},
+		inbox:        &inbox{entities: entities, relay: relay},
+		scanner:      scanner,
+		reminders:    reminders{entities},
+		deadLetters:  deadLetters{entities, settler},
+		listing:      listing{entities, settler, relay},
+		indexes:      indexes{entities, settler, new(cache[class, string])},
+		projections:  projections,
+		retention:    retention{hints, feeds, projections, scanner, new(cache[lane, int64])},
+		ringLocks:    ringLocks{db, state, &renewals{db: db}},
+		indexer:      indexer{entities, relay, state, mover},
+		feedDeferrer: optional.NewFeedDeferrer(relay.publisher),
+		db:           db,
+		collector:    newCollector(mover),
+	}
+	s.describer = &startup.Database{Created: db.created, Clusters: s.clustersUnless}
+	s.stopCollector = background(s.collector.run)
+	return s
+}
+
+// Close closes the connections.
+func (s *Store) Close() error {
+	s.journal.relay.publisher.close()
+	s.stopCollector()
+	s.db.close()
+	return nil
 }
 
 func badConfig(err error) error { return fmt.Errorf("%w: cassandra: %w", store.ErrBadArgument, err) }
 
-func open(ctx context.Context, url string, set settings) (*Store, error) {
+// openDatabase connects, and prepares the keyspace.
+func openDatabase(ctx context.Context, url string, set settings) (*database, error) {
 	watchdog, routing := newWatchdog(set.cluster), newRouting(set.cluster)
 	session, err := connect(ctx, set.cluster)
 	if err != nil {
@@ -76,14 +143,12 @@ func open(ctx context.Context, url string, set settings) (*Store, error) {
 		return nil, fmt.Errorf("cassandra: %w", err)
 	}
 	stopGuard := background(guard.run)
-	stop := func() {
+	db.close = func() {
 		stopGuard()
 		stopProbes()
+		session.Close()
 	}
-	s := &Store{leases: leases{db}, runners: runners{db}, state: newState(db), db: db, stopWatchdog: &stop}
-	s.describer = &startup.Database{Created: db.created, Clusters: s.clustersUnless}
-	s.basicJournal = basicJournal{newJournal(db), newRollback(s)}
-	return s, nil
+	return db, nil
 }
 
 // prepare checks the settings, and creates the tables.
@@ -100,7 +165,13 @@ func prepare(ctx context.Context, db *database, set settings) (guard dataCenterG
 	if err := db.passGate(ctx); err != nil {
 		return guard, err
 	}
-	if err := cmp.Or(db.checkExtended(ctx), checkQuorum(ctx, db)); err != nil {
+	if err := checkQuorum(ctx, db); err != nil {
+		return guard, err
+	}
+	if err := extendSchema(ctx, db, set); err != nil {
+		return guard, err
+	}
+	if err := db.checkConverted(ctx, set); err != nil {
 		return guard, err
 	}
 	guard, err = newDataCenterGuard(ctx, db)
@@ -134,14 +205,6 @@ func connect(ctx context.Context, c *gocql.ClusterConfig) (*gocql.Session, error
 	}
 }
 
-// Close closes the connections.
-func (s *Store) Close() error {
-	s.rollback.close()
-	(*s.stopWatchdog)()
-	s.db.session.Close()
-	return nil
-}
-
 func checkCommitLog(ctx context.Context, s *gocql.Session, set settings) error {
 	if set.anyCommitLog {
 		return nil
@@ -168,69 +231,6 @@ func checkQuorum(ctx context.Context, db *database) error {
 	return err
 }
 
-// createSchema needs no permission to create anything once the tables exist.
-func createSchema(ctx context.Context, db *database, set settings) error {
-	var tables int
-	err := db.session.Query(`SELECT count(*) FROM system_schema.tables WHERE keyspace_name = ? AND table_name IN ('troupe_records', 'troupe_archive', 'troupe_results')`,
-		set.keyspace).ScanContext(ctx, &tables)
-	if err != nil || tables == 3 {
-		return err
-	}
-	if set.noMigrate {
-		return drivers.ErrNotMigrated
-	}
-	script := strings.ReplaceAll(schema, "EXISTS ", `EXISTS "`+set.keyspace+`".`)
-	if set.replication > 0 {
-		script = fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS %q WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': %d};`,
-			set.keyspace, set.replication) + script
-	}
-	for statement := range strings.SplitSeq(strings.TrimRight(script, ";\r\n"), ";") {
-		if err := db.session.Query(statement).ExecContext(ctx); err != nil {
-			return fmt.Errorf("create the tables, which needs the permission CREATE: %w", err)
-		}
-	}
-	if tables == 0 {
-		db.created = "keyspace " + set.keyspace
-	}
-	return nil
-}
-
 func unsupported(what string) error {
 	return fmt.Errorf("%w: %w: the Cassandra store has no %s", store.ErrBadArgument, errors.ErrUnsupported, what)
-}
-
-var errNoLocks = unsupported("ring locks without features=all in its URL, or OpenFull")
-
-// noLocks refuses the part of store.Locks that only a ring uses.
-type noLocks struct{}
-
-// CheckLocks implements [store.LockChecker].
-func (noLocks) CheckLocks() error { return errNoLocks }
-
-// Sit is not supported.
-func (noLocks) Sit(context.Context, store.Ring, store.Seat, time.Duration) (store.Token, error) {
-	return 0, errNoLocks
-}
-
-// Keep is not supported.
-func (noLocks) Keep(context.Context, store.Ring, store.Seat, store.Token, time.Duration) error {
-	return errNoLocks
-}
-
-// Rise is not supported.
-func (noLocks) Rise(context.Context, store.Ring, string, store.Token) error { return errNoLocks }
-
-// Take is not supported.
-func (noLocks) Take(context.Context, store.Ring, string, store.Token, []string) ([]store.Lock, error) {
-	return nil, errNoLocks
-}
-
-// Give is not supported.
-func (noLocks) Give(context.Context, store.Ring, string, store.Token, []store.Lock) error {
-	return errNoLocks
-}
-
-// Table is not supported.
-func (noLocks) Table(context.Context, store.Ring) ([]store.TakenSeat, []store.Lock, error) {
-	return nil, nil, errNoLocks
 }

@@ -36,7 +36,7 @@ func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityH
 			return v, err
 		}
 		if applied {
-			err = s.remember(ctx, &v)
+			err = s.sweep(ctx, &v)
 			return v, err
 		}
 		backOff(ctx, attempt)
@@ -75,7 +75,7 @@ func (s stream) readHeader(ctx context.Context) (v versioned[entityHeader], ttl 
 }
 
 // writeClaim lets the header of a missing or purged entity expire. Its version comes from the clock, so that
-// no earlier one returns. The entity is marked as purged, which makes the next transaction of a [Full] write
+// no earlier one returns. The entity is marked as purged, which makes the next transaction write
 // all columns again.
 func (s stream) writeClaim(ctx context.Context, v *versioned[entityHeader], ttl int) (applied bool, err error) {
 	old := v.version
@@ -85,7 +85,7 @@ func (s stream) writeClaim(ctx context.Context, v *versioned[entityHeader], ttl 
 	}
 	v.version = nextVersion(old, time.Now())
 	columns, values := `version = ?, header = ?`, []any{max(ttl+1, seconds(claimLife)), v.version, encode(v.header)}
-	if ttl < seconds(claimLife) && s.db.extended.Load() {
+	if ttl < seconds(claimLife) {
 		columns, values = columns+`, mail = ?`, append(values, encode(mailHeader{Purged: true}))
 	}
 	return s.db.transact(ctx, statement{

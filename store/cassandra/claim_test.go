@@ -29,7 +29,7 @@ func (f *fixture) lasting(id string) (columns []string) {
 
 // viewsExpire loads entities that were never stored, or are purged, under successive owners.
 func (k keyspace) viewsExpire(t *testing.T) {
-	f, basic, ctx := newFixture(t, k.openFull(t)), k.open(t), t.Context()
+	f, ctx := newFixture(t, k.open(t)), t.Context()
 	deletion := f.state("purged", 0)
 	deletion.Snapshot.Origin = 1
 	f.commit(deletion)
@@ -41,37 +41,32 @@ func (k keyspace) viewsExpire(t *testing.T) {
 			f.load(id, 0)
 			f.equal("lasting columns of "+id, f.lasting(id), "[]")
 		}
-		must(basic.Load(ctx, f.ring, []store.Query{{Entity: "basic", Limit: 1, Epoch: f.owner.Epoch}}))
-		f.equal("lasting columns without all features", f.lasting("basic"), "[]")
 	}
 	f.commit(write(f.owner, "written", 0, 1))
 	f.send(text("sent to", "m"))
-	must(0, basic.Commit(ctx, batch("basic", 1, write(f.owner, "basic", 0, 1))))
 	const all = "[version header mail tail inbox]"
-	f.equal("after writes", []any{f.lasting("written"), f.lasting("sent to"), f.lasting("basic")}, []any{all, all, "[version header]"})
+	f.equal("after writes", []any{f.lasting("written"), f.lasting("sent to")}, []any{all, all})
 }
 
 // expiredClaim has a former owner write after its own claim has expired, with or without a new one.
 func (k keyspace) expiredClaim(t *testing.T) {
-	for _, former := range []store.Journal{k.open(t), k.openFull(t)} {
-		f := newFixture(t, k.openFull(t))
-		old := f.owner
-		for _, id := range []string{"claimed again", "missing"} {
-			must(former.Load(t.Context(), f.ring, []store.Query{{Entity: id, Limit: 1, Epoch: old.Epoch}}))
-			must(0, f.db.Session().Query(`DELETE version, header, mail FROM $keyspace.troupe_records`+ofEntity+` IF version > 0`, f.ring.Cluster, id).Exec())
-		}
-		f.takeOver()
-		f.load("claimed again", 0)
-		for _, id := range []string{"claimed again", "missing"} {
-			err := former.Commit(t.Context(), batch("old", 1, write(old, id, 0, 1)))
-			f.equal("refused when "+id, errors.Is(err, store.ErrStaleEpoch), true)
-		}
+	f, former := newFixture(t, k.open(t)), k.open(t)
+	old := f.owner
+	for _, id := range []string{"claimed again", "missing"} {
+		must(former.Load(t.Context(), f.ring, []store.Query{{Entity: id, Limit: 1, Epoch: old.Epoch}}))
+		must(0, f.db.Session().Query(`DELETE version, header, mail FROM $keyspace.troupe_records`+ofEntity+` IF version > 0`, f.ring.Cluster, id).Exec())
+	}
+	f.takeOver()
+	f.load("claimed again", 0)
+	for _, id := range []string{"claimed again", "missing"} {
+		err := former.Commit(t.Context(), batch("old", 1, write(old, id, 0, 1)))
+		f.equal("refused when "+id, errors.Is(err, store.ErrStaleEpoch), true)
 	}
 }
 
 // indexAfterViews has more expired claims between two entities than a read may skip tombstones.
 func (k keyspace) indexAfterViews(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(write(f.owner, "stored", 0, 1))
 	entities := must(f.db.Index(t.Context()))
 	var deleting sync.WaitGroup

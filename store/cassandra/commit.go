@@ -399,3 +399,7 @@ func applyJournal(t *txn, w *store.Write, writer, digest string) {
 	t.mail.Awaits = nil
 	t.list()
 }
+
+func onlyCancels(m *store.Mail) bool {
+	return len(m.Cancels) > 0 && len(m.Acks)+len(m.Outbox)+len(m.Recalls) == 0
+}

@@ -19,7 +19,6 @@ import (
 type Config struct {
 	// URL is cassandra://[USER:PASSWORD@]HOST[:PORT]/KEYSPACE, with these optional parameters:
 	//
-	//	features=all      make package app and troupe migrate use [OpenFull]; [Open] refuses it
 	//	feeds=TYPE:0      do not copy that type's events for projections, unless it has one; may be repeated
 	//	feeds=TYPE:N      let its new entities share N feeds, and copy its events after the reply, in batches
 	//	host=HOST[:PORT]  a further contact point; may be repeated
@@ -43,8 +42,8 @@ type settings struct {
 	replication  int
 	dataCenter   string
 	anyCommitLog bool
-	allFeatures  bool
-	noMigrate    bool
+	noMigrate    bool           // refuse to change the schema
+	converts     bool           // accept a keyspace that needs a conversion
 	feedCounts   map[string]int // by type
 }
 
@@ -136,12 +135,10 @@ func (s *settings) apply(query string) error {
 		case name == "tls" && value == "false":
 		case (name == "ca" || name == "cert" || name == "key") && value != "":
 			needsTLS = true
-		case name == "features" && value == "all":
-			s.allFeatures = true
 		case name == "commitlog" && value == "any":
 			s.anyCommitLog = true
 		default:
-			return fmt.Errorf("bad URL parameter %.40q: use features=all, feeds=TYPE:N, host=HOST, replication=N, dc=NAME, tls=true, ca=FILE, cert=FILE, key=FILE or commitlog=any", name)
+			return fmt.Errorf("bad URL parameter %.40q: use feeds=TYPE:N, host=HOST, replication=N, dc=NAME, tls=true, ca=FILE, cert=FILE, key=FILE or commitlog=any", name)
 		}
 	}
 	switch {

@@ -73,7 +73,7 @@ func mustExist(existed bool, err error) error {
 
 // busyOwner changes the mail of an entity that commits without a pause.
 func (k keyspace) busyOwner(t *testing.T) {
-	f, other := newFixture(t, k.openFull(t)), k.openFull(t)
+	f, other := newFixture(t, k.open(t)), k.open(t)
 	cluster := f.ring.Cluster
 	f.commit(f.mail("a", outbox(text("a", "retried"), text("a", "dead"), reminder("a", "postponed", 1), reminder("a", "deleted", 2))))
 	stored := f.receive("a")
@@ -97,7 +97,7 @@ func (k keyspace) busyOwner(t *testing.T) {
 // busySender has an owner make commits that need long reads, while delayed messages keep arriving.
 func (k keyspace) busySender(t *testing.T) {
 	const reminders = 300
-	f, other := newFixture(t, k.openFull(t)), k.openFull(t)
+	f, other := newFixture(t, k.open(t)), k.open(t)
 	w := write(f.owner, "a", 0, 600) // the next commit moves these to the archive
 	for i := range reminders {
 		w.Mail.Outbox = append(w.Mail.Outbox, reminder("a", fmt.Sprint(i), 1))
@@ -115,7 +115,7 @@ func (k keyspace) busySender(t *testing.T) {
 // abandonedReservation has the owner commit while a caller is paused before its transaction, until that has
 // happened once during a reservation.
 func (k keyspace) abandonedReservation(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(f.mail("a", outbox(reminder("a", "deleted", 1))))
 	var commits atomic.Int64
 	var reserved atomic.Bool
@@ -132,16 +132,16 @@ func (k keyspace) abandonedReservation(t *testing.T) {
 	f.equal("head and inbox", []any{f.load("a", 0).Head, f.inbox("a")}, []any{commits.Load(), ""})
 }
 
-// indexBesideABusyEntity has a node without all features commit before each transaction of Index on one
+// indexBesideABusyEntity commits without reservations or feeds before each transaction of Index on one
 // entity, and after each read of the events of another.
 func (k keyspace) indexBesideABusyEntity(t *testing.T) {
-	f, basic := newFixture(t, k.openFull(t)), k.open(t)
+	f := newFixture(t, k.open(t))
 	var mu sync.Mutex
 	heads := map[string]int64{}
 	commit := func(id string) {
 		mu.Lock()
 		defer mu.Unlock()
-		must(0, basic.Commit(t.Context(), batch("w", 1, write(f.owner, id, heads[id], 1))))
+		must(0, f.db.CommitBasic(t.Context(), write(f.owner, id, heads[id], 1)))
 		heads[id]++
 	}
 	commit("contended")

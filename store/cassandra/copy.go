@@ -30,22 +30,22 @@ func moveFrom(ctx context.Context, url string, job storecopy.Move) (storecopy.Re
 	}
 	// A change of the schema is not repeated, because one that has timed out may still be under way. If two servers
 	// create the same table at once, they give it different IDs.
-	s, err := m.openEmpty(ctx, true)
+	db, err := m.openEmpty(ctx, true)
 	if err != nil {
 		return storecopy.Report{}, fmt.Errorf("prepare the target's tables: %w; this command has copied no row", err)
 	}
-	defer s.Close()
-	if err := s.db.closeGate(ctx); err != nil { // nodes may still accept the keyspace, and another copy may own it
+	defer db.close()
+	if err := db.closeGate(ctx); err != nil { // nodes may still accept the keyspace, and another copy may own it
 		return storecopy.Report{}, fmt.Errorf("mark the copy as unfinished, which needs the permission ALTER and tables that no other copy has used: %w; "+
 			"no row was copied, so a node would start on an empty store", err)
 	}
-	admitted, err := m.fill(ctx, s, report)
+	admitted, err := m.fill(ctx, db, report)
 	if err != nil {
-		return storecopy.Report{}, fmt.Errorf("%w; nodes refuse an unfinished copy. To begin again, %s", err, s.db.howToBeginAgain())
+		return storecopy.Report{}, fmt.Errorf("%w; nodes refuse an unfinished copy. To begin again, %s", err, db.howToBeginAgain())
 	}
-	err = m.persist(ctx, func() error { return s.db.openGate(ctx, admitted) })
+	err = m.persist(ctx, func() error { return db.openGate(ctx, admitted) })
 	if err != nil {
-		return storecopy.Report{}, fmt.Errorf("the copy is verified, but may not be marked as finished: %w; if nodes refuse it, %s", err, s.db.howToBeginAgain())
+		return storecopy.Report{}, fmt.Errorf("the copy is verified, but may not be marked as finished: %w; if nodes refuse it, %s", err, db.howToBeginAgain())
 	}
 	if admitted == openSince011 {
 		report.NeedsRelease = "0.11.0"
@@ -58,9 +58,9 @@ func (m move) inspect(ctx context.Context) (storecopy.Report, error) {
 	if err := m.From.CheckStopped(ctx); err != nil {
 		return storecopy.Report{}, err
 	}
-	s, err := m.openEmpty(ctx, false)
+	db, err := m.openEmpty(ctx, false)
 	if err == nil {
-		err = s.Close()
+		db.close()
 	}
 	if err != nil && !errors.Is(err, drivers.ErrNotMigrated) {
 		return storecopy.Report{}, err
@@ -69,58 +69,47 @@ func (m move) inspect(ctx context.Context) (storecopy.Report, error) {
 }
 
 // openEmpty refuses a keyspace with data. With create, it adds the tables that are missing.
-func (m move) openEmpty(ctx context.Context, create bool) (*Store, error) {
+func (m move) openEmpty(ctx context.Context, create bool) (*database, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel()
 	set, err := Config{URL: m.url}.parse()
 	if err != nil {
 		return nil, badConfig(err)
 	}
-	if !set.allFeatures {
-		return nil, badConfig(errors.New("a copy needs features=all in the URL, and so do its nodes"))
-	}
 	set.noMigrate = !create
-	s, err := open(ctx, m.url, set)
+	db, err := openDatabase(ctx, m.url, set)
 	if err != nil {
 		return nil, err
 	}
-	err = s.db.checkEmpty(ctx)
-	if err == nil && create {
-		err = extendSchema(ctx, s.db)
+	if err := db.checkEmpty(ctx); err != nil {
+		db.close()
+		return nil, err
 	}
-	if err != nil {
-		return nil, errors.Join(err, s.Close())
-	}
-	return s, nil
+	return db, nil
 }
 
-// checkEmpty reads only troupe_records, because the other tables hold nothing without a partition there.
 func (db *database) checkEmpty(ctx context.Context) error {
-	it := db.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + db.records + ` LIMIT 2`).IterContext(ctx)
-	isEmpty := true
-	for kind := ""; it.Scan(&kind, nil, nil, nil); {
-		isEmpty = isEmpty && kind == dataCentersKind
-	}
-	if err := it.Close(); err != nil {
+	empty, err := db.isEmpty(ctx)
+	if err != nil {
 		return fmt.Errorf("check that the target is empty: %w", err)
 	}
-	if !isEmpty {
+	if !empty {
 		return fmt.Errorf("the keyspace %s is not empty. If an earlier copy was complete, start the nodes on it; otherwise use a new keyspace", db.keyspace)
 	}
 	return nil
 }
 
 // fill writes and verifies everything in a closed keyspace. It returns the gate that the data needs.
-func (m move) fill(ctx context.Context, s *Store, report storecopy.Report) (gate, error) {
-	out := newBulkWriter(ctx, s.db, m.persist)
-	c := newConverter(s.db, out)
+func (m move) fill(ctx context.Context, db *database, report storecopy.Report) (gate, error) {
+	out := newBulkWriter(ctx, db, m.persist)
+	c := newConverter(db, out)
 	err := c.convertAll(out.ctx, m.Move, report)
 	err = cmp.Or(out.close(), err)
 	if err == nil {
-		err = out.audit.verify(ctx, s.db, m.persist, m.Counter(storecopy.Verified, out.audit.rows))
+		err = out.audit.verify(ctx, db, m.persist, m.Counter(storecopy.Verified, out.audit.rows))
 	}
 	if err == nil {
-		err = m.persist(ctx, func() error { return c.cutBeforeSharedFeeds(ctx, s) })
+		err = m.persist(ctx, func() error { return c.cutBeforeSharedFeeds(ctx, newState(db)) })
 	}
 	if ctx.Err() != nil {
 		return "", fmt.Errorf("interrupted: %w", context.Cause(ctx))

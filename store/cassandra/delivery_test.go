@@ -27,7 +27,7 @@ type crash struct {
 // crashes covers each step of a commit with each way in which another node finds it.
 func (k keyspace) crashes(t *testing.T) {
 	var steps atomic.Int64
-	survivor, dying := k.openFull(t), k.openFaulty(t, func([]byte) servertest.Fault {
+	survivor, dying := k.open(t), k.openFaulty(t, func([]byte) servertest.Fault {
 		if steps.Add(-1) < 0 {
 			return servertest.LoseRequest
 		}
@@ -82,8 +82,8 @@ func (c crash) check(what string) {
 
 // reaction has one recipient write to the other, whose message from the same outbox is delayed.
 func (k keyspace) reaction(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
-	resume := k.pause(t, "right", func(db *cassandra.Full) error {
+	f := newFixture(t, k.open(t))
+	resume := k.pause(t, "right", func(db *cassandra.Store) error {
 		return db.Commit(t.Context(), batch("w", 1, f.mail("sender", outbox(text("left", "sent"), text("right", "sent")))))
 	})
 	eventually(t, "left", "sent", func() any { return f.inbox("left") })
@@ -93,8 +93,8 @@ func (k keyspace) reaction(t *testing.T) {
 }
 
 func (k keyspace) lateRelay(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
-	resume := k.pause(t, "left", func(db *cassandra.Full) error {
+	f := newFixture(t, k.open(t))
+	resume := k.pause(t, "left", func(db *cassandra.Store) error {
 		return db.Commit(t.Context(), batch("w", 1, f.mail("sender", outbox(text("left", "once")))))
 	})
 	f.load("sender", 0)
@@ -107,8 +107,8 @@ func (k keyspace) lateRelay(t *testing.T) {
 }
 
 func (k keyspace) lateSender(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
-	resume := k.pause(t, "left", func(db *cassandra.Full) error { return db.Enqueue(t.Context(), f.sends(text("left", "once"))) })
+	f := newFixture(t, k.open(t))
+	resume := k.pause(t, "left", func(db *cassandra.Store) error { return db.Enqueue(t.Context(), f.sends(text("left", "once"))) })
 	f.equal("hints", f.hints("ready", ""), 1)
 	page := must(f.db.Pending(t.Context(), f.ring.Cluster, store.Position{}, 1, 10))
 	f.equal("confirmed", must(f.db.Confirm(t.Context(), f.ring.Cluster, page)), "[]")
@@ -141,7 +141,7 @@ func (k keyspace) repeatedEnqueue(t *testing.T) {
 // and reads the new reminder, whose hint must stay. With so many timers, the store does not cache them.
 func (k keyspace) repeatedReplacement(t *testing.T) {
 	const timers = 100
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	var all []store.Message
 	for i := range timers {
 		all = append(all, reminder("a", fmt.Sprint(i), int64(1+i)))
@@ -165,10 +165,10 @@ func (k keyspace) repeatedReplacement(t *testing.T) {
 }
 
 func (k keyspace) formerOwner(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.load("sender", 0)
 	old := batch("old", 1, f.mail("sender", outbox(text("left", "stale"))))
-	resume := k.pause(t, "sender", func(db *cassandra.Full) error { return db.Commit(t.Context(), old) })
+	resume := k.pause(t, "sender", func(db *cassandra.Store) error { return db.Commit(t.Context(), old) })
 	f.takeOver()
 	f.load("sender", 0)
 	f.equal("refused", errors.Is(resume(), store.ErrStaleEpoch), true)
@@ -176,17 +176,17 @@ func (k keyspace) formerOwner(t *testing.T) {
 }
 
 func (k keyspace) cancelledReminder(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(f.mail("a", outbox(reminder("a", "r", 5))))
 	handled := f.mail("a", store.Mail{Acks: acks(f.receive("a"))})
-	f.equal("deleted", must(k.openFull(t).DeleteReminder(t.Context(), f.ring, "a", "r")), true)
+	f.equal("deleted", must(k.open(t).DeleteReminder(t.Context(), f.ring, "a", "r")), true)
 	f.equal("refused", errors.Is(f.db.Commit(t.Context(), batch("w", 1, handled)), store.ErrNoMessage), true)
 	f.equal("pending", f.pending(), 0)
 }
 
 // mailAsInMemory compares random changes to one entity's messages, by two processes, with store.Memory.
 func (k keyspace) mailAsInMemory(t *testing.T) {
-	stores, model := []*cassandra.Full{k.openFull(t), k.openFull(t)}, store.NewMemory()
+	stores, model := []*cassandra.Store{k.open(t), k.open(t)}, store.NewMemory()
 	f := newFixture(t, stores[0])
 	must(0, model.Claim(t.Context(), f.owner))
 	for step := range int64(size(120, 1500)) {
@@ -235,14 +235,14 @@ func (f *fixture) changeMail(db mailStore, step int64) string {
 	return fmt.Sprint(&out, page.Next, must(db.CountDeadLetters(ctx, cluster)), len(must(db.Pending(ctx, cluster, store.Position{}, math.MaxInt32, 1000))))
 }
 
-func (k keyspace) deletionDuringARollback(t *testing.T) {
-	f, basic := newFixture(t, k.openFull(t)), k.open(t)
+func (k keyspace) deletionInTheBasicMode(t *testing.T) {
+	f := newFixture(t, k.open(t))
 	for id, want := range map[string]string{"read first": "delayed", "written first": "delayed new"} {
 		delayed := text(id, "delayed")
 		delayed.Due = 2
 		f.commit(f.mail(id, outbox(reminder(id, "old", 1), delayed)))
 		deletion := store.Write{Tenure: f.owner, Entity: id, Snapshot: &store.Snapshot{Record: store.Record{Seq: 1, Name: "(deleted)"}, Origin: 1}}
-		f.retry(func(ctx context.Context) error { return basic.Commit(ctx, batch("basic", 1, deletion)) })
+		f.retry(func(ctx context.Context) error { return f.db.CommitBasic(ctx, deletion) })
 		if id == "written first" {
 			w := f.mail(id, outbox(reminder(id, "new", 3)))
 			w.After = 1

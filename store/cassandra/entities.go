@@ -19,12 +19,11 @@ const queuePage = 90
 
 // entities reads the partitions of entities and runs transactions on them.
 type entities struct {
-	db      *database
-	journal *journal
-	hints   *hints
-	cache   cache[partition, entity] // a stale entry only makes a condition fail
+	db    *database
+	hints *hints
+	cache cache[partition, entity] // a stale entry only makes a condition fail
 
-	lastWasNew cache[store.Ring, bool] // see fullJournal.load
+	lastWasNew cache[store.Ring, bool] // see journal.load
 
 	uncertain    cache[commitID, []hintKey]      // what a commit with an unknown outcome makes false
 	reservations cache[entityVersion, time.Time] // when this process first waited for each
@@ -34,14 +33,14 @@ type entities struct {
 }
 
 func (s *entities) partition(r store.Ring, key string) partition {
-	return s.journal.stream(r, key).partition
+	return partition{s.db, "entity", r, key}
 }
 
 func (s *entities) recipient(cluster, typ, id string) partition {
 	return s.partition(store.Ring{Cluster: cluster, Type: typ}, store.EntityKey(id))
 }
 
-func (s *entities) stream(p partition) stream { return s.journal.stream(p.ring, p.id) }
+func (s *entities) stream(p partition) stream { return stream{s.partition(p.ring, p.id)} }
 
 // read is peek that waits until the entity has no prepared write.
 func (s *entities) read(ctx context.Context, p partition, level gocql.Consistency) (entity, error) {
@@ -363,8 +362,8 @@ func (s *entities) sweep(ctx context.Context, e *entity) error {
 	return nil
 }
 
-// readWithoutOrphans is a read at QUORUM that first cancels the reminders of an entity that a [Store] has
-// deleted. They would bring it back.
+// readWithoutOrphans is a read at QUORUM that first cancels the reminders of an entity that was deleted in
+// the basic mode (see conversion.go). They would bring it back.
 func (s *entities) readWithoutOrphans(ctx context.Context, p partition) (entity, error) {
 	e, err := s.read(ctx, p, s.db.quorum)
 	if err != nil || !e.hasOrphans() {

@@ -22,7 +22,7 @@ type entity struct {
 	inbox inboxHeader
 }
 
-// A mailHeader has the owner's fields that a [Store] does not know, and would drop from the header.
+// A mailHeader has the owner's fields that were added after the basic mode (see conversion.go). It has a column of its own.
 type mailHeader struct {
 	Start   [queueKinds]string `json:"start,omitzero"` // reads begin at these keys, after most deleted rows
 	Removed backlog            `json:"removed,omitzero"`
@@ -79,13 +79,13 @@ func (e *entity) count(kind queueKind) int {
 
 func (e *entity) deleted() bool { return e.header.head() > 0 && e.header.head() == e.header.Origin }
 
-// hasOrphans reports whether a [Store] has deleted the entity, which leaves its reminders behind.
+// hasOrphans reports whether the entity was deleted in the basic mode, which left its reminders behind.
 func (e *entity) hasOrphans() bool { return e.mail.Timers > 0 && e.header.Origin > e.mail.Origin }
 
 // hasFeed is false for workflow runs, which no projection can read.
 func hasFeed(typ string) bool { return !strings.HasPrefix(typ, "workflow.") }
 
-// feedLags reports whether a [Store] has added or pruned events, which it does not publish to the feed.
+// feedLags reports whether events were added or pruned without the feed, as in the basic mode.
 func (e *entity) feedLags() bool {
 	return hasFeed(e.ring.Type) && (e.header.Last > max(e.mail.Published, e.header.Pruned) || e.feedKeepsPruned())
 }

@@ -21,31 +21,15 @@ func ExampleOpen() {
 	if err != nil {
 		panic(err)
 	}
-	// Join durable entity types here.
-	fmt.Println(node.WhenUp(ctx), node.Leave(ctx))
-}
-
-func ExampleOpenFull() {
-	ctx := context.Background()
-	// For example, cassandra://127.0.0.1/shop?replication=1
-	db, err := cassandra.OpenFull(ctx, cassandra.Config{URL: os.Getenv("CASSANDRA_URL")})
-	if err != nil {
-		panic(err)
-	}
-	defer db.Close()
-	node, err := troupe.Start(ctx, troupe.Config{Name: "shop", Store: db})
-	if err != nil {
-		panic(err)
-	}
 	// Join entity types, tasks, workflows and projections here.
 	fmt.Println(node.WhenUp(ctx), node.Leave(ctx))
 }
 
 // Carts have no projection, so their events need no copy. Orders share eight feeds, which are written in batches.
-func ExampleOpenFull_feeds() {
+func ExampleOpen_feeds() {
 	// For example, cassandra://127.0.0.1/shop?replication=1
 	url := os.Getenv("CASSANDRA_URL") + "&feeds=cart:0&feeds=order:8"
-	db, err := cassandra.OpenFull(context.Background(), cassandra.Config{URL: url})
+	db, err := cassandra.Open(context.Background(), cassandra.Config{URL: url})
 	if err != nil {
 		panic(err)
 	}

@@ -4,6 +4,8 @@ package cassandra
 
 import (
 	"context"
+	"errors"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -45,62 +47,83 @@ func (s *Store) StopClock(at time.Time) {
 }
 
 // TrimOften deletes old traces at every move to the archive.
-func (f *Full) TrimOften() { f.Store.db.trimEvery = 0 }
+func (s *Store) TrimOften() { s.db.trimEvery = 0 }
 
 // FenceEarly lets a scan refuse a paused writer without waiting for its request's timeout.
-func (f *Full) FenceEarly() { f.scanner.settler.fenceAfter = 0 }
+func (s *Store) FenceEarly() { s.scanner.settler.fenceAfter = 0 }
 
-func (f *Full) SetLaneCapacity(hints int) {
-	f.changeCollector(func(c *collector) { c.lanes.capacity = hints })
+func (s *Store) SetLaneCapacity(hints int) {
+	s.changeCollector(func(c *collector) { c.lanes.capacity = hints })
 }
 
 // CollectEarly shortens the waits that only a paused node of release 0.4.0 or a slow scan needs.
-func (f *Full) CollectEarly() {
-	f.changeCollector(func(c *collector) { c.waits.fixedDraining, c.waits.retired = c.waits.draining, time.Second })
+func (s *Store) CollectEarly() {
+	s.changeCollector(func(c *collector) { c.waits.fixedDraining, c.waits.retired = c.waits.draining, time.Second })
 }
 
 // AuditOften confirms all hints of an index every second.
-func (f *Full) AuditOften() {
-	f.changeCollector(func(c *collector) { c.waits.audit, c.waits.retired = time.Second, 0 })
+func (s *Store) AuditOften() {
+	s.changeCollector(func(c *collector) { c.waits.audit, c.waits.retired = time.Second, 0 })
 }
 
-func (f *Full) changeCollector(change func(*collector)) {
-	(*f.stopCollector)()
-	change(f.collector)
-	*f.stopCollector = background(f.collector.run)
+func (s *Store) changeCollector(change func(*collector)) {
+	s.stopCollector()
+	change(s.collector)
+	s.stopCollector = background(s.collector.run)
 }
 
 // ExpireFeedHeaders treats every cached header of a feed as old.
-func (f *Full) ExpireFeedHeaders() { f.retention.feeds.headerLife = 0 }
+func (s *Store) ExpireFeedHeaders() { s.retention.feeds.headerLife = 0 }
 
-func (f *Full) Reserved(ctx context.Context, r store.Ring, key string) (bool, error) {
-	version, err := f.inbox.entities.partition(r, key).read(ctx, new(entityHeader))
+func (s *Store) Reserved(ctx context.Context, r store.Ring, key string) (bool, error) {
+	version, err := s.inbox.entities.partition(r, key).read(ctx, new(entityHeader))
 	return isReserved(version), err
 }
 
 const ErasedStamp = fixedStamp + int64(stageErased)
 
 // SettlePatiently lets a scan settle all that it finds, however busy the machine is.
-func (f *Full) SettlePatiently() { f.scanner.settler.timeout = time.Minute }
+func (s *Store) SettlePatiently() { s.scanner.settler.timeout = time.Minute }
 
 // KeepRetiredLanes undoes the part of CollectEarly that a slow scan would notice.
-func (f *Full) KeepRetiredLanes() {
-	f.changeCollector(func(c *collector) { c.waits.retired = defaultWaits.retired })
+func (s *Store) KeepRetiredLanes() {
+	s.changeCollector(func(c *collector) { c.waits.retired = defaultWaits.retired })
 }
 
-func (f *Full) Claimed(ctx context.Context, r store.Ring, k store.UniqueKey) (bool, error) {
-	c, err := uniqueKeys{f.inbox.entities, r}.read(ctx, k, f.Store.db.serial)
+func (s *Store) Claimed(ctx context.Context, r store.Ring, k store.UniqueKey) (bool, error) {
+	c, err := uniqueKeys{s.inbox.entities, r}.read(ctx, k, s.db.serial)
 	return c.nonce != 0, err
 }
 
-func (f *Full) Expires(ctx context.Context, r store.Ring, key string) bool {
-	_, ttl, _ := f.inbox.entities.journal.stream(r, key).readHeader(ctx)
+func (s *Store) Expires(ctx context.Context, r store.Ring, key string) bool {
+	_, ttl, _ := s.inbox.entities.stream(s.inbox.entities.partition(r, key)).readHeader(ctx)
 	return ttl > 0
 }
 
 // DeferFeeds subscribes as a node does.
-func (f *Full) DeferFeeds(ctx context.Context, r store.Ring, published func(feed string)) {
-	f.fullJournal.relay.publisher.Subscribe(r, optional.FeedSubscriber{
+func (s *Store) DeferFeeds(ctx context.Context, r store.Ring, published func(feed string)) {
+	s.journal.relay.publisher.Subscribe(r, optional.FeedSubscriber{
 		Lifetime: ctx, Failed: func(string, int, error) {}, Published: published,
 	})
+}
+
+// CommitBasic stores a write as the basic mode of releases up to 0.12.0 did: without listing its entity, publishing its
+// events or cancelling its reminders. It never moves rows to the archive.
+func (s *Store) CommitBasic(ctx context.Context, w store.Write) error {
+	p := s.inbox.entities.partition(w.Ring(), w.Entity)
+	_, err := update(ctx, p, func(h *entityHeader) ([]statement, error) {
+		if err := w.Admit(w.Tenure.Epoch, h.head()); err != nil {
+			return nil, err
+		}
+		return h.apply(p, &w, "basic", strconv.FormatInt(h.Commits, 10)), nil
+	})
+	return err
+}
+
+// DropExtension leaves only the tables of the basic mode.
+func (s *Store) DropExtension() (err error) {
+	for table := range strings.FieldsSeq("heads positions feed receipts lanes index ready") {
+		err = errors.Join(err, s.db.session.Query(`DROP TABLE `+s.db.prefix+table).Exec())
+	}
+	return err
 }

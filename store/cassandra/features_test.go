@@ -153,7 +153,7 @@ func (k keyspace) runWorkload(t *testing.T, sharding entity.Sharding, faults fun
 	clients.Wait()
 	defer func() {
 		if t.Failed() {
-			w.explain(k.openFull(t))
+			w.explain(k.open(t))
 		}
 	}()
 	w.check(k)
@@ -221,7 +221,7 @@ func (w *workload) call(key string, f func(context.Context, features) error) {
 }
 
 func (w *workload) check(k keyspace) {
-	t, ctx, app, db := w.t, w.t.Context(), w.cluster.App(0), k.openFull(w.t)
+	t, ctx, app, db := w.t, w.t.Context(), w.cluster.App(0), k.open(w.t)
 	// The projections come first, because they wake no entity.
 	eventually(t, "projected events", w.rounds, w.events.count)
 	eventually(t, "projected changes", 6*w.rounds, w.changes.count)
@@ -251,41 +251,4 @@ func (w *workload) check(k keyspace) {
 		return fmt.Sprint(must(db.Confirm(ctx, w.name, due)), must(db.DeadLetters(ctx, w.name, 0, 10)))
 	})
 	t.Logf("%d rounds", w.rounds)
-}
-
-// switchOver gives all features to a keyspace of Open beside traffic, goes back, and switches again.
-func (k keyspace) switchOver(t *testing.T) {
-	ctx, name, counts := t.Context(), rand.Text(), map[string]int{}
-	var shards []string
-	run := func(db store.Store, ids int, meanwhile func()) {
-		n := must(troupe.Start(ctx, troupe.Config{Name: name, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
-		defer n.Kill()
-		client := must(logs.Join(n))
-		var background sync.WaitGroup
-		background.Go(meanwhile)
-		for i := range 40 {
-			id := fmt.Sprint("é", i%ids)
-			counts[id]++
-			shards = append(shards, client.Region().ShardOf(id))
-			eventually(t, id, fmt.Sprint(counts[id], nil), func() any { return fmt.Sprint(note(entity.WithKey(ctx, fmt.Sprint(counts[id])), client, id, nil)) })
-		}
-		background.Wait()
-		must(0, n.Leave(ctx))
-	}
-	index := func() { must(k.openFull(t).Index(ctx)) }
-	run(k.open(t), 10, index)
-	run(k.openFull(t), 3, index)
-	run(k.open(t), 20, func() {})
-	run(k.openFull(t), 3, index)
-
-	f := &fixture{TB: t, db: k.openFull(t), ring: store.Ring{Cluster: name, Type: "log"}}
-	f.equal("keys", f.keys(), slices.Sorted(maps.Keys(counts)))
-	published := map[string]int{}
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(shards))) {
-		for _, e := range must(f.db.ReadEvents(ctx, f.ring, []store.Offset{{Shard: id}}, store.MaxPage))[0] {
-			published[e.Entity]++
-			f.equal("event of "+e.Entity, e.Seq, published[e.Entity])
-		}
-	}
-	f.equal("published events", published, counts)
 }

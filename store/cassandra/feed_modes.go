@@ -148,7 +148,7 @@ func (db *database) keepFeeds(ctx context.Context, r store.Ring) error {
 }
 
 func feedsOffError(r store.Ring) error {
-	return unsupported(fmt.Sprintf("feed for type %q: remove feeds=%[1]s:0 from all URLs, and then run troupe migrate, or call Full.Index", r.Type))
+	return unsupported(fmt.Sprintf("feed for type %q: remove feeds=%[1]s:0 from all URLs, and then run troupe migrate, or call Store.Index", r.Type))
 }
 
 // restorations are the types whose feeds one call of Index turns on again.

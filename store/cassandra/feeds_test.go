@@ -103,7 +103,7 @@ func (k keyspace) feedsOff(t *testing.T) {
 
 	must(0, f.db.CommitAll(t.Context(), together("x", write(f.owner, "a", 2, 1), write(f.owner, "b", 0, 1))))
 	f.commit(write(f.owner, "a", 3, 1))
-	must(k.openFull(t).Index(t.Context()))
+	must(k.open(t).Index(t.Context()))
 	f.equal("registration", f.register(), nil)
 	f.commit(write(f.owner, "b", 1, 1)) // by the process that still has the setting
 	f.equal("published", f.published(), "map[a:[1 2 3 4] b:[1 2] counted:[1 2]]")
@@ -112,7 +112,7 @@ func (k keyspace) feedsOff(t *testing.T) {
 
 // feedsOffKeepTimes publishes events from the entity's partition, from its archive, and from a staged write.
 func (k keyspace) feedsOffKeepTimes(t *testing.T) {
-	f := newFixture(t, (k + noFeeds).openFull(t))
+	f := newFixture(t, (k + noFeeds).open(t))
 	var committed [][2]time.Time // by sequence number
 	for _, events := range []int64{600, 3, 5000, 1, 2} {
 		began := time.Now()
@@ -120,7 +120,7 @@ func (k keyspace) feedsOffKeepTimes(t *testing.T) {
 		committed = append(committed, slices.Repeat([][2]time.Time{{began.Add(-5 * time.Millisecond), time.Now()}}, int(events))...)
 		time.Sleep(50 * time.Millisecond)
 	}
-	must(k.openFull(t).Index(t.Context()))
+	must(k.open(t).Index(t.Context()))
 	for position := int64(0); position < int64(len(committed)); {
 		page := must(f.db.ReadEvents(t.Context(), f.ring, []store.Offset{{Shard: "singleton", Position: position}}, store.MaxPage))[0]
 		f.equal("more events", len(page) > 0, true)
@@ -137,9 +137,9 @@ func (k keyspace) feedsOffKeepTimes(t *testing.T) {
 
 // feedsOffPausedCommit has a commit that was planned without a feed arrive after Index has ended.
 func (k keyspace) feedsOffPausedCommit(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(write(f.owner, "a", 0, 1))
-	resume := (k + noFeeds).pause(t, "a", func(db *cassandra.Full) error {
+	resume := (k + noFeeds).pause(t, "a", func(db *cassandra.Store) error {
 		return db.Commit(t.Context(), batch("paused", 1, write(f.owner, "a", 1, 1)))
 	})
 	must(f.db.Index(t.Context()))
@@ -149,8 +149,8 @@ func (k keyspace) feedsOffPausedCommit(t *testing.T) {
 
 // feedsOffPausedFirstCommit has an entity that Index cannot find yet. Its claim must precede the decision not to publish.
 func (k keyspace) feedsOffPausedFirstCommit(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
-	resume := (k + noFeeds).pause(t, "a", func(db *cassandra.Full) error {
+	f := newFixture(t, k.open(t))
+	resume := (k + noFeeds).pause(t, "a", func(db *cassandra.Store) error {
 		return db.Commit(t.Context(), batch("paused", 1, write(f.owner, "a", 0, 1)))
 	})
 	must(f.db.Index(t.Context()))
@@ -159,9 +159,9 @@ func (k keyspace) feedsOffPausedFirstCommit(t *testing.T) {
 }
 
 func (k keyspace) feedsOffErasure(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(write(f.owner, "copied", 0, 2))
-	f.db = (k + noFeeds).openFull(t)
+	f.db = (k + noFeeds).open(t)
 	f.commit(write(f.owner, "copied", 2, 1), write(f.owner, "never", 0, 1))
 	f.erase("copied", 3)
 	deletion := write(f.owner, "never", 1, 1) // leaves an unpublished event
@@ -174,14 +174,14 @@ func (k keyspace) feedsOffErasure(t *testing.T) {
 }
 
 func (k keyspace) feedsStayOn(t *testing.T) {
-	f := newFixture(t, (k + noFeeds).openFull(t))
+	f := newFixture(t, (k + noFeeds).open(t))
 	must(0, f.register())
 	f.commit(write(f.owner, "a", 0, 1))
 	f.equal("published", f.published(), "map[a:[1]]")
 }
 
 // openBlocked returns a store that cannot append to the feeds 0 and 1 while blocked is set.
-func (k keyspace) openBlocked(t *testing.T, blocked *atomic.Bool) *cassandra.Full {
+func (k keyspace) openBlocked(t *testing.T, blocked *atomic.Bool) *cassandra.Store {
 	return (k + sharedFeeds).openFaulty(t, func(request []byte) servertest.Fault {
 		if blocked.Load() && bytes.Contains(request, []byte("\x04feed")) && !bytes.Contains(request, []byte("unpublished")) {
 			return servertest.LoseRequest
@@ -190,7 +190,7 @@ func (k keyspace) openBlocked(t *testing.T, blocked *atomic.Bool) *cassandra.Ful
 	})
 }
 
-func logCluster(t *testing.T, name string, stores []*cassandra.Full) *troupetest.Cluster[*entity.Client[int]] {
+func logCluster(t *testing.T, name string, stores []*cassandra.Store) *troupetest.Cluster[*entity.Client[int]] {
 	join := func(n *troupe.Node) (*entity.Client[int], error) { return logs.Join(n, entity.Sharding{Shards: 12}) }
 	return troupetest.New(t, len(stores), join, func(i int, cfg *troupe.Config) {
 		cfg.Name, cfg.Store, cfg.NoFastFailover, cfg.Log = name, stores[i], true, slog.New(slog.DiscardHandler)
@@ -202,9 +202,9 @@ func (k keyspace) deferredFeeds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	var blocked atomic.Bool
-	f := newFixtureOf(t, (k + sharedFeeds).openFull(t), "log")
+	f := newFixtureOf(t, (k + sharedFeeds).open(t), "log")
 	f.ring.Cluster = rand.Text()
-	cluster, check := logCluster(t, f.ring.Cluster, []*cassandra.Full{f.db, k.openBlocked(t, &blocked)}), newEventCheck(t)
+	cluster, check := logCluster(t, f.ring.Cluster, []*cassandra.Store{f.db, k.openBlocked(t, &blocked)}), newEventCheck(t)
 	must(projection.Join(cluster.Node(1), cluster.App(1), check.config("p")))
 	p := must(projection.Join(cluster.Node(0), cluster.App(0), check.config("p")))
 	var signals atomic.Int32
@@ -228,7 +228,7 @@ func (k keyspace) feedOutage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	var blocked atomic.Bool
-	cluster, check := logCluster(t, rand.Text(), []*cassandra.Full{k.openBlocked(t, &blocked)}), newEventCheck(t)
+	cluster, check := logCluster(t, rand.Text(), []*cassandra.Store{k.openBlocked(t, &blocked)}), newEventCheck(t)
 	client := cluster.App(0)
 	p := must(projection.Join(cluster.Node(0), client, check.config("p")))
 	shows := func(kind troupe.WaitKind) func() any {
@@ -269,7 +269,7 @@ func (k keyspace) deferredCrash(t *testing.T) {
 	f.erase("erased", 3)
 	f.equal("before the crash", []any{f.inbox("recipient"), f.published()}, "[0 1 2 map[]]")
 	must(0, f.db.Close())
-	f.db = k.openFull(t)
+	f.db = k.open(t)
 	var signalled atomic.Value
 	f.db.DeferFeeds(t.Context(), f.ring, func(feed string) { signalled.Store(feed) })
 	released := 0
@@ -283,10 +283,10 @@ func (k keyspace) deferredCrash(t *testing.T) {
 
 // signalAfterTheAppend reads a feed only when it is signalled, as a worker does between its rare polls.
 func (k keyspace) signalAfterTheAppend(t *testing.T) {
-	db, r := (k + "&feeds=log:1").openFull(t), store.Ring{Cluster: rand.Text(), Type: "log"}
+	db, r := (k + "&feeds=log:1").open(t), store.Ring{Cluster: rand.Text(), Type: "log"}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	client := logCluster(t, r.Cluster, []*cassandra.Full{db}).App(0)
+	client := logCluster(t, r.Cluster, []*cassandra.Store{db}).App(0)
 	var sawAll atomic.Bool
 	client.Feed().Watch(func(feeds []string) {
 		if events, _ := db.ShardEvents(ctx, r.Shard(feeds[0]), 0, 100); len(events) == 20 {
@@ -301,7 +301,7 @@ func (k keyspace) signalAfterTheAppend(t *testing.T) {
 
 func (k keyspace) newEntity(t *testing.T) {
 	var count requestCount
-	f, former := newFixture(t, k.openWith(t, count.configure)), k.openFull(t)
+	f, former := newFixture(t, k.openWith(t, count.configure)), k.open(t)
 	old := f.owner
 	rejected := store.Write{Tenure: old, Entity: "rejected", Results: []store.Result{{Key: "key:k", TTL: time.Hour}}}
 	must(0, former.Commit(t.Context(), batch("old", 1, write(old, "stored", 0, 2), rejected)))
@@ -320,17 +320,15 @@ func (k keyspace) newEntity(t *testing.T) {
 
 // snapshotAlone replaces a snapshot at the same sequence number, with a small one and with the largest.
 func (k keyspace) snapshotAlone(t *testing.T) {
-	for _, db := range []store.Journal{k.open(t), k.openFull(t)} {
-		f := newFixture(t, k.openFull(t))
-		f.commit(write(f.owner, "a", 0, 5))
-		for i, size := range []int{10, 20, 8 << 20, 30} {
-			w := store.Write{Tenure: f.owner, Entity: "a", After: 5, Prune: int64(i)}
-			w.Snapshot = &store.Snapshot{Record: store.Record{Seq: 5, Name: fmt.Sprint("s", i), Data: bytes.Repeat([]byte{byte(i)}, size)}}
-			f.retry(func(ctx context.Context) error { return db.Commit(ctx, batch("w", 1, w)) })
-			got := f.load("a", 0)
-			f.equal("snapshot", []any{got.Head, got.Snapshot.Name, bytes.Equal(got.Snapshot.Data, w.Snapshot.Data)}, []any{5, w.Snapshot.Name, true})
-			f.equal("kept events", len(must(db.Load(t.Context(), f.ring, []store.Query{{Entity: "a", Limit: 9}}))[0].Events), 5-i)
-		}
+	f, db := newFixture(t, k.open(t)), k.open(t)
+	f.commit(write(f.owner, "a", 0, 5))
+	for i, size := range []int{10, 20, 8 << 20, 30} {
+		w := store.Write{Tenure: f.owner, Entity: "a", After: 5, Prune: int64(i)}
+		w.Snapshot = &store.Snapshot{Record: store.Record{Seq: 5, Name: fmt.Sprint("s", i), Data: bytes.Repeat([]byte{byte(i)}, size)}}
+		f.retry(func(ctx context.Context) error { return db.Commit(ctx, batch("w", 1, w)) })
+		got := f.load("a", 0)
+		f.equal("snapshot", []any{got.Head, got.Snapshot.Name, bytes.Equal(got.Snapshot.Data, w.Snapshot.Data)}, []any{5, w.Snapshot.Name, true})
+		f.equal("kept events", len(must(db.Load(t.Context(), f.ring, []store.Query{{Entity: "a", Limit: 9}}))[0].Events), 5-i)
 	}
 }
 
@@ -338,30 +336,28 @@ func (k keyspace) snapshotAlone(t *testing.T) {
 func (k keyspace) largeState(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	for _, db := range []store.Store{k.open(t), (k + "&feeds=text:1").openFull(t)} {
-		cluster := rand.Text()
-		for i, start := range []struct {
-			stateName        string
-			emitted, applied int
-		}{{"v1", 1000, 1000}, {"v1", 0, 0}, {"v2", 0, 1000}, {"v2", 1, 1}} {
-			var applied atomic.Int64
-			texts := entity.EventSourced("text", func(s *[]byte, e any) {
-				applied.Add(1)
-				*s = append(*s, make([]byte, e.(int))...)
-			}, entity.Event[int]("grown"), entity.StateName(start.stateName))
-			grow := entity.Method(texts, "grow", func(s *[]byte, c entity.Ctx, events int) (int, error) {
-				for range events {
-					c.Emit(7000)
-				}
-				return len(*s), nil
-			})
-			node := must(troupe.Start(ctx, troupe.Config{Name: cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
-			t.Cleanup(node.Kill)
-			size := must(grow(ctx, must(texts.Join(node, entity.Sharding{Shards: 1})), "a", start.emitted))
-			must(0, node.Leave(ctx))
-			if size < 7_000_000 || int(applied.Load()) != start.applied {
-				t.Errorf("%T, start %d: %d bytes after %d events; want 7 MB after %d", db, i, size, applied.Load(), start.applied)
+	db, cluster := (k + "&feeds=text:1").open(t), rand.Text()
+	for i, start := range []struct {
+		stateName        string
+		emitted, applied int
+	}{{"v1", 1000, 1000}, {"v1", 0, 0}, {"v2", 0, 1000}, {"v2", 1, 1}} {
+		var applied atomic.Int64
+		texts := entity.EventSourced("text", func(s *[]byte, e any) {
+			applied.Add(1)
+			*s = append(*s, make([]byte, e.(int))...)
+		}, entity.Event[int]("grown"), entity.StateName(start.stateName))
+		grow := entity.Method(texts, "grow", func(s *[]byte, c entity.Ctx, events int) (int, error) {
+			for range events {
+				c.Emit(7000)
 			}
+			return len(*s), nil
+		})
+		node := must(troupe.Start(ctx, troupe.Config{Name: cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+		t.Cleanup(node.Kill)
+		size := must(grow(ctx, must(texts.Join(node, entity.Sharding{Shards: 1})), "a", start.emitted))
+		must(0, node.Leave(ctx))
+		if size < 7_000_000 || int(applied.Load()) != start.applied {
+			t.Errorf("start %d: %d bytes after %d events; want 7 MB after %d", i, size, applied.Load(), start.applied)
 		}
 	}
 }

@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	large    = flag.Bool("large", false, "run the tests of all features at full size")
+	large    = flag.Bool("large", false, "run the tests of the features at full size")
 	replicas = flag.Bool("replicas", false, "run the tests that start several servers")
 )
 
@@ -34,16 +34,16 @@ func size(small, full int) int {
 	return small
 }
 
-func (k keyspace) openWith(t testing.TB, configure func(*gocql.ClusterConfig)) *cassandra.Full {
-	f := must(cassandra.OpenFull(t.Context(), cassandra.Config{URL: string(k), Configure: configure}))
+func (k keyspace) openWith(t testing.TB, configure func(*gocql.ClusterConfig)) *cassandra.Store {
+	f := must(cassandra.Open(t.Context(), cassandra.Config{URL: string(k), Configure: configure}))
 	t.Cleanup(func() { _ = f.Close() })
 	return f
 }
 
-func (k keyspace) openFull(t testing.TB) *cassandra.Full { return k.openWith(t, nil) }
+func (k keyspace) open(t testing.TB) *cassandra.Store { return k.openWith(t, nil) }
 
 // openFaulty returns a store whose writes pass through faults.
-func (k keyspace) openFaulty(t testing.TB, faults servertest.CQLFaults) *cassandra.Full {
+func (k keyspace) openFaulty(t testing.TB, faults servertest.CQLFaults) *cassandra.Store {
 	return k.openWith(t, func(c *gocql.ClusterConfig) { c.ProtoVersion, c.Dialer, c.Timeout = 4, faults, 5*time.Minute })
 }
 
@@ -58,7 +58,7 @@ func isTransaction(request []byte, ids ...string) bool {
 }
 
 // pause runs f on a new store until its first transaction on an entity. resume returns the result of f.
-func (k keyspace) pause(t *testing.T, id string, f func(*cassandra.Full) error) (resume func() error) {
+func (k keyspace) pause(t *testing.T, id string, f func(*cassandra.Store) error) (resume func() error) {
 	reached, resumed, result := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	var seen atomic.Int32
 	db := k.openFaulty(t, func(request []byte) servertest.Fault {
@@ -97,14 +97,14 @@ func eventually(t testing.TB, what string, want any, get func() any) {
 // A fixture is one entity type in a cluster of its own.
 type fixture struct {
 	testing.TB
-	db    *cassandra.Full
+	db    *cassandra.Store
 	ring  store.Ring
 	owner store.Tenure
 }
 
-func newFixture(t testing.TB, db *cassandra.Full) *fixture { return newFixtureOf(t, db, "t") }
+func newFixture(t testing.TB, db *cassandra.Store) *fixture { return newFixtureOf(t, db, "t") }
 
-func newFixtureOf(t testing.TB, db *cassandra.Full, typ string) *fixture {
+func newFixtureOf(t testing.TB, db *cassandra.Store, typ string) *fixture {
 	f := &fixture{TB: t, db: db, ring: store.Ring{Cluster: rand.Text(), Type: typ}}
 	f.takeOver()
 	return f
@@ -269,3 +269,5 @@ func tableOf(class string) string {
 func (f *fixture) rows(id, part string) int {
 	return f.count("records", `kind = 'entity' AND type = ? AND id = ? AND part = ?`, f.ring.Type, id, part)
 }
+
+func errorOf[T any](_ T, err error) error { return err }

@@ -1,9 +1,6 @@
 package cassandra
 
 import (
-	"crypto/sha256"
-	"encoding/base64"
-	"fmt"
 	"math"
 	"time"
 
@@ -103,37 +100,4 @@ func secondsAt(d time.Duration, now time.Time) int {
 		return 0
 	}
 	return int((max(d, 0)+time.Second-1)/time.Second) + 1
-}
-
-// digestOf identifies a write, and refuses one that Cassandra cannot store.
-func digestOf(w *store.Write) (string, error) {
-	if !w.Mail.Empty() {
-		return "", unsupported("durable messages or reminders")
-	}
-	if len(w.Entries) > 0 {
-		return "", unsupported("indexes without features=all in its URL, or OpenFull")
-	}
-	sum, rows, bytes := sha256.New(), 0, 0
-	// Each row's statement has about 100 bytes of framing, and repeats the partition key.
-	overhead := 128 + len(w.Tenure.Shard.Cluster) + len(w.Tenure.Shard.Type) + len(w.Entity)
-	add := func(seq int64, name string, data []byte) {
-		fmt.Fprintln(sum, seq, len(name), len(data), name)
-		sum.Write(data)
-		rows, bytes = rows+1, bytes+len(name)+len(data)+overhead
-	}
-	fmt.Fprintln(sum, w.Tenure.Epoch, w.After, w.Prune, len(w.Events))
-	for _, e := range w.Events {
-		add(e.Seq, e.Name, e.Data)
-	}
-	for _, r := range w.Results {
-		add(0, r.Key, r.Data)
-	}
-	if s := w.Snapshot; s != nil {
-		add(s.Seq, s.Name, s.Data)
-	}
-	if rows > maxWriteRows || bytes > maxWriteBytes {
-		return "", fmt.Errorf("%w: a write of %d rows and %d bytes exceeds Cassandra's limit of %d and %d",
-			store.ErrBadArgument, rows, bytes, maxWriteRows, maxWriteBytes)
-	}
-	return base64.RawStdEncoding.EncodeToString(sum.Sum(nil)[:15]), nil
 }

@@ -49,7 +49,7 @@ func entitiesOf(page []store.IndexRow) (ids []string) {
 func (k keyspace) leaderboard(t *testing.T) {
 	reader := k.openWith(t, func(c *gocql.ClusterConfig) { c.ProtoVersion, c.Dialer = 4, unevenConn{} })
 	for _, inTransaction := range []bool{false, true} {
-		f := newFixture(t, k.openFull(t))
+		f := newFixture(t, k.open(t))
 		for _, id := range strings.Split("abcdefghijkl", "") {
 			f.commit(f.ranked(id, 0, id))
 		}
@@ -99,7 +99,7 @@ func (f afterEntityRead) ObserveQuery(_ context.Context, q gocql.ObservedQuery) 
 
 // slowPage pauses a scan until the forwarding hint has expired that it needs for an entity's move to the front.
 func (k keyspace) slowPage(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(f.ranked("gone", 0, "1"))
 	f.commit(f.ranked("mover", 0, "3"))
 	var writes []store.Write

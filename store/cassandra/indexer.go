@@ -26,10 +26,9 @@ type indexer struct {
 	mover    mover
 }
 
-// Index passes over the keyspace and returns the number of entities. It lists those that nodes without all
-// features have created, publishes their events for projections, and replaces the index entries that
-// are missing. Run it after the last such node has stopped, and after a restore. It is idempotent and
-// can run beside traffic.
+// Index passes over the keyspace and returns the number of entities. It adds those that are missing to the
+// list of their type, publishes their events for projections, and replaces the index entries that are missing.
+// "troupe migrate" calls it. Run it after a restore. It is idempotent and can run beside traffic.
 //
 // If nodes have used feeds=TYPE:0 and this store's URL does not, Index also publishes the stored events of that type,
 // after which it can have projections.
@@ -60,7 +59,10 @@ func (x indexer) Index(ctx context.Context) (entities int, err error) {
 		}
 		entities += len(page)
 	}
-	return entities, retry(ctx, func() error { return x.relay.modes.endRestore(ctx, restoring) })
+	if err := retry(ctx, func() error { return x.relay.modes.endRestore(ctx, restoring) }); err != nil {
+		return entities, err
+	}
+	return entities, retry(ctx, func() error { return x.entities.db.setConverting(ctx, false) })
 }
 
 // retry rides out a replica's failure, which would otherwise end a pass of hours.
@@ -121,8 +123,7 @@ func (x indexer) index(ctx context.Context, p partition, restoring restorations,
 	return err
 }
 
-// committedSince reports whether Index may leave an entity. A commit of a [Full] has done the same work,
-// and after one of a [Store], which ignores reservations, Index must run again anyway.
+// committedSince reports whether Index may leave an entity. A commit has done the same work.
 func committedSince(first, e *entity) bool { return e.header.Commits != first.header.Commits }
 
 // shouldPublish does not follow a busy entity beyond the events that it had at first.

@@ -38,9 +38,9 @@ func (k keyspace) indexes(t *testing.T) {
 		"SlowPage":      k.slowPage,
 		"MovedAway":     k.movedAway,
 		"BadRecords": func(t *testing.T) {
-			indextest.RunWithBadRecords(t, k.openFull(t), size(100, 10_000))
+			indextest.RunWithBadRecords(t, k.open(t), size(100, 10_000))
 		},
-		"NestedCalls": func(t *testing.T) { indextest.RunNestedCalls(t, k.openFull(t)) },
+		"NestedCalls": func(t *testing.T) { indextest.RunNestedCalls(t, k.open(t)) },
 		"Random":      k.randomIndexes,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +52,7 @@ func (k keyspace) indexes(t *testing.T) {
 
 func (k keyspace) randomIndexes(t *testing.T) {
 	for seed := uint64(1); seed <= uint64(size(1, 3)); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { indextest.Run(t, k.openFull(t), seed) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { indextest.Run(t, k.open(t), seed) })
 	}
 }
 
@@ -64,7 +64,7 @@ func (f *fixture) keyed(id string, after int64, keys ...string) store.Write {
 }
 
 // outcome repeats a write until it is applied or refused, and returns the refusal.
-func (f *fixture) outcome(db *cassandra.Full, w store.Write) error {
+func (f *fixture) outcome(db *cassandra.Store, w store.Write) error {
 	ctx, cancel := context.WithTimeout(f.Context(), 3*time.Minute)
 	defer cancel()
 	for {
@@ -132,9 +132,9 @@ func (k keyspace) pauseAtClaim(f *fixture, w store.Write) (resume func() error) 
 }
 
 func (k keyspace) lateIndexedCommit(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.load("ann", 0)
-	resume := k.pause(t, "ann", func(db *cassandra.Full) error { return f.outcome(db, f.keyed("ann", 0, "a", "b")) })
+	resume := k.pause(t, "ann", func(db *cassandra.Store) error { return f.outcome(db, f.keyed("ann", 0, "a", "b")) })
 	f.equal("before the commit", []any{f.entries(), f.keyOwner("b")}, "[[] ]")
 	f.commit(f.keyed("bob", 0, "b"))
 	f.equal("the late commit", resume(), store.ErrKeyTaken)
@@ -144,11 +144,11 @@ func (k keyspace) lateIndexedCommit(t *testing.T) {
 
 // lateClaim lets a former owner claim a key that the entity's new owner is about to commit.
 func (k keyspace) lateClaim(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	former := k.pauseAtClaim(f, f.keyed("ann", 0, "a"))
 	f.takeOver()
 	f.load("ann", 0)
-	current := k.pause(t, "ann", func(db *cassandra.Full) error { return f.outcome(db, f.keyed("ann", 0, "a")) })
+	current := k.pause(t, "ann", func(db *cassandra.Store) error { return f.outcome(db, f.keyed("ann", 0, "a")) })
 	f.equal("the former owner is refused", errors.Is(former(), store.ErrStaleEpoch), true)
 	f.commit(f.keyed("bob", 0, "a"))
 	f.equal("the new owner", current(), store.ErrKeyTaken)
@@ -156,7 +156,7 @@ func (k keyspace) lateClaim(t *testing.T) {
 }
 
 func (k keyspace) lateRelease(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(f.keyed("ann", 0, "a"))
 	resume := k.pauseAtClaim(f, f.keyed("ann", 1))
 	f.equal("before the release", []any{f.entries(), f.keyOwner("a")}, "[[] ]")
@@ -168,7 +168,7 @@ func (k keyspace) lateRelease(t *testing.T) {
 
 // lostIndexRequests loses each request of a commit in turn, and then each answer.
 func (k keyspace) lostIndexRequests(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	keys := []string{"0"}
 	f.commit(f.keyed("ann", 0, "0"))
 	for _, fault := range []servertest.Fault{servertest.LoseRequest, servertest.LoseAnswer} {
@@ -193,7 +193,7 @@ func (k keyspace) lostIndexRequests(t *testing.T) {
 
 // indexCrashes stops a commit after each of its requests. No reader passes what it leaves.
 func (k keyspace) indexCrashes(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	var left atomic.Int32
 	db := k.openFaulty(t, func([]byte) servertest.Fault {
 		if left.Add(-1) < 0 {
@@ -210,7 +210,7 @@ func (k keyspace) indexCrashes(t *testing.T) {
 		_ = db.Commit(t.Context(), batch("w", 1, f.keyed(id, 1, id+"b")))
 		want = append(want, keys[len(keys)-3+int(f.load(id, 0).Head)]+"="+id)
 	}
-	f.db = k.openFull(t)
+	f.db = k.open(t)
 	f.db.FenceEarly()
 	f.db.AuditOften()
 	eventually(t, "after an audit", fmt.Sprintf("%d hints, %[1]d claims", len(want)), func() any {
@@ -222,8 +222,8 @@ func (k keyspace) indexCrashes(t *testing.T) {
 
 // contendedKeys has writers take the keys of two indexes in opposite orders, while requests are lost.
 func (k keyspace) contendedKeys(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
-	stores := []*cassandra.Full{k.openFaulty(t, servertest.FailPercent(10)), k.openFaulty(t, servertest.FailPercent(10))}
+	f := newFixture(t, k.open(t))
+	stores := []*cassandra.Store{k.openFaulty(t, servertest.FailPercent(10)), k.openFaulty(t, servertest.FailPercent(10))}
 	for round := range size(5, 50) {
 		errs := make([]error, 4)
 		var writers sync.WaitGroup
@@ -295,7 +295,7 @@ func (k keyspace) indexChurn(t *testing.T) {
 
 // indexErasure purges one entity that was deleted with its entries, and one whose node did not know the index.
 func (k keyspace) indexErasure(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(f.keyed("ann", 0, "a"), f.keyed("bob", 0, "b"))
 	f.equal("before", f.traces("a", "b"), "2 hints, 2 claims")
 	deleted := &store.Snapshot{Record: store.Record{Seq: 2, Name: "deleted"}, Origin: 2}
@@ -348,7 +348,7 @@ func (k keyspace) indexRequests(t *testing.T) {
 }
 
 func (k keyspace) lostIndexHints(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(f.keyed("ann", 0, "a"))
 	session := f.db.Session()
 	var id string

@@ -3,128 +3,189 @@ package cassandra
 import (
 	"cmp"
 	"context"
-	"maps"
+	"math"
 	"slices"
 	"strings"
+	"sync"
 
-	gocql "github.com/apache/cassandra-gocql-driver/v2"
-
-	"github.com/troupe-go/troupe/internal/basics/batch"
-	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
-// journal spreads a batch over its entities' partitions.
+// A journal spreads a batch over its entities' partitions. It shows no commit before its messages have arrived:
+// otherwise a caller's next send could overtake the messages of its last call.
 type journal struct {
-	//lint:ignore U1000 batch.IsPerEntity finds its method
-	perEntity
-	db      *database
-	headers headerCache
+	entities *entities
+	relay    *relay
+	settler  *settler
 }
 
-// perEntity keeps the embedded field out of the API.
-type perEntity = batch.PerEntity
-
-func newJournal(db *database) *journal { return &journal{db: db} }
-
-func (j *journal) stream(r store.Ring, entity string) stream {
-	return stream{partition{j.db, "entity", r, entity}, &j.headers}
-}
-
-// commitEach applies the writes of a batch side by side, and collects the refusals.
-func commitEach(b store.Batch, apply func(*store.Write) error) error {
+// Commit implements [store.Journal]. Each write is a transaction of its own.
+func (j journal) Commit(ctx context.Context, b store.Batch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
+	commits := make([]commit, len(b.Writes))
+	errs := each(len(commits), func(i int) error {
+		commits[i] = commit{entities: j.entities, relay: j.relay, settler: j.settler, write: &b.Writes[i], writer: writerGroup(b.Writer)}
+		return commits[i].run(ctx, j.entities.partition(b.Ring(), b.Writes[i].Entity))
+	})
+	failure := j.conclude(ctx, slices.DeleteFunc(commits, func(c commit) bool { return c.applied == nil }))
 	refused := store.Refusals{}
-	for i, err := range each(len(b.Writes), func(i int) error { return apply(&b.Writes[i]) }) {
+	for i, err := range errs {
 		if store.Refused(err) {
 			refused[i] = err
-		} else if err != nil {
-			return err
+		} else {
+			failure = cmp.Or(failure, err)
 		}
 	}
-	if len(refused) > 0 {
-		return refused
+	if failure != nil || len(refused) == 0 {
+		return failure
 	}
-	return nil
+	return refused
+}
+
+// conclude relays the outboxes of applied commits, and removes the hints that have become false.
+func (j journal) conclude(ctx context.Context, commits []commit) error {
+	var firstRows []outboxRow
+	var obsolete, outboxes []hintKey
+	for _, c := range commits {
+		obsolete = append(obsolete, c.applied.obsolete...)
+		if !c.deferred {
+			firstRows = append(firstRows, c.outbox[:min(1, len(c.outbox))]...)
+			outboxes = append(outboxes, c.applied.outboxHints()...)
+		}
+	}
+	err := j.relay.relayRows(ctx, firstRows)
+	if err == nil {
+		err = forAll(commits, func(c commit) error {
+			if c.deferred {
+				return j.relay.publisher.take(ctx, c)
+			}
+			return j.relay.finish(ctx, &c.applied.entity)
+		})
+	}
+	if err == nil {
+		obsolete = append(obsolete, outboxes...)
+	}
+	j.entities.hints.remove(ctx, obsolete...)
+	return err
 }
 
 // Load implements [store.Journal]. A query with an Epoch first fences out earlier owners.
-func (j *journal) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (j journal) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
 	if err := store.CheckLoad(r, queries); err != nil {
 		return nil, err
 	}
-	found := make([]store.History, len(queries))
-	return found, cmp.Or(each(len(queries), func(i int) (err error) {
-		found[i], err = j.stream(r, queries[i].Entity).load(ctx, queries[i])
-		return err
-	})...)
+	found, err := mapAll(queries, func(q store.Query) (store.History, error) { return j.load(ctx, r, q) })
+	floor := sync.OnceValues(func() (int64, error) { return heads{j.entities.db, r}.read(ctx, purgeFloor) })
+	for i := range found { // after the loads, because a purge raises the floor before it erases the entity
+		if err == nil && found[i].Head == 0 && queries[i].Snapshot {
+			found[i].Floor, err = floor()
+		}
+	}
+	return found, err
+}
+
+// load expects an entity to be new if the last one of its type was. A wrong guess costs one refused transaction.
+func (j journal) load(ctx context.Context, r store.Ring, q store.Query) (found store.History, _ error) {
+	p, recovers := j.entities.partition(r, q.Entity), q.Epoch != store.Epoch{}
+	if recovers && j.entities.lastWasNew.get(r) && j.entities.cache.get(p).version == 0 {
+		isNew, err := j.entities.claimNew(ctx, p, q.Epoch)
+		if isNew && q.Key != "" {
+			found.Result = &store.Result{List: &store.KeyList{Asked: q.Key}}
+		}
+		if isNew || err != nil {
+			return found, err
+		}
+	}
+	found, err := j.entities.stream(p).load(ctx, q)
+	if err != nil {
+		return found, err
+	}
+	err = j.finish(ctx, r, q.Entity)
+	if recovers {
+		j.entities.lastWasNew.put(r, j.entities.cache.get(p).mail.Purged) // it has nothing but a claim
+	}
+	return found, err
 }
 
 // Results implements [store.Journal].
-func (j *journal) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
-	return mapAll(commands, func(c store.CommandID) (store.Result, error) {
-		if strings.HasPrefix(c.Key, marker.TracePrefix) {
-			return j.stream(r, c.Entity).trace(ctx, c.Key)
+func (j journal) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	for _, c := range commands {
+		if !strings.HasPrefix(c.Key, store.CommitKey("")) { // an owner reads other results only after a Load or Commit
+			continue
 		}
-		var found row
-		renewable := isOfKey(c.Key) // the latest result counts, and otherwise the earliest
-		err := j.stream(r, c.Entity).eachRow(ctx, resultPart, c.Key, 0, !renewable, func(r row) bool {
-			if !renewable || r.Seq >= found.Seq {
-				found = r
-			}
-			return true
-		})
-		return store.Result{Key: found.key, Data: found.Data}, err
-	})
-}
-
-// eachRow visits the rows of a key from a seq on, in the partition and then in the archive, to which rows move.
-// With firstOnly, it reads one row of each table.
-func (s stream) eachRow(ctx context.Context, part, key string, from int64, firstOnly bool, visit func(row) bool) error {
-	ofKey := `key = ? AND seq >= ?`
-	if firstOnly {
-		ofKey += ` LIMIT 1`
+		if _, err := j.entities.read(ctx, j.entities.partition(r, c.Entity), j.entities.db.serial); err != nil {
+			return nil, err
+		}
 	}
-	err := scan(ctx, s.rows(`part = ? AND `+ofKey, part, key, from), visit)
+	found, err := j.entities.results(ctx, r, commands)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return scan(ctx, s.archive().rows(part, resultBucket(key), ofKey, key, from), visit)
+	return found, cmp.Or(each(len(commands), func(i int) error {
+		if found[i].Key == "" {
+			return nil
+		}
+		return j.finish(ctx, r, commands[i].Entity)
+	})...)
 }
 
 // ResultKeys implements [store.Journal].
-func (j *journal) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) ([]string, error) {
-	s, keys := j.stream(r, entity), map[string]bool{}
-	collect := func(q *gocql.Query) error {
-		return iterate(ctx, q, func(it *gocql.Iter) bool {
-			var key string
-			if len(keys) >= limit || !it.Scan(&key) {
-				return false
-			}
-			keys[key] = true
-			return true
-		})
-	}
-	err := collect(j.db.session.Query(`SELECT key FROM `+j.db.records+inPartition+` AND part = 'result' AND key > ?`, s.args(after)...).Consistency(j.db.serial))
-	var h entityHeader
-	if err == nil {
-		_, err = s.read(ctx, &h)
-	}
-	for bucket := int64(0); err == nil && h.HasArchive && bucket < resultBuckets; bucket++ {
-		err = collect(j.db.session.Query(`SELECT key FROM `+j.db.archive[resultPart].inBucket()+` AND key > ?`, s.archive().args(resultPart, bucket, after)...))
-	}
-	return slices.Collect(maps.Keys(keys)), err
+func (j journal) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) ([]string, error) {
+	return j.entities.stream(j.entities.partition(r, entity)).resultKeys(ctx, after, limit)
 }
 
 // ExpireResults deletes nothing: Cassandra expires results by their TTL.
-func (*journal) ExpireResults(context.Context, int) (int, error) { return 0, nil }
+func (journal) ExpireResults(context.Context, int) (int, error) { return 0, nil }
 
-// ShardEvents is not supported.
-func (*journal) ShardEvents(context.Context, store.Shard, int64, int) ([]store.ShardEvent, error) {
-	return nil, unsupported("order of events across entities")
+func (j journal) finish(ctx context.Context, r store.Ring, key string) error {
+	e, err := j.entities.peek(ctx, j.entities.partition(r, key), j.entities.db.quorum)
+	if err != nil {
+		return err
+	}
+	j.entities.remember(e)
+	return j.relay.finish(ctx, &e)
 }
 
-// A headerCache saves the read before a write. A stale entry only makes a condition fail.
-type headerCache = cache[partition, versioned[entityHeader]]
+// ShardEvents implements [store.Journal]. It returns no events of workflow runs, and fails for a type whose feeds are off.
+func (j journal) ShardEvents(ctx context.Context, s store.Shard, after int64, limit int) ([]store.ShardEvent, error) {
+	if err := store.CheckList(s, "", limit); err != nil {
+		return nil, err
+	}
+	r, room := store.Ring{Cluster: s.Cluster, Type: s.Type}, pageRoom{limit, store.PageBytes}
+	var mode feedMode
+	_, err := j.entities.db.modePartition(r).read(ctx, &mode)
+	if err != nil || mode.Off != 0 {
+		return nil, cmp.Or(err, feedsOffError(r))
+	}
+	var page []store.ShardEvent
+	for room.left() {
+		events, err := j.relay.feeds.read(ctx, j.relay.feeds.partition(r, s.ID), span{after + 1, math.MaxInt64}, room)
+		if err != nil || len(events) == 0 {
+			return page, err
+		}
+		kept, err := mapAll(events, func(one store.ShardEvent) (bool, error) {
+			e, err := j.entities.peek(ctx, j.entities.partition(r, one.Entity), j.entities.db.quorum)
+			return e.header.Pruned < one.Seq && one.Seq <= e.header.Last, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for i, one := range events {
+			if kept[i] {
+				page = append(page, one)
+				room.use(len(one.Data))
+			}
+			after = one.Position
+		}
+	}
+	return page, nil
+}
+
+// pageRoom is what a page can still take.
+type pageRoom struct{ items, bytes int }
+
+func (r *pageRoom) left() bool { return r.items > 0 && r.bytes > 0 }
+
+func (r *pageRoom) use(bytes int) { r.items, r.bytes = r.items-1, r.bytes-bytes }

@@ -68,9 +68,9 @@ func (k keyspace) appliedButTimedOut(t *testing.T) {
 
 // writeAfterAFailedOne must leave no gap in the journal, also when the failed write arrives late.
 func (k keyspace) writeAfterAFailedOne(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(write(f.owner, "a", 0, 1))
-	resume := k.pause(t, "a", func(db *cassandra.Full) error {
+	resume := k.pause(t, "a", func(db *cassandra.Store) error {
 		return db.Commit(t.Context(), batch("late", 1, write(f.owner, "a", 1, 2)))
 	})
 	err := f.db.Commit(t.Context(), batch("w", 2, write(f.owner, "a", 3, 1)))
@@ -84,8 +84,8 @@ func (k keyspace) writeAfterAFailedOne(t *testing.T) {
 // contendedPartition has 32 callers in two processes send to one entity, and race for one lease.
 func (k keyspace) contendedPartition(t *testing.T) {
 	const callers, each = 32, 5
-	f := newFixture(t, k.openFull(t))
-	processes := []*fixture{f, {TB: t, db: k.openFull(t), ring: f.ring}}
+	f := newFixture(t, k.open(t))
+	processes := []*fixture{f, {TB: t, db: k.open(t), ring: f.ring}}
 	var holders atomic.Int32
 	var all sync.WaitGroup
 	for i := range callers {
@@ -122,7 +122,7 @@ func (k keyspace) contendedPartition(t *testing.T) {
 // resurrectedRows brings back the rows and hints of handled messages, as a replica does that has missed their
 // deletion for longer than gc_grace_seconds.
 func (k keyspace) resurrectedRows(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	s := f.db.Session()
 	f.send(slices.Repeat([]store.Message{text("a", "handled")}, 10)...)
 	f.send(delayed("a", "fired", 1))
@@ -147,7 +147,7 @@ func (k keyspace) resurrectedRows(t *testing.T) {
 // massPurge removes more entities at once than a read may skip tombstones.
 func (k keyspace) massPurge(t *testing.T) {
 	const entities = 1000
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	writes := []store.Write{f.state("kept", 0)}
 	for i := range entities {
 		deletion := f.state(fmt.Sprint(i), 0)
@@ -165,7 +165,7 @@ func (k keyspace) massPurge(t *testing.T) {
 
 // queueWithoutAConsumer keeps sending to an entity whose messages all fail, and are then discarded.
 func (k keyspace) queueWithoutAConsumer(t *testing.T) {
-	f, ctx := newFixture(t, k.openFull(t)), t.Context()
+	f, ctx := newFixture(t, k.open(t)), t.Context()
 	fail := func(data string) store.Message {
 		f.send(text("a", data))
 		must(0, f.db.RecordFailure(ctx, f.ring.Cluster, f.receive("a")[0], true, 0))

@@ -15,7 +15,7 @@ import (
 
 // knownFaults has inputs on which queues, timers and journals on Cassandra commonly fail.
 func (k keyspace) knownFaults(t *testing.T) {
-	db, basic := k.openFull(t), k.open(t)
+	db := k.open(t)
 	for name, test := range map[string]func(*fixture){
 		"LongTTL":           longTTL,
 		"ExtremeDueTimes":   extremeDueTimes,
@@ -25,7 +25,7 @@ func (k keyspace) knownFaults(t *testing.T) {
 		"ClockGoesBack":     clockGoesBack,
 		"ReplacedTimer":     replacedTimer,
 		"DeleteThenWrite":   deleteThenWrite,
-		"PruneEveryEvent":   func(f *fixture) { pruneEveryEvent(f, basic) },
+		"PruneEveryEvent":   pruneEveryEvent,
 	} {
 		t.Run(name, func(t *testing.T) { test(newFixture(t, db)) })
 	}
@@ -132,12 +132,12 @@ func deleteThenWrite(f *fixture) {
 }
 
 // pruneEveryEvent uses a partition as a queue, whose static columns a read finds behind the deleted rows.
-func pruneEveryEvent(f *fixture, basic store.Journal) {
+func pruneEveryEvent(f *fixture) {
 	for after := range int64(250) {
 		w := write(f.owner, "a", after, 1)
 		w.Snapshot, w.Prune = &store.Snapshot{Record: w.Events[0]}, after
-		must(0, basic.Commit(f.Context(), batch("basic", after+1, w)))
+		must(0, f.db.Commit(f.Context(), batch("w", after+1, w)))
 	}
-	h := must(basic.Load(f.Context(), f.ring, []store.Query{{Entity: "a", Limit: 10}}))[0]
+	h := must(f.db.Load(f.Context(), f.ring, []store.Query{{Entity: "a", Limit: 10}}))[0]
 	f.equal("head and events", []any{h.Head, len(h.Events)}, "[250 1]")
 }

@@ -128,7 +128,7 @@ func (l listing) purgeable(ctx context.Context, e *entity, now time.Time, feedsO
 	if err != nil || bytes.Compare(snapshot.Data, store.PurgeTime(now)) > 0 {
 		return false, err
 	}
-	keys, err := l.entities.journal.ResultKeys(ctx, e.ring, e.id, "", 2)
+	keys, err := l.entities.stream(e.partition).resultKeys(ctx, "", 2)
 	return err == nil && !slices.ContainsFunc(keys, func(key string) bool { return key != store.IDResult }), err
 }
 

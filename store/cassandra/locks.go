@@ -224,7 +224,7 @@ func (l ringLocks) Table(ctx context.Context, r store.Ring) (seats []store.Taken
 	return seats, locks, err
 }
 
-// RaiseTerm implements [store.Locks]. It also raises the term that claims and a [Store] use.
+// RaiseTerm implements [store.Locks]. It also raises the term that claims use.
 func (l ringLocks) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (term uint64, err error) {
 	if err := store.CheckTerm(r, atLeast); err != nil {
 		return 0, err

@@ -34,7 +34,7 @@ func (f *fixture) rotate(n, round int) {
 
 func (k keyspace) swappedKeys(t *testing.T) {
 	for _, n := range []int{2, 3} {
-		f := newFixture(t, k.openFull(t))
+		f := newFixture(t, k.open(t))
 		f.rotate(n, 0)
 		stop := repeat(t, func(ctx context.Context, i int64) error {
 			page, err := f.db.IndexRows(ctx, f.ring, store.IndexRange{Index: "i", From: "k0", To: "k0\xff", Reverse: i%2 == 0, Limit: 1 + int(i%3)})
@@ -95,7 +95,7 @@ func numberedKeys(group, n int) (keys []string) {
 
 // rivalKeys has transactions on different entities want the same keys.
 func (k keyspace) rivalKeys(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	for round := range 5 {
 		keys, errs := numberedKeys(round, 6), make([]error, 3)
 		var writers sync.WaitGroup

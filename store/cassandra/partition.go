@@ -24,7 +24,6 @@ type database struct {
 	keyspace string
 	created  string                // see startup.Database.Created
 	refusal  atomic.Pointer[error] // set once this store must no longer decide anything
-	extended atomic.Bool           // the keyspace has the tables for all features
 	serial   gocql.Consistency
 	quorum   gocql.Consistency
 	prefix   string                                   // of all table names
@@ -32,6 +31,7 @@ type database struct {
 	archive  map[string]archiveTable                  // by part
 	now      func(context.Context) (time.Time, error) // the server's clock
 
+	close         func()                                              // stops the background work, and closes the session
 	feedCounts    map[string]int                                      // by type, from the URL
 	trimEvery     time.Duration                                       // see trimTraces
 	awaitPrepared func(context.Context, partition, preparation) error // see resolver.await

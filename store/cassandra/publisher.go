@@ -291,7 +291,7 @@ func (p *publisher) Flush(ctx context.Context, r store.Ring) error {
 		return err
 	}
 	return forAll(slices.Collect(maps.Keys(left)), func(key string) error {
-		return retry(ctx, func() error { return fullJournal{entities: entities, relay: p.relay}.finish(ctx, r, key) })
+		return retry(ctx, func() error { return journal{entities: entities, relay: p.relay}.finish(ctx, r, key) })
 	})
 }
 

@@ -17,21 +17,28 @@ import (
 func init() { drivers.Stores["cassandra"] = driverWith(nil) }
 
 func driverWith(login drivers.Login) drivers.Store {
-	existing := func(ctx context.Context, url string) (store.Store, error) { return openExisting(ctx, url, login) }
-	openAny := func(ctx context.Context, url string) (store.Store, error) {
-		cfg := Config{URL: url, login: login}
-		if set, err := cfg.parse(); err == nil && set.allFeatures {
-			return OpenFull(ctx, cfg)
+	opener := func(adjust func(*settings)) func(context.Context, string) (store.Store, error) {
+		return func(ctx context.Context, url string) (store.Store, error) {
+			s, err := Config{URL: url, login: login}.open(ctx, adjust)
+			if err != nil {
+				return nil, err
+			}
+			return s, nil
 		}
-		return Open(ctx, cfg)
 	}
 	return drivers.Store{
-		Open: openAny, OpenExisting: existing, WithLogin: driverWith, Clusters: clusterNames, FeedsToRestore: feedsToRestore, MoveFrom: moveFrom,
+		Open:           opener(func(*settings) {}),
+		OpenExisting:   opener(func(set *settings) { set.noMigrate = true }),
+		OpenToConvert:  opener(func(set *settings) { set.converts = true }),
+		WithLogin:      driverWith,
+		Clusters:       clusterNames,
+		FeedsToRestore: feedsToRestore,
+		MoveFrom:       moveFrom,
 	}
 }
 
 func feedsToRestore(ctx context.Context, db store.Store) ([]store.Ring, error) {
-	return db.(*Full).fullJournal.relay.modes.toRestore(ctx)
+	return db.(*Store).journal.relay.modes.toRestore(ctx)
 }
 
 // A loginAuthenticator gives each new connection the current credentials.
@@ -47,30 +54,9 @@ func (a loginAuthenticator) Challenge(request []byte) ([]byte, gocql.Authenticat
 	return a.PasswordAuthenticator.Challenge(request)
 }
 
-func openExisting(ctx context.Context, url string, login drivers.Login) (store.Store, error) {
-	set, err := Config{URL: url, login: login}.parse()
-	if err != nil {
-		return nil, badConfig(err)
-	}
-	set.noMigrate = true
-	s, err := open(ctx, url, set)
-	switch {
-	case err != nil:
-		return nil, err
-	case !set.allFeatures:
-		return s, nil
-	case !s.db.extended.Load():
-		return nil, errors.Join(drivers.ErrNotMigrated, s.Close())
-	}
-	return newFull(s), nil
-}
-
 // clusterNames reads a sample of the partitions, because no table lists the clusters. It can miss a
 // small cluster beside a large one.
 func clusterNames(ctx context.Context, db store.Store, limit int) ([]string, error) {
-	if full, ok := db.(*Full); ok {
-		db = full.Store
-	}
 	d := db.(*Store).db
 	it := d.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + d.records + ` LIMIT 100000`).IterContext(ctx)
 	var names []string

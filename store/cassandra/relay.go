@@ -206,7 +206,7 @@ func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) e
 	return r.entities.hints.addAnywhere(ctx, pruned)
 }
 
-// catchUp finishes an entity's outbox, and publishes to its feed what a [Store] has written, a page at a time.
+// catchUp finishes an entity's outbox, and publishes to its feed the events that it lacks, a page at a time.
 // shard names the feed if the entity has none yet.
 func (r *relay) catchUp(ctx context.Context, e entity, shard string) (entity, error) {
 	return r.catchUpWhile(ctx, e, shard, (*entity).feedLags)

@@ -4,9 +4,7 @@ package cassandra_test
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"log/slog"
 	mathrand "math/rand/v2"
 	"slices"
 	"strings"
@@ -16,7 +14,6 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
@@ -38,7 +35,7 @@ func remind(due int64) store.Mail {
 // reminderAmongTimers counts the rows that a process without a cache reads to set, find, replace and delete a
 // reminder. Another one sends a delayed message before each step.
 func (k keyspace) reminderAmongTimers(t *testing.T) {
-	f, ctx := newFixture(t, k.openFull(t)), t.Context()
+	f, ctx := newFixture(t, k.open(t)), t.Context()
 	f.sendTimers(size(1000, 5000))
 	var rows atomic.Int64
 	owner := k.openWith(t, func(c *gocql.ClusterConfig) {
@@ -78,7 +75,7 @@ func (f *fixture) dropNames(id string) {
 // namesAsInMemory compares random changes to the reminders among many timers, by two processes, with store.Memory.
 func (k keyspace) namesAsInMemory(t *testing.T) {
 	ctx, model := t.Context(), store.NewMemory()
-	f, other := newFixture(t, k.openFull(t)), k.openFull(t)
+	f, other := newFixture(t, k.open(t)), k.open(t)
 	must(0, model.Claim(ctx, f.owner))
 	change := func(db mailStore, step int64) string {
 		random := mathrand.New(mathrand.NewPCG(3, uint64(step)))
@@ -119,7 +116,7 @@ func (k keyspace) namesAsInMemory(t *testing.T) {
 
 // longRead has a commit that must read all timers, for longer than a reservation lasts, beside a sender.
 func (k keyspace) longRead(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.sendTimers(1500)
 	f.commit(f.mail("a", remind(5)))
 	slow := k.openWith(t, func(c *gocql.ClusterConfig) {
@@ -152,33 +149,3 @@ var (
 		return 0, nil
 	})
 )
-
-// cancelDuringARollback opens the store without all features before the keyspace has their tables.
-func (k keyspace) cancelDuringARollback(t *testing.T) {
-	k = keyspace(strings.Replace(string(k), "/test?", "/rollback?", 1))
-	ctx, name := t.Context(), rand.Text()
-	run := func(db store.Store, calls func(*entity.Client[int])) {
-		n := must(troupe.Start(ctx, troupe.Config{Name: name, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
-		defer n.Kill()
-		calls(must(alarms.Join(n)))
-		must(0, n.Leave(ctx))
-	}
-	basic := k.open(t)
-	run(basic, func(c *entity.Client[int]) { must(disarm(ctx, c, "a", "cancelled")) })
-	if basic.CancelsReminders() {
-		t.Error("a keyspace that never had all features cancels reminders")
-	}
-	full := k.openFull(t)
-	run(full, func(c *entity.Client[int]) {
-		must(arm(ctx, c, "a", "cancelled"))
-		must(arm(ctx, c, "a", "kept"))
-	})
-	run(basic, func(c *entity.Client[int]) {
-		must(disarm(ctx, c, "a", "cancelled"))
-		must(chime(ctx, c, "a", 0))
-	})
-	left := must(full.Reminders(ctx, store.Ring{Cluster: name, Type: "alarm"}, "a", "", 10))
-	if len(left) != 1 || left[0].Reminder != "kept" {
-		t.Errorf("reminders after the rollback: %v, want only kept", left)
-	}
-}

@@ -86,7 +86,7 @@ func (k keyspace) ringRenewals(t *testing.T) {
 		r.equal("time left", r.left(), []time.Duration{ringTTL, ringTTL, ringTTL / 5})
 		r.renew(1, 0, 1)
 		r.equal("an expired lease is lost", errors.Is(r.keep(2), store.ErrLeaseLost), true)
-		must(0, k.openFull(t).Rise(t.Context(), r.ring, "1", 2))
+		must(0, k.open(t).Rise(t.Context(), r.ring, "1", 2))
 		r.equal("a lease that another store has released is lost", errors.Is(r.keep(1), store.ErrLeaseLost), true)
 		r.equal("time left", r.left(), []time.Duration{ringTTL})
 	})

@@ -118,7 +118,7 @@ func TestReplicasReadPastMissedDeletions(t *testing.T) {
 		t.Skip("run make cassandra-replicas")
 	}
 	servers := servertest.StartCassandraCluster(t, 3)
-	f := newFixture(t, keyspace("cassandra://"+servers[0].Address+"/test?replication=3").openFull(t))
+	f := newFixture(t, keyspace("cassandra://"+servers[0].Address+"/test?replication=3").open(t))
 	failures := map[string]int{}
 	request := func(name string, do func(context.Context) error) {
 		f.retry(func(ctx context.Context) error {
@@ -169,15 +169,15 @@ func TestReplicasReadPastMissedDeletions(t *testing.T) {
 	f.equal("immediate read timeouts", failures, map[string]int{})
 }
 
-// TestReplicasWithAllFeatures ends with a quorum that includes a replica which was away for a minute. That one
+// TestReplicasUnderAWorkload ends with a quorum that includes a replica which was away for a minute. That one
 // has missed the deletions of hints.
-func TestReplicasWithAllFeatures(t *testing.T) {
+func TestReplicasUnderAWorkload(t *testing.T) {
 	if !*replicas {
 		t.Skip("run make cassandra-replicas")
 	}
 	servers := servertest.StartCassandraCluster(t, 3)
 	k := keyspace("cassandra://" + servers[0].Address + "/test?replication=3")
-	k.openFull(t)
+	k.open(t)
 	k += "&feeds=log:2" // the other type has a feed for each shard
 	k.runWorkload(t, entity.Sharding{Shards: 12}, func() {
 		for i, away := range []time.Duration{8 * time.Second, 8 * time.Second, time.Minute} {

@@ -16,7 +16,7 @@ const resolveAfter = 250 * time.Millisecond
 // A resolver applies or drops prepared writes. Any number of nodes may do that at once. It relays no outbox and
 // waits for no other transaction, so any request may call it.
 type resolver struct {
-	commits fullJournal
+	commits journal
 	awaited cache[int64, time.Time] // when this process first waited for each transaction
 }
 

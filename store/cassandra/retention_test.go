@@ -20,14 +20,14 @@ type queryObserver func(gocql.ObservedQuery)
 func (o queryObserver) ObserveQuery(_ context.Context, q gocql.ObservedQuery) { o(q) }
 
 // longPrunedRange can only succeed if every call of ReleaseEvents advances. The range is what KeepEvents
-// has pruned during a rollback.
+// has pruned in the basic mode.
 func (k keyspace) longPrunedRange(t *testing.T) {
 	const pruned, readsPerCall = 20_000, 50
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(write(f.owner, "a", 0, 1))
 	w := write(f.owner, "a", pruned, 1)
 	w.After, w.Prune, w.Snapshot = 1, pruned, &store.Snapshot{Record: store.Record{Seq: pruned, Name: "s"}}
-	must(0, k.open(t).Commit(t.Context(), batch("basic", 1, w)))
+	must(0, f.db.CommitBasic(t.Context(), w))
 	f.commit(write(f.owner, "a", pruned+1, 1))
 	for range 5 {
 		ctx, timeOut := context.WithCancel(t.Context())
@@ -53,7 +53,7 @@ func (k keyspace) longPrunedRange(t *testing.T) {
 
 // stuckProjection has more unread prunings of one shard in a lane than a call passes over.
 func (k keyspace) stuckProjection(t *testing.T) {
-	f, ctx := newFixture(t, k.openFull(t)), t.Context()
+	f, ctx := newFixture(t, k.open(t)), t.Context()
 	reader := store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
 	must(0, f.db.RegisterProjection(ctx, store.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
 	stuck := store.Tenure{Shard: f.ring.Shard("stuck"), Epoch: f.owner.Epoch}
@@ -88,7 +88,7 @@ func (k keyspace) stuckProjection(t *testing.T) {
 
 // returningOwner gives a shard back to a node after the last event that it wrote there was erased.
 func (k keyspace) returningOwner(t *testing.T) {
-	f, other := newFixture(t, k.openFull(t)), k.openFull(t)
+	f, other := newFixture(t, k.open(t)), k.open(t)
 	f.commit(write(f.owner, "erased", 0, 1))
 	deletion := f.state("erased", 1)
 	deletion.Prune = 2
@@ -104,7 +104,7 @@ func (k keyspace) returningOwner(t *testing.T) {
 
 // crashWithoutAScan is a program that opens no inbox, and so never calls Pending.
 func (k keyspace) crashWithoutAScan(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.load("a", 0)
 	dying := k.openFaulty(t, func(request []byte) servertest.Fault {
 		if isTransaction(request, "a") {

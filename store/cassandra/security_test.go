@@ -36,7 +36,7 @@ func startSecureServer(t *testing.T) secureServer {
 
 // passwordAndTLS uses a role that can only read and write the keyspace.
 func (s secureServer) passwordAndTLS(t *testing.T) {
-	admin := s.openFull(t).Session()
+	admin := s.open(t).Session()
 	for _, cql := range []string{
 		`CREATE ROLE shop WITH LOGIN = true AND PASSWORD = 'secret@1'`,
 		`GRANT SELECT ON KEYSPACE test TO shop`,
@@ -51,7 +51,7 @@ func (s secureServer) passwordAndTLS(t *testing.T) {
 		return fmt.Sprintf("cassandra://%s%s/test?%s", user, s.server.Address, parameters.Encode())
 	}
 	const user = "shop:secret%401@"
-	f := newFixture(t, keyspace(address(user, own.CA, own)).openFull(t))
+	f := newFixture(t, keyspace(address(user, own.CA, own)).open(t))
 	w := write(f.owner, "a", 0, 1)
 	w.Mail = outbox(text("b", "hello"))
 	f.commit(w)
@@ -75,7 +75,7 @@ func (s secureServer) passwordAndTLS(t *testing.T) {
 		{address(user, own.CA, foreign), "connect to"}, // the server's alert may be lost when it closes
 		{address(user, own.CA+".missing", own), "no such file"},
 	} {
-		_, err := cassandra.OpenFull(t.Context(), cassandra.Config{URL: bad.url})
+		_, err := cassandra.Open(t.Context(), cassandra.Config{URL: bad.url})
 		if text := fmt.Sprint(err); !strings.Contains(text, bad.want) || strings.Contains(text, "secret") {
 			t.Errorf("%s: %v; want %q and no password", bad.url, err, bad.want)
 		}

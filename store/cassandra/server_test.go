@@ -3,7 +3,6 @@
 package cassandra_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,20 +11,15 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
-	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
-	"github.com/troupe-go/troupe/store/storetest"
 )
 
 func must[T any](v T, err error) T {
@@ -41,12 +35,6 @@ func startServer(t testing.TB) keyspace {
 	return keyspace("cassandra://" + servertest.StartCassandra(t).Address + "/test?replication=1")
 }
 
-func (k keyspace) open(t testing.TB) *cassandra.Store {
-	s := must(cassandra.Open(t.Context(), cassandra.Config{URL: string(k)}))
-	t.Cleanup(func() { _ = s.Close() })
-	return s
-}
-
 func (k keyspace) node(t testing.TB) *troupe.Node {
 	n := must(troupe.Start(t.Context(), troupe.Config{Store: k.open(t), Log: slog.New(slog.DiscardHandler)}))
 	t.Cleanup(n.Kill)
@@ -56,27 +44,19 @@ func (k keyspace) node(t testing.TB) *troupe.Node {
 func TestCassandra(t *testing.T) {
 	server := startSecureServer(t)
 	k := server.keyspace
-	admin := k.open(t).Session()
-	storetest.RunRealTime(t, func(testing.TB) storetest.Harness {
-		must(0, admin.Query("TRUNCATE $keyspace.troupe_records").Exec())
-		var shift atomic.Int64
-		return storetest.Harness{
-			Open:    func(t testing.TB) store.Store { s := k.open(t); s.ShiftClock(&shift); return s },
-			Advance: func(d time.Duration) { shift.Add(int64(d)) },
-		}
-	})
+	k.suite(t)
 	t.Run("Created", k.created)
 	t.Run("LongJournal", k.longJournal)
 	t.Run("Fencing", k.fencing)
 	t.Run("Entities", k.entities)
-	t.Run("MissingFeatures", k.missingFeatures)
+	t.Run("Conversion", k.conversion)
 	t.Run("JoinLeases", k.joinLeases)
 	t.Run("Watches", k.watches)
 	t.Run("DeletedEntries", k.deletedEntries)
 	t.Run("LargestWrite", k.largestWrite)
 	t.Run("TooFewServers", k.tooFewServers)
-	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen() })
-	t.Run("Full", server.allFeatures)
+	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen(); ExampleOpen_feeds() })
+	t.Run("Features", server.features)
 }
 
 // TestCassandraPaxosV1 repeats the tests in which transactions and serial reads compete, with the server's default
@@ -217,7 +197,7 @@ func (k keyspace) deletedEntries(t *testing.T) {
 // expiredResults archives more results than a read may skip tombstones, and lets them expire. Compaction must then
 // drop them, although their entity has newer ones. Only the large run has the time for nodetool.
 func (s secureServer) expiredResults(t *testing.T) {
-	f := newFixture(t, s.openFull(t))
+	f := newFixture(t, s.open(t))
 	setGrace := func(seconds int) {
 		must(0, f.db.Session().Query(fmt.Sprint(`ALTER TABLE $keyspace.troupe_results WITH gc_grace_seconds = `, seconds)).Exec())
 	}
@@ -254,13 +234,17 @@ func (s secureServer) expiredResults(t *testing.T) {
 	}
 }
 
-// largestWrite exceeds the server's limit only with the names that each row repeats. Unless the store
-// refuses it, the caller retries it for ever.
+// largestWrite exceeds the server's limit only with the names that each row repeats. Its results cannot be divided
+// between transactions, so the store must refuse it. Otherwise the caller retries it for ever.
 func (k keyspace) largestWrite(t *testing.T) {
 	names := store.Ring{Cluster: strings.Repeat("c", 100), Type: strings.Repeat("t", 100)}
 	s, owner := k.open(t), store.Tenure{Shard: names.Shard("1"), Epoch: store.Epoch{Term: 1}}
 	must(0, s.Claim(t.Context(), owner))
-	if err := s.Commit(t.Context(), batch("w", 1, write(owner, "large", 0, 50_000))); !errors.Is(err, store.ErrBadArgument) {
+	w := write(owner, "large", 0, 1)
+	for i := range 50_000 {
+		w.Results = append(w.Results, store.Result{Key: fmt.Sprint(i), Data: make([]byte, 100), TTL: time.Hour})
+	}
+	if err := s.Commit(t.Context(), batch("w", 1, w)); !errors.Is(err, store.ErrBadArgument) {
 		t.Errorf("Commit = %v, want ErrBadArgument", err)
 	}
 }
@@ -280,11 +264,6 @@ var (
 func (k keyspace) entities(t *testing.T) {
 	for life := 1; life <= 2; life++ {
 		n := k.node(t)
-		_, ringErr := entity.Stored[int]("ring").Join(n, entity.Sharding{Ring: new(shard.Ring)})
-		_, inboxErr := entity.Stored[int]("inbox", entity.Backlog(1)).Join(n)
-		if !errors.Is(ringErr, errors.ErrUnsupported) || !errors.Is(inboxErr, deliver.ErrNoInbox) {
-			t.Errorf("Join with a ring: %v; with an inbox: %v; want both refused", ringErr, inboxErr)
-		}
 		client := must(counters.Join(n))
 		for key := 1; key <= 20*life; key++ {
 			if got, err := add(entity.WithKey(t.Context(), fmt.Sprint(key)), client, "a", 1); got != key || err != nil {
@@ -293,32 +272,6 @@ func (k keyspace) entities(t *testing.T) {
 		}
 		must(0, n.Leave(t.Context()))
 	}
-}
-
-func errorOf[T any](_ T, err error) error { return err }
-
-func (k keyspace) missingFeatures(t *testing.T) {
-	n := k.node(t)
-	client := must(logs.Join(n))
-	var listErr error
-	for _, err := range client.IDs(t.Context(), "") {
-		listErr = err
-	}
-	for name, tt := range map[string]struct{ got, want error }{
-		"Backlog":     {errorOf(entity.Stored[int]("a", entity.Backlog(1)).Join(n)), deliver.ErrNoInbox},
-		"Purge":       {errorOf(entity.Stored[int]("b", entity.Purge()).Join(n)), store.ErrNoPurge},
-		"Changes":     {errorOf(lists.Join(n)), errors.ErrUnsupported},
-		"task":        {double.Join(n, nil), deliver.ErrNoInbox},
-		"workflow":    {errorOf(saga.Join(n)), deliver.ErrNoInbox},
-		"projection":  {errorOf(projection.Join(n, client, newEventCheck(t).config("p"))), projection.ErrUnsupported},
-		"SendDurable": {note.SendDurable(t.Context(), client, "a", nil), deliver.ErrNoInbox},
-		"IDs":         {listErr, store.ErrNoListing},
-	} {
-		if !errors.Is(tt.got, tt.want) || !strings.Contains(tt.got.Error(), "features=all") {
-			t.Errorf("%s: got %v, want %v with its remedy", name, tt.got, tt.want)
-		}
-	}
-	must(0, n.Leave(t.Context()))
 }
 
 func (k keyspace) watches(t *testing.T) {
@@ -334,9 +287,8 @@ func (k keyspace) watches(t *testing.T) {
 		}
 		must(tick(t.Context(), client, "a", 0))
 	}
-	err := entity.NewTask[int, int]("task").Join(n, func(context.Context, int) (int, error) { return 0, nil })
-	if fmt.Sprint(seen) != "[0 5 10]" || !errors.Is(err, deliver.ErrNoInbox) {
-		t.Errorf("watched %v; a task's Join returned %v", seen, err)
+	if fmt.Sprint(seen) != "[0 5 10]" {
+		t.Errorf("watched %v, want [0 5 10]", seen)
 	}
 	must(0, n.Leave(t.Context()))
 }

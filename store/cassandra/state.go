@@ -48,14 +48,6 @@ func (h *shardHeader) entry(ctx context.Context, p partition, key string) (store
 	return toEntry(r)
 }
 
-// RaiseTerm implements [store.Locks].
-func (s *state) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (uint64, error) {
-	if err := store.CheckTerm(r, atLeast); err != nil {
-		return 0, err
-	}
-	return s.raise(ctx, r, 1, atLeast)
-}
-
 func (s *state) raise(ctx context.Context, r store.Ring, by, atLeast uint64) (uint64, error) {
 	v, err := update(ctx, partition{db: s.db, kind: "term", ring: r}, func(term *uint64) ([]statement, error) {
 		if by == 0 && *term >= atLeast {

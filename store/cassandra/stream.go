@@ -8,87 +8,17 @@ import (
 
 // A stream is one entity's journal. Everything that must be atomic happens in its partition; the
 // archive only receives copies of committed rows.
-type stream struct {
-	partition
-	cache *headerCache
-}
+type stream struct{ partition }
 
 func (s stream) archive() archive { return archive{s.partition} }
 
-// commit takes one round trip if the cached header is current and has room.
-func (s stream) commit(ctx context.Context, writer string, w *store.Write) error {
-	digest, err := digestOf(w)
-	if err != nil {
-		return err
-	}
-	v := s.cache.get(s.partition)
-	for cached := true; ; cached = false {
-		if !cached {
-			if v, err = s.refresh(ctx, w.Tenure); err != nil {
-				return err
-			}
-		}
-		h := &v.header
-		switch refusal := w.Admit(h.Epoch, h.head()); {
-		case refusal != nil && !cached:
-			return s.unlessApplied(ctx, h, writer, digest, refusal)
-		case refusal != nil, h.full():
-			continue
-		}
-		if applied, err := s.swap(ctx, v.version, h, h.apply(s.partition, w, writer, digest)); err != nil {
-			return err
-		} else if applied {
-			v.version++
-			return s.remember(ctx, &v)
-		}
-	}
-}
-
-// refresh claims the entity for its shard's current owner, and archives a full partition. If that
-// owner is not t, the claim also stops an earlier attempt of t that may still be in flight.
-func (s stream) refresh(ctx context.Context, t store.Tenure) (v versioned[entityHeader], err error) {
-	var shard shardHeader
-	if _, err := shardPartition(s.db, t.Shard).read(ctx, &shard); err != nil {
-		return v, err
-	}
-	if v, err = s.claim(ctx, shard.Fence.Epoch); err != nil || !v.header.full() {
-		return v, err
-	}
-	next := versioned[entityHeader]{v.version + 1, v.header}
-	changes, err := s.archive().copyRows(ctx, &next.header)
-	if err != nil {
-		return v, err
-	}
-	if applied, err := s.swap(ctx, v.version, next.header, changes); !applied {
-		return v, err
-	}
-	return next, nil
-}
-
-// remember finishes a deletion in the archive, which a crash may have interrupted, and caches v.
-func (s stream) remember(ctx context.Context, v *versioned[entityHeader]) error {
+// sweep finishes a deletion in the archive, which a crash may have interrupted.
+func (s stream) sweep(ctx context.Context, v *versioned[entityHeader]) error {
 	if err := s.archive().deleteEvents(ctx, v.header.Sweep[0], v.header.Sweep[1]); err != nil {
 		return err
 	}
 	v.header.Sweep = [2]int64{}
-	s.cache.put(s.partition, *v)
 	return nil
-}
-
-// unlessApplied returns the refusal, unless the write repeats the writer's last one.
-func (s stream) unlessApplied(ctx context.Context, h *entityHeader, writer, digest string, refusal error) error {
-	last := h.Digest
-	if h.Writer != writer {
-		receipt, _, err := first(ctx, s.rows(`part = 'receipt' AND key = ?`, writer))
-		if err != nil {
-			return err
-		}
-		last = receipt.Name
-	}
-	if last == digest {
-		return nil
-	}
-	return refusal
 }
 
 // An eventPage is consecutive events of one entity.

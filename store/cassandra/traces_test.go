@@ -24,7 +24,7 @@ import (
 )
 
 // A hastyStore lets results expire in a second, and makes every message three days older.
-type hastyStore struct{ *cassandra.Full }
+type hastyStore struct{ *cassandra.Store }
 
 func (s hastyStore) Commit(ctx context.Context, b store.Batch) error {
 	for _, w := range b.Writes {
@@ -32,11 +32,11 @@ func (s hastyStore) Commit(ctx context.Context, b store.Batch) error {
 			w.Results[i].TTL = time.Second
 		}
 	}
-	return s.Full.Commit(ctx, b)
+	return s.Store.Commit(ctx, b)
 }
 
 func (s hastyStore) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
-	pages, err := s.Full.Receive(ctx, r, ids, now)
+	pages, err := s.Store.Receive(ctx, r, ids, now)
 	for _, page := range pages {
 		for i := range page.Messages {
 			m := &page.Messages[i]
@@ -69,7 +69,7 @@ func (c saltedCodec) Decode(data []byte, v any) error {
 // The longest KeyTTL stands for one that was raised after the results were stored.
 func (k keyspace) delayedRepeat(t *testing.T) {
 	for ttl, codec := range map[time.Duration]wire.Codec{time.Hour: wire.CBOR, 24 * time.Hour: saltedCodec{wire.CBOR}, 100 * time.Hour: wire.CBOR} {
-		f, wallets := newFixture(t, k.openFull(t)), entity.Stored[int]("wallet", entity.Codec(codec), entity.KeyTTL(ttl))
+		f, wallets := newFixture(t, k.open(t)), entity.Stored[int]("wallet", entity.Codec(codec), entity.KeyTTL(ttl))
 		pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
 		node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: hastyStore{f.db}, Log: slog.New(slog.DiscardHandler)}))
 		t.Cleanup(node.Kill)
@@ -90,7 +90,7 @@ func (k keyspace) delayedRepeat(t *testing.T) {
 
 // A futureStore makes each message look as if it had been sent some time from now.
 type futureStore struct {
-	*cassandra.Full
+	*cassandra.Store
 	ahead atomic.Int64 // a time.Duration
 }
 
@@ -99,12 +99,12 @@ func (s *futureStore) Enqueue(ctx context.Context, b store.MessageBatch) error {
 		b.Messages[i].Sent += time.Duration(s.ahead.Load()).Microseconds()
 		inbox.StampKeyTimes(&b.Messages[i], 0)
 	}
-	return s.Full.Enqueue(ctx, b)
+	return s.Store.Enqueue(ctx, b)
 }
 
 // reusedKey uses a key again after its lifetime, while its result is stored for twice as long.
 func (k keyspace) reusedKey(t *testing.T) {
-	db, wallets := &futureStore{Full: k.openFull(t)}, entity.Stored[int]("wallet", entity.Codec(saltedCodec{wire.CBOR}), entity.KeyTTL(time.Hour))
+	db, wallets := &futureStore{Store: k.open(t)}, entity.Stored[int]("wallet", entity.Codec(saltedCodec{wire.CBOR}), entity.KeyTTL(time.Hour))
 	pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
 	node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: db, Log: slog.New(slog.DiscardHandler)}))
 	t.Cleanup(node.Kill)
@@ -122,7 +122,7 @@ func (k keyspace) reusedKey(t *testing.T) {
 
 // trimmedTraces checks that traces are deleted, unless a message or a dead letter is old enough to need them.
 func (k keyspace) trimmedTraces(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.db.TrimOften()
 	ids, sent := []string{"waiting", "delayed", "dead", "unkeyed"}, time.Now().UnixMicro()
 	messages := []store.Message{text(ids[0], "pay"), text(ids[1], "pay"), text(ids[2], "pay"), text(ids[3], "pay")}
@@ -163,13 +163,13 @@ func (s *shortLivedStore) Commit(ctx context.Context, b store.Batch) error {
 			w.Results[i].TTL = 2*time.Hour + marker.KeyGrace
 		}
 	}
-	return s.Full.Commit(ctx, b)
+	return s.Store.Commit(ctx, b)
 }
 
 // reusedKeyThatNeverExpires uses an expired key again, after KeyTTL was raised beyond what Cassandra can expire.
 func (k keyspace) reusedKeyThatNeverExpires(t *testing.T) {
 	for _, ttl := range []time.Duration{6 * 365 * 24 * time.Hour, math.MaxInt64} {
-		db, wallets := &futureStore{Full: k.openFull(t)}, entity.Stored[int]("wallet", entity.KeyTTL(ttl))
+		db, wallets := &futureStore{Store: k.open(t)}, entity.Stored[int]("wallet", entity.KeyTTL(ttl))
 		pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
 		shortLived := &shortLivedStore{futureStore: db}
 		node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: shortLived, Log: slog.New(slog.DiscardHandler)}))

@@ -103,7 +103,7 @@ func (in *interruption) fault(request []byte) servertest.Fault {
 
 // An interrupter is a store that commits one transaction at a time.
 type interrupter struct {
-	db      *cassandra.Full
+	db      *cassandra.Store
 	current atomic.Pointer[interruption]
 }
 
@@ -158,7 +158,7 @@ func (f *fixture) askOutcome(id string, after int64, transaction string) (commit
 
 // interruptEachStep swaps the unique keys of two entities. The participant also handles a message and sends one.
 func (k keyspace) interruptEachStep(t *testing.T, m mishap) {
-	f, x := newFixture(t, k.openFull(t)), k.newInterrupter(t)
+	f, x := newFixture(t, k.open(t)), k.newInterrupter(t)
 	f.commit(f.keyed("ann", 0, "0"), f.keyed("bob", 0, "1"))
 	ids, swaps, outcomes := []string{"ann", "bob"}, int64(0), ""
 	for step, more := int32(1), true; more; step++ {
@@ -190,7 +190,7 @@ func (k keyspace) interruptEachStep(t *testing.T, m mishap) {
 // laterMessagesWait crashes a transaction's writer at each step. The second write carries the messages of all three
 // entities, so what the third sends afterwards must not arrive first.
 func (k keyspace) laterMessagesWait(t *testing.T) {
-	db, x := k.openFull(t), k.newInterrupter(t)
+	db, x := k.open(t), k.newInterrupter(t)
 	const firstApply = 5 // after three prepared writes and the decision
 	for step := int32(firstApply); step < firstApply+4; step++ {
 		t.Run(fmt.Sprint(step), func(t *testing.T) {
@@ -210,7 +210,7 @@ func (k keyspace) laterMessagesWait(t *testing.T) {
 // readersResolve crashes a writer after its decision. Each kind of request must then complete the transaction alone.
 func (k keyspace) readersResolve(t *testing.T) {
 	const firstApply = 5 // after two prepared writes, a claim and the decision
-	db, x, basic := k.openFull(t), k.newInterrupter(t), k.open(t)
+	db, x := k.open(t), k.newInterrupter(t)
 	for name, read := range map[string]func(*fixture){
 		"Load":    func(f *fixture) { f.equal("head", f.load("bob", 0).Head, 1) },
 		"Index":   func(f *fixture) { f.equal("entries", f.entries(), "[k=bob]") },
@@ -232,9 +232,6 @@ func (k keyspace) readersResolve(t *testing.T) {
 			found := must(db.Results(f.Context(), f.ring, []store.CommandID{{Entity: "ann", Key: store.CommitKey("x")}}))
 			f.equal("result and message", string(found[0].Data)+" "+f.inbox("reader"), "committed hello")
 		},
-		"BasicStore": func(f *fixture) {
-			f.equal("head", must(basic.Load(f.Context(), f.ring, []store.Query{{Entity: "bob", Limit: 1}}))[0].Head, 1)
-		},
 		"OnlyScans": func(f *fixture) {
 			eventually(f, "messages and events", "1 2", func() any { return fmt.Sprint(f.pending(), len(f.feed())) })
 			f.equal("inbox", f.inbox("reader"), "hello")
@@ -255,7 +252,7 @@ func (k keyspace) readersResolve(t *testing.T) {
 
 // largestTransaction has up to 100 entities, and a write that is applied in pieces, by readers.
 func (k keyspace) largestTransaction(t *testing.T) {
-	f, x := newFixture(t, k.openFull(t)), k.newInterrupter(t)
+	f, x := newFixture(t, k.open(t)), k.newInterrupter(t)
 	writes := []store.Write{write(f.owner, "ann", 0, 1), write(f.owner, "bob", 0, 8)}
 	for i := range writes[1].Events {
 		writes[1].Events[i].Data = bytes.Repeat([]byte{byte(i)}, 500<<10)
@@ -280,10 +277,10 @@ func (k keyspace) largestTransaction(t *testing.T) {
 
 // cancelAfterTransaction: the owner's write equals its last one, but is no repetition.
 func (k keyspace) cancelAfterTransaction(t *testing.T) {
-	f, other := newFixture(t, k.openFull(t)), k.openFull(t)
+	f, other := newFixture(t, k.open(t)), k.open(t)
 	cancel := f.mail("bob", store.Mail{Cancels: []string{"r"}})
 	f.commit(cancel)
-	for _, db := range []*cassandra.Full{other, f.db} {
+	for _, db := range []*cassandra.Store{other, f.db} {
 		b := together(rand.Text(), write(f.owner, "ann", 0, 0), f.mail("bob", outbox(reminder("bob", "r", 1))))
 		f.equal("commit", db.CommitAll(t.Context(), b), nil)
 		f.commit(cancel)
@@ -292,7 +289,7 @@ func (k keyspace) cancelAfterTransaction(t *testing.T) {
 }
 
 func (k keyspace) refusedTransaction(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.commit(f.keyed("eve", 0, "z"))
 	err := f.db.CommitAll(t.Context(), together("x", f.keyed("ann", 0, "a"), f.keyed("bob", 0, "z")))
 	f.equal("refusal", err, store.Refusals{1: store.ErrKeyTaken})

@@ -18,7 +18,7 @@ const (
 
 // A transactor commits the writes of several entities in two phases; see ADR 57.
 type transactor struct {
-	commits  fullJournal
+	commits  journal
 	resolver *resolver
 }
 
@@ -152,7 +152,7 @@ func (x transactor) commitPrepared(ctx context.Context, commits []*commit) error
 // checkMarker returns store.ErrAborted if the entity has the result that ends the write's transaction.
 func (c *commit) checkMarker(ctx context.Context) error {
 	marker := store.CommandID{Entity: c.write.Entity, Key: store.CommitKey(c.write.Transaction)}
-	found, err := c.entities.journal.Results(ctx, c.write.Ring(), []store.CommandID{marker})
+	found, err := c.entities.results(ctx, c.write.Ring(), []store.CommandID{marker})
 	if err == nil && found[0].Key != "" {
 		return store.ErrAborted
 	}

@@ -246,10 +246,10 @@ func (f *fixture) toFixedLane(class string) {
 
 // asReleased returns a fixture whose hints are all in fixed lanes.
 func (k keyspace) asReleased(t *testing.T, fill func(*fixture), classes ...string) *fixture {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	fill(f)
 	must(0, f.db.Close())
-	f.db = k.openFull(t)
+	f.db = k.open(t)
 	for _, class := range classes {
 		f.toFixedLane(class)
 	}
@@ -293,7 +293,7 @@ func (k keyspace) fixedLanes(t *testing.T) {
 // skewedClocks counts the hints directly, since a scan would delete those that are left.
 func (k keyspace) skewedClocks(t *testing.T) {
 	send := func(f *fixture) { f.send(slices.Repeat([]store.Message{text("a", "m")}, 10)...) }
-	released, f := k.asReleased(t, send, "ready"), newFixture(t, k.openFull(t))
+	released, f := k.asReleased(t, send, "ready"), newFixture(t, k.open(t))
 	send(f)
 	var stamp int64
 	must(0, f.db.Session().Query(`SELECT max(WRITETIME(value)) FROM $keyspace.troupe_ready WHERE cluster = ? AND class = 'ready' AND lane IN ?`,
@@ -337,7 +337,7 @@ func (k keyspace) lateCommits(t *testing.T) {
 		losing.Store(false)
 		f.equal("backlogs", must(f.db.Backlogs(t.Context(), f.ring, ids)), make([]store.Backlog, 8))
 		if repeater != "same" {
-			f.db = k.openFull(t)
+			f.db = k.open(t)
 		}
 		if repeater != "none" {
 			f.commit(writes...)

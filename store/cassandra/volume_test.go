@@ -29,13 +29,13 @@ func (f *fixture) churn(id string, replacements, messagesEach int) {
 
 // deletedMessages deletes more rows than a read may skip tombstones.
 func (k keyspace) deletedMessages(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	f.churn("a", 250, 2)
 	f.equal("messages, reminders and hints", []any{f.rows("a", "message"), f.rows("a", "timer"), f.pending()}, "[0 1 1]")
 }
 
 func (k keyspace) manyReminders(t *testing.T) {
-	f, n := newFixture(t, k.openFull(t)), size(600, 10_000)
+	f, n := newFixture(t, k.open(t)), size(600, 10_000)
 	var set, cancel store.Mail
 	for i := range n {
 		name := fmt.Sprint(i)
@@ -45,9 +45,9 @@ func (k keyspace) manyReminders(t *testing.T) {
 		}
 	}
 	f.commit(f.mail("a", set))
-	f.db = k.openFull(t) // without a cache
+	f.db = k.open(t) // without a cache
 	f.commit(f.mail("a", cancel))
-	f.db = k.openFull(t)
+	f.db = k.open(t)
 	next := 0
 	for page := f.receive("a"); len(page) > 0; page = f.receive("a") {
 		for _, m := range page {
@@ -69,7 +69,7 @@ func (k keyspace) interrupted(t *testing.T, typ string) (f *fixture, commit func
 		}
 		return servertest.Deliver
 	})
-	return newFixtureOf(t, k.openFull(t), typ), func(w store.Write, transactions int64) error {
+	return newFixtureOf(t, k.open(t), typ), func(w store.Write, transactions int64) error {
 		left.Store(transactions)
 		return db.Commit(t.Context(), batch("w", 1, w))
 	}
@@ -137,7 +137,7 @@ func (k keyspace) abandonedWrite(t *testing.T) {
 // growingIndex lists more entities than the first lanes hold. Lanes close in the background, so it adds
 // entities until that has happened, and then checks that a closed lane gets no more.
 func (k keyspace) growingIndex(t *testing.T) {
-	f, capacity := newFixture(t, k.openFull(t)), size(16, 500)
+	f, capacity := newFixture(t, k.open(t)), size(16, 500)
 	f.db.SetLaneCapacity(capacity)
 	var want []string
 	add := func() {
@@ -161,7 +161,7 @@ func (k keyspace) growingIndex(t *testing.T) {
 		add()
 		return slices.ContainsFunc(sizes()[4:], func(n int) bool { return n > 0 })
 	})
-	f.db = k.openFull(t)
+	f.db = k.open(t)
 	f.db.SetLaneCapacity(capacity)
 	closed := sizes()[:4]
 	for range 64 {
@@ -177,7 +177,7 @@ func (k keyspace) growingIndex(t *testing.T) {
 
 // erasure deletes an entity with archived events, and then purges it.
 func (k keyspace) erasure(t *testing.T) {
-	f, ctx := newFixture(t, k.openFull(t)), t.Context()
+	f, ctx := newFixture(t, k.open(t)), t.Context()
 	reader := store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
 	must(0, f.db.RegisterProjection(ctx, store.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
 	created := write(f.owner, "a", 0, 600)
@@ -214,7 +214,7 @@ func (k keyspace) erasure(t *testing.T) {
 
 // lostHints deletes the index, as a partial restore might.
 func (k keyspace) lostHints(t *testing.T) {
-	f := newFixture(t, k.openFull(t))
+	f := newFixture(t, k.open(t))
 	w := write(f.owner, "a", 0, 1)
 	w.Mail = outbox(text("b", "1"), reminder("a", "r", time.Now().Add(time.Hour).UnixMicro()))
 	f.commit(w)
@@ -232,7 +232,7 @@ func (k keyspace) lostHints(t *testing.T) {
 // reminders with a new one. The reads alternate, so other load affects both.
 func BenchmarkReceiveAfterDeletions(b *testing.B) {
 	k := startServer(b)
-	f := newFixture(b, k.openFull(b))
+	f := newFixture(b, k.open(b))
 	f.churn("used", 10_000, 10)
 	f.churn("new", 1, 10)
 	f.send(text("used", "m"), text("new", "m"))

@@ -22,7 +22,7 @@ import (
 func (k keyspace) fullNode(t *testing.T) (context.Context, *troupe.Node) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
-	n := must(troupe.Start(ctx, troupe.Config{Name: rand.Text(), Store: k.openFull(t), NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	n := must(troupe.Start(ctx, troupe.Config{Name: rand.Text(), Store: k.open(t), NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
 	t.Cleanup(n.Kill)
 	return ctx, n
 }
@@ -93,7 +93,7 @@ func (k keyspace) expiry(t *testing.T) {
 // removedWorkflow finds the run of a workflow that is no longer declared, and deletes it with its dead letter.
 func (k keyspace) removedWorkflow(t *testing.T) {
 	ctx, old := k.fullNode(t)
-	db, ring := k.openFull(t), store.Ring{Cluster: old.Name(), Type: "workflow.old"}
+	db, ring := k.open(t), store.Ring{Cluster: old.Name(), Type: "workflow.old"}
 	await := func(what string, f func() bool) {
 		for ; !f(); time.Sleep(100 * time.Millisecond) {
 			if ctx.Err() != nil {

@@ -24,7 +24,7 @@ var commit = list{niceness: 19, foreground: []job{
 	{name: "typecheck", script: "make typecheck"},
 	{name: "mypy", script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
 	{name: "faults-account", groups: "faults", packages: "./examples/account", run: "^TestBalancesAreExactUnderFaults$/^postgres$/^coordinator$"},
-	{name: "cassandra-core", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$", skip: "^TestCassandra$/^Full$", args: "-parallel 6"},
+	{name: "cassandra-core", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$", skip: "^TestCassandra$/^Features$", args: "-parallel 6"},
 	{name: "stored-data", runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
 	{name: "upgrade", runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
 	{name: "released-docs", runner: installed, tag: acceptance, packages: "./examples/quickstart", run: "^TestReleasedDocs"},
@@ -41,8 +41,8 @@ var commit = list{niceness: 19, foreground: []job{
 
 // release is the release check. A release must also pass CI.
 var release = list{niceness: 5, foreground: []job{
-	{name: "cassandra-features", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$/^Full$", args: "-parallel 6"},
-	{name: "cassandra-replicas", tag: acceptance, packages: "./store/cassandra ./examples/settlement ./examples/shop", run: "^TestReplicas(WithAllFeatures)?$", args: "-p 1 -replicas"},
+	{name: "cassandra-features", tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$/^Features$", args: "-parallel 6"},
+	{name: "cassandra-replicas", tag: acceptance, packages: "./store/cassandra ./examples/settlement ./examples/shop", run: "^TestReplicas(UnderAWorkload)?$", args: "-p 1 -replicas"},
 	{name: "cassandra-programs", tag: acceptance, packages: "./cmd/troupe ./examples/account ./examples/agent ./examples/settlement ./examples/shop", run: "^TestCassandra", args: "-parallel 6"},
 	{name: "cassandra-upgrade", runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", args: "-parallel 4"},
 	{name: "faults-examples", groups: "faults", packages: "./examples/account ./examples/agent ./examples/dadbot ./examples/fleet ./examples/lobby ./examples/shop", run: "UnderFaults$|^TestIsolated", args: "-parallel 4"},

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -30,29 +31,30 @@ func keepLedger(t *testing.T, b backend) {
 	for name, recorded := range map[string]int{"0.2.0/first": 1, "0.2.0/rolled-back": 3} {
 		inParallel(t, name, func(t *testing.T) {
 			s := b.restore(t, name)
-			indexLedger(s)
+			common := ""
+			if s.keyspace != "" {
+				convertLedger(s)
+				common = " -converted"
+			}
 			for _, g := range later[recorded-1:] {
-				s.run(g.version, g.flags)
-				indexLedger(s)
+				s.run(g.version, g.flags+common)
 			}
 		})
 	}
 }
 
-// indexLedger adds all features to a keyspace. The next generation, which has none, must still read it.
-func indexLedger(s site) {
-	if s.keyspace == "" {
-		return
-	}
+// convertLedger converts a keyspace that release 0.2.0 has written, which had only the basic mode. Nodes refuse it until then.
+func convertLedger(s site) {
 	t := s.t
-	db, err := cassandra.OpenFull(t.Context(), cassandra.Config{URL: s.url})
+	s.wantRefusal(current, "-generation 2", "troupe migrate")
+	if out, err := exec.CommandContext(t.Context(), program(t, current, "troupe"), "migrate", s.url).CombinedOutput(); err != nil {
+		t.Fatalf("troupe migrate: %v\n%s", err, out)
+	}
+	db, err := cassandra.Open(t.Context(), cassandra.Config{URL: s.url})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if _, err := db.Index(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	if page, err := db.Entities(t.Context(), store.Ring{Cluster: "ledger", Type: "account"}, "", 100); len(page) != 10 || err != nil {
 		t.Errorf("listed accounts: %v, %v; want 10", page, err)
 	}

@@ -59,9 +59,12 @@ func wantMove(version string, from, to site, parameters, want string) {
 	if from.backend == onSQLite {
 		source = "sqlite:" + source
 	}
+	if version == previous {
+		parameters += "&features=all"
+	}
 	var out []byte
 	eventually(t, "stopped", func() string { // the registrations of the recording may not have expired
-		out, _ = exec.CommandContext(t.Context(), program(t, version, "troupe"), "copy", source, to.url+"&features=all"+parameters).CombinedOutput()
+		out, _ = exec.CommandContext(t.Context(), program(t, version, "troupe"), "copy", source, to.url+parameters).CombinedOutput()
 		return map[bool]string{false: "stopped", true: string(out)}[strings.Contains(string(out), "stop all nodes")]
 	})
 	if !strings.Contains(string(out), want) {
@@ -73,7 +76,7 @@ func wantMove(version string, from, to site, parameters, want string) {
 func openWithThePrevious(t *testing.T, b backend) {
 	from := onSQLite.restore(t, "0.2.0/first")
 	to := b.siteLike(from)
-	db, err := cassandra.OpenFull(t.Context(), cassandra.Config{URL: to.url})
+	db, err := cassandra.Open(t.Context(), cassandra.Config{URL: to.url})
 	check(t, err)
 	check(t, db.Close())
 	const stray = `INSERT INTO troupe_heads (cluster, type, slot, shard, head) VALUES ('a', 'b', 0, 'c', 1)` // which fails the verification

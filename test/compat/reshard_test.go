@@ -31,8 +31,6 @@ func reshardRecordings(t *testing.T, b backend) {
 			url := s.url
 			if b == onSQLite {
 				url = "sqlite:" + url
-			} else if s.keyspace != "" {
-				url += "&features=all"
 			}
 			reshardAll(t, url, s.path("effects"), 5)
 			s.wantRefusal(previous, "-generation 3 -shards 2", "stored with 5 shards, declared with 2 shards")

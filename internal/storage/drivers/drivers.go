@@ -19,6 +19,9 @@ type Store struct {
 	// OpenExisting is Open for a database whose tables are up to date. It refuses any other, and leaves it
 	// unchanged.
 	OpenExisting func(ctx context.Context, url string) (store.Store, error)
+	// OpenToConvert is Open for "troupe migrate", and also accepts a keyspace that has yet to be indexed. It is nil
+	// except for Cassandra.
+	OpenToConvert func(ctx context.Context, url string) (store.Store, error)
 	// NewName returns the name of the file or schema that Open would create, if it matches. It returns "" if the
 	// store exists. It is nil if the database allows only letters, digits and underscores in that name.
 	NewName func(ctx context.Context, url string, matches func(name string) bool) (string, error)
@@ -36,7 +39,7 @@ type Store struct {
 	// Clusters returns the names of up to limit clusters in a database that this driver has opened.
 	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
 	// FeedsToRestore returns the types whose stored events "troupe migrate" would copy to their feeds. It is nil except
-	// for Cassandra, and needs a store with all features.
+	// for Cassandra.
 	FeedsToRestore func(ctx context.Context, db store.Store) ([]store.Ring, error)
 	// MigrationSQL returns the SQL that migrates the store, and creates the tables of the other statements. It does
 	// not connect, and url may be empty. It is nil except for PostgreSQL.

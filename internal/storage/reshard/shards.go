@@ -36,21 +36,10 @@ func (c Change) fence(ctx context.Context, shards int) (store.Epoch, error) {
 	if err != nil {
 		return store.Epoch{}, err
 	}
-	if !c.hasLocks() {
-		// The ring's own term has not risen. Cassandra stores an epoch with each entity, and a claim makes
-		// the ring give the entity's new shard a higher one.
-		shards = max(shards, c.Shards)
-	}
 	epoch := store.Epoch{Term: term}
 	return epoch, c.eachShard(ctx, "fenced", shards, func(ctx context.Context, s store.Shard) error {
 		return c.Store.Claim(ctx, store.Tenure{Shard: s, Epoch: epoch})
 	})
-}
-
-// hasLocks is false for a Cassandra URL without features=all. The nodes may have a ring all the same.
-func (c Change) hasLocks() bool {
-	db, ok := c.Store.(store.LockChecker)
-	return !ok || db.CheckLocks() == nil
 }
 
 func (c Change) raiseTerm(ctx context.Context) (uint64, error) {
@@ -85,9 +74,6 @@ func (c Change) deletePins(ctx context.Context, epoch store.Epoch) error {
 // releaseRingLeases ends the leases that have outlasted their nodes. Each declares the old count, so the
 // new nodes would refuse all calls until it expired.
 func (c Change) releaseRingLeases(ctx context.Context) error {
-	if !c.hasLocks() {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	leases, _, err := c.Store.Table(ctx, c.Ring)

@@ -154,7 +154,7 @@ func (c *transactionCount) ObserveBatch(_ context.Context, b gocql.ObservedBatch
 func (c *transactionCount) opener(t testing.TB, address string) func() store.Store {
 	return func() store.Store {
 		observe := func(cfg *gocql.ClusterConfig) { cfg.BatchObserver = c }
-		db := must(cassandra.OpenFull(t.Context(), cassandra.Config{URL: "cassandra://" + address + "/test?replication=1", Configure: observe}))
+		db := must(cassandra.Open(t.Context(), cassandra.Config{URL: "cassandra://" + address + "/test?replication=1", Configure: observe}))
 		t.Cleanup(func() { _ = db.Close() })
 		return db
 	}

@@ -70,7 +70,7 @@ func main() {
 	var all []*troupe.Node
 	var clients []*entity.Client[int]
 	for range *nodes {
-		db := must(cassandra.OpenFull(ctx, cassandra.Config{URL: *database, Configure: observe}))
+		db := must(cassandra.Open(ctx, cassandra.Config{URL: *database, Configure: observe}))
 		if *index {
 			must(db.Index(ctx))
 		}

@@ -35,7 +35,7 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	stepsLeft.Store(math.MaxInt64)
-	db := must(cassandra.OpenFull(ctx, cassandra.Config{URL: *database, Configure: func(c *gocql.ClusterConfig) {
+	db := must(cassandra.Open(ctx, cassandra.Config{URL: *database, Configure: func(c *gocql.ClusterConfig) {
 		c.ProtoVersion, c.Dialer = 4, servertest.CQLFaults(loseLaterSteps)
 	}}))
 	if *index {
@@ -61,7 +61,7 @@ func loseLaterSteps(request []byte) servertest.Fault {
 	return servertest.Deliver
 }
 
-func interrupt(ctx context.Context, db *cassandra.Full, ring store.Ring, after int) {
+func interrupt(ctx context.Context, db *cassandra.Store, ring store.Ring, after int) {
 	stepsLeft.Store(int64(after))
 	owner := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 1}}
 	check(db.Claim(ctx, owner))
@@ -79,7 +79,7 @@ func interrupt(ctx context.Context, db *cassandra.Full, ring store.Ring, after i
 }
 
 // printHeads scans a cluster for messages, and then loads and writes each entity.
-func printHeads(ctx context.Context, db *cassandra.Full, ring store.Ring) {
+func printHeads(ctx context.Context, db *cassandra.Store, ring store.Ring) {
 	owner := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 2}}
 	check(db.Claim(ctx, owner))
 	must(db.Pending(ctx, ring.Cluster, store.Position{}, math.MaxInt64, 10))

@@ -34,6 +34,7 @@ var (
 	database   = flag.String("store", "", "a PostgreSQL or Cassandra URL, or an SQLite file")
 	generation = flag.Int("generation", 1, "counts from 1")
 	changed    = flag.Bool("changed", false, "add unset fields to the payments and the account's state")
+	converted  = flag.Bool("converted", false, "the first generation ran on Cassandra without messages and projections")
 )
 
 type (
@@ -87,7 +88,7 @@ func main() {
 		checkAccounts(ctx, node, func(a *account) *int { return &a.Cents }, func(n int) payment { return payment{Cents: n} })
 	}
 	checkReplica(ctx, node)
-	if _, ok := db.(store.Inbox); ok {
+	if !*converted {
 		checkMailboxes(ctx, node)
 	}
 	check(node.Leave(ctx))
@@ -121,7 +122,7 @@ func checkAccounts[S, A any](ctx context.Context, node *troupe.Node, cents func(
 
 	var projected atomic.Int64
 	var reader *projection.Projection
-	if _, ok := node.Store().(store.Projections); ok {
+	if !*converted {
 		reader = must(projection.Join(node, accounts, projection.Config{Name: "all", Handler: projection.AtLeastOnce(
 			func(_ context.Context, events []projection.Event) error {
 				projected.Add(int64(len(events)))

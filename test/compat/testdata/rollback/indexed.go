@@ -9,7 +9,7 @@ import (
 
 // writeIndexed gives the entities of [writeUnindexed] unique keys in term 2. After their changes in term 3, it
 // rewrites their entries, and the index must be exact.
-func writeIndexed(ctx context.Context, db *cassandra.Full, term uint64) {
+func writeIndexed(ctx context.Context, db *cassandra.Store, term uint64) {
 	ring := store.Ring{Cluster: "indexes", Type: "user"}
 	owner := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: term}}
 	check(db.Claim(ctx, owner))

@@ -74,11 +74,11 @@ func main() {
 	defer cancel()
 	db := must(open(ctx))
 	if *indexed > 0 {
-		writeIndexed(ctx, db.(*cassandra.Full), *indexed)
+		writeIndexed(ctx, db.(*cassandra.Store), *indexed)
 		return
 	}
 	if *unindexed > 0 {
-		writeUnindexed(ctx, db.(*cassandra.Full), *unindexed)
+		writeUnindexed(ctx, db.(*cassandra.Store), *unindexed)
 		return
 	}
 	node := must(troupe.Start(ctx, troupe.Config{Name: "rollback", Store: db}))
@@ -134,7 +134,7 @@ func open(ctx context.Context) (store.Store, error) {
 	case strings.HasPrefix(*database, "postgres"):
 		return postgres.Open(ctx, postgres.Config{URL: *database})
 	case strings.HasPrefix(*database, "cassandra"):
-		return cassandra.OpenFull(ctx, cassandra.Config{URL: *database})
+		return cassandra.Open(ctx, cassandra.Config{URL: *database})
 	}
 	return sqlite.Open(ctx, sqlite.Config{Path: *database})
 }

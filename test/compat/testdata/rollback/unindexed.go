@@ -9,7 +9,7 @@ import (
 )
 
 // writeUnindexed creates four entities in term 1. In a later term it does to each what its name says.
-func writeUnindexed(ctx context.Context, db *cassandra.Full, term uint64) {
+func writeUnindexed(ctx context.Context, db *cassandra.Store, term uint64) {
 	ring := store.Ring{Cluster: "indexes", Type: "user"}
 	owner := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: term}}
 	check(db.Claim(ctx, owner))

@@ -16,10 +16,14 @@ import (
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
-// allFeatures runs the tests of OpenFull. They mostly wait, so five sequences run side by side. Each has
+const otherTables = "archive results ready index lanes receipts feed positions heads"
+
+// features runs the longer tests. They mostly wait, so five sequences run side by side. Each has
 // its own keyspace, because some tests truncate tables.
-func (s secureServer) allFeatures(t *testing.T) {
-	must(0, s.open(t).Session().Query("TRUNCATE $keyspace.troupe_records").Exec())
+func (s secureServer) features(t *testing.T) {
+	for table := range strings.FieldsSeq("records " + otherTables) {
+		must(0, s.open(t).Session().Query("TRUNCATE $keyspace.troupe_"+table).Exec())
+	}
 	sequences := []func(*testing.T){
 		s.adoptionAndAccess, s.newKeyspace(t, "messages").messageTests, s.newKeyspace(t, "faults").faultTests, s.newKeyspace(t, "indexes").indexTests,
 		s.newKeyspace(t, "feeds").feedTests,
@@ -30,39 +34,31 @@ func (s secureServer) allFeatures(t *testing.T) {
 	}
 	running.Wait()
 	t.Run("VerdictLog", s.verdictLog) // It runs alone, because its nodes need timely answers.
-	t.Run("Example", func(t *testing.T) {
-		t.Setenv("CASSANDRA_URL", string(s.keyspace))
-		ExampleOpenFull()
-		ExampleOpenFull_feeds()
-	})
 }
 
 func (k keyspace) verdictLog(t *testing.T) {
 	own := k.newKeyspace(t, "verdicts")
-	verdicttest.Run(t, func(t *testing.T) store.Leases { return own.openFull(t) }, verdicttest.Coordinator, verdicttest.Ring)
+	verdicttest.Run(t, func(t *testing.T) store.Leases { return own.open(t) }, verdicttest.Coordinator, verdicttest.Ring)
 }
 
 // newKeyspace creates another keyspace on the same server, with all tables.
 func (k keyspace) newKeyspace(t *testing.T, name string) keyspace {
 	other := keyspace(strings.Replace(string(k), "/test?", "/"+name+"?", 1))
-	must(0, must(cassandra.OpenFull(t.Context(), cassandra.Config{URL: string(other)})).Close())
+	must(0, must(cassandra.Open(t.Context(), cassandra.Config{URL: string(other)})).Close())
 	return other
 }
 
 // adoptionAndAccess has the tests that need the keyspace "test". Those that pass over it come while it is small.
 func (s secureServer) adoptionAndAccess(t *testing.T) {
 	t.Run("IndexBesideABusyEntity", s.indexBesideABusyEntity)
-	t.Run("SwitchOver", s.switchOver)
 	t.Run("LostHints", s.lostHints)
 	t.Run("LostIndexHints", s.lostIndexHints)
 	t.Run("IndexAfterViews", s.indexAfterViews)
-	t.Run("Suite", s.fullSuite)
 	t.Run("ExpiredResults", s.expiredResults)
 	t.Run("PasswordAndTLS", s.passwordAndTLS)
 	t.Run("LoginForEachConnection", s.loginForEachConnection)
 	t.Run("NodeOnAnotherKeyspace", s.nodeOnAnotherKeyspace)
 	t.Run("Overlap", s.overlap)
-	t.Run("CancelDuringARollback", s.cancelDuringARollback)
 	t.Run("WrongSettings", s.wrongSettings)
 }
 
@@ -71,7 +67,7 @@ func (k keyspace) messageTests(t *testing.T) {
 	t.Run("ReusedKey", k.reusedKey)
 	t.Run("ReusedKeyThatNeverExpires", k.reusedKeyThatNeverExpires)
 	t.Run("TrimmedTraces", k.trimmedTraces)
-	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, k.openFull(t)) })
+	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, k.open(t)) })
 	t.Run("Crashes", k.crashes)
 	t.Run("Reaction", k.reaction)
 	t.Run("LateRelay", k.lateRelay)
@@ -80,7 +76,7 @@ func (k keyspace) messageTests(t *testing.T) {
 	t.Run("RepeatedReplacement", k.repeatedReplacement)
 	t.Run("FormerOwner", k.formerOwner)
 	t.Run("CancelledReminder", k.cancelledReminder)
-	t.Run("DeletionDuringARollback", k.deletionDuringARollback)
+	t.Run("DeletionInTheBasicMode", k.deletionInTheBasicMode)
 	t.Run("BusyOwner", k.busyOwner)
 	t.Run("BusySender", k.busySender)
 	t.Run("AbandonedReservation", k.abandonedReservation)
@@ -119,12 +115,12 @@ func (k keyspace) indexTests(t *testing.T) {
 	t.Run("Upkeep", k.upkeep)
 }
 
-func (k keyspace) fullSuite(t *testing.T) {
-	admin := k.openFull(t).Session()
+func (k keyspace) suite(t *testing.T) {
+	admin := k.open(t).Session()
 	storetest.RunRealTime(t, func(testing.TB) storetest.Harness {
 		tables := "records"
 		if admin.Query("SELECT lane FROM $keyspace.troupe_lanes LIMIT 1").Iter().NumRows() > 0 {
-			tables += " archive results ready index lanes receipts feed positions heads"
+			tables += " " + otherTables
 		}
 		for table := range strings.FieldsSeq(tables) {
 			must(0, admin.Query("TRUNCATE $keyspace.troupe_"+table).Exec())
@@ -133,7 +129,7 @@ func (k keyspace) fullSuite(t *testing.T) {
 		began := time.Now()
 		return storetest.Harness{
 			Open: func(t testing.TB) store.Store {
-				f := k.openFull(t)
+				f := k.open(t)
 				f.StopClock(began)
 				f.ShiftClock(&shift)
 				return f
