@@ -10,7 +10,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 )
 
@@ -114,7 +113,7 @@ const ErrNoDeadLetter = inbox.ErrNoDeadLetter
 // DeadLetters returns up to limit, and at most 1,000, of the cluster's dead letters with IDs above
 // after. Large messages shorten the page; only an empty one is the last.
 func DeadLetters(ctx context.Context, n *troupe.Node, after int64, limit int) (letters []DeadLetter, err error) {
-	db := optional.Of(n).Inbox
+	db := n.Store()
 	if db == nil {
 		return nil, ErrNoInbox
 	}

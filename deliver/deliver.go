@@ -34,7 +34,7 @@ import (
 
 // Errors of a send or an ask.
 const (
-	// ErrNoInbox means that the node's store cannot hold messages.
+	// ErrNoInbox means that the node has no store.
 	ErrNoInbox = inbox.ErrNoInbox
 	// ErrBacklog means that the message was not stored because too many are waiting. Retry later.
 	ErrBacklog = store.ErrBacklog
@@ -176,7 +176,7 @@ func (t Type[M]) OpenHost(n Node, h Host[M]) (*Inbox[M], error) {
 	service := inbox.Of(n)
 	switch {
 	case service == nil:
-		return nil, fmt.Errorf("open %q: %w", t.Name, inbox.WithRemedy(ErrNoInbox))
+		return nil, fmt.Errorf("open %q: %w", t.Name, ErrNoInbox)
 	case t.Protocol == nil || t.Backlog < 0 || t.Attempts < 0:
 		return nil, fmt.Errorf("deliver: type %q needs a Protocol, and Backlog and Attempts must not be negative", t.Name)
 	case t.RetryFor < 0 || t.RetryFor > 0 && t.Attempts > 0:

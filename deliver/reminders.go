@@ -7,17 +7,11 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
-// Errors of the functions that read stored reminders.
-const (
-	// ErrNoReminders means that the node's store cannot list reminders.
-	ErrNoReminders = inbox.ErrNoReminders
-	// ErrNoReminder means that the entity has no reminder of that name.
-	ErrNoReminder = inbox.ErrNoReminder
-)
+// ErrNoReminder means that the entity has no reminder of that name.
+const ErrNoReminder = inbox.ErrNoReminder
 
 // A Reminder describes a stored reminder.
 type Reminder struct {
@@ -65,11 +59,11 @@ func CancelReminder(ctx context.Context, n *troupe.Node, typ, id, name string) e
 	return nil
 }
 
-func reminderStore(n *troupe.Node, typ string) (store.Reminders, store.Ring, error) {
+func reminderStore(n *troupe.Node, typ string) (store.Inbox, store.Ring, error) {
 	r := store.Ring{Cluster: n.Name(), Type: typ}
-	db := optional.Of(n).Reminders
+	db := n.Store()
 	if db == nil {
-		return nil, r, ErrNoReminders
+		return nil, r, ErrNoInbox
 	}
 	return db, r, store.CheckRing(r)
 }

@@ -15,10 +15,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -51,12 +49,9 @@ func (t *definition) isLive() bool {
 	return len(t.pushes) > 0 || t.present != nil || t.admit != nil || t.activate != nil || t.settings.keepOnMove
 }
 
-func (t *definition) checkLive(db *optional.Interfaces) error {
-	switch hasInbox := db.Inbox != nil; {
-	case t.durable && t.settings.keepOnMove:
+func (t *definition) checkLive() error {
+	if t.durable && t.settings.keepOnMove {
 		return errors.New("the option KeepOnMove is for InMemory types")
-	case t.durable && t.present != nil && !hasInbox:
-		return fmt.Errorf("OnPresence: %w", inbox.WithRemedy(deliver.ErrNoInbox))
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -32,8 +31,6 @@ func newDurableMessage(ctx context.Context, t *definition, c *client, id string,
 		return d, err
 	case !t.durable:
 		return d, fmt.Errorf("%w: %s", ErrNotDurable, t.name)
-	case c.inbox == nil:
-		return d, inbox.WithRemedy(deliver.ErrNoInbox)
 	}
 	return storable(ctx, from, c, m, options...), nil
 }

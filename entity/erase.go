@@ -18,7 +18,6 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -83,7 +82,7 @@ type repairer struct {
 	*engine.Journal
 	client *client
 	inbox  *inbox.Service // nil if the store has none
-	db     *optional.Interfaces
+	db     store.Store
 	ring   store.Ring
 
 	component components
@@ -141,11 +140,11 @@ const drainWithin = 3 * time.Second
 
 // hasInbox reports whether a message can have the entity as its recipient.
 func (r *repairer) hasInbox(id string) bool {
-	return r.inbox != nil && id != "" && len(id) <= store.MaxKey
+	return id != "" && len(id) <= store.MaxKey
 }
 
 func (r *repairer) inventoryOf(id string) inventory.Entity {
-	return inventory.Entity{DB: r.db.Store, Ring: r.ring, ID: id, Orphans: r}
+	return inventory.Entity{DB: r.db, Ring: r.ring, ID: id, Orphans: r}
 }
 
 func (r *repairer) OrphanedTasks(ctx context.Context, id string, within time.Duration) (ids []string, more bool, _ error) {
@@ -175,7 +174,7 @@ func (r *repairer) hasReached(ctx context.Context, id, stage string) (bool, erro
 	if m.Key == "" {
 		return false, nil
 	}
-	found, err := r.db.Journal.Results(ctx, r.ring, []store.CommandID{engine.CommandID(id, m.Key)})
+	found, err := r.db.Results(ctx, r.ring, []store.CommandID{engine.CommandID(id, m.Key)})
 	return err == nil && found[0].Key != "", withOutcome(err, Unknown)
 }
 
@@ -187,7 +186,7 @@ func (r *repairer) hasReturnedSinceOldErasure(ctx context.Context, id string) (b
 	if m.Key == "" {
 		return false, nil
 	}
-	db := r.db.Journal
+	db := r.db
 	found, err := db.Results(ctx, r.ring, []store.CommandID{engine.CommandID(id, m.Key)})
 	if err != nil || !(engine.Command{Key: m.Key, Name: repairMethod}).SucceededWithoutReply(found[0]) {
 		return false, withOutcome(err, Unknown)

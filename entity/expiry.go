@@ -8,8 +8,6 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 )
 
 // Expire deletes a durable entity, as [Ctx.Delete] does, once it has not changed for d. Calls that
@@ -149,18 +147,16 @@ func (x *expiry) due(c *call, seq int64) error {
 }
 
 // checkRetention validates the options Changes, Expire, KeepDeadLetters and Purge. persist.Open checks the store.
-func (s settings) checkRetention(durable bool, db *optional.Interfaces) error {
-	switch hasInbox := db.Inbox != nil; {
-	case s.keepDead != nil && (!durable || !hasInbox || *s.keepDead <= 0):
-		return errors.New("the option KeepDeadLetters needs a positive time, a durable type and a store with an inbox")
+func (s settings) checkRetention(durable bool) error {
+	switch {
+	case s.keepDead != nil && (!durable || *s.keepDead <= 0):
+		return errors.New("the option KeepDeadLetters needs a positive time and a durable type")
 	case !s.Changes && !s.Purge:
 	case !durable:
 		return fmt.Errorf("options Changes, Expire and Purge: %w", ErrNotDurable)
 	case s.expire == nil:
 	case *s.expire <= 0:
 		return errors.New("the option Expire must be positive")
-	case !hasInbox:
-		return fmt.Errorf("option Expire: %w", inbox.WithRemedy(deliver.ErrNoInbox))
 	}
 	return nil
 }

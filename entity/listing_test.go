@@ -339,27 +339,15 @@ func TestSeqGoesOnAfterAPurge(t *testing.T) {
 
 func TestRetentionOptionsAreRefusedByName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		memory := store.NewMemory()
-		db := struct {
-			store.Store
-			store.Journal
-		}{memory, memory}
 		c := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) { return entity.Stored[int]("plain").Join(n) },
-			func(_ int, c *troupe.Config) { c.Store = db })
+			func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
 		for want, typ := range map[string]*entity.Type[int]{
-			"option Changes": entity.Stored[int]("t", entity.Changes()),
-			"option Purge":   entity.Stored[int]("t", entity.Purge()),
-			"option Expire":  entity.Stored[int]("t", entity.Expire(time.Hour)),
-			"positive":       entity.Stored[int]("t", entity.Expire(0)),
-			"not durable":    entity.InMemory[int]("t", entity.Expire(time.Hour)),
+			"positive":    entity.Stored[int]("t", entity.Expire(0)),
+			"not durable": entity.InMemory[int]("t", entity.Expire(time.Hour)),
 		} {
 			if _, err := typ.Join(c.Node(0)); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
 		}
-		var last error
-		for _, last = range c.App(0).IDs(t.Context(), "") {
-		}
-		equal(t, errors.Is(last, store.ErrNoListing), true)
 	})
 }

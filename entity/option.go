@@ -9,10 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -36,8 +33,8 @@ type settings struct {
 	twoLimits            bool
 }
 
-func (s settings) check(durable bool, db *optional.Interfaces) error {
-	switch hasInbox := db.Inbox != nil; {
+func (s settings) check(durable bool) error {
+	switch {
 	case s.retry.Interruptible:
 		return errors.New("the option Interruptible is for the steps of workflows")
 	case s.retry.Isolation != 0:
@@ -53,8 +50,6 @@ func (s settings) check(durable bool, db *optional.Interfaces) error {
 	case s.backlog == 0 && s.attempts == 0 && s.retry.RetryFor == 0:
 	case !durable:
 		return fmt.Errorf("options RetryFor, Backlog and Attempts: %w", ErrNotDurable)
-	case !hasInbox:
-		return inbox.WithRemedy(deliver.ErrNoInbox)
 	}
 	return nil
 }

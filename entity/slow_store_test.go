@@ -21,7 +21,6 @@ import (
 // A distantStore commits each write on its own, as Cassandra does, and takes longer than a shared batch may.
 type distantStore struct {
 	store.Store
-	store.Journal
 }
 
 const distantCommit = 2 * time.Second
@@ -29,7 +28,7 @@ const distantCommit = 2 * time.Second
 func (s distantStore) Commit(ctx context.Context, b store.Batch) error {
 	select {
 	case <-time.After(distantCommit):
-		return s.Journal.Commit(ctx, b)
+		return s.Store.Commit(ctx, b)
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", store.ErrUnknown, ctx.Err())
 	}
@@ -45,7 +44,7 @@ func TestSlowCommitsOfSeveralEntitiesRunSideBySide(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			a := newApp(t, true)
 			client := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[counter], error) { return a.typ.Join(n) },
-				func(_ int, c *troupe.Config) { c.Store = distantStore{a.db.Memory, a.db.Memory} }).App(0)
+				func(_ int, c *troupe.Config) { c.Store = distantStore{a.db.Memory} }).App(0)
 			call := func(prefix string, n int) time.Duration {
 				began := time.Now()
 				var calls sync.WaitGroup
@@ -76,13 +75,13 @@ type perEntityStore struct {
 
 func (s perEntityStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
 	time.Sleep(time.Second)
-	return s.Journal.Load(ctx, r, queries)
+	return s.Store.Load(ctx, r, queries)
 }
 
 func TestEntitiesOfAPerEntityStoreDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newApp(t, true)
-		db := perEntityStore{distantStore: distantStore{a.db.Memory, a.db.Memory}}
+		db := perEntityStore{distantStore: distantStore{a.db.Memory}}
 		client := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[counter], error) { return a.typ.Join(n) },
 			func(_ int, c *troupe.Config) { c.Store = db }).App(0)
 		longest := func(entities int) time.Duration {

@@ -13,10 +13,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/persist"
 )
@@ -133,8 +131,8 @@ func (k *streamKind) in(s *Sandbox) error {
 }
 
 func (k *streamKind) start(n work.Node, join func() (*Client[stream.State], error)) error {
-	if k.err != nil || optional.Of(n).Inbox == nil {
-		return fmt.Errorf("stream %q: %w", k.name, cmp.Or[error](k.err, inbox.WithRemedy(deliver.ErrNoInbox)))
+	if k.err != nil || n.Store() == nil {
+		return fmt.Errorf("stream %q: %w", k.name, cmp.Or[error](k.err, deliver.ErrNoInbox))
 	}
 	c, err := join()
 	if err != nil {

@@ -13,11 +13,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/builds"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -216,13 +214,11 @@ func (k *taskKind) start(n deliver.Node, f taskFunc, join func(*executor) (*Clie
 			err = fmt.Errorf("task %q: %w", k.name, err)
 		}
 	}()
-	switch db := optional.Of(n); {
+	switch {
 	case k.err != nil:
 		return k.err
-	case db.Inbox == nil:
-		return inbox.WithRemedy(deliver.ErrNoInbox)
-	case db.Reminders == nil:
-		return deliver.ErrNoReminders
+	case n.Store() == nil:
+		return deliver.ErrNoInbox
 	}
 	if err := checkHidden(k); err != nil {
 		return err

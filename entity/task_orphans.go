@@ -2,7 +2,6 @@ package entity
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -42,7 +41,7 @@ func (s *orphanSearch) run(ctx context.Context) error {
 			continue
 		}
 		err := s.searchKind(ctx, store.Ring{Cluster: s.of.ring.Cluster, Type: name}, typ.Repairer)
-		if err != nil && !errors.Is(err, store.ErrNoListing) {
+		if err != nil {
 			return err
 		}
 	}
@@ -50,10 +49,7 @@ func (s *orphanSearch) run(ctx context.Context) error {
 }
 
 func (s *orphanSearch) searchStarts(ctx context.Context) error {
-	db := s.of.db.Inbox
-	if db == nil {
-		return nil
-	}
+	db := s.of.db
 	for after := (store.Position{}); time.Now().Before(s.deadline); {
 		page, err := db.Pending(ctx, s.of.ring.Cluster, after, 0, store.MaxPage)
 		if err != nil || len(page) == 0 {
@@ -82,7 +78,7 @@ func tasksAmong(messages []store.Message) map[string][]string {
 }
 
 // addStarts adds those of some tasks whose inbox has a start from the entity.
-func (s *orphanSearch) addStarts(ctx context.Context, db store.Inbox, kind store.Ring, ids []string) error {
+func (s *orphanSearch) addStarts(ctx context.Context, db store.Store, kind store.Ring, ids []string) error {
 	for len(ids) > 0 && ctx.Err() == nil {
 		batch := ids[:min(len(ids), tasksAtOnce)]
 		ids = ids[len(batch):]
@@ -120,7 +116,7 @@ func (s *orphanSearch) addIfOwn(task string, from request) {
 
 func (s *orphanSearch) searchKind(ctx context.Context, kind store.Ring, states console.Repairer) error {
 	for after := ""; time.Now().Before(s.deadline); {
-		ids, next, err := store.ListIDs(ctx, s.of.db.Store, kind, after, store.MaxPage)
+		ids, next, err := store.ListIDs(ctx, s.of.db, kind, after, store.MaxPage)
 		if err == nil {
 			err = s.addOwn(ctx, kind, states, ids)
 		}
@@ -156,5 +152,5 @@ func (s *orphanSearch) load(ctx context.Context, ring store.Ring, ids []string) 
 	for i, id := range ids {
 		queries[i] = store.Query{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}
 	}
-	return s.of.db.Journal.Load(ctx, ring, queries)
+	return s.of.db.Load(ctx, ring, queries)
 }

@@ -526,16 +526,10 @@ func TestTaskMisuseIsRefused(t *testing.T) {
 	equal(t, errors.Is(err, entity.ErrNotDurable), true)
 }
 
-func TestTaskOnAStoreWithoutAnInboxIsRefused(t *testing.T) {
+func TestTaskWithoutAStoreIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := troupetest.New(t, 1, func(n *troupe.Node) (error, error) {
 			return newShop(t).charge.Join(n, func(context.Context, string) (string, error) { return "", nil }), nil
-		}, func(_ int, c *troupe.Config) {
-			db := store.NewMemory()
-			c.Store = struct {
-				store.Store
-				store.Journal
-			}{db, db}
 		})
 		equal(t, errors.Is(c.App(0), deliver.ErrNoInbox), true)
 		contains(t, c.App(0).Error(), `task "charge"`)

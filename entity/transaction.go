@@ -14,7 +14,6 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -41,12 +40,9 @@ func markTransaction(t *definition, name string) {
 	}
 }
 
-func checkTransactions(t *definition, db *optional.Interfaces) error {
-	switch {
-	case t.hasTransactions && !t.durable:
+func checkTransactions(t *definition) error {
+	if t.hasTransactions && !t.durable {
 		return fmt.Errorf("it has a transaction: %w", ErrNotDurable)
-	case t.hasTransactions && db.Store != nil && db.Transactor == nil:
-		return fmt.Errorf("it has a transaction, which needs SQLite, PostgreSQL, Cassandra with features=all or another store.Transactor: %w", errors.ErrUnsupported)
 	}
 	return nil
 }

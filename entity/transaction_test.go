@@ -304,18 +304,13 @@ func TestTransactionLimitsAndMisuse(t *testing.T) {
 	})
 }
 
-func TestTransactionNeedsADurableTypeAndItsStore(t *testing.T) {
-	db := store.NewMemory()
-	n := ok(troupe.Start(t.Context(), troupe.Config{Store: struct {
-		store.Store
-		store.Journal
-	}{db, db}}))
+func TestTransactionNeedsADurableType(t *testing.T) {
+	n := ok(troupe.Start(t.Context(), troupe.Config{Store: store.NewMemory()}))
 	defer n.Kill()
-	for typ, want := range map[*entity.Type[int]]error{entity.InMemory[int]("a"): entity.ErrNotDurable, entity.Stored[int]("b"): errors.ErrUnsupported} {
-		entity.Transaction(typ, "t", func(*int, entity.Ctx, int) (int, error) { return 0, nil })
-		_, err := typ.Join(n)
-		equal(t, errors.Is(err, want), true)
-	}
+	typ := entity.InMemory[int]("a")
+	entity.Transaction(typ, "t", func(*int, entity.Ctx, int) (int, error) { return 0, nil })
+	_, err := typ.Join(n)
+	equal(t, errors.Is(err, entity.ErrNotDurable), true)
 }
 
 func TestTransactionEndsACallAtItsClientsTimeout(t *testing.T) {

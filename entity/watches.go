@@ -14,7 +14,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -200,7 +199,7 @@ func (w *watches) behind(ctx context.Context, p *poll) error {
 	ctx, cancel := context.WithTimeout(ctx, DefaultTimeout)
 	defer cancel()
 	query := store.Query{Entity: store.EntityKey(p.id), After: p.after, Limit: 1, Snapshot: true}
-	stored, err := optional.Of(w.node).Journal.Load(ctx, store.Ring{Cluster: w.node.Name(), Type: w.typ}, []store.Query{query})
+	stored, err := w.node.Store().Load(ctx, store.Ring{Cluster: w.node.Name(), Type: w.typ}, []store.Query{query})
 	switch {
 	case err != nil:
 		return err

@@ -2,12 +2,10 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"reflect"
 	"strings"
 
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
@@ -72,12 +70,11 @@ func (a *API) addOperation(verb, path string, op operation, options []Option) {
 	r.unique = entities.HasUnique(op.client)
 	r.serveWrite(op.argument, func(ctx context.Context, x *exchange, arg any) error {
 		if x.prefersAsync() {
-			if err := op.store(fromHTTP(ctx), x.id, arg); err == nil {
-				x.w.Header().Set("Preference-Applied", "respond-async")
-				return x.accept(nil)
-			} else if !errors.Is(err, deliver.ErrNoInbox) { // a preference may be ignored
+			if err := op.store(fromHTTP(ctx), x.id, arg); err != nil {
 				return err
 			}
+			x.w.Header().Set("Preference-Applied", "respond-async")
+			return x.accept(nil)
 		}
 		result, err := op.invoke(ctx, x.id, arg)
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/operations/console"
@@ -95,8 +96,8 @@ var errorStatuses = []struct {
 	causes []error
 }{
 	{http.StatusNotFound, []error{
-		workflow.ErrNotFound, errNoRuns, errDeclared, console.ErrNoTask, store.ErrNoListing, index.ErrUnknown, shard.ErrNoShard,
-		deliver.ErrNoDeadLetter, deliver.ErrNoInbox, deliver.ErrNoReminder, deliver.ErrNoReminders, inbox.ErrNotFailing,
+		workflow.ErrNotFound, errNoRuns, errDeclared, console.ErrNoTask, engine.ErrNoJournal, index.ErrUnknown, shard.ErrNoShard,
+		deliver.ErrNoDeadLetter, deliver.ErrNoInbox, deliver.ErrNoReminder, inbox.ErrNotFailing,
 		projection.ErrNotFound, projection.ErrUnsupported,
 	}},
 	{http.StatusConflict, []error{

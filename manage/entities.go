@@ -41,6 +41,9 @@ func (e entitiesRoute) serve(r *http.Request) (any, error) {
 }
 
 func (e entitiesRoute) list(ctx context.Context, q url.Values, limit int) (ids []string, next string, err error) {
+	if e.node.Store() == nil {
+		return nil, "", engine.ErrNoJournal
+	}
 	ring, size := store.Ring{Cluster: e.node.Name(), Type: q.Get("type")}, 0
 	if q.Get("prefix") == "" {
 		return store.ListIDs(ctx, e.node.Store(), ring, q.Get("after"), limit)

@@ -14,7 +14,6 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -66,7 +65,7 @@ type letterRoutes struct{ node *troupe.Node }
 // scan is inventory.ScanLetters for the dead letters that match a query. With the token, it searches the whole error, as a
 // bulk change does. Otherwise it leaves out the idempotency key, which a client could guess piece by piece.
 func (x letterRoutes) scan(ctx context.Context, q url.Values, authorized bool, after int64, visit func(store.Message) bool) (next int64, _ error) {
-	db := optional.Of(x.node).Inbox
+	db := x.node.Store()
 	if db == nil {
 		return 0, nil
 	}

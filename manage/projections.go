@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 )
@@ -71,7 +70,7 @@ func (p projectionRoutes) read(r *http.Request) (any, error) {
 
 // failingEvents returns the fields with which Skip passes over the event of each projection's failure.
 func (p projectionRoutes) failingEvents(ctx context.Context, all []Projection) (map[string]map[string]string, error) {
-	db := optional.Of(p.node).Projections // there are no projections otherwise
+	db := p.node.Store() // there are no projections otherwise
 	events := map[string]map[string]string{}
 	for _, s := range slices.DeleteFunc(all, func(s Projection) bool { return s.Failure == "" }) {
 		offsets, err := db.Offsets(ctx, store.ProjectionID{Cluster: p.node.Name(), Name: s.Name})

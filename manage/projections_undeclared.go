@@ -11,7 +11,6 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 )
@@ -30,7 +29,7 @@ type undeclaredProjectionsKey struct{}
 
 func undeclaredProjectionsOf(n *troupe.Node) *undeclaredProjections {
 	u := n.Component(undeclaredProjectionsKey{}, func() any { return &undeclaredProjections{node: n} }).(*undeclaredProjections)
-	if optional.Of(n).Projections != nil {
+	if n.Store() != nil {
 		u.start.Do(func() { go u.run() })
 	}
 	return u

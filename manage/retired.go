@@ -104,7 +104,7 @@ func storedShards(ctx context.Context, db store.Store, ring store.Ring) (shards 
 	for after := ""; ; {
 		ids, next, err := store.ListIDs(ctx, db, ring, after, 1)
 		switch {
-		case errors.Is(err, store.ErrNoListing), errors.Is(err, store.ErrBadArgument), err == nil && len(ids) == 0 && next == "":
+		case errors.Is(err, store.ErrBadArgument), err == nil && len(ids) == 0 && next == "":
 			return 0, errNoRuns
 		case err != nil:
 			return 0, fmt.Errorf("look for its runs: %w", err)

@@ -15,7 +15,6 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/persist"
@@ -88,7 +87,7 @@ func (s storedReader) inventory() inventory.Entity {
 }
 
 func (s storedReader) load(ctx context.Context, q store.Query) (store.History, error) {
-	db := optional.Of(s.node).Journal
+	db := s.node.Store()
 	if db == nil {
 		return store.History{}, nil
 	}

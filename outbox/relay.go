@@ -45,7 +45,7 @@ func Join(ctx context.Context, host entity.Host, db *sql.DB, sharding ...entity.
 		return nil, err
 	}
 	if inbox.Of(n) == nil {
-		return nil, inbox.WithRemedy(deliver.ErrNoInbox)
+		return nil, deliver.ErrNoInbox
 	}
 	r := new(Relay)
 	if observe.IsDryRun(n.Store()) {

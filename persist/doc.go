@@ -18,7 +18,7 @@ import (
 
 // Errors that errors.Is recognizes on every node.
 const (
-	// ErrNoJournal means that the node has no store, or one that is not a store.Journal.
+	// ErrNoJournal means that the node has no store.
 	ErrNoJournal = engine.ErrNoJournal
 	// ErrKeyReused means that an idempotency key was already used for a different command.
 	ErrKeyReused = engine.ErrKeyReused

@@ -18,8 +18,6 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/builds"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -114,7 +112,7 @@ func (p *Projection) join(source Source) (err error) {
 	}
 	p.db, err = storeOf(p.node)
 	if err != nil {
-		return inbox.WithRemedy(err)
+		return err
 	}
 	if err := p.config.check(); err != nil {
 		return err
@@ -140,7 +138,7 @@ func (p *Projection) join(source Source) (err error) {
 }
 
 func storeOf(n *troupe.Node) (store.Projections, error) {
-	if db := optional.Of(n).Projections; db != nil {
+	if db := n.Store(); db != nil {
 		return db, nil
 	}
 	return nil, ErrUnsupported

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -46,7 +45,7 @@ func (p *progress) firstAfterGap(r read, pages [][]store.ShardEvent) (first []st
 
 // findPruned returns an entity whose events before the given one have been pruned, if there is one.
 func (p *Projection) findPruned(ctx context.Context, events []store.ShardEvent) (entity string, found bool, _ error) {
-	db, queries := optional.Of(p.node).Journal, make([]store.Query, len(events))
+	db, queries := p.node.Store(), make([]store.Query, len(events))
 	for i, e := range events {
 		queries[i] = store.Query{Entity: e.Entity, After: e.Seq - 2, Limit: 1}
 	}
@@ -75,7 +74,7 @@ func (p *Projection) findLateStart(ctx context.Context, events []store.ShardEven
 	for i, e := range events {
 		queries[i] = store.Query{Entity: e.Entity, Limit: 1, Snapshot: true}
 	}
-	histories, err := optional.Of(p.node).Journal.Load(ctx, p.feed.Ring(), queries)
+	histories, err := p.node.Store().Load(ctx, p.feed.Ring(), queries)
 	if err != nil {
 		return "", false, err
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -28,7 +27,7 @@ func In(s *entity.Sandbox, source Source, c Config) (*Projection, error) {
 	if err := cmp.Or(err, c.check()); err != nil {
 		return nil, fmt.Errorf("join projection %.100q: %w", c.Name, err)
 	}
-	p := &Projection{config: c, id: store.ProjectionID{Cluster: n.Name(), Name: c.Name}, db: optional.Of(n).Projections, feed: feed}
+	p := &Projection{config: c, id: store.ProjectionID{Cluster: n.Name(), Name: c.Name}, db: n.Store(), feed: feed}
 	registered := store.Projection{ProjectionID: p.id, Type: feed.Ring().Type, Workers: c.Workers}
 	if err := p.db.RegisterProjection(context.Background(), registered); err != nil {
 		return nil, fmt.Errorf("join projection %q: to change the source or Workers, use a new name: %w", c.Name, err)

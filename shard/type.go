@@ -341,11 +341,6 @@ func (r *Ring) problems() error {
 
 // needs of a ring, that its node must have.
 func (r *Ring) needs(s store.Store) error {
-	if checker, ok := s.(store.LockChecker); ok && r != nil {
-		if err := checker.CheckLocks(); err != nil {
-			return fmt.Errorf("leave Ring out to have a coordinator: %w", err)
-		}
-	}
 	if r != nil && s == nil {
 		return errors.New("Ring needs a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), or leave Ring out to have a coordinator")
 	}

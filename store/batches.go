@@ -17,22 +17,10 @@ type rewound struct{ error }
 
 func (e rewound) Unwrap() []error { return []error{e.error, ErrRewound} }
 
-// A Splitter is a [Journal] whose failed batches can be split, so that a write that is locked,
-// slow or always rejected stops only its entity. Without it a batch is repeated as a whole.
-type Splitter interface {
-	// Abandon ends a batch whose outcome is unknown, and reports whether it was applied. If not, its
-	// writes can be sent in other batches and take effect once. The call uses up the writer's next
-	// number, b.Number+1, and can be repeated.
-	//
-	// The names of those batches' writers agree with b.Writer up to the first slash. A store without
-	// transactions across entities can therefore return false and recognize each repeated write.
-	Abandon(ctx context.Context, b Batch) (applied bool, err error)
-}
-
-// A Witness is a [Journal] that lets nodes notice that it has returned to an earlier state.
+// A Witness is a [Store] that lets nodes notice that it has returned to an earlier state.
 //
 // If it has lost a batch that it acknowledged, it refuses the writer's next Commit or
-// [Splitter.Abandon] with [ErrRewound], and applies no write. Otherwise that call would raise
+// [Journal.Abandon] with [ErrRewound], and applies no write. Otherwise that call would raise
 // LastBatch and hide the loss. The writer then goes on under a new name. A driver checks with
 // [Batch.Follows] in the batch's transaction, or remembers the numbers that it has acknowledged.
 type Witness interface {

@@ -15,17 +15,11 @@
 //
 // # Writing or wrapping a store
 //
-// [Store] is enough for a cluster with in-memory entities. Each further feature needs an optional interface, which
-// Troupe finds by a type assertion. A wrapper must therefore pass these on:
-//
-//   - [Journal] for durable entities, with [Lister] and [Purger] to list them and to remove deleted ones.
-//   - [Inbox] and [Reminders] for durable messages, reminders, tasks and workflows.
-//   - [Indexer] for indexes, and [Projections] for projections.
-//   - [Transactor] for transactions, which [Isolator] and [Arbiter] extend.
-//   - [Relay] for links through the database.
-//
-// The comments of the other interfaces say what each adds. The Check functions validate arguments, and package
-// storetest has the conformance suite.
+// A store implements all of [Store], or embeds a built-in one. Troupe finds the optional interfaces
+// by a type assertion, so a wrapper must pass on those that its underlying store has: [Arbiter],
+// [BacklogCounter], [Confirmer], [Cutter], [Diagnoser], [FeedLocator], [Isolator], [Relay],
+// [Vacuumed] and [Witness]. The Check functions validate arguments, and package storetest has the
+// conformance suite.
 //
 // # Time
 //

@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-func ExampleSampler() {
+func ExampleMemory_SampleKeys() {
 	ctx, db := context.Background(), store.NewMemory()
 	wallets := store.Ring{Cluster: "bank", Type: "wallet"}
 	owner := store.Tenure{Shard: wallets.Shard("737"), Epoch: store.Epoch{Term: 1}}

@@ -11,13 +11,12 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// An Inbox is a [Journal] that also stores messages for entities, and applies [Write.Mail] in the
-// same transaction as the rest of a write. Applications use it through packages entity and deliver.
+// Inbox is the part of a [Store] that holds durable messages, reminders and dead letters.
+// [Journal.Commit] applies [Write.Mail] in the same transaction as the rest of a write.
 //
 // Its methods take entity IDs, not their [EntityKey]. Times are microseconds since 1970, on the
 // nodes' clocks.
 type Inbox interface {
-	Journal
 	// Enqueue stores all messages of a batch or none. Refusals and repeats are as for Commit. In a
 	// store without transactions across entities, a batch that ends in [ErrUnknown] may be stored in part
 	// until it is repeated.
@@ -39,28 +38,39 @@ type Inbox interface {
 	// RemoveDeadLetter deletes a dead letter and reports whether it existed. With retry, it becomes
 	// a new immediate message, sent at now.
 	RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (bool, error)
+
+	// EraseDeadLetters deletes an entity's dead letters without reading those of others. After an
+	// error some may remain, and it can be repeated.
+	EraseDeadLetters(ctx context.Context, r Ring, entity string) error
+
+	// Messages returns a page of the cluster's messages that follow after, ordered by Due and ID.
+	// Its pages, and those of Reminders, are limited as in [State.List].
+	Messages(ctx context.Context, cluster string, after Position, limit int) ([]Message, error)
+	// Reminders returns a page of an entity's reminders, ordered by name, starting at from.
+	Reminders(ctx context.Context, r Ring, entity, from string, limit int) ([]Message, error)
+	// PostponeReminder stores the Attempts and Error of a reminder, if it still exists, and makes it
+	// due at a later time.
+	PostponeReminder(ctx context.Context, cluster string, m Message, due int64) error
+	// DeleteReminder deletes the named reminder and reports whether it existed.
+	DeleteReminder(ctx context.Context, r Ring, entity, name string) (bool, error)
+	// RetryReminder deletes a dead letter, and gives a reminder of the same entity its Error, no Attempts and a due
+	// time that may be earlier than before. Its ID may change. If due is 0, the reminder is deleted instead.
+	// RetryReminder changes nothing and returns false unless both exist.
+	RetryReminder(ctx context.Context, cluster string, letter int64, reminder Message, due int64) (bool, error)
 }
 
-// A Confirmer is an [Inbox] whose Pending may also list messages that are not stored. That is harmless for
+// A Confirmer is a [Store] whose Pending may also list messages that are not stored. That is harmless for
 // waking their entities, but a caller that shows the list confirms it first.
 type Confirmer interface {
 	// Confirm returns those messages of a page of Pending that are stored, in the same order.
 	Confirm(ctx context.Context, cluster string, page []Message) ([]Message, error)
 }
 
-// A BacklogCounter is an [Inbox] that knows the exact backlog of an entity, although its Pending may list too
+// A BacklogCounter is a [Store] that knows the exact backlog of an entity, although its Pending may list too
 // many messages. A node asks it before it refuses sends because of a scan.
 type BacklogCounter interface {
 	// Backlogs returns the immediate messages that are stored for each entity.
 	Backlogs(ctx context.Context, r Ring, entities []string) ([]Backlog, error)
-}
-
-// A DeadLetterEraser is an [Inbox] that finds the dead letters of one entity without reading those of
-// others. Without it, each deletion of a workflow run may list all dead letters of the cluster.
-type DeadLetterEraser interface {
-	// EraseDeadLetters deletes an entity's dead letters. After an error some may remain, and it can be
-	// repeated. A wrapper whose underlying store lacks the method returns [errors.ErrUnsupported].
-	EraseDeadLetters(ctx context.Context, r Ring, entity string) error
 }
 
 // Refusals of an [Inbox].

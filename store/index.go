@@ -20,10 +20,10 @@ const (
 	maxIndexName  = 100
 )
 
-// An Indexer is a [Lister] whose Commit applies [Write.Entries] with the rest of each write. Its reads show
-// every acknowledged commit. No two writes of a batch have the same unique key.
+// Indexer is the part of a [Store] that holds indexes. [Journal.Commit] applies [Write.Entries] with
+// the rest of each write, and reads show every acknowledged commit. No two writes of a batch have the
+// same unique key.
 type Indexer interface {
-	Lister
 	// IndexRows returns the first rows of a range, ordered by the bytes of their keys and then of their
 	// entities. Fewer than its Limit mean that there are no more.
 	IndexRows(ctx context.Context, r Ring, q IndexRange) ([]IndexRow, error)
@@ -31,11 +31,6 @@ type Indexer interface {
 	KeyOwners(ctx context.Context, r Ring, keys []UniqueKey) ([]string, error)
 	// DropIndex deletes about limit rows of an index, and reports whether none is left.
 	DropIndex(ctx context.Context, r Ring, index string, limit int) (done bool, err error)
-}
-
-// An EntryReader is an [Indexer] that finds rows by their entity. Without it, nodes do not notice wrong entries, and
-// a build cannot pass an entity while that waits for it.
-type EntryReader interface {
 	// EntriesOf returns the entries of each entity, in the order of the indexes' names. All have keys.
 	EntriesOf(ctx context.Context, r Ring, entities []string) ([][]IndexEntries, error)
 }

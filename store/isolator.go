@@ -5,10 +5,9 @@ import (
 	"encoding/binary"
 )
 
-// An Isolator is a [Transactor] whose CommitAll applies a whole batch or nothing, and checks [Batch.Reads]. With one, transactions
+// An Isolator is a [Store] whose CommitAll applies a whole batch or nothing, and checks [Batch.Reads]. With one, transactions
 // can depend on indexes, share a lock, and follow each other without waiting for a commit.
 type Isolator interface {
-	Transactor
 	// Isolates is false for a wrapper around a store that is no Isolator.
 	Isolates() bool
 }

@@ -92,12 +92,6 @@ type Locks interface {
 	RaiseTerm(ctx context.Context, r Ring, atLeast uint64) (uint64, error)
 }
 
-// A LockChecker is a [Store] that may support no method of [Locks] but RaiseTerm.
-type LockChecker interface {
-	// CheckLocks returns an error if the store cannot serve a ring. It does no I/O.
-	CheckLocks() error
-}
-
 // A Latch is the lock record of a shard and defines the locking rules. It is driver API.
 type Latch struct {
 	Seat  Token // that has it, or had it; 0 for none

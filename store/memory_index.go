@@ -9,8 +9,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
-var _ Indexer = (*Memory)(nil)
-
 type indexID struct {
 	ring Ring
 	name string
@@ -134,7 +132,7 @@ func (m *Memory) DropIndex(ctx context.Context, r Ring, index string, limit int)
 	return true, nil
 }
 
-// EntriesOf implements [EntryReader].
+// EntriesOf implements [Indexer].
 func (m *Memory) EntriesOf(ctx context.Context, r Ring, entities []string) ([][]IndexEntries, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

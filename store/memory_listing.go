@@ -9,8 +9,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
-var _ Purger = (*Memory)(nil)
-
 func (j memoryJournal) entities(r Ring, after string, limit int) (page []Listed) {
 	for id, s := range j.streams {
 		if id.ring == r && id.entity > after && s.head > 0 {
@@ -21,7 +19,7 @@ func (j memoryJournal) entities(r Ring, after string, limit int) (page []Listed)
 	return page[:min(limit, len(page))]
 }
 
-// Entities implements [Lister].
+// Entities implements [Journal].
 func (m *Memory) Entities(ctx context.Context, r Ring, after string, limit int) ([]Listed, error) {
 	if err := cmp.Or(CheckEntities(r, after, limit), ended(ctx)); err != nil {
 		return nil, err
@@ -31,7 +29,7 @@ func (m *Memory) Entities(ctx context.Context, r Ring, after string, limit int) 
 	return m.journal.entities(r, after, limit), nil
 }
 
-// Purge implements [Purger].
+// Purge implements [Journal].
 func (m *Memory) Purge(ctx context.Context, r Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
 	if err := cmp.Or(CheckEntities(r, after, limit), ended(ctx)); err != nil {
 		return "", 0, err

@@ -10,8 +10,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
-var _ Projections = (*Memory)(nil)
-
 type memoryProjection struct {
 	state   ProjectionState // without the totals
 	offsets map[string]Offset

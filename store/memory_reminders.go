@@ -9,8 +9,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
-var _ Reminders = (*Memory)(nil)
-
 // memoryPage returns copies of the first messages in an order.
 func memoryPage(all []*Message, limit int, order func(a, b *Message) int) (page []Message) {
 	sorting.Func(all, order)
@@ -22,7 +20,7 @@ func memoryPage(all []*Message, limit int, order func(a, b *Message) int) (page 
 	return page
 }
 
-// Messages implements [Reminders].
+// Messages implements [Inbox].
 func (m *Memory) Messages(ctx context.Context, cluster string, after Position, limit int) ([]Message, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -37,7 +35,7 @@ func (m *Memory) Messages(ctx context.Context, cluster string, after Position, l
 	return memoryPage(found, limit, func(a, b *Message) int { return a.Compare(b.Position) }), ended(ctx)
 }
 
-// Reminders implements [Reminders].
+// Reminders implements [Inbox].
 func (m *Memory) Reminders(ctx context.Context, r Ring, entity, from string, limit int) ([]Message, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -51,7 +49,7 @@ func (m *Memory) Reminders(ctx context.Context, r Ring, entity, from string, lim
 	return memoryPage(found, limit, func(a, b *Message) int { return cmp.Compare(a.Reminder, b.Reminder) }), ended(ctx)
 }
 
-// PostponeReminder implements [Reminders].
+// PostponeReminder implements [Inbox].
 func (m *Memory) PostponeReminder(ctx context.Context, cluster string, failed Message, due int64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,7 +63,7 @@ func (m *Memory) PostponeReminder(ctx context.Context, cluster string, failed Me
 	return nil
 }
 
-// DeleteReminder implements [Reminders].
+// DeleteReminder implements [Inbox].
 func (m *Memory) DeleteReminder(ctx context.Context, r Ring, entity, name string) (bool, error) {
 	if err := cmp.Or(CheckReminder(name), ended(ctx)); err != nil {
 		return false, err
@@ -78,7 +76,7 @@ func (m *Memory) DeleteReminder(ctx context.Context, r Ring, entity, name string
 	return len(m.inbox.queues[q]) < before, nil
 }
 
-// RetryReminder implements [ReminderRetrier].
+// RetryReminder implements [Inbox].
 func (m *Memory) RetryReminder(ctx context.Context, cluster string, letter int64, reminder Message, due int64) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -126,7 +126,7 @@ func (e Entry) clone() Entry {
 	return e
 }
 
-// SampleKeys implements [Sampler].
+// SampleKeys implements [State].
 func (m *Memory) SampleKeys(ctx context.Context, r Ring, after string) ([]ShardKey, error) {
 	if err := cmp.Or(CheckRing(r), ended(ctx)); err != nil {
 		return nil, err

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Projections is a [Journal] that tracks its readers. Applications use it through package
-// projection. A pruned event stays available to ReadEvents until every projection of its type that
-// is not retired has saved an offset at or beyond it.
+// Projections is the part of a [Store] that tracks the readers of events. A pruned event stays
+// available to ReadEvents until every projection of its type that is not retired has saved an offset
+// at or beyond it.
 type Projections interface {
 	// RegisterProjection adds a projection, or resumes a retired one. It returns [ErrConflict] if
 	// the name is registered with another type or number of workers.

@@ -50,6 +50,15 @@ type Entry struct {
 // Exists reports whether there is such a key.
 func (e Entry) Exists() bool { return e.Epoch != Epoch{} }
 
+// A ShardKey is a key of [State] and the ID of the shard that holds it.
+type ShardKey struct{ Shard, Key string }
+
+// Limits of [State.SampleKeys].
+const (
+	SamplePerShard = 8
+	MaxSample      = 4000
+)
+
 // How large things may be.
 const (
 	MaxKey   = 2 << 10 // bytes of a key
@@ -94,6 +103,11 @@ type State interface {
 	// stopping once the values reach [PageBytes]. An empty page is the end. Pages are consistent
 	// only for the owner that has claimed the shard.
 	List(ctx context.Context, s Shard, after string, limit int) ([]Entry, error)
+
+	// SampleKeys returns the first [SamplePerShard] keys greater than after from each shard of an
+	// entity type, up to [MaxSample] in all, in no particular order. Package shard uses it to infer
+	// the shard count of state that was stored without one.
+	SampleKeys(ctx context.Context, r Ring, after string) ([]ShardKey, error)
 }
 
 // Entries reads all entries of a shard in order of their keys, page by page. It

@@ -12,6 +12,10 @@ type Store interface {
 	Runners
 	State
 	Locks
+	Journal
+	Inbox
+	Indexer
+	Projections
 	// Close ends what the driver has open and waits for it. It releases nothing: rows and leases
 	// expire on their own.
 	Close() error

@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
@@ -14,30 +13,13 @@ import (
 // It also refuses one that depends on a lost revocation; see [Write.Revoked].
 const ErrAborted = actor.Error("store: the transaction was aborted")
 
-// A Transactor is a [Journal] that can commit the writes of several entities atomically.
-type Transactor interface {
-	Journal
-	// CommitAll is Commit for writes of any types and shards of one cluster, which other nodes own and write too.
-	// The writes of one [Write.Transaction] take effect together or not at all. Each is checked as in Commit, even
-	// if it changes nothing. A unique key may pass from one to another. After [Refusals], the transactions without
-	// a refused write can be sent in a new batch.
-	//
-	// Each write has the result [CommitKey] of its transaction, and is refused with [ErrAborted] if that exists.
-	// A batch is never repeated, and after [ErrUnknown] its writer is not used again. Instead, the owner of any of
-	// the entities can Commit that result with other data. Once that call has succeeded or was refused, the
-	// transaction is either applied or never will be, and Results and Load show which.
-	//
-	// A [Witness] counts the batch in LastBatch, and checks [Batch.Previous].
-	CommitAll(ctx context.Context, b Batch) error
-}
-
 // CommitKey returns the key of the [Result] that marks the end of a transaction in each of its entities.
 func CommitKey(transaction string) string { return "commit:" + transaction }
 
 // Ring returns the entity type of w.
 func (w *Write) Ring() Ring { return ringOf(w.Tenure.Shard) }
 
-// CheckAll is [Batch.Check] for [Transactor.CommitAll].
+// CheckAll is [Batch.Check] for [Journal.CommitAll].
 func (b Batch) CheckAll() error {
 	for _, r := range b.Reads {
 		if err := checkRange("write of a read", int64(r.Write), 0, int64(len(b.Writes)-1)); err != nil {

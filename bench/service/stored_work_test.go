@@ -78,7 +78,7 @@ func TestASharedScanCoversAllTypes(t *testing.T) {
 		w.touch(reminders, func(n *node, i int) error { return w.reminder(n, i, due) })
 		orphan := store.Message{Position: store.Position{Due: due.UnixMicro()}, Type: "gone", Entity: "a"}
 		b := store.MessageBatch{Ring: store.Ring{Cluster: "troupe", Type: "gone"}, Writer: "w", Number: 1, Messages: []store.Message{orphan}}
-		must(t, w.anyNode().db.(store.Inbox).Enqueue(bg, b))
+		must(t, w.anyNode().db.Enqueue(bg, b))
 		time.Sleep(time.Until(due) + 100*time.Millisecond)
 		if done := w.deposits.Load(); done != reminders {
 			t.Errorf("%d of %d reminders have run on time", done, reminders)

@@ -89,7 +89,7 @@ func (m *moving) from() string {
 	return "sqlite:" + m.path
 }
 
-func (m *moving) openSource() fullStore {
+func (m *moving) openSource() store.Store {
 	if !m.onPostgres {
 		return m.source()
 	}
@@ -371,7 +371,7 @@ func moveOfLargeEntities(m *moving) {
 		m.commit(db, w)
 		m.commit(db, store.Write{Entity: id, After: 700, Snapshot: &store.Snapshot{Record: store.Record{Seq: 700, Name: "s", Data: make([]byte, 8<<20)}}})
 	}
-	read := func(db fullStore) string {
+	read := func(db store.Store) string {
 		var out strings.Builder
 		for _, id := range ids {
 			found, err := db.Load(m.ctx, copyRing, []store.Query{{Entity: id, Limit: 1000}, {Entity: id, Limit: 1, Snapshot: true}})
@@ -526,14 +526,14 @@ func moveKeepsKeysForMessages(m *moving) {
 	m.cql(`DELETE FROM $keyspace.troupe_records WHERE kind = 'entity' AND cluster = '` + r.name + `' AND type = 'purse' AND id IN ('repeated', 'reused') AND part = 'result'`) // as after a day
 	c = r.join(r.start(), r.sharding(0))
 	r.eventually("pending messages", 0, func() any {
-		pending, err := r.db.(store.Inbox).Pending(r.ctx, r.name, store.Position{}, math.MaxInt64, 9)
+		pending, err := r.db.Pending(r.ctx, r.name, store.Position{}, math.MaxInt64, 9)
 		r.check(err)
 		return len(pending)
 	})
 	r.pay(c, ids[1:], "rent", 100) // a retry of the new use
 	r.wantCents(c, ids[:1], 100)
 	r.wantCents(c, ids[1:], 200)
-	letters, err := r.db.(store.Inbox).DeadLetters(r.ctx, r.name, 0, 9)
+	letters, err := r.db.DeadLetters(r.ctx, r.name, 0, 9)
 	r.equal("dead letters", []any{letters, err}, "[[] <nil>]")
 }
 

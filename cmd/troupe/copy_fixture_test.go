@@ -187,14 +187,6 @@ func (c *copying) files() (list string) {
 	return list
 }
 
-type fullStore interface {
-	store.Store
-	store.Inbox
-	store.Purger
-	store.Indexer
-	store.Projections
-}
-
 var (
 	copyRing  = store.Ring{Cluster: "shop", Type: "stock"}
 	copyOwner = store.Tenure{Shard: copyRing.Shard("0"), Epoch: store.Epoch{Term: 7, N: math.MaxInt64 - 9}}
@@ -207,7 +199,7 @@ var (
 )
 
 // seed puts rows into every table that is copied, through the store's methods.
-func (c *copying) seed(db fullStore) {
+func (c *copying) seed(db store.Store) {
 	c.Helper()
 	_, err := db.Found(c.ctx, "shop", "first", time.Millisecond)
 	c.check(err)
@@ -237,13 +229,13 @@ func (c *copying) seed(db fullStore) {
 	time.Sleep(2 * time.Millisecond) // the registration expires
 }
 
-func (c *copying) commit(db fullStore, w store.Write) {
+func (c *copying) commit(db store.Store, w store.Write) {
 	c.Helper()
 	w.Tenure = copyOwner
 	c.check(db.Commit(c.ctx, store.Batch{Writer: rand.Text(), Number: 1, Writes: []store.Write{w}}))
 }
 
-func (c *copying) seedEntity(db fullStore, id string, data []byte) {
+func (c *copying) seedEntity(db store.Store, id string, data []byte) {
 	key := store.EntityKey(id)
 	_, err := db.Put(c.ctx, copyOwner, key, 0, data)
 	c.check(err)
@@ -262,7 +254,7 @@ func (c *copying) seedEntity(db fullStore, id string, data []byte) {
 }
 
 // seedDeletions removes the rows with the highest position, revision, sequence number and IDs.
-func (c *copying) seedDeletions(db fullStore) {
+func (c *copying) seedDeletions(db store.Store) {
 	at, err := db.Put(c.ctx, copyOwner, "gone", 0, nil)
 	c.check(err)
 	_, err = db.Delete(c.ctx, copyOwner, "gone", at)
@@ -296,7 +288,7 @@ func (c *copying) seedFile() string {
 }
 
 // contents reads what seed has stored, through the store's methods.
-func (c *copying) contents(db fullStore) string {
+func (c *copying) contents(db store.Store) string {
 	c.Helper()
 	var out strings.Builder
 	show := func(v any, err error) {

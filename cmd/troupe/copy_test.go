@@ -95,7 +95,7 @@ func copyKeepsEverything(c *copying) {
 }
 
 // continueOn uses every counter and every generated ID.
-func (c *copying) continueOn(db fullStore) string {
+func (c *copying) continueOn(db store.Store) string {
 	var out strings.Builder
 	show := func(v any, err error) { fmt.Fprintf(&out, "%+v %v\n", v, err) }
 	show(errors.Is(db.Claim(c.ctx, store.Tenure{Shard: copyOwner.Shard, Epoch: store.Epoch{Term: 7}}), store.ErrStaleEpoch), nil)
@@ -263,7 +263,7 @@ func copyRefusesALiveSource(c *copying) {
 	c.contains(c.command(exitFailure), "stop all nodes first: the source has 1, such as live:1")
 	c.wantNoSchema()
 	c.check(db.Remove(c.ctx, node, generation))
-	write := func(db fullStore) {
+	write := func(db store.Store) {
 		_, err := db.RaiseTerm(c.ctx, copyRing, 1)
 		c.check(err)
 	}

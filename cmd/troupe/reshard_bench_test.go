@@ -146,7 +146,7 @@ func storeEntities(b *testing.B, url string, entities int) {
 		batch.Writes = append(batch.Writes, store.Write{Tenure: owner(placement.JavaHash(id, benchmarkShards)), Entity: id, Events: events})
 		if len(batch.Writes) == 200 || i == entities-1 {
 			batch.Number++
-			noError(b, db.(store.Journal).Commit(b.Context(), batch))
+			noError(b, db.Commit(b.Context(), batch))
 			batch.Writes = nil
 		}
 	}

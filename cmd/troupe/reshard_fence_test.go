@@ -23,7 +23,10 @@ type unregisteredStore struct {
 	store.Founding
 	store.Runners
 	store.State
+	store.Journal
 	store.Inbox
+	store.Indexer
+	store.Projections
 	store.Locks
 	frozen *atomic.Bool // it takes no new ring lease
 }
@@ -40,7 +43,7 @@ func (s unregisteredStore) Sit(ctx context.Context, r store.Ring, seat store.Sea
 func reshardFencesANodeThatMissedTheStop(r *resharding) {
 	ids, own, db := purseIDs(6), store.NewMemory(), r.open()
 	var frozen atomic.Bool
-	old := r.startOn(unregisteredStore{own, own, own, db, db.(store.Inbox), db, &frozen})
+	old := r.startOn(unregisteredStore{own, own, own, db, db, db, db, db, db, &frozen})
 	stale := r.join(old, r.sharding(4))
 	r.pay(stale, ids, "first", 1)
 

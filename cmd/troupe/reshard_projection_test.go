@@ -185,7 +185,7 @@ func (r *resharding) wantWakeUps(c *entity.Client[int], ids []string) {
 		r.pay(c, []string{id}, "third", 1)
 		select {
 		case shard := <-woken:
-			events, err := r.db.(store.Journal).ShardEvents(r.ctx, r.storeRing("purse").Shard(shard), 0, store.MaxPage)
+			events, err := r.db.ShardEvents(r.ctx, r.storeRing("purse").Shard(shard), 0, store.MaxPage)
 			r.check(err)
 			r.equal("shard "+shard+" has the event of "+id, slices.ContainsFunc(events, func(e store.ShardEvent) bool { return e.Entity == id && e.Seq == 3 }), true)
 		case <-time.After(time.Minute):

@@ -229,7 +229,7 @@ func reshardKeepsStates(r *resharding) {
 	r.each(ids, func(id string) error {
 		repeated, err := tabAdd(entity.WithKey(r.ctx, "first"), c, id, 1)
 		sum, addErr := tabAdd(r.ctx, c, id, 10)
-		reminders, listErr := r.db.(store.Reminders).Reminders(r.ctx, r.storeRing("tab"), id, "", 10)
+		reminders, listErr := r.db.Reminders(r.ctx, r.storeRing("tab"), id, "", 10)
 		if repeated != 1 || sum != 11 || len(reminders) != 1 {
 			err = errors.Join(err, fmt.Errorf("%s: the sums are %d and %d, with %d reminders; want 1, 11 and 1", id, repeated, sum, len(reminders)))
 		}

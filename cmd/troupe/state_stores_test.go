@@ -36,14 +36,14 @@ func mendBadRecords(d *repairCluster, others int) {
 	backup.want(`call customer damaged register "d@x"`, 0)
 	backup.stop()
 	ctx, ring := d.t.Context(), store.Ring{Cluster: "repairs", Type: "customer"}
-	found, err := backup.store.(store.Journal).Load(ctx, ring, []store.Query{{Entity: "damaged", Limit: 1, Snapshot: true}})
+	found, err := backup.store.Load(ctx, ring, []store.Query{{Entity: "damaged", Limit: 1, Snapshot: true}})
 	d.check(err)
 	addByte(&found[0].Snapshot.Record)
 
 	d.deploy(1, old.Type)
 	owner := store.Tenure{Shard: ring.Shard("damage"), Epoch: store.Epoch{Term: 1}}
 	d.check(d.store.Claim(ctx, owner))
-	d.check(d.store.(store.Journal).Commit(ctx, store.Batch{Writer: "damage", Number: 1, Writes: []store.Write{
+	d.check(d.store.Commit(ctx, store.Batch{Writer: "damage", Number: 1, Writes: []store.Write{
 		{Tenure: owner, Entity: "damaged", Snapshot: &found[0].Snapshot}, {Tenure: owner, Entity: "lost", Snapshot: &found[0].Snapshot},
 	}}))
 	long := strings.Repeat("x", 600)
@@ -134,7 +134,7 @@ func eraseAPerson(t *testing.T, url, tables, age string) {
 	d.stop()
 	d.equal("at once", holding(erasedAddress), []string{"journal_results"})
 	dumpOf(d, db, age)
-	_, err = d.store.(store.Journal).ExpireResults(t.Context(), 100) // as a node does each minute
+	_, err = d.store.ExpireResults(t.Context(), 100) // as a node does each minute
 	d.check(err)
 	d.equal("after a day", holding(erasedAddress), []string(nil))
 	d.equal("another person stays", slices.Contains(holding("bob@example.org"), "journal_snapshots"), true)

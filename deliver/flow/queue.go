@@ -13,7 +13,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/window"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -40,7 +39,7 @@ func openQueue(ctx context.Context, n *troupe.Node, stream string) (q *queue, pe
 	if err := storeuse.Of(n).Need(); err != nil {
 		return nil, nil, err
 	}
-	db := optional.Of(n).Journal
+	db := n.Store()
 	if db == nil {
 		return nil, nil, ErrNoJournal
 	}

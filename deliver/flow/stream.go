@@ -25,7 +25,7 @@ const (
 	ErrClosed = actor.Error("flow: producer closed")
 	// ErrTooLarge means that a message exceeds 1 MiB or the node's frame size.
 	ErrTooLarge = actor.Error("flow: message too large")
-	// ErrNoJournal means that a durable stream's node has no store with a journal.
+	// ErrNoJournal means that a durable stream's node has no store.
 	ErrNoJournal = actor.Error("flow: a durable stream needs a store.Journal")
 )
 

@@ -32,7 +32,6 @@ func TestStory(t *testing.T) {
 }
 
 func TestHTTP(t *testing.T) {
-	declareTransactions()
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := accounts.In(sandbox)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"net/http"
-	"sync"
 
 	"github.com/troupe-go/troupe/entity"
 )
@@ -48,11 +47,10 @@ var (
 	audit   entity.Op[Account, []string, map[string]int64]
 )
 
-// declareTransactions precedes Join if the store has transactions. The service also runs on one without.
-var declareTransactions = sync.OnceFunc(func() {
+func init() {
 	pay = entity.Transaction(accounts, "pay", (*Account).pay)
 	audit = entity.Transaction(accounts, "audit", (*Account).audit)
-})
+}
 
 func transactionRoutes(mux *http.ServeMux, client *entity.Client[Account]) {
 	mux.Handle("POST /accounts/{id}/pay", payment(client, pay, func(b sent) sent { return b }))

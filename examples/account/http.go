@@ -11,7 +11,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -33,9 +32,7 @@ func routes(client *entity.Client[Account]) http.Handler {
 	mux.Handle("GET /accounts/{id}", endpoint(func(ctx context.Context, r *http.Request) (any, error) {
 		return summarize(ctx, client, r.PathValue("id"), entity.None{})
 	}))
-	if pay != nil {
-		transactionRoutes(mux, client)
-	}
+	transactionRoutes(mux, client)
 	return http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(mux, maxBody))
 }
 
@@ -94,8 +91,6 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, errLargeBody), errors.Is(err, persist.ErrTooLarge):
 		return http.StatusRequestEntityTooLarge
-	case errors.Is(err, deliver.ErrNoInbox):
-		return http.StatusNotImplemented
 	case errors.Is(err, persist.ErrUnreadable):
 		return http.StatusInternalServerError
 	case entity.OutcomeOf(err) == entity.NotHandled:

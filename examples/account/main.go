@@ -17,7 +17,6 @@ import (
 	_ "github.com/troupe-go/troupe/app/otlp"
 	_ "github.com/troupe-go/troupe/k8s"
 	_ "github.com/troupe-go/troupe/manage/prometheus"
-	"github.com/troupe-go/troupe/store"
 	_ "github.com/troupe-go/troupe/store/cassandra"
 	_ "github.com/troupe-go/troupe/store/postgres"
 )
@@ -29,16 +28,13 @@ const usage = `Usage:
 var service = app.Service{Name: "account", Usage: usage, Flags: flags, AllowUnknownVariables: true, Start: start}
 
 func flags(f *flag.FlagSet) {
-	f.Var(f.Lookup("store").Value, "journal", "`database` instead of -store; on Cassandra there are no transfers and statements")
+	f.Var(f.Lookup("store").Value, "journal", "`database` instead of -store; on Cassandra statements need -sql")
 	open := f.Lookup("manage-require-token")
 	open.Usage = "require the token for everything except health and metrics"
 	_ = open.Value.Set("false") // a valid value
 }
 
 func start(ctx context.Context, n *app.Node) (http.Handler, error) {
-	if _, ok := n.Store().(store.Transactor); ok {
-		declareTransactions()
-	}
 	client, err := accounts.Join(n.Node, n.Sharding)
 	if err != nil {
 		return nil, err

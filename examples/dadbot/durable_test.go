@@ -77,7 +77,7 @@ func waitForEmptyInbox(t *testing.T, c *faulttest.Cluster, database string) {
 	}
 	defer db.Close()
 	c.Eventually(func() error {
-		left, err := db.(store.Inbox).Pending(t.Context(), "dadbot", store.Position{}, math.MaxInt64, 10)
+		left, err := db.Pending(t.Context(), "dadbot", store.Position{}, math.MaxInt64, 10)
 		if len(left) > 0 {
 			return fmt.Errorf("still pending: %v", left)
 		}

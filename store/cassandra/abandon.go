@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// Abandon implements [store.Splitter]. Each entity recognizes a repeated write by itself.
+// Abandon implements [store.Journal]. Each entity recognizes a repeated write by itself.
 func (journal) Abandon(_ context.Context, b store.Batch) (applied bool, err error) {
 	return false, b.Check()
 }

@@ -121,7 +121,7 @@ func (d deadLetters) RemoveDeadLetter(ctx context.Context, cluster string, id in
 	return existed && err == nil, err
 }
 
-// EraseDeadLetters implements [store.DeadLetterEraser].
+// EraseDeadLetters implements [store.Inbox].
 func (d deadLetters) EraseDeadLetters(ctx context.Context, r store.Ring, id string) error {
 	p := d.entities.partition(r, store.EntityKey(id))
 	e, err := d.entities.read(ctx, p, p.db.quorum) // spares most entities the serial read
@@ -141,7 +141,7 @@ func (d deadLetters) EraseDeadLetters(ctx context.Context, r store.Ring, id stri
 	return err
 }
 
-// RetryReminder implements [store.ReminderRetrier].
+// RetryReminder implements [store.Inbox].
 func (d deadLetters) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
 	errGone := errors.New("the reminder or its dead letter is gone")
 	err = d.entities.change(ctx, d.entities.recipient(cluster, m.Type, m.Entity), func(t *txn) error {

@@ -194,13 +194,8 @@ func (k keyspace) mailAsInMemory(t *testing.T) {
 	}
 }
 
-type mailStore interface {
-	store.Inbox
-	store.Reminders
-}
-
 // changeMail makes a change that depends only on the step, and describes the outcome.
-func (f *fixture) changeMail(db mailStore, step int64) string {
+func (f *fixture) changeMail(db store.Store, step int64) string {
 	ctx, cluster, random := f.Context(), f.ring.Cluster, rand.New(rand.NewPCG(7, uint64(step)))
 	name := func() string { return fmt.Sprint("r", random.IntN(12)) }
 	due := func() int64 { return 1 + random.Int64N(2e9) }

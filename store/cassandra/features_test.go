@@ -182,7 +182,7 @@ func (w *workload) round(client, n int) {
 }
 
 // explain logs what the nodes wait for, the stored messages, and the unfinished runs.
-func (w *workload) explain(db store.Reminders) {
+func (w *workload) explain(db store.Inbox) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	for node := range 2 {

@@ -162,7 +162,7 @@ func (x indexes) dropEntries(ctx context.Context, group []hint) error {
 	})
 }
 
-// EntriesOf implements [store.EntryReader].
+// EntriesOf implements [store.Indexer].
 func (x indexes) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
 	return mapAll(entities, func(id string) (all []store.IndexEntries, err error) {
 		rows, err := x.entities.partition(r, id).indexRowsAt(ctx, x.entities.db.quorum)

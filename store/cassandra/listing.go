@@ -21,7 +21,7 @@ type listing struct {
 	relay    *relay
 }
 
-// Entities implements [store.Lister].
+// Entities implements [store.Journal].
 func (l listing) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
 	if err := store.CheckEntities(r, after, limit); err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (l listing) page(ctx context.Context, r store.Ring, after string, limit int
 	return page[:min(limit, len(page))], nil
 }
 
-// Purge implements [store.Purger]. It leaves an entity that has messages or dead letters.
+// Purge implements [store.Journal]. It leaves an entity that has messages or dead letters.
 func (l listing) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
 	if err := store.CheckEntities(r, after, limit); err != nil {
 		return "", 0, err

@@ -99,9 +99,6 @@ func (l ringLocks) update(ctx context.Context, r store.Ring, change func(*ringHe
 	})
 }
 
-// CheckLocks implements [store.LockChecker].
-func (ringLocks) CheckLocks() error { return nil }
-
 // Sit implements [store.Locks].
 func (l ringLocks) Sit(ctx context.Context, r store.Ring, s store.Seat, ttl time.Duration) (token store.Token, err error) {
 	if err := store.CheckSeat(r, s, ttl); err != nil {

@@ -12,7 +12,7 @@ import (
 // reminders reads and changes an entity's reminders outside its commits.
 type reminders struct{ entities *entities }
 
-// Reminders implements [store.Reminders].
+// Reminders implements [store.Inbox].
 func (s reminders) Reminders(ctx context.Context, r store.Ring, id, from string, limit int) ([]store.Message, error) {
 	e, err := s.entities.readWithoutOrphans(ctx, s.entities.partition(r, store.EntityKey(id)))
 	for err == nil {
@@ -62,7 +62,7 @@ func (s reminders) named(ctx context.Context, e *entity, name string) (*messageR
 	return m, err
 }
 
-// PostponeReminder implements [store.Reminders].
+// PostponeReminder implements [store.Inbox].
 func (s reminders) PostponeReminder(ctx context.Context, cluster string, failed store.Message, due int64) error {
 	return s.entities.change(ctx, s.entities.recipient(cluster, failed.Type, failed.Entity), func(t *txn) error {
 		m, err := s.entities.take(ctx, t, queueOf(failed.Position), failed.Position)
@@ -74,7 +74,7 @@ func (s reminders) PostponeReminder(ctx context.Context, cluster string, failed 
 	})
 }
 
-// DeleteReminder implements [store.Reminders].
+// DeleteReminder implements [store.Inbox].
 func (s reminders) DeleteReminder(ctx context.Context, r store.Ring, id, name string) (existed bool, err error) {
 	if err := store.CheckReminder(name); err != nil {
 		return false, err

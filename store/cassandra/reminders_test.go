@@ -77,7 +77,7 @@ func (k keyspace) namesAsInMemory(t *testing.T) {
 	ctx, model := t.Context(), store.NewMemory()
 	f, other := newFixture(t, k.open(t)), k.open(t)
 	must(0, model.Claim(ctx, f.owner))
-	change := func(db mailStore, step int64) string {
+	change := func(db store.Store, step int64) string {
 		random := mathrand.New(mathrand.NewPCG(3, uint64(step)))
 		var mail store.Mail
 		for i := 0; step == 0 && i < 120; i++ {
@@ -104,7 +104,7 @@ func (k keyspace) namesAsInMemory(t *testing.T) {
 		if step%25 == 24 {
 			f.dropNames("a")
 		}
-		db := []mailStore{f.db, other}[step%2]
+		db := []store.Store{f.db, other}[step%2]
 		if step%10 != 9 {
 			change(db, step)
 			change(model, step)

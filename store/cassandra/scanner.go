@@ -91,7 +91,7 @@ func (s *scanner) Confirm(ctx context.Context, cluster string, page []store.Mess
 	})
 }
 
-// Messages implements [store.Reminders].
+// Messages implements [store.Inbox].
 func (s *scanner) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
 	return s.settler.messages(ctx, cluster, classesBetween(after.Due, math.MaxInt64), dueBetween(after, math.MaxInt64, 0), limit)
 }

@@ -22,7 +22,7 @@ type transactor struct {
 	resolver *resolver
 }
 
-// CommitAll implements [store.Transactor]. The whole batch takes effect or none of it.
+// CommitAll implements [store.Journal]. The whole batch takes effect or none of it.
 func (x transactor) CommitAll(ctx context.Context, b store.Batch) error {
 	if err := b.CheckAll(); err != nil {
 		return err

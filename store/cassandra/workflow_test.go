@@ -82,7 +82,7 @@ func (k keyspace) expiry(t *testing.T) {
 	client := must(carts.Join(n))
 	must(fill(ctx, client, "a", 5))
 	eventually(t, "purged", 1, func() any {
-		_, purged, err := n.Store().(store.Purger).Purge(ctx, store.Ring{Cluster: n.Name(), Type: "cart"}, "", 10, time.Now().Add(48*time.Hour))
+		_, purged, err := n.Store().Purge(ctx, store.Ring{Cluster: n.Name(), Type: "cart"}, "", 10, time.Now().Add(48*time.Hour))
 		return must(purged, err)
 	})
 	if got, err := fill(ctx, client, "a", 1); got != 1 || err != nil {

@@ -8,8 +8,6 @@ import (
 	"github.com/troupe-go/troupe/store/internal/indexrows"
 )
 
-var _ store.Indexer = (*Store)(nil)
-
 // The table is that of migration 15.
 const entriesOfIndex = ` FROM journal_index_entries WHERE cluster = $1 AND type = $2 AND name = $3 AND length(key) > 0`
 
@@ -73,7 +71,7 @@ func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit
 	return err == nil && done, err
 }
 
-// EntriesOf implements [store.EntryReader].
+// EntriesOf implements [store.Indexer].
 func (s *Store) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
 	var names column
 	for _, entity := range entities {

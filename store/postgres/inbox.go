@@ -11,8 +11,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Inbox = (*Store)(nil)
-
 const (
 	messageColumns = `due, type, recipient, sent, key, reply_to, reminder, repeat, attempts, error, metadata, data`
 	dataColumn     = 12 // counting id
@@ -252,9 +250,7 @@ SELECT cluster, type, entity, recipient, key, metadata, data, 0, $3 FROM l`
 	return removed.rows > 0, err
 }
 
-var _ store.DeadLetterEraser = (*Store)(nil)
-
-// EraseDeadLetters implements [store.DeadLetterEraser].
+// EraseDeadLetters implements [store.Inbox].
 func (s *Store) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
 	q := indexed()
 	q.add(`DELETE FROM inbox_dead_letters WHERE cluster = $1 AND type = $2 AND entity = $3`, r.Cluster, r.Type, store.EntityKey(entity))

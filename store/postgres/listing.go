@@ -7,8 +7,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Purger = (*Store)(nil)
-
 const (
 	// pageOfType selects rows in an order that only the indexes of migration 11 have. With an equal
 	// type the planner could choose the primary key, and read the rows of all types.
@@ -23,7 +21,7 @@ const (
 // maxPurgedBytes keeps the rest of an interrupted deletion from making every purge time out.
 const maxPurgedBytes = 16 * store.MaxValue
 
-// Entities implements [store.Lister].
+// Entities implements [store.Journal].
 func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
 	if err := store.CheckEntities(r, after, limit); err != nil {
 		return nil, err
@@ -44,7 +42,7 @@ SELECT entity, bool_or(deleted) FROM (
 	return page, err
 }
 
-// Purge implements [store.Purger]. A commit that creates a deleted entity again writes its snapshot,
+// Purge implements [store.Journal]. A commit that creates a deleted entity again writes its snapshot,
 // so the lock on that row orders the two.
 func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
 	if err := store.CheckEntities(r, after, limit); err != nil {

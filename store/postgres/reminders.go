@@ -6,8 +6,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Reminders = (*Store)(nil)
-
 // messagePage reads up to limit messages that match a condition, in the order of an index.
 func (s *Store) messagePage(ctx context.Context, cluster string, where fragment, order string, limit int) (page []store.Message, err error) {
 	q := indexed()
@@ -20,19 +18,19 @@ func (s *Store) messagePage(ctx context.Context, cluster string, where fragment,
 	return page, err
 }
 
-// Messages implements [store.Reminders].
+// Messages implements [store.Inbox].
 func (s *Store) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
 	where := newFragment(`(due, id) > ($1, $2) AND sent <> -1`, after.Due, after.ID)
 	return s.messagePage(ctx, cluster, where, `due, id`, limit)
 }
 
-// Reminders implements [store.Reminders].
+// Reminders implements [store.Inbox].
 func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
 	where := newFragment(`type = $1 AND entity = $2 AND reminder <> '' AND reminder >= $3`, r.Type, store.EntityKey(entity), from)
 	return s.messagePage(ctx, r.Cluster, where, `reminder`, limit)
 }
 
-// PostponeReminder implements [store.Reminders].
+// PostponeReminder implements [store.Inbox].
 func (s *Store) PostponeReminder(ctx context.Context, cluster string, m store.Message, due int64) error {
 	q := indexed()
 	q.add(`UPDATE inbox_messages SET attempts = $6, error = $7, due = $8 WHERE cluster = $1 AND type = $2 AND entity = $3 AND due = $4 AND id = $5`,
@@ -40,7 +38,7 @@ func (s *Store) PostponeReminder(ctx context.Context, cluster string, m store.Me
 	return s.query(ctx, "postpone a reminder of", m.Type, q)
 }
 
-// DeleteReminder implements [store.Reminders].
+// DeleteReminder implements [store.Inbox].
 func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name string) (bool, error) {
 	if err := store.CheckReminder(name); err != nil {
 		return false, err
@@ -52,7 +50,7 @@ func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name s
 	return deleted.rows > 0, err
 }
 
-// RetryReminder implements [store.ReminderRetrier]. The reminder gets a new ID, because the hints assume that no
+// RetryReminder implements [store.Inbox]. The reminder gets a new ID, because the hints assume that no
 // known row becomes due earlier.
 func (s *Store) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
 	const ofMessage = ` WHERE cluster = $1 AND type = $2 AND entity = $3 AND due = $4 AND id = $5`

@@ -64,7 +64,7 @@ func newFleet(t *testing.T, c Config) *fleet {
 }
 
 type fleetStore interface {
-	store.Transactor
+	store.Journal
 	store.Inbox
 	store.Indexer
 }
@@ -104,7 +104,7 @@ func (f *fleet) batch(db fleetStore, writer int) store.Batch {
 	return b
 }
 
-func commitTo(ctx context.Context, db store.Transactor, b store.Batch) error {
+func commitTo(ctx context.Context, db store.Journal, b store.Batch) error {
 	if b.Writes[0].Transaction != "" {
 		return db.CommitAll(ctx, b)
 	}

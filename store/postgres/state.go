@@ -203,7 +203,7 @@ ORDER BY key`
 	return page, nil
 }
 
-// SampleKeys implements [store.Sampler].
+// SampleKeys implements [store.State].
 func (s *Store) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
 	if err := store.CheckRing(r); err != nil {
 		return nil, err

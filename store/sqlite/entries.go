@@ -7,8 +7,6 @@ import (
 	"github.com/troupe-go/troupe/store/internal/indexrows"
 )
 
-var _ store.Indexer = (*Store)(nil)
-
 const (
 	entriesByEntity = ` journal_index_entries INDEXED BY journal_index_entries_entity`
 	entriesOfIndex  = ` FROM journal_index_entries INDEXED BY journal_index_entries_order WHERE cluster = ?1 AND type = ?2 AND name = ?3`
@@ -86,7 +84,7 @@ func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit
 	return err == nil && deleted < int64(limit), err
 }
 
-// EntriesOf implements [store.EntryReader].
+// EntriesOf implements [store.Indexer].
 func (s *Store) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
 	all := make([][]store.IndexEntries, len(entities))
 	return all, s.session(ctx, "read index entries of", r, true, func(q *session) {

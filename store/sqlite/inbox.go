@@ -7,8 +7,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Inbox = (*Store)(nil)
-
 const (
 	messageColumns = `due, type, recipient, sent, key, reply_to, reminder, repeat, attempts, error, metadata, data`
 	ofMessage      = ofEntity + ` AND due = ?4 AND id = ?5`
@@ -145,9 +143,7 @@ func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, 
 	return found, err
 }
 
-var _ store.DeadLetterEraser = (*Store)(nil)
-
-// EraseDeadLetters implements [store.DeadLetterEraser].
+// EraseDeadLetters implements [store.Inbox].
 func (s *Store) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
 	return s.session(ctx, "erase dead letters of", r, false, func(q *session) {
 		q.exec(`DELETE FROM inbox_dead_letters INDEXED BY inbox_dead_letters_entity`+ofEntity, r.Cluster, r.Type, store.EntityKey(entity))

@@ -7,8 +7,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Purger = (*Store)(nil)
-
 const (
 	pageOfType = ` cluster = ?1 AND type = ?2 AND entity > ?3 ORDER BY entity LIMIT ?4`
 	ofEntityS  = ` WHERE entity = s.entity AND type = ?2 AND cluster = ?1`
@@ -16,7 +14,7 @@ const (
 	deletedS   = `s.seq = s.origin AND NOT EXISTS (SELECT 1 FROM journal_events` + ofEntityS + ` AND seq > s.seq)`
 )
 
-// Entities implements [store.Lister].
+// Entities implements [store.Journal].
 func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
 	if err := store.CheckEntities(r, after, limit); err != nil {
 		return nil, err
@@ -32,7 +30,7 @@ func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit 
 	return page, err
 }
 
-// Purge implements [store.Purger].
+// Purge implements [store.Journal].
 func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
 	if err := store.CheckEntities(r, after, limit); err != nil {
 		return "", 0, err

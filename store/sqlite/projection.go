@@ -7,8 +7,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Projections = (*Store)(nil)
-
 // updateProjection runs a transaction that returns how many projections it matched.
 func (s *Store) updateProjection(ctx context.Context, id store.ProjectionID, update func(*session) int64) error {
 	if err := id.Check(); err != nil {

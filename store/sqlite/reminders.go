@@ -6,8 +6,6 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Reminders = (*Store)(nil)
-
 // messagePage runs a query for id and messageColumns.
 func (s *Store) messagePage(ctx context.Context, what string, r store.Ring, query string, args ...any) (page []store.Message, err error) {
 	err = s.session(ctx, what, r, true, func(q *session) {
@@ -21,20 +19,20 @@ func (s *Store) messagePage(ctx context.Context, what string, r store.Ring, quer
 	return page, err
 }
 
-// Messages implements [store.Reminders].
+// Messages implements [store.Inbox].
 func (s *Store) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
 	const read = `SELECT id, ` + messageColumns + ` FROM inbox_messages INDEXED BY inbox_messages_due WHERE cluster = ?1`
 	return s.messagePage(ctx, "list messages of", store.Ring{Cluster: cluster},
 		read+` AND due = ?2 AND id > ?3 UNION ALL `+read+` AND due > ?2 ORDER BY due, id LIMIT ?4`, cluster, after.Due, after.ID, max(limit, 0))
 }
 
-// Reminders implements [store.Reminders].
+// Reminders implements [store.Inbox].
 func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
 	return s.messagePage(ctx, "list messages of", r, `SELECT id, `+messageColumns+` FROM inbox_messages INDEXED BY inbox_messages_reminder`+ofEntity+`
 		AND reminder <> '' AND reminder >= ?4 ORDER BY reminder LIMIT ?5`, r.Cluster, r.Type, store.EntityKey(entity), from, max(limit, 0))
 }
 
-// PostponeReminder implements [store.Reminders].
+// PostponeReminder implements [store.Inbox].
 func (s *Store) PostponeReminder(ctx context.Context, cluster string, m store.Message, due int64) error {
 	return s.session(ctx, "postpone a reminder of", store.Ring{Cluster: cluster, Type: m.Type}, false, func(q *session) {
 		q.exec(`UPDATE inbox_messages SET attempts = ?6, error = ?7, due = ?8`+ofMessage,
@@ -42,7 +40,7 @@ func (s *Store) PostponeReminder(ctx context.Context, cluster string, m store.Me
 	})
 }
 
-// DeleteReminder implements [store.Reminders].
+// DeleteReminder implements [store.Inbox].
 func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name string) (found bool, err error) {
 	if err := store.CheckReminder(name); err != nil {
 		return false, err
@@ -53,7 +51,7 @@ func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name s
 	return found, err
 }
 
-// RetryReminder implements [store.ReminderRetrier].
+// RetryReminder implements [store.Inbox].
 func (s *Store) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
 	r, entity := store.Ring{Cluster: cluster, Type: m.Type}, store.EntityKey(m.Entity)
 	err = s.session(ctx, "retry a reminder of", r, false, func(q *session) {

@@ -189,7 +189,7 @@ func entryFields(e *store.Entry) []any {
 
 func epoch(term, n int64) store.Epoch { return store.Epoch{Term: uint64(term), N: uint64(n)} }
 
-// SampleKeys implements [store.Sampler].
+// SampleKeys implements [store.State].
 func (s *Store) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
 	if err := store.CheckRing(r); err != nil {
 		return nil, err

@@ -22,9 +22,8 @@ const (
 	Stale             // reads answer what they answered last, as a copy does that is behind
 )
 
-// Faulty is a [store.Store] that injects faults into calls to another. It also has the methods of [store.Journal],
-// [store.Inbox], [store.Reminders], [store.Projections], [store.Indexer], [store.Transactor] and most other optional
-// interfaces, which fail if the other store lacks them. [Stale] affects only Holder, Live, Get, List and Table.
+// Faulty is a [store.Store] that injects faults into calls to another. Of the optional interfaces, it
+// passes on [store.Isolator] and [store.Arbiter]. [Stale] affects only Holder, Live, Get, List and Table.
 type Faulty struct {
 	forwarder
 

@@ -14,14 +14,12 @@ import (
 
 type inboxTest struct {
 	*journalTest
-	in    store.Inbox
 	limit store.Backlog
 }
 
 func onInbox(f func(*inboxTest)) func(*testing.T, *world) {
 	return onJournal(func(_ *testing.T, j *journalTest) {
-		in := optional[store.Inbox](j)
-		f(&inboxTest{j, in, store.Backlog{Messages: 1000, Bytes: 1 << 30}})
+		f(&inboxTest{j, store.Backlog{Messages: 1000, Bytes: 1 << 30}})
 	})
 }
 
@@ -37,7 +35,7 @@ func reminder(name string, due int64) store.Message {
 
 func (j *inboxTest) enqueue(messages ...store.Message) error {
 	j.number++
-	return j.in.Enqueue(wait(j.t), store.MessageBatch{Ring: j.ring, Writer: "w", Number: j.number, Limit: j.limit, Messages: messages})
+	return j.Enqueue(wait(j.t), store.MessageBatch{Ring: j.ring, Writer: "w", Number: j.number, Limit: j.limit, Messages: messages})
 }
 
 // mail commits one event of entity "a" together with m.
@@ -49,7 +47,7 @@ func (j *inboxTest) mail(after int64, m store.Mail) error {
 
 // receive returns an entity's page at time 100.
 func (j *inboxTest) receive(entity string) store.MessagePage {
-	pages, err := j.in.Receive(wait(j.t), j.ring, []string{"nobody", entity}, 100)
+	pages, err := j.Receive(wait(j.t), j.ring, []string{"nobody", entity}, 100)
 	j.equal(err, nil)
 	j.equal(pages[0], store.MessagePage{})
 	return pages[1]
@@ -73,12 +71,12 @@ func testEnqueue(j *inboxTest) {
 	}
 	var after store.Position
 	for _, m := range j.expect("a", "1 2 due", 101) {
-		page, err := j.in.Pending(wait(j.t), "c", after, 100, 1)
+		page, err := j.Pending(wait(j.t), "c", after, 100, 1)
 		m.Data, after = nil, m.Position
 		j.equal([]any{page, err}, []any{[]store.Message{m}, nil})
 	}
 	for cluster, from := range map[string]store.Position{"c": after, "other": {}} {
-		page, err := j.in.Pending(wait(j.t), cluster, from, 100, 10)
+		page, err := j.Pending(wait(j.t), cluster, from, 100, 10)
 		j.equal([]any{len(page), err}, []any{0, nil})
 	}
 	for _, id := range []string{"\x00\xff", `'"\{},$1`, "NULL", strings.Repeat("é", store.MaxKey/2)} {
@@ -125,7 +123,7 @@ func testBacklogWhileReceiving(j *inboxTest) {
 		if step%4 != 3 {
 			continue
 		}
-		page, err := j.in.Pending(wait(j.t), "c", store.Position{}, 100, 1000)
+		page, err := j.Pending(wait(j.t), "c", store.Position{}, 100, 1000)
 		j.equal([]any{len(page), err}, []any{len(stored["a"]) + len(stored["b"]), nil})
 		var mail store.Mail
 		all := j.expect("a", strings.Join(stored["a"], " "), 0)
@@ -135,7 +133,7 @@ func testBacklogWhileReceiving(j *inboxTest) {
 		j.equal(j.mail(after, mail), nil)
 		after++
 		if len(stored["b"]) > 0 {
-			j.equal(j.in.RecordFailure(wait(j.t), "c", j.receive("b").Messages[0], true, int64(step%8/4*200)), nil)
+			j.equal(j.RecordFailure(wait(j.t), "c", j.receive("b").Messages[0], true, int64(step%8/4*200)), nil)
 			stored["b"] = stored["b"][1:]
 		}
 	}
@@ -183,23 +181,23 @@ func testDeadLetters(j *inboxTest) {
 	j.equal(j.mail(0, store.Mail{Outbox: []store.Message{message("a", "1", 0), message("a", "2", 0), reminder("r", 9)}}), nil)
 	all := j.expect("a", "1 2 r", 0)
 	all[0].Attempts, all[0].Error = 3, "it's broken"
-	j.equal(j.in.RecordFailure(ctx, "c", all[0], false, 0), nil)
+	j.equal(j.RecordFailure(ctx, "c", all[0], false, 0), nil)
 	j.equal(j.expect("a", "1 2 r", 0), all)
 	for range 2 {
-		j.equal(j.in.RecordFailure(ctx, "c", all[0], true, 0), nil)
-		j.equal(j.in.RecordFailure(ctx, "c", all[2], true, 300), nil)
+		j.equal(j.RecordFailure(ctx, "c", all[0], true, 0), nil)
+		j.equal(j.RecordFailure(ctx, "c", all[2], true, 300), nil)
 	}
 	j.expect("a", "2", 300)
-	counts, err := j.in.CountDeadLetters(ctx, "c")
+	counts, err := j.CountDeadLetters(ctx, "c")
 	j.equal([]any{counts, err}, []any{map[string]int{"t": 2}, nil})
 	var id int64
 	for i, want := range []store.Message{all[0], all[2]} {
-		page, err := j.in.DeadLetters(ctx, "c", id, 1)
+		page, err := j.DeadLetters(ctx, "c", id, 1)
 		j.equal([]any{len(page), err}, []any{1, nil})
 		id, want.ID = page[0].ID, page[0].ID
 		j.equal(page[0], want)
 		for attempt, cluster := range []string{"other", "c", "c"} {
-			found, err := j.in.RemoveDeadLetter(ctx, cluster, id, i == 0, 8)
+			found, err := j.RemoveDeadLetter(ctx, cluster, id, i == 0, 8)
 			j.equal([]any{found, err}, []any{attempt == 1, nil})
 		}
 	}
@@ -208,18 +206,14 @@ func testDeadLetters(j *inboxTest) {
 
 func testEraseDeadLetters(j *inboxTest) {
 	ctx := wait(j.t)
-	db, ok := j.in.(store.DeadLetterEraser)
-	if !ok || errors.Is(db.EraseDeadLetters(ctx, j.ring, "a"), errors.ErrUnsupported) {
-		j.t.Skip("the store is not a store.DeadLetterEraser")
-	}
 	const erased = "\xffa"
 	for _, entity := range []string{erased, "b", erased, erased + "a"} {
 		j.equal(j.enqueue(message(entity, "dead", 0)), nil)
-		j.equal(j.in.RecordFailure(ctx, "c", j.expect(entity, "dead", 0)[0], true, 0), nil)
+		j.equal(j.RecordFailure(ctx, "c", j.expect(entity, "dead", 0)[0], true, 0), nil)
 	}
 	j.equal(j.enqueue(message(erased, "pending", 0)), nil)
 	recipients := func() (all []string) {
-		page, err := j.in.DeadLetters(ctx, "c", 0, 10)
+		page, err := j.DeadLetters(ctx, "c", 0, 10)
 		j.equal(err, nil)
 		for _, m := range page {
 			all = append(all, m.Entity)
@@ -227,14 +221,14 @@ func testEraseDeadLetters(j *inboxTest) {
 		return all
 	}
 	for _, other := range []store.Ring{{Cluster: "other", Type: "t"}, {Cluster: "c", Type: "other"}} {
-		j.equal(db.EraseDeadLetters(ctx, other, erased), nil)
+		j.equal(j.EraseDeadLetters(ctx, other, erased), nil)
 	}
 	j.equal(len(recipients()), 4)
 	for range 2 {
-		j.equal(db.EraseDeadLetters(ctx, j.ring, erased), nil)
+		j.equal(j.EraseDeadLetters(ctx, j.ring, erased), nil)
 		j.equal(recipients(), []string{"b", erased + "a"})
 	}
-	counts, err := j.in.CountDeadLetters(ctx, "c")
+	counts, err := j.CountDeadLetters(ctx, "c")
 	j.equal([]any{counts, err}, []any{map[string]int{"t": 2}, nil})
 	j.expect(erased, "pending", 0)
 }
@@ -254,10 +248,10 @@ func testRepeatedDeadLetters(j *inboxTest) {
 		m = j.expect(m.Entity, string(m.Data), 0)[0]
 		m.Error = strconv.Itoa(i)
 		for range 2 { // a repeated call must not delete the letter of the first
-			j.equal(j.in.RecordFailure(ctx, "c", m, true, 0), nil)
+			j.equal(j.RecordFailure(ctx, "c", m, true, 0), nil)
 		}
 	}
-	letters, err := j.in.DeadLetters(ctx, "c", 0, 10)
+	letters, err := j.DeadLetters(ctx, "c", 0, 10)
 	var kept string
 	for _, l := range letters {
 		kept += l.Error
@@ -268,23 +262,15 @@ func testRepeatedDeadLetters(j *inboxTest) {
 func testRetryReminder(j *inboxTest) {
 	const distant = 1 << 57
 	ctx := wait(j.t)
-	db, ok := j.in.(store.ReminderRetrier)
-	if ok {
-		_, err := db.RetryReminder(ctx, "c", 1, reminder("r", 9), 0)
-		ok = !errors.Is(err, errors.ErrUnsupported)
-	}
-	if !ok {
-		return // the interface is optional
-	}
 	j.equal(j.mail(0, store.Mail{Cancels: []string{"r"}, Outbox: []store.Message{reminder("r", 9)}}), nil)
 	for _, due := range []int64{50, 0} {
 		m := j.expect("a", "r", 0)[0]
-		j.equal(j.in.RecordFailure(ctx, "c", m, true, distant), nil)
-		_, err := j.in.Pending(ctx, "c", store.Position{}, 100, 10) // a store may remember that nothing is due
-		letters, failed := j.in.DeadLetters(ctx, "c", 0, 10)
+		j.equal(j.RecordFailure(ctx, "c", m, true, distant), nil)
+		_, err := j.Pending(ctx, "c", store.Position{}, 100, 10) // a store may remember that nothing is due
+		letters, failed := j.DeadLetters(ctx, "c", 0, 10)
 		j.equal([]any{len(letters), err, failed}, []any{1, nil, nil})
 		retry := func(letter int64, want bool) {
-			found, err := db.RetryReminder(ctx, "c", letter, m, due)
+			found, err := j.RetryReminder(ctx, "c", letter, m, due)
 			j.equal([]any{found, err}, []any{want, nil})
 		}
 		retry(letters[0].ID, false)

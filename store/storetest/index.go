@@ -13,11 +13,10 @@ import (
 
 type indexTest struct {
 	*journalTest
-	db store.Indexer
 }
 
 func onIndexer(f func(indexTest)) func(*testing.T, *world) {
-	return onJournal(func(_ *testing.T, j *journalTest) { f(indexTest{j, optional[store.Indexer](j)}) })
+	return onJournal(func(_ *testing.T, j *journalTest) { f(indexTest{j}) })
 }
 
 func plainEntries(value string, keys ...string) store.IndexEntries {
@@ -38,7 +37,7 @@ func (x indexTest) indexed(entity string, after int64, entries ...store.IndexEnt
 // rows reads a range in pages, as key=entity followed by the value.
 func (x indexTest) rows(q store.IndexRange) (all []string) {
 	for {
-		page, err := x.db.IndexRows(wait(x.t), x.ring, q)
+		page, err := x.IndexRows(wait(x.t), x.ring, q)
 		x.equal([]any{err, len(page) <= q.Limit}, []any{nil, true})
 		for _, row := range page {
 			all = append(all, row.Key+"="+row.Entity+string(row.Value))
@@ -60,7 +59,7 @@ func (x indexTest) all(index string) string {
 }
 
 func (x indexTest) ownerOf(key string) string {
-	owners, err := x.db.KeyOwners(wait(x.t), x.ring, []store.UniqueKey{{Index: "other", Key: key}, {Index: "unique", Key: key}})
+	owners, err := x.KeyOwners(wait(x.t), x.ring, []store.UniqueKey{{Index: "other", Key: key}, {Index: "unique", Key: key}})
 	x.equal(err, nil)
 	x.equal(owners[0], "")
 	return owners[1]
@@ -70,7 +69,7 @@ func testIndexRanges(x indexTest) {
 	x.equal(x.commit(x.indexed("é", 0, plainEntries("", "a", "b")), x.indexed("Z", 0, plainEntries("", "a\x00", "b", "\xfe'")),
 		x.indexed("a", 0, plainEntries("", "b", "c"), uniqueEntries("b"))), nil)
 	for _, other := range []store.Ring{{Cluster: "c", Type: "s"}, {Cluster: "d", Type: "t"}} {
-		o := indexTest{new(*x.journalTest), x.db}
+		o := indexTest{new(*x.journalTest)}
 		o.ring = other
 		o.owner = o.claim("1", 1)
 		w := o.indexed("Z", 0, plainEntries("", "b"), uniqueEntries("b"))
@@ -187,7 +186,7 @@ func testDropIndex(x indexTest) {
 	x.equal(x.commit(x.indexed("ann", 0, plainEntries("", "p"), uniqueEntries("a", "b")), x.indexed("bob", 0, uniqueEntries("c"))), nil)
 	for done := false; !done; {
 		var err error
-		done, err = x.db.DropIndex(wait(x.t), x.ring, "unique", 2)
+		done, err = x.DropIndex(wait(x.t), x.ring, "unique", 2)
 		x.equal(err, nil)
 	}
 	x.equal([]string{x.all("plain"), x.all("unique"), x.ownerOf("a")}, []string{"p=ann", "", ""})
@@ -196,7 +195,7 @@ func testDropIndex(x indexTest) {
 }
 
 func testEntriesOf(x indexTest) {
-	db := optional[store.EntryReader](x.journalTest)
+	db := x.Store
 	x.equal(x.commit(x.indexed("e", 0, uniqueEntries("u"), plainEntries("1", "a", "\xfe")), x.indexed("f", 0, plainEntries("2", "a"))), nil)
 	shared := store.IndexEntries{Index: "unique", Keys: []string{"u"}}
 	x.equal(x.commit(x.indexed("f", 1, plainEntries(""), shared)), nil)

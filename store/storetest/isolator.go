@@ -12,7 +12,6 @@ import (
 
 type isolatorTest struct {
 	indexTest
-	isolator store.Isolator
 }
 
 func onIsolator(f func(isolatorTest)) func(*testing.T, *world) {
@@ -21,13 +20,13 @@ func onIsolator(f func(isolatorTest)) func(*testing.T, *world) {
 		if !db.Isolates() {
 			t.Skip("the wrapped store is no store.Isolator")
 		}
-		f(isolatorTest{indexTest{j, optional[store.Indexer](j)}, db})
+		f(isolatorTest{indexTest{j}})
 	})
 }
 
 func (x isolatorTest) pageOf(q store.IndexRange) store.IndexRead {
 	q.Index = "plain"
-	rows, err := x.isolator.(store.Indexer).IndexRows(wait(x.t), x.ring, q)
+	rows, err := x.IndexRows(wait(x.t), x.ring, q)
 	x.equal(err, nil)
 	return store.IndexRead{Type: x.ring.Type, Range: q, Digest: store.DigestRows(rows)}
 }
@@ -38,7 +37,7 @@ func (x isolatorTest) commitEach(name string, read store.IndexRead, writes ...st
 		writes[i].Transaction, read.Write = fmt.Sprint(name, i), i
 		writes[i] = marked(writes[i], writes[i].Transaction, "committed")
 	}
-	return x.isolator.CommitAll(wait(x.t), store.Batch{Writer: name, Number: 1, Writes: writes, Reads: []store.IndexRead{read}})
+	return x.CommitAll(wait(x.t), store.Batch{Writer: name, Number: 1, Writes: writes, Reads: []store.IndexRead{read}})
 }
 
 func testCheckedReads(x isolatorTest) {

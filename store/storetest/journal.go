@@ -18,8 +18,7 @@ import (
 
 type journalTest struct {
 	*world
-	store.Journal
-	state  store.State
+	store.Store
 	ring   store.Ring
 	owner  store.Tenure
 	number int64
@@ -27,12 +26,7 @@ type journalTest struct {
 
 func onJournal(f func(*testing.T, *journalTest)) func(*testing.T, *world) {
 	return func(t *testing.T, w *world) {
-		s := w.open()
-		db, ok := s.(store.Journal)
-		if !ok {
-			t.Skip("the store has no journal")
-		}
-		j := &journalTest{world: w, Journal: db, state: s, ring: store.Ring{Cluster: "c", Type: "t"}}
+		j := &journalTest{world: w, Store: w.open(), ring: store.Ring{Cluster: "c", Type: "t"}}
 		j.owner = j.claim("1", 1)
 		f(t, j)
 	}
@@ -47,7 +41,7 @@ func (j *journalTest) equal(got, want any) {
 
 func (j *journalTest) claim(shard string, term uint64) store.Tenure {
 	t := store.Tenure{Shard: j.ring.Shard(shard), Epoch: store.Epoch{Term: term}}
-	j.equal(j.state.Claim(wait(j.t), t), nil)
+	j.equal(j.Claim(wait(j.t), t), nil)
 	return t
 }
 
@@ -159,7 +153,7 @@ func testRepeatedBatch(t *testing.T, j *journalTest) {
 // testAbandon sends the writes of a failed batch through another writer, and then delivers the
 // batch late.
 func testAbandon(t *testing.T, j *journalTest) {
-	s := optional[store.Splitter](j)
+	s := j.Store
 	b := store.Batch{Writer: "w/1", Number: 1, Writes: []store.Write{j.write("a", 0, 1), j.write("b", 0, 1)}}
 	for range 2 {
 		applied, err := s.Abandon(wait(t), b)
@@ -231,10 +225,10 @@ func testBatchedPuts(t *testing.T, j *journalTest) {
 			ctx, key := wait(t), fmt.Sprint(`'"\$1,`, i)
 			for at := range store.Revision(3) {
 				value := []byte(strings.Repeat(key, int(at)))
-				next, err := j.state.Put(ctx, j.owner, key, at, value)
-				_, conflict := j.state.Put(ctx, j.owner, key, at, []byte("other"))
-				_, fenced := j.state.Put(ctx, stale, key, 0, value)
-				e, _ := j.state.Get(ctx, j.owner.Shard, key)
+				next, err := j.Put(ctx, j.owner, key, at, value)
+				_, conflict := j.Put(ctx, j.owner, key, at, []byte("other"))
+				_, fenced := j.Put(ctx, stale, key, 0, value)
+				e, _ := j.Get(ctx, j.owner.Shard, key)
 				if next != at+1 || !bytes.Equal(e.Value, value) || !errors.Is(conflict, store.ErrConflict) || !errors.Is(fenced, store.ErrStaleEpoch) {
 					t.Errorf("put at %d = %d, %v; stored %q; old revision: %v; old epoch: %v", at, next, err, e.Value, conflict, fenced)
 				}

@@ -47,13 +47,13 @@ func testKeptKeys(j *inboxTest) {
 	}
 	expire("reply")
 	for i := range keys {
-		j.equal(j.in.RecordFailure(wait(j.t), "c", j.receive(strconv.Itoa(i)).Messages[0], true, 0), nil)
+		j.equal(j.RecordFailure(wait(j.t), "c", j.receive(strconv.Itoa(i)).Messages[0], true, 0), nil)
 	}
 	expire("reply")
-	letters, err := j.in.DeadLetters(wait(j.t), "c", 0, store.MaxPage)
+	letters, err := j.DeadLetters(wait(j.t), "c", 0, store.MaxPage)
 	j.equal(err, nil)
 	for _, l := range letters {
-		_, err := j.in.RemoveDeadLetter(wait(j.t), "c", l.ID, false, 0)
+		_, err := j.RemoveDeadLetter(wait(j.t), "c", l.ID, false, 0)
 		j.equal(err, nil)
 	}
 	expire("")

@@ -10,7 +10,7 @@ import (
 )
 
 func optional[I any](j *journalTest) I {
-	db, ok := j.Journal.(I)
+	db, ok := j.Store.(I)
 	if !ok {
 		j.t.Skipf("the store is not a %T", new(I))
 	}
@@ -27,7 +27,7 @@ func (j *journalTest) saved(entity string, after, seq, origin int64, data []byte
 // listed reads all entities in pages, and marks the deleted ones with a minus.
 func (j *journalTest) listed(limit int) (all string) {
 	for after := ""; ; {
-		page, err := optional[store.Lister](j).Entities(wait(j.t), j.ring, after, limit)
+		page, err := j.Entities(wait(j.t), j.ring, after, limit)
 		j.equal([]any{err, len(page) <= limit}, []any{nil, true})
 		for _, e := range page {
 			if all, after = all+" "+e.Key, e.Key; e.Deleted {
@@ -41,7 +41,7 @@ func (j *journalTest) listed(limit int) (all string) {
 }
 
 func testEntities(_ *testing.T, j *journalTest) {
-	db := optional[store.Lister](j)
+	db := j.Store
 	onlyResult := j.write("result", 0, 0)
 	onlyResult.Results = []store.Result{{Key: "k", TTL: time.Hour}}
 	j.equal(j.commit(onlyResult, j.saved("Z", 0, 1, 0, nil), j.write("é", 0, 1),
@@ -66,7 +66,6 @@ func testEntities(_ *testing.T, j *journalTest) {
 }
 
 func testExactIDs(_ *testing.T, j *journalTest) {
-	optional[store.Lister](j)
 	old := strings.Repeat("o", 600)
 	want := []string{`"quoted"`, "\x00\xff", strings.Repeat("a", store.PageBytes/2), strings.Repeat("b", store.PageBytes/2), strings.Repeat("c", 512), old}
 	for _, id := range want {
@@ -77,15 +76,15 @@ func testExactIDs(_ *testing.T, j *journalTest) {
 		j.equal(j.commit(w), nil)
 	}
 	want[5] = store.EntityKey(old)
-	ids, next, err := store.ListIDs(wait(j.t), j.state.(store.Store), j.ring, "", 10)
+	ids, next, err := store.ListIDs(wait(j.t), j.Store, j.ring, "", 10)
 	j.equal([]any{ids, err}, []any{want[:4], nil})
-	ids, next, err = store.ListIDs(wait(j.t), j.state.(store.Store), j.ring, next, 10)
+	ids, next, err = store.ListIDs(wait(j.t), j.Store, j.ring, next, 10)
 	j.equal([]any{ids, next, err}, []any{want[4:], "", nil})
 }
 
 func (j *journalTest) purge(now time.Time) (total int) {
 	for after := ""; ; {
-		next, purged, err := optional[store.Purger](j).Purge(wait(j.t), j.ring, after, 2, now)
+		next, purged, err := j.Purge(wait(j.t), j.ring, after, 2, now)
 		j.equal(err, nil)
 		if total, after = total+purged, next; next == "" {
 			return total
@@ -100,7 +99,6 @@ func (j *journalTest) floor(entity string) int64 {
 }
 
 func testPurge(_ *testing.T, j *journalTest) {
-	optional[store.Purger](j)
 	now := time.Now()
 	replied, named := j.saved("replied", 0, 4, 4, nil), j.saved("named", 0, 7, 7, store.PurgeTime(now))
 	replied.Results = []store.Result{{Key: "k", TTL: time.Hour}}
@@ -131,8 +129,7 @@ func testPurge(_ *testing.T, j *journalTest) {
 }
 
 func testPurgeRetains(_ *testing.T, j *journalTest) {
-	optional[store.Purger](j)
-	db, ctx := optional[store.Projections](j), wait(j.t)
+	db, ctx := j.Store, wait(j.t)
 	j.equal(db.RegisterProjection(ctx, store.Projection{ProjectionID: store.ProjectionID{Cluster: "c", Name: "p"}, Type: "t", Workers: 1}), nil)
 	deletion := j.saved("a", 0, 1, 1, nil)
 	deletion.Events = j.write("a", 0, 1).Events

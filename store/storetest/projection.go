@@ -11,17 +11,15 @@ import (
 
 type projectionTest struct {
 	*journalTest
-	store.Projections
 	reader store.Projection
 	worker store.Tenure
 }
 
 func onProjections(f func(*testing.T, *projectionTest)) func(*testing.T, *world) {
 	return onJournal(func(t *testing.T, j *journalTest) {
-		db := optional[store.Projections](j)
 		reader := store.Projection{ProjectionID: store.ProjectionID{Cluster: "c", Name: "p"}, Type: "t", Workers: 2}
-		j.equal(db.RegisterProjection(wait(t), reader), nil)
-		f(t, &projectionTest{j, db, reader, j.claim("worker", 1)})
+		j.equal(j.RegisterProjection(wait(t), reader), nil)
+		f(t, &projectionTest{j, reader, j.claim("worker", 1)})
 	})
 }
 

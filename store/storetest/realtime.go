@@ -4,13 +4,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/troupe-go/troupe/store"
 )
 
 // RunRealTime is [Run] for a driver whose goroutines cannot live in a synctest bubble. Its Harness
 // sets Advance instead of Tick. It leaves out the tests that need the process's clock to be virtual,
-// one that takes 10,000 leases, and those of locks if a [store.LockChecker] reports that it has none.
+// and one that takes 10,000 leases.
 func RunRealTime(t *testing.T, empty func(t testing.TB) Harness) {
 	leases := slices.DeleteFunc(ofLeases(), func(x test) bool {
 		return strings.HasPrefix(x.name, "Handle") || strings.HasPrefix(x.name, "DWN")
@@ -20,12 +18,6 @@ func RunRealTime(t *testing.T, empty func(t testing.TB) Harness) {
 	}
 	locks := slices.DeleteFunc(ofLocks(), func(x test) bool { return x.name == "LocksAsInMemory" || x.name == "SeatsInAStorm" })
 	for _, test := range locks {
-		t.Run(test.name, func(t *testing.T) {
-			w := newWorld(t, empty(t))
-			if s, ok := w.open().(store.LockChecker); ok && s.CheckLocks() != nil {
-				t.Skip("the store has no locks")
-			}
-			test.run(t, w)
-		})
+		t.Run(test.name, func(t *testing.T) { test.run(t, newWorld(t, empty(t))) })
 	}
 }

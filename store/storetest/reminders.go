@@ -6,9 +6,9 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// testReminderEdits tests store.Reminders.
+// testReminderEdits tests store.Inbox.
 func testReminderEdits(j *inboxTest) {
-	db := optional[store.Reminders](j.journalTest)
+	db := j.Store
 	ctx := wait(j.t)
 	data := func(page []store.Message, err error) (all []string) {
 		j.equal(err, nil)

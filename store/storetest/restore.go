@@ -55,7 +55,7 @@ func testCommitAfterTotalLoss(t *testing.T, j *journalTest) {
 }
 
 func testAbandonAfterLoss(t *testing.T, j *journalTest) {
-	db := optional[store.Splitter](j)
+	db := j.Store
 	j.wantApplied(j.batch("w", 1, 0, "a"))
 	restore := j.backUp()
 	j.wantApplied(j.batch("w", 2, 1, "b"))

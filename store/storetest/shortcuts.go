@@ -13,7 +13,7 @@ import (
 // lacksShortcut skips the test. It fails it for the memory store and PostgreSQL, which promise all shortcuts.
 func (j *journalTest) lacksShortcut(reason string) {
 	j.t.Helper()
-	driver, stores := reflect.Indirect(reflect.ValueOf(j.Journal)).Type(), reflect.TypeFor[store.Memory]().PkgPath()
+	driver, stores := reflect.Indirect(reflect.ValueOf(j.Store)).Type(), reflect.TypeFor[store.Memory]().PkgPath()
 	if driver.PkgPath() == stores || driver.PkgPath() == stores+"/postgres" {
 		j.t.Fatalf("%v has lost a shortcut: %s", driver, reason)
 	}
@@ -85,7 +85,6 @@ func testWriteWithoutALoad(t *testing.T, j *journalTest) {
 	wantConflict(create("a", 1))
 	wantConflict(create("deleted", 1))
 
-	optional[store.Purger](j)
 	j.equal(j.commit(create("b", 1)), nil)
 	j.equal(j.purge(time.Now()), 1)
 	j.number--

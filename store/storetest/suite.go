@@ -120,8 +120,8 @@ func ofLocks() []test {
 	}
 }
 
-// ofJournal lists the tests of store.Journal and of the optional interfaces that build on it. Each is
-// skipped for a store that lacks what it tests.
+// ofJournal lists the tests of store.Journal, Inbox, Indexer and Projections. A test of an optional
+// interface is skipped for a store that lacks it.
 func ofJournal() []test {
 	return []test{
 		{"JournalSnapshotsAndPruning", onJournal(testSnapshots)},
@@ -179,7 +179,7 @@ func ofJournal() []test {
 	}
 }
 
-// ofTransactions lists the tests of store.Transactor. They are skipped for other stores.
+// ofTransactions lists the tests of store.Journal.CommitAll.
 func ofTransactions() []test {
 	return []test{
 		{"TransactionBesideOwners", onTransactor(testBesideOwners)},

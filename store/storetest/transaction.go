@@ -15,16 +15,15 @@ import (
 type transactionTest struct {
 	*journalTest
 	other *journalTest
-	db    store.Transactor
+	db    store.Journal
 }
 
 func onTransactor(f func(transactionTest)) func(*testing.T, *world) {
 	return onJournal(func(_ *testing.T, j *journalTest) {
-		optional[store.Transactor](j)
 		other := new(*j)
 		other.ring.Type = "u"
 		other.owner = other.claim("1", 1)
-		f(transactionTest{j, other, j.open().(store.Transactor)})
+		f(transactionTest{j, other, j.open()})
 	})
 }
 
@@ -59,14 +58,14 @@ func testBesideOwners(x transactionTest) {
 	x.equal(errors.Is(x.commit(x.write("a", 11, 1)), store.ErrConflict), true)
 	x.equal(errors.Is(x.commit(x.saved("s", 11, 12, 0, nil)), store.ErrConflict), true)
 	x.equal([]any{x.heads("a"), x.heads("s")}, []any{[2]int64{12, 6}, [2]int64{12, 0}})
-	if _, ordersInCommit := x.Journal.(store.Cutter); ordersInCommit {
+	if _, ordersInCommit := x.Store.(store.Cutter); ordersInCommit {
 		events, err := x.ShardEvents(wait(x.t), x.owner.Shard, 0, store.MaxPage)
 		x.equal([]any{len(events), err}, []any{12, nil})
 		for _, e := range events {
 			x.equal(e.Position, e.Seq)
 		}
 	}
-	if w, ok := x.Journal.(store.Witness); ok {
+	if w, ok := x.Store.(store.Witness); ok {
 		last, err := w.LastBatch(wait(x.t), "t2")
 		x.equal([]any{last, err}, []any{int64(1), nil})
 	}
@@ -124,7 +123,7 @@ func testRaceWithAbort(x transactionTest) {
 }
 
 func testSwappedKeys(x transactionTest) {
-	in := indexTest{x.journalTest, optional[store.Indexer](x.journalTest)}
+	in := indexTest{x.journalTest}
 	x.equal(x.commit(in.indexed("ann", 0, uniqueEntries("a")), in.indexed("bob", 0, uniqueEntries("b"))), nil)
 	x.equal(x.commitAll("swap", in.indexed("ann", 1, uniqueEntries("b")), in.indexed("bob", 1, uniqueEntries("a"))), nil)
 	refused, _ := errors.AsType[store.Refusals](x.commitAll("take", x.other.write("ann", 0, 1), in.indexed("ann", 2, uniqueEntries("a"))))
@@ -133,7 +132,7 @@ func testSwappedKeys(x transactionTest) {
 }
 
 func testForeignReminder(x transactionTest) {
-	db := optional[store.Inbox](x.journalTest)
+	db := x.Store
 	remind := func(dues ...int64) store.Write {
 		w := x.write("a", 1, 0)
 		w.Mail.Cancels = []string{"r"}

@@ -96,10 +96,6 @@ const (
 type database interface {
 	store.Store
 	store.Arbiter
-	store.Inbox
-	store.Indexer
-	store.Lister
-	store.Splitter
 	store.Witness
 }
 

@@ -390,32 +390,6 @@ func TestARefusedLargeSnapshotFailsNoCommand(t *testing.T) {
 	}
 }
 
-// A plainJournal is no store.Splitter.
-type plainJournal struct {
-	store.Store
-	store.Transactor
-}
-
-func TestLargeSnapshotsInAStoreThatCannotAbandonABatch(t *testing.T) {
-	for _, options := range [][]entity.Option{nil, {entity.KeepEvents(10)}} {
-		synctest.Test(t, func(t *testing.T) {
-			db := newPagedStore(store.MaxPage)
-			db.refusal.Store(new(error(store.ErrUnknown)))
-			d := startDiaries(t, 1, plainJournal{db, db}, options...)
-			each(t, 300, 30, func(i int) error {
-				if i%100 == 0 {
-					return d.write("ann", entries{1000, 2000})
-				}
-				return d.write(nth(i), entries{N: 1})
-			})
-			d.wantReplay(3000, 3000)
-			db.refusal.Store(nil) // a store that can hold them gets them
-			d.must(d.write("ann", entries{N: 1000}))
-			d.wantReplay(4000, 0)
-		})
-	}
-}
-
 func TestALargeSnapshotUndoesNoDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := &database{Memory: store.NewMemory(), processor: make(chan struct{}, 1)}

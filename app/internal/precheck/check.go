@@ -20,7 +20,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/builds"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -40,7 +39,7 @@ var errOverdue = errors.New("it has not returned in time")
 
 type checker struct {
 	node    *troupe.Node
-	db      database
+	db      store.Store
 	log     *slog.Logger
 	history history
 	report  Report
@@ -59,9 +58,9 @@ type Options struct {
 func Run(ctx context.Context, cfg troupe.Config, o Options, join func(context.Context, *troupe.Node) error) (*Report, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	db, ok := cfg.Store.(database)
-	if !ok {
-		return nil, fmt.Errorf("it needs a store that can list entities and messages: %w", inbox.WithRemedy(errors.ErrUnsupported))
+	db := cfg.Store
+	if db == nil {
+		return nil, errors.New("it needs a store")
 	}
 	node, err := troupe.Start(ctx, troupe.Config{
 		Name: cfg.Name, Roles: cfg.Roles, DataCenter: cfg.DataCenter, MaxFrame: cfg.MaxFrame,

@@ -178,14 +178,13 @@ func (c *checker) checkShards(ctx context.Context) error {
 
 // checkProjections reports a projection that Join would refuse, and one that takes the place of another.
 func (c *checker) checkProjections(ctx context.Context) error {
-	db, ok := c.db.(store.Projections)
 	candidate := c.history.candidate
-	if !ok || len(candidate.Projections) == 0 {
+	if len(candidate.Projections) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, itemLimit)
 	defer cancel()
-	all, err := db.ListProjections(ctx, c.node.Name())
+	all, err := c.db.ListProjections(ctx, c.node.Name())
 	positions := map[string]int64{}
 	for _, stored := range all {
 		positions[stored.Name] = stored.Position

@@ -13,20 +13,12 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A database has the optional interfaces that a check needs.
-type database interface {
-	store.Store
-	store.Inbox
-	store.Lister
-	store.Reminders
-}
-
 // A readOnly is the store of the check's node. It reads histories and the lists of runs from the
 // database. Everything else, and so every write, goes to an empty store in memory.
 type readOnly struct {
 	*store.Memory
 	observe.DryRun
-	stored database
+	stored store.Store
 	abort  context.CancelCauseFunc
 }
 

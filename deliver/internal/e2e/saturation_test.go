@@ -21,7 +21,6 @@ import (
 // server takes them in order, and also executes one whose client has given up.
 type saturatedStore struct {
 	store.Store
-	store.Journal
 	batch.PerEntity
 	server   chan struct{} // of capacity 1
 	requests atomic.Int64
@@ -44,7 +43,7 @@ func (s *saturatedStore) Commit(ctx context.Context, b store.Batch) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", store.ErrUnknown, err)
 	}
-	return s.Journal.Commit(ctx, b)
+	return s.Store.Commit(ctx, b)
 }
 
 func (s *saturatedStore) request(ctx context.Context) {
@@ -73,7 +72,7 @@ func TestAnOverloadedPerEntityStoreGetsFewWritesTwice(t *testing.T) {
 		t.Run(fmt.Sprint(callers), func(t *testing.T) {
 			inBubble(t, func(a *app) {
 				memory := store.NewMemory()
-				db := &saturatedStore{Store: memory, Journal: memory, server: make(chan struct{}, 1)}
+				db := &saturatedStore{Store: memory, server: make(chan struct{}, 1)}
 				a.Cluster = troupetest.New(a.t, 1, func(n *troupe.Node) (*entity.Client[notes], error) { return a.typ.Join(n, a.sharding) },
 					func(_ int, c *troupe.Config) { c.Store = db })
 				call := func(id string, within time.Duration) {

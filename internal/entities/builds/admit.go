@@ -11,8 +11,6 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/storage/optional"
-	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 )
@@ -104,7 +102,7 @@ func (r *Recorder) hasData(ctx context.Context, refusal Refusal) (bool, error) {
 	if refusal.Projection == "" {
 		return hasEntities(ctx, r.node.Store(), store.Ring{Cluster: r.node.Name(), Type: refusal.Type})
 	}
-	all, err := optional.Of(r.node).Projections.ListProjections(ctx, r.node.Name())
+	all, err := r.node.Store().ListProjections(ctx, r.node.Name())
 	return slices.ContainsFunc(all, func(p store.ProjectionState) bool {
 		return p.Name == refusal.Projection && p.Mode != store.ProjectionRetired && p.Position > 0
 	}), err
@@ -115,10 +113,6 @@ func hasEntities(ctx context.Context, db store.Store, typ store.Ring) (found boo
 		found = true
 		return false
 	})
-	if errors.Is(err, store.ErrNoListing) { // the layout is stored once any entity has been loaded
-		layout, _, err := shardlayout.Read(ctx, db, typ)
-		return layout.Shards > 0, err
-	}
 	return found, err
 }
 

@@ -74,7 +74,7 @@ func compatible(commits []*commit) int {
 	}
 	for i, c := range commits {
 		fits := all.add(c)
-		if !fits || c.optional != commits[0].optional { // a batch is either given up or repeated as a whole
+		if !fits || c.optional != commits[0].optional { // a snapshot that the store cannot hold must not delay other writes
 			return max(i, 1)
 		}
 	}

@@ -70,9 +70,9 @@ type suspect struct {
 
 func newCommitter(j *Journal) *committer {
 	c, group := &committer{queue: &j.Admission.Store, suspects: map[entityName]suspect{}, orphans: map[string]int{}}, rand.Text()
-	splits, numbers := j.optional.Splitter != nil, j.optional.Witness != nil
+	numbers := j.optional.Witness != nil
 	least, processors := 1, runtime.GOMAXPROCS(0)
-	if !splits || !numbers { // the store's batches are no single transactions, or cannot be split
+	if !numbers { // the store's batches are no single transactions
 		least = 2
 	}
 	if batch.IsSerial(j.db) || batch.IsPerEntity(j.db) {
@@ -84,7 +84,7 @@ func newCommitter(j *Journal) *committer {
 		c.shared[i] = newWriter(j, c, fmt.Sprint(group, "/", i))
 	}
 	c.slow, c.retrying = []*writer{newWriter(j, c, group+"/slow")}, newWriter(j, c, group+"/retrying")
-	for splits && !numbers && len(c.slow) < maxAlone {
+	for !numbers && len(c.slow) < maxAlone {
 		c.slow = append(c.slow, newWriter(j, c, fmt.Sprint(group, "/slow", len(c.slow))))
 	}
 	c.solo = soloWriters{always: batch.IsPerEntity(j.db), group: group}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"strconv"
@@ -11,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -24,9 +22,6 @@ func (j *Journal) IDs(ctx context.Context, prefix, after string) iter.Seq2[strin
 		cursor, err := j.cursor(ctx, after)
 		if err == nil {
 			err = ScanIDs(ctx, j.node.Store(), j.ring, prefix, cursor, yield)
-		}
-		if errors.Is(err, store.ErrNoListing) {
-			err = inbox.WithRemedy(err)
 		}
 		if err != nil {
 			yield("", fmt.Errorf("list %s: %w", j.ring.Type, err))
@@ -136,7 +131,7 @@ func (s *stream) exactID(id string) []store.Result {
 	if !store.Hashed(s.entity) || store.EntityKey(id) != s.entity { // RecoverAs may be given another ID
 		return nil
 	}
-	if s.optional.Lister == nil || len(id) > store.MaxValue {
+	if len(id) > store.MaxValue {
 		return nil
 	}
 	return []store.Result{{Key: store.IDResult, Data: []byte(id), TTL: idTTL}}

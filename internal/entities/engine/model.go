@@ -77,7 +77,6 @@ type model struct {
 	events       map[string]Encoding
 	oldStates    map[string]Encoding
 	byType       map[reflect.Type]Encoding
-	purgeable    bool // the store can purge, and another node may have the option
 	sealer       *seal.Sealer
 	encodeExact  func(state any) ([]byte, error) // nil for a built-in codec
 	disambiguate func(state []byte) []byte

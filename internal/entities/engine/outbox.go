@@ -14,16 +14,15 @@ import (
 // An outbox collects a command's messages and reminder changes.
 type outbox struct {
 	sender    context.Context
-	began     int64                   // of the work that has made the call, or 0; see extension.BeganKey
-	service   *inbox.Service          // nil if the store has no inbox
-	canceller store.ReminderCanceller // nil unless such a store may still hold reminders
-	typ, id   string                  // of the entity; id is empty if it cannot receive messages
-	key       string                  // the command's idempotency key, or empty
-	alias     string                  // another spelling of that key, or empty
-	keyExpiry int64                   // of that key, in Unix microseconds
-	mail      store.Mail              // a cancelled reminder leaves a zero Message in its Outbox
-	reminders map[string]int          // each name in mail.Cancels, with its index in mail.Outbox or -1
-	sent      int                     // messages, without reminders
+	began     int64          // of the work that has made the call, or 0; see extension.BeganKey
+	service   *inbox.Service // nil if the node is no inbox.Node
+	typ, id   string         // of the entity; id is empty if it cannot receive messages
+	key       string         // the command's idempotency key, or empty
+	alias     string         // another spelling of that key, or empty
+	keyExpiry int64          // of that key, in Unix microseconds
+	mail      store.Mail     // a cancelled reminder leaves a zero Message in its Outbox
+	reminders map[string]int // each name in mail.Cancels, with its index in mail.Outbox or -1
+	sent      int            // messages, without reminders
 	bytes     int
 	large     bool  // see Tx.AllowLarge
 	err       error // fails the command
@@ -70,7 +69,7 @@ func (o *outbox) add(m store.Message) error {
 }
 
 func (o *outbox) cancel(name string) {
-	if o.service == nil && !o.cancelsWithoutInbox(name) {
+	if o.service == nil {
 		return
 	}
 	if o.reminders == nil {
@@ -82,11 +81,6 @@ func (o *outbox) cancel(name string) {
 		o.mail.Outbox[at] = store.Message{}
 	}
 	o.reminders[name] = -1
-}
-
-// cancelsWithoutInbox is false for a deletion, which such a store recognizes by itself.
-func (o *outbox) cancelsWithoutInbox(name string) bool {
-	return name != store.AllReminders && o.canceller != nil && o.canceller.CancelsReminders()
 }
 
 // reminder reports whether the command has set or cancelled a reminder, and returns the one it set.

@@ -33,7 +33,7 @@ func Deletion(t store.Tenure, id string, head int64) store.Write {
 
 // purge removes the rows of deleted entities until the node ends. The lease only avoids repeated
 // work: concurrent purges are safe.
-func (j *Journal) purge(db store.Purger) {
+func (j *Journal) purge(db store.Journal) {
 	var at purgeCursor
 	jobs.Job{Name: "purge", Every: expireEvery, Rest: 3, PerType: true}.Run(j.node, func(p *jobs.Pass) {
 		p.Exclusively("troupe.purge/"+j.ring.String(), purgeTurn, func() (pause time.Duration) {
@@ -55,7 +55,7 @@ type purgeCursor struct {
 }
 
 // purgeFrom works until the end of the type or of the turn. It returns the last error.
-func (j *Journal) purgeFrom(p *jobs.Pass, db store.Purger, at *purgeCursor) (failure error) {
+func (j *Journal) purgeFrom(p *jobs.Pass, db store.Journal, at *purgeCursor) (failure error) {
 	for end := time.Now().Add(purgeTurn); time.Now().Before(end) && j.ctx.Err() == nil; {
 		var next string
 		var purged int

@@ -19,7 +19,7 @@ type stream struct {
 	entity     string // see store.EntityKey
 	pruned     int64  // events up to here are known to be deleted
 	generation uint32 // in which the entity was loaded; see rewinds
-	purgeable  bool   // the last stored change is a deletion, and the store can purge
+	purgeable  bool   // the last stored change is a deletion
 	hasOrphan  bool   // a cleanup or a snapshot that nobody waits for may be in flight; see awaitOrphan
 
 	// These belong to the Entity, which would be larger with them.
@@ -95,7 +95,7 @@ func (s *stream) conclude(ctx context.Context, c *commit, err error) error {
 	}
 	s.pruned = max(s.pruned, w.Prune)
 	if w.Snapshot != nil && w.Snapshot.Origin == w.Head() {
-		s.purgeable = s.model.purgeable
+		s.purgeable = true
 	} else if w.Head() > w.After {
 		s.purgeable = false
 	}

@@ -181,17 +181,11 @@ func (w *writer) attempt(group []*commit, b store.Batch, timeout time.Duration) 
 	}
 	began := time.Now()
 	var err error
+	b.Timeout = timeout
 	if group[0].isTransaction() {
-		b.Timeout = timeout
-		err = w.commitOnce(b, w.journal.optional.Transactor.CommitAll)
-	} else if splitter := w.journal.optional.Splitter; splitter != nil {
-		b.Timeout = timeout
-		err = w.commitOrAbandon(splitter, b)
-	} else if group[0].optional { // if a snapshot is applied late, it is still valid, or else refused for its After
-		b.Timeout = timeout
-		err = w.commitOnce(b, w.journal.db.Commit)
+		err = w.commitTransactions(b)
 	} else {
-		err = w.repeat(b)
+		err = w.commitOrAbandon(b)
 	}
 	now := time.Now()
 	if err != nil {
@@ -205,9 +199,9 @@ func (w *writer) attempt(group []*commit, b store.Batch, timeout time.Duration) 
 	return nil
 }
 
-// commitOnce makes one attempt. After an unknown outcome the writer takes a new name, as the store requires.
-func (w *writer) commitOnce(b store.Batch, commit func(context.Context, store.Batch) error) error {
-	err := w.request(b, commit)
+// commitTransactions makes one attempt. After an unknown outcome the writer takes a new name, as the store requires.
+func (w *writer) commitTransactions(b store.Batch) error {
+	err := w.request(b, w.journal.db.CommitAll)
 	if err == nil || store.Refused(err) {
 		return err
 	}
@@ -243,7 +237,7 @@ func (w *writer) nextBatch(group []*commit) store.Batch {
 	return b
 }
 
-func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
+func (w *writer) commitOrAbandon(b store.Batch) error {
 	began := time.Now()
 	cause := w.request(b, w.journal.db.Commit)
 	took := time.Since(began)
@@ -258,7 +252,7 @@ func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
 	var applied bool
 	err := w.journal.retry(func(ctx context.Context) (err error) {
 		began = time.Now()
-		applied, err = db.Abandon(ctx, b)
+		applied, err = w.journal.db.Abandon(ctx, b)
 		return err
 	}, w.failing)
 	if err == nil && !w.solo && !w.committer.solo.always { // Abandon changes no entity, so it shows whether every commit is slow

@@ -52,7 +52,7 @@ type storedTypes struct {
 
 // StartAudit starts the audit, also on a node that opens no type. It can be repeated.
 func (s *Service) StartAudit() {
-	if s.link.node == nil || s.optional.Reminders == nil || s.contacts != nil {
+	if s.link.node == nil || s.contacts != nil {
 		return
 	}
 	s.audit.start.Do(func() {
@@ -167,7 +167,7 @@ func (a *audit) scan(p *jobs.Pass, limit int) (r auditResult, _ error) {
 	s, types, tasks := a.service, map[string]bool{}, orphanedTasks{}
 	for after := (store.Position{}); limit > 0 && !r.complete; {
 		page, err := s.page(p, "audit", func(ctx context.Context) ([]store.Message, error) {
-			return s.optional.Reminders.Messages(ctx, s.cluster, after, min(limit, store.MaxPage))
+			return s.db.Messages(ctx, s.cluster, after, min(limit, store.MaxPage))
 		})
 		if err != nil {
 			return r, err

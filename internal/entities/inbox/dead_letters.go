@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -76,10 +75,6 @@ func (s *Service) examine(ctx context.Context, dead store.Message) (letter, erro
 		return l, nil
 	}
 	page, err := s.listReminders(ctx, dead.Type, dead.Entity, dead.Reminder, 1)
-	if errors.Is(err, ErrNoReminders) {
-		l.Repeat = "" // so that the missing row proves nothing
-		return l, nil
-	}
 	if len(page) > 0 && page[0].Reminder == dead.Reminder {
 		l.reminder = page[0]
 	}
@@ -105,10 +100,8 @@ func (s *Service) remove(ctx context.Context, l letter, retry bool) error {
 	}
 	defer s.scanner.letters.Invalidate()
 	changesReminder := l.tracked() && !l.cancelled() && (retry || l.reminder.Due == parked)
-	if changesReminder && s.optional.ReminderRetrier != nil {
-		if err := s.removeWithReminder(ctx, l, retry); !errors.Is(err, errors.ErrUnsupported) {
-			return err
-		}
+	if changesReminder {
+		return s.removeWithReminder(ctx, l, retry)
 	}
 	if retry && hasAmbiguousKey(&l.Message) {
 		if err := s.resend(ctx, &l.Message); err != nil {
@@ -140,7 +133,7 @@ func (s *Service) removeWithReminder(ctx context.Context, l letter, retry bool) 
 	if l.Repeat != "" { // its next occurrence follows from that time
 		l.reminder.Error = note.Note{Scheduled: Scheduled(&l.Message)}.String()
 	}
-	found, err := s.optional.ReminderRetrier.RetryReminder(ctx, s.cluster, l.ID, l.reminder, due)
+	found, err := s.db.RetryReminder(ctx, s.cluster, l.ID, l.reminder, due)
 	if err != nil || found {
 		return err
 	}

@@ -85,12 +85,9 @@ func (s *Service) Reminder(ctx context.Context, typ, entity, name string) (store
 }
 
 func (s *Service) listReminders(ctx context.Context, typ, entity, from string, limit int) ([]store.Message, error) {
-	if s.optional.Reminders == nil {
-		return nil, ErrNoReminders
-	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	page, err := s.optional.Reminders.Reminders(ctx, store.Ring{Cluster: s.cluster, Type: typ}, entity, from, limit)
+	page, err := s.db.Reminders(ctx, store.Ring{Cluster: s.cluster, Type: typ}, entity, from, limit)
 	if store.Refused(err) {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*
 				return err
 			}
 		}
-		if !more || s.optional.Reminders == nil {
+		if !more {
 			return nil
 		}
 		page, err = s.immediateAfter(page[len(page)-1].Position)
@@ -62,7 +62,7 @@ func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*
 // immediateAfter returns a page of all entities' immediate messages.
 func (s *Service) immediateAfter(after store.Position) (page []store.Message, err error) {
 	err = s.request("list messages", func(ctx context.Context) (err error) {
-		page, err = s.optional.Reminders.Messages(ctx, s.cluster, after, store.MaxPage)
+		page, err = s.db.Messages(ctx, s.cluster, after, store.MaxPage)
 		return err
 	})
 	return slices.DeleteFunc(page, func(m store.Message) bool { return m.Due != 0 }), err

@@ -9,7 +9,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -98,7 +97,7 @@ func statusOf(typ string, s *stored, v *troupe.View) Status {
 }
 
 func existing(ctx context.Context, n *troupe.Node, typ, name string) (s stored, err error) {
-	if optional.Of(n).Indexer != nil {
+	if n.Store() != nil {
 		s, err = catalogOf(n, typ).get(ctx, name)
 	}
 	if err == nil && !s.exists {
@@ -148,7 +147,7 @@ func dropPart(ctx context.Context, n *troupe.Node, typ, name string) (done bool,
 		s.progress = progress{Phase: phaseDropping, Since: time.Now()}
 		return false, records.put(ctx, s)
 	}
-	done, err = optional.Of(n).Indexer.DropIndex(ctx, store.Ring{Cluster: n.Name(), Type: typ}, name, store.MaxPage)
+	done, err = n.Store().DropIndex(ctx, store.Ring{Cluster: n.Name(), Type: typ}, name, store.MaxPage)
 	if err != nil || !done {
 		return false, err
 	}

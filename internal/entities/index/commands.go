@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -25,13 +24,10 @@ type Commands struct {
 // A Baseline has an entity's entries before a command. Those that are zero are unknown, and are all written.
 type Baseline []computed
 
-// newCommands takes a store.Indexer.
-func newCommands(db *optional.Interfaces, r store.Ring, declared []*Definition) *Commands {
-	c := &Commands{declared: declared, store: db.Store, ring: r}
-	c.owners.open(db.Store, r, db.Indexer.KeyOwners)
-	if reader := db.EntryReader; reader != nil {
-		c.stored.open(db.Store, r, reader.EntriesOf)
-	}
+func newCommands(db store.Store, r store.Ring, declared []*Definition) *Commands {
+	c := &Commands{declared: declared, store: db, ring: r}
+	c.owners.open(db, r, db.KeyOwners)
+	c.stored.open(db, r, db.EntriesOf)
 	return c
 }
 

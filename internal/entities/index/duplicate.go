@@ -60,8 +60,8 @@ func (c *Commands) Refused(id string, keys []store.UniqueKey) error {
 func rejection(db store.Store, r store.Ring, keys []store.UniqueKey, replaced func(k store.UniqueKey, owner string) bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), compareTimeout)
 	defer cancel()
-	if indexer, ok := db.(store.Indexer); ok && keys[0].Index != keys[len(keys)-1].Index {
-		owners, _ := indexer.KeyOwners(ctx, r, keys) // without them, the error names each possible index
+	if keys[0].Index != keys[len(keys)-1].Index {
+		owners, _ := db.KeyOwners(ctx, r, keys) // without them, the error names each possible index
 		for i, owner := range owners {
 			if owner != "" && !replaced(keys[i], owner) {
 				keys = keys[i : i+1]

@@ -12,10 +12,8 @@ import (
 type Guard struct {
 	catalog  catalog
 	declared []*Definition
-	turn     chan struct{} // a semaphore
-	// cannotRemove means that the store is no Indexer, although that of another node may be.
-	cannotRemove bool
-	removals     atomic.Pointer[[]store.IndexEntries] // nil until the check has succeeded
+	turn     chan struct{}                        // a semaphore
+	removals atomic.Pointer[[]store.IndexEntries] // nil until the check has succeeded
 }
 
 // Before returns an owner whose claim follows the check.
@@ -79,9 +77,6 @@ func (g *Guard) check(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-	}
-	if g.cannotRemove {
-		removals = nil
 	}
 	g.removals.Store(&removals)
 	return nil

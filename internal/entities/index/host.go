@@ -3,7 +3,6 @@ package index
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -12,8 +11,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
@@ -33,15 +30,11 @@ func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 	ring := store.Ring{Cluster: n.Name(), Type: typ}
 	records := newCatalog(n.Store(), ring)
 	h := &Host{node: n, Guard: &Guard{catalog: records, declared: declared, turn: make(chan struct{}, 1)}}
-	db := optional.Of(n).Indexer
+	db := n.Store()
 	if len(declared) == 0 {
-		h.Guard.cannotRemove = db == nil
 		return h, nil
 	}
-	if db == nil {
-		return nil, fmt.Errorf("%v: the store has no indexes: %w", declared[0], inbox.WithRemedy(errors.ErrUnsupported))
-	}
-	h.Commands = newCommands(optional.Of(n), ring, declared)
+	h.Commands = newCommands(db, ring, declared)
 	cursors := &Cursors{catalog: newCatalog(n.Store(), store.Ring{Cluster: n.Name(), Type: "troupe.cursors"})}
 	for _, d := range declared {
 		if err := errors.Join(checkSecret(d), checkClearKeys(d)); err != nil {
@@ -49,7 +42,7 @@ func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 		}
 		log := n.Log().With(slog.String("type", typ), slog.String("index", d.Name))
 		b := &builder{of: d, catalog: records, log: log, woken: make(chan struct{}, 1), moved: make(chan struct{}, 1)}
-		b.pass = pass{db: db, store: n.Store(), ring: ring, of: d, commands: h.Commands}
+		b.pass = pass{db: db, ring: ring, of: d, commands: h.Commands}
 		b.publish(observation{progress: progress{Since: time.Now()}})
 		h.readers = append(h.readers, &Reader{d, db, ring, b, cursors})
 	}

@@ -2,7 +2,6 @@ package index
 
 import (
 	"context"
-	"errors"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
@@ -37,9 +36,6 @@ func (q *lookups[K, V]) open(db store.Store, r store.Ring, read func(context.Con
 }
 
 func (q *lookups[K, V]) get(ctx context.Context, keys ...K) ([]V, error) {
-	if q.queue.Run == nil {
-		return nil, errors.ErrUnsupported
-	}
 	l := &lookup[K, V]{keys: keys}
 	if err := q.queue.Do(ctx, l, len(keys)*store.MaxIndexValue); err != nil {
 		return nil, err

@@ -35,8 +35,7 @@ type Entities struct {
 
 // A pass does the work of a build, one page at a time.
 type pass struct {
-	db       store.Indexer
-	store    store.Store // the same
+	db       store.Store
 	ring     store.Ring
 	of       *Definition
 	commands *Commands
@@ -66,7 +65,7 @@ func (p pass) next(ctx context.Context, from progress) (next page, err error) {
 	case phaseRows:
 		return p.orphans(ctx, from)
 	case phaseEntities:
-		next.ids, next.entity, err = store.ListIDs(ctx, p.store, p.ring, from.Entity, store.MaxPage)
+		next.ids, next.entity, err = store.ListIDs(ctx, p.db, p.ring, from.Entity, store.MaxPage)
 	case phaseFailures, phaseReady:
 		next.ids = idsOf(from.Failures)
 	default:

@@ -15,7 +15,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -62,7 +61,7 @@ type finder struct {
 // after the loss of a member, and otherwise at an interval. c needs only Node, Type and Locate.
 func FindMarkers(n *troupe.Node, c Config, every time.Duration, requested chan struct{}, found func(id string)) {
 	f := &finder{
-		Config: c, db: optional.Of(n).Inbox, every: every, requested: requested, scanning: func() {},
+		Config: c, db: n.Store(), every: every, requested: requested, scanning: func() {},
 		members: func() []int64 { return live(n.View()) },
 		found: func(id string) bool {
 			found(id)

@@ -23,7 +23,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -46,7 +45,7 @@ type Node interface{ inbox.Node }
 
 // A Config describes the work of one entity type on one node.
 type Config struct {
-	Node     Node // its store must be a store.Inbox
+	Node     Node // it must have a store
 	Type     string
 	Parallel int
 	// Locate is shard.Local.Locate.
@@ -142,7 +141,7 @@ func New(c Config) *Runner {
 	r.started = time.Now().UnixMicro()
 	r.working, r.interrupt = context.WithCancelCause(context.Background())
 	r.Permits = newPermits(r)
-	r.finder = finder{Config: c, db: optional.Of(c.Node).Inbox, every: scanEvery, requested: make(chan struct{}, 1), found: r.found, members: r.members}
+	r.finder = finder{Config: c, db: c.Node.Store(), every: scanEvery, requested: make(chan struct{}, 1), found: r.found, members: r.members}
 	r.finder.isKnown, r.finder.claimants, r.finder.rerouted = r.isKnown, new(syncmap.Map), make(chan struct{}, 1)
 	r.finder.scanning = func() { r.Permits.dropIf(r.moved) }
 	return r

@@ -23,21 +23,19 @@ func (l calls) CommitAll(ctx context.Context, b store.Batch) error {
 func (calls) Close() error { return nil }
 
 func (l calls) LastBatch(ctx context.Context, writer string) (int64, error) {
-	return get(ctx, l.Store, Read, func(ctx context.Context, db *Database) (int64, error) { return db.LastBatch(ctx, writer) })
+	return get(ctx, l.Store, Read, func(ctx context.Context, _ store.Store) (int64, error) { return l.conn.db.LastBatch(ctx, writer) })
 }
 
 func (l calls) EventTimes(ctx context.Context, r store.Ring, at []store.Offset) ([]store.EventTime, error) {
-	return get(ctx, l.Store, Read, func(ctx context.Context, db *Database) ([]store.EventTime, error) { return db.EventTimes(ctx, r, at) })
-}
-
-func (l calls) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
-	return get(ctx, l.Store, Read, func(ctx context.Context, db *Database) ([]store.ShardKey, error) { return db.SampleKeys(ctx, r, after) })
+	return get(ctx, l.Store, Read, func(ctx context.Context, _ store.Store) ([]store.EventTime, error) {
+		return l.conn.db.EventTimes(ctx, r, at)
+	})
 }
 
 // Exchange springs no trap, since a trap is meant for the few writes that hold data.
 func (l calls) Exchange(ctx context.Context, mailbox, cursor string, out map[string][]byte) ([][]byte, string, error) {
-	p, err := get(ctx, l.Store, exchange, func(ctx context.Context, db *Database) (pair[[][]byte, string], error) {
-		return pairOf(db.Exchange(ctx, mailbox, cursor, out))
+	p, err := get(ctx, l.Store, exchange, func(ctx context.Context, _ store.Store) (pair[[][]byte, string], error) {
+		return pairOf(l.conn.db.Exchange(ctx, mailbox, cursor, out))
 	})
 	return p.first, p.second, err
 }

@@ -9,26 +9,13 @@ type Interfaces struct {
 	node  Node
 	Store store.Store
 
-	Arbiter           store.Arbiter
-	BacklogCounter    store.BacklogCounter
-	Confirmer         store.Confirmer
-	DeadLetterEraser  store.DeadLetterEraser
-	EntryReader       store.EntryReader
-	FeedLocator       store.FeedLocator
-	Inbox             store.Inbox
-	Indexer           store.Indexer
-	Isolator          store.Isolator
-	Journal           store.Journal
-	Lister            store.Lister
-	Projections       store.Projections
-	Purger            store.Purger
-	ReminderCanceller store.ReminderCanceller
-	ReminderRetrier   store.ReminderRetrier
-	Reminders         store.Reminders
-	Splitter          store.Splitter
-	Transactor        store.Transactor
-	Vacuumed          store.Vacuumed
-	Witness           store.Witness
+	Arbiter        store.Arbiter
+	BacklogCounter store.BacklogCounter
+	Confirmer      store.Confirmer
+	FeedLocator    store.FeedLocator
+	Isolator       store.Isolator
+	Vacuumed       store.Vacuumed
+	Witness        store.Witness
 
 	DeferredFeeds DeferredFeeds // a part of the store, unlike the others
 }
@@ -65,21 +52,8 @@ func resolve(n Node) *Interfaces {
 	all.Arbiter, _ = db.(store.Arbiter)
 	all.BacklogCounter, _ = db.(store.BacklogCounter)
 	all.Confirmer, _ = db.(store.Confirmer)
-	all.DeadLetterEraser, _ = db.(store.DeadLetterEraser)
-	all.EntryReader, _ = db.(store.EntryReader)
 	all.FeedLocator, _ = db.(store.FeedLocator)
-	all.Inbox, _ = db.(store.Inbox)
-	all.Indexer, _ = db.(store.Indexer)
 	all.Isolator, _ = db.(store.Isolator)
-	all.Journal, _ = db.(store.Journal)
-	all.Lister, _ = db.(store.Lister)
-	all.Projections, _ = db.(store.Projections)
-	all.Purger, _ = db.(store.Purger)
-	all.ReminderCanceller, _ = db.(store.ReminderCanceller)
-	all.ReminderRetrier, _ = db.(store.ReminderRetrier)
-	all.Reminders, _ = db.(store.Reminders)
-	all.Splitter, _ = db.(store.Splitter)
-	all.Transactor, _ = db.(store.Transactor)
 	all.Vacuumed, _ = db.(store.Vacuumed)
 	all.Witness, _ = db.(store.Witness)
 	if d, ok := db.(interface{ deferredFeeds() DeferredFeeds }); ok {

@@ -17,16 +17,9 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A Store is what the tests need of a database.
-type Store interface {
-	store.Store
-	store.Inbox
-	store.Reminders
-}
-
 // An expiringStore lets the keys of the entity "ann" expire in a second, and can make messages three days older.
 type expiringStore struct {
-	Store
+	store.Store
 	agedUntil atomic.Int64 // applies to the keyed messages that were sent before this time
 }
 
@@ -56,7 +49,7 @@ func (s *expiringStore) Receive(ctx context.Context, r store.Ring, ids []string,
 // RunOutage lets a repeated payment, and the dead letter of another, wait until their keys have expired. An erasure
 // of another entity is retried with one key across the same outage. A new payment waits just as long. Each payment
 // must be applied once.
-func RunOutage(t *testing.T, database Store) {
+func RunOutage(t *testing.T, database store.Store) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	is := func(err, want error) {

@@ -14,7 +14,7 @@ import (
 // A keyHolder is one entity of a store that keeps keys.
 type keyHolder struct {
 	t      *testing.T
-	db     Store
+	db     store.Store
 	tenure store.Tenure
 	entity string
 }
@@ -57,7 +57,7 @@ func (h keyHolder) expect(key, data string, from time.Time, ttl time.Duration) {
 
 // RunKeptKeys checks, for keys in many scripts, that a waiting message keeps its key's result and no other, that the
 // result's original expiry stays known, and that it can be replaced. The store must be empty.
-func RunKeptKeys(t *testing.T, db Store) {
+func RunKeptKeys(t *testing.T, db store.Store) {
 	h := keyHolder{t: t, db: db, tenure: store.Tenure{Shard: store.Shard{Cluster: "c", Type: "t", ID: "0"}, Epoch: store.Epoch{Term: 1, N: 1}}}
 	h.check(db.Claim(t.Context(), h.tenure))
 	keys := []string{

@@ -97,7 +97,7 @@ func (p population) fill() {
 var populationRing = store.Ring{Cluster: "bad-records", Type: "stored"}
 
 func (p population) snapshot(id string) store.Snapshot {
-	found, err := p.db.(store.Journal).Load(p.t.Context(), populationRing, []store.Query{{Entity: id, Limit: 1, Snapshot: true}})
+	found, err := p.db.Load(p.t.Context(), populationRing, []store.Query{{Entity: id, Limit: 1, Snapshot: true}})
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func (p population) overwriteDamaged(s store.Snapshot) {
 	if stale, ok := errors.AsType[*store.StaleEpochError](err); ok {
 		w.Tenure.Epoch = stale.Highest
 	}
-	p.check(p.db.(store.Journal).Commit(p.t.Context(), store.Batch{Writer: "operator", Number: s.Seq, Writes: []store.Write{w}}))
+	p.check(p.db.Commit(p.t.Context(), store.Batch{Writer: "operator", Number: s.Seq, Writes: []store.Write{w}}))
 }
 
 func (p population) edit(ctx context.Context, id func(n int) string) {

@@ -91,7 +91,7 @@ func (s *Store) Pending(ctx context.Context, cluster string, after store.Positio
 // Scans returns how often nodes have looked for due messages. That may cause further requests.
 func (s *Store) Scans() int64 { return s.scans.Load() }
 
-// Reminders implements store.Reminders.
+// Reminders implements store.Inbox.
 func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
 	s.record("reminders", r)
 	return s.Memory.Reminders(ctx, r, entity, from, limit)

@@ -16,7 +16,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -123,8 +122,8 @@ func (f Failure) MayContain(text string) bool {
 // addFailures reads the failures of consecutive markers, which are given with the latest first. It leaves out those that it
 // cannot get from one page of whole messages.
 func (l Listing) addFailures(ctx context.Context, entries []Entry) error {
-	db := optional.Of(l.node).Reminders
-	if db == nil || len(entries) == 0 || entries[0].Status != runlog.StatusFailed || l.only != nil {
+	db := l.node.Store()
+	if len(entries) == 0 || entries[0].Status != runlog.StatusFailed || l.only != nil {
 		return nil
 	}
 	after := store.Position{Due: Marker(l.typ, runlog.StatusFailed).UnixMicro(), ID: entries[len(entries)-1].Cursor - 1}
@@ -177,10 +176,7 @@ func RestartRecord(id string, h *runlog.History, seq int64) (name, metadata stri
 
 // Restarts returns up to limit restarts of the runs with an ID, the latest first.
 func (l Listing) Restarts(ctx context.Context, id string, limit int) (all []Restart, _ error) {
-	db := optional.Of(l.node).Reminders
-	if db == nil {
-		return nil, nil
-	}
+	db := l.node.Store()
 	found, err := db.Reminders(ctx, store.Ring{Cluster: l.node.Name(), Type: l.typ}, id, RestartMarker, limit)
 	for _, m := range found {
 		if strings.HasPrefix(m.Reminder, RestartMarker) {

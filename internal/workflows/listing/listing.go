@@ -87,7 +87,7 @@ func (l Listing) PageOf(ctx context.Context, status runlog.Status, after int64, 
 		return slices.DeleteFunc(slices.Clone(l.only[status]), func(e Entry) bool { return e.Cursor <= after }), -1, nil
 	}
 	due := Marker(l.typ, status).UnixMicro()
-	found, err := optional.Of(l.node).Inbox.Pending(ctx, l.node.Name(), store.Position{Due: due, ID: after}, due, limit)
+	found, err := l.node.Store().Pending(ctx, l.node.Name(), store.Position{Due: due, ID: after}, due, limit)
 	next = -1
 	if len(found) == limit {
 		next = found[len(found)-1].ID
@@ -108,7 +108,7 @@ func (l Listing) PageOf(ctx context.Context, status runlog.Status, after int64, 
 func (l Listing) CountUnfinished(ctx context.Context) (count int, first string, _ error) {
 	after, until := store.Position{Due: Marker(l.typ, runlog.StatusRunning).UnixMicro()}, Marker(l.typ, runlog.StatusStalled).UnixMicro()
 	for {
-		page, err := optional.Of(l.node).Inbox.Pending(ctx, l.node.Name(), after, until, store.MaxPage)
+		page, err := l.node.Store().Pending(ctx, l.node.Name(), after, until, store.MaxPage)
 		for _, m := range page {
 			after = m.Position
 			if m.Type == l.typ {
@@ -227,7 +227,7 @@ func (l Listing) WithStarts(ctx context.Context, entries []Entry) ([]Entry, erro
 	for i, e := range entries {
 		queries[i] = store.Query{Entity: store.EntityKey(e.ID), Limit: 1, Snapshot: true}
 	}
-	found, err := optional.Of(l.node).Journal.Load(ctx, store.Ring{Cluster: l.node.Name(), Type: l.typ}, queries)
+	found, err := l.node.Store().Load(ctx, store.Ring{Cluster: l.node.Name(), Type: l.typ}, queries)
 	for i := 0; err == nil && i < len(entries); i++ {
 		if events := found[i].Events; len(events) > 0 { // otherwise it was deleted meanwhile
 			var first runlog.StoredEvent

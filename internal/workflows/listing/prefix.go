@@ -3,11 +3,9 @@ package listing
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
 )
@@ -22,10 +20,10 @@ const (
 const maxLookups = 250
 
 // lookUp returns the markers of the runs with a prefix, by status and in the order of their cursors. It returns nil
-// if they are too many, or if the store cannot list IDs.
+// if they are too many.
 func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]Entry, error) {
-	db := optional.Of(l.node).Reminders
-	if db == nil || prefix == "" {
+	db := l.node.Store()
+	if prefix == "" {
 		return nil, nil
 	}
 	ring := store.Ring{Cluster: l.node.Name(), Type: l.typ}
@@ -34,7 +32,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 		ids = append(ids, id)
 		return len(ids) <= maxLookups
 	})
-	if len(ids) > maxLookups || errors.Is(err, store.ErrNoListing) {
+	if len(ids) > maxLookups {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
@@ -59,7 +57,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 }
 
 // markersOf returns a run's markers, and perhaps another of its reminders. Postponed signals sort between the markers.
-func markersOf(ctx context.Context, db store.Reminders, ring store.Ring, id string) ([]store.Message, error) {
+func markersOf(ctx context.Context, db store.Inbox, ring store.Ring, id string) ([]store.Message, error) {
 	first, err := db.Reminders(ctx, ring, id, FailingMarker, 1)
 	if err != nil || len(first) == 0 || first[0].Reminder >= StatusMarker {
 		return first, err

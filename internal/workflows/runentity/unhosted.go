@@ -14,7 +14,6 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -32,7 +31,7 @@ const (
 // ExpireRemoved has a node delete the overdue runs of workflows that its service no longer declares.
 func ExpireRemoved(n *troupe.Node) {
 	listing.WatchRemoved(n, func(p *jobs.Pass, typ string) error {
-		u := unhostedRuns{node: n, pass: p, db: optional.Of(n).Inbox, ring: store.Ring{Cluster: n.Name(), Type: typ}, writer: rand.Text()}
+		u := unhostedRuns{node: n, pass: p, db: n.Store(), ring: store.Ring{Cluster: n.Name(), Type: typ}, writer: rand.Text()}
 		return u.expire()
 	})
 }
@@ -45,7 +44,7 @@ func ExpireRemoved(n *troupe.Node) {
 type unhostedRuns struct {
 	node    *troupe.Node
 	pass    *jobs.Pass
-	db      store.Inbox
+	db      store.Store
 	ring    store.Ring
 	writer  string
 	batches int64

@@ -15,12 +15,8 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// withoutWitness has the features of a store that cannot notice a restore.
-type withoutWitness interface {
-	store.Store
-	store.Journal
-	store.Projections
-}
+// withoutWitness is a store that cannot notice a restore.
+type withoutWitness struct{ store.Store }
 
 // The store goes back to a time before ten orders that the read model has, and fifteen new ones follow.
 func TestProjectionIsStuckUntilRebuiltAfterOnlyTheStoreIsRestored(t *testing.T) {
@@ -38,7 +34,7 @@ func TestProjectionIsStuckUntilRebuiltAfterOnlyTheStoreIsRestored(t *testing.T) 
 				config := projection.Config{Workers: 1, Handler: projection.ExactlyOnce(db, addSales, clearSales)}
 				var lost, restored store.Store = store.NewMemory(), store.NewMemory()
 				if c.noWitness {
-					restored = struct{ withoutWitness }{store.NewMemory()}
+					restored = withoutWitness{store.NewMemory()}
 				}
 				cluster := start(t, 1, lost, config)
 				cluster.App(0).sellIn(t, 1, 10)
@@ -112,7 +108,7 @@ func storedTimes(t *testing.T, db *sql.DB) int {
 func TestAllTimesAreKeptIfCommitsMayHaveNoCommonOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, s := openSales(t), store.NewMemory()
-		a := start(t, 1, struct{ withoutWitness }{s}, projection.Config{Workers: 1, Handler: projection.ExactlyOnce(db, addSales, nil)}).App(0)
+		a := start(t, 1, withoutWitness{s}, projection.Config{Workers: 1, Handler: projection.ExactlyOnce(db, addSales, nil)}).App(0)
 		a.sellIn(t, 100, 1)
 		a.catchUp(t)
 		equal(t, storedTimes(t, db), len(must(s.Offsets(t.Context(), must(a.Status(t.Context())).ProjectionID))))

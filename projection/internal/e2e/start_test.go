@@ -177,7 +177,7 @@ func TestAProjectionReportsOnlyThePrunedEventsThatItHasMissed(t *testing.T) {
 		check(early.Resume(t.Context()))
 		want(early, false)
 		equal(t, handled.Load(), 2640)
-		must(s.(store.Projections).ReleaseEvents(t.Context(), c.App(0).client.Feed().Ring(), 5000))
+		must(s.ReleaseEvents(t.Context(), c.App(0).client.Feed().Ring(), 5000))
 
 		atEnd := joinOn(c, 0, projection.Config{Name: "end", StartAtEnd: true, Handler: counting(&handled)})
 		ringAll(1)
@@ -247,7 +247,7 @@ func rebuildWithoutKeepEvents(t *testing.T, s store.Store, kept bool) {
 		}
 	}
 	a.catchUp(t)
-	must(s.(store.Projections).ReleaseEvents(t.Context(), a.client.Feed().Ring(), 5000))
+	must(s.ReleaseEvents(t.Context(), a.client.Feed().Ring(), 5000))
 	equal(t, must(a.Status(t.Context())).MissedPruned, false)
 
 	typ = unpruned

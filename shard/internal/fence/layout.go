@@ -60,7 +60,7 @@ func (l *Layout) read(ctx context.Context) (s storedLayout, err error) {
 		return s, err
 	}
 	if l.inferred == 0 { // every running node records the layout before it stores state, so one sample is enough
-		found, err := sampleState(ctx, l.in, l.ring, l.shards)
+		found, err := sampleState(ctx, l.in, l.ring)
 		if err != nil {
 			return s, err
 		}

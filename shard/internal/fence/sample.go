@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
@@ -62,13 +61,8 @@ func (s sample) count(f placement.ShardFunc, preferred int) (int, bool) {
 }
 
 // sampleState reads some of a type's state keys from each shard.
-func sampleState(ctx context.Context, in store.State, r store.Ring, shards int) (found sample, err error) {
-	var keys []store.ShardKey
-	if sampler, ok := in.(store.Sampler); ok {
-		keys, err = sampler.SampleKeys(ctx, r, StatePrefix)
-	} else {
-		keys, err = listFirstKeys(ctx, in, r, min(max(shards, shardid.DefaultShards), store.MaxSample))
-	}
+func sampleState(ctx context.Context, in store.State, r store.Ring) (found sample, err error) {
+	keys, err := in.SampleKeys(ctx, r, StatePrefix)
 	for _, k := range keys {
 		id, ok := entityOfKey(k.Key)
 		if n, err := strconv.Atoi(k.Shard); ok && err == nil {
@@ -76,31 +70,6 @@ func sampleState(ctx context.Context, in store.State, r store.Ring, shards int) 
 		}
 	}
 	return found, err
-}
-
-// listFirstKeys samples a store that is no [store.Sampler].
-func listFirstKeys(ctx context.Context, in store.State, r store.Ring, shards int) ([]store.ShardKey, error) {
-	const workers = 256 // the default shard count then takes four round trips, which even a slow store finishes in time
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	keys := make([][]store.ShardKey, workers)
-	var wg sync.WaitGroup
-	for w := range workers {
-		wg.Go(func() {
-			for n := w; n < shards && ctx.Err() == nil; n += workers {
-				shard := r.Shard(placement.ShardText(n))
-				page, err := in.List(ctx, shard, StatePrefix, store.SamplePerShard)
-				if err != nil {
-					fail(err)
-				}
-				for _, e := range page {
-					keys[w] = append(keys[w], store.ShardKey{Shard: shard.ID, Key: e.Key})
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return slices.Concat(keys...), context.Cause(ctx)
 }
 
 // StatePrefix begins the store keys of entities' state.

@@ -153,3 +153,8 @@ func (s *State) List(ctx context.Context, shard store.Shard, after string, limit
 func (*State) Delete(context.Context, store.Tenure, string, store.Revision) (store.Revision, error) {
 	return 0, errors.ErrUnsupported
 }
+
+// SampleKeys is not supported: replicated state has no stored shard count to infer.
+func (*State) SampleKeys(context.Context, store.Ring, string) ([]store.ShardKey, error) {
+	return nil, errors.ErrUnsupported
+}

@@ -235,7 +235,7 @@ func TestBadRowsDelayOnlyTheirEntity(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		equal(t, "texts", r.text("a")+r.text("held"), "12")
 		contains(t, c.Node(0).Why(), "held rows of troupe_outbox: 3")
-		dead := must(c.Node(0).Store().(store.Inbox).CountDeadLetters(t.Context(), c.Node(0).Name()))
+		dead := must(c.Node(0).Store().CountDeadLetters(t.Context(), c.Node(0).Name()))
 		equal(t, "dead letters", dead["text"], 1)
 
 		must(db.Exec(`DELETE FROM troupe_outbox WHERE error IS NOT NULL`))

@@ -17,9 +17,6 @@ import (
 // The store must refuse the commit of a result whose task was cancelled while its method ran.
 func TestOperatorCancelsATaskDuringItsResult(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
-		if _, ok := db.(store.Inbox); !ok {
-			return // it has no tasks
-		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		n, cancelled := startNode(t, db), make(chan error, 10)

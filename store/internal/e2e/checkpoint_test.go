@@ -60,8 +60,6 @@ func TestCheckpointRequiresItsEventTimes(t *testing.T) {
 
 type witnessedJournal interface {
 	store.Store
-	store.Journal
-	store.Projections
 	store.Witness
 }
 

@@ -17,10 +17,6 @@ import (
 
 func TestDEL02(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
-		journal, ok := db.(store.Journal)
-		if !ok {
-			t.Skip("a durable stream needs a journal")
-		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		n, s := startNode(t, db), flow.Stream[int]{Name: strings.Repeat("é/'", 50), Durable: true}
@@ -65,7 +61,7 @@ func TestDEL02(t *testing.T) {
 		}
 		consume()
 		must(t, next.Flush(ctx))
-		left, err := journal.Load(ctx, store.Ring{Cluster: n.Name(), Type: "troupe.flow"}, []store.Query{{Entity: s.Name, Limit: 9}})
+		left, err := db.Load(ctx, store.Ring{Cluster: n.Name(), Type: "troupe.flow"}, []store.Query{{Entity: s.Name, Limit: 9}})
 		must(t, err)
 		mu.Lock()
 		defer mu.Unlock()

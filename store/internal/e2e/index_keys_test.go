@@ -36,9 +36,6 @@ func keysOf(texts []string) (keys []entity.IndexKey) {
 
 func withLabels(t *testing.T, typeName string, f func(*testing.T, *labels)) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
-		if _, ok := db.(store.Indexer); !ok {
-			return
-		}
 		indexName := longText(100)
 		join := func(n *troupe.Node) (l *labels, err error) {
 			typ := entity.Stored[label](typeName)

@@ -14,7 +14,7 @@ import (
 func TestIndexesUnderRandomOperations(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		_, inMemory := db.(*store.Memory) // package entity has that case, in virtual time
-		if _, ok := db.(store.Indexer); ok && !inMemory {
+		if !inMemory {
 			if _, onSQLite := db.(*sqlite.Store); onSQLite {
 				tier.Need(t, tier.Long)
 			}
@@ -26,7 +26,7 @@ func TestIndexesUnderRandomOperations(t *testing.T) {
 func TestIndexBesideBadRecords(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		_, inMemory := db.(*store.Memory) // package entity has that case, in virtual time
-		if _, ok := db.(store.Indexer); ok && !inMemory {
+		if !inMemory {
 			if _, onSQLite := db.(*sqlite.Store); onSQLite { // it waits in real time
 				tier.Need(t, tier.Long)
 			}
@@ -38,7 +38,7 @@ func TestIndexBesideBadRecords(t *testing.T) {
 func TestTransactionActsAsOneSequenceOnEveryStore(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		_, inMemory := db.(*store.Memory) // package entity has that case, in virtual time
-		if _, ok := db.(store.Indexer); ok && !inMemory {
+		if !inMemory {
 			indextest.RunNestedCalls(t, db)
 		}
 	})

@@ -14,11 +14,11 @@ import (
 func TestARepeatAndAnErasureDuringAnOutage(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		_, inMemory := db.(*store.Memory) // package deliver has that case, in virtual time
-		if inbox, ok := db.(inboxtest.Store); ok && !inMemory {
+		if !inMemory {
 			if _, onSQLite := db.(*sqlite.Store); onSQLite { // it waits in real time
 				tier.Need(t, tier.Long)
 			}
-			inboxtest.RunOutage(t, inbox)
+			inboxtest.RunOutage(t, db)
 		}
 	})
 }

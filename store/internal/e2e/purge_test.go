@@ -63,10 +63,6 @@ func TestPurgeRacesCommitsAndLoads(t *testing.T) {
 	for name, sourced := range map[string]bool{"stored": false, "sourced": true} {
 		t.Run(name, func(t *testing.T) {
 			onEveryStore(t, func(t *testing.T, db store.Store) {
-				purger, ok := db.(store.Purger)
-				if !ok {
-					return
-				}
 				l, ring := joinLives(t, db, name, sourced)
 				var callers sync.WaitGroup
 				var done atomic.Bool
@@ -76,12 +72,12 @@ func TestPurgeRacesCommitsAndLoads(t *testing.T) {
 				go func() { callers.Wait(); done.Store(true) }()
 				total := 0
 				for ; !done.Load(); time.Sleep(2 * time.Millisecond) {
-					_, purged, _ := purger.Purge(t.Context(), ring, "", 100, time.Now().Add(2*time.Hour)) // it may give way to a commit
+					_, purged, _ := db.Purge(t.Context(), ring, "", 100, time.Now().Add(2*time.Hour)) // it may give way to a commit
 					total += purged
 				}
-				_, _, err := purger.Purge(t.Context(), ring, "", 100, time.Now().Add(2*time.Hour))
+				_, _, err := db.Purge(t.Context(), ring, "", 100, time.Now().Add(2*time.Hour))
 				must(t, err)
-				if left, err := purger.Entities(t.Context(), ring, "", 100); total == 0 || len(left) > 0 || err != nil {
+				if left, err := db.Entities(t.Context(), ring, "", 100); total == 0 || len(left) > 0 || err != nil {
 					t.Errorf("%d entities were purged during the calls, and %v are left: %v", total, left, err)
 				}
 			})

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -55,12 +54,6 @@ func TestTasksAndWorkflowsResumeAfterACrash(t *testing.T) {
 			n := startNode(t, db)
 			entity.Provide(n, running)
 			err := double.Join(n, work, entity.Sharding{Shards: 4})
-			if _, ok := db.(store.Inbox); !ok {
-				if _, flowErr := flow.Join(n); !errors.Is(err, deliver.ErrNoInbox) || !errors.Is(flowErr, deliver.ErrNoInbox) {
-					t.Errorf("without an inbox: %v and %v", err, flowErr)
-				}
-				return
-			}
 			client, joinErr := typ.Join(n, entity.Sharding{Shards: 4})
 			runs, flowErr := flow.Join(n, entity.Sharding{Shards: 4})
 			must(t, errors.Join(err, joinErr, flowErr))

@@ -65,9 +65,6 @@ func TestParticipantsNoticeThatTheirCommitWasLost(t *testing.T) {
 func TestTransactionsOfSeveralTypesSendInTheOrderOfTheirCommits(t *testing.T) {
 	t.Parallel()
 	onEveryStore(t, func(t *testing.T, db store.Store) {
-		if _, ok := db.(store.Transactor); !ok {
-			return
-		}
 		const callers, calls = 16, 20
 		counters, journals := entity.Stored[int]("counter"), entity.Stored[[]int]("journal")
 		next := entity.Method(counters, "next", func(n *int, _ entity.Ctx, _ int) (int, error) { *n++; return *n, nil })

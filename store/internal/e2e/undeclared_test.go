@@ -57,9 +57,6 @@ func undeclared(n *troupe.Node) (texts []string) {
 // The second node has no durable type. The two names have the same checksum, so their markers are mixed.
 func TestRemovedWorkflowsAreFound(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
-		if _, ok := db.(store.Inbox); !ok {
-			return // it cannot have workflows
-		}
 		old := startNode(t, db)
 		for name, status := range map[string]workflow.Status{"plumless": workflow.Waiting, "buckeroo": workflow.Stalled} {
 			runs, err := approving(name).Join(old, entity.Sharding{Shards: 2})
@@ -93,7 +90,6 @@ func TestRemovedWorkflowsAreFound(t *testing.T) {
 type countingStore struct {
 	*storetest.Faulty
 	listings, requests, rows atomic.Int64
-	noEraser                 bool
 }
 
 func (s *countingStore) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
@@ -124,9 +120,6 @@ func (s *countingStore) CountDeadLetters(ctx context.Context, cluster string) (m
 
 func (s *countingStore) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
 	s.requests.Add(1)
-	if s.noEraser {
-		return storetest.NewFaulty(struct{ store.Store }{s}).EraseDeadLetters(ctx, r, entity)
-	}
 	return s.Faulty.EraseDeadLetters(ctx, r, entity)
 }
 
@@ -177,14 +170,8 @@ func bury(t *testing.T, db store.Inbox, ring store.Ring, ids []string) {
 
 func TestDeletingManyRunsIsLinear(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
-		if _, ok := db.(store.Inbox); ok {
-			deleteManyRuns(t, &countingStore{Faulty: storetest.NewFaulty(db)})
-		}
+		deleteManyRuns(t, &countingStore{Faulty: storetest.NewFaulty(db)})
 	})
-}
-
-func TestRunsAreErasedOnAStoreWithoutAnEraser(t *testing.T) {
-	deleteManyRuns(t, &countingStore{Faulty: storetest.NewFaulty(store.NewMemory()), noEraser: true})
 }
 
 func deleteManyRuns(t *testing.T, db *countingStore) {
@@ -221,7 +208,7 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 	}
 	rounds := 1 + int64(time.Since(began)/(5*time.Second)) // of the node's own count and sweep
 	requests, rows := db.requests.Load(), db.rows.Load()
-	if !db.noEraser && (requests > deleted+3*rounds || rows > 2*2*int64(len(ids))*rounds) {
+	if requests > deleted+3*rounds || rows > 2*2*int64(len(ids))*rounds {
 		t.Errorf("%d deletions made %d requests for dead letters, and read %d", deleted, requests, rows)
 	}
 	counts, err := db.CountDeadLetters(t.Context(), n.Name())

@@ -18,10 +18,6 @@ import (
 // deletes it.
 func TestARunsLogIsRewritten(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
-		journal, ok := db.(store.Inbox)
-		if !ok {
-			return // TestTasksAndWorkflowsResumeAfterACrash checks the error
-		}
 		const attempts = 400
 		resume := workflow.NewSignal[int]("resume")
 		flow := workflow.New("flow", func(w workflow.Ctx, _ int) (int, error) {
@@ -40,7 +36,7 @@ func TestARunsLogIsRewritten(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		stored := func(cluster string) int {
-			found, err := journal.Load(ctx, store.Ring{Cluster: cluster, Type: "workflow.flow"}, []store.Query{{Entity: "a", Limit: store.MaxPage}})
+			found, err := db.Load(ctx, store.Ring{Cluster: cluster, Type: "workflow.flow"}, []store.Query{{Entity: "a", Limit: store.MaxPage}})
 			must(t, err)
 			return len(found[0].Events)
 		}
@@ -62,10 +58,8 @@ func TestARunsLogIsRewritten(t *testing.T) {
 				t.Errorf("result: %d, %v", result, err)
 			}
 			if first {
-				if purger, ok := db.(store.Purger); ok {
-					_, _, err = purger.Purge(ctx, store.Ring{Cluster: n.Name(), Type: "workflow.flow"}, "", store.MaxPage, time.Now().Add(48*time.Hour))
-					must(t, err)
-				}
+				_, _, err = db.Purge(ctx, store.Ring{Cluster: n.Name(), Type: "workflow.flow"}, "", store.MaxPage, time.Now().Add(48*time.Hour))
+				must(t, err)
 				n.Kill()
 				continue
 			}

@@ -17,7 +17,6 @@ import (
 // An escapingStore was written for 0.8.0, whose SQLite store ignores Query.Key.
 type escapingStore struct {
 	store.Store
-	store.Journal
 	escapesQueries bool
 }
 
@@ -32,25 +31,25 @@ func (s escapingStore) Commit(ctx context.Context, b store.Batch) error {
 			w.Results[j].Key = escape(w.Results[j].Key)
 		}
 	}
-	return s.Journal.Commit(ctx, b)
+	return s.Store.Commit(ctx, b)
 }
 
 func (s escapingStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
 	for i := 0; s.escapesQueries && i < len(queries); i++ {
 		queries[i].Key = escape(queries[i].Key)
 	}
-	return s.Journal.Load(ctx, r, queries)
+	return s.Store.Load(ctx, r, queries)
 }
 
 func (s escapingStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
 	for i := range ids {
 		ids[i].Key = escape(ids[i].Key)
 	}
-	return s.Journal.Results(ctx, r, ids)
+	return s.Store.Results(ctx, r, ids)
 }
 
 func (s escapingStore) ResultKeys(ctx context.Context, r store.Ring, id, after string, limit int) ([]string, error) {
-	keys, err := s.Journal.ResultKeys(ctx, r, id, after, limit)
+	keys, err := s.Store.ResultKeys(ctx, r, id, after, limit)
 	for i := range keys {
 		keys[i] = unescape(keys[i])
 	}
@@ -64,7 +63,7 @@ func TestKeysAreRecognizedAfterARestartWithOrWithoutAWrapper(t *testing.T) {
 	memory, typ := store.NewMemory(), entity.Stored[int]("wallet")
 	pay := entity.Method(typ, "pay", func(n *int, _ entity.Ctx, cents int) (int, error) { *n += cents; return *n, nil })
 	for name, db := range map[string]store.Store{
-		"memory": memory, "SQLite": file, "wrapped memory": escapingStore{memory, memory, true}, "wrapped SQLite": escapingStore{file, file, false},
+		"memory": memory, "SQLite": file, "wrapped memory": escapingStore{memory, true}, "wrapped SQLite": escapingStore{file, false},
 	} {
 		for _, keys := range [][]string{{"bob", "ann@shop"}, {"ann@shop", "bob"}, {"bob", "ann@shop"}} {
 			t.Run(name, func(t *testing.T) {

@@ -2,3 +2,4 @@
 # when .ci/build-release builds them with that release.
 s/cassandra\.Open\(/cassandra.OpenFull(/g
 s/cassandra\.Store/cassandra.Full/g
+s/\(store\.Inbox\)\.Messages/(store.Reminders).Messages/g

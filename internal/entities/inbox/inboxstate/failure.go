@@ -17,7 +17,7 @@ type Failure struct {
 
 	InvalidID   bool // no entity can have the recipient's ID
 	StartStored bool // the stored note says that this delivery is under way; see [History.PlanLate]
-	CanPostpone bool // the store can change the due time of a reminder
+	CanPostpone bool // false once the store has failed to change the due time of the reminder
 
 	unwritten int // earlier failed attempts that the stored message lacks; [History.Fail] sets it
 }

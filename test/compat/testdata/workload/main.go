@@ -178,7 +178,7 @@ func (n node) perform(r *http.Request) (any, error) {
 func (n node) left(r *http.Request) (any, error) {
 	var left []string
 	for after := (store.Position{}); ; {
-		page, err := n.Store().(store.Reminders).Messages(r.Context(), n.Name(), after, 1000)
+		page, err := n.Store().(store.Inbox).Messages(r.Context(), n.Name(), after, 1000)
 		if err != nil {
 			return nil, err
 		}
