@@ -19,14 +19,10 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// Schema has the statements with which [Join] creates its tables on PostgreSQL. If the application's
-// role may not create tables, execute it in a migration.
-const Schema = `CREATE TABLE IF NOT EXISTS troupe_outbox (
-	id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, token text NOT NULL UNIQUE,
-	type text NOT NULL, entity bytea NOT NULL, method text NOT NULL, argument bytea, caller bytea,
-	refusals bigint NOT NULL DEFAULT 0, retry_at bigint, error text);
-CREATE INDEX IF NOT EXISTS troupe_outbox_held ON troupe_outbox (retry_at) WHERE retry_at IS NOT NULL;
-CREATE TABLE IF NOT EXISTS troupe_outbox_cluster (id bigint PRIMARY KEY, cluster text NOT NULL)`
+// Schema is one PostgreSQL statement that creates the tables as [Join] does. If the application's role
+// may not create tables, execute it in a migration. It closes new tables to PUBLIC and to the roles of
+// a data API, such as Supabase's anon, and leaves the privileges of existing tables unchanged.
+const Schema = pgtables.OutboxMigration
 
 // The limits of a batch.
 const (
@@ -74,7 +70,7 @@ const clusterRow, schemaRow = 1, 2
 func openTable(ctx context.Context, n work.Node, pool *sql.DB) (table, error) {
 	ctx, cancel := context.WithTimeout(ctx, appsql.Timeout)
 	defer cancel()
-	db, err := appsql.Open(ctx, n, pool, Schema, `SELECT 1 FROM troupe_outbox, troupe_outbox_cluster LIMIT 0`)
+	db, err := appsql.Open(ctx, n, pool, pgtables.Outbox, `SELECT 1 FROM troupe_outbox, troupe_outbox_cluster LIMIT 0`)
 	if err == nil && db.Postgres {
 		_, err = db.Write(ctx, pgtables.Do(pgtables.CheckSequences(`SELECT 'troupe_outbox', 'SELECT max(id) FROM troupe_outbox'`)))
 	}

@@ -18,13 +18,10 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// OffsetTable is the statement with which [ExactlyOnce] creates its table. If the application's
-// role may not create tables, run it in a migration.
-const OffsetTable = `CREATE TABLE IF NOT EXISTS troupe_offsets (
-	projection text NOT NULL, worker bigint NOT NULL,
-	generation bigint NOT NULL, term bigint NOT NULL, n bigint NOT NULL,
-	batches bigint NOT NULL, offsets text NOT NULL,
-	PRIMARY KEY (projection, worker))`
+// OffsetTable is one PostgreSQL statement that creates the table as [ExactlyOnce] does. If the
+// application's role may not create tables, run it in a migration. It closes a new table to PUBLIC and
+// to the roles of a data API, and leaves the privileges of an existing table unchanged.
+const OffsetTable = pgtables.OffsetsMigration
 
 // ExactlyOnce returns a handler that commits each batch together with its offsets, so that its
 // changes in the transaction take effect once. db is any PostgreSQL or SQLite database. reset
@@ -89,12 +86,12 @@ func (s *sqlSink) prepareTable(ctx context.Context) error {
 		}
 	}
 	if !strings.HasPrefix(s.version, "PostgreSQL") {
-		return s.createTable(ctx, OffsetTable)
+		return s.createTable(ctx, pgtables.Offsets)
 	}
-	if err := s.createTable(ctx, pgtables.Do(pgtables.Create(OffsetTable, startup.Of(s.node.Store()).Schema))); err != nil {
+	if err := s.createTable(ctx, pgtables.Do(pgtables.Create(pgtables.Offsets, startup.Of(s.node.Store()).Schema))); err != nil {
 		return err
 	}
-	return pgtables.Watch(ctx, s.node, s.db, OffsetTable)
+	return pgtables.Watch(ctx, s.node, s.db, pgtables.Offsets)
 }
 
 func (s *sqlSink) createTable(ctx context.Context, statement string) error {

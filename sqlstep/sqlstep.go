@@ -19,13 +19,15 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/sqlstep/internal/steps"
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// Schema has the statements with which [Join] creates its tables on PostgreSQL. If the application's
-// role may not create tables, execute it in a migration.
-const Schema = steps.Schema
+// Schema is one PostgreSQL statement that creates the tables as [Join] does. If the application's role
+// may not create tables, execute it in a migration. It closes new tables to PUBLIC and to the roles of
+// a data API, such as Supabase's anon, and leaves the privileges of existing tables unchanged.
+const Schema = pgtables.StepsMigration
 
 // Join makes db the database of the SQL steps on a node or in a Sandbox, and prunes their table until
 // that stops. Call it once on every node, with the same database, before joining the workflows. ctx

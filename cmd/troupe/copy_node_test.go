@@ -9,7 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/builds"
-	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -33,7 +33,7 @@ func copyKeepsOpenWork(c *copying) {
 	c.command(0)
 	after := r.newReadModel()
 	after.exec(`DROP TABLE seen; ATTACH ` + fmt.Sprintf("'%s'", strings.ReplaceAll(before.path(), "'", "''")) + ` AS old;
-		CREATE TABLE main.seen AS SELECT * FROM old.seen WHERE projection = 'moved';` + projection.OffsetTable + `;
+		CREATE TABLE main.seen AS SELECT * FROM old.seen WHERE projection = 'moved';` + pgtables.Offsets + `;
 		INSERT INTO main.troupe_offsets SELECT * FROM old.troupe_offsets WHERE projection LIKE '%/moved'; DETACH old`)
 	r.db = c.target()
 	r.equal("the recorded build", r.recordedBuild(), recorded)

@@ -16,7 +16,6 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
-	"github.com/troupe-go/troupe/projection"
 )
 
 // This file tests PostgreSQL as the source of a copy to Cassandra, as far as that needs no Cassandra.
@@ -105,13 +104,13 @@ func copyKeepsTheGuardOfReadModels(c *copying) {
 	db := c.target()
 	c.seed(db)
 	c.check(db.Close())
-	c.inSchema(projection.OffsetTable+";"+statement, "")
+	c.inSchema(pgtables.Offsets+";"+statement, "")
 	for _, table := range c.inSchema("", `SELECT tablename FROM pg_tables WHERE schemaname = current_schema() AND tablename !~ '^troupe_|migrations'`) {
 		c.equal("rows in "+table, c.inSchema("", `SELECT count(*) FROM `+pgx.Identifier{table}.Sanitize())[0], "0")
 	}
 	pool, err := drivers.Stores["postgres"].OpenSQL(c.url)
 	c.check(err)
 	defer pool.Close()
-	_, err = pool.ExecContext(c.ctx, pgtables.Do(pgtables.Create(projection.OffsetTable, "troupe")))
+	_, err = pool.ExecContext(c.ctx, pgtables.Do(pgtables.Create(pgtables.Offsets, "troupe")))
 	c.contains(err, "would hide the one in schema")
 }

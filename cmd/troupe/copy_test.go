@@ -19,11 +19,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
-	"github.com/troupe-go/troupe/outbox"
-	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
 )
@@ -164,10 +162,10 @@ func copyCoversEveryTable(c *copying) {
 	c.equal("sequences that are not set", uncovered(
 		c.inSchema("", `SELECT sequencename FROM pg_sequences WHERE schemaname = current_schema()`), serials...), "[]")
 
-	c.inFile(outbox.Schema[strings.LastIndex(outbox.Schema, "CREATE"):]+";"+sqlstep.Schema+";"+projection.OffsetTable, "")
+	c.inFile(pgtables.Outbox[strings.LastIndex(pgtables.Outbox, "CREATE"):]+";"+pgtables.Steps+";"+pgtables.Offsets, "")
 	c.inFile(`CREATE TABLE troupe_outbox (id)`, "")
 	out := c.command(0)
-	for _, m := range regexp.MustCompile(`CREATE TABLE IF NOT EXISTS (\w+)`).FindAllStringSubmatch(outbox.Schema+sqlstep.Schema+projection.OffsetTable, -1) {
+	for _, m := range regexp.MustCompile(`CREATE TABLE IF NOT EXISTS (\w+)`).FindAllStringSubmatch(pgtables.Outbox+pgtables.Steps+pgtables.Offsets, -1) {
 		if !strings.Contains(out, m[1]+" (") || strings.Contains(out, m[1]+" (the application's own") {
 			c.Errorf("no advice for %s:\n%s", m[1], out)
 		}
@@ -222,7 +220,7 @@ func copyOfOtherSchemas(c *copying) {
 }
 
 func copyNamesWhatItLeaves(c *copying) {
-	c.inFile(`CREATE TABLE migrations (name); CREATE TABLE "a`+"\x1b"+`""b" (n); CREATE TABLE sqlitex (n);`+projection.OffsetTable, "")
+	c.inFile(`CREATE TABLE migrations (name); CREATE TABLE "a`+"\x1b"+`""b" (n); CREATE TABLE sqlitex (n);`+pgtables.Offsets, "")
 	want := c.seedFile()
 	c.inSchema(`CREATE SCHEMA `+pgx.Identifier{c.schema}.Sanitize()+`; CREATE TABLE migrations (name text); INSERT INTO migrations VALUES ('mine')`, "")
 	c.contains(c.during("verified", func() {
@@ -244,7 +242,7 @@ func (c *copying) wantNoSchema() {
 
 func copyRefusesOpenWork(c *copying) {
 	c.check(c.source().Close())
-	c.inFile(sqlstep.Schema+`; CREATE TABLE troupe_outbox (id); INSERT INTO troupe_outbox VALUES (1), (2);
+	c.inFile(pgtables.Steps+`; CREATE TABLE troupe_outbox (id); INSERT INTO troupe_outbox VALUES (1), (2);
 		INSERT INTO troupe_steps VALUES ('a', x'', 1, 5, 'shop', 'old', NULL, NULL, NULL), ('b', x'', 1, 0, 'shop', 'checkout', x'6f00', x'', x'')`, "")
 	c.contains(c.command(exitFailure), "troupe_outbox has messages that a copy would lose (2)")
 	c.inFile(`DELETE FROM troupe_outbox`, "")

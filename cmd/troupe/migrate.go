@@ -9,9 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
-	"github.com/troupe-go/troupe/outbox"
-	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/sqlstep"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
@@ -53,7 +51,7 @@ func printMigration(a *app, url, schema string) error {
 	if url != "" && !isPostgresURL(url) {
 		return fail(exitUsage, "--print needs a postgres:// URL, or none")
 	}
-	sql, err := drivers.Stores["postgres"].MigrationSQL(url, schema, outbox.Schema, sqlstep.Schema, projection.OffsetTable)
+	sql, err := drivers.Stores["postgres"].MigrationSQL(url, schema, pgtables.Outbox, pgtables.Steps, pgtables.Offsets)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/outbox"
@@ -200,6 +201,7 @@ func TestInAnExistingDatabase(t *testing.T) {
 	server.exec(`CREATE ROLE anon; CREATE ROLE web; CREATE ROLE backup LOGIN; CREATE ROLE app LOGIN`)
 	for name, test := range map[string]func(*testing.T, ownDatabase){
 		"full_pool": callsInsideTransactions, "search_paths": twoSearchPaths, "new_tables": newTablesAreClosed, "open_tables": openTablesAreReported,
+		"migrations": migrationsCloseTheirTables,
 		"own_schema": roleOwnsOneSchema, "two_users": alternatingUsers, "lost_grants": lostGrants, "printed_sql": printedSQL,
 		"shared_tables": tablesOfAnotherStore, "hidden_tables": tablesAreNotHidden, "default_grants": grantsWithoutASchema, "no_versions": lostVersions,
 		"renamed": func(t *testing.T, d ownDatabase) { renamedCluster(t, d.url("postgres")) }, "quoted": quotedSchema,
@@ -262,7 +264,7 @@ func twoSearchPaths(t *testing.T, d ownDatabase) {
 }
 
 func printed(t *testing.T, schema string) string {
-	script, err := drivers.Stores["postgres"].MigrationSQL("", schema, outbox.Schema, sqlstep.Schema, projection.OffsetTable)
+	script, err := drivers.Stores["postgres"].MigrationSQL("", schema, pgtables.Outbox, pgtables.Steps, pgtables.Offsets)
 	succeed(t, err)
 	return script
 }
@@ -327,8 +329,20 @@ func newTablesAreClosed(t *testing.T, d ownDatabase) {
 	d.expect(`SELECT has_table_privilege('backup', tablename, 'SELECT') FROM pg_tables WHERE schemaname = 'public'`, "true")
 }
 
+func migrationsCloseTheirTables(t *testing.T, d ownDatabase) {
+	d.exec(likeSupabase + `ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON SEQUENCES TO anon;
+		ALTER DEFAULT PRIVILEGES GRANT INSERT ON TABLES TO PUBLIC;` + allOwnTables)
+	d.expect(openToAPI, "")
+	d.expect(`SELECT has_table_privilege('anon', tablename, 'INSERT') FROM pg_tables WHERE schemaname = 'public'`, "false")
+	d.expect(`SELECT has_table_privilege('backup', tablename, 'SELECT') FROM pg_tables WHERE schemaname = 'public'`, "true")
+	embed(t, "-store", d.url("postgres")).joinSQL()
+
+	d.exec(`GRANT INSERT ON troupe_outbox TO web; DROP TABLE troupe_outbox_cluster;` + allOwnTables)
+	d.expect(openToAPI, "troupe_outbox")
+}
+
 func openTablesAreReported(t *testing.T, d ownDatabase) {
-	d.exec(likeSupabase + `ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON SEQUENCES TO anon;` + allOwnTables)
+	d.exec(likeSupabase + `ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON SEQUENCES TO anon;` + pgtables.Outbox + ";" + pgtables.Steps + ";" + pgtables.Offsets)
 	e := embed(t, "-store", d.url("postgres"), "-store-schema", "billing")
 	e.joinSQL()
 	d.expect(schemasInUse+` AND tablename LIKE 'troupe%'`, "public")
@@ -421,7 +435,14 @@ func renamedCluster(t *testing.T, url string) {
 	before := embed(t, "-store", url)
 	before.pay(5, 5)
 	succeed(t, before.stop())
-	mentions(t, embed(t, "-store", url, "-cluster", "billing"), `WARN msg="this cluster is new`, "others=[troupe]")
+	for _, flag := range []string{"-log=info", "-new-cluster=other"} { // a refused start leaves nothing that admits the next
+		_, err := tryEmbed(t, nil, "-store", url, "-cluster", "billing", flag)
+		mentions(t, err, "-cluster troupe", "-new-cluster billing")
+	}
+	added := embed(t, "-store", url, "-cluster", "billing", "-new-cluster", "billing")
+	added.pay(1, 1)
+	succeed(t, added.stop())
+	embed(t, "-store", url, "-cluster", "billing").pay(1, 2)
 }
 
 func TestRenamedClusterOnSQLite(t *testing.T) {

@@ -34,10 +34,13 @@ func Literal(s string) string {
 // Those roles are PUBLIC, anon, authenticated, and each role with default privileges that neither logs in
 // nor is inherited by another user than the owner. The users and groups that an operator has given default
 // privileges keep them, because nodes and backups run as those.
-func Revocation(tables string) string {
-	return `(SELECT coalesce('REVOKE ALL ON ' || string_agg(DISTINCT format('%s.%I', c.relnamespace::regnamespace, c.relname), ', ')
+func Revocation(tables string) string { return revocationStart + tables + revocationEnd }
+
+const revocationStart = `(SELECT coalesce('REVOKE ALL ON ' || string_agg(DISTINCT format('%s.%I', c.relnamespace::regnamespace, c.relname), ', ')
 		|| ' FROM ' || string_agg(DISTINCT coalesce(quote_ident(r.rolname), 'PUBLIC'), ', ') || ';', '')
-	FROM unnest(` + tables + `) wanted
+	FROM unnest(`
+
+const revocationEnd = `) wanted
 		JOIN pg_class t ON t.oid = to_regclass(wanted) AND NOT t.relrowsecurity
 		JOIN pg_class c ON c.oid = ANY (t.oid || ARRAY(SELECT objid FROM pg_depend
 			WHERE refclassid = 'pg_class'::regclass AND refobjid = t.oid AND classid = refclassid AND deptype = 'i'))
@@ -50,7 +53,6 @@ func Revocation(tables string) string {
 			AND NOT EXISTS (SELECT FROM pg_roles u
 				WHERE u.rolcanlogin AND NOT u.rolsuper AND u.oid <> c.relowner AND pg_has_role(u.oid, r.oid, 'USAGE'))
 	END)`
-}
 
 // Closing wraps PL/pgSQL statements that create some of the tables in a block that closes them. If an existing one is
 // open, it changes no privilege, because something may depend on that. The node then reports them all.

@@ -21,15 +21,6 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// Schema creates the tables. A row of troupe_steps that is not applied records a step's final failure.
-// erased is 0, or when the row lost its run, step and result. Every row that was deleted had been erased
-// well before its cluster's horizon. Times are Unix microseconds.
-const Schema = `CREATE TABLE IF NOT EXISTS troupe_steps (
-	key text PRIMARY KEY, attempt bytea NOT NULL, applied boolean NOT NULL, erased bigint NOT NULL,
-	cluster text NOT NULL, workflow text NOT NULL, run bytea, step bytea, result bytea);
-CREATE INDEX IF NOT EXISTS troupe_steps_erased ON troupe_steps (cluster, erased, key);
-CREATE TABLE IF NOT EXISTS troupe_steps_pruned (cluster text PRIMARY KEY, horizon bigint NOT NULL)`
-
 // A Row is the result of a query. Without one, Scan's error matches sql.ErrNoRows.
 type Row interface{ Scan(into ...any) error }
 
@@ -54,7 +45,7 @@ func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 	if err != nil || observe.IsDryRun(n.Store()) {
 		return err
 	}
-	db, err := appsql.Open(ctx, n, given, Schema, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)
+	db, err := appsql.Open(ctx, n, given, pgtables.Steps, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)
 	if err != nil {
 		return err
 	}
