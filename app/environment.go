@@ -61,12 +61,8 @@ func (s *settings) readEnvironment(environ []string) (unknown []error) {
 	return unknown
 }
 
-// ignoredDatabase returns a variable that names a database, if the node uses the default file only
-// because no setting names a store. DATABASE_URL comes before any other.
-func (s *settings) ignoredDatabase(c Config, service string, environ []string) (name string) {
-	if s.Store+s.StoreFile != "" || c.Node.Store != nil || c.Database.String() != "sqlite:"+service+".db" {
-		return ""
-	}
+// databaseVariableIn returns a variable that names a database, or "". DATABASE_URL comes before any other.
+func databaseVariableIn(environ []string) (name string) {
 	for _, pair := range environ {
 		if databaseVariable.MatchString(pair) && name != "DATABASE_URL" {
 			name, _, _ = strings.Cut(pair, "=")

@@ -1,7 +1,8 @@
 package app
 
 import (
-	"log/slog"
+	"context"
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -11,9 +12,10 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-func TestAnIgnoredDatabaseVariableIsAWarning(t *testing.T) {
-	drivers.Stores["sqlite"] = drivers.Store{}
+func TestAnIgnoredDatabaseVariableRefusesANewFile(t *testing.T) {
+	drivers.Stores["sqlite"] = drivers.Store{Open: func(context.Context, string) (store.Store, error) { return store.NewMemory(), nil }}
 	defer delete(drivers.Stores, "sqlite")
+	t.Chdir(t.TempDir())
 	const url = "=postgres://ann:" + password + "@db/shop"
 	for _, tt := range []struct {
 		environ, want string
@@ -30,19 +32,17 @@ func TestAnIgnoredDatabaseVariableIsAWarning(t *testing.T) {
 		{environ: "DATABASE_URL" + url, configure: func(c *Config) { c.Node.Store = store.NewMemory() }},
 		{environ: "DATABASE_URL" + url, configure: func(c *Config) { c.Database = Database{} }},
 	} {
-		var log strings.Builder
-		_, err := Service{Name: "shop", Configure: func(c *Config) error {
-			c.Node.Log = slog.New(slog.NewTextHandler(&log, nil))
+		c, err := Service{Name: "shop", Configure: func(c *Config) error {
 			if tt.configure != nil {
 				tt.configure(c)
 			}
 			return nil
 		}}.Load(nil, strings.Fields(tt.environ))
 		must(t, err)
-		got := log.String()
-		warned := strings.Contains(got, "WARN") && strings.Contains(got, "variable="+tt.want+" ") && strings.Contains(got, "TROUPE_STORE") && strings.Contains(got, "shop.db")
-		if tt.want == "" && got != "" || tt.want != "" && !warned || strings.Contains(got, password) {
-			t.Errorf("%s: the log is %q; want a warning about %q", tt.environ, got, tt.want)
+		got := fmt.Sprint((&process{Config: c}).openStore(t.Context()))
+		refused := strings.Contains(got, `-store "$`+tt.want+`"`) && strings.Contains(got, "-store sqlite:shop.db")
+		if tt.want == "" && got != "<nil>" || tt.want != "" && !refused || strings.Contains(got, password) {
+			t.Errorf("%s: opening the store gives %q; want a refusal because of %q", tt.environ, got, tt.want)
 		}
 	}
 }

@@ -212,6 +212,9 @@ func (p *process) openStore(ctx context.Context) (err error) {
 	if p.Node.Store != nil {
 		p.Database = Database{}
 	} else if p.Database.driver != "" {
+		if err := p.checkNewFile(ctx); err != nil {
+			return UsageError{fmt.Errorf("-store: %w", err)}
+		}
 		if p.Node.Transport == (transport.Relay{}) {
 			p.store, err = awaitStore(ctx, p.Database, p.Node.Log)
 		} else {
@@ -228,6 +231,9 @@ func (p *process) openStore(ctx context.Context) (err error) {
 }
 
 func (p *process) startNode(ctx context.Context) error {
+	if err := p.checkNewCluster(ctx); err != nil {
+		return err
+	}
 	p.startTracing(ctx)
 	node, err := troupe.Start(ctx, p.Node)
 	switch op, _ := errors.AsType[*net.OpError](err); {

@@ -42,6 +42,7 @@ type settings struct {
 	CheckAccept      string `env:"CHECK_ACCEPT"`
 	Placement        string `env:"PLACEMENT"`
 	Cluster          string `env:"CLUSTER"`
+	NewCluster       string `env:"NEW_CLUSTER"`
 	Name             string `env:"NAME"`
 	Version          string `env:"VERSION"`
 	Seeds            string `env:"SEEDS"`
@@ -87,7 +88,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
 	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
-	"manage-read-token-file", "phi-threshold", "check", "check-skip", "check-accept", "sql", "sql-file",
+	"manage-read-token-file", "phi-threshold", "check", "check-skip", "check-accept", "sql", "sql-file", "new-cluster",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -153,6 +154,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.CheckAccept, "check-accept", "", "`IDs` of the findings that neither fail the check nor refuse a start or a save, separated by commas")
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
+	f.StringVar(&v.NewCluster, "new-cluster", "", "`name` of a cluster that may be created although the store has other clusters")
 	f.StringVar(&v.Name, "name", "", "`name` of this node in logs and traces")
 	f.StringVar(&v.Version, "version", "", "`version` of the program, such as 1.2.3, or k8s:POD for the revision of its Deployment; in a rolling upgrade, shards move to the newest")
 	f.StringVar(&v.Seeds, "seeds", "", "`nodes` to join through: HOST:PORT,... or dns:NAME:PORT, srv:NAME or k8s:SELECTOR (default: found in the store)")
@@ -224,10 +226,7 @@ func (s Service) load(args, environ []string, parse func(v *settings, service st
 	for _, err := range unknown {
 		cmp.Or(c.Node.Log, slog.Default()).Warn("a variable is ignored", "error", err)
 	}
-	if name := v.ignoredDatabase(c, s.name(), environ); name != "" {
-		cmp.Or(c.Node.Log, slog.Default()).Warn("a database variable is not read, so data goes to a local file; to use that database, set TROUPE_STORE or -store to its URL",
-			"variable", name, "store", c.Database.String())
-	}
+	c.defaultStore.variable = databaseVariableIn(environ)
 	if v.ignoresPort(c, environ) {
 		cmp.Or(c.Node.Log, slog.Default()).Warn(`the variable PORT is not read; to serve on that port, set -http ":$PORT" or TROUPE_HTTP`, "http", c.HTTP)
 	}

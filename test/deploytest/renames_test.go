@@ -250,7 +250,7 @@ func deployEach(t *testing.T, newURL func(*testing.T) string) {
 
 // deploy starts a node, uses it, and waits until its build is recorded.
 func deploy(t *testing.T, url, cluster string, p program, accepted ...string) (stop func() error) {
-	n, _, stop, err := app.Embed(t.Context(), app.Service{}, "-store", url, "-cluster", cluster, "-listen", "127.0.0.1:0", "-log", "error",
+	n, _, stop, err := app.Embed(t.Context(), app.Service{}, "-store", url, "-cluster", cluster, "-new-cluster", cluster, "-listen", "127.0.0.1:0", "-log", "error",
 		"-check-accept", strings.Join(accepted, ","))
 	must(0, err)
 	t.Cleanup(func() { must(0, stop()) })

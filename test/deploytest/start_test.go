@@ -65,7 +65,7 @@ func TestAServiceRefusesOnlyANewBuildThatMisreadsItsData(t *testing.T) {
 	}
 	first := together(wallets, projecting(1, "sales"))
 	starts("the first build", "bank", first)
-	starts("a new cluster in the database", "other", renamedWallets)
+	starts("a new cluster in the database", "other", renamedWallets, "-new-cluster", "other")
 	starts("another service with a similar type", "shop", holding("voucher", wallet{Cents: 1}), "-cluster", "bank")
 
 	renamesField := together(renamedWallets, projecting(1, "sales"))
