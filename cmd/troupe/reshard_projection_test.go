@@ -114,7 +114,7 @@ func reshardKeepsProjectionsInOrder(r *resharding) {
 	r.stop(n)
 	r.command("projection.new", 7, exitFailure, "one for each worker")
 
-	model.exec(`DELETE FROM seen; DELETE FROM troupe_offsets`) // a restored read model, behind the saved offsets
+	model.exec(`DELETE FROM seen; UPDATE troupe_offsets SET offsets = '{}'`) // a restored read model, behind the saved offsets
 	n = r.start()
 	model.join(n, r.join(n, r.sharding(0)), "running")
 	model.wantInOrder("running", ids, events+1)
