@@ -313,8 +313,10 @@ func (c *Cell[M]) fail() {
 		if c.at != nil && o.failedIn != nil {
 			ctx = *o.failedIn
 		}
-		f := failure{path: c.path(), name: c.name, err: err, isEntity: c.address() != "", handling: c.at != nil, restarts: o.again}
-		c.sys.failures.report(ctx, c.logger().With("message", message, "restart", o.again), f)
+		c.sys.failures.report(failure{
+			ctx: ctx, log: c.logger().With("message", message, "restart", o.again), path: c.path(), name: c.name, err: err,
+			isEntity: c.address() != "", handling: c.at != nil, restarts: o.again,
+		})
 	}
 	o.failedIn = nil
 	c.giveUp(ReasonFailed, err)

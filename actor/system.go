@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/seldom"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
@@ -81,7 +80,6 @@ func NewSystem(cfg Config) *System {
 		roundtrip: cfg.Roundtrip,
 		hold:      Hold{shut: cfg.Shut, gate: cfg.Gate},
 		letters:   deadLetters{notify: cfg.DeadLetter},
-		failures:  failureLog{filter: seldom.New(failurePeriod)},
 		start:     time.Now(),
 		over:      newScope(),
 		random:    rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)),
@@ -110,6 +108,7 @@ func (s *System) drop(l DeadLetter, err error) {
 // If ctx ends first, its error comes with the names of those that it waits for; they go on stopping. No
 // actor can be spawned any more. It may be called again, to wait once more; an actor must not call it.
 func (s *System) Stop(ctx context.Context) error {
+	defer s.failures.flush()
 	s.root.end(Requested)
 	select {
 	case <-s.sched.workers.gone:
