@@ -19,8 +19,8 @@ import (
 )
 
 // A plan is the fast path of [CBOR] for one Go type. Types with their own marshaler, except times
-// and UUIDs, have none; nor do structs with tag options other than omitempty and keyasint, or with
-// embedded fields other than exported structs without a tag.
+// and UUIDs, have none; nor do structs with options of their own, such as toarray, or with embedded
+// fields other than exported structs and those that a tag names.
 //
 // A plan writes the same bytes as the library, and reads only that form. Anything else, such as a
 // message of another version or an invalid one, is left to the library.
@@ -28,7 +28,6 @@ type plan struct {
 	kind      planKind
 	size      uintptr     // of a value in memory
 	fields    []planField // of a struct, in the order of their keys on the wire
-	omits     bool        // one of them has omitempty
 	keepsZero bool        // it is a *time.Time, whose zero time is written as text; see rules.exact
 	*collection
 }
@@ -57,12 +56,11 @@ const (
 )
 
 type planField struct {
-	name       string
-	key        []byte // encoded
-	offset     uintptr
-	plan       *plan
-	omitEmpty  bool
-	keepsEmpty bool // omitEmpty leaves the list or map out only if it is nil; see rules.exact
+	name     string
+	key      []byte // encoded
+	offset   uintptr
+	plan     *plan
+	omission *omission // nil if the field is always written
 }
 
 // planner is a codec that has plans.
@@ -154,8 +152,8 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 	p := &plan{kind: planStruct, size: t.Size()}
 	for f := range t.Fields() {
 		text := r.tagText(f)
-		name, omitEmpty := strings.CutSuffix(text, ",omitempty")
-		name, numbered := strings.CutSuffix(name, ",keyasint")
+		name, rest, _ := strings.Cut(text, ",")
+		options := strings.Split(rest, ",") // the library ignores unknown ones
 		switch {
 		case f.Name == "_" && text != "":
 			return nil // options of the whole struct
@@ -163,37 +161,32 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 			return nil // only structure.Restore adds the empties of an embedded value
 		case f.Name == "_" || text == "-":
 			continue
-		case f.Anonymous && f.IsExported() && text == "":
+		case f.Anonymous && f.IsExported() && name == "":
 			inner := planFor(f.Type, r, depth)
 			if inner == nil || inner.kind != planStruct {
 				return nil
 			}
 			p.promote(inner, f.Offset)
 			continue
-		case f.Anonymous || !f.IsExported() || strings.Contains(name, ","):
+		case !f.IsExported():
 			return nil
 		}
-		if r.exact && f.Type == reflect.TypeFor[time.Time]() {
-			omitEmpty = false // the library never omits a time
-		}
 		inner := planFor(f.Type, r, depth)
-		if inner == nil || omitEmpty && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Array || inner.kind == planOwnForm) {
+		if inner == nil {
 			return nil
 		}
 		if structure.IsHolder(f) {
 			inner.kind = planHolder
 		}
 		key := appendString(nil, cmp.Or(name, f.Name))
-		if numbered {
+		if slices.Contains(options, "keyasint") {
 			n, err := strconv.ParseUint(name, 10, 31)
 			if err != nil || strconv.FormatUint(n, 10) != name {
 				return nil
 			}
 			key = fields.AppendHead(nil, cborUint, n)
 		}
-		p.omits = p.omits || omitEmpty
-		keepsEmpty := r.exact && inner.kind >= planBytes
-		p.fields = append(p.fields, planField{cmp.Or(name, f.Name), key, f.Offset, inner, omitEmpty, keepsEmpty})
+		p.fields = append(p.fields, planField{cmp.Or(name, f.Name), key, f.Offset, inner, omissionOf(f.Type, inner, options, r.exact)})
 	}
 	for i, f := range p.fields {
 		if slices.ContainsFunc(p.fields[:i], func(other planField) bool { return other.name == f.name }) {
@@ -206,7 +199,6 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 
 // promote adds the fields of an embedded struct.
 func (p *plan) promote(embedded *plan, offset uintptr) {
-	p.omits = p.omits || embedded.omits
 	for _, f := range embedded.fields {
 		f.offset += offset
 		p.fields = append(p.fields, f)
@@ -294,42 +286,34 @@ func (p *plan) appendIndirect(dst []byte, v unsafe.Pointer) []byte {
 	}
 }
 
+// appendFields corrects the number of fields afterwards, so that it decides on each only once.
 func (p *plan) appendFields(dst []byte, v unsafe.Pointer) []byte {
-	n := len(p.fields)
-	for i := 0; p.omits && i < len(p.fields); i++ {
-		if p.fields[i].omitted(v) {
+	n, head := len(p.fields), len(dst)
+	dst = fields.AppendHead(dst, cborMap, uint64(n))
+	first := len(dst)
+	for i := range p.fields {
+		f, verdict := &p.fields[i], written
+		if f.omission != nil {
+			verdict = f.decide(unsafe.Add(v, f.offset))
+		}
+		switch verdict {
+		case written:
+			dst = f.plan.append(append(dst, f.key...), unsafe.Add(v, f.offset))
+		case omitted:
 			n--
+		case undecided:
+			dst = nil
+		}
+		if dst == nil {
+			return nil
 		}
 	}
-	dst = fields.AppendHead(dst, cborMap, uint64(n))
-	for i := 0; i < len(p.fields) && dst != nil; i++ {
-		if f := &p.fields[i]; !f.omitted(v) {
-			dst = f.plan.append(append(dst, f.key...), unsafe.Add(v, f.offset))
+	if n < len(p.fields) { // the new head is no longer than the old one
+		if end := len(fields.AppendHead(dst[:head], cborMap, uint64(n))); end < first {
+			return append(dst[:end], dst[first:]...)
 		}
 	}
 	return dst
-}
-
-func (f *planField) omitted(in unsafe.Pointer) bool {
-	if f.keepsEmpty {
-		return f.omitEmpty && *(*unsafe.Pointer)(unsafe.Add(in, f.offset)) == nil
-	}
-	return f.omitEmpty && f.plan.empty(unsafe.Add(in, f.offset))
-}
-
-func (p *plan) empty(v unsafe.Pointer) bool {
-	switch p.kind {
-	case planFloat:
-		return loadFloat(v, p.size) == 0
-	case planString, planHolder:
-		return *(*string)(v) == ""
-	case planBytes, planSlice:
-		return (*sliceHeader)(v).len == 0
-	case planMap, planTextMap:
-		return p.mapLen(*(*unsafe.Pointer)(v)) == 0
-	default:
-		return loadUint(v, p.size) == 0
-	}
 }
 
 // decode fills the zero value at v, which is of the plan's type, from the whole of data, and keeps

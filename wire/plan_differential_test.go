@@ -52,17 +52,33 @@ func (g generator) typ(depth int) reflect.Type {
 		var fields []reflect.StructField
 		for _, name := range []string{"Long", "B", "A", "Ab"}[g.IntN(5):] {
 			f := reflect.StructField{Name: name, Type: g.typ(depth - 1)}
-			if k := f.Type.Kind(); k != reflect.Struct && k != reflect.Array {
-				number := map[string]string{"Long": "300", "B": "0", "A": "24", "Ab": "2"}[name]
-				f.Tag = reflect.StructTag(pick(g, "", `json:",omitempty"`, `cbor:"x`+name+`,omitempty"`,
-					`cbor:"`+number+`,keyasint"`, `cbor:"`+number+`,keyasint,omitempty"`))
-			}
+			number := map[string]string{"Long": "300", "B": "0", "A": "24", "Ab": "2"}[name]
+			f.Tag = reflect.StructTag(pick(g, "", `json:",omitempty"`, `cbor:"x`+name+`,omitempty"`,
+				`cbor:"`+number+`,keyasint"`, `cbor:"`+number+`,keyasint,omitempty"`, `cbor:"`+number+`,omitzero,keyasint"`,
+				`json:",omitzero"`, `json:",omitempty,omitzero"`, `json:",omitzero,string,omitempty"`))
 			fields = append(fields, f)
 		}
 		return reflect.StructOf(fields)
 	}
-	return reflect.TypeOf(pick[any](g, false, int8(0), 0, byte(0), uint32(0), float32(0), 0.0, "", time.Time{}, UUID{}, map[string]string{}))
+	return reflect.TypeOf(pick[any](g, false, int8(0), 0, byte(0), uint32(0), float32(0), 0.0, "", time.Time{}, UUID{}, map[string]string{},
+		interval{}, level(0), bag{}, names{}))
 }
+
+// These types have their own IsZero, which differs from that of package reflect.
+type (
+	interval struct{ From, To bool }
+	level    int
+	bag      struct {
+		Items []bool `json:",omitempty"`
+		Open  bool
+	}
+	names []string
+)
+
+func (i interval) IsZero() bool { return i.From == i.To }
+func (l *level) IsZero() bool   { return *l < 0 }
+func (b bag) IsZero() bool      { return len(b.Items) == 0 }
+func (n names) IsZero() bool    { return len(n) < 2 }
 
 func (g generator) fill(v reflect.Value) {
 	switch t, n := v.Type(), g.IntN(4); {
@@ -176,6 +192,47 @@ func TestExactPlansCallMarshalersAsTheLibraryDoes(t *testing.T) {
 		got := CBOR.(structure.ExactAppender).AppendExact(nil, &v)
 		if want, _ := appendValue(CBOR, nil, v); !bytes.Equal(got, want) {
 			t.Errorf("%v\nplan    %x\nlibrary %x", v, got, want)
+		}
+	}
+}
+
+// A label is empty if its text is, and its IsZero can panic.
+type label struct{ text string }
+
+func (l label) MarshalText() ([]byte, error) { return []byte(l.text), nil }
+
+func (l label) IsZero() bool { return l.text[0] == '-' }
+
+func TestExactPlansOmitMarshalersAsTheLibraryDoes(t *testing.T) {
+	type line struct {
+		Big     big.Int    `json:",omitempty"`
+		Day     day        `json:",omitzero"`
+		Address netip.Addr `json:",omitempty"`
+		Price   price      `json:",omitzero"`
+		Note    label      `json:",omitempty"`
+		Label   label      `json:",omitzero"`
+	}
+	for _, v := range []line{
+		{}, {Label: label{"-"}}, {Label: label{"a"}, Day: day{time.Time{}.Local()}},
+		{*big.NewInt(1), day{time.Unix(1e9, 0).UTC()}, netip.IPv6Loopback(), price{7}, label{"b"}, label{"a"}},
+	} {
+		got := CBOR.(structure.ExactAppender).AppendExact(nil, &v)
+		if want, _ := appendValue(CBOR, nil, v); !bytes.Equal(got, want) {
+			t.Errorf("%v\nplan    %x\nlibrary %x", v, got, want)
+		}
+	}
+}
+
+// The head of a map shrinks if fewer than 24 or 256 fields remain.
+func TestPlansOfWideStructsMatchTheLibrary(t *testing.T) {
+	var fields []reflect.StructField
+	for i := range 260 {
+		fields = append(fields, reflect.StructField{Name: "F" + strconv.Itoa(i), Type: reflect.TypeFor[int](), Tag: `json:",omitzero"`})
+	}
+	v := reflect.New(reflect.StructOf(fields)).Elem()
+	for i := range fields {
+		if v.Field(i).SetInt(1); !comparePlan(t, v, nil) {
+			t.Fatalf("with %d fields set, the plan was not used", i+1)
 		}
 	}
 }

@@ -105,9 +105,6 @@ func TestPlanIsOnlyForWhatItKnows(t *testing.T) {
 		struct{ A netip.Addr }{},
 		struct{ M map[bool]int }{},
 		struct {
-			O inner `cbor:",omitempty"`
-		}{},
-		struct {
 			K int `cbor:"-1,keyasint"`
 		}{},
 		struct {
