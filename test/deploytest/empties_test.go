@@ -6,11 +6,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/big"
+	"net/netip"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -148,6 +151,62 @@ func TestAMapThatOnActivateMakesIsNoChange(t *testing.T) {
 	}
 }
 
+func TestResettingTheMapThatOnActivateHasMadeIsNoChange(t *testing.T) {
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}, plainJSON{}} {
+		synctest.Test(t, func(t *testing.T) {
+			typ := entity.Stored[depot]("depot", entity.Codec(codec), entity.Changes())
+			entity.OnActivate(typ, func(s *depot, _ entity.Ctx) (func(), error) {
+				if s.Shelves == nil {
+					s.Shelves = map[string]shelf{}
+				}
+				return nil, nil
+			})
+			run := entity.Method(typ, "run", func(s *depot, c entity.Ctx, action string) (int, error) {
+				switch action {
+				case "reset":
+					*s = depot{}
+				case "reject":
+					*s = depot{}
+					return 0, entity.Error("rejected")
+				case "label":
+					s.Labels = []string{"new"}
+				case "drop":
+					s.Shelves = nil
+				case "delete":
+					c.Delete()
+				}
+				return 0, nil
+			})
+			db := store.NewMemory()
+			cluster := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[depot], error) { return typ.Join(n) }, func(_ int, c *troupe.Config) { c.Store = db })
+			for actions, writes := range map[string]int64{
+				"reset":                          0,
+				"read reset reset read":          0,
+				"reject reset":                   0,
+				"reset reject read":              0,
+				"label delete reset":             2,
+				"label reset":                    2,
+				"label drop":                     2, // the first write has stored the map
+				"label drop restart drop":        2,
+				"label reset restart read reset": 2,
+				"label drop restart reset":       3,
+			} {
+				for action := range strings.FieldsSeq(actions) {
+					if action == "restart" {
+						must(0, errors.Join(cluster.Leave(0), cluster.Restart(0)))
+					} else if _, err := run(t.Context(), cluster.App(0), actions, action); (err != nil) != (action == "reject") {
+						t.Errorf("%s, %s: %s returned %v", codec.Name(), actions, action, err)
+					}
+				}
+				stored := must(db.Load(t.Context(), cluster.App(0).Feed().Ring(), []store.Query{{Entity: actions, Limit: 1}}))[0]
+				if stored.Head != writes {
+					t.Errorf("%s, %s: got %d writes, want %d", codec.Name(), actions, stored.Head, writes)
+				}
+			}
+		})
+	}
+}
+
 // This is the price of keeping empty maps: the state differs from the zero one, as it does without omitempty.
 func TestAMethodThatOnlyMakesAMapCreatesItsEntity(t *testing.T) {
 	s := entity.NewStrictSandbox()
@@ -204,22 +263,72 @@ type (
 )
 
 // commandOn returns a function that runs one command on an order with 2,000 lines.
-func commandOn[L any](b *testing.B, codec wire.Codec, line L) func() {
+func commandOn[L any](b testing.TB, codec wire.Codec, line L) func() {
+	return commandOf(b, codec, func(o *largeOrder[L]) {
+		o.Changes++
+		fillLines(&o.Lines, line)
+	})
+}
+
+func fillLines[L any](lines *map[string]L, line L) {
+	if *lines == nil {
+		*lines = map[string]L{}
+		for i := range 2000 {
+			(*lines)[fmt.Sprint("line-", i)] = line
+		}
+	}
+}
+
+func commandOf[S any](b testing.TB, codec wire.Codec, edit func(*S)) func() {
 	node := must(troupe.Start(b.Context(), troupe.Config{Store: store.NewMemory(), Log: slog.New(slog.DiscardHandler)}))
 	b.Cleanup(node.Kill)
-	typ := entity.Stored[largeOrder[L]]("order", entity.Codec(codec))
-	change := entity.Method(typ, "change", func(o *largeOrder[L], _ entity.Ctx, _ entity.None) (int, error) {
-		o.Changes++
-		if o.Lines == nil {
-			o.Lines = map[string]L{}
-			for i := range 2000 {
-				o.Lines[fmt.Sprint("line-", i)] = line
-			}
-		}
-		return 0, nil
-	})
+	typ := entity.Stored[S]("order", entity.Codec(codec))
+	change := entity.Method(typ, "change", func(s *S, _ entity.Ctx, _ entity.None) (int, error) { edit(s); return 0, nil })
 	client := must(typ.Join(node))
 	return func() { must(change(b.Context(), client, "a", entity.None{})) }
+}
+
+// A period has its own idea of zero.
+type period struct{ From, To int }
+
+func (p period) IsZero() bool { return p.From == p.To }
+
+func TestAFieldWithOmitzeroDoesNotSlowDownTheRestOfItsState(t *testing.T) {
+	type optional struct {
+		Paid    time.Time         `json:",omitzero"`
+		Shipped time.Time         `json:",omitempty,omitzero"`
+		Count   int               `json:"count,omitzero"`
+		Tags    []string          `json:",omitzero"`
+		Shelf   struct{ Row int } `json:",omitzero"`
+	}
+	tagged, untagged := taggedLine[int]{"pen", []string{}, 100}, untaggedLine[int]{"pen", []string{}, 100}
+	for name, commands := range map[string][2]func(){
+		"a time":                  {commandBeside(t, time.Time{}, tagged), commandOn(t, wire.CBOR, tagged)},
+		"a number":                {commandBeside(t, 7, tagged), commandOn(t, wire.CBOR, tagged)},
+		"a marshaler":             {commandBeside(t, netip.IPv6Loopback(), tagged), commandOn(t, wire.CBOR, tagged)},
+		"its own IsZero":          {commandBeside(t, period{3, 3}, tagged), commandOn(t, wire.CBOR, tagged)},
+		"a struct of such fields": {commandBeside(t, optional{Count: 1}, tagged), commandOn(t, wire.CBOR, tagged)},
+		"in each line":            {commandOn(t, wire.CBOR, taggedLine[optional]{"pen", []string{}, optional{}}), commandOn(t, wire.CBOR, tagged)},
+		"without empty lists":     {commandBeside(t, period{3, 4}, untagged), commandOn(t, wire.CBOR, untagged)},
+	} {
+		if with, without := testing.AllocsPerRun(10, commands[0]), testing.AllocsPerRun(10, commands[1]); with > without*1.25+20 {
+			t.Errorf("%s: a command allocates %v times with omitzero, and %v times without", name, with, without)
+		}
+	}
+}
+
+type orderWith[F, L any] struct {
+	Changes int
+	Field   F `json:",omitzero"`
+	Lines   map[string]L
+}
+
+// commandBeside is commandOn for an order that also has a field with omitzero.
+func commandBeside[F, L any](t *testing.T, field F, line L) func() {
+	return commandOf(t, wire.CBOR, func(o *orderWith[F, L]) {
+		o.Changes, o.Field = o.Changes+1, field
+		fillLines(&o.Lines, line)
+	})
 }
 
 func compareTags[P any](codec wire.Codec, price P) func(*testing.B) {
