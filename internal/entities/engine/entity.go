@@ -146,24 +146,6 @@ func (e *Entity) Floor() int64 { return e.image.floor() }
 // Sync waits until all applied changes are durable.
 func (e *Entity) Sync() error { return e.gate.sync() }
 
-// AcceptEmpties makes the state's present empty lists and maps count as stored, so that they are not a change of the next
-// command. Removing them again is no change either. The caller must have checked that the state differs from the stored one in nothing else.
-func (e *Entity) AcceptEmpties() {
-	m := e.gate.model
-	if m.Apply != nil || m.encodeExact == nil && !m.state.HasEmpties() {
-		return
-	}
-	data, err := m.encodeState(e.image.state)
-	im := &e.image
-	if err != nil || m.sameState(data, im.saved) { // after an error, the next command stores them
-		return
-	}
-	if im.stored == nil {
-		im.stored = new(im.saved)
-	}
-	im.saved = string(data)
-}
-
 // TakeUndone reports whether an undo has replaced the state since the last call, which clears its unstored fields.
 func (e *Entity) TakeUndone() (undone bool) {
 	undone, e.gate.undone = e.gate.undone, false

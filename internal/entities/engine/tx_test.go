@@ -34,7 +34,7 @@ func TestWhatACommandWrites(t *testing.T) {
 	} {
 		m, im := compiled(t, c.model), image{state: new(tally), position: c.from}
 		im.saved = string(recordOf(t, 0, "state", im.state).Data)
-		tx := &Tx{model: m, image: &im}
+		tx := &Tx{model: m, image: &im, entity: new(Entity)}
 		c.handler(tx)
 		announced := tx.FinalSeq()
 		if err := tx.finish(nil); err != nil || tx.err != nil {

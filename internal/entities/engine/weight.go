@@ -13,8 +13,9 @@ type weight struct {
 	footprint  admission.Footprint
 	loadPermit *admission.Permit // from the load until the first message; may be nil
 
-	holdsSnapshot atomic.Bool  // see saveAfterCommit
-	skipped       *skippedData // nil unless the state lacks stored data
+	holdsSnapshot atomic.Bool      // see saveAfterCommit
+	skipped       *skippedData     // nil unless the state lacks stored data
+	empties       *acceptedEmpties // may be nil
 }
 
 func weightOf(e *Entity) *weight {
@@ -32,7 +33,7 @@ func takeLoadPermit(e *Entity) *admission.Permit {
 	}
 	permit := w.loadPermit
 	w.loadPermit = nil
-	if !w.footprint.InUse() && w.skipped == nil {
+	if !w.footprint.InUse() && w.skipped == nil && w.empties == nil {
 		e.weight = nil
 	}
 	return permit
