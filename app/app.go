@@ -60,7 +60,8 @@ type Service struct {
 	// Set on one changes its default. A flag named like a standard one that begins with "http-", or like
 	// -manage-path, -grace-period, -call-only, -store-password-file, -store-schema, -store-no-migrate,
 	// -check, -check-skip, -check-accept, -links, -manage-allow-repairs,
-	// -manage-read-token-file, -phi-threshold, -new-cluster, -sql or -sql-file, replaces that flag and its variable.
+	// -manage-read-token-file, -phi-threshold, -new-cluster, -tls-shared-name,
+	// -sql or -sql-file, replaces that flag and its variable.
 	// Flags may be called more than once, each time with a new set.
 	Flags func(*flag.FlagSet)
 	// Configure checks the application's flags and changes what no setting covers. Its error is

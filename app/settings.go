@@ -54,6 +54,7 @@ type settings struct {
 	TLSCert          string `env:"TLS_CERT"`
 	TLSKey           string `env:"TLS_KEY"`
 	TLSCA            string `env:"TLS_CA"`
+	TLSSharedName    string `env:"TLS_SHARED_NAME"`
 	Insecure         toggle `env:"INSECURE"`
 	Token            string `env:"MANAGE_TOKEN"`
 	TokenFile        string `env:"MANAGE_TOKEN_FILE"`
@@ -89,6 +90,7 @@ var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
 	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
 	"manage-read-token-file", "phi-threshold", "check", "check-skip", "check-accept", "sql", "sql-file", "new-cluster",
+	"tls-shared-name",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -165,6 +167,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.TLSCert, "tls-cert", "", "`file` with this node's certificate, for links with mutual TLS")
 	f.StringVar(&v.TLSKey, "tls-key", "", "`file` with its private key")
 	f.StringVar(&v.TLSCA, "tls-ca", "", "`file` with the authorities of the other nodes' certificates")
+	f.StringVar(&v.TLSSharedName, "tls-shared-name", "", "DNS `names`, separated by commas, of which each node's certificate needs one in place of its host, so that nodes can share it")
 	f.Var(&v.Insecure, "insecure", "allow plain links beyond this machine")
 	f.StringVar(&v.TokenFile, "manage-token-file", "", "`file` with the management token, without which the API is read-only; it is reloaded (or set TROUPE_MANAGE_TOKEN)")
 	f.StringVar(&v.ReadTokenFile, "manage-read-token-file", "", "`file` with a second management token, which can only read (or set TROUPE_MANAGE_READ_TOKEN)")

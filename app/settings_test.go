@@ -82,6 +82,9 @@ func TestEachSettingWorksAsFlagAndVariable(t *testing.T) {
 		"TROUPE_MANAGE_TOKEN=x" + password + " -manage-read-token-file=" + path: func(c Config) bool { return c.Management.ReadToken == password },
 		"-manage-allow-calls=1 -manage-token-file=" + path:                      func(c Config) bool { return c.Management.AllowCalls && c.Management.Token == password },
 		"-log=debug -log-format=json":                                           func(c Config) bool { return c.Node.Log.Enabled(t.Context(), slog.LevelDebug) && c.jsonLog },
+		"-tls-shared-name=a.svc,b.svc -tls-cert=" + path + " -tls-key=" + path + " -tls-ca=" + path: func(c Config) bool {
+			return c.Node.TLS.NamesOnly && slices.Equal(c.Node.TLS.Names, []string{"a.svc", "b.svc"})
+		},
 		"-tls-cert=" + path + " -tls-key=" + url + " -tls-ca=" + path: func(c Config) bool {
 			return c.Node.TLS.CertFile == path && c.Node.TLS.KeyFile == url && c.Node.TLS.CAFile == path
 		},

@@ -18,7 +18,7 @@ import (
 )
 
 // TLS makes links mutual TLS 1.3: both sides show a certificate that comes from
-// one of the authorities and names the host that its node advertises.
+// one of the authorities and names the host that its node advertises, unless NamesOnly is set.
 //
 // The files are read again while the node runs, so certificates are renewed in
 // place; links that are up stay. Files that cannot be used leave in force what
@@ -31,6 +31,9 @@ type TLS struct {
 	// Names restricts peers when the CA also signs other certificates. If set, every node's
 	// certificate must have one of them as a DNS name, besides its address.
 	Names []string
+	// NamesOnly lets Names replace the check of the host, so that all nodes can share one certificate,
+	// such as pods that advertise IP addresses. Any holder of such a certificate can then act as any node.
+	NamesOnly bool
 
 	Every time.Duration // between two looks at the files; 10 s
 }
@@ -86,6 +89,9 @@ type credentials struct {
 // parse makes credentials for a node that advertises host. What peers would
 // refuse is an error here, where somebody reads it.
 func (t *TLS) parse(c contents, host string, now time.Time) (*credentials, error) {
+	if t.NamesOnly && len(t.Names) == 0 {
+		return nil, errors.New("transport: Config.TLS.NamesOnly needs Names, or any certificate of the authorities would be accepted")
+	}
 	if _, err := firstCertificate(c.cert); err != nil {
 		return nil, fileError(certFile, t.CertFile, err)
 	}
@@ -98,7 +104,7 @@ func (t *TLS) parse(c contents, host string, now time.Time) (*credentials, error
 		return nil, fileError(caFile, t.CAFile, errors.New("holds no certificate in PEM form"))
 	}
 	cr := &credentials{own, authorities}
-	if err := cr.check(host, t.Names, now); err != nil {
+	if err := cr.check(host, t, now); err != nil {
 		return nil, fileError(certFile, t.CertFile, err)
 	}
 	return cr, nil
@@ -115,7 +121,7 @@ func firstCertificate(data []byte) (*x509.Certificate, error) {
 
 // check looks at the own certificate as a peer will, in both directions: nodes
 // dial and accept.
-func (c *credentials) check(host string, names []string, now time.Time) error {
+func (c *credentials) check(host string, t *TLS, now time.Time) error {
 	leaf := c.own.Leaf
 	switch expiry(leaf, now) {
 	case CertificateExpired:
@@ -143,10 +149,31 @@ func (c *credentials) check(host string, names []string, now time.Time) error {
 			return fmt.Errorf("as a %s: %w", use.as, err)
 		}
 	}
-	if err := namesHost(leaf, host); err != nil {
-		return fmt.Errorf("%w; set Config.Advertise to what it names, or get one for it", err)
+	if err := t.checkHost(leaf, host); err != nil {
+		return fmt.Errorf("%w; set Config.Advertise to what it names, or get one for it. If all nodes share it, "+
+			"set TLS{Names: []string{%[2]q}, NamesOnly: true}, or the flag -tls-shared-name %[2]s", err, append(slices.Clip(leaf.DNSNames), "NAME")[0])
 	}
-	return namesOneOf(leaf, names)
+	return namesOneOf(leaf, t.Names)
+}
+
+// checkHost is namesHost, unless the listed names replace that check.
+func (t *TLS) checkHost(cert *x509.Certificate, host string) error {
+	if t.NamesOnly {
+		return nil
+	}
+	return namesHost(cert, host)
+}
+
+// verifyServer checks a server's chain as package tls does, but without the name of a host.
+func verifyServer(chain []*x509.Certificate, authorities *x509.CertPool) error {
+	between := x509.NewCertPool()
+	for _, cert := range chain[1:] {
+		between.AddCert(cert)
+	}
+	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: authorities, Intermediates: between}); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	}
+	return nil
 }
 
 // namesHost checks that a certificate is for the host of a node's address, which

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -138,11 +139,17 @@ func (g *guard) startTLS(l net.Listener) (err error) {
 
 func (g *guard) clientConfig(host string) *tls.Config {
 	c := g.base()
-	if g.certs != nil {
-		c.RootCAs = g.certs.inForce.Load().authorities
-		c.ServerName = withoutZone(host)
-	} else {
+	if g.certs == nil {
 		c.InsecureSkipVerify = true // a certificate made on the spot proves nothing; the secret does
+		return c
+	}
+	c.RootCAs, c.ServerName = g.certs.inForce.Load().authorities, withoutZone(host)
+	if g.certs.files.NamesOnly {
+		checkNames := c.VerifyConnection
+		c.InsecureSkipVerify = true // package tls cannot verify the chain without the host, so the next line does
+		c.VerifyConnection = func(s tls.ConnectionState) error {
+			return cmp.Or(verifyServer(s.PeerCertificates, c.RootCAs), checkNames(s))
+		}
 	}
 	return c
 }
@@ -215,7 +222,7 @@ func (g *guard) admits(ch *channel, host string) error {
 	if g.certs == nil {
 		return nil
 	}
-	return namesHost(ch.peer, host)
+	return g.certs.files.checkHost(ch.peer, host)
 }
 
 // authenticate returns the secret that a caller has proved, or the text of a refusal.
