@@ -65,7 +65,7 @@ type Config struct {
 	// who reaches the port can join. It rules out TLS, Secret and SecretFile.
 	Insecure bool
 	// Seeds are the host:port addresses to join through. The first seed bootstraps a cluster if no
-	// other answers. A node without seeds, contacts or a store forms its own cluster.
+	// other answers. A seed may be a host name of a node that advertises its IP address. A node without seeds, contacts or a store forms its own cluster.
 	Seeds []string
 	// Contacts discovers nodes to join through, instead of Seeds. If none is in a cluster, they
 	// elect one to bootstrap it. See RequiredContacts.

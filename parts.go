@@ -35,7 +35,7 @@ type remoteService interface {
 
 // discoverer is a *bootstrap.Discovery.
 type discoverer interface {
-	Dynamic() bool
+	Misaddressed(Address) bool
 	Replaceable() bool
 	Refusal() <-chan string
 	Waits() []Wait

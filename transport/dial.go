@@ -18,6 +18,11 @@ const (
 // dial makes an accepted connection to a node, or to whoever is at the address
 // if to has no UID. Names are looked up at every attempt.
 func (e *endpoint) dial(ctx context.Context, to member.ID, lane Lane, round uint64) (net.Conn, answer, error) {
+	return e.dialThrough(ctx, to.Address, to, lane, round)
+}
+
+// dialThrough is dial with the address to connect to.
+func (e *endpoint) dialThrough(ctx context.Context, through member.Address, to member.ID, lane Lane, round uint64) (net.Conn, answer, error) {
 	e.count.dials.Add(1)
 	h := hello{
 		lowest: lowestVersion, highest: highestVersion, cluster: e.cfg.Cluster, from: e.self, to: to,
@@ -29,7 +34,7 @@ func (e *endpoint) dial(ctx context.Context, to member.ID, lane Lane, round uint
 		err  error
 	)
 	for _, secret := range e.guard.keys.secrets() { // a hello has room for one proof
-		conn, err = e.firstOf(e.guard.describeDial(ctx, to, lane), to.Address, func(conn net.Conn) (ch *channel, err error) {
+		conn, err = e.firstOf(e.guard.describeDial(ctx, to, lane), through, func(conn net.Conn) (ch *channel, err error) {
 			ch, a, err = e.greet(ctx, conn, h, secret)
 			return ch, err
 		})
@@ -106,10 +111,10 @@ func (e *endpoint) firstOf(ctx context.Context, to member.Address, greet func(ne
 	return nil, err
 }
 
-// telling chooses between the errors of two places: a peer's refusal says more
-// than silence, and else the later one stands.
+// telling chooses between the errors of two places: a peer's refusal or certificate
+// says more than silence, and else the later one stands.
 func telling(before, now error) error {
-	if errors.Is(before, ErrRefused) && !errors.Is(now, ErrRefused) {
+	if (errors.Is(before, ErrRefused) || namesOtherHost(before)) && !errors.Is(now, ErrRefused) {
 		return before
 	}
 	return now

@@ -211,6 +211,7 @@ func (l *link) failed(err error) {
 	if l.parted = l.parted || refusal(err) == RefusedClosing; !l.parted {
 		l.e.reportBreak(l.to, err)
 	}
+	l.e.reportAlias(l.to, err)
 	switch why := refusal(err); {
 	case why == RefusedIncarnation:
 		l.drop(dropIncarnation)

@@ -103,7 +103,7 @@ var rules = []rule{
 	{at: "internal/cluster/node/mux", may: "internal/basics/fields actor internal/basics/member internal/cluster/node internal/cluster/node/pause internal/basics/wake transport"},
 	{at: "internal/cluster/node/remote", may: "internal/basics/fields internal/basics/timing actor internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake transport wire"},
 	{at: "internal/cluster/node/callonly", may: "internal/cluster/release internal/storage/relay internal/basics/member internal/basics/wake internal/cluster/gossip"},
-	{at: "internal/cluster/node/bootstrap", may: "internal/storage/startup internal/storage/relay discover internal/basics/wake internal/cluster/gossip internal/basics/member internal/cluster/node store transport internal/cluster/node/callonly"},
+	{at: "internal/cluster/node/bootstrap", may: "internal/basics/sorting internal/storage/startup internal/storage/relay discover internal/basics/wake internal/cluster/gossip internal/basics/member internal/cluster/node store transport internal/cluster/node/callonly"},
 	{at: "internal/cluster/node/admission", may: "internal/cluster/release internal/storage/lease internal/storage/storeuse internal/basics/drops internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/bootstrap internal/cluster/node/mux internal/basics/wake store transport"},
 	{at: "internal/cluster/node/probe", may: "internal/basics/member internal/cluster/node internal/basics/wake transport"},
 	{at: "internal/cluster/node/sbrlease", may: "internal/cluster/verdict internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/basics/wake sbr store"},

@@ -21,6 +21,8 @@ type contacts struct {
 	mode  joinMode
 	seeds []seed
 
+	configured []configuredSeed // of JoinSeeds, in their order
+
 	firstSeed bool      // this node is the first of the configured seeds, and so may bootstrap
 	rules     voteRules // for byDiscovery
 	abstains  bool      // a listed seed may be Up in a cluster that this node has given up
@@ -46,6 +48,12 @@ type voteRules struct {
 	selfUnlisted bool
 }
 
+// A configuredSeed is an entry of the list of seeds, with the nodes that it stands for.
+type configuredSeed struct {
+	member.Address
+	nodes []member.Address // only Address, unless that is an alias
+}
+
 // A seed is a node that may know the cluster.
 type seed struct {
 	member.Address
@@ -55,6 +63,7 @@ type seed struct {
 	refusal  string         // why it refuses links for good, if it does
 	lockedAt time.Time      // when it last failed the transport's handshake, or declined this node
 	broken   member.ID      // the incarnation at this address whose link broke, until it answers again
+	moved    bool           // an alias has begun to lead to it, and it has not been a member since
 	declined string         // why it has declined this node; see InitJoinNack
 }
 
@@ -70,7 +79,45 @@ func (c *contacts) reset(mode joinMode) { *c = contacts{cfg: c.cfg, mode: mode} 
 func (c *contacts) useSeeds(addresses []member.Address) {
 	c.reset(bySeeds)
 	c.firstSeed = addresses[0] == c.cfg.Self.Address
+	for _, a := range addresses {
+		c.configured = append(c.configured, configuredSeed{a, []member.Address{a}})
+	}
 	c.list(addresses)
+}
+
+// identified replaces a configured seed by the nodes behind it, and reports whether there is such a seed.
+func (c *contacts) identified(in SeedIdentified) (isConfigured bool) {
+	var addresses []member.Address
+	for i := range c.configured {
+		s := &c.configured[i]
+		if s.Address == in.Seed {
+			s.nodes, isConfigured = in.Nodes, true
+		}
+		addresses = append(addresses, s.nodes...)
+	}
+	if !isConfigured {
+		return false
+	}
+	c.list(addresses)
+	for _, a := range in.Nodes {
+		if s := findSeed(c.seeds, a); s != nil {
+			s.moved = true
+		}
+	}
+	first := c.configured[0].nodes
+	c.firstSeed = c.mode == bySeeds && len(first) == 1 && first[0] == c.cfg.Self.Address
+	return true
+}
+
+// isFirstByAlias reports whether this node is the first seed only because a lookup says so.
+func (c *contacts) isFirstByAlias() bool {
+	return c.firstSeed && len(c.configured) > 0 && c.configured[0].Address != c.cfg.Self.Address
+}
+
+// startVote gives up the rule of the first seed, because its name leads to several nodes. A single
+// vote is never enough, since each of them may have looked the name up before the others were listed.
+func (c *contacts) startVote() {
+	c.mode, c.firstSeed, c.rules = byDiscovery, false, voteRules{required: 2}
 }
 
 // discovered applies a result of discovery, unless the node was told to join in another way.
@@ -284,17 +331,19 @@ func (c *contacts) heard(from member.ID) {
 // twice as often as it asks.
 //
 // The leader invites the seeds that are not members. Every member invites a seed whose link broke,
-// because a crashed seed is a member for many seconds more, and may have been the leader.
+// because a crashed seed is a member for many seconds more, and may have been the leader. The same
+// holds for a seed whose alias leads to a new address.
 func (c *contacts) invite(now time.Time, s Summary) (invitations []Packet) {
 	c.inviteAt = time.Time{}
 	if going(s.selfMember().Status) {
 		return nil
 	}
-	for _, seed := range c.seeds {
+	for i, seed := range c.seeds {
 		occupant, occupied := s.at(seed.Address)
+		c.seeds[i].moved = seed.moved && !occupied
 		isMissing := !occupied || c.mode == bySeeds && ids(s.unreachable).has(occupant.ID)
 		mayHaveCrashed := occupied && occupant.ID == seed.broken
-		if isMissing && s.leader == s.Self || mayHaveCrashed {
+		if isMissing && s.leader == s.Self || mayHaveCrashed || c.seeds[i].moved {
 			invitation := offer(c.cfg, s.State, c.cfg.Agree)
 			invitation.Invitation = true
 			invitations = append(invitations, Packet{member.ID{Address: seed.Address}, invitation})

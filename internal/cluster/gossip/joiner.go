@@ -97,6 +97,8 @@ func (j *joiner) handle(now time.Time, in Input) joinResult {
 		if j.phase == asking {
 			j.contacts.recordRefusal(in.Address, in.Text)
 		}
+	case SeedIdentified:
+		return j.seedIdentified(now, in)
 	case SeedLocked:
 		j.contacts.recordLocked(now, in.Address)
 	case Leave:
@@ -182,6 +184,20 @@ func (j *joiner) joinSeeds(now time.Time, seeds []member.Address) joinResult {
 	j.contacts.useSeeds(seeds)
 	if len(j.contacts.seeds) == 0 { // This node is the only seed.
 		return j.newCluster(0)
+	}
+	return j.startAsking(now)
+}
+
+// seedIdentified starts a new round, so that no node bootstraps before it has asked the new addresses.
+func (j *joiner) seedIdentified(now time.Time, in SeedIdentified) joinResult {
+	if !j.contacts.identified(in) {
+		return nil
+	}
+	if len(j.contacts.configured[0].nodes) > 1 {
+		j.contacts.startVote()
+	}
+	if j.phase != asking {
+		return nil
 	}
 	return j.startAsking(now)
 }
@@ -306,6 +322,9 @@ func (j *joiner) newCluster(quorum int) bootstrap {
 // answerInitJoin answers another joiner. This node votes only while it knows of no cluster.
 func (j *joiner) answerInitJoin(now time.Time, from member.ID, msg InitJoin) {
 	nack := InitJoinNack{Cluster: j.cfg.Cluster}
+	if j.contacts.isFirstByAlias() && !msg.Choice.IsZero() { // The sender has found several nodes under that alias.
+		j.contacts.startVote()
+	}
 	if j.phase == asking {
 		j.contacts.recordNack(now, from.Address, msg.Choice)
 		nack.Choice = j.contacts.choice(now)
@@ -331,8 +350,9 @@ func (j *joiner) receiveNack(now time.Time, from member.ID, msg InitJoinNack) {
 	j.former.up = slices.DeleteFunc(j.former.up, func(id member.ID) bool { return id == from || from.Replaces(id) })
 	j.contacts.recordNack(now, from.Address, msg.Choice)
 	// If no seed is a member, the first one need not wait for the timeout. It still waits for one
-	// retry, because all seeds may have restarted, and the remaining members then invite them.
-	if j.contacts.firstSeed && j.contacts.allNacked() {
+	// retry, because all seeds may have restarted, and the remaining members then invite them. Under
+	// an alias it waits for the timeout, because they must first find its new address.
+	if j.contacts.firstSeed && !j.contacts.isFirstByAlias() && j.contacts.allNacked() {
 		j.phaseEndAt = timing.Earliest(j.phaseEndAt, now.Add(j.cfg.Times.JoinRetry))
 	}
 }

@@ -96,7 +96,8 @@ func (w *world) randomInput(n *node) Input {
 	seeds := []member.Address{id.Address, addr(w.rand.IntN(6)), n.id.Address}[:w.rand.IntN(4)]
 	contacts := JoinContacts{seeds, w.rand.IntN(3), mostly(w, false, true), mostly(w, false, true), mostly(w, 0, cluster, 7)}
 	message := Received{id, w.randomMessage(peer, n), mostly(w, w.now, w.now.Add(-time.Minute)), mostly(w, "", "another database")}
-	common := oneOf[Input](w, message, message, message, JoinSeeds{seeds}, contacts, ExitDone{}, SeedRefused{id.Address, "no"}, SeedLocked{id.Address})
+	common := oneOf[Input](w, message, message, message, JoinSeeds{seeds}, contacts, ExitDone{}, SeedRefused{id.Address, "no"}, SeedLocked{id.Address},
+		SeedIdentified{id.Address, append([]member.Address{id.Address}, seeds...)})
 	if w.rand.IntN(20) == 0 {
 		n.Suspend(w.now)
 	}

@@ -59,6 +59,7 @@ type Discovery struct {
 	registered  atomic.Pointer[time.Time]   // when the last successful write of this node's row was sent
 
 	refusal chan string // of capacity 1
+	aliases aliases
 
 	contacts  []member.Address // that were found last; owned by the goroutine, as is said
 	lastRead  []store.LiveRunner
@@ -97,6 +98,7 @@ func (n *Discovery) awaitCheck(ctx context.Context) {
 // Close waits for what runs. A node that does not crash frees its place, if it
 // can before ctx ends.
 func (n *Discovery) Close(ctx context.Context, crash bool) {
+	n.aliases.close()
 	if n.cancel == nil {
 		return
 	}
@@ -114,7 +116,7 @@ func (n *Discovery) Close(ctx context.Context, crash bool) {
 // seekContacts tells the membership which contacts there are.
 func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 	found := n.listed(ctx)
-	in := gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts, DualStack: n.Dynamic(), Unanimous: Complete(n.cfg.Contacts)}
+	in := gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts, DualStack: n.dynamic(), Unanimous: Complete(n.cfg.Contacts)}
 	if in.Unanimous && n.lastError != "" { // an outdated list is good for joining only
 		in.Contacts = slices.DeleteFunc(slices.Clone(found), func(a member.Address) bool { return a == n.Self.Address })
 	}
@@ -191,7 +193,7 @@ func (n *Discovery) rowTTL() time.Duration {
 // found now, the last ones have to do.
 func (n *Discovery) listed(ctx context.Context) []member.Address {
 	if n.cfg.Contacts == nil {
-		return n.cfg.Seeds
+		return n.aliases.translate(n.cfg.Seeds)
 	}
 	try, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -204,7 +206,7 @@ func (n *Discovery) listed(ctx context.Context) []member.Address {
 		}
 		return n.contacts
 	}
-	n.contacts, n.lastError = n.withoutAliases(found), ""
+	n.contacts, n.lastError = n.withoutUnusedFamilies(n.aliases.translate(found)), ""
 	return n.contacts
 }
 
@@ -214,20 +216,20 @@ func Complete(contacts discover.Seeds) bool {
 	return ok && r.Complete()
 }
 
-// Dynamic reports whether contacts are looked up, so that a node may appear under two addresses.
-func (n *Discovery) Dynamic() bool {
+// dynamic reports whether contacts are looked up, so that a node may appear under two addresses.
+func (n *Discovery) dynamic() bool {
 	_, static := n.cfg.Contacts.(discover.Static)
 	return n.cfg.Contacts != nil && !static
 }
 
-// withoutAliases drops the addresses of an IP family that no member uses, once this node has
+// withoutUnusedFamilies drops the addresses of an IP family that no member uses, once this node has
 // joined. The leader would otherwise invite the second address of each member for ever.
-func (n *Discovery) withoutAliases(found []member.Address) []member.Address {
+func (n *Discovery) withoutUnusedFamilies(found []member.Address) []member.Address {
 	used := map[int]bool{0: true}
 	for _, m := range n.View().Members {
 		used[member.IPFamily(m.Address)] = true
 	}
-	if len(used) == 1 || !n.Dynamic() {
+	if len(used) == 1 || !n.dynamic() {
 		return found
 	}
 	return slices.DeleteFunc(slices.Clone(found), func(a member.Address) bool { return !used[member.IPFamily(a)] })
@@ -288,6 +290,8 @@ type Config struct {
 // Start begins to join. The membership loop's inbox must have room for one input.
 func Start(env *node.Env, cfg Config) *Discovery {
 	n := &Discovery{Env: env, cfg: cfg, refusal: make(chan string, 1)}
+	n.aliases.ctx, n.aliases.stop = context.WithCancel(context.Background())
+	n.aliases.listed, n.aliases.behind = cfg.Seeds, map[member.Address][]member.Address{}
 	switch {
 	case cfg.CallOnly != nil:
 		var ctx context.Context

@@ -1,0 +1,161 @@
+//go:build full || acceptance
+
+package nodetest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/discover"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/transport/certtest"
+)
+
+// A namedNetwork has nodes that advertise IP addresses, and DNS names for them.
+type namedNetwork struct {
+	*world
+	proxy proxyNetwork
+	names sync.Map // from a name, or "NODE NAME" for one node's stale record, to []string
+}
+
+func onNamedNetwork(t *testing.T, seeds []string, test func(*testing.T, *namedNetwork)) {
+	t.Helper()
+	inWorld(t, func(t *testing.T, w *world) {
+		w.seeds = seeds
+		test(t, &namedNetwork{world: w})
+	})
+}
+
+func (w *namedNetwork) name(name string, ips ...string) { w.names.Store(name, ips) }
+
+func (w *namedNetwork) startAt(ip string, changes ...func(*troupe.Config)) *troupe.Node {
+	w.t.Helper()
+	return w.startWith(ip, func(c *troupe.Config) {
+		w.proxy.attach(c)
+		tcp := c.Transport.(transport.TCP)
+		tcp.LookupNetIP = func(_ context.Context, host string) (ips []netip.Addr, _ error) {
+			record, found := w.names.Load(ip + " " + host)
+			if !found {
+				record, found = w.names.Load(host)
+			}
+			if !found {
+				return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+			}
+			for _, text := range record.([]string) {
+				ips = append(ips, netip.MustParseAddr(text))
+			}
+			return ips, nil
+		}
+		c.Transport, c.Seeds = tcp, w.seeds
+		for _, change := range changes {
+			change(c)
+		}
+	})
+}
+
+// startNamed starts three nodes, whose names exist only once they run. The first seed is the last.
+func (w *namedNetwork) startNamed(gap time.Duration, changes ...func(*troupe.Config)) []*troupe.Node {
+	nodes := make([]*troupe.Node, 3)
+	for i := 2; i >= 0; i-- {
+		ip := fmt.Sprint("192.0.2.", i+1)
+		nodes[i] = w.startAt(ip, changes...)
+		w.name(fmt.Sprint("pod", i), ip, fmt.Sprint("2001:db8::", i+1))
+		time.Sleep(gap)
+	}
+	return nodes
+}
+
+var podNames = []string{"pod0:2552", "pod1:2552", "pod2:2552"}
+
+func TestSeedsAreNamesOfNodesThatAdvertiseIPAddresses(t *testing.T) {
+	for name, setup := range map[string]func(*testing.T) func(*troupe.Config){
+		"seeds":    func(*testing.T) func(*troupe.Config) { return func(*troupe.Config) {} },
+		"one seed": func(*testing.T) func(*troupe.Config) { return func(c *troupe.Config) { c.Seeds = podNames[:1] } },
+		"contacts": func(*testing.T) func(*troupe.Config) {
+			return func(c *troupe.Config) { c.Seeds, c.Contacts = nil, discover.Static(podNames) }
+		},
+		"a store": func(*testing.T) func(*troupe.Config) {
+			db := store.NewMemory()
+			return func(c *troupe.Config) { c.Store = db }
+		},
+		"a secret": func(*testing.T) func(*troupe.Config) {
+			return func(c *troupe.Config) { c.Secret, c.Insecure = "what only the nodes know", false }
+		},
+		"certificates for IP addresses": func(t *testing.T) func(*troupe.Config) {
+			authority := certtest.NewAuthority(t)
+			return func(c *troupe.Config) {
+				f := authority.Issue(t, netip.MustParseAddrPort(c.Listen).Addr().String())
+				c.TLS, c.Insecure = &transport.TLS{CertFile: f.Cert, KeyFile: f.Key, CAFile: f.CA}, false
+			}
+		},
+	} {
+		for _, gap := range []time.Duration{0, 1300 * time.Millisecond, 20 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", gap), func(t *testing.T) {
+				onNamedNetwork(t, podNames, func(t *testing.T, w *namedNetwork) {
+					nodes := w.startNamed(gap, setup(t))
+					w.sees(30*time.Second, nodes, nodes)
+				})
+			})
+		}
+	}
+}
+
+// Only the members' invitation can keep the only seed from bootstrapping a second cluster.
+func TestANamedSeedRestartsAtAnotherAddress(t *testing.T) {
+	for _, seeds := range [][]string{podNames, podNames[:1]} {
+		onNamedNetwork(t, seeds, func(_ *testing.T, w *namedNetwork) {
+			nodes := w.startNamed(0)
+			w.sees(30*time.Second, nodes, nodes)
+			time.Sleep(time.Minute)
+			nodes[0].Kill()
+			w.name("pod0", "192.0.2.9")
+			nodes[0] = w.startAt("192.0.2.9")
+			w.sees(2*time.Minute, nodes, nodes)
+		})
+	}
+}
+
+func TestASeedNameOfSeveralNodesFormsOneCluster(t *testing.T) {
+	ips := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
+	for gap := time.Duration(0); gap < 7*time.Second; gap += 450 * time.Millisecond {
+		onNamedNetwork(t, []string{"pods:2552"}, func(_ *testing.T, w *namedNetwork) {
+			w.name(ips[2]+" pods", ips[2]) // it has looked the name up before the others were listed
+			w.name("pods", ips...)
+			nodes := []*troupe.Node{w.startAt(ips[2])}
+			time.Sleep(gap)
+			nodes = append(nodes, w.startAt(ips[0]), w.startAt(ips[1]))
+			w.sees(time.Minute, nodes, nodes)
+		})
+	}
+}
+
+func TestANodeThatReachesOnlyItselfUnderASharedNameWaits(t *testing.T) {
+	onNamedNetwork(t, []string{"pods:2552"}, func(t *testing.T, w *namedNetwork) {
+		alone, others := w.startAt("192.0.2.1"), []*troupe.Node{w.startAt("192.0.2.2"), w.startAt("192.0.2.3")}
+		w.proxy.unplug("192.0.2.1")
+		w.name("pods", "192.0.2.1", "192.0.2.2", "192.0.2.3")
+		w.sees(time.Minute, others, others)
+		time.Sleep(time.Minute)
+		if members := alone.View().Members; len(members) > 0 {
+			t.Errorf("the isolated node has formed a second cluster of %v", members)
+		}
+	})
+}
+
+func TestASeedThatLeadsEachNodeToItselfIsRefused(t *testing.T) {
+	onNamedNetwork(t, []string{"localhost:2552"}, func(t *testing.T, w *namedNetwork) {
+		w.name("localhost", "192.0.2.1") // as for a node that listens on all interfaces
+		n := w.startAt("192.0.2.1")
+		time.Sleep(time.Minute)
+		if n.Err() == nil || len(n.View().Members) > 0 {
+			t.Errorf("the node has the error %v and the members %v, want a refusal", n.Err(), n.View().Members)
+		}
+	})
+}
