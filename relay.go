@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/internal/storage/relay"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -20,7 +20,7 @@ func withRelay(c Config) (Config, error) {
 	default:
 		return c, nil
 	}
-	own, _ := c.Store.(store.Relay)
+	own, _ := c.Store.(driver.Relay)
 	links.Store = cmp.Or(links.Store, own)
 	c.Transport, c.Lanes, c.NoCrashDetection = links, cmp.Or(c.Lanes, 1), true
 	c.Listen, c.Advertise, c.Seeds, c.Contacts = relay.NewAddress().String(), "", nil, nil

@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -50,14 +50,14 @@ func (h decoder[M]) decode(data []byte) (M, error) {
 	return m, err
 }
 
-func (h decoder[M]) Check(m *store.Message) (err error) {
+func (h decoder[M]) Check(m *driver.Message) (err error) {
 	if _, err = h.decode(m.Data); err == nil && m.Repeat != "" {
 		_, err = schedule.Parse(m.Repeat)
 	}
 	return err
 }
 
-func (h decoder[M]) Name(stored *store.Message) string {
+func (h decoder[M]) Name(stored *driver.Message) string {
 	m, err := h.protocol.Decode(stored.Data, nil)
 	if err != nil {
 		return ""

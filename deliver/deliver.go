@@ -29,6 +29,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/schedule"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -67,20 +68,20 @@ type Type[M any] struct {
 }
 
 // An Option changes how one message is sent.
-type Option func(*store.Message)
+type Option func(*driver.Message)
 
 // Key sets an idempotency key of up to 2 KiB. The entity handles the first message with a key, and
 // gives its stored reply to repeats. See persist.Command.
-func Key(key string) Option { return func(m *store.Message) { m.Key = key } }
+func Key(key string) Option { return func(m *driver.Message) { m.Key = key } }
 
 // NotBefore delays a message until t. Delayed messages are handled in the order of their times.
-func NotBefore(t time.Time) Option { return func(m *store.Message) { m.Due = schedule.Micros(t) } }
+func NotBefore(t time.Time) Option { return func(m *driver.Message) { m.Due = schedule.Micros(t) } }
 
-func (t Type[M]) message(id string, m M, options []Option) (stored store.Message, err error) {
+func (t Type[M]) message(id string, m M, options []Option) (stored driver.Message, err error) {
 	if t.Protocol == nil {
 		return stored, fmt.Errorf("deliver: type %q has no Protocol", t.Name)
 	}
-	stored = store.Message{Type: t.Name, Entity: id, Sent: time.Now().UnixMicro()}
+	stored = driver.Message{Type: t.Name, Entity: id, Sent: time.Now().UnixMicro()}
 	for _, o := range options {
 		o(&stored)
 	}
@@ -93,7 +94,7 @@ func (t Type[M]) message(id string, m M, options []Option) (stored store.Message
 
 // An Outbox collects the messages of one command. *persist.Tx implements it.
 type Outbox interface {
-	Post(name string, m store.Message, err error) error
+	Post(name string, m driver.Message, err error) error
 }
 
 // Post adds a message for an entity of this type to the outbox of any durable entity. It is stored
@@ -114,14 +115,14 @@ func (t Type[M]) Remind(tx Outbox, name string, s Schedule, m M) error {
 // A ReminderOutbox is an Outbox that knows its entity's reminders. *persist.Tx implements it.
 type ReminderOutbox interface {
 	Outbox
-	Reminder(name string) (store.Message, error)
+	Reminder(name string) (driver.Message, error)
 }
 
 // EnsureReminder is [Type.Remind] unless the entity has that reminder with the same schedule. Then
 // the reminder keeps its due time, and only its message is replaced if that differs. It reads the
 // store.
 func (t Type[M]) EnsureReminder(tx ReminderOutbox, name string, s Schedule, m M) error {
-	var old store.Message
+	var old driver.Message
 	stored, err := t.reminder(name, s, m)
 	if err == nil {
 		old, err = tx.Reminder(name)
@@ -135,10 +136,10 @@ func (t Type[M]) EnsureReminder(tx ReminderOutbox, name string, s Schedule, m M)
 	return tx.Post(observe.NameOf(m), stored, err)
 }
 
-func (t Type[M]) reminder(name string, s Schedule, m M) (store.Message, error) {
+func (t Type[M]) reminder(name string, s Schedule, m M) (driver.Message, error) {
 	stored, err := t.message("", m, nil)
 	if err == nil {
-		err = store.CheckReminder(name)
+		err = driver.CheckReminder(name)
 	}
 	if err == nil {
 		stored.Reminder, stored.Repeat = name, schedule.Schedule(s).Rule()

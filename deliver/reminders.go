@@ -7,7 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ErrNoReminder means that the entity has no reminder of that name.
@@ -28,12 +28,12 @@ type Reminder struct {
 func Reminders(ctx context.Context, n *troupe.Node, typ, id, after string, limit int) (all []Reminder, err error) {
 	db, r, err := reminderStore(n, typ)
 	if err == nil && after != "" {
-		err, after = store.CheckReminder(after), after+"\x01" // no name contains a zero byte
+		err, after = driver.CheckReminder(after), after+"\x01" // no name contains a zero byte
 	}
 	if err != nil {
 		return nil, err
 	}
-	page, err := db.Reminders(ctx, r, id, after, min(limit, store.MaxPage))
+	page, err := db.Reminders(ctx, r, id, after, min(limit, driver.MaxPage))
 	for _, m := range page {
 		all = append(all, Reminder{m.Reminder, inbox.Of(n).Name(&m), time.UnixMicro(m.Due).UTC(), m.Repeat, m.Attempts, inbox.LastError(&m)})
 	}
@@ -59,11 +59,11 @@ func CancelReminder(ctx context.Context, n *troupe.Node, typ, id, name string) e
 	return nil
 }
 
-func reminderStore(n *troupe.Node, typ string) (store.Inbox, store.Ring, error) {
-	r := store.Ring{Cluster: n.Name(), Type: typ}
+func reminderStore(n *troupe.Node, typ string) (driver.Inbox, driver.TypeID, error) {
+	r := driver.TypeID{Cluster: n.Name(), Type: typ}
 	db := n.Store()
 	if db == nil {
 		return nil, r, ErrNoInbox
 	}
-	return db, r, store.CheckRing(r)
+	return db, r, driver.CheckTypeID(r)
 }

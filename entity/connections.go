@@ -18,7 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // findMarkersEvery is how often the markers of presence lists are read, besides when shards or members change.
@@ -112,8 +112,8 @@ func (c *connections) push(id string, m live.Message) { c.tables.Push(id, m) }
 func (c *connections) countDropped() { c.meter.DroppedPushes.Add(1) }
 
 // hostedSince implements live.Host.HostedSince.
-func (c *connections) hostedSince(id string) (began store.Epoch) {
-	if region, sharded := c.client.Load().region.(interface{ HostedSince(string) store.Epoch }); sharded {
+func (c *connections) hostedSince(id string) (began driver.Epoch) {
+	if region, sharded := c.client.Load().region.(interface{ HostedSince(string) driver.Epoch }); sharded {
 		began = region.HostedSince(id)
 	}
 	return began

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -40,7 +41,7 @@ func onSite(t *testing.T, name any, f func(*testing.T, *site)) {
 // as after a rollback. Those of the refusals are in test/deploytest.
 type unrecorded struct{ *store.Memory }
 
-func (u unrecorded) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+func (u unrecorded) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
 	if t.Shard.Type == "troupe.builds" {
 		return at, nil
 	}
@@ -276,7 +277,7 @@ func pay[A any](s *site, key string, arg A, codec entity.Option) (int, error) {
 // unversioned hides the stored versions, as if released nodes had handled the earlier calls.
 type unversioned struct{ *store.Memory }
 
-func (u unversioned) List(ctx context.Context, s store.Shard, after string, limit int) ([]store.Entry, error) {
+func (u unversioned) List(ctx context.Context, s driver.Shard, after string, limit int) ([]driver.Entry, error) {
 	if s.Type == "troupe.versions" {
 		return nil, nil
 	}

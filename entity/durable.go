@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ErrNotDurable means that a durable message or a reminder involves an in-memory type.
@@ -38,7 +39,7 @@ func newDurableMessage(ctx context.Context, t *definition, c *client, id string,
 // storable takes a message that its client has prepared.
 func storable(ctx context.Context, from *call, c *client, m Message, options ...deliver.Option) durableMessage {
 	t := c.of
-	if m.Key == "" || len(m.Arg)+len(m.Empties)+len(m.Caller) > store.MaxValue-messageOverhead {
+	if m.Key == "" || len(m.Arg)+len(m.Empties)+len(m.Caller) > driver.MaxValue-messageOverhead {
 		m = t.compact(m)
 	}
 	m.HTTP = ctx.Value(extension.HTTPKey{}) != nil

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -108,11 +109,11 @@ func TestFencedCommandRunsUnderTheNextEpoch(t *testing.T) {
 	bothKinds(t, func(t *testing.T, a *app) {
 		a.start(1, nil)
 		a.expect("", 1, 1)
-		newer := a.db.last.Load().Writes[0].Tenure
+		newer := a.db.last.Load().Writes[0].Ownership
 		newer.Epoch.Term++
 		equal(t, a.db.Claim(t.Context(), newer), nil)
 		a.expect("", 1, 2)
-		equal(t, a.db.last.Load().Writes[0].Tenure.Epoch.Compare(newer.Epoch), 1)
+		equal(t, a.db.last.Load().Writes[0].Ownership.Epoch.Compare(newer.Epoch), 1)
 	})
 }
 
@@ -124,7 +125,7 @@ func TestPER02ConflictReloads(t *testing.T) {
 		a.start(1, nil)
 		a.expect("claim", 0, 0)
 		behind := *other.db.last.Load()
-		behind.Writes[0].Tenure = a.db.last.Load().Writes[0].Tenure
+		behind.Writes[0].Ownership = a.db.last.Load().Writes[0].Ownership
 		equal(t, a.db.Commit(t.Context(), behind), nil)
 		a.expect("", 1, store.ErrConflict)
 		a.expect("", 1, 11)
@@ -156,22 +157,22 @@ func TestPER03UnreadableSnapshot(t *testing.T) {
 }
 
 func TestPER06DamageStopsOneEntity(t *testing.T) {
-	without := func(seq int64) func(*store.History) {
-		return func(h *store.History) {
-			h.Events = slices.DeleteFunc(h.Events, func(r store.Record) bool { return r.Seq == seq })
+	without := func(seq int64) func(*driver.History) {
+		return func(h *driver.History) {
+			h.Events = slices.DeleteFunc(h.Events, func(r driver.Record) bool { return r.Seq == seq })
 		}
 	}
-	for want, damage := range map[string]func(*store.History){
+	for want, damage := range map[string]func(*driver.History){
 		"70: gap in the journal: expected 70, got 71": without(70),
 		"61: gap in the journal":                      without(61),
 		"100: events up to 100 are missing":           without(100),
-		"62: unknown event":                           func(h *store.History) { h.Events[1].Name = "new" },
-		"63: checksum":                                func(h *store.History) { h.Events[2].Data[0]++ },
+		"62: unknown event":                           func(h *driver.History) { h.Events[1].Name = "new" },
+		"63: checksum":                                func(h *driver.History) { h.Events[2].Data[0]++ },
 	} {
 		bubble(t, want, func(t *testing.T) {
 			a := newApp(t, true, entity.SnapshotEvery(60))
 			a.fill(100)
-			a.db.alter = func(q store.Query, h *store.History) {
+			a.db.alter = func(q driver.Query, h *driver.History) {
 				if q.Entity == "a" {
 					damage(h)
 				}
@@ -206,7 +207,7 @@ func TestDeleteErasesALongHistory(t *testing.T) {
 		a.expect("k", 1, 1)
 		a.expect("", 7, 7)
 		if a.sourced {
-			a.db.alter = func(_ store.Query, h *store.History) { h.Snapshot.Checksum++ }
+			a.db.alter = func(_ driver.Query, h *driver.History) { h.Snapshot.Checksum++ }
 		}
 		a.start(1, nil)
 		a.expect("", 0, 7)

@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Erase deletes a durable entity as [Ctx.Delete] does, even if its stored data is unreadable. It also cancels the
@@ -83,7 +84,7 @@ type repairer struct {
 	client *client
 	inbox  *inbox.Service // nil if the store has none
 	db     store.Store
-	ring   store.Ring
+	ring   driver.TypeID
 
 	component components
 	purges    bool
@@ -106,7 +107,7 @@ func (r *repairer) NewState() any {
 	return r.client.of.state.New()
 }
 
-func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *store.Record) error {
+func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *driver.Record) error {
 	return r.Repair(ctx, id, repairRequest{Expect: expect, With: with})
 }
 
@@ -140,7 +141,7 @@ const drainWithin = 3 * time.Second
 
 // hasInbox reports whether a message can have the entity as its recipient.
 func (r *repairer) hasInbox(id string) bool {
-	return id != "" && len(id) <= store.MaxKey
+	return id != "" && len(id) <= driver.MaxKey
 }
 
 func (r *repairer) inventoryOf(id string) inventory.Entity {
@@ -174,7 +175,7 @@ func (r *repairer) hasReached(ctx context.Context, id, stage string) (bool, erro
 	if m.Key == "" {
 		return false, nil
 	}
-	found, err := r.db.Results(ctx, r.ring, []store.CommandID{engine.CommandID(id, m.Key)})
+	found, err := r.db.Results(ctx, r.ring, []driver.CommandID{engine.CommandID(id, m.Key)})
 	return err == nil && found[0].Key != "", withOutcome(err, Unknown)
 }
 
@@ -187,11 +188,11 @@ func (r *repairer) hasReturnedSinceOldErasure(ctx context.Context, id string) (b
 		return false, nil
 	}
 	db := r.db
-	found, err := db.Results(ctx, r.ring, []store.CommandID{engine.CommandID(id, m.Key)})
+	found, err := db.Results(ctx, r.ring, []driver.CommandID{engine.CommandID(id, m.Key)})
 	if err != nil || !(engine.Command{Key: m.Key, Name: repairMethod}).SucceededWithoutReply(found[0]) {
 		return false, withOutcome(err, Unknown)
 	}
-	h, err := db.Load(ctx, r.ring, []store.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
+	h, err := db.Load(ctx, r.ring, []driver.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
 	return err == nil && h[0].Head > h[0].Snapshot.Origin, withOutcome(err, Unknown)
 }
 
@@ -242,7 +243,7 @@ func (r *repairer) eraseAll(ctx context.Context, e *erasure, expect int64) error
 	deadline, _ := ctx.Deadline() // every erasure has one
 	open, err := e.entity.AllTasks(ctx, maxErasedTasks, time.Until(deadline)/2)
 	if e.Repeat { // a task with a stored reminder was started after the deletion
-		open.Items = slices.DeleteFunc(open.Items, func(m store.Message) bool { return m.Due != 0 })
+		open.Items = slices.DeleteFunc(open.Items, func(m driver.Message) bool { return m.Due != 0 })
 	} else if err == nil && expect == console.AnySeq { // a message that is due soon would create the entity again
 		err = e.withdrawDelayed(ctx)
 	}

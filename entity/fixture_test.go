@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -38,12 +39,12 @@ type app struct {
 type testStore struct {
 	*store.Memory
 	commits *storetest.Faulty
-	last    atomic.Pointer[store.Batch]
+	last    atomic.Pointer[driver.Batch]
 	batches atomic.Int64
-	alter   func(store.Query, *store.History)
+	alter   func(driver.Query, *driver.History)
 }
 
-func (s *testStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *testStore) Commit(ctx context.Context, b driver.Batch) error {
 	s.last.Store(&b)
 	err := s.commits.Commit(ctx, b)
 	if err == nil {
@@ -52,7 +53,7 @@ func (s *testStore) Commit(ctx context.Context, b store.Batch) error {
 	return err
 }
 
-func (s *testStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *testStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.Memory.Load(ctx, r, queries)
 	for i := 0; s.alter != nil && i < len(found); i++ {
 		s.alter(queries[i], &found[i])
@@ -105,8 +106,8 @@ func (a *app) expect(key string, n int, want any) {
 	}
 }
 
-func (a *app) stored() store.History {
-	found, err := a.db.Memory.Load(a.t.Context(), a.db.last.Load().Ring(), []store.Query{{Entity: "a", Limit: 1000}})
+func (a *app) stored() driver.History {
+	found, err := a.db.Memory.Load(a.t.Context(), a.db.last.Load().TypeID(), []driver.Query{{Entity: "a", Limit: 1000}})
 	equal(a.t, err, nil)
 	return found[0]
 }

@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -22,8 +23,8 @@ type lockingStore struct {
 	unlocked atomic.Bool
 }
 
-func (s *lockingStore) Commit(ctx context.Context, b store.Batch) error {
-	if !s.unlocked.Load() && slices.ContainsFunc(b.Writes, func(w store.Write) bool { return w.Entity == "locked" }) {
+func (s *lockingStore) Commit(ctx context.Context, b driver.Batch) error {
+	if !s.unlocked.Load() && slices.ContainsFunc(b.Writes, func(w driver.Write) bool { return w.Entity == "locked" }) {
 		return fmt.Errorf("%w: lock timeout", store.ErrUnknown)
 	}
 	return s.Memory.Commit(ctx, b)

@@ -6,7 +6,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // rewriterOf returns the call with which a build has an entity write its entries.
@@ -31,7 +31,7 @@ func rewriteEntries(cmd *command) error {
 			return nil, engine.Unrecorded{Err: err}
 		}
 		engine.TxOf(Ctx{c}).Repeatable()
-		engine.TxOf(Ctx{c}).SetEntries([]store.IndexEntries{entries}, index.Duplicate)
+		engine.TxOf(Ctx{c}).SetEntries([]driver.IndexEntries{entries}, index.Duplicate)
 		return []byte(reason), nil
 	})
 }

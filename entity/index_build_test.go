@@ -19,13 +19,15 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 var indexedEntities = flag.Int("index.entities", 2500, "the number of entities to which an index is added")
 
-func (d *directory) ring() store.Ring { return store.Ring{Cluster: d.Node(0).Name(), Type: "profile"} }
+func (d *directory) ring() driver.TypeID {
+	return driver.TypeID{Cluster: d.Node(0).Name(), Type: "profile"}
+}
 
 // builder returns the node that has indexed some entities by team, or -1.
 func (d *directory) builder() int {
@@ -33,7 +35,7 @@ func (d *directory) builder() int {
 		Builder string
 		Done    int
 	}
-	e := ok(d.db.Get(d.t.Context(), store.Shard{Cluster: d.ring().Cluster, Type: "troupe.indexes", ID: "profile"}, "team"))
+	e := ok(d.db.Get(d.t.Context(), driver.Shard{Cluster: d.ring().Cluster, Type: "troupe.indexes", ID: "profile"}, "team"))
 	equal(d.t, json.Unmarshal(e.Value, &r), nil)
 	for i := range d.Size() {
 		if r.Done > 0 && d.Node(i).ID().String() == r.Builder {
@@ -150,7 +152,7 @@ func TestIndexIsBuiltAgainAfterARollback(t *testing.T) {
 		d.restart(0, 1)
 		d.put("o1", profile{Team: "bob"})
 		d.remove("o3")
-		rows := ok(d.db.IndexRows(t.Context(), d.ring(), store.IndexRange{Index: "email", To: "\xff", Limit: 1000}))
+		rows := ok(d.db.IndexRows(t.Context(), d.ring(), driver.IndexRange{Index: "email", To: "\xff", Limit: 1000}))
 		equal(t, len(rows), swapped)
 		d.fill(swapped, func(i int) profile { return profile{Email: fmt.Sprint(swapped - 1 - i)} })
 		d.unindexed = false
@@ -166,11 +168,11 @@ func TestIndexIsBuiltAgainAfterARollback(t *testing.T) {
 // plantRow stores a row of an entity that does not exist, as after a deletion by release 0.4.0.
 func (d *directory) plantRow() {
 	ring := d.ring()
-	row := ok(d.db.IndexRows(d.t.Context(), ring, store.IndexRange{Index: "team", To: "\xff", Limit: 1}))[0]
-	w := store.Write{Tenure: store.Tenure{Shard: ring.Shard("planted"), Epoch: store.Epoch{Term: 1}}, Entity: "gone"}
-	w.Entries = []store.IndexEntries{{Index: "team", Keys: []string{row.Key}, Value: row.Value}}
-	equal(d.t, d.db.Claim(d.t.Context(), w.Tenure), nil)
-	equal(d.t, d.db.Commit(d.t.Context(), store.Batch{Writer: time.Now().String(), Number: 1, Writes: []store.Write{w}}), nil)
+	row := ok(d.db.IndexRows(d.t.Context(), ring, driver.IndexRange{Index: "team", To: "\xff", Limit: 1}))[0]
+	w := driver.Write{Ownership: driver.Ownership{Shard: ring.Shard("planted"), Epoch: driver.Epoch{Term: 1}}, Entity: "gone"}
+	w.Entries = []driver.IndexEntries{{Index: "team", Keys: []string{row.Key}, Value: row.Value}}
+	equal(d.t, d.db.Claim(d.t.Context(), w.Ownership), nil)
+	equal(d.t, d.db.Commit(d.t.Context(), driver.Batch{Writer: time.Now().String(), Number: 1, Writes: []driver.Write{w}}), nil)
 	equal(d.t, d.team(prefix()), "gone u")
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -95,10 +96,10 @@ func TestIndexServesBesideAValueThatCannotBeDecoded(t *testing.T) {
 	onDirectories(t, func(t *testing.T, d *directory) {
 		d.start(1)
 		d.fill(3, func(i int) profile { return profile{Email: fmt.Sprint(i)} })
-		w := store.Write{Tenure: store.Tenure{Shard: d.ring().Shard("planted"), Epoch: store.Epoch{Term: 1}}, Entity: "u1", After: 1}
-		w.Entries = []store.IndexEntries{{Index: "email", Value: []byte("\x00\xff"), ValueOnly: true}}
-		equal(t, d.db.Claim(t.Context(), w.Tenure), nil)
-		equal(t, d.db.Commit(t.Context(), store.Batch{Writer: "w", Number: 1, Writes: []store.Write{w}}), nil)
+		w := driver.Write{Ownership: driver.Ownership{Shard: d.ring().Shard("planted"), Epoch: driver.Epoch{Term: 1}}, Entity: "u1", After: 1}
+		w.Entries = []driver.IndexEntries{{Index: "email", Value: []byte("\x00\xff"), ValueOnly: true}}
+		equal(t, d.db.Claim(t.Context(), w.Ownership), nil)
+		equal(t, d.db.Commit(t.Context(), driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{w}}), nil)
 		var got []any
 		for e, err := range d.App(0).byEmail.Find(t.Context(), d.App(0).Client, prefix()) {
 			got = append(got, e.ID, errors.Is(err, entity.ErrIncomplete))

@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/index"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An indexBaseline has an entity's index entries before a method.
@@ -60,12 +60,12 @@ func addEntries(c *command, tx *engine.Tx, err error) error {
 	if errors.Is(err, index.ErrDraining) {
 		c.of.entity.Withdraw(err)
 	}
-	tx.SetEntries(changes, func(keys []store.UniqueKey) error { return indexes.Commands.Refused(id, keys) })
+	tx.SetEntries(changes, func(keys []driver.UniqueKey) error { return indexes.Commands.Refused(id, keys) })
 	return err
 }
 
 func committerAt(e *incarnation, seq int64) index.Committer {
-	return func(entries []store.IndexEntries) error { return e.entity.CommitEntries(seq, entries) }
+	return func(entries []driver.IndexEntries) error { return e.entity.CommitEntries(seq, entries) }
 }
 
 // mendEntries follows a load.

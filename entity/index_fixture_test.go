@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -59,18 +60,18 @@ type indexStore struct {
 	slowRead atomic.Bool  // a read of an index's record takes five seconds
 }
 
-func (s *indexStore) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
+func (s *indexStore) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
 	if shard.Type == "troupe.indexes" && s.slowRead.Load() {
 		select {
 		case <-time.After(5 * time.Second):
 		case <-ctx.Done():
-			return store.Entry{}, ctx.Err()
+			return driver.Entry{}, ctx.Err()
 		}
 	}
 	return s.Memory.Get(ctx, shard, key)
 }
 
-func (s *indexStore) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (none store.Revision, _ error) {
+func (s *indexStore) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (none store.Revision, _ error) {
 	if strings.Contains(string(value), `"Phase":"ready"`) && s.lostEnds.Load() > 0 {
 		s.lostEnds.Add(-1)
 		return none, store.ErrUnknown
@@ -78,21 +79,21 @@ func (s *indexStore) Put(ctx context.Context, t store.Tenure, key string, at sto
 	return s.Memory.Put(ctx, t, key, at, value)
 }
 
-func (s *indexStore) Entities(ctx context.Context, r store.Ring, after string, limit int) ([]store.Listed, error) {
+func (s *indexStore) Entities(ctx context.Context, r driver.TypeID, after string, limit int) ([]driver.Listed, error) {
 	if s.paused.Load() {
 		return nil, store.ErrUnknown
 	}
 	return s.Memory.Entities(ctx, r, after, limit)
 }
 
-func (s *indexStore) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
+func (s *indexStore) Load(ctx context.Context, r driver.TypeID, q []driver.Query) ([]driver.History, error) {
 	if s.down.Load() {
 		return nil, store.ErrUnknown
 	}
 	return s.Memory.Load(ctx, r, q)
 }
 
-func (s *indexStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *indexStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(time.Millisecond + time.Duration(s.delay.Load()))
 	for i := range b.Writes {
 		s.entries.Add(int64(len(b.Writes[i].Entries)))
@@ -100,7 +101,7 @@ func (s *indexStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.commits.Commit(ctx, b)
 }
 
-func (s *indexStore) KeyOwners(ctx context.Context, r store.Ring, keys []store.UniqueKey) ([]string, error) {
+func (s *indexStore) KeyOwners(ctx context.Context, r driver.TypeID, keys []driver.UniqueKey) ([]string, error) {
 	s.lookups.Add(1)
 	if s.blind.Load() {
 		return nil, store.ErrUnknown

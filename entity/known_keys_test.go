@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -42,7 +43,7 @@ func (s *renamingStore) restore(key string) string {
 	return strings.TrimSuffix(key, s.suffix)
 }
 
-func (s *renamingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *renamingStore) Commit(ctx context.Context, b driver.Batch) error {
 	b.Writes = slices.Clone(b.Writes)
 	for i := range b.Writes {
 		w := &b.Writes[i]
@@ -54,7 +55,7 @@ func (s *renamingStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
-func (s *renamingStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *renamingStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	queries = slices.Clone(queries)
 	for i := range queries {
 		if queries[i].Key != "" {
@@ -64,7 +65,7 @@ func (s *renamingStore) Load(ctx context.Context, r store.Ring, queries []store.
 	return s.Memory.Load(ctx, r, queries)
 }
 
-func (s *renamingStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+func (s *renamingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
 	s.reads.Add(1)
 	ids = slices.Clone(ids)
 	for i := range ids {
@@ -73,7 +74,7 @@ func (s *renamingStore) Results(ctx context.Context, r store.Ring, ids []store.C
 	return s.Memory.Results(ctx, r, ids)
 }
 
-func (s *renamingStore) ResultKeys(ctx context.Context, r store.Ring, id, after string, limit int) ([]string, error) {
+func (s *renamingStore) ResultKeys(ctx context.Context, r driver.TypeID, id, after string, limit int) ([]string, error) {
 	s.reads.Add(1)
 	keys, err := s.Memory.ResultKeys(ctx, r, id, after, limit)
 	for i := range keys {
@@ -82,7 +83,7 @@ func (s *renamingStore) ResultKeys(ctx context.Context, r store.Ring, id, after 
 	return keys, err
 }
 
-func (s *renamingStore) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
+func (s *renamingStore) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
 	s.gets.Add(1)
 	return s.Memory.Get(ctx, shard, key)
 }

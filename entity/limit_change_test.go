@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // gaps returns the times between the attempts of a key.
@@ -136,7 +137,7 @@ type lateCommit struct {
 	next chan func()
 }
 
-func (s lateCommit) Commit(ctx context.Context, b store.Batch) error {
+func (s lateCommit) Commit(ctx context.Context, b driver.Batch) error {
 	err := s.Memory.Commit(ctx, b)
 	select {
 	case f := <-s.next:

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -136,7 +137,7 @@ func TestIDsAreExactAndCanBeResumed(t *testing.T) {
 func TestIDsMissNoneDuringInsertsAndActivateNothing(t *testing.T) {
 	bothKinds(t, func(t *testing.T, a *app) {
 		a.start(2, nil)
-		const n = store.MaxPage + 50
+		const n = driver.MaxPage + 50
 		for i := range n {
 			ok(a.add(t.Context(), a.App(0), fmt.Sprintf("m%04d", i), 1))
 		}
@@ -149,7 +150,7 @@ func TestIDsMissNoneDuringInsertsAndActivateNothing(t *testing.T) {
 		}
 		equal(t, listed, n)
 		a.start(1, nil)
-		a.db.alter = func(q store.Query, _ *store.History) { t.Errorf("%s is loaded", q.Entity) }
+		a.db.alter = func(q driver.Query, _ *driver.History) { t.Errorf("%s is loaded", q.Entity) }
 		for _, err := range a.App(0).IDs(t.Context(), "a") {
 			equal(t, err, nil)
 		}
@@ -269,7 +270,7 @@ type reminderCounter struct {
 	set chan struct{}
 }
 
-func (s reminderCounter) Commit(ctx context.Context, b store.Batch) error {
+func (s reminderCounter) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		for range w.Mail.Outbox {
 			s.set <- struct{}{}

@@ -9,7 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/txn"
 	"github.com/troupe-go/troupe/shard"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // errNoLoan answers the probe of a loan in every behavior but [incarnation.handle]. The others have work to do before
@@ -30,7 +30,7 @@ func (e *incarnation) lend(a *actor.Ctx[Message], p *loanProbe) {
 }
 
 // Read implements txn.Loan. It leaves a type with interceptors or an application's codec to a session.
-func (l *loan) Read(n *txn.Call) (data []byte, promise *store.Promise) {
+func (l *loan) Read(n *txn.Call) (data []byte, promise *driver.Promise) {
 	e, h := l.of, l.of.host
 	c := &call{site: h.site, actor: l.actor, parent: l.actor, deadline: time.Now().Add(DefaultTimeout)}
 	defer func() { l.GiveBack(c.err) }() // a view that has changed the state restarts the entity

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/troupe-go/troupe/internal/entities/live"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A move is what an entity tells itself while its shard is handed off. It is the first message of its next incarnation.
@@ -84,7 +84,7 @@ func arrive(l *liveEntity, c *call) error {
 	}
 	switch {
 	case !usable || m.Lost || err != nil:
-		tables.Restart(id, store.Epoch{})
+		tables.Restart(id, driver.Epoch{})
 	case l.memory != nil && m.State == nil:
 		tables.Relist(id)
 	}

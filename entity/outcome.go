@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -59,7 +59,7 @@ func OutcomeOf(err error) Outcome {
 		return NotHandled
 	case unresolved(err):
 		return Unknown
-	case store.Refused(err) || errors.Is(err, ErrNotJoined):
+	case driver.Refused(err) || errors.Is(err, ErrNotJoined):
 		return NotHandled
 	}
 	if hasSentinel(err) {

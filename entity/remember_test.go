@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -35,7 +36,7 @@ type loadedIDs struct {
 	ids sync.Map
 }
 
-func (l *loadedIDs) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (l *loadedIDs) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	for _, q := range queries {
 		l.ids.Store(q.Entity, true)
 	}

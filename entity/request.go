@@ -15,12 +15,12 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // MaxTaskData is the size limit of the encoded argument, and of the result, of a task or a request.
-const MaxTaskData = store.MaxValue - 32<<10
+const MaxTaskData = driver.MaxValue - 32<<10
 
 // Request calls a method of another durable entity without waiting, and later calls done on the
 // current entity with its result or error. Each takes effect once, whatever crashes. The request is
@@ -112,10 +112,10 @@ func (c *call) request(r request, typ, id string, m Message, done string) TaskID
 		marker.Arg = []byte(typ + "/" + id) // see console.AwaitedRun
 	}
 	posted, _ := c.post(func(tx transaction) error { // an error has failed the transaction
-		open := openTask{new(store.Receipt), c.site.cancellations()}
+		open := openTask{new(driver.Receipt), c.site.cancellations()}
 		c.onSuccess = append(c.onSuccess, func() { c.open.add(task, open) })
 		err := messagesOf(typ).Post(tx, id, Message{Method: requestPrefix + m.Method, Arg: encode(requests, r)})
-		tx.AskReceipt(&store.Receipt{Order: r.Claim == nil})
+		tx.AskReceipt(&driver.Receipt{Order: r.Claim == nil})
 		err = cmp.Or(err, messagesOf(c.site.name).Remind(tx, task.reminder(), deliver.At(work.Never), marker))
 		tx.AskReceipt(open.reminder)
 		return err
@@ -161,12 +161,12 @@ func (c *call) takeResult() (open bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	var stored store.Message
+	var stored driver.Message
 	delivery := inbox.Current(c.actor)
 	opened, known := (*c.open)[r.ID]
 	switch id, _ := opened.reminder.Stored(); {
 	case id != 0 && opened.cancellations == c.site.cancellations():
-		stored = store.Message{Position: store.Position{Due: work.Never.UnixMicro(), ID: id}, Reminder: r.ID.reminder()}
+		stored = driver.Message{Position: driver.Position{Due: work.Never.UnixMicro(), ID: id}, Reminder: r.ID.reminder()}
 	case known:
 		stored, err = delivery.StoredReminder(c.actor, r.ID.reminder())
 	default:
@@ -188,7 +188,7 @@ type openTasks map[TaskID]openTask
 
 // An openTask's reminder need not be read at all if its ID is known, and no operator has cancelled one since.
 type openTask struct {
-	reminder      *store.Receipt
+	reminder      *driver.Receipt
 	cancellations uint64
 }
 
@@ -217,13 +217,13 @@ func (r request) result(codec string, value []byte, err error) Message {
 }
 
 // answer is result in its stored form.
-func (r request) answer(codec string, value []byte, err error) store.Message {
+func (r request) answer(codec string, value []byte, err error) driver.Message {
 	return r.stored(r.result(codec, value, err))
 }
 
-func (r request) stored(result Message) store.Message {
+func (r request) stored(result Message) driver.Message {
 	data, _, _ := protocol.Append(nil, result) // it has only bytes and a method's name
-	return store.Message{Type: r.Type, Entity: string(r.Entity), Sent: time.Now().UnixMicro(), Data: data}
+	return driver.Message{Type: r.Type, Entity: string(r.Entity), Sent: time.Now().UnixMicro(), Data: data}
 }
 
 // requestIn returns the request that a stored message has, if any.
@@ -237,10 +237,10 @@ func requestIn(data []byte) (_ request, ok bool) {
 }
 
 // answerDeadLetter returns the failure for a request that was given up.
-func answerDeadLetter(dead store.Message) (_ store.Message, ok bool) {
+func answerDeadLetter(dead driver.Message) (_ driver.Message, ok bool) {
 	r, ok := requestIn(dead.Data)
 	if !ok {
-		return store.Message{}, false
+		return driver.Message{}, false
 	}
 	cause := inbox.CauseOf(&dead)
 	answer := r.answer("", nil, fmt.Errorf("%.0wthe callee has given the request up after %d attempts: %w", deliver.ErrDeadLetter, dead.Attempts, cause))

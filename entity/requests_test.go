@@ -17,7 +17,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/requestlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -128,7 +128,7 @@ func (d *depot) expect(id, want string) {
 
 func (d *depot) expectNoRows() {
 	d.t.Helper()
-	left, err := d.db.Messages(d.t.Context(), d.Node(0).Name(), store.Position{}, 10)
+	left, err := d.db.Messages(d.t.Context(), d.Node(0).Name(), driver.Position{}, 10)
 	equal(d.t, fmt.Sprint(left, err), "[] <nil>")
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Sandbox runs entities for unit tests, on a memory store and without a node or a network. It has encoding, recovery,
@@ -137,8 +138,8 @@ func (s *Sandbox) join(t *definition, idle time.Duration) (*client, error) {
 	if s.strict && !ownType.MatchString(t.name) {
 		h.drift = new(driftCheck)
 	}
-	tenure := store.Tenure{Shard: store.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: store.Epoch{Term: 1}}
-	h.ownerOf = func(*actor.Ctx[Message]) (store.Owner, error) { return engine.FixedOwner(s.node.db, tenure), nil }
+	tenure := driver.Ownership{Shard: driver.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: driver.Epoch{Term: 1}}
+	h.ownerOf = func(*actor.Ctx[Message]) (driver.Owner, error) { return engine.FixedOwner(s.node.db, tenure), nil }
 	warnOfTimers(h, observe.Of(s.node), idle)
 	door := &sandboxDoor{s, h, idle}
 	s.mu.Lock()
@@ -172,7 +173,7 @@ func (s *Sandbox) addDropped(to string, m Message, err error) {
 // by the first 10,000 plain sends and timers whose method failed.
 func (s *Sandbox) DeadLetters() (all []DeadLetter) {
 	for after := int64(0); ; {
-		page, _ := s.node.db.DeadLetters(context.Background(), s.node.Name(), after, store.MaxPage) // fails only on bad arguments
+		page, _ := s.node.db.DeadLetters(context.Background(), s.node.Name(), after, driver.MaxPage) // fails only on bad arguments
 		if len(page) == 0 {
 			break
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -25,7 +26,7 @@ type distantStore struct {
 
 const distantCommit = 2 * time.Second
 
-func (s distantStore) Commit(ctx context.Context, b store.Batch) error {
+func (s distantStore) Commit(ctx context.Context, b driver.Batch) error {
 	select {
 	case <-time.After(distantCommit):
 		return s.Store.Commit(ctx, b)
@@ -34,7 +35,7 @@ func (s distantStore) Commit(ctx context.Context, b store.Batch) error {
 	}
 }
 
-func (distantStore) Abandon(context.Context, store.Batch) (applied bool, err error) {
+func (distantStore) Abandon(context.Context, driver.Batch) (applied bool, err error) {
 	return false, nil
 }
 
@@ -73,7 +74,7 @@ type perEntityStore struct {
 	batch.PerEntity
 }
 
-func (s perEntityStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s perEntityStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	time.Sleep(time.Second)
 	return s.Store.Load(ctx, r, queries)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A task's first attempt runs on its caller's node if a slot is free there. The caller stores the same
@@ -74,7 +74,7 @@ func (l *localAttempts) reserve() bool {
 }
 
 // take implements inbox.Taker.
-func (l *localAttempts) take(m *store.Message, hold *inbox.Hold) bool {
+func (l *localAttempts) take(m *driver.Message, hold *inbox.Hold) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.planned = max(l.planned-1, 0)
@@ -198,7 +198,7 @@ func (a *localAttempt) requestIsGone() bool {
 	request := a.hold.Recall()
 	waiting, _, err := a.all.inbox.Immediate(a.run.Reporting, request.Type, request.Entity)
 	a.all.e.monitor.Stuck(a.run.ID, err)
-	return err == nil && !slices.ContainsFunc(waiting, func(m store.Message) bool { return m.ID == request.ID })
+	return err == nil && !slices.ContainsFunc(waiting, func(m driver.Message) bool { return m.ID == request.ID })
 }
 
 // claimStored is called by the task's entity.

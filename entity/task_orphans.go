@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const tasksAtOnce = 100 // in one read, because each task comes with its argument
@@ -40,7 +42,7 @@ func (s *orphanSearch) run(ctx context.Context) error {
 		if typ.Repairer == nil {
 			continue
 		}
-		err := s.searchKind(ctx, store.Ring{Cluster: s.of.ring.Cluster, Type: name}, typ.Repairer)
+		err := s.searchKind(ctx, driver.TypeID{Cluster: s.of.ring.Cluster, Type: name}, typ.Repairer)
 		if err != nil {
 			return err
 		}
@@ -50,13 +52,13 @@ func (s *orphanSearch) run(ctx context.Context) error {
 
 func (s *orphanSearch) searchStarts(ctx context.Context) error {
 	db := s.of.db
-	for after := (store.Position{}); time.Now().Before(s.deadline); {
-		page, err := db.Pending(ctx, s.of.ring.Cluster, after, 0, store.MaxPage)
+	for after := (driver.Position{}); time.Now().Before(s.deadline); {
+		page, err := db.Pending(ctx, s.of.ring.Cluster, after, 0, driver.MaxPage)
 		if err != nil || len(page) == 0 {
 			return err
 		}
 		for kind, ids := range tasksAmong(page) {
-			if err := s.addStarts(ctx, db, store.Ring{Cluster: s.of.ring.Cluster, Type: kind}, ids); err != nil {
+			if err := s.addStarts(ctx, db, driver.TypeID{Cluster: s.of.ring.Cluster, Type: kind}, ids); err != nil {
 				return err
 			}
 		}
@@ -67,7 +69,7 @@ func (s *orphanSearch) searchStarts(ctx context.Context) error {
 }
 
 // tasksAmong returns, by type, the distinct tasks to which some messages go.
-func tasksAmong(messages []store.Message) map[string][]string {
+func tasksAmong(messages []driver.Message) map[string][]string {
 	tasks := map[string][]string{}
 	for _, m := range messages {
 		if strings.HasPrefix(m.Type, taskPrefix) && !slices.Contains(tasks[m.Type], m.Entity) {
@@ -78,7 +80,7 @@ func tasksAmong(messages []store.Message) map[string][]string {
 }
 
 // addStarts adds those of some tasks whose inbox has a start from the entity.
-func (s *orphanSearch) addStarts(ctx context.Context, db store.Store, kind store.Ring, ids []string) error {
+func (s *orphanSearch) addStarts(ctx context.Context, db store.Store, kind driver.TypeID, ids []string) error {
 	for len(ids) > 0 && ctx.Err() == nil {
 		batch := ids[:min(len(ids), tasksAtOnce)]
 		ids = ids[len(batch):]
@@ -97,7 +99,7 @@ func (s *orphanSearch) addStarts(ctx context.Context, db store.Store, kind store
 }
 
 // startIn returns the request that starts a task, or the zero request if its inbox has none.
-func startIn(messages []store.Message) request {
+func startIn(messages []driver.Message) request {
 	for _, stored := range messages {
 		m, _ := protocol.Decode(stored.Data, nil) // an undecodable message starts nothing
 		if m.Method == requestPrefix+startMethod {
@@ -114,9 +116,9 @@ func (s *orphanSearch) addIfOwn(task string, from request) {
 	}
 }
 
-func (s *orphanSearch) searchKind(ctx context.Context, kind store.Ring, states console.Repairer) error {
+func (s *orphanSearch) searchKind(ctx context.Context, kind driver.TypeID, states console.Repairer) error {
 	for after := ""; time.Now().Before(s.deadline); {
-		ids, next, err := store.ListIDs(ctx, s.of.db, kind, after, store.MaxPage)
+		ids, next, err := paging.ListIDs(ctx, s.of.db, kind, after, driver.MaxPage)
 		if err == nil {
 			err = s.addOwn(ctx, kind, states, ids)
 		}
@@ -130,7 +132,7 @@ func (s *orphanSearch) searchKind(ctx context.Context, kind store.Ring, states c
 }
 
 // addOwn adds those of some tasks that the entity has started.
-func (s *orphanSearch) addOwn(ctx context.Context, kind store.Ring, states console.Repairer, ids []string) error {
+func (s *orphanSearch) addOwn(ctx context.Context, kind driver.TypeID, states console.Repairer, ids []string) error {
 	for batch := range slices.Chunk(ids, tasksAtOnce) {
 		tasks, err := s.load(ctx, kind, batch)
 		if err != nil {
@@ -147,10 +149,10 @@ func (s *orphanSearch) addOwn(ctx context.Context, kind store.Ring, states conso
 	return nil
 }
 
-func (s *orphanSearch) load(ctx context.Context, ring store.Ring, ids []string) ([]store.History, error) {
-	queries := make([]store.Query, len(ids))
+func (s *orphanSearch) load(ctx context.Context, ring driver.TypeID, ids []string) ([]driver.History, error) {
+	queries := make([]driver.Query, len(ids))
 	for i, id := range ids {
-		queries[i] = store.Query{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}
+		queries[i] = driver.Query{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}
 	}
 	return s.of.db.Load(ctx, ring, queries)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -23,8 +24,8 @@ type lateTasks struct {
 	until time.Time
 }
 
-func (s lateTasks) Commit(ctx context.Context, b store.Batch) error {
-	if b.Ring().Type != "person" && time.Now().Before(s.until) {
+func (s lateTasks) Commit(ctx context.Context, b driver.Batch) error {
+	if b.TypeID().Type != "person" && time.Now().Before(s.until) {
 		return store.ErrUnknown
 	}
 	return s.Memory.Commit(ctx, b)

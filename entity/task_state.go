@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -250,7 +250,7 @@ func (t taskCall) conclude(value []byte, failure error) error {
 		t.AfterCommit(func(context.Context) { t.monitor.GaveUp() })
 	}
 	err := messagesOf(r.Type).Post(outbox, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
-	t.call.tx.AskReceipt(&store.Receipt{Order: true})
+	t.call.tx.AskReceipt(&driver.Receipt{Order: true})
 	return err
 }
 

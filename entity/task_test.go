@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -113,7 +114,7 @@ func (s *shop) expect(id string, want ...string) {
 // expectNoRows checks that no message, marker or open task is left.
 func (s *shop) expectNoRows() {
 	s.t.Helper()
-	if left, err := s.db.Messages(s.t.Context(), s.Node(0).Name(), store.Position{}, 10); err != nil || len(left) > 0 {
+	if left, err := s.db.Messages(s.t.Context(), s.Node(0).Name(), driver.Position{}, 10); err != nil || len(left) > 0 {
 		s.t.Errorf("stored messages: %+v, %v", left, err)
 	}
 }

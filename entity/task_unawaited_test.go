@@ -14,7 +14,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestATaskWithoutAResultMethodLeavesOnlyItsFailure(t *testing.T) {
@@ -67,7 +67,7 @@ func TestATaskWithoutAResultMethodLeavesOnlyItsFailure(t *testing.T) {
 				equal(t, ran, true)
 			}
 			cluster := s.Node(0).Name()
-			for _, dead := range ok(s.db.DeadLetters(t.Context(), cluster, 0, store.MaxPage)) {
+			for _, dead := range ok(s.db.DeadLetters(t.Context(), cluster, 0, driver.MaxPage)) {
 				want, expected := wantDead[dead.Entity]
 				if !expected || !strings.Contains(dead.Error, want) || !strings.Contains(dead.Error, "task charge:") {
 					t.Errorf("crash %v: %s has the dead letter %q", crash, dead.Entity, dead.Error)
@@ -78,7 +78,7 @@ func TestATaskWithoutAResultMethodLeavesOnlyItsFailure(t *testing.T) {
 				t.Errorf("crash %v: these failures have no dead letter: %v", crash, wantDead)
 			}
 			const year9999 = 253370764800e6
-			if left := ok(s.db.Pending(t.Context(), cluster, store.Position{}, year9999, store.MaxPage)); len(left) > 0 {
+			if left := ok(s.db.Pending(t.Context(), cluster, driver.Position{}, year9999, driver.MaxPage)); len(left) > 0 {
 				t.Errorf("crash %v: messages or open tasks are left: %+v", crash, left)
 			}
 		})

@@ -14,7 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Transaction is [Method] for an operation that changes several entities atomically. The methods and views that f
@@ -235,7 +235,7 @@ func progressOf(from *call) (caller txn.Caller) {
 		return nil
 	})
 	if current := from.site.currentEntries; current != nil {
-		caller.Entries = func(index string) (map[string]store.IndexEntries, error) {
+		caller.Entries = func(index string) (map[string]driver.IndexEntries, error) {
 			return current(index, from.actor.Name(), stateSoFar(from))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // keepCalling repeats f in n goroutines. stop returns the number of calls.
@@ -239,8 +240,8 @@ func TestTransactionChainSurvivesItsFailedCommit(t *testing.T) {
 	for name, fault := range map[string]func(b *bank, commit func() error) error{
 		"lost":         func(*bank, func() error) error { return store.ErrUnknown },
 		"lost answer":  func(_ *bank, commit func() error) error { return errors.Join(commit(), store.ErrUnknown) },
-		"refused":      func(*bank, func() error) error { return store.Refusals{1: store.ErrConflict} },
-		"host refused": func(*bank, func() error) error { return store.Refusals{0: store.ErrConflict} },
+		"refused":      func(*bank, func() error) error { return driver.Refusals{1: store.ErrConflict} },
+		"host refused": func(*bank, func() error) error { return driver.Refusals{0: store.ErrConflict} },
 		"late": func(_ *bank, commit func() error) error {
 			time.AfterFunc(time.Second, func() { _ = commit() })
 			return store.ErrUnknown

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var transactionSeeds = flag.Uint64("transaction.seeds", 1, "the number of seeds for transactions under random faults")
@@ -63,7 +64,7 @@ func TestTransactionSurvivesACrashAtItsCommit(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				ok(b.balance(t.Context(), b.App(0).WithTimeout(6*time.Second), "bob", entity.None{}))
 				if when == 1 {
-					equal(t, store.Refused(commit()), true)
+					equal(t, driver.Refused(commit()), true)
 				}
 				return store.ErrUnknown
 			})

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -50,7 +51,7 @@ type bankStore struct {
 	next        atomic.Pointer[func(commit func() error) error]
 }
 
-func (s *bankStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *bankStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(2 * time.Millisecond)
 	if s.stuck.Load() {
 		return store.ErrUnknown
@@ -58,7 +59,7 @@ func (s *bankStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
-func (s *bankStore) CommitAll(ctx context.Context, b store.Batch) error {
+func (s *bankStore) CommitAll(ctx context.Context, b driver.Batch) error {
 	time.Sleep(2 * time.Millisecond)
 	commit := func() error { return s.Memory.CommitAll(context.WithoutCancel(ctx), b) }
 	if f := s.next.Swap(nil); f != nil {
@@ -67,7 +68,7 @@ func (s *bankStore) CommitAll(ctx context.Context, b store.Batch) error {
 	return commit()
 }
 
-func (s *bankStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *bankStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	if s.unreadable.Load() {
 		return nil, store.ErrUnknown
 	}
@@ -77,7 +78,7 @@ func (s *bankStore) Load(ctx context.Context, r store.Ring, queries []store.Quer
 	return s.Memory.Load(ctx, r, queries)
 }
 
-func (s *bankStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+func (s *bankStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
 	s.resultReads.Add(1)
 	return s.Memory.Results(ctx, r, ids)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/indextest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestTransactionActsAsOneSequence(t *testing.T) {
@@ -82,8 +83,8 @@ func TestTransactionChainPrunesWithoutARestart(t *testing.T) {
 			})
 			equal(t, b.balances("bob"), "1448")
 			equal(t, [2]int64{starts.Load(), b.effects.Load()}, [2]int64{0, 2 * 448})
-			ring := store.Ring{Cluster: b.Node(0).Name(), Type: "pouch"}
-			equal(t, len(ok(b.db.Memory.Load(t.Context(), ring, []store.Query{{Entity: "bob", Limit: 100}}))[0].Events), 28)
+			ring := driver.TypeID{Cluster: b.Node(0).Name(), Type: "pouch"}
+			equal(t, len(ok(b.db.Memory.Load(t.Context(), ring, []driver.Query{{Entity: "bob", Limit: 100}}))[0].Events), 28)
 		})
 	}
 }

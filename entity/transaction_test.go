@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestTransactionTakesEffectAsAWholeOrNotAtAll(t *testing.T) {
@@ -123,7 +124,7 @@ func TestTransactionKeepsEarlierCallsAfterAHandledError(t *testing.T) {
 		b.expect("1000 1052")
 		equal(t, ok(b.run(calls, "ann", "+ delete +k overfill +")), 1002)
 		b.expect("1000 1002")
-		events := ok(b.db.Load(t.Context(), store.Ring{Cluster: b.Node(0).Name(), Type: "pouch"}, []store.Query{{Entity: "bob", Limit: 100}}))[0].Events
+		events := ok(b.db.Load(t.Context(), driver.TypeID{Cluster: b.Node(0).Name(), Type: "pouch"}, []driver.Query{{Entity: "bob", Limit: 100}}))[0].Events
 		equal(t, len(events) <= 2, true)
 	})
 }

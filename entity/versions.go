@@ -13,8 +13,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A version is what decides the bytes of a type's calls in one release of a program. It is stored
@@ -30,15 +31,15 @@ type version struct {
 // and a call whose hash differs is encoded again for each stored version.
 type versions struct {
 	node    persist.Node
-	tenure  store.Tenure // shared by all nodes, because an entry never changes
+	tenure  driver.Ownership // shared by all nodes, because an entry never changes
 	current version
 }
 
 const versionsTimeout = 2 * time.Second
 
 func newVersions(n persist.Node, typ string, current version) *versions {
-	shard := store.Shard{Cluster: n.Name(), Type: "troupe.versions", ID: typ}
-	return &versions{n, store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1}}, current}
+	shard := driver.Shard{Cluster: n.Name(), Type: "troupe.versions", ID: typ}
+	return &versions{n, driver.Ownership{Shard: shard, Epoch: driver.Epoch{Term: 1}}, current}
 }
 
 // publish stores the current version. If the store is unavailable, it continues in the background.
@@ -55,7 +56,7 @@ func (v *versions) publish() {
 			if elapsed := wake.Pause(v.node.Done(), delay); !elapsed {
 				return
 			}
-			if err := v.put(data); store.Refused(err) {
+			if err := v.put(data); driver.Refused(err) {
 				v.node.Log().Warn("the schema of the type's arguments cannot be stored", slog.String("type", v.tenure.Shard.ID), slog.Any("error", err))
 				return
 			} else if err == nil {
@@ -80,7 +81,7 @@ func (v *versions) load() ([]version, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), versionsTimeout)
 	defer cancel()
 	all := []version{v.current}
-	for e, err := range store.Entries(ctx, v.node.Store(), v.tenure.Shard) {
+	for e, err := range paging.Entries(ctx, v.node.Store(), v.tenure.Shard) {
 		if err != nil {
 			return nil, err
 		}

@@ -49,7 +49,7 @@ func (v ViewOp[S, A, R]) Alias(names ...string) ViewOp[S, A, R] {
 // outdated result beside newer data. The entity repeats the view after each of its methods, and a
 // method that changes the result waits for one more commit.
 //
-// The option has no effect outside transactions, or on a store that is no store.Arbiter, such as Cassandra.
+// The option has no effect outside transactions, or on a store that is no driver.Arbiter, such as Cassandra.
 func (v ViewOp[S, A, R]) Optimistic() ViewOp[S, A, R] {
 	markOptimistic(bind(context.Background(), v, *new(A))) // the argument is not used
 	return v

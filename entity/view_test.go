@@ -18,7 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -158,7 +158,7 @@ func TestWatchersShareARequestAndLeaveNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatched(newApp(t, true))
 		var loads atomic.Int64
-		w.db.alter = func(store.Query, *store.History) { loads.Add(1) }
+		w.db.alter = func(driver.Query, *driver.History) { loads.Add(1) }
 		w.join(1, entity.Sharding{})
 		w.expect("", 1, 1)
 		time.Sleep(time.Second)

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -198,8 +199,8 @@ func (w *watches) ask(ctx context.Context, id string, m Message) ([]byte, error)
 func (w *watches) behind(ctx context.Context, p *poll) error {
 	ctx, cancel := context.WithTimeout(ctx, DefaultTimeout)
 	defer cancel()
-	query := store.Query{Entity: store.EntityKey(p.id), After: p.after, Limit: 1, Snapshot: true}
-	stored, err := w.node.Store().Load(ctx, store.Ring{Cluster: w.node.Name(), Type: w.typ}, []store.Query{query})
+	query := driver.Query{Entity: store.EntityKey(p.id), After: p.after, Limit: 1, Snapshot: true}
+	stored, err := w.node.Store().Load(ctx, driver.TypeID{Cluster: w.node.Name(), Type: w.typ}, []driver.Query{query})
 	switch {
 	case err != nil:
 		return err

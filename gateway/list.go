@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // List exposes an index, one page for each GET. The path's wildcards, if any, are the prefix of the keys. With
@@ -122,8 +123,8 @@ func listRequest(x *exchange) (_ index.Query, limit int, err error) {
 	if err == nil {
 		err = x.identifyBy(new(entity.None))
 	}
-	if err == nil && (q.Limit < 1 || q.Limit > store.MaxPage) {
-		err = invalid("limit must be from 1 to %d", store.MaxPage)
+	if err == nil && (q.Limit < 1 || q.Limit > driver.MaxPage) {
+		err = invalid("limit must be from 1 to %d", driver.MaxPage)
 	}
 	var prefix []string
 	if x.route.ownID() {

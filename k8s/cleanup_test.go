@@ -96,7 +96,7 @@ func (p *leaseProxy) await(t *testing.T, answer string) {
 // poll reads a free slot of the verdict log, as members do.
 func (p *leaseProxy) poll(t *testing.T) {
 	t.Helper()
-	if h, err := p.Holder(t.Context(), freeSlot); err != nil || h != (store.Holding{}) {
+	if h, err := p.Holder(t.Context(), freeSlot); err != nil || h != (store.LeaseState{}) {
 		t.Fatalf("Holder of a free slot = %+v, %v", h, err)
 	}
 }

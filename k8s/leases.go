@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -72,11 +73,11 @@ func (c *Client) Leases() *Leases { return c.leases }
 
 // Acquire implements [store.Leases]. If the response to an earlier attempt was lost, it extends the
 // lease, because it cannot tell how much of it is left.
-func (l *Leases) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (l *Leases) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
-	return l.update(ctx, name, func(h store.Holding, written bool) (*store.Holding, error) {
+	return l.update(ctx, name, func(h store.LeaseState, written bool) (*store.LeaseState, error) {
 		switch {
 		case h.Owner == "":
 			h.Token++
@@ -85,44 +86,44 @@ func (l *Leases) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 		case written:
 			return nil, nil
 		}
-		return &store.Holding{Owner: owner, Token: h.Token, Left: ttl}, nil
+		return &store.LeaseState{Owner: owner, Token: h.Token, Left: ttl}, nil
 	})
 }
 
 // Renew implements [store.Leases].
-func (l *Leases) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (l *Leases) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
-	return l.update(ctx, name, func(h store.Holding, _ bool) (*store.Holding, error) {
+	return l.update(ctx, name, func(h store.LeaseState, _ bool) (*store.LeaseState, error) {
 		if h.Owner != owner || h.Token != token {
 			return nil, fmt.Errorf("%w: %s does not hold %q with token %d", store.ErrLeaseLost, owner, name, token)
 		}
-		return &store.Holding{Owner: owner, Token: token, Left: ttl}, nil
+		return &store.LeaseState{Owner: owner, Token: token, Left: ttl}, nil
 	})
 }
 
 // Release implements [store.Leases].
 func (l *Leases) Release(ctx context.Context, name, owner string, token store.Token) error {
-	if err := store.CheckLease(name, owner, time.Second); err != nil {
+	if err := driver.CheckLease(name, owner, time.Second); err != nil {
 		return err
 	}
-	_, err := l.update(ctx, name, func(h store.Holding, _ bool) (*store.Holding, error) {
+	_, err := l.update(ctx, name, func(h store.LeaseState, _ bool) (*store.LeaseState, error) {
 		if h.Owner != owner || h.Token != token {
 			return nil, nil
 		}
-		return &store.Holding{Token: token}, nil
+		return &store.LeaseState{Token: token}, nil
 	})
 	return err
 }
 
 // Holder implements [store.Leases]. It also fails if the service account may not write leases. A
 // node only reads the verdict log until a member fails, which is too late to find out.
-func (l *Leases) Holder(ctx context.Context, name string) (store.Holding, error) {
-	h, err := l.update(ctx, name, func(store.Holding, bool) (*store.Holding, error) { return nil, nil })
+func (l *Leases) Holder(ctx context.Context, name string) (store.LeaseState, error) {
+	h, err := l.update(ctx, name, func(store.LeaseState, bool) (*store.LeaseState, error) { return nil, nil })
 	if err == nil && !l.writable.Load() {
 		if err := l.checkPermissions(ctx, objectName(name)); err != nil {
-			return store.Holding{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
+			return store.LeaseState{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
 		}
 	}
 	return h, err
@@ -150,7 +151,7 @@ func (l *Leases) checkPermissions(ctx context.Context, object string) error {
 }
 
 // update reads a lease and writes what decide returns, if anything. It starts over on a conflict.
-func (l *Leases) update(ctx context.Context, name string, decide func(h store.Holding, written bool) (*store.Holding, error)) (store.Holding, error) {
+func (l *Leases) update(ctx context.Context, name string, decide func(h store.LeaseState, written bool) (*store.LeaseState, error)) (store.LeaseState, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	object := objectName(name)
@@ -159,14 +160,14 @@ func (l *Leases) update(ctx context.Context, name string, decide func(h store.Ho
 		sent := time.Now()
 		err := l.client.call(ctx, request{method: http.MethodGet, verb: "get", api: leaseAPI, resource: "leases", suffix: "/" + object}, &o)
 		if err != nil && !hasStatus(err, http.StatusNotFound) {
-			return store.Holding{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
+			return store.LeaseState{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
 		}
 		if singleUse.MatchString(name) {
 			o.labelIfNew(singleUseLabel)
 			l.cleanUpIfDue()
 		}
 		seen := l.observe(object, observation{version: o.version(), since: time.Now()})
-		h := store.Holding{Token: o.Spec.Token}
+		h := store.LeaseState{Token: o.Spec.Token}
 		if left := time.Duration(o.Spec.Seconds)*time.Second - max(0, sent.Sub(seen.since)); left > 0 && o.Spec.Holder != "" {
 			h.Owner, h.Left = o.Spec.Holder, left
 		}
@@ -177,12 +178,12 @@ func (l *Leases) update(ctx context.Context, name string, decide func(h store.Ho
 		if err := l.write(ctx, object, o, *next); err == nil {
 			return *next, nil
 		} else if !hasStatus(err, http.StatusConflict) {
-			return store.Holding{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
+			return store.LeaseState{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
 		}
 	}
 }
 
-func (l *Leases) write(ctx context.Context, object string, o lease, h store.Holding) (err error) {
+func (l *Leases) write(ctx context.Context, object string, o lease, h store.LeaseState) (err error) {
 	sent := time.Now()
 	o.Spec.Holder, o.Spec.Token = h.Owner, h.Token
 	o.Spec.Seconds, o.Spec.RenewTime = int32((h.Left+time.Second-1)/time.Second), sent.UTC().Format(microTime)

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -137,7 +138,7 @@ func noteUncertain(err error) error {
 // limitOf reads ?limit=.
 func limitOf(q url.Values) (limit int, valid bool) {
 	limit, err := strconv.Atoi(cmp.Or(q.Get("limit"), "100"))
-	return limit, err == nil && limit >= 1 && limit <= store.MaxPage
+	return limit, err == nil && limit >= 1 && limit <= driver.MaxPage
 }
 
 // pageOf reads ?after= and ?limit=.

@@ -10,7 +10,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // EntityIDs is the response to GET /entities: a page of a type's stored, undeleted entities.
@@ -44,12 +46,12 @@ func (e entitiesRoute) list(ctx context.Context, q url.Values, limit int) (ids [
 	if e.node.Store() == nil {
 		return nil, "", engine.ErrNoJournal
 	}
-	ring, size := store.Ring{Cluster: e.node.Name(), Type: q.Get("type")}, 0
+	ring, size := driver.TypeID{Cluster: e.node.Name(), Type: q.Get("type")}, 0
 	if q.Get("prefix") == "" {
-		return store.ListIDs(ctx, e.node.Store(), ring, q.Get("after"), limit)
+		return paging.ListIDs(ctx, e.node.Store(), ring, q.Get("after"), limit)
 	}
 	err = engine.ScanIDs(ctx, e.node.Store(), ring, q.Get("prefix"), q.Get("after"), func(id string, _ error) bool {
-		if len(ids) == limit || size > store.PageBytes {
+		if len(ids) == limit || size > driver.PageBytes {
 			next = store.EntityKey(ids[len(ids)-1])
 			return false
 		}

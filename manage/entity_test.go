@@ -18,13 +18,14 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
 type storeWithALock struct{ *store.Memory }
 
-func (s storeWithALock) Commit(ctx context.Context, b store.Batch) error {
-	if slices.ContainsFunc(b.Writes, func(w store.Write) bool { return w.Entity == "locked" }) {
+func (s storeWithALock) Commit(ctx context.Context, b driver.Batch) error {
+	if slices.ContainsFunc(b.Writes, func(w driver.Write) bool { return w.Entity == "locked" }) {
 		return fmt.Errorf("%w: lock timeout", store.ErrUnknown)
 	}
 	return s.Memory.Commit(ctx, b)

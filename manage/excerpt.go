@@ -8,7 +8,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -53,7 +53,7 @@ func encodedJSON(data []byte, codec string) (text []byte) {
 	case codec == wire.CBOR.Name() && cbor.Unmarshal(data, &value) == nil:
 		text, _ = marshal(jsonValue(value)) // nil if it fails
 	case codec == "":
-		text = recordOf(store.Record{Data: data}).Data
+		text = recordOf(driver.Record{Data: data}).Data
 	}
 	return text
 }

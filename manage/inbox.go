@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -72,7 +72,7 @@ func (in inboxRoutes) change(r *http.Request) (any, error) {
 }
 
 func (in inboxRoutes) setAside(r *http.Request) (any, error) {
-	to := store.Message{Type: r.URL.Query().Get("type"), Entity: r.URL.Query().Get("id")}
+	to := driver.Message{Type: r.URL.Query().Get("type"), Entity: r.URL.Query().Get("id")}
 	switch {
 	case !strings.EqualFold(r.PostForm.Get("operation"), "SetAside"):
 		return nil, notSupported("SetAside")

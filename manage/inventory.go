@@ -15,7 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -49,12 +49,12 @@ func showInventory(ctx context.Context, s storedReader) (doc shownInventory, _ e
 		l.Data = nil // the argument's excerpt is bounded
 		doc.DeadLetters = append(doc.DeadLetters, l)
 	}
-	doc.Tasks, err = readEach(v.Tasks.Items, func(m store.Message) (console.Task, error) { return showOpenTask(ctx, s.node, m) })
+	doc.Tasks, err = readEach(v.Tasks.Items, func(m driver.Message) (console.Task, error) { return showOpenTask(ctx, s.node, m) })
 	err = cmp.Or(err, s.addJournal(ctx, &doc.StoredEntity))
 	return doc, err
 }
 
-func showOpenTask(ctx context.Context, n *troupe.Node, reminder store.Message) (task console.Task, err error) {
+func showOpenTask(ctx context.Context, n *troupe.Node, reminder driver.Message) (task console.Task, err error) {
 	id, kind := inventory.TaskOf(reminder)
 	if kind == "" {
 		return showRequest(n, id, reminder), nil
@@ -66,7 +66,7 @@ func showOpenTask(ctx context.Context, n *troupe.Node, reminder store.Message) (
 	return task, err
 }
 
-func showRequest(n *troupe.Node, id string, reminder store.Message) console.Task {
+func showRequest(n *troupe.Node, id string, reminder driver.Message) console.Task {
 	var arg any
 	if typ := console.Find(n.Component, reminder.Type); typ != nil {
 		_, arg = typ.Message(reminder.Data)

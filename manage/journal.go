@@ -11,7 +11,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Journal is the response to GET /journal: a page of an entity's stored data.
@@ -51,14 +51,14 @@ func (j journalRoute) serve(r *http.Request) (any, error) {
 	if err != nil || q.Get("type") == "" || !q.Has("id") {
 		return nil, withStatus(http.StatusBadRequest, "Use ?type=TYPE&id=ID; after must be a sequence number, and limit from 1 to 1000")
 	}
-	doc, err := newStoredReader(j.node, q.Get("type"), q.Get("id")).journal(r.Context(), store.Query{After: after, Limit: limit})
+	doc, err := newStoredReader(j.node, q.Get("type"), q.Get("id")).journal(r.Context(), driver.Query{After: after, Limit: limit})
 	if err == nil && doc.Head == 0 {
 		return nil, withStatus(http.StatusNotFound, "Nothing is stored for %.80q of type %.80q", q.Get("id"), q.Get("type"))
 	}
 	return doc, err
 }
 
-func (s storedReader) journal(ctx context.Context, q store.Query) (Journal, error) {
+func (s storedReader) journal(ctx context.Context, q driver.Query) (Journal, error) {
 	doc := Journal{Events: []JournalRecord{}}
 	found, err := s.load(ctx, q)
 	if err != nil {
@@ -77,14 +77,14 @@ func (s storedReader) journal(ctx context.Context, q store.Query) (Journal, erro
 		return doc, nil
 	}
 	// A query with a snapshot skips the events before it, so this is a second one.
-	found, err = s.load(ctx, store.Query{Limit: 1, Snapshot: true})
+	found, err = s.load(ctx, driver.Query{Limit: 1, Snapshot: true})
 	if err == nil && found.Snapshot.Seq > 0 {
 		doc.Snapshot = new(recordOf(found.Snapshot.Record))
 	}
 	return doc, err
 }
 
-func recordOf(r store.Record) JournalRecord {
+func recordOf(r driver.Record) JournalRecord {
 	doc := JournalRecord{Seq: r.Seq, Name: r.Name}
 	var value any
 	switch isJSON, isCBOR := json.Valid(r.Data), cbor.Unmarshal(r.Data, &value) == nil; {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var payloads = map[string]string{
@@ -24,7 +24,7 @@ func FuzzJournalPayload(f *testing.F) {
 		f.Add([]byte(data))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r := recordOf(store.Record{Data: data})
+		r := recordOf(driver.Record{Data: data})
 		if want, known := payloads[string(data)]; known && string(r.Data) != want {
 			t.Errorf("%x is shown as %s, want %s", data, r.Data, want)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A shownLetter is a dead letter with the fields that a pending message has too.
@@ -27,7 +27,7 @@ type shownLetter struct {
 }
 
 // showLetter leaves out the key and the argument unless the request is authorized.
-func showLetter(n *troupe.Node, m store.Message, authorized bool) shownLetter {
+func showLetter(n *troupe.Node, m driver.Message, authorized bool) shownLetter {
 	l := shownLetter{QueryID: url.QueryEscape(m.Entity), Method: inbox.Of(n).Name(&m), Failed: inbox.GivenUp(&m)}
 	l.DeadLetter = deliver.DeadLetter{
 		ID: m.ID, Type: m.Type, Entity: m.Entity, Reminder: m.Reminder, Sent: time.UnixMicro(m.Sent).UTC(), Attempts: m.Attempts, Error: publicError(&m),
@@ -39,18 +39,18 @@ func showLetter(n *troupe.Node, m store.Message, authorized bool) shownLetter {
 	return l
 }
 
-func publicError(m *store.Message) string { return withoutKey(inbox.LastError(m), m.Key) }
+func publicError(m *driver.Message) string { return withoutKey(inbox.LastError(m), m.Key) }
 
 // groupOf returns the group of a dead letter, without its count and times.
-func groupOf(n *troupe.Node, m *store.Message) console.LetterGroup {
+func groupOf(n *troupe.Node, m *driver.Message) console.LetterGroup {
 	cause, _ := console.Cause(publicError(m), m.Entity, "")
 	return console.LetterGroup{Type: m.Type, Method: inbox.Of(n).Name(m), Cause: cause}
 }
 
 // letterFilter returns a function that reports whether a dead letter has the type, id, method and cause of a query.
-func letterFilter(n *troupe.Node, q url.Values) func(*store.Message) bool {
+func letterFilter(n *troupe.Node, q url.Values) func(*driver.Message) bool {
 	is := func(field, value string) bool { return cmp.Or(q.Get(field), value) == value }
-	return func(m *store.Message) bool {
+	return func(m *driver.Message) bool {
 		if !is("type", m.Type) || !is("id", m.Entity) {
 			return false
 		}
@@ -64,7 +64,7 @@ type letterRoutes struct{ node *troupe.Node }
 
 // scan is inventory.ScanLetters for the dead letters that match a query. With the token, it searches the whole error, as a
 // bulk change does. Otherwise it leaves out the idempotency key, which a client could guess piece by piece.
-func (x letterRoutes) scan(ctx context.Context, q url.Values, authorized bool, after int64, visit func(store.Message) bool) (next int64, _ error) {
+func (x letterRoutes) scan(ctx context.Context, q url.Values, authorized bool, after int64, visit func(driver.Message) bool) (next int64, _ error) {
 	db := x.node.Store()
 	if db == nil {
 		return 0, nil
@@ -73,7 +73,7 @@ func (x letterRoutes) scan(ctx context.Context, q url.Values, authorized bool, a
 	if authorized {
 		errorOf = inbox.LastError
 	}
-	return inventory.ScanLetters(ctx, db, x.node.Name(), after, func(m store.Message) bool {
+	return inventory.ScanLetters(ctx, db, x.node.Name(), after, func(m driver.Message) bool {
 		if !matches(&m) || !strings.Contains(errorOf(&m), q.Get("error")) {
 			return true
 		}
@@ -90,9 +90,9 @@ type letterPage struct {
 
 func (x letterRoutes) read(r *http.Request, after int64, limit int) (letterPage, error) {
 	page, authorized, size := letterPage{Letters: []shownLetter{}}, hasToken(r), 0
-	next, err := x.scan(r.Context(), r.URL.Query(), authorized, after, func(m store.Message) bool {
+	next, err := x.scan(r.Context(), r.URL.Query(), authorized, after, func(m driver.Message) bool {
 		page.Letters, page.Next, size = append(page.Letters, showLetter(x.node, m, authorized)), m.ID, size+len(m.Data)
-		return len(page.Letters) < limit && size < store.PageBytes
+		return len(page.Letters) < limit && size < driver.PageBytes
 	})
 	page.Next, page.Last = max(page.Next, next), next == 0 && page.Next != 0
 	return page, err
@@ -123,7 +123,7 @@ func (x letterRoutes) groups(r *http.Request) (any, error) {
 		return nil, err
 	}
 	groups, byKey := []*console.LetterGroup{}, map[console.LetterGroup]*console.LetterGroup{}
-	next, err := x.scan(r.Context(), r.URL.Query(), hasToken(r), after, func(m store.Message) bool {
+	next, err := x.scan(r.Context(), r.URL.Query(), hasToken(r), after, func(m driver.Message) bool {
 		key, at := groupOf(x.node, &m), inbox.GivenUp(&m)
 		g := byKey[key]
 		if g == nil {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Projection is one element of the response to GET /projections.
@@ -73,10 +73,10 @@ func (p projectionRoutes) failingEvents(ctx context.Context, all []Projection) (
 	db := p.node.Store() // there are no projections otherwise
 	events := map[string]map[string]string{}
 	for _, s := range slices.DeleteFunc(all, func(s Projection) bool { return s.Failure == "" }) {
-		offsets, err := db.Offsets(ctx, store.ProjectionID{Cluster: p.node.Name(), Name: s.Name})
-		var pages [][]store.ShardEvent
-		if i := slices.IndexFunc(offsets, func(o store.Offset) bool { return o.Failure == s.Failure }); i >= 0 {
-			pages, err = db.ReadEvents(ctx, store.Ring{Cluster: p.node.Name(), Type: s.Type}, offsets[i:i+1], 1)
+		offsets, err := db.Offsets(ctx, driver.ProjectionID{Cluster: p.node.Name(), Name: s.Name})
+		var pages [][]driver.ShardEvent
+		if i := slices.IndexFunc(offsets, func(o driver.Offset) bool { return o.Failure == s.Failure }); i >= 0 {
+			pages, err = db.ReadEvents(ctx, driver.TypeID{Cluster: p.node.Name(), Type: s.Type}, offsets[i:i+1], 1)
 		}
 		if err != nil {
 			return nil, err

@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const undeclaredEvery = 10 * time.Second
@@ -57,7 +57,7 @@ func (u *undeclaredProjections) find(members []troupe.Member) ([]projection.Stat
 	all, err := projection.List(ctx, u.node)
 	all = slices.DeleteFunc(all, func(s projection.Status) bool {
 		joined, _ := projection.Find(u.node, s.Name)
-		return joined != nil || s.Mode == store.ProjectionRetired
+		return joined != nil || s.Mode == driver.ProjectionRetired
 	})
 	for i := 0; i < len(members) && len(all) > 0; i++ {
 		r := askReport(ctx, u.node, members[i].ID, reportRequest{})
@@ -79,7 +79,7 @@ func (u *undeclaredProjections) latest() []projection.Status {
 func (u *undeclaredProjections) describe(s projection.Status) Projection {
 	doc := ProjectionOf(s)
 	found := slices.ContainsFunc(u.latest(), func(o projection.Status) bool { return o.Name == s.Name })
-	if found && s.Mode != store.ProjectionRetired {
+	if found && s.Mode != driver.ProjectionRetired {
 		doc.Mode = "undeclared"
 	}
 	return doc

@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // stateDocument takes nil for an entity that does not exist.
@@ -41,7 +41,7 @@ func planRepair(ctx context.Context, p repair, doc console.State) (r console.Rep
 	}
 	var notes []string
 	if doc.Record == nil {
-		r.With = new(store.Record)
+		r.With = new(driver.Record)
 		*r.With, err = edit.Apply(p.typ, current)
 	} else {
 		notes, err = planReminders(ctx, p.stored, doc, &r)

@@ -10,8 +10,10 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -66,7 +68,7 @@ func (r *retiredWorkflows) joinHere(w retirement) error {
 // join joins a workflow if the store has runs of it, and every member says that it does not declare it.
 // All older members join it first, and so answer for its runs too.
 func (r *retiredWorkflows) join(ctx context.Context, name string) (*workflow.Manager, error) {
-	ring := store.Ring{Cluster: r.node.Name(), Type: workflow.TypePrefix + name}
+	ring := driver.TypeID{Cluster: r.node.Name(), Type: workflow.TypePrefix + name}
 	shards, err := storedShards(ctx, r.node.Store(), ring)
 	if err != nil {
 		return nil, err
@@ -97,12 +99,12 @@ func (r *retiredWorkflows) join(ctx context.Context, name string) (*workflow.Man
 }
 
 // storedShards returns the shard count of a workflow that has stored runs, or 0 if that is not recorded.
-func storedShards(ctx context.Context, db store.Store, ring store.Ring) (shards int, _ error) {
+func storedShards(ctx context.Context, db store.Store, ring driver.TypeID) (shards int, _ error) {
 	if db == nil {
 		return 0, errNoRuns
 	}
 	for after := ""; ; {
-		ids, next, err := store.ListIDs(ctx, db, ring, after, 1)
+		ids, next, err := paging.ListIDs(ctx, db, ring, after, 1)
 		switch {
 		case errors.Is(err, store.ErrBadArgument), err == nil && len(ids) == 0 && next == "":
 			return 0, errNoRuns

@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -61,13 +62,13 @@ const storedItems = 20
 // A storedReader reads one entity from the store. It never sends it a message.
 type storedReader struct {
 	node *troupe.Node
-	ring store.Ring
+	ring driver.TypeID
 	id   string
 	typ  *console.Type // nil unless the node has joined it with package entity
 }
 
 func newStoredReader(n *troupe.Node, typ, id string) storedReader {
-	return storedReader{n, store.Ring{Cluster: n.Name(), Type: typ}, id, console.Find(n.Component, typ)}
+	return storedReader{n, driver.TypeID{Cluster: n.Name(), Type: typ}, id, console.Find(n.Component, typ)}
 }
 
 func (rr repairRoutes) show(r *http.Request) (any, error) {
@@ -86,23 +87,23 @@ func (s storedReader) inventory() inventory.Entity {
 	return e
 }
 
-func (s storedReader) load(ctx context.Context, q store.Query) (store.History, error) {
+func (s storedReader) load(ctx context.Context, q driver.Query) (driver.History, error) {
 	db := s.node.Store()
 	if db == nil {
-		return store.History{}, nil
+		return driver.History{}, nil
 	}
 	q.Entity = store.EntityKey(s.id)
-	found, err := db.Load(ctx, s.ring, []store.Query{q})
+	found, err := db.Load(ctx, s.ring, []driver.Query{q})
 	if err != nil {
-		return store.History{}, err
+		return driver.History{}, err
 	}
 	return found[0], nil
 }
 
 // survey returns the start of the entity's history and of its inventory.
-func (s storedReader) survey(ctx context.Context) (store.History, inventory.Inventory, error) {
+func (s storedReader) survey(ctx context.Context) (driver.History, inventory.Inventory, error) {
 	v, unread := s.inventory().Read(ctx, storedItems) // first, because a message may be about to create the state
-	h, err := s.load(ctx, store.Query{Limit: 1, Snapshot: true})
+	h, err := s.load(ctx, driver.Query{Limit: 1, Snapshot: true})
 	return h, v, cmp.Or(unread, err)
 }
 
@@ -114,7 +115,7 @@ func (s storedReader) codec() string {
 }
 
 func (s storedReader) addJournal(ctx context.Context, doc *StoredEntity) error {
-	h, err := s.load(ctx, store.Query{Limit: 1, Snapshot: true})
+	h, err := s.load(ctx, driver.Query{Limit: 1, Snapshot: true})
 	if doc.Seq, doc.Deleted = h.Head, h.Head > 0 && h.Head == h.Snapshot.Origin; err != nil || h.Head == h.Snapshot.Origin {
 		return err
 	}
@@ -122,7 +123,7 @@ func (s storedReader) addJournal(ctx context.Context, doc *StoredEntity) error {
 		doc.State, doc.StateSeq = encodedExcerpt(h.Snapshot.Data, s.codec(), longExcerpt), h.Snapshot.Seq
 	}
 	for after := max(h.Head-storedItems, h.Snapshot.Origin); after < h.Head; { // large events shorten a page
-		page, err := s.load(ctx, store.Query{After: after, Limit: int(h.Head - after)})
+		page, err := s.load(ctx, driver.Query{After: after, Limit: int(h.Head - after)})
 		if err != nil {
 			return err
 		} else if len(page.Events) == 0 {
@@ -154,7 +155,7 @@ func (s storedReader) addState(ctx context.Context, doc *StoredEntity) {
 	}
 }
 
-func (s storedReader) describe(m *store.Message) PendingMessage {
+func (s storedReader) describe(m *driver.Message) PendingMessage {
 	doc := PendingMessage{Sent: time.UnixMicro(m.Sent).UTC(), Attempts: m.Attempts, Error: printable.Text(inbox.LastError(m))}
 	if m.Due != 0 {
 		doc.Due = time.UnixMicro(m.Due).UTC()

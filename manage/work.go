@@ -14,9 +14,11 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -66,9 +68,9 @@ func (x workRoutes) listTasks(r *http.Request) (any, error) {
 
 // taskIDs passes over the rows of tasks that have ended and are not yet purged, for a limited time.
 func (x workRoutes) taskIDs(ctx context.Context, name, after string, limit int) (ids []string, next string, _ error) {
-	ring := store.Ring{Cluster: x.node.Name(), Type: inbox.TaskPrefix + name}
+	ring := driver.TypeID{Cluster: x.node.Name(), Type: inbox.TaskPrefix + name}
 	for began := time.Now(); ; after = next {
-		page, following, err := store.ListIDs(ctx, x.node.Store(), ring, after, store.MaxPage)
+		page, following, err := paging.ListIDs(ctx, x.node.Store(), ring, after, driver.MaxPage)
 		ids, next = append(ids, page...), following
 		if len(ids) > limit {
 			return ids[:limit], store.EntityKey(ids[limit-1]), nil

@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/workflows/restart"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -200,7 +200,7 @@ func (c runChange) skip(ctx context.Context, m *workflow.Manager, id, revision s
 		options = append(options, workflow.DryRun())
 	}
 	accepted, err := m.Skip(ctx, id, options...)
-	answer.Accepted, answer.Total = accepted[:min(len(accepted), store.MaxPage)], len(accepted)
+	answer.Accepted, answer.Total = accepted[:min(len(accepted), driver.MaxPage)], len(accepted)
 	return answer, err
 }
 
@@ -222,7 +222,7 @@ func (c runChange) review(steps []workflow.StepInfo) (a restartAnswer, _ error) 
 		}
 	}
 	a.Total = len(doubts) + len(others)
-	a.Repeated = append(doubts, others...)[:min(a.Total, store.MaxPage)]
+	a.Repeated = append(doubts, others...)[:min(a.Total, driver.MaxPage)]
 	return a, nil
 }
 

@@ -12,12 +12,12 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 // maxScan is how many runs one request looks at. A page may therefore be short or empty before the end.
-const maxScan = 20 * store.MaxPage
+const maxScan = 20 * driver.MaxPage
 
 // A runScan reads the lists of one workflow. It uses List, because Find gives no
 // cursor while it passes over runs that do not match.
@@ -45,7 +45,7 @@ func (s *runScan) page(ctx context.Context, status workflow.Status, after int64,
 			return nil, 0, err
 		}
 		matches := strings.HasPrefix(e.ID, s.prefix) && !(active && s.failing[e.ID])
-		if scan == 0 || matches && (len(entries) == limit || size > store.PageBytes) {
+		if scan == 0 || matches && (len(entries) == limit || size > driver.PageBytes) {
 			return entries, after, nil
 		}
 		if matches {

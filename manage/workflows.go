@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -33,7 +33,7 @@ type Workflow struct {
 }
 
 // MaxRunCount is the highest count in a [Workflow].
-const MaxRunCount = store.MaxPage
+const MaxRunCount = driver.MaxPage
 
 // Runs is the response to GET /workflows/{name}: a page of the runs with one status, in the order in
 // which they got it. A page may be short, or even empty, although Next is set.

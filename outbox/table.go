@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Schema is one PostgreSQL statement that creates the tables as [Join] does. If the application's role
@@ -44,8 +44,8 @@ func (m *message) columns() []any {
 	return []any{&m.token, &m.call.Type, &m.entity, &m.call.Method, &m.caller, &m.refusals, &m.size, &m.call.Arg}
 }
 
-func (m *message) envelope() *store.Message {
-	return &store.Message{Type: m.call.Type, Entity: m.entity}
+func (m *message) envelope() *driver.Message {
+	return &driver.Message{Type: m.call.Type, Entity: m.entity}
 }
 
 func (m *message) check() error {

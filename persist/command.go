@@ -3,7 +3,7 @@ package persist
 import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Command identifies the message being handled. With the zero Command, only redeliveries are
@@ -27,7 +27,7 @@ type Command struct {
 	OneWay bool
 	// Answer, if set for a durable message, turns the handler's result or error into a message that
 	// is part of the same commit. Only panics and temporary errors are then retried.
-	Answer func(reply []byte, err error) store.Message
+	Answer func(reply []byte, err error) driver.Message
 	// Comparer, if set, recognizes a repeat whose Payload has other bytes, as with encryption.
 	Comparer Comparer
 }

@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Feed reads the committed events of one type. Package projection builds on it.
@@ -28,19 +28,19 @@ func exported(event any, err error) (any, error) {
 }
 
 // Ring returns the address of the type in the store.
-func (f *Feed) Ring() store.Ring { return (*engine.Feed)(f).Ring() }
+func (f *Feed) Ring() driver.TypeID { return (*engine.Feed)(f).Ring() }
 
 // Prunes reports whether the model deletes old events; see [Options].
 func (f *Feed) Prunes() bool { return (*engine.Feed)(f).Prunes() }
 
 // Decode verifies, decodes and upcasts a stored event. A panic becomes an error.
-func (f *Feed) Decode(r store.Record) (event any, err error) {
+func (f *Feed) Decode(r driver.Record) (event any, err error) {
 	return exported((*engine.Feed)(f).Decode(r))
 }
 
 // Records returns an entity's stored events after a sequence number. It ends at the first error.
 // After 0 it starts at the oldest one. Otherwise it skips none, and ends with [ErrGap] instead.
-func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[store.Record, error] {
+func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[driver.Record, error] {
 	return (*engine.Feed)(f).Records(ctx, id, after)
 }
 

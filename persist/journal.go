@@ -8,6 +8,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -36,11 +37,13 @@ func Open[S any](n Node, m Model[S]) (*Journal[S], error) {
 }
 
 // Decode verifies, decodes and upcasts a stored event.
-func (j *Journal[S]) Decode(r store.Record) (event any, err error) { return exported(j.core.Decode(r)) }
+func (j *Journal[S]) Decode(r driver.Record) (event any, err error) {
+	return exported(j.core.Decode(r))
+}
 
 // Singleton returns the owner to pass to [RecoverAs] in singleton.Type.StartLeased. The lease's
 // token fences out earlier instances.
-func (j *Journal[S]) Singleton(token store.Token) store.Owner { return j.core.Singleton(token) }
+func (j *Journal[S]) Singleton(token store.Token) driver.Owner { return j.core.Singleton(token) }
 
 // IDs yields the IDs of the stored, undeleted entities that follow after, in the order of their
 // [store.EntityKey]. An empty after starts at the first. It ends after an error.

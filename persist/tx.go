@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Tx collects the changes of one command. It is valid until its handler returns.
@@ -29,13 +29,13 @@ func (tx *Tx[S]) Emit(event any) { tx.core.Emit(event) }
 
 // Post adds an encoded message to the command's commit, or fails the command with err. name is for
 // interceptors. Use it through deliver.Type.Post and Remind.
-func (tx *Tx[S]) Post(name string, m store.Message, err error) error {
+func (tx *Tx[S]) Post(name string, m driver.Message, err error) error {
 	return tx.core.Post(name, m, err)
 }
 
 // Reminder returns the named reminder, or the zero Message if there is none. It waits for earlier
 // commits and reads the store. Use it through deliver.Type.EnsureReminder.
-func (tx *Tx[S]) Reminder(name string) (store.Message, error) { return tx.core.Reminder(name) }
+func (tx *Tx[S]) Reminder(name string) (driver.Message, error) { return tx.core.Reminder(name) }
 
 // CancelReminder deletes the named reminder, if it exists and the handler succeeds. It does not run
 // after this command, even if it is already due.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // After a change of the shard count, an entity's older events are in one shard and its newer ones in
@@ -40,7 +40,7 @@ func (b *barrier) advance(positions map[string]int64) {
 
 // updateBarrier sets the cut that the worker must not read beyond. A sink's own offsets override the
 // saved ones, because a restored read model goes back to them.
-func (w *worker) updateBarrier(ctx context.Context, saved []store.Offset) error {
+func (w *worker) updateBarrier(ctx context.Context, saved []driver.Offset) error {
 	err := w.barrier.cuts.Update(ctx, w.of.node.Store(), w.of.feed.Ring())
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (w *worker) updateBarrier(ctx context.Context, saved []store.Offset) error 
 	return nil
 }
 
-func positionsOf(offsets []store.Offset) map[string]int64 {
+func positionsOf(offsets []driver.Offset) map[string]int64 {
 	positions := make(map[string]int64, len(offsets))
 	for _, o := range offsets {
 		positions[o.Shard] = o.Position
@@ -74,7 +74,7 @@ func (p *progress) held(c *cursor) bool {
 
 // clip removes the events beyond the cut. The shorter pages would make the shards that were not read to
 // their end look complete, so those go back to the queue.
-func (p *progress) clip(r read, pages [][]store.ShardEvent) (read, [][]store.ShardEvent) {
+func (p *progress) clip(r read, pages [][]driver.ShardEvent) (read, [][]driver.ShardEvent) {
 	if p.cut == nil {
 		return r, pages
 	}

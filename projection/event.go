@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Source is an event-sourced type, or one with entity.Changes, on a node: an *entity.Client or a
@@ -30,7 +31,7 @@ func feedOf(s Source) (*persist.Feed, error) {
 	return s.Feed(), nil
 }
 
-func decode(feed *persist.Feed, e store.ShardEvent) (Event, error) {
+func decode(feed *persist.Feed, e driver.ShardEvent) (Event, error) {
 	value, err := feed.Decode(e.Record)
 	if err != nil {
 		return Event{}, fmt.Errorf("decode event %d of %.80q: %w", e.Seq, e.Entity, err)
@@ -55,7 +56,7 @@ func Events(ctx context.Context, source Source, id string, after int64) iter.Seq
 		for record, err := range feed.Records(ctx, id, after) {
 			var e Event
 			if err == nil {
-				e, err = decode(feed, store.ShardEvent{Record: record, Entity: key})
+				e, err = decode(feed, driver.ShardEvent{Record: record, Entity: key})
 			}
 			if !yield(e, err) || err != nil {
 				return

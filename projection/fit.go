@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -46,7 +46,7 @@ type fit struct {
 func (f *fit) limit() int {
 	switch {
 	case f.timeouts < 2:
-		return store.MaxPage
+		return driver.MaxPage
 	case f.trial:
 		return max(f.size, f.largest)
 	case f.size == 0 || f.limited > remeasureAfter:
@@ -78,7 +78,7 @@ func (f *fit) probeFailed() {
 
 // succeeded adjusts the limit, which never falls below the size of this batch.
 func (f *fit) succeeded(events int, took, timeout time.Duration) {
-	fullBatchFits := events >= store.MaxPage/4 && took/time.Duration(events) <= timeout/store.MaxPage
+	fullBatchFits := events >= driver.MaxPage/4 && took/time.Duration(events) <= timeout/driver.MaxPage
 	ignoresDeadline := took > timeout
 	isHalf := f.limited == remeasureAfter && events > 0
 	halvingIsUseless := isHalf && took >= f.atLimit-f.atLimit/8
@@ -88,7 +88,7 @@ func (f *fit) succeeded(events int, took, timeout time.Duration) {
 		*f = fit{}
 	case f.timeouts < 2 || events == 0:
 	case events == 1 && took > timeout/2: // any larger batch that succeeds has a fixed cost, so small ones would be slow
-		f.single, f.size, f.limited = took, store.MaxPage, 0
+		f.single, f.size, f.limited = took, driver.MaxPage, 0
 	case events == 1:
 		f.single, f.size, f.limited = took, cmp.Or(f.size, fitGrowth), 0
 	default:
@@ -97,7 +97,7 @@ func (f *fit) succeeded(events int, took, timeout time.Duration) {
 		}
 		// The further events may use half of the time that the first one leaves.
 		perEvent := max((took-f.single)/time.Duration(events-1), 1)
-		expected := 1 + int(min((timeout-f.single)/2/perEvent, store.MaxPage-1))
+		expected := 1 + int(min((timeout-f.single)/2/perEvent, driver.MaxPage-1))
 		f.size = max(events, min(expected, max(f.size, fitGrowth*events)))
 		f.successes++
 		if isComparable := events >= f.largest/4; isComparable {

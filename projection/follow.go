@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A LiveSource is a Source that reports an entity's commits. *entity.Client implements it.
@@ -67,9 +68,9 @@ func (f *follower) follow(ctx context.Context, source LiveSource) (retry bool) {
 		}
 		for record, err := range f.feed.Records(ctx, f.id, f.after) {
 			if err != nil {
-				return !errors.Is(err, ErrGap) && !store.Refused(err) || f.end(err)
+				return !errors.Is(err, ErrGap) && !driver.Refused(err) || f.end(err)
 			}
-			e, err := decode(f.feed, store.ShardEvent{Record: record, Entity: key})
+			e, err := decode(f.feed, driver.ShardEvent{Record: record, Entity: key})
 			if err != nil {
 				return codecwait.Is(err) || f.end(err)
 			} else if !f.emit(e) {

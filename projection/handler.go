@@ -6,7 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Handler updates a read model. Workers call it concurrently, each for its own entities, with
@@ -25,10 +25,10 @@ type Handler struct {
 type sink interface {
 	// open fences out earlier workers. It returns the sink's offsets, or nil if it stores none.
 	// A sink that stores offsets fails if it has none although hasProgress reports true.
-	open(ctx context.Context, generation int64, epoch store.Epoch, hasProgress func(context.Context) (bool, error)) (map[string]int64, error)
+	open(ctx context.Context, generation int64, epoch driver.Epoch, hasProgress func(context.Context) (bool, error)) (map[string]int64, error)
 	// apply handles the events up to the offsets. If uncertain is set, open must be called again.
 	// times has the times of the events that were read, and may be nil.
-	apply(ctx context.Context, events []Event, offsets []store.Offset, times timesByPlace) (uncertain bool, err error)
+	apply(ctx context.Context, events []Event, offsets []driver.Offset, times timesByPlace) (uncertain bool, err error)
 	// matchJournal returns an error if the journal no longer has the events at the sink's offsets.
 	matchJournal(ctx context.Context) error
 	// positions returns the offsets of all workers, or nil if the sink stores none.
@@ -54,11 +54,11 @@ type funcSink struct {
 	onReset func(context.Context) error
 }
 
-func (funcSink) open(context.Context, int64, store.Epoch, func(context.Context) (bool, error)) (none map[string]int64, err error) {
+func (funcSink) open(context.Context, int64, driver.Epoch, func(context.Context) (bool, error)) (none map[string]int64, err error) {
 	return none, nil
 }
 
-func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset, _ timesByPlace) (bool, error) {
+func (s funcSink) apply(ctx context.Context, events []Event, _ []driver.Offset, _ timesByPlace) (bool, error) {
 	if len(events) == 0 {
 		return false, nil
 	}

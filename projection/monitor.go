@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const overdue = 30 * time.Second
@@ -73,7 +73,7 @@ func (m *monitor) expectChange() {
 	m.polls.doubted, m.polls.wanted = time.Now(), time.Now()
 }
 
-func (m *monitor) run(n *troupe.Node, db store.Projections) {
+func (m *monitor) run(n *troupe.Node, db driver.Projections) {
 	var members []troupe.Member
 	jobs.Job{Name: "projections", Every: pollEvery}.Run(n, func(p *jobs.Pass) {
 		view, began := n.View(), time.Now()
@@ -222,7 +222,7 @@ func (m *monitor) waitOf(name string, s Status) (_ troupe.Wait, waiting bool) {
 		unread = fmt.Sprint(s.Head - s.Position)
 	}
 	about := member.About{Type: "projection." + name, Held: int(s.Head - s.Position), Group: "all"}
-	if s.Failure != "" && s.Mode != store.ProjectionPaused {
+	if s.Failure != "" && s.Mode != driver.ProjectionPaused {
 		about.Actions = []string{"Skip"}
 	}
 	return troupe.Wait{What: WaitProjection, About: about, Since: since, Why: fmt.Sprintf("%s, with %s unread events, %s", name, unread, why), Act: act}, true
@@ -235,8 +235,8 @@ func (m *monitor) failingWorkers(name string) []workerID {
 
 func explain(s Status) (why, act string) {
 	switch {
-	case s.Mode == store.ProjectionRetired:
-	case s.Mode == store.ProjectionPaused:
+	case s.Mode == driver.ProjectionRetired:
+	case s.Mode == driver.ProjectionPaused:
 		return "is paused", "resume it"
 	case s.Failure != "":
 		return "is failing: " + s.Failure, "fix the handler or its database; the event is retried until it succeeds, or until: troupe projections skip " + s.Name + " ENTITY SEQ"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -37,7 +37,7 @@ type polls struct {
 func (p *polls) isDue(now time.Time) bool {
 	shards := 0
 	for _, s := range p.statuses {
-		shards += int(min(s.Head, store.MaxPage)) // its events bound the number of its shards
+		shards += int(min(s.Head, driver.MaxPage)) // its events bound the number of its shards
 	}
 	maxAge := min(time.Duration(shards)*busyPollPerShard, maxBusyPoll)
 	if now.Sub(p.doubted) <= settleFor {
@@ -65,13 +65,13 @@ func (p *polls) take(statuses []Status, at time.Time) {
 // isIdle reports whether a projection has nothing to do, and has not changed between two polls.
 func isIdle(before, now Status) bool {
 	before.Lag = now.Lag
-	return before == now && (now.Mode != store.ProjectionRunning || now.Position == now.Head && !now.Resetting)
+	return before == now && (now.Mode != driver.ProjectionRunning || now.Position == now.Head && !now.Resetting)
 }
 
 // isSteady reports whether a projection keeps up, or is behind for a reason that is already known. A slow handler or
 // a busy database explains a few seconds. Polls would only add to that load, and the workers look for lost signals after each one.
 func (p *polls) isSteady(before, now Status) bool {
-	explained := now.Mode != store.ProjectionRunning || now.Failure != ""
+	explained := now.Mode != driver.ProjectionRunning || now.Failure != ""
 	return hasSameOrders(before, now) && (explained || !now.Resetting && !isBehind(now, p.gather[now.Name]+settleFor))
 }
 

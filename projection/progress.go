@@ -6,7 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A progress holds a worker's offsets and decides what it reads next. It does no I/O.
@@ -15,7 +15,7 @@ type progress struct {
 	fit     fit
 	cursors map[string]*cursor
 	queue   []*cursor // shards that may have unread events, longest waiting first
-	unsaved map[string]store.Offset
+	unsaved map[string]driver.Offset
 	seen    map[string]bool // the entities of the current backlog; see firstAfterGap
 	cut     shardlayout.Cut // if not nil, no shard is read beyond it
 
@@ -23,22 +23,22 @@ type progress struct {
 }
 
 type cursor struct {
-	store.Offset                 // Head is from the last scan, and not beyond the cut
-	time         store.EventTime // of the event at Position; zero until known
-	newest       store.EventTime // of the last event up to Position that was not deleted; zero until known
-	queued       bool
-	hasGap       bool // positions were missing since the shard was last read to its end
-	health       health
-	limit        int           // of a read, while the shard is isolated
-	failedAlone  bool          // its last batch had one event, and has failed
-	failedAfter  time.Duration // how long its last failed batch took
-	backoff      time.Duration
-	retryAt      time.Time
+	driver.Offset                  // Head is from the last scan, and not beyond the cut
+	time          driver.EventTime // of the event at Position; zero until known
+	newest        driver.EventTime // of the last event up to Position that was not deleted; zero until known
+	queued        bool
+	hasGap        bool // positions were missing since the shard was last read to its end
+	health        health
+	limit         int           // of a read, while the shard is isolated
+	failedAlone   bool          // its last batch had one event, and has failed
+	failedAfter   time.Duration // how long its last failed batch took
+	backoff       time.Duration
+	retryAt       time.Time
 }
 
 // A read is a request for events. Its shards are out of the queue until handled or failed.
 type read struct {
-	after  []store.Offset
+	after  []driver.Offset
 	limit  int
 	health health // of all its shards
 	probe  bool   // it has one event only because the fit wants to time one
@@ -46,7 +46,7 @@ type read struct {
 }
 
 func newProgress() *progress {
-	return &progress{cursors: map[string]*cursor{}, unsaved: map[string]store.Offset{}, movedBack: map[string]int64{}}
+	return &progress{cursors: map[string]*cursor{}, unsaved: map[string]driver.Offset{}, movedBack: map[string]int64{}}
 }
 
 func nextBackoff(d time.Duration) time.Duration {
@@ -56,7 +56,7 @@ func nextBackoff(d time.Duration) time.Duration {
 // wake queues a shard. One that no scan has seen is new, and starts at position 0.
 func (p *progress) wake(shard string) {
 	if p.cursors[shard] == nil {
-		p.cursors[shard] = &cursor{Offset: store.Offset{Shard: shard}}
+		p.cursors[shard] = &cursor{Offset: driver.Offset{Shard: shard}}
 	}
 	if c := p.cursors[shard]; !c.queued && !p.held(c) {
 		c.queued, p.queue = true, append(p.queue, c)
@@ -64,7 +64,7 @@ func (p *progress) wake(shard string) {
 }
 
 // observe takes a stored offset. A sink's positions, if not nil, override all others.
-func (p *progress) observe(stored store.Offset, sink map[string]int64) {
+func (p *progress) observe(stored driver.Offset, sink map[string]int64) {
 	if p.cut != nil {
 		stored.Head = min(stored.Head, p.cut[stored.Shard])
 	}
@@ -84,7 +84,7 @@ func (p *progress) observe(stored store.Offset, sink map[string]int64) {
 	}
 }
 
-func (p *progress) offsets() (all []store.Offset) {
+func (p *progress) offsets() (all []driver.Offset) {
 	for _, c := range p.cursors {
 		all = append(all, c.Offset)
 	}
@@ -92,8 +92,8 @@ func (p *progress) offsets() (all []store.Offset) {
 }
 
 // timesAt returns the times of the handled events at some offsets, as far as they are known.
-func (p *progress) timesAt(offsets []store.Offset) map[string]store.EventTime {
-	times := map[string]store.EventTime{}
+func (p *progress) timesAt(offsets []driver.Offset) map[string]driver.EventTime {
+	times := map[string]driver.EventTime{}
 	for _, o := range offsets {
 		if c := p.cursors[o.Shard]; c != nil && c.Position == o.Position {
 			times[o.Shard] = c.time
@@ -147,13 +147,13 @@ func (p *progress) delay(now time.Time, longest time.Duration) time.Duration {
 }
 
 // complete returns how many of the leading shards were read to their end.
-func (r read) complete(pages [][]store.ShardEvent) int {
+func (r read) complete(pages [][]driver.ShardEvent) int {
 	events, size := 0, 0
 	for i, page := range pages {
 		for _, e := range page {
 			events, size = events+1, size+len(e.Data)
 		}
-		if events >= r.limit || size >= store.PageBytes {
+		if events >= r.limit || size >= driver.PageBytes {
 			return i
 		}
 	}
@@ -161,7 +161,7 @@ func (r read) complete(pages [][]store.ShardEvent) int {
 }
 
 // reached returns the offsets that change if the pages are handled.
-func (r read) reached(pages [][]store.ShardEvent) (changed []store.Offset) {
+func (r read) reached(pages [][]driver.ShardEvent) (changed []driver.Offset) {
 	complete := r.complete(pages)
 	for i, o := range r.after[:min(complete+1, len(pages))] {
 		if n := len(pages[i]); n > 0 {
@@ -177,11 +177,11 @@ func (r read) reached(pages [][]store.ShardEvent) (changed []store.Offset) {
 	return changed
 }
 
-func (p *progress) handled(r read, pages [][]store.ShardEvent) {
+func (p *progress) handled(r read, pages [][]driver.ShardEvent) {
 	for _, o := range r.reached(pages) {
 		c := p.cursors[o.Shard]
 		if o.Position != c.Position {
-			c.time = store.EventDeleted // unless it is in a page
+			c.time = driver.EventDeleted // unless it is in a page
 		}
 		c.Offset, c.backoff, p.unsaved[o.Shard] = o, 0, o
 	}

@@ -18,8 +18,10 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/builds"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Errors of this package.
@@ -86,9 +88,9 @@ func (c Config) check() error {
 // safe for concurrent use.
 type Projection struct {
 	config  Config
-	id      store.ProjectionID
+	id      driver.ProjectionID
 	node    *troupe.Node
-	db      store.Projections
+	db      driver.Projections
 	feed    *persist.Feed
 	workers *pool
 	roster  roster
@@ -99,7 +101,7 @@ type Projection struct {
 // then on, deleted events are retained until the projection has handled them, or until [Retire].
 func Join(n *troupe.Node, source Source, c Config) (*Projection, error) {
 	c = c.withDefaults()
-	p := &Projection{config: c, id: store.ProjectionID{Cluster: n.Name(), Name: c.Name}, node: n}
+	p := &Projection{config: c, id: driver.ProjectionID{Cluster: n.Name(), Name: c.Name}, node: n}
 	if err := p.join(source); err != nil {
 		return nil, fmt.Errorf("join projection %.100q: %w", c.Name, err)
 	}
@@ -137,7 +139,7 @@ func (p *Projection) join(source Source) (err error) {
 	return nil
 }
 
-func storeOf(n *troupe.Node) (store.Projections, error) {
+func storeOf(n *troupe.Node) (driver.Projections, error) {
 	if db := n.Store(); db != nil {
 		return db, nil
 	}
@@ -145,7 +147,7 @@ func storeOf(n *troupe.Node) (store.Projections, error) {
 }
 
 // Status is a projection's saved progress. Head minus Position is the number of unread events.
-type Status = store.ProjectionState
+type Status = driver.ProjectionState
 
 // List returns the status of all projections in the node's cluster.
 func List(ctx context.Context, n *troupe.Node) ([]Status, error) {
@@ -157,7 +159,7 @@ func List(ctx context.Context, n *troupe.Node) ([]Status, error) {
 	if err != nil || len(all) == 0 {
 		return all, err
 	}
-	for e, err := range store.Entries(ctx, n.Store(), entriesOf(n.Name(), missedPruned).Shard) {
+	for e, err := range paging.Entries(ctx, n.Store(), entriesOf(n.Name(), missedPruned).Shard) {
 		if err != nil {
 			return nil, err
 		}
@@ -185,10 +187,10 @@ func (p *Projection) Status(ctx context.Context) (Status, error) {
 // If ctx ends during that wait, the pause still takes effect.
 func (p *Projection) Pause(ctx context.Context) error {
 	if p.sandbox != nil {
-		return p.sandbox.change(context.WithoutCancel(ctx), func() { p.sandbox.status.Mode = store.ProjectionPaused })
+		return p.sandbox.change(context.WithoutCancel(ctx), func() { p.sandbox.status.Mode = driver.ProjectionPaused })
 	}
 	defer monitorOf(p.node).expectChange()
-	if err := p.db.SetProjectionMode(ctx, p.id, store.ProjectionPaused); err != nil {
+	if err := p.db.SetProjectionMode(ctx, p.id, driver.ProjectionPaused); err != nil {
 		return err
 	}
 	if err := p.workers.reload(ctx, 0); err != nil {
@@ -200,11 +202,11 @@ func (p *Projection) Pause(ctx context.Context) error {
 // Resume continues a paused or retired projection from its offsets.
 func (p *Projection) Resume(ctx context.Context) error {
 	if p.sandbox != nil {
-		return p.sandbox.change(ctx, func() { p.sandbox.status.Mode = store.ProjectionRunning })
+		return p.sandbox.change(ctx, func() { p.sandbox.status.Mode = driver.ProjectionRunning })
 	}
 	defer monitorOf(p.node).expectChange()
 	defer p.workers.notify()
-	return p.db.SetProjectionMode(ctx, p.id, store.ProjectionRunning)
+	return p.db.SetProjectionMode(ctx, p.id, driver.ProjectionRunning)
 }
 
 // Rebuild starts over in the background: all workers stop, the handler's reset function runs, and
@@ -232,7 +234,7 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 	}
 	offsets, err := p.currentOffsets(ctx)
 	heads := headsOf(offsets)
-	for err == nil && slices.ContainsFunc(offsets, func(o store.Offset) bool { return o.Position < heads[o.Shard] }) {
+	for err == nil && slices.ContainsFunc(offsets, func(o driver.Offset) bool { return o.Position < heads[o.Shard] }) {
 		monitorOf(p.node).expectChange() // a signal may have been lost
 		if p.config.Gather > defaultGather {
 			p.workers.tell(ctx, signal{Urgent: true})
@@ -251,9 +253,9 @@ func Retire(ctx context.Context, n *troupe.Node, name string) error {
 	defer monitorOf(n).expectChange()
 	db, err := storeOf(n)
 	if err == nil {
-		err = db.SetProjectionMode(ctx, store.ProjectionID{Cluster: n.Name(), Name: name}, store.ProjectionRetired)
+		err = db.SetProjectionMode(ctx, driver.ProjectionID{Cluster: n.Name(), Name: name}, driver.ProjectionRetired)
 	}
-	if store.Refused(err) {
+	if driver.Refused(err) {
 		return fmt.Errorf("%w: %.100q", ErrNotFound, name)
 	}
 	return err

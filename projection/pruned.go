@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The store retains deleted events for a registered projection, so a gap in a shard's positions is older than the projection.
@@ -21,7 +21,7 @@ const (
 
 // firstAfterGap returns each entity's first event in a backlog, if a gap precedes it that could hide its earlier events. A later
 // event says nothing, because the ones before it may have been pruned while they waited for the projection.
-func (p *progress) firstAfterGap(r read, pages [][]store.ShardEvent) (first []store.ShardEvent) {
+func (p *progress) firstAfterGap(r read, pages [][]driver.ShardEvent) (first []driver.ShardEvent) {
 	seen := p.seen
 	if seen == nil || len(seen) > maxSeen {
 		seen = map[string]bool{}
@@ -44,16 +44,16 @@ func (p *progress) firstAfterGap(r read, pages [][]store.ShardEvent) (first []st
 }
 
 // findPruned returns an entity whose events before the given one have been pruned, if there is one.
-func (p *Projection) findPruned(ctx context.Context, events []store.ShardEvent) (entity string, found bool, _ error) {
-	db, queries := p.node.Store(), make([]store.Query, len(events))
+func (p *Projection) findPruned(ctx context.Context, events []driver.ShardEvent) (entity string, found bool, _ error) {
+	db, queries := p.node.Store(), make([]driver.Query, len(events))
 	for i, e := range events {
-		queries[i] = store.Query{Entity: e.Entity, After: e.Seq - 2, Limit: 1}
+		queries[i] = driver.Query{Entity: e.Entity, After: e.Seq - 2, Limit: 1}
 	}
 	previous, err := db.Load(ctx, p.feed.Ring(), queries)
 	if err != nil {
 		return "", false, err
 	}
-	var oldest []store.ShardEvent // no earlier event of their entities is stored
+	var oldest []driver.ShardEvent // no earlier event of their entities is stored
 	for i, e := range events {
 		if stored := previous[i].Events; len(stored) > 0 && stored[0].Seq >= e.Seq {
 			oldest = append(oldest, e)
@@ -69,10 +69,10 @@ func (p *Projection) findPruned(ctx context.Context, events []store.ShardEvent) 
 
 // findLateStart returns an entity whose history began before the given event, if there is one. An entity that was created after a
 // deletion or a purge does not begin with event 1, but after its snapshot's Origin.
-func (p *Projection) findLateStart(ctx context.Context, events []store.ShardEvent) (entity string, found bool, _ error) {
-	queries := make([]store.Query, len(events))
+func (p *Projection) findLateStart(ctx context.Context, events []driver.ShardEvent) (entity string, found bool, _ error) {
+	queries := make([]driver.Query, len(events))
 	for i, e := range events {
-		queries[i] = store.Query{Entity: e.Entity, Limit: 1, Snapshot: true}
+		queries[i] = driver.Query{Entity: e.Entity, Limit: 1, Snapshot: true}
 	}
 	histories, err := p.node.Store().Load(ctx, p.feed.Ring(), queries)
 	if err != nil {
@@ -88,7 +88,7 @@ func (p *Projection) findLateStart(ctx context.Context, events []store.ShardEven
 
 // reportPruned sets Status.MissedPruned if a read shows that. A failure is only logged, because the report must not stop the projection.
 // It also checks an event-sourced type without KeepEvents, because an earlier version of the program may have had that option.
-func (w *worker) reportPruned(ctx context.Context, r read, pages [][]store.ShardEvent) {
+func (w *worker) reportPruned(ctx context.Context, r read, pages [][]driver.ShardEvent) {
 	if (*engine.Feed)(w.of.feed).HasStates() || w.status.MissedPruned {
 		return
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A failed batch does not show whether one of its events is bad or the destination is away. So a worker narrows the failure
@@ -40,7 +40,7 @@ type retries struct {
 func (r *retries) limitOf(c *cursor) int {
 	switch {
 	case c.health == healthy:
-		return store.MaxPage
+		return driver.MaxPage
 	case c.health == isolated:
 		return c.limit
 	case r.failures[suspect] >= 2: // a single event is the most likely to succeed, and names itself otherwise
@@ -88,7 +88,7 @@ func (p *progress) putBack(r read) {
 	p.queue = append(p.queue, others...)
 }
 
-func countEvents(pages [][]store.ShardEvent) (n int) {
+func countEvents(pages [][]driver.ShardEvent) (n int) {
 	for _, page := range pages {
 		n += len(page)
 	}
@@ -96,7 +96,7 @@ func countEvents(pages [][]store.ShardEvent) (n int) {
 }
 
 // failed returns the shards of a failed batch to the queue, and blames those that had events in it.
-func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, took time.Duration, now time.Time) {
+func (p *progress) failed(r read, pages [][]driver.ShardEvent, reason string, took time.Duration, now time.Time) {
 	if r.probe { // isolating its shard would cost that shard many small batches
 		p.fit.probeFailed()
 		p.putBack(r)
@@ -133,7 +133,7 @@ func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, too
 func (p *progress) succeeded(r read, events int) {
 	p.retries = retries{suspectLimit: p.suspectLimit, recovered: p.recovered}
 	if r.health == suspect {
-		p.suspectLimit = min(max(p.suspectLimit, 2*events), store.MaxPage)
+		p.suspectLimit = min(max(p.suspectLimit, 2*events), driver.MaxPage)
 	}
 	if r.health != isolated {
 		return
@@ -142,7 +142,7 @@ func (p *progress) succeeded(r read, events int) {
 	if c.failedAlone {
 		p.recovered++
 	}
-	c.limit, c.failedAlone = min(2*c.limit, store.MaxPage), false
+	c.limit, c.failedAlone = min(2*c.limit, driver.MaxPage), false
 	if p.recovered < 2 {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // After a restore or an asynchronous failover, the database gives the positions of lost events to
@@ -18,26 +19,26 @@ import (
 // not go back together with the store, so its own offsets have their times; see sinkOffsets.
 
 // confirm takes the stored time at a cursor's position, and reports whether it is the same event.
-func (c *cursor) confirm(stored store.EventTime) bool {
-	if c.time == store.EventUnwritten {
+func (c *cursor) confirm(stored driver.EventTime) bool {
+	if c.time == driver.EventUnwritten {
 		c.time = stored
 		c.newest = max(c.newest, stored) // EventDeleted is negative
 	}
 	return isSameEvent(c.time, stored)
 }
 
-func isSameEvent(handled, stored store.EventTime) bool {
-	return handled != store.EventUnwritten && (stored == handled || stored == store.EventDeleted)
+func isSameEvent(handled, stored driver.EventTime) bool {
+	return handled != driver.EventUnwritten && (stored == handled || stored == driver.EventDeleted)
 }
 
 // readTimes returns the time of the event at each offset. Without a Witness, a missing event counts as deleted.
-func (p *Projection) readTimes(ctx context.Context, at []store.Offset) ([]store.EventTime, error) {
-	if db, ok := p.db.(store.Witness); ok && len(at) > 0 {
+func (p *Projection) readTimes(ctx context.Context, at []driver.Offset) ([]driver.EventTime, error) {
+	if db, ok := p.db.(driver.Witness); ok && len(at) > 0 {
 		return db.EventTimes(ctx, p.feed.Ring(), at)
 	}
-	times := slices.Repeat([]store.EventTime{store.EventDeleted}, len(at))
+	times := slices.Repeat([]driver.EventTime{driver.EventDeleted}, len(at))
 	for i, o := range at {
-		pages, err := p.db.ReadEvents(ctx, p.feed.Ring(), []store.Offset{{Shard: o.Shard, Position: o.Position - 1}}, 1)
+		pages, err := p.db.ReadEvents(ctx, p.feed.Ring(), []driver.Offset{{Shard: o.Shard, Position: o.Position - 1}}, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -48,8 +49,8 @@ func (p *Projection) readTimes(ctx context.Context, at []store.Offset) ([]store.
 	return times, nil
 }
 
-func (w *worker) eventTimes(ctx context.Context, at []store.Offset) ([]store.EventTime, error) {
-	db, ok := w.of.db.(store.Witness)
+func (w *worker) eventTimes(ctx context.Context, at []driver.Offset) ([]driver.EventTime, error) {
+	db, ok := w.of.db.(driver.Witness)
 	if !ok || len(at) == 0 {
 		return nil, nil
 	}
@@ -59,8 +60,8 @@ func (w *worker) eventTimes(ctx context.Context, at []store.Offset) ([]store.Eve
 }
 
 // diverged returns those of the cursors whose last event the database has lost.
-func (w *worker) diverged(ctx context.Context, at []store.Offset) (lost []*cursor, err error) {
-	at = slices.DeleteFunc(slices.Clone(at), func(o store.Offset) bool { return o.Position == 0 })
+func (w *worker) diverged(ctx context.Context, at []driver.Offset) (lost []*cursor, err error) {
+	at = slices.DeleteFunc(slices.Clone(at), func(o driver.Offset) bool { return o.Position == 0 })
 	times, err := w.eventTimes(ctx, at)
 	for i := 0; err == nil && i < len(times); i++ {
 		if c := w.progress.cursors[at[i].Shard]; !c.confirm(times[i]) {
@@ -71,7 +72,7 @@ func (w *worker) diverged(ctx context.Context, at []store.Offset) (lost []*curso
 }
 
 // verify returns an error, and so causes a reload, if one of the cursors has diverged.
-func (w *worker) verify(ctx context.Context, at []store.Offset) error {
+func (w *worker) verify(ctx context.Context, at []driver.Offset) error {
 	lost, err := w.diverged(ctx, at)
 	if len(lost) > 0 {
 		return lost[0].lostError()
@@ -84,15 +85,15 @@ func (c *cursor) lostError() error {
 }
 
 // verifyCheckpoint is verify for those offsets that the store will not check as it saves them.
-func (w *worker) verifyCheckpoint(ctx context.Context, offsets []store.Offset) error {
+func (w *worker) verifyCheckpoint(ctx context.Context, offsets []driver.Offset) error {
 	times := w.progress.timesAt(offsets)
-	return w.verify(ctx, slices.DeleteFunc(slices.Clone(offsets), func(o store.Offset) bool { return w.storeChecks && times[o.Shard] != 0 }))
+	return w.verify(ctx, slices.DeleteFunc(slices.Clone(offsets), func(o driver.Offset) bool { return w.storeChecks && times[o.Shard] != 0 }))
 }
 
 // verifyRead confirms the offsets of a read, with a query only where its pages lack the evidence. It also confirms that
 // the positions which the read passes over are those of deleted events.
-func (w *worker) verifyRead(ctx context.Context, r read, pages [][]store.ShardEvent) error {
-	var unconfirmed []store.Offset
+func (w *worker) verifyRead(ctx context.Context, r read, pages [][]driver.ShardEvent) error {
+	var unconfirmed []driver.Offset
 	for i, o := range r.after {
 		if o.Position == 0 || len(pages[i]) == 0 || pages[i][0].Previous == 0 {
 			unconfirmed = append(unconfirmed, o)
@@ -109,20 +110,20 @@ func (w *worker) verifyRead(ctx context.Context, r read, pages [][]store.ShardEv
 		return err
 	}
 	times, err := w.eventTimes(ctx, r.passedOver(pages))
-	if err == nil && slices.ContainsFunc(times, func(t store.EventTime) bool { return t != store.EventDeleted }) {
+	if err == nil && slices.ContainsFunc(times, func(t driver.EventTime) bool { return t != driver.EventDeleted }) {
 		return errors.New("the last position of a shard has changed")
 	}
 	return err
 }
 
 // passedOver returns the offsets that advance beyond the last event read.
-func (r read) passedOver(pages [][]store.ShardEvent) (passed []store.Offset) {
+func (r read) passedOver(pages [][]driver.ShardEvent) (passed []driver.Offset) {
 	for i, o := range r.after[:r.complete(pages)] {
 		if n := len(pages[i]); n > 0 {
 			o.Position = pages[i][n-1].Position
 		}
 		if o.Head > o.Position {
-			passed = append(passed, store.Offset{Shard: o.Shard, Position: o.Head})
+			passed = append(passed, driver.Offset{Shard: o.Shard, Position: o.Head})
 		}
 	}
 	return passed
@@ -171,29 +172,29 @@ func (w *worker) anyKept(ctx context.Context, c *cursor, saved int64) (int64, er
 	if c.newest == 0 {
 		return saved, nil
 	}
-	var at []store.Offset
+	var at []driver.Offset
 	for back := int64(0); back < saved; back = 2*back + 1 {
-		at = append(at, store.Offset{Shard: c.Shard, Position: saved - back})
+		at = append(at, driver.Offset{Shard: c.Shard, Position: saved - back})
 	}
 	times, err := w.eventTimes(ctx, at)
 	if err != nil {
 		return 0, err
 	}
 	for i, stored := range times {
-		if stored > store.EventUnwritten && stored <= c.newest {
+		if stored > driver.EventUnwritten && stored <= c.newest {
 			return at[i].Position, nil
 		}
 	}
 	return 0, nil
 }
 
-func timeOf(e store.ShardEvent) store.EventTime { return store.EventTime(e.Time.UnixMicro()) }
+func timeOf(e driver.ShardEvent) driver.EventTime { return driver.EventTime(e.Time.UnixMicro()) }
 
 // lastKept reads on from a position while the events are no newer than the cursor's lost one.
 func (w *worker) lastKept(ctx context.Context, c *cursor, position int64) (int64, error) {
 	for {
 		reading, cancel := context.WithTimeout(ctx, storeTimeout)
-		pages, err := w.of.db.ReadEvents(reading, w.of.feed.Ring(), []store.Offset{{Shard: c.Shard, Position: position}}, store.MaxPage)
+		pages, err := w.of.db.ReadEvents(reading, w.of.feed.Ring(), []driver.Offset{{Shard: c.Shard, Position: position}}, driver.MaxPage)
 		cancel()
 		if err != nil || len(pages[0]) == 0 {
 			return position, err
@@ -209,10 +210,10 @@ func (w *worker) lastKept(ctx context.Context, c *cursor, position int64) (int64
 
 // lowerSink moves a sink's own offsets back to the repaired ones. It changes positions to match.
 func (w *worker) lowerSink(ctx context.Context, positions map[string]int64) error {
-	var lower []store.Offset
+	var lower []driver.Offset
 	for shard, kept := range w.progress.movedBack {
 		if positions[shard] > kept {
-			lower = append(lower, store.Offset{Shard: shard, Position: kept})
+			lower = append(lower, driver.Offset{Shard: shard, Position: kept})
 		}
 	}
 	if len(lower) > 0 {

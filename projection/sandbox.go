@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // In is [Join] for a Sandbox. One worker handles the events in the background. A second call with
@@ -27,13 +28,13 @@ func In(s *entity.Sandbox, source Source, c Config) (*Projection, error) {
 	if err := cmp.Or(err, c.check()); err != nil {
 		return nil, fmt.Errorf("join projection %.100q: %w", c.Name, err)
 	}
-	p := &Projection{config: c, id: store.ProjectionID{Cluster: n.Name(), Name: c.Name}, db: n.Store(), feed: feed}
-	registered := store.Projection{ProjectionID: p.id, Type: feed.Ring().Type, Workers: c.Workers}
+	p := &Projection{config: c, id: driver.ProjectionID{Cluster: n.Name(), Name: c.Name}, db: n.Store(), feed: feed}
+	registered := driver.Projection{ProjectionID: p.id, Type: feed.Ring().Type, Workers: c.Workers}
 	if err := p.db.RegisterProjection(context.Background(), registered); err != nil {
 		return nil, fmt.Errorf("join projection %q: to change the source or Workers, use a new name: %w", c.Name, err)
 	}
 	created := &sandboxWorker{lock: make(chan struct{}, 1), changed: make(chan struct{}, 1), log: n.Log(), of: p}
-	created.status = Status{Projection: registered, Mode: store.ProjectionRunning, Generation: 1}
+	created.status = Status{Projection: registered, Mode: driver.ProjectionRunning, Generation: 1}
 	if c.StartAtEnd {
 		now, err := created.read(context.Background())
 		if err != nil {
@@ -77,7 +78,7 @@ type sandboxWorker struct {
 	lock   chan struct{}
 	of     *Projection // the latest deployment
 	status Status
-	next   []store.ShardEvent // the events of the latest attempt
+	next   []driver.ShardEvent // the events of the latest attempt
 }
 
 func (w *sandboxWorker) locked(ctx context.Context, f func() error) error {
@@ -121,7 +122,7 @@ func (w *sandboxWorker) run(closed <-chan struct{}) {
 
 // step makes one attempt, and records its failure. The caller holds the lock.
 func (w *sandboxWorker) step(ctx context.Context) error {
-	if w.status.Mode != store.ProjectionRunning {
+	if w.status.Mode != driver.ProjectionRunning {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
@@ -154,11 +155,11 @@ func (w *sandboxWorker) attempt(ctx context.Context) error {
 		}
 		w.status.Resetting = false
 	}
-	limit := store.MaxPage
+	limit := driver.MaxPage
 	if w.status.Failure != "" { // single events get past the healthy ones, up to the one that fails
 		limit = 1
 	}
-	pages, err := w.of.db.ReadEvents(ctx, w.of.feed.Ring(), []store.Offset{{Shard: "0", Position: w.status.Position}}, limit)
+	pages, err := w.of.db.ReadEvents(ctx, w.of.feed.Ring(), []driver.Offset{{Shard: "0", Position: w.status.Position}}, limit)
 	if err != nil || len(pages[0]) == 0 {
 		return err
 	}
@@ -196,7 +197,7 @@ func (w *sandboxWorker) catchUp(ctx context.Context) error {
 	s, err := w.read(ctx)
 	head, failures := s.Head, 0
 	for err == nil && (s.Resetting || s.Position < head) {
-		if s.Mode != store.ProjectionRunning {
+		if s.Mode != driver.ProjectionRunning {
 			wake.Sleep(ctx, 100*time.Millisecond)
 		}
 		failure := w.locked(ctx, func() error { return w.step(ctx) })
@@ -222,7 +223,7 @@ func (w *sandboxWorker) rewind() {
 func (w *sandboxWorker) skip(ctx context.Context, id string, seq int64) error {
 	defer wake.Signal(w.changed)
 	return w.locked(ctx, func() error {
-		retrying := w.status.Mode == store.ProjectionRunning && w.status.Failure != "" && len(w.next) > 0
+		retrying := w.status.Mode == driver.ProjectionRunning && w.status.Failure != "" && len(w.next) > 0
 		if !retrying || w.next[0].Entity != store.EntityKey(id) || w.next[0].Seq != seq {
 			return fmt.Errorf("%w: %s is not retrying event %d of %.80q", ErrNotFound, w.status.Name, seq, id)
 		}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // maxSharedShards is the size of a read beside which the fixed cost of a request no longer matters.
@@ -14,17 +14,17 @@ const maxSharedShards = 32
 // sharedReads combines the reads that a node's busy workers make of one source at the start of a period; see [pace].
 // Each worker has one read at a time, which bounds the queue.
 type sharedReads struct {
-	db     store.Projections
-	source store.Ring
+	db     driver.Projections
+	source driver.TypeID
 	queue  batch.Queue[*sharedRead]
 }
 
 type sharedRead struct {
-	after []store.Offset
-	pages [][]store.ShardEvent // nil unless the shared request has read all these shards to their ends
+	after []driver.Offset
+	pages [][]driver.ShardEvent // nil unless the shared request has read all these shards to their ends
 }
 
-type sharedReadsKey store.Ring
+type sharedReadsKey driver.TypeID
 
 func sharedReadsOf(p *Projection) *sharedReads {
 	lifetime := monitorOf(p.node).context()
@@ -38,8 +38,8 @@ func sharedReadsOf(p *Projection) *sharedReads {
 
 // read returns what ReadEvents would. A read that the shared request has not served makes its own, so neither the backlog
 // nor the error of one worker affects another.
-func (s *sharedReads) read(ctx context.Context, r read, isBusy bool) ([][]store.ShardEvent, error) {
-	if shares := isBusy && r.limit == store.MaxPage && len(r.after) <= maxSharedShards && !batch.IsPerEntity(s.db); shares {
+func (s *sharedReads) read(ctx context.Context, r read, isBusy bool) ([][]driver.ShardEvent, error) {
+	if shares := isBusy && r.limit == driver.MaxPage && len(r.after) <= maxSharedShards && !batch.IsPerEntity(s.db); shares {
 		one := &sharedRead{after: r.after}
 		if err := s.queue.Do(ctx, one, 0); err != nil {
 			return nil, err
@@ -57,7 +57,7 @@ func (s *sharedReads) readAll(ctx context.Context, all []*sharedRead) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pollEvery)
 	defer cancel()
-	joint := read{limit: store.MaxPage}
+	joint := read{limit: driver.MaxPage}
 	for _, one := range all {
 		joint.after = append(joint.after, one.after...)
 	}

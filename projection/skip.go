@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A skip names the event that follows a failing offset.
@@ -31,7 +32,7 @@ func (p *Projection) Skip(ctx context.Context, entity string, seq int64) error {
 	if err != nil {
 		return err
 	}
-	passed := func(o store.Offset) bool { return o.Shard == s.Shard && o.Position >= s.Position }
+	passed := func(o driver.Offset) bool { return o.Shard == s.Shard && o.Position >= s.Position }
 	for {
 		_ = p.workers.refs[workerOf(s.Shard, p.config.Workers)].Tell(ctx, signal{Skip: s}) // it is repeated
 		if !wake.Sleep(ctx, checkpointEvery) {
@@ -54,10 +55,10 @@ func (p *Projection) findFailing(ctx context.Context, entity string, seq int64) 
 		return nil, err
 	}
 	for _, o := range offsets {
-		if o.Failure == "" || status.Mode != store.ProjectionRunning {
+		if o.Failure == "" || status.Mode != driver.ProjectionRunning {
 			continue
 		}
-		pages, err := p.db.ReadEvents(ctx, p.feed.Ring(), []store.Offset{o}, 1)
+		pages, err := p.db.ReadEvents(ctx, p.feed.Ring(), []driver.Offset{o}, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -81,8 +82,8 @@ func (w *worker) skipRequested(ctx context.Context) error {
 	if c == nil || c.Failure == "" || c.Position != s.After {
 		return nil
 	}
-	next := store.Offset{Shard: c.Shard, Position: s.Position, Head: c.Head}
-	if err := w.skipTo(ctx, []store.Offset{next}); err != nil {
+	next := driver.Offset{Shard: c.Shard, Position: s.Position, Head: c.Head}
+	if err := w.skipTo(ctx, []driver.Offset{next}); err != nil {
 		return err
 	}
 	observe.Of(w.of.node).Meter(w.of.feed.Ring().Type).SkippedEvents.Add(1)
@@ -91,7 +92,7 @@ func (w *worker) skipRequested(ctx context.Context) error {
 }
 
 // skipTo advances some shards without calling the handler.
-func (w *worker) skipTo(ctx context.Context, offsets []store.Offset) error {
+func (w *worker) skipTo(ctx context.Context, offsets []driver.Offset) error {
 	if _, err := w.apply(ctx, nil, offsets, nil); err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/internal/storage/startup"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // OffsetTable is one PostgreSQL statement that creates the table as [ExactlyOnce] does. If the
@@ -32,7 +32,7 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 		return Handler{}
 	}
 	return Handler{func(p *Projection, worker int) sink {
-		_, isWitness := p.db.(store.Witness)
+		_, isWitness := p.db.(driver.Witness)
 		return &sqlSink{
 			node: p.node, db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status, readTimes: p.readTimes,
 			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
@@ -51,7 +51,7 @@ type sqlSink struct {
 	handle          func(context.Context, *sql.Tx, []Event) error
 	onReset         func(context.Context, *sql.Tx) error
 	status          func(context.Context) (Status, error)
-	readTimes       func(context.Context, []store.Offset) ([]store.EventTime, error)
+	readTimes       func(context.Context, []driver.Offset) ([]driver.EventTime, error)
 	name            string
 	worker, workers int
 	timeout         time.Duration
@@ -135,7 +135,7 @@ func offsetsLost(projection string, canRebuild bool) error {
 		"check that the handler uses the right database, or %s", remedy)
 }
 
-func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch, hasProgress func(context.Context) (bool, error)) (map[string]int64, error) {
+func (s *sqlSink) open(ctx context.Context, generation int64, epoch driver.Epoch, hasProgress func(context.Context) (bool, error)) (map[string]int64, error) {
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch,
 }
 
 // completeTimes reads the times that some offsets lack. An event after newest is not the one that was handled, which is lost.
-func (s *sqlSink) completeTimes(ctx context.Context, offsets sinkOffsets, newest store.EventTime) error {
+func (s *sqlSink) completeTimes(ctx context.Context, offsets sinkOffsets, newest driver.EventTime) error {
 	untimed := offsets.untimed()
 	stored, err := s.readTimes(ctx, untimed)
 	if err != nil {
@@ -180,7 +180,7 @@ func (s *sqlSink) completeTimes(ctx context.Context, offsets sinkOffsets, newest
 	}
 	for i, o := range untimed {
 		if stored[i] > newest {
-			stored[i] = store.EventUnwritten
+			stored[i] = driver.EventUnwritten
 		}
 		offsets.times[placeOf(o)] = stored[i]
 	}
@@ -208,7 +208,7 @@ func (s *sqlSink) matchJournal(ctx context.Context) error {
 	return nil
 }
 
-func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Offset, times timesByPlace) (uncertain bool, err error) {
+func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []driver.Offset, times timesByPlace) (uncertain bool, err error) {
 	next := s.offsets.moved(offsets, times)
 	if err := s.completeTimes(ctx, next, math.MaxInt64); err != nil {
 		return false, err

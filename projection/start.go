@@ -8,16 +8,17 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-// With Config.StartAtEnd, a new projection has an entry in store.State with the shards' last positions at its first Join.
+// With Config.StartAtEnd, a new projection has an entry in driver.State with the shards' last positions at its first Join.
 // Those can only be read once it is registered. So the entry is first written as startPending, which distinguishes an
 // interrupted first Join from a projection that existed without the option. Both writes are conditional, and one node wins.
 const startPending = "null"
 
 // entriesOf returns the owner of one kind of entries, whose keys are the names of projections. Any node may write them.
-func entriesOf(cluster, kind string) store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: cluster, Type: "troupe.projections", ID: kind}, Epoch: store.Epoch{Term: 1}}
+func entriesOf(cluster, kind string) driver.Ownership {
+	return driver.Ownership{Shard: driver.Shard{Cluster: cluster, Type: "troupe.projections", ID: kind}, Epoch: driver.Epoch{Term: 1}}
 }
 
 // The kinds of entries.
@@ -46,7 +47,7 @@ func (p *Projection) replaceEntry(ctx context.Context, kind, old string, value f
 
 // register adds the projection to the store. When it succeeds, the start is final.
 func (p *Projection) register(ctx context.Context) error {
-	registered := store.Projection{ProjectionID: p.id, Type: p.feed.Ring().Type, Workers: p.config.Workers}
+	registered := driver.Projection{ProjectionID: p.id, Type: p.feed.Ring().Type, Workers: p.config.Workers}
 	if !p.config.StartAtEnd {
 		return p.db.RegisterProjection(ctx, registered)
 	}
@@ -70,7 +71,7 @@ func (p *Projection) register(ctx context.Context) error {
 }
 
 // currentOffsets returns offsets whose heads include all events committed before the call.
-func (p *Projection) currentOffsets(ctx context.Context) ([]store.Offset, error) {
+func (p *Projection) currentOffsets(ctx context.Context) ([]driver.Offset, error) {
 	if feeds := optional.Of(p.node).DeferredFeeds; feeds != nil {
 		if err := feeds.Flush(ctx, p.feed.Ring()); err != nil {
 			return nil, err
@@ -79,7 +80,7 @@ func (p *Projection) currentOffsets(ctx context.Context) ([]store.Offset, error)
 	return p.db.Offsets(ctx, p.id)
 }
 
-func headsOf(offsets []store.Offset) map[string]int64 {
+func headsOf(offsets []driver.Offset) map[string]int64 {
 	heads := make(map[string]int64, len(offsets))
 	for _, o := range offsets {
 		heads[o.Shard] = o.Head
@@ -105,10 +106,10 @@ func (w *worker) skipHistory(ctx context.Context) error {
 	if err := json.Unmarshal(e.Value, &start); err != nil {
 		return fmt.Errorf("read the start of the projection: %w", err)
 	}
-	var to []store.Offset
+	var to []driver.Offset
 	for _, c := range w.progress.cursors {
 		if c.Position < start[c.Shard] {
-			to = append(to, store.Offset{Shard: c.Shard, Position: start[c.Shard], Head: c.Head})
+			to = append(to, driver.Offset{Shard: c.Shard, Position: start[c.Shard], Head: c.Head})
 		}
 	}
 	return w.skipTo(ctx, to)

@@ -15,8 +15,10 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -45,9 +47,9 @@ func (st *storage) activate() {
 	}
 }
 
-func (st *storage) tenure(hash uint64) store.Tenure {
-	shard := store.Shard{Cluster: st.s.node.Name(), Type: portName, ID: strconv.FormatUint(hash%storeShards, 10)}
-	return store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1}}
+func (st *storage) tenure(hash uint64) driver.Ownership {
+	shard := driver.Shard{Cluster: st.s.node.Name(), Type: portName, ID: strconv.FormatUint(hash%storeShards, 10)}
+	return driver.Ownership{Shard: shard, Epoch: driver.Epoch{Term: 1}}
 }
 
 func (st *storage) merge(record []byte, t *lattice.Type) (expired bool, err error) {
@@ -55,7 +57,7 @@ func (st *storage) merge(record []byte, t *lattice.Type) (expired bool, err erro
 	return expired, err
 }
 
-func (st *storage) read(ctx context.Context, key string, t *lattice.Type) (store.Entry, error) {
+func (st *storage) read(ctx context.Context, key string, t *lattice.Type) (driver.Entry, error) {
 	row, err := st.s.node.Store().Get(ctx, st.tenure(lattice.Hash([]byte(key))).Shard, key)
 	if err == nil && row.Exists() {
 		_, err = st.merge(row.Value, t)
@@ -138,11 +140,11 @@ func (st *storage) run() {
 }
 
 // scan merges the rows of one shard and deletes those that have expired.
-func (st *storage) scan(ctx context.Context, t store.Tenure) error {
+func (st *storage) scan(ctx context.Context, t driver.Ownership) error {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	db := st.s.node.Store()
-	for row, err := range store.Entries(ctx, db, t.Shard) {
+	for row, err := range paging.Entries(ctx, db, t.Shard) {
 		if err != nil {
 			return err
 		}

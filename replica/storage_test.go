@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/crdt"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A stalledStore blocks writes while stalled is set.
@@ -20,7 +21,7 @@ type stalledStore struct {
 	stalled atomic.Bool
 }
 
-func (s *stalledStore) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+func (s *stalledStore) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
 	if s.stalled.Load() {
 		<-ctx.Done()
 		return 0, ctx.Err()

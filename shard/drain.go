@@ -9,7 +9,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The timeline of a drain.
@@ -231,7 +231,7 @@ func revive(h *host, id string) cell {
 		return nil
 	}
 	if m := h.remembered; m != nil && !slices.Contains(m.ids.IDs(), id) {
-		if !m.read || !m.ids.Start(id, store.MaxValue) {
+		if !m.read || !m.ids.Start(id, driver.MaxValue) {
 			return nil
 		}
 		m.unwritten++ // delays the move for the write

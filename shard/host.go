@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A host holds the entities of a shard that runs on this node. Its slot's lock guards all but the
@@ -56,7 +56,7 @@ type host struct {
 func newHost(s *slot, epoch protocol.Epoch) *host {
 	h := &host{s: s, began: epoch}
 	if l := s.r.layout; l != nil {
-		h.fence = fence.New(l, s.shard, store.Epoch(epoch), func(highest store.Epoch) { s.disown(epoch, protocol.Epoch(highest)) })
+		h.fence = fence.New(l, s.shard, driver.Epoch(epoch), func(highest driver.Epoch) { s.disown(epoch, protocol.Epoch(highest)) })
 	}
 	if s.r.typ.Remember {
 		h.remembered = &remembered{h: h}

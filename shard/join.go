@@ -33,6 +33,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -417,8 +418,8 @@ func (r *router) newAuthority(ours agreement) (authority.Authority, error) {
 	return a, err
 }
 
-func (r *router) storeRing() store.Ring {
-	return store.Ring{Cluster: r.node.Name(), Type: r.typ.Name}
+func (r *router) storeRing() driver.TypeID {
+	return driver.TypeID{Cluster: r.node.Name(), Type: r.typ.Name}
 }
 
 // openLayout checks t against the store and adopts the stored shard count unless t's is explicit.
@@ -435,8 +436,8 @@ func openLayout(n node, t *config, explicit bool) (l *fence.Layout, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), fence.StoreTimeout)
 	defer cancel()
 	log := n.Log().With(slog.String("type", t.Name))
-	ring, shardOf, shards := store.Ring{Cluster: n.Name(), Type: t.Name}, t.ShardOf, t.Shards
-	shardlayout.Declare(n.Component, t.Name, shardlayout.Declaration{Shards: shards, IsExplicit: explicit, Check: func(ctx context.Context, in store.State) error {
+	ring, shardOf, shards := driver.TypeID{Cluster: n.Name(), Type: t.Name}, t.ShardOf, t.Shards
+	shardlayout.Declare(n.Component, t.Name, shardlayout.Declaration{Shards: shards, IsExplicit: explicit, Check: func(ctx context.Context, in driver.State) error {
 		_, err := fence.OpenLayout(ctx, in, ring, shardOf, shards, explicit, log)
 		return err
 	}})

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/placement"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // picky panics for some ids and has no shard for others.
@@ -86,7 +86,7 @@ func TestIDsTooLongToBeRemembered(t *testing.T) {
 		typ.Remember = false
 		fromB := joinOn(t, b, typ)
 		time.Sleep(5 * time.Second)
-		longest, tooLong := strings.Repeat("\xff", store.MaxKey), strings.Repeat("x", store.MaxKey+1)
+		longest, tooLong := strings.Repeat("\xff", driver.MaxKey), strings.Repeat("x", driver.MaxKey+1)
 		if err := onA.Ref(tooLong).Tell(context.Background(), say{From: "x", N: 1}); !errors.Is(err, ErrRememberLong) {
 			t.Errorf("tell of an id of 2 KiB and a byte: %v, want ErrRememberLong", err)
 		}

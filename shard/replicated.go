@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/shard/internal/replicated"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // maxReplicatedShards keeps a type's allocations within one replicated value.
@@ -35,9 +35,9 @@ func openReplication(n node, t config) (r replication, err error) {
 }
 
 // rememberIn returns where remembered entities are kept, and the size limit of a page there.
-func (r replication) rememberIn(n node) (in store.State, pageLimit int) {
+func (r replication) rememberIn(n node) (in driver.State, pageLimit int) {
 	if r.remembered != nil {
 		return r.remembered, r.remembered.MaxValue()
 	}
-	return n.Store(), store.MaxValue
+	return n.Store(), driver.MaxValue
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -98,7 +99,7 @@ func homes(on ...*Entities[msg]) map[string]member.ID {
 // seatsIn lists who sits in the ring of the world.
 func seatsIn(t *testing.T, w *world) (runners []string) {
 	t.Helper()
-	seats, _, err := w.store.Table(context.Background(), store.Ring{Cluster: "world", Type: "room"})
+	seats, _, err := w.store.Table(context.Background(), driver.TypeID{Cluster: "world", Type: "room"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -263,9 +264,9 @@ func TestRingHostIsRegisteredWithItsFirstLease(t *testing.T) {
 // slowLocks takes longer to lock shards than the first attempt may.
 type slowLocks struct{ store.Store }
 
-func (s slowLocks) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
+func (s slowLocks) LockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, shards []string) ([]driver.Lock, error) {
 	time.Sleep(time.Second)
-	return s.Store.Take(ctx, r, runner, token, shards)
+	return s.Store.LockShards(ctx, r, runner, token, shards)
 }
 
 func TestRingLocksItsShardsInASlowStore(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A State is an entity's key-value data in troupe.Config.Store. Packages entity and persist add
@@ -41,7 +42,7 @@ func StateOf[M any](c *actor.Ctx[M]) (*State, error) {
 
 // OwnerOf returns this node's ownership of the calling entity's shard, for packages that make
 // fenced writes. Errors are as for [StateOf].
-func OwnerOf[M any](c *actor.Ctx[M]) (store.Owner, error) {
+func OwnerOf[M any](c *actor.Ctx[M]) (driver.Owner, error) {
 	f, err := fenceOf(c)
 	if err != nil {
 		return nil, err
@@ -77,33 +78,33 @@ func (k *refSink) fenceOf(id string) (*fence.Fence, error) {
 // stored returns the store's key for one of the entity's keys. If the ID would make it too long or
 // not valid text, a hash of the prefix takes the prefix's place. The format is stored data.
 func (s *State) stored(key string) string {
-	if len(s.prefix)+len(key) <= store.MaxKey && utf8.ValidString(s.prefix) && !strings.ContainsRune(s.prefix, 0) {
+	if len(s.prefix)+len(key) <= driver.MaxKey && utf8.ValidString(s.prefix) && !strings.ContainsRune(s.prefix, 0) {
 		return s.prefix + key
 	}
 	return fmt.Sprintf("state#%x/%s", sha256.Sum256([]byte(s.prefix)), key)
 }
 
 // Get reads a key. The entry of a missing key has the revision to pass to Put.
-func (s *State) Get(ctx context.Context, key string) (store.Entry, error) {
-	var e store.Entry
+func (s *State) Get(ctx context.Context, key string) (driver.Entry, error) {
+	var e driver.Entry
 	err := s.of.Claim(ctx)
 	if err == nil {
 		e, err = s.of.Store.Get(ctx, s.of.Shard, s.stored(key))
 	}
 	if err != nil {
-		return store.Entry{}, s.failed("get", key, err)
+		return driver.Entry{}, s.failed("get", key, err)
 	}
 	e.Key = key
 	return e, nil
 }
 
 // Put writes value if key is at the given revision, and returns the new one. After an error other
-// than a refusal (see [store.Refused]) the outcome is unknown, and the same call can be repeated.
+// than a refusal (see [driver.Refused]) the outcome is unknown, and the same call can be repeated.
 func (s *State) Put(ctx context.Context, key string, at store.Revision, value []byte) (store.Revision, error) {
 	var next store.Revision
 	err := s.of.Claim(ctx)
 	if err == nil {
-		next, err = s.of.Store.Put(ctx, s.of.Tenure, s.stored(key), at, value)
+		next, err = s.of.Store.Put(ctx, s.of.Ownership, s.stored(key), at, value)
 	}
 	if err != nil {
 		return 0, s.failed("put", key, s.of.Check(err))
@@ -117,7 +118,7 @@ func (s *State) Delete(ctx context.Context, key string, at store.Revision) (stor
 	var next store.Revision
 	err := s.of.Claim(ctx)
 	if err == nil {
-		next, err = s.of.Store.Delete(ctx, s.of.Tenure, s.stored(key), at)
+		next, err = s.of.Store.Delete(ctx, s.of.Ownership, s.stored(key), at)
 	}
 	if err != nil {
 		return 0, s.failed("delete", key, s.of.Check(err))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -124,7 +125,7 @@ func TestOwnerWhomTheStoreDeniesStops(t *testing.T) {
 		if got, err := addTo(e, "x", 1); err != nil || got != 1 {
 			t.Fatalf("first add: %d, %v", got, err)
 		}
-		newer := store.Tenure{Shard: store.Shard{Cluster: "world", Type: "tally", ID: "0"}, Epoch: store.Epoch{Term: 77, N: 3}}
+		newer := driver.Ownership{Shard: driver.Shard{Cluster: "world", Type: "tally", ID: "0"}, Epoch: driver.Epoch{Term: 77, N: 3}}
 		if err := w.store.Claim(context.Background(), newer); err != nil {
 			t.Fatal(err)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -426,8 +427,8 @@ func (t config) probe() error {
 // a store's keys, far below that of a page of ids: an id beyond it could never be
 // stored, however often that is tried.
 func (t *config) memorable(id string) error {
-	if t.Remember && len(id) > store.MaxKey {
-		return fmt.Errorf("the id has %d bytes, and at most %d can be remembered: %w", len(id), store.MaxKey, ErrRememberLong)
+	if t.Remember && len(id) > driver.MaxKey {
+		return fmt.Errorf("the id has %d bytes, and at most %d can be remembered: %w", len(id), driver.MaxKey, ErrRememberLong)
 	}
 	return nil
 }

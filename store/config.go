@@ -1,19 +1,19 @@
 package store
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/internal/storage/lease"
+	"github.com/troupe-go/troupe/internal/storage/renewer"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // LeaseConfig describes a lease and how it is renewed. The zero durations have defaults that follow
 // from TTL and fit together.
 type LeaseConfig struct {
-	// Name is what is locked. Required; of any length, see [Key].
+	// Name is what is locked. Required; of any length, see [driver.Key].
 	Name string
 	// Owner identifies the holder, for example by address and incarnation. Required. Random digits
 	// are appended to make each handle unique.
@@ -37,24 +37,6 @@ type LeaseConfig struct {
 
 // timing gives the durations with defaults, or all that is wrong with them.
 func (c LeaseConfig) timing() (lease.Config, error) {
-	t, err := timing(fmt.Sprintf("lease %q", c.Name), c.TTL, c.Renew, c.Try, c.Margin)
-	return t, errors.Join(CheckLease(c.Name, c.Owner, t.TTL), err)
-}
-
-// timing gives the durations with defaults, and what is wrong beside the TTL.
-func timing(what string, ttl, renew, try, margin time.Duration) (lease.Config, error) {
-	ttl = cmp.Or(ttl, 10*time.Second)
-	t := lease.Config{
-		TTL:    ttl,
-		Renew:  cmp.Or(renew, ttl/5),
-		Try:    cmp.Or(try, ttl/5),
-		Margin: cmp.Or(margin, ttl/8),
-	}
-	var found problems.List
-	found.Check(t.Renew >= 0 && t.Try >= 0 && t.Margin >= 0,
-		"%w: %s: Renew %v, Try %v and Margin %v must not be negative", ErrBadArgument, what, t.Renew, t.Try, t.Margin)
-	found.Check(t.Renew+2*t.Try+t.Margin <= t.TTL,
-		"%w: %s: Renew %v + twice Try %v + Margin %v exceed TTL %v, so that one lost answer loses it: raise TTL or lower Try",
-		ErrBadArgument, what, t.Renew, t.Try, t.Margin, t.TTL)
-	return t, errors.Join(found...)
+	t, err := renewer.Timing(fmt.Sprintf("lease %q", c.Name), c.TTL, c.Renew, c.Try, c.Margin)
+	return t, errors.Join(driver.CheckLease(c.Name, c.Owner, t.TTL), err)
 }

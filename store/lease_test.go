@@ -139,7 +139,7 @@ type deafStore struct {
 	hear chan struct{}
 }
 
-func (d *deafStore) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
+func (d *deafStore) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
 	<-d.hear
 	return d.Memory.Renew(ctx, name, owner, token, ttl)
 }

@@ -9,17 +9,18 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Memory is an in-process store for tests and demonstrations. It behaves like the databases but is
 // not durable.
 type Memory struct {
 	mu       sync.Mutex
-	leases   map[string]Holding // Left is unused: see ends
+	leases   map[string]LeaseState // Left is unused: see ends
 	ends     map[string]time.Time
 	clusters map[string]*founding
-	shards   map[Shard]*fencedShard
-	rings    map[Ring]*table
+	shards   map[driver.Shard]*fencedShard
+	rings    map[driver.TypeID]*table
 	journal  memoryJournal
 	inbox    memoryInbox
 	relay    memoryRelay
@@ -29,12 +30,12 @@ type Memory struct {
 type founding struct {
 	id         string
 	until      time.Time // for the founder to register
-	generation Generation
+	generation driver.Generation
 	runners    map[string]*row
 }
 
 type row struct {
-	LiveRunner
+	driver.LiveRunner
 	until time.Time
 }
 
@@ -43,11 +44,11 @@ var _ Store = (*Memory)(nil)
 // NewMemory makes an empty store. All nodes that are to share it get the same one.
 func NewMemory() *Memory {
 	return &Memory{
-		leases:   map[string]Holding{},
+		leases:   map[string]LeaseState{},
 		ends:     map[string]time.Time{},
 		clusters: map[string]*founding{},
-		shards:   map[Shard]*fencedShard{},
-		rings:    map[Ring]*table{},
+		shards:   map[driver.Shard]*fencedShard{},
+		rings:    map[driver.TypeID]*table{},
 		journal:  newMemoryJournal(),
 		inbox:    newMemoryInbox(),
 	}
@@ -57,9 +58,9 @@ func NewMemory() *Memory {
 func (*Memory) Close() error { return nil }
 
 // Acquire implements [Leases].
-func (m *Memory) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (Holding, error) {
-	if err := cmp.Or(CheckLease(name, owner, ttl), ended(ctx)); err != nil {
-		return Holding{}, err
+func (m *Memory) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (LeaseState, error) {
+	if err := cmp.Or(driver.CheckLease(name, owner, ttl), ended(ctx)); err != nil {
+		return LeaseState{}, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,7 +69,7 @@ func (m *Memory) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 	case owner:
 		return h, nil
 	case "":
-		m.leases[name] = Holding{Owner: owner, Token: h.Token + 1}
+		m.leases[name] = LeaseState{Owner: owner, Token: h.Token + 1}
 		m.ends[name] = now.Add(ttl)
 		return m.holder(now, name), nil
 	default:
@@ -77,9 +78,9 @@ func (m *Memory) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 }
 
 // Renew implements [Leases].
-func (m *Memory) Renew(ctx context.Context, name, owner string, token Token, ttl time.Duration) (Holding, error) {
-	if err := cmp.Or(CheckLease(name, owner, ttl), ended(ctx)); err != nil {
-		return Holding{}, err
+func (m *Memory) Renew(ctx context.Context, name, owner string, token Token, ttl time.Duration) (LeaseState, error) {
+	if err := cmp.Or(driver.CheckLease(name, owner, ttl), ended(ctx)); err != nil {
+		return LeaseState{}, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -93,21 +94,21 @@ func (m *Memory) Renew(ctx context.Context, name, owner string, token Token, ttl
 
 // Release implements [Leases].
 func (m *Memory) Release(ctx context.Context, name, owner string, token Token) error {
-	if err := cmp.Or(CheckLease(name, owner, MaxTTL), ended(ctx)); err != nil {
+	if err := cmp.Or(driver.CheckLease(name, owner, driver.MaxTTL), ended(ctx)); err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if h := m.leases[name]; h.Owner == owner && h.Token == token {
-		m.leases[name] = Holding{Token: token}
+		m.leases[name] = LeaseState{Token: token}
 	}
 	return nil
 }
 
 // Holder implements [Leases].
-func (m *Memory) Holder(ctx context.Context, name string) (Holding, error) {
+func (m *Memory) Holder(ctx context.Context, name string) (LeaseState, error) {
 	if err := ended(ctx); err != nil {
-		return Holding{}, err
+		return LeaseState{}, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,19 +116,19 @@ func (m *Memory) Holder(ctx context.Context, name string) (Holding, error) {
 }
 
 // holder is the holding at that moment.
-func (m *Memory) holder(now time.Time, name string) Holding {
+func (m *Memory) holder(now time.Time, name string) LeaseState {
 	h := m.leases[name]
 	left := m.ends[name].Sub(now)
 	if h.Owner == "" || left <= 0 {
-		return Holding{Token: h.Token}
+		return LeaseState{Token: h.Token}
 	}
 	h.Left = left
 	return h
 }
 
-// Found implements [Founding].
-func (m *Memory) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
-	if err := cmp.Or(CheckFounding(cluster, proposal, ttl), ended(ctx)); err != nil {
+// Bootstrap implements [driver.Bootstrapper].
+func (m *Memory) Bootstrap(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
+	if err := cmp.Or(driver.CheckBootstrap(cluster, proposal, ttl), ended(ctx)); err != nil {
 		return "", err
 	}
 	m.mu.Lock()
@@ -144,9 +145,9 @@ func (m *Memory) Found(ctx context.Context, cluster, proposal string, ttl time.D
 	return c.id, nil
 }
 
-// Register implements [Runners].
-func (m *Memory) Register(ctx context.Context, r Runner, ttl time.Duration) (Generation, error) {
-	if err := cmp.Or(CheckRunner(r, ttl), ended(ctx)); err != nil {
+// Register implements [driver.Runners].
+func (m *Memory) Register(ctx context.Context, r driver.Runner, ttl time.Duration) (driver.Generation, error) {
+	if err := cmp.Or(driver.CheckRunner(r, ttl), ended(ctx)); err != nil {
 		return 0, err
 	}
 	m.mu.Lock()
@@ -160,16 +161,16 @@ func (m *Memory) Register(ctx context.Context, r Runner, ttl time.Duration) (Gen
 	old := c.runners[r.Address]
 	if old == nil || old.Incarnation != r.Incarnation {
 		c.generation++
-		old = &row{LiveRunner: LiveRunner{Runner: r, Generation: c.generation}}
+		old = &row{LiveRunner: driver.LiveRunner{Runner: r, Generation: c.generation}}
 		c.runners[r.Address] = old
 	}
 	old.until = now.Add(ttl)
 	return old.Generation, nil
 }
 
-// Refresh implements [Runners].
-func (m *Memory) Refresh(ctx context.Context, r Runner, g Generation, ttl time.Duration) error {
-	if err := cmp.Or(CheckRunner(r, ttl), ended(ctx)); err != nil {
+// Refresh implements [driver.Runners].
+func (m *Memory) Refresh(ctx context.Context, r driver.Runner, g driver.Generation, ttl time.Duration) error {
+	if err := cmp.Or(driver.CheckRunner(r, ttl), ended(ctx)); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -186,8 +187,8 @@ func (m *Memory) Refresh(ctx context.Context, r Runner, g Generation, ttl time.D
 	return nil
 }
 
-// Remove implements [Runners].
-func (m *Memory) Remove(ctx context.Context, r Runner, g Generation) error {
+// Remove implements [driver.Runners].
+func (m *Memory) Remove(ctx context.Context, r driver.Runner, g driver.Generation) error {
 	if err := ended(ctx); err != nil {
 		return err
 	}
@@ -201,8 +202,8 @@ func (m *Memory) Remove(ctx context.Context, r Runner, g Generation) error {
 	return nil
 }
 
-// Live implements [Runners].
-func (m *Memory) Live(ctx context.Context, cluster string) ([]LiveRunner, error) {
+// Live implements [driver.Runners].
+func (m *Memory) Live(ctx context.Context, cluster string) ([]driver.LiveRunner, error) {
 	if err := ended(ctx); err != nil {
 		return nil, err
 	}
@@ -215,8 +216,8 @@ func (m *Memory) Live(ctx context.Context, cluster string) ([]LiveRunner, error)
 	return c.live(time.Now()), nil
 }
 
-// Lapsed implements [Runners].
-func (m *Memory) Lapsed(ctx context.Context, cluster string) ([]Runner, error) {
+// Lapsed implements [driver.Runners].
+func (m *Memory) Lapsed(ctx context.Context, cluster string) ([]driver.Runner, error) {
 	if err := ended(ctx); err != nil {
 		return nil, err
 	}
@@ -226,19 +227,19 @@ func (m *Memory) Lapsed(ctx context.Context, cluster string) ([]Runner, error) {
 	if c == nil {
 		return nil, nil
 	}
-	var lapsed []Runner
+	var lapsed []driver.Runner
 	now := time.Now()
 	for _, r := range c.runners {
 		if !now.Before(r.until) {
 			lapsed = append(lapsed, r.Runner)
 		}
 	}
-	sorting.Func(lapsed, func(a, b Runner) int { return cmp.Compare(a.Address, b.Address) })
+	sorting.Func(lapsed, func(a, b driver.Runner) int { return cmp.Compare(a.Address, b.Address) })
 	return lapsed, nil
 }
 
 // cluster is the one that the runner belongs to.
-func (m *Memory) cluster(r Runner) (*founding, error) {
+func (m *Memory) cluster(r driver.Runner) (*founding, error) {
 	c := m.clusters[r.Cluster]
 	if c == nil {
 		return nil, fmt.Errorf("%w: %q was never founded", ErrOtherCluster, r.Cluster)
@@ -249,8 +250,8 @@ func (m *Memory) cluster(r Runner) (*founding, error) {
 	return c, nil
 }
 
-func (c *founding) live(now time.Time) []LiveRunner {
-	var live []LiveRunner
+func (c *founding) live(now time.Time) []driver.LiveRunner {
+	var live []driver.LiveRunner
 	for _, r := range c.runners {
 		if left := r.until.Sub(now); left > 0 {
 			l := r.LiveRunner
@@ -258,14 +259,14 @@ func (c *founding) live(now time.Time) []LiveRunner {
 			live = append(live, l)
 		}
 	}
-	sorting.Func(live, func(a, b LiveRunner) int { return cmp.Compare(a.Address, b.Address) })
+	sorting.Func(live, func(a, b driver.LiveRunner) int { return cmp.Compare(a.Address, b.Address) })
 	return live
 }
 
 // ended is an [ErrUnknown] if nobody waits any more.
 func ended(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
-		return unknown(err, nil)
+		return fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
 	return nil
 }

@@ -7,10 +7,11 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type indexID struct {
-	ring Ring
+	ring driver.TypeID
 	name string
 }
 
@@ -19,7 +20,7 @@ type memoryIndexes map[indexID]*memoryIndex
 
 type memoryIndex struct {
 	rows     sortedKeys // see rowName
-	byEntity map[string]IndexEntries
+	byEntity map[string]driver.IndexEntries
 	owners   map[string]string // of the unique keys
 }
 
@@ -33,32 +34,32 @@ func splitRowName(name string) (key, entity string) {
 	return strings.ReplaceAll(key, "\x00\xff", "\x00"), entity
 }
 
-func (all memoryIndexes) get(r Ring, name string) *memoryIndex {
+func (all memoryIndexes) get(r driver.TypeID, name string) *memoryIndex {
 	id := indexID{r, name}
 	if all[id] == nil {
-		all[id] = &memoryIndex{byEntity: map[string]IndexEntries{}, owners: map[string]string{}}
+		all[id] = &memoryIndex{byEntity: map[string]driver.IndexEntries{}, owners: map[string]string{}}
 	}
 	return all[id]
 }
 
 // taken reports whether a unique key of w has an owner whose rows the batch does not replace.
-func (all memoryIndexes) taken(w Write, batch []Write) bool {
-	return slices.ContainsFunc(w.UniqueKeys(), func(k UniqueKey) bool {
-		owner := all.get(w.Ring(), k.Index).owners[k.Key]
-		replaces := func(e IndexEntries) bool { return e.Index == k.Index && !e.ValueOnly }
-		return owner != "" && !slices.ContainsFunc(batch, func(other Write) bool {
-			return other.Entity == owner && other.Ring() == w.Ring() && slices.ContainsFunc(other.Entries, replaces)
+func (all memoryIndexes) taken(w driver.Write, batch []driver.Write) bool {
+	return slices.ContainsFunc(w.UniqueKeys(), func(k driver.UniqueKey) bool {
+		owner := all.get(w.TypeID(), k.Index).owners[k.Key]
+		replaces := func(e driver.IndexEntries) bool { return e.Index == k.Index && !e.ValueOnly }
+		return owner != "" && !slices.ContainsFunc(batch, func(other driver.Write) bool {
+			return other.Entity == owner && other.TypeID() == w.TypeID() && slices.ContainsFunc(other.Entries, replaces)
 		})
 	})
 }
 
-func (all memoryIndexes) apply(r Ring, w Write) {
+func (all memoryIndexes) apply(r driver.TypeID, w driver.Write) {
 	for _, e := range w.Entries {
 		all.get(r, e.Index).replace(w.Entity, e)
 	}
 }
 
-func (x *memoryIndex) replace(entity string, e IndexEntries) {
+func (x *memoryIndex) replace(entity string, e driver.IndexEntries) {
 	old := x.byEntity[entity]
 	e.Keys, e.Value = slices.Clone(e.Keys), slices.Clone(e.Value)
 	if e.ValueOnly {
@@ -80,7 +81,7 @@ func (x *memoryIndex) replace(entity string, e IndexEntries) {
 	}
 }
 
-func (x *memoryIndex) page(q IndexRange) (page []IndexRow) {
+func (x *memoryIndex) page(q driver.IndexRange) (page []driver.IndexRow) {
 	names := x.rows.after(rowName(q.From, q.After))
 	if q.Reverse {
 		names = x.rows.before(rowName(q.To, q.After))
@@ -91,26 +92,26 @@ func (x *memoryIndex) page(q IndexRange) (page []IndexRow) {
 		if beyond || len(page) == q.Limit {
 			break
 		}
-		page = append(page, IndexRow{key, entity, slices.Clone(x.byEntity[entity].Value)})
+		page = append(page, driver.IndexRow{Key: key, Entity: entity, Value: slices.Clone(x.byEntity[entity].Value)})
 	}
 	return page
 }
 
-// IndexRows implements [Indexer].
-func (m *Memory) IndexRows(ctx context.Context, r Ring, q IndexRange) ([]IndexRow, error) {
+// IndexRows implements [driver.Indexer].
+func (m *Memory) IndexRows(ctx context.Context, r driver.TypeID, q driver.IndexRange) ([]driver.IndexRow, error) {
 	if err := cmp.Or(q.Check(r), ended(ctx)); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if k := q.With; k != nil {
-		k.Entry = new(m.shard(k.Shard).entry(k.Key).clone())
+		k.Entry = new(cloneEntry(m.shard(k.Shard).entry(k.Key)))
 	}
 	return m.journal.indexes.get(r, q.Index).page(q), nil
 }
 
-// KeyOwners implements [Indexer].
-func (m *Memory) KeyOwners(ctx context.Context, r Ring, keys []UniqueKey) ([]string, error) {
+// KeyOwners implements [driver.Indexer].
+func (m *Memory) KeyOwners(ctx context.Context, r driver.TypeID, keys []driver.UniqueKey) ([]string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	owners := make([]string, len(keys))
@@ -120,9 +121,9 @@ func (m *Memory) KeyOwners(ctx context.Context, r Ring, keys []UniqueKey) ([]str
 	return owners, ended(ctx)
 }
 
-// DropIndex implements [Indexer]. It deletes all rows at once.
-func (m *Memory) DropIndex(ctx context.Context, r Ring, index string, limit int) (done bool, err error) {
-	err = cmp.Or(IndexRange{Index: index, Limit: limit}.Check(r), ended(ctx))
+// DropIndex implements [driver.Indexer]. It deletes all rows at once.
+func (m *Memory) DropIndex(ctx context.Context, r driver.TypeID, index string, limit int) (done bool, err error) {
+	err = cmp.Or(driver.IndexRange{Index: index, Limit: limit}.Check(r), ended(ctx))
 	if err != nil {
 		return false, err
 	}
@@ -132,18 +133,18 @@ func (m *Memory) DropIndex(ctx context.Context, r Ring, index string, limit int)
 	return true, nil
 }
 
-// EntriesOf implements [Indexer].
-func (m *Memory) EntriesOf(ctx context.Context, r Ring, entities []string) ([][]IndexEntries, error) {
+// EntriesOf implements [driver.Indexer].
+func (m *Memory) EntriesOf(ctx context.Context, r driver.TypeID, entities []string) ([][]driver.IndexEntries, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	all := make([][]IndexEntries, len(entities))
+	all := make([][]driver.IndexEntries, len(entities))
 	for i, entity := range entities {
 		for id, x := range m.journal.indexes {
 			if e, has := x.byEntity[entity]; has && id.ring == r {
-				all[i] = append(all[i], IndexEntries{Index: e.Index, Keys: slices.Clone(e.Keys), Value: slices.Clone(e.Value), Unique: e.Unique})
+				all[i] = append(all[i], driver.IndexEntries{Index: e.Index, Keys: slices.Clone(e.Keys), Value: slices.Clone(e.Value), Unique: e.Unique})
 			}
 		}
-		sorting.Func(all[i], func(a, b IndexEntries) int { return cmp.Compare(a.Index, b.Index) })
+		sorting.Func(all[i], func(a, b driver.IndexEntries) int { return cmp.Compare(a.Index, b.Index) })
 	}
 	return all, ended(ctx)
 }

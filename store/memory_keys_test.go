@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestMemoryListsALargeShardInOrder(t *testing.T) {
-	ctx, m, as := t.Context(), store.NewMemory(), tenure(1, 0)
+	ctx, m, as := t.Context(), store.NewMemory(), driver.Ownership{Shard: driver.Shard{Cluster: "c", Type: "t", ID: "1"}, Epoch: driver.Epoch{Term: 1}}
 	random, live := rand.New(rand.NewPCG(1, 1)), map[string]bool{}
 	for _, puts := range []int{9, 5, 0} { // of ten changes
 		for range 30_000 {
@@ -29,7 +31,7 @@ func TestMemoryListsALargeShardInOrder(t *testing.T) {
 			}
 		}
 		var got []string
-		for e, err := range store.Entries(ctx, m, as.Shard) {
+		for e, err := range paging.Entries(ctx, m, as.Shard) {
 			if err != nil {
 				t.Fatal(err)
 			}

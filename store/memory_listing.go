@@ -7,21 +7,22 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-func (j memoryJournal) entities(r Ring, after string, limit int) (page []Listed) {
+func (j memoryJournal) entities(r driver.TypeID, after string, limit int) (page []driver.Listed) {
 	for id, s := range j.streams {
 		if id.ring == r && id.entity > after && s.head > 0 {
-			page = append(page, Listed{id.entity, s.head == s.snapshot.Origin})
+			page = append(page, driver.Listed{Key: id.entity, Deleted: s.head == s.snapshot.Origin})
 		}
 	}
-	sorting.Func(page, func(a, b Listed) int { return cmp.Compare(a.Key, b.Key) })
+	sorting.Func(page, func(a, b driver.Listed) int { return cmp.Compare(a.Key, b.Key) })
 	return page[:min(limit, len(page))]
 }
 
-// Entities implements [Journal].
-func (m *Memory) Entities(ctx context.Context, r Ring, after string, limit int) ([]Listed, error) {
-	if err := cmp.Or(CheckEntities(r, after, limit), ended(ctx)); err != nil {
+// Entities implements [driver.Journal].
+func (m *Memory) Entities(ctx context.Context, r driver.TypeID, after string, limit int) ([]driver.Listed, error) {
+	if err := cmp.Or(driver.CheckEntities(r, after, limit), ended(ctx)); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -29,9 +30,9 @@ func (m *Memory) Entities(ctx context.Context, r Ring, after string, limit int) 
 	return m.journal.entities(r, after, limit), nil
 }
 
-// Purge implements [Journal].
-func (m *Memory) Purge(ctx context.Context, r Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
-	if err := cmp.Or(CheckEntities(r, after, limit), ended(ctx)); err != nil {
+// Purge implements [driver.Journal].
+func (m *Memory) Purge(ctx context.Context, r driver.TypeID, after string, limit int, now time.Time) (next string, purged int, err error) {
+	if err := cmp.Or(driver.CheckEntities(r, after, limit), ended(ctx)); err != nil {
 		return "", 0, err
 	}
 	m.mu.Lock()
@@ -45,8 +46,8 @@ func (m *Memory) Purge(ctx context.Context, r Ring, after string, limit int, now
 		}
 	}
 	for shard, log := range j.logs {
-		if ringOf(shard) == r && len(gone) > 0 {
-			j.logs[shard] = j.prune(log, shard, func(e ShardEvent) bool { return gone[e.Entity] })
+		if typeOf(shard) == r && len(gone) > 0 {
+			j.logs[shard] = j.prune(log, shard, func(e driver.ShardEvent) bool { return gone[e.Entity] })
 		}
 	}
 	if len(page) == limit {
@@ -57,8 +58,8 @@ func (m *Memory) Purge(ctx context.Context, r Ring, after string, limit int, now
 
 func (s *stream) purgeable(now time.Time) bool {
 	replies := len(s.results)
-	if _, ok := s.results[IDResult]; ok {
+	if _, ok := s.results[driver.IDResult]; ok {
 		replies--
 	}
-	return replies == 0 && len(s.events) <= MaxPurgedEvents && bytes.Compare(s.snapshot.Data, PurgeTime(now)) <= 0
+	return replies == 0 && len(s.events) <= driver.MaxPurgedEvents && bytes.Compare(s.snapshot.Data, driver.PurgeTime(now)) <= 0
 }

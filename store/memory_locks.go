@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A table is what a [Memory] keeps of a ring.
@@ -13,17 +15,17 @@ type table struct {
 	term    uint64
 	token   Token // the last one that was given
 	seats   map[string]seat
-	latches map[string]Latch
+	latches map[string]driver.LockRecord
 }
 
 type seat struct {
-	TakenSeat // Left is unused: see until
-	until     time.Time
+	driver.LiveRingLease // Left is unused: see until
+	until                time.Time
 }
 
 // at runs f on the table of the ring, of which the seats that have run out are gone.
 // If the check of the arguments has failed with the error invalid, at returns that instead.
-func (m *Memory) at(ctx context.Context, r Ring, invalid error, f func(t *table, now time.Time) error) error {
+func (m *Memory) at(ctx context.Context, r driver.TypeID, invalid error, f func(t *table, now time.Time) error) error {
 	if err := cmp.Or(invalid, ended(ctx)); err != nil {
 		return err
 	}
@@ -31,7 +33,7 @@ func (m *Memory) at(ctx context.Context, r Ring, invalid error, f func(t *table,
 	defer m.mu.Unlock()
 	t, now := m.rings[r], time.Now()
 	if t == nil {
-		t = &table{seats: map[string]seat{}, latches: map[string]Latch{}}
+		t = &table{seats: map[string]seat{}, latches: map[string]driver.LockRecord{}}
 		m.rings[r] = t
 	}
 	maps.DeleteFunc(t.seats, func(_ string, s seat) bool { return !now.Before(s.until) })
@@ -45,14 +47,14 @@ func (t *table) sits(runner string, token Token) bool {
 }
 
 // sit has the runner sit there for ttl.
-func (t *table) sit(s Seat, token Token, until time.Time) {
-	s.Note = slices.Clone(s.Note) // nobody else's
-	t.seats[s.Runner] = seat{TakenSeat: TakenSeat{Seat: s, Token: token}, until: until}
+func (t *table) sit(s driver.RingLease, token Token, until time.Time) {
+	s.Metadata = slices.Clone(s.Metadata) // nobody else's
+	t.seats[s.Runner] = seat{LiveRingLease: driver.LiveRingLease{RingLease: s, Token: token}, until: until}
 }
 
-// Sit implements [Locks].
-func (m *Memory) Sit(ctx context.Context, r Ring, s Seat, ttl time.Duration) (token Token, err error) {
-	err = m.at(ctx, r, CheckSeat(r, s, ttl), func(t *table, now time.Time) error {
+// AcquireRingLease implements [driver.Locks].
+func (m *Memory) AcquireRingLease(ctx context.Context, r driver.TypeID, s driver.RingLease, ttl time.Duration) (token Token, err error) {
+	err = m.at(ctx, r, driver.CheckRingLease(r, s, ttl), func(t *table, now time.Time) error {
 		if len(t.seats) == 0 {
 			t.term++
 		}
@@ -66,20 +68,20 @@ func (m *Memory) Sit(ctx context.Context, r Ring, s Seat, ttl time.Duration) (to
 	return token, err
 }
 
-// Keep implements [Locks].
-func (m *Memory) Keep(ctx context.Context, r Ring, s Seat, token Token, ttl time.Duration) error {
-	return m.at(ctx, r, CheckSeat(r, s, ttl), func(t *table, now time.Time) error {
+// RenewRingLease implements [driver.Locks].
+func (m *Memory) RenewRingLease(ctx context.Context, r driver.TypeID, s driver.RingLease, token Token, ttl time.Duration) error {
+	return m.at(ctx, r, driver.CheckRingLease(r, s, ttl), func(t *table, now time.Time) error {
 		if !t.sits(s.Runner, token) {
-			return NoSeat(r, s.Runner, token)
+			return driver.NoRingLease(r, s.Runner, token)
 		}
 		t.sit(s, token, now.Add(ttl))
 		return nil
 	})
 }
 
-// Rise implements [Locks].
-func (m *Memory) Rise(ctx context.Context, r Ring, runner string, token Token) error {
-	return m.at(ctx, r, CheckRise(r, runner), func(t *table, _ time.Time) error {
+// ReleaseRingLease implements [driver.Locks].
+func (m *Memory) ReleaseRingLease(ctx context.Context, r driver.TypeID, runner string, token Token) error {
+	return m.at(ctx, r, driver.CheckReleaseRingLease(r, runner), func(t *table, _ time.Time) error {
 		if t.sits(runner, token) {
 			delete(t.seats, runner)
 		}
@@ -87,23 +89,23 @@ func (m *Memory) Rise(ctx context.Context, r Ring, runner string, token Token) e
 	})
 }
 
-// Take implements [Locks].
-func (m *Memory) Take(ctx context.Context, r Ring, runner string, token Token, shards []string) (mine []Lock, err error) {
-	err = m.at(ctx, r, CheckTake(r, runner, shards), func(t *table, _ time.Time) error {
+// LockShards implements [driver.Locks].
+func (m *Memory) LockShards(ctx context.Context, r driver.TypeID, runner string, token Token, shards []string) (mine []driver.Lock, err error) {
+	err = m.at(ctx, r, driver.CheckLockShards(r, runner, shards), func(t *table, _ time.Time) error {
 		if !t.sits(runner, token) {
-			return NoSeat(r, runner, token)
+			return driver.NoRingLease(r, runner, token)
 		}
 		lasts := map[Token]bool{}
 		for _, s := range t.seats {
 			lasts[s.Token] = true
 		}
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(shards))) {
-			l, anew := t.latches[id].Take(token, lasts[t.latches[id].Seat], t.term, m.shard(r.Shard(id)).fence.Epoch)
+			l, anew := t.latches[id].Lock(token, lasts[t.latches[id].Holder], t.term, m.shard(r.Shard(id)).fence.Epoch)
 			if anew {
 				t.latches[id] = l
 			}
-			if l.Seat == token {
-				mine = append(mine, Lock{Shard: id, Runner: runner, Token: token, Epoch: l.Epoch})
+			if l.Holder == token {
+				mine = append(mine, driver.Lock{Shard: id, Runner: runner, Token: token, Epoch: l.Epoch})
 			}
 		}
 		return nil
@@ -111,40 +113,40 @@ func (m *Memory) Take(ctx context.Context, r Ring, runner string, token Token, s
 	return mine, err
 }
 
-// Give implements [Locks].
-func (m *Memory) Give(ctx context.Context, r Ring, runner string, token Token, locks []Lock) error {
-	return m.at(ctx, r, CheckGive(r, runner, locks), func(t *table, _ time.Time) error {
+// UnlockShards implements [driver.Locks].
+func (m *Memory) UnlockShards(ctx context.Context, r driver.TypeID, runner string, token Token, locks []driver.Lock) error {
+	return m.at(ctx, r, driver.CheckUnlockShards(r, runner, locks), func(t *table, _ time.Time) error {
 		if !t.sits(runner, token) {
 			return nil // all of them are void
 		}
 		for _, l := range locks {
-			if had := (Latch{Seat: token, Epoch: l.Epoch}); t.latches[l.Shard] == had {
-				t.latches[l.Shard] = Latch{Epoch: l.Epoch}
+			if had := (driver.LockRecord{Holder: token, Epoch: l.Epoch}); t.latches[l.Shard] == had {
+				t.latches[l.Shard] = driver.LockRecord{Epoch: l.Epoch}
 			}
 		}
 		return nil
 	})
 }
 
-// Table implements [Locks].
-func (m *Memory) Table(ctx context.Context, r Ring) (seats []TakenSeat, locks []Lock, err error) {
-	err = m.at(ctx, r, CheckRing(r), func(t *table, now time.Time) error {
+// Table implements [driver.Locks].
+func (m *Memory) Table(ctx context.Context, r driver.TypeID) (seats []driver.LiveRingLease, locks []driver.Lock, err error) {
+	err = m.at(ctx, r, driver.CheckTypeID(r), func(t *table, now time.Time) error {
 		for _, s := range t.seats {
-			s.Note = slices.Clone(s.Note)
-			seats = append(seats, TakenSeat{Seat: s.Seat, Token: s.Token, Left: s.until.Sub(now)})
+			s.Metadata = slices.Clone(s.Metadata)
+			seats = append(seats, driver.LiveRingLease{RingLease: s.RingLease, Token: s.Token, Left: s.until.Sub(now)})
 		}
 		for id, l := range t.latches {
-			locks = append(locks, Lock{Shard: id, Token: l.Seat, Epoch: l.Epoch})
+			locks = append(locks, driver.Lock{Shard: id, Token: l.Holder, Epoch: l.Epoch})
 		}
 		return nil
 	})
-	seats, locks = Seated(seats, locks)
+	seats, locks = driver.LiveTable(seats, locks)
 	return seats, locks, err
 }
 
-// RaiseTerm implements [Locks].
-func (m *Memory) RaiseTerm(ctx context.Context, r Ring, atLeast uint64) (term uint64, err error) {
-	err = m.at(ctx, r, CheckTerm(r, atLeast), func(t *table, _ time.Time) error {
+// RaiseTerm implements [driver.Locks].
+func (m *Memory) RaiseTerm(ctx context.Context, r driver.TypeID, atLeast uint64) (term uint64, err error) {
+	err = m.at(ctx, r, driver.CheckTerm(r, atLeast), func(t *table, _ time.Time) error {
 		t.term = max(t.term, m.claimed(r).Term)
 		t.term = max(t.term+1, atLeast)
 		term = t.term
@@ -154,7 +156,7 @@ func (m *Memory) RaiseTerm(ctx context.Context, r Ring, atLeast uint64) (term ui
 }
 
 // claimed is the highest epoch of any shard of the ring.
-func (m *Memory) claimed(r Ring) (highest Epoch) {
+func (m *Memory) claimed(r driver.TypeID) (highest driver.Epoch) {
 	for s, f := range m.shards {
 		if s == r.Shard(s.ID) && f.fence.Epoch.Compare(highest) > 0 {
 			highest = f.fence.Epoch

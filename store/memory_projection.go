@@ -8,21 +8,22 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type memoryProjection struct {
-	state   ProjectionState // without the totals
-	offsets map[string]Offset
+	state   driver.ProjectionState // without the totals
+	offsets map[string]driver.Offset
 }
 
-func (p *memoryProjection) reads(s Shard) bool {
+func (p *memoryProjection) reads(s driver.Shard) bool {
 	return p.state.Cluster == s.Cluster && p.state.Type == s.Type
 }
 
 // unread reports whether a projection still needs the event at a position.
-func (j memoryJournal) unread(s Shard, position int64) bool {
+func (j memoryJournal) unread(s driver.Shard, position int64) bool {
 	for _, p := range j.projections {
-		if p.reads(s) && p.state.Mode != ProjectionRetired && p.offsets[s.ID].Position < position {
+		if p.reads(s) && p.state.Mode != driver.ProjectionRetired && p.offsets[s.ID].Position < position {
 			return true
 		}
 	}
@@ -30,8 +31,8 @@ func (j memoryJournal) unread(s Shard, position int64) bool {
 }
 
 // prune returns the log of a shard without the selected events.
-func (j memoryJournal) prune(log shardLog, s Shard, selected func(ShardEvent) bool) shardLog {
-	log.events = slices.DeleteFunc(log.events, func(e ShardEvent) bool {
+func (j memoryJournal) prune(log shardLog, s driver.Shard, selected func(driver.ShardEvent) bool) shardLog {
+	log.events = slices.DeleteFunc(log.events, func(e driver.ShardEvent) bool {
 		pruned := selected(e)
 		if pruned && j.unread(s, e.Position) {
 			log.retained = append(log.retained, e)
@@ -42,11 +43,11 @@ func (j memoryJournal) prune(log shardLog, s Shard, selected func(ShardEvent) bo
 	return log
 }
 
-func byPosition(a, b ShardEvent) int { return cmp.Compare(a.Position, b.Position) }
+func byPosition(a, b driver.ShardEvent) int { return cmp.Compare(a.Position, b.Position) }
 
 // after returns up to limit events, including retained ones.
-func (l shardLog) after(position int64, limit int) (page []ShardEvent) {
-	for _, events := range [][]ShardEvent{l.events, l.retained} {
+func (l shardLog) after(position int64, limit int) (page []driver.ShardEvent) {
+	for _, events := range [][]driver.ShardEvent{l.events, l.retained} {
 		at := sort.Search(len(events), func(i int) bool { return events[i].Position > position })
 		page = append(page, events[at:min(at+limit, len(events))]...)
 	}
@@ -54,8 +55,8 @@ func (l shardLog) after(position int64, limit int) (page []ShardEvent) {
 	return page[:min(limit, len(page))]
 }
 
-// RegisterProjection implements [Projections].
-func (m *Memory) RegisterProjection(ctx context.Context, p Projection) error {
+// RegisterProjection implements [driver.Projections].
+func (m *Memory) RegisterProjection(ctx context.Context, p driver.Projection) error {
 	if err := cmp.Or(p.Check(), ended(ctx)); err != nil {
 		return err
 	}
@@ -63,17 +64,17 @@ func (m *Memory) RegisterProjection(ctx context.Context, p Projection) error {
 	defer m.mu.Unlock()
 	switch old := m.journal.projections[p.ProjectionID]; {
 	case old == nil:
-		state := ProjectionState{Projection: p, Mode: ProjectionRunning, Generation: 1}
-		m.journal.projections[p.ProjectionID] = &memoryProjection{state, map[string]Offset{}}
+		state := driver.ProjectionState{Projection: p, Mode: driver.ProjectionRunning, Generation: 1}
+		m.journal.projections[p.ProjectionID] = &memoryProjection{state, map[string]driver.Offset{}}
 	case old.state.Projection != p:
 		return p.Conflict()
-	case old.state.Mode == ProjectionRetired:
-		old.state.Mode = ProjectionRunning
+	case old.state.Mode == driver.ProjectionRetired:
+		old.state.Mode = driver.ProjectionRunning
 	}
 	return nil
 }
 
-func (m *Memory) updateProjection(ctx context.Context, id ProjectionID, update func(*memoryProjection) bool) error {
+func (m *Memory) updateProjection(ctx context.Context, id driver.ProjectionID, update func(*memoryProjection) bool) error {
 	if err := cmp.Or(id.Check(), ended(ctx)); err != nil {
 		return err
 	}
@@ -85,16 +86,16 @@ func (m *Memory) updateProjection(ctx context.Context, id ProjectionID, update f
 	return nil
 }
 
-// SetProjectionMode implements [Projections].
-func (m *Memory) SetProjectionMode(ctx context.Context, id ProjectionID, mode ProjectionMode) error {
+// SetProjectionMode implements [driver.Projections].
+func (m *Memory) SetProjectionMode(ctx context.Context, id driver.ProjectionID, mode driver.ProjectionMode) error {
 	return m.updateProjection(ctx, id, func(p *memoryProjection) bool {
 		p.state.Mode = mode
 		return true
 	})
 }
 
-// RewindProjection implements [Projections].
-func (m *Memory) RewindProjection(ctx context.Context, id ProjectionID) error {
+// RewindProjection implements [driver.Projections].
+func (m *Memory) RewindProjection(ctx context.Context, id driver.ProjectionID) error {
 	return m.updateProjection(ctx, id, func(p *memoryProjection) bool {
 		p.state.Generation++
 		p.state.Resetting = true
@@ -103,16 +104,16 @@ func (m *Memory) RewindProjection(ctx context.Context, id ProjectionID) error {
 	})
 }
 
-// SaveOffsets implements [Projections].
-func (m *Memory) SaveOffsets(ctx context.Context, c Checkpoint) error {
+// SaveOffsets implements [driver.Projections].
+func (m *Memory) SaveOffsets(ctx context.Context, c driver.Checkpoint) error {
 	return m.updateProjection(ctx, c.ProjectionID, func(p *memoryProjection) bool {
 		if p.state.Generation != c.Generation || m.shard(c.Worker.Shard).fence.Epoch != c.Worker.Epoch {
 			return false
 		}
 		for _, o := range c.Offsets {
 			handled := c.Times[o.Shard]
-			stored := m.journal.eventTime(Shard{c.Cluster, p.state.Type, o.Shard}, o.Position)
-			lost := handled != 0 && stored != handled && stored != EventDeleted
+			stored := m.journal.eventTime(driver.Shard{Cluster: c.Cluster, Type: p.state.Type, ID: o.Shard}, o.Position)
+			lost := handled != 0 && stored != handled && stored != driver.EventDeleted
 			if lost {
 				return false
 			}
@@ -125,7 +126,7 @@ func (m *Memory) SaveOffsets(ctx context.Context, c Checkpoint) error {
 	})
 }
 
-func (j memoryJournal) offsets(p *memoryProjection) (all []Offset) {
+func (j memoryJournal) offsets(p *memoryProjection) (all []driver.Offset) {
 	for s, log := range j.logs {
 		if p != nil && p.reads(s) && log.position > 0 {
 			o := p.offsets[s.ID]
@@ -136,15 +137,15 @@ func (j memoryJournal) offsets(p *memoryProjection) (all []Offset) {
 	return all
 }
 
-// Offsets implements [Projections].
-func (m *Memory) Offsets(ctx context.Context, id ProjectionID) ([]Offset, error) {
+// Offsets implements [driver.Projections].
+func (m *Memory) Offsets(ctx context.Context, id driver.ProjectionID) ([]driver.Offset, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.journal.offsets(m.journal.projections[id]), ended(ctx)
 }
 
-// ListProjections implements [Projections].
-func (m *Memory) ListProjections(ctx context.Context, cluster string) (all []ProjectionState, err error) {
+// ListProjections implements [driver.Projections].
+func (m *Memory) ListProjections(ctx context.Context, cluster string) (all []driver.ProjectionState, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for id, p := range m.journal.projections {
@@ -154,25 +155,25 @@ func (m *Memory) ListProjections(ctx context.Context, cluster string) (all []Pro
 		s := p.state
 		for _, o := range m.journal.offsets(p) {
 			s.Head, s.Position, s.Failure = s.Head+o.Head, s.Position+o.Position, max(s.Failure, o.Failure)
-			for _, e := range m.journal.logs[Shard{cluster, s.Type, o.Shard}].after(o.Position, 1) {
+			for _, e := range m.journal.logs[driver.Shard{Cluster: cluster, Type: s.Type, ID: o.Shard}].after(o.Position, 1) {
 				s.Lag = max(s.Lag, time.Since(e.Time))
 			}
 		}
 		all = append(all, s)
 	}
-	sorting.Func(all, func(a, b ProjectionState) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Func(all, func(a, b driver.ProjectionState) int { return cmp.Compare(a.Name, b.Name) })
 	return all, ended(ctx)
 }
 
-// ReadEvents implements [Projections].
-func (m *Memory) ReadEvents(ctx context.Context, r Ring, after []Offset, limit int) ([][]ShardEvent, error) {
+// ReadEvents implements [driver.Projections].
+func (m *Memory) ReadEvents(ctx context.Context, r driver.TypeID, after []driver.Offset, limit int) ([][]driver.ShardEvent, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	pages, size := make([][]ShardEvent, len(after)), 0
+	pages, size := make([][]driver.ShardEvent, len(after)), 0
 	for i, o := range after {
 		for _, e := range m.journal.logs[r.Shard(o.Shard)].after(o.Position, max(limit, 0)) {
-			if size < PageBytes {
-				e.Record = e.clone()
+			if size < driver.PageBytes {
+				e.Record = cloneRecord(e.Record)
 				pages[i], size, limit = append(pages[i], e), size+len(e.Data), limit-1
 			}
 		}
@@ -180,34 +181,34 @@ func (m *Memory) ReadEvents(ctx context.Context, r Ring, after []Offset, limit i
 	return pages, ended(ctx)
 }
 
-// EventTimes implements [Witness].
-func (m *Memory) EventTimes(ctx context.Context, r Ring, at []Offset) ([]EventTime, error) {
+// EventTimes implements [driver.Witness].
+func (m *Memory) EventTimes(ctx context.Context, r driver.TypeID, at []driver.Offset) ([]driver.EventTime, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	times := make([]EventTime, len(at))
+	times := make([]driver.EventTime, len(at))
 	for i, o := range at {
 		times[i] = m.journal.eventTime(r.Shard(o.Shard), o.Position)
 	}
 	return times, ended(ctx)
 }
 
-func (j memoryJournal) eventTime(s Shard, position int64) EventTime {
+func (j memoryJournal) eventTime(s driver.Shard, position int64) driver.EventTime {
 	log := j.logs[s]
 	if e := log.after(position-1, 1); len(e) > 0 && e[0].Position == position {
-		return EventTime(e[0].Time.UnixMicro())
+		return driver.EventTime(e[0].Time.UnixMicro())
 	} else if position <= log.position {
-		return EventDeleted
+		return driver.EventDeleted
 	}
-	return EventUnwritten
+	return driver.EventUnwritten
 }
 
-// ReleaseEvents implements [Projections].
-func (m *Memory) ReleaseEvents(ctx context.Context, r Ring, limit int) (n int, err error) {
+// ReleaseEvents implements [driver.Projections].
+func (m *Memory) ReleaseEvents(ctx context.Context, r driver.TypeID, limit int) (n int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for s, log := range m.journal.logs {
 		read := 0
-		for ringOf(s) == r && read < min(limit-n, len(log.retained)) && !m.journal.unread(s, log.retained[read].Position) {
+		for typeOf(s) == r && read < min(limit-n, len(log.retained)) && !m.journal.unread(s, log.retained[read].Position) {
 			read++
 		}
 		log.retained = slices.Delete(log.retained, 0, read)

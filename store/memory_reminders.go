@@ -7,12 +7,13 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // memoryPage returns copies of the first messages in an order.
-func memoryPage(all []*Message, limit int, order func(a, b *Message) int) (page []Message) {
+func memoryPage(all []*driver.Message, limit int, order func(a, b *driver.Message) int) (page []driver.Message) {
 	sorting.Func(all, order)
-	for size := 0; len(page) < min(limit, len(all)) && size < PageBytes; {
+	for size := 0; len(page) < min(limit, len(all)) && size < driver.PageBytes; {
 		m := *all[len(page)]
 		m.Data = bytes.Clone(m.Data)
 		page, size = append(page, m), size+len(m.Data)
@@ -20,11 +21,11 @@ func memoryPage(all []*Message, limit int, order func(a, b *Message) int) (page 
 	return page
 }
 
-// Messages implements [Inbox].
-func (m *Memory) Messages(ctx context.Context, cluster string, after Position, limit int) ([]Message, error) {
+// Messages implements [driver.Inbox].
+func (m *Memory) Messages(ctx context.Context, cluster string, after driver.Position, limit int) ([]driver.Message, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var found []*Message
+	var found []*driver.Message
 	for q, messages := range m.inbox.queues {
 		for i := 0; q.ring.Cluster == cluster && i < len(messages); i++ {
 			if messages[i].Compare(after) > 0 {
@@ -32,62 +33,62 @@ func (m *Memory) Messages(ctx context.Context, cluster string, after Position, l
 			}
 		}
 	}
-	return memoryPage(found, limit, func(a, b *Message) int { return a.Compare(b.Position) }), ended(ctx)
+	return memoryPage(found, limit, func(a, b *driver.Message) int { return a.Compare(b.Position) }), ended(ctx)
 }
 
-// Reminders implements [Inbox].
-func (m *Memory) Reminders(ctx context.Context, r Ring, entity, from string, limit int) ([]Message, error) {
+// Reminders implements [driver.Inbox].
+func (m *Memory) Reminders(ctx context.Context, r driver.TypeID, entity, from string, limit int) ([]driver.Message, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var found []*Message
+	var found []*driver.Message
 	_, timed := m.inbox.split(r, entity)
 	for i := range timed {
 		if name := timed[i].Reminder; name != "" && name >= from {
 			found = append(found, &timed[i])
 		}
 	}
-	return memoryPage(found, limit, func(a, b *Message) int { return cmp.Compare(a.Reminder, b.Reminder) }), ended(ctx)
+	return memoryPage(found, limit, func(a, b *driver.Message) int { return cmp.Compare(a.Reminder, b.Reminder) }), ended(ctx)
 }
 
-// PostponeReminder implements [Inbox].
-func (m *Memory) PostponeReminder(ctx context.Context, cluster string, failed Message, due int64) error {
+// PostponeReminder implements [driver.Inbox].
+func (m *Memory) PostponeReminder(ctx context.Context, cluster string, failed driver.Message, due int64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	in, q := &m.inbox, recipient(cluster, failed)
 	if _, pending := in.find(q, failed.Position); !pending || ctx.Err() != nil {
 		return ended(ctx)
 	}
-	in.apply(q, Mail{Acks: []Ack{{failed.Position, due}}})
-	at, _ := in.find(q, Position{due, failed.ID})
+	in.apply(q, driver.Mail{Acks: []driver.Ack{{Position: failed.Position, Next: due}}})
+	at, _ := in.find(q, driver.Position{Due: due, ID: failed.ID})
 	in.queues[q][at].Attempts, in.queues[q][at].Error = failed.Attempts, failed.Error
 	return nil
 }
 
-// DeleteReminder implements [Inbox].
-func (m *Memory) DeleteReminder(ctx context.Context, r Ring, entity, name string) (bool, error) {
-	if err := cmp.Or(CheckReminder(name), ended(ctx)); err != nil {
+// DeleteReminder implements [driver.Inbox].
+func (m *Memory) DeleteReminder(ctx context.Context, r driver.TypeID, entity, name string) (bool, error) {
+	if err := cmp.Or(driver.CheckReminder(name), ended(ctx)); err != nil {
 		return false, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	q := streamID{r, EntityKey(entity)}
 	before := len(m.inbox.queues[q])
-	m.inbox.apply(q, Mail{Cancels: []string{name}})
+	m.inbox.apply(q, driver.Mail{Cancels: []string{name}})
 	return len(m.inbox.queues[q]) < before, nil
 }
 
-// RetryReminder implements [Inbox].
-func (m *Memory) RetryReminder(ctx context.Context, cluster string, letter int64, reminder Message, due int64) (bool, error) {
+// RetryReminder implements [driver.Inbox].
+func (m *Memory) RetryReminder(ctx context.Context, cluster string, letter int64, reminder driver.Message, due int64) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	in, q := &m.inbox, recipient(cluster, reminder)
-	dead := slices.IndexFunc(in.dead[q], func(l Message) bool { return l.ID == letter })
+	dead := slices.IndexFunc(in.dead[q], func(l driver.Message) bool { return l.ID == letter })
 	if _, pending := in.find(q, reminder.Position); !pending || dead < 0 || ctx.Err() != nil {
 		return false, ended(ctx)
 	}
 	in.removeDead(q, dead)
-	in.apply(q, Mail{Acks: []Ack{{reminder.Position, due}}})
-	if at, kept := in.find(q, Position{due, reminder.ID}); kept {
+	in.apply(q, driver.Mail{Acks: []driver.Ack{{Position: reminder.Position, Next: due}}})
+	if at, kept := in.find(q, driver.Position{Due: due, ID: reminder.ID}); kept {
 		in.queues[q][at].Error = reminder.Error
 	}
 	return true, nil

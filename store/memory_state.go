@@ -4,21 +4,23 @@ import (
 	"cmp"
 	"context"
 	"slices"
+
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A fencedShard is what a [Memory] keeps of a shard.
 type fencedShard struct {
-	fence   Fence
-	entries map[string]Entry
+	fence   driver.Fence
+	entries map[string]driver.Entry
 	keys    sortedKeys // of entries
 }
 
 // shard is a shard, or what it is before anything was written to it.
-func (m *Memory) shard(s Shard) *fencedShard {
-	return cmp.Or(m.shards[s], &fencedShard{entries: map[string]Entry{}})
+func (m *Memory) shard(s driver.Shard) *fencedShard {
+	return cmp.Or(m.shards[s], &fencedShard{entries: map[string]driver.Entry{}})
 }
 
-func (s *fencedShard) entry(key string) Entry {
+func (s *fencedShard) entry(key string) driver.Entry {
 	if e, ok := s.entries[key]; ok {
 		return e
 	}
@@ -26,7 +28,7 @@ func (s *fencedShard) entry(key string) Entry {
 }
 
 // fenced lets the tenure change its shard, unless it is refused.
-func (m *Memory) fenced(ctx context.Context, t Tenure, change func(*fencedShard) error) error {
+func (m *Memory) fenced(ctx context.Context, t driver.Ownership, change func(*fencedShard) error) error {
 	if err := ended(ctx); err != nil {
 		return err
 	}
@@ -47,33 +49,33 @@ func (m *Memory) fenced(ctx context.Context, t Tenure, change func(*fencedShard)
 	return nil
 }
 
-// Claim implements [State].
-func (m *Memory) Claim(ctx context.Context, t Tenure) error {
-	if err := CheckClaim(t); err != nil {
+// Claim implements [driver.State].
+func (m *Memory) Claim(ctx context.Context, t driver.Ownership) error {
+	if err := driver.CheckClaim(t); err != nil {
 		return err
 	}
 	return m.fenced(ctx, t, func(*fencedShard) error { return nil })
 }
 
-// Get implements [State].
-func (m *Memory) Get(ctx context.Context, s Shard, key string) (Entry, error) {
-	if err := cmp.Or(CheckRead(s, key), ended(ctx)); err != nil {
-		return Entry{}, err
+// Get implements [driver.State].
+func (m *Memory) Get(ctx context.Context, s driver.Shard, key string) (driver.Entry, error) {
+	if err := cmp.Or(driver.CheckRead(s, key), ended(ctx)); err != nil {
+		return driver.Entry{}, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.shard(s).entry(key).clone(), nil
+	return cloneEntry(m.shard(s).entry(key)), nil
 }
 
-// Put implements [State].
-func (m *Memory) Put(ctx context.Context, t Tenure, key string, at Revision, value []byte) (Revision, error) {
-	if err := CheckWrite(t, key, value); err != nil {
+// Put implements [driver.State].
+func (m *Memory) Put(ctx context.Context, t driver.Ownership, key string, at Revision, value []byte) (Revision, error) {
+	if err := driver.CheckWrite(t, key, value); err != nil {
 		return 0, err
 	}
-	var e Entry
+	var e driver.Entry
 	err := m.fenced(ctx, t, func(s *fencedShard) (err error) {
 		if e, err = s.fence.Put(t, s.entry(key), at, value); err == nil {
-			s.entries[key] = e.clone()
+			s.entries[key] = cloneEntry(e)
 			s.keys.add(key)
 		}
 		return err
@@ -81,12 +83,12 @@ func (m *Memory) Put(ctx context.Context, t Tenure, key string, at Revision, val
 	return e.Revision, err
 }
 
-// Delete implements [State].
-func (m *Memory) Delete(ctx context.Context, t Tenure, key string, at Revision) (Revision, error) {
-	if err := CheckWrite(t, key, nil); err != nil {
+// Delete implements [driver.State].
+func (m *Memory) Delete(ctx context.Context, t driver.Ownership, key string, at Revision) (Revision, error) {
+	if err := driver.CheckWrite(t, key, nil); err != nil {
 		return 0, err
 	}
-	var fence Fence
+	var fence driver.Fence
 	err := m.fenced(ctx, t, func(s *fencedShard) (err error) {
 		if fence, err = s.fence.Delete(t, s.entry(key), at); err == nil {
 			s.fence = fence
@@ -101,49 +103,49 @@ func (m *Memory) Delete(ctx context.Context, t Tenure, key string, at Revision) 
 	return fence.Deleted, nil
 }
 
-// List implements [State].
-func (m *Memory) List(ctx context.Context, s Shard, after string, limit int) ([]Entry, error) {
-	if err := cmp.Or(CheckList(s, after, limit), ended(ctx)); err != nil {
+// List implements [driver.State].
+func (m *Memory) List(ctx context.Context, s driver.Shard, after string, limit int) ([]driver.Entry, error) {
+	if err := cmp.Or(driver.CheckList(s, after, limit), ended(ctx)); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var page []Entry
+	var page []driver.Entry
 	shard, size := m.shard(s), 0
 	for key := range shard.keys.after(after) {
-		if len(page) == limit || size >= PageBytes {
+		if len(page) == limit || size >= driver.PageBytes {
 			break
 		}
-		page = append(page, shard.entries[key].clone())
+		page = append(page, cloneEntry(shard.entries[key]))
 		size += len(shard.entries[key].Value)
 	}
 	return page, nil
 }
 
 // clone gives an entry whose value nobody else has.
-func (e Entry) clone() Entry {
+func cloneEntry(e driver.Entry) driver.Entry {
 	e.Value = slices.Clone(e.Value)
 	return e
 }
 
-// SampleKeys implements [State].
-func (m *Memory) SampleKeys(ctx context.Context, r Ring, after string) ([]ShardKey, error) {
-	if err := cmp.Or(CheckRing(r), ended(ctx)); err != nil {
+// SampleKeys implements [driver.State].
+func (m *Memory) SampleKeys(ctx context.Context, r driver.TypeID, after string) ([]driver.ShardKey, error) {
+	if err := cmp.Or(driver.CheckTypeID(r), ended(ctx)); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var sample []ShardKey
+	var sample []driver.ShardKey
 	for name, s := range m.shards {
 		if name != r.Shard(name.ID) {
 			continue
 		}
-		end := min(len(sample)+SamplePerShard, MaxSample)
+		end := min(len(sample)+driver.SamplePerShard, driver.MaxSample)
 		for key := range s.keys.after(after) {
 			if len(sample) == end {
 				break
 			}
-			sample = append(sample, ShardKey{name.ID, key})
+			sample = append(sample, driver.ShardKey{Shard: name.ID, Key: key})
 		}
 	}
 	return sample, nil

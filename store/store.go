@@ -3,19 +3,23 @@ package store
 import (
 	"context"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/storebase"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-// A Store is one database that the nodes of a cluster share.
+// A Store is one database that the nodes of a cluster share. Applications open one and pass it to a
+// node. Package driver specifies its methods, which may change in any release.
 type Store interface {
 	Leases
-	Founding
-	Runners
-	State
-	Locks
-	Journal
-	Inbox
-	Indexer
-	Projections
+	driver.Bootstrapper
+	driver.Runners
+	driver.State
+	driver.Locks
+	driver.Journal
+	driver.Inbox
+	driver.Indexer
+	driver.Projections
 	// Close ends what the driver has open and waits for it. It releases nothing: rows and leases
 	// expire on their own.
 	Close() error
@@ -24,10 +28,14 @@ type Store interface {
 // A Token numbers the times that a lease was acquired. It grows with each new
 // holder of a name, across release and expiry, and is never reset: what was
 // written under a lower token came from an earlier holder.
-type Token uint64
+type Token = storebase.Token
 
-// A Holding is the state of a lease.
-type Holding struct {
+// A Revision is the version of a key. Every write and deletion increases it. All missing keys of a
+// shard share one, which is 0 until a key is deleted.
+type Revision = storebase.Revision
+
+// A LeaseState is the state of a lease.
+type LeaseState struct {
 	// Owner is the holder, or empty.
 	Owner string
 	// Token is that of the holder, else that of the last one; 0 if there never was one.
@@ -42,75 +50,16 @@ type Leases interface {
 	// Acquire grants a free or expired lease for ttl, with a higher token than any before. If the
 	// owner already holds it, it is not extended. If another owner does, the error is a
 	// [*HeldError].
-	Acquire(ctx context.Context, name, owner string, ttl time.Duration) (Holding, error)
+	Acquire(ctx context.Context, name, owner string, ttl time.Duration) (LeaseState, error)
 
 	// Renew extends the lease to ttl from now. It returns [ErrLeaseLost] if the token is wrong or
 	// the lease has expired.
-	Renew(ctx context.Context, name, owner string, token Token, ttl time.Duration) (Holding, error)
+	Renew(ctx context.Context, name, owner string, token Token, ttl time.Duration) (LeaseState, error)
 
 	// Release frees the lease if the owner holds it with that token. If not,
 	// there is nothing to do, and that is no error.
 	Release(ctx context.Context, name, owner string, token Token) error
 
 	// Holder returns the lease's state. It must not read from a lagging replica.
-	Holder(ctx context.Context, name string) (Holding, error)
-}
-
-// Founding is bootstrap: it makes nodes that start together agree on one cluster.
-type Founding interface {
-	// Found returns the ID of the named cluster, storing the proposal if there is none. A caller
-	// that gets its own proposal back has bootstrapped the cluster, so proposals must be unique.
-	//
-	// An ID lasts for at least ttl, and while it has a live runner (see [Runners]). After that the
-	// next proposal replaces it, and runners of the old ID are refused.
-	Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (id string, err error)
-}
-
-// A Runner is a node as the runner table names it.
-type Runner struct {
-	Cluster     string // the name that the nodes of a cluster have in common
-	ClusterID   string // the answer of [Founding]
-	Address     string // where other nodes reach it: host:port
-	Incarnation int64  // tells two processes at one address apart
-}
-
-// A Generation numbers the registrations with a cluster name and grows with
-// each. It tells a runner from those before and after it at its address.
-type Generation uint64
-
-// A LiveRunner is a row of the runner table that has not expired.
-type LiveRunner struct {
-	Runner
-	Generation Generation
-	// Left is how long the row lasts unless it is refreshed, by the database's
-	// clock at some moment after the question was sent.
-	Left time.Duration
-}
-
-// Runners is the table of a cluster's nodes. A node registers only once it is a member, so every
-// live row leads to a member, and a cluster without any can be bootstrapped again.
-type Runners interface {
-	// Register enters the runner for ttl. Another incarnation at its address is replaced, and the
-	// newcomer gets a higher generation; the same incarnation keeps its generation. It returns
-	// [ErrOtherCluster] if the id is not that of the cluster now. Rows that expired more than ttl
-	// ago are deleted.
-	Register(ctx context.Context, r Runner, ttl time.Duration) (Generation, error)
-
-	// Refresh makes the row last for ttl from now, also one that has expired but is still there: an
-	// outage of the store alone costs no node its place. It returns [ErrRunnerGone] if the row was
-	// removed or belongs to another generation, and an [ErrOtherCluster] if the cluster was
-	// bootstrapped again: the node must then stop what it serves.
-	Refresh(ctx context.Context, r Runner, g Generation, ttl time.Duration) error
-
-	// Remove deletes the row if it is of that generation. If not, there is
-	// nothing to do, and that is no error.
-	Remove(ctx context.Context, r Runner, g Generation) error
-
-	// Live lists the runners of the cluster whose rows have not expired, by address, never from a
-	// lagging replica.
-	Live(ctx context.Context, cluster string) ([]LiveRunner, error)
-
-	// Lapsed lists the runners of the cluster whose rows have run out and are
-	// still there, by address. They have crashed, or go on without the store.
-	Lapsed(ctx context.Context, cluster string) ([]Runner, error)
+	Holder(ctx context.Context, name string) (LeaseState, error)
 }

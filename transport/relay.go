@@ -11,7 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/relay"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport/internal/native"
 )
 
@@ -26,7 +26,7 @@ import (
 // so a node with an encrypted type requires one.
 type Relay struct {
 	// Store carries the links. Leave it nil for a node, which uses its own store.
-	Store store.Relay
+	Store driver.Relay
 }
 
 // Listen opens an endpoint whose mailbox is named by cfg.Listen, or by a new address if that is zero; see [Transport].

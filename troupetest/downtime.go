@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file lets virtual time pass cheaply. Even idle nodes send heartbeats and poll the store, so they
@@ -101,7 +101,7 @@ func isIdle(f *fleet) bool {
 // stopNodes begins a downtime that ends before the next due time and within a limit, unless that would be too short.
 func stopNodes(f *fleet, limit time.Duration) {
 	from, until := time.Now().Add(-quietBeforeStop), time.Now().Add(limit)
-	next, _ := f.db.Messages(f.ctx, f.Node(0).Name(), store.Position{Due: from.UnixMicro()}, 1) // a memory store
+	next, _ := f.db.Messages(f.ctx, f.Node(0).Name(), driver.Position{Due: from.UnixMicro()}, 1) // a memory store
 	if len(next) > 0 && next[0].Due < until.UnixMicro() {
 		until = time.UnixMicro(next[0].Due)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A run is a scenario under the faults of one seed.
@@ -214,8 +214,8 @@ func unfinished(c *fleet) (work string) {
 		work = "a node is not up"
 	}
 	inProgress := c.App(0).hooks.InProgress
-	for after, more := (store.Position{}), true; more; {
-		page, _ := c.db.Messages(c.ctx, c.Node(0).Name(), after, store.MaxPage) // a memory store
+	for after, more := (driver.Position{}), true; more; {
+		page, _ := c.db.Messages(c.ctx, c.Node(0).Name(), after, driver.MaxPage) // a memory store
 		for _, m := range page {
 			if m.Due <= time.Now().UnixMicro() || m.Attempts > 0 || inProgress != nil && inProgress(m.Type, m.Due) {
 				work = fmt.Sprintf("%s/%s has not finished %s", m.Type, m.Entity, m.Error)

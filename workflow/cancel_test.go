@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -464,7 +465,7 @@ type unreadableStore struct {
 	failing atomic.Bool
 }
 
-func (s *unreadableStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *unreadableStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	if s.failing.Load() {
 		return nil, errors.New("the journal cannot be read")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -420,7 +421,7 @@ func TestChildIDIsUniqueToItsRunTurnAndItem(t *testing.T) {
 			}
 			return 0, nil
 		})
-		id := strings.Repeat("é", store.MaxKey/2)
+		id := strings.Repeat("é", driver.MaxKey/2)
 		for range 2 {
 			_ = parents.Delete(ctx, id)
 			check(parents.Start(ctx, id, 0))

@@ -19,6 +19,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -32,7 +33,7 @@ type trapStore struct {
 	trap    func() error
 }
 
-func (s *trapStore) Commit(ctx context.Context, b store.Batch) (err error) {
+func (s *trapStore) Commit(ctx context.Context, b driver.Batch) (err error) {
 	time.Sleep(time.Millisecond)
 	trapped := s.commits.Add(1) == s.at
 	if !trapped || !s.before {

@@ -16,6 +16,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -40,7 +41,7 @@ type discreetStore struct {
 	t *testing.T
 }
 
-func (s discreetStore) Commit(ctx context.Context, b store.Batch) error {
+func (s discreetStore) Commit(ctx context.Context, b driver.Batch) error {
 	var data [][]byte
 	for _, w := range b.Writes {
 		for _, e := range w.Events {

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -78,7 +79,7 @@ type downStore struct {
 	isDown atomic.Bool
 }
 
-func (s *downStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *downStore) Commit(ctx context.Context, b driver.Batch) error {
 	if s.isDown.Load() {
 		return context.DeadlineExceeded
 	}

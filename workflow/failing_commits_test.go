@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -36,7 +37,7 @@ func (s *faultyStore) intN(n int) int {
 	return s.random.IntN(n)
 }
 
-func (s *faultyStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *faultyStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(time.Duration(s.intN(10)) * time.Millisecond)
 	if s.intN(100) >= int(s.percent.Load()) {
 		return s.Memory.Commit(ctx, b)

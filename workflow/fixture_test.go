@@ -15,6 +15,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -30,7 +31,7 @@ type meteredStore struct {
 	written     atomic.Int64 // events
 }
 
-func (s *meteredStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *meteredStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(time.Duration(s.delay.Load()))
 	for i := range b.Writes {
 		s.written.Add(int64(len(b.Writes[i].Events)))
@@ -38,7 +39,7 @@ func (s *meteredStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
-func (s *meteredStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *meteredStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.Memory.Load(ctx, r, queries)
 	for _, h := range found {
 		s.loaded.Add(int64(len(h.Events)))
@@ -46,7 +47,7 @@ func (s *meteredStore) Load(ctx context.Context, r store.Ring, queries []store.Q
 	return found, err
 }
 
-func (s *meteredStore) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
+func (s *meteredStore) Receive(ctx context.Context, r driver.TypeID, entities []string, now int64) ([]driver.MessagePage, error) {
 	if s.undelivered.Load() {
 		return nil, errors.New("the inbox cannot be read")
 	}
@@ -135,11 +136,11 @@ func (s *site) why() string {
 }
 
 // events returns the stored events of a run.
-func (s *site) events(id string) (all []store.Record) {
+func (s *site) events(id string) (all []driver.Record) {
 	synctest.Wait() // a checkpoint and the compaction that it causes are two commits at one instant
-	ring := store.Ring{Cluster: s.Node(0).Name(), Type: "workflow.test"}
+	ring := driver.TypeID{Cluster: s.Node(0).Name(), Type: "workflow.test"}
 	for after := int64(0); ; after = all[len(all)-1].Seq {
-		page := ok(s.db.Memory.Load(s.t.Context(), ring, []store.Query{{Entity: id, After: after, Limit: store.MaxPage}}))[0].Events
+		page := ok(s.db.Memory.Load(s.t.Context(), ring, []driver.Query{{Entity: id, After: after, Limit: driver.MaxPage}}))[0].Events
 		if len(page) == 0 {
 			return all
 		}
@@ -153,18 +154,18 @@ func (s *site) stores(id, text string) bool {
 	for _, e := range s.events(id) {
 		data = append(data, e.Data)
 	}
-	ring := store.Ring{Cluster: s.Node(0).Name(), Type: "workflow.test"}
-	for _, key := range ok(s.db.ResultKeys(s.t.Context(), ring, id, "", store.MaxPage)) {
-		data = append(data, ok(s.db.Results(s.t.Context(), ring, []store.CommandID{{Entity: id, Key: key}}))[0].Data)
+	ring := driver.TypeID{Cluster: s.Node(0).Name(), Type: "workflow.test"}
+	for _, key := range ok(s.db.ResultKeys(s.t.Context(), ring, id, "", driver.MaxPage)) {
+		data = append(data, ok(s.db.Results(s.t.Context(), ring, []driver.CommandID{{Entity: id, Key: key}}))[0].Data)
 	}
-	for _, m := range append(s.deadLetters(), ok(s.db.Messages(s.t.Context(), s.Node(0).Name(), store.Position{}, store.MaxPage))...) {
+	for _, m := range append(s.deadLetters(), ok(s.db.Messages(s.t.Context(), s.Node(0).Name(), driver.Position{}, driver.MaxPage))...) {
 		data = append(data, m.Data)
 	}
 	return bytes.Contains(bytes.Join(data, nil), []byte(text))
 }
 
-func (s *site) deadLetters() []store.Message {
-	return ok(s.db.DeadLetters(s.t.Context(), s.Node(0).Name(), 0, store.MaxPage))
+func (s *site) deadLetters() []driver.Message {
+	return ok(s.db.DeadLetters(s.t.Context(), s.Node(0).Name(), 0, driver.MaxPage))
 }
 
 func bubble(t *testing.T, name string, f func(*testing.T)) {

@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A plainStore saves its callers no request: it fills in no receipt, and reads no result with an entity.
 type plainStore struct{ *store.Memory }
 
-func (s plainStore) Commit(ctx context.Context, b store.Batch) error {
+func (s plainStore) Commit(ctx context.Context, b driver.Batch) error {
 	b.Writes = slices.Clone(b.Writes)
 	for i := range b.Writes {
 		mail := &b.Writes[i].Mail
@@ -22,7 +23,7 @@ func (s plainStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
-func (s plainStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s plainStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.Memory.Load(ctx, r, queries)
 	for i := range found {
 		found[i].ChecksNew, found[i].Result = false, nil

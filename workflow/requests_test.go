@@ -16,7 +16,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/requestlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -135,18 +135,18 @@ func TestStartDoesNotLoadANewRun(t *testing.T) {
 	})
 	bubble(t, "an ID that was deleted or purged goes on with higher numbers", func(t *testing.T) {
 		o := newOffice(t, 1, false, echo, workflow.Retention(time.Minute))
-		ring, last := store.Ring{Cluster: o.Node(0).Name(), Type: "workflow.test"}, int64(0)
+		ring, last := driver.TypeID{Cluster: o.Node(0).Name(), Type: "workflow.test"}, int64(0)
 		for i, purged := range []bool{false, false, true, true} {
 			for j := range 20 {
 				o.run(fmt.Sprint("warm", i, "/", j), "warm")
 			}
 			equal(t, o.run("a", strconv.Itoa(i)), fmt.Sprint(i, "<nil>"))
-			stored := ok(o.db.Load(t.Context(), ring, []store.Query{{Entity: "a", Limit: 100, Snapshot: true}}))[0]
+			stored := ok(o.db.Load(t.Context(), ring, []driver.Query{{Entity: "a", Limit: 100, Snapshot: true}}))[0]
 			equal(t, stored.Events[0].Seq > last, true)
 			last = stored.Head + 1
 			time.Sleep(3 * time.Minute)
 			if purged {
-				_, _, err := o.db.Purge(t.Context(), ring, "", store.MaxPage, time.Now().Add(2*time.Hour))
+				_, _, err := o.db.Purge(t.Context(), ring, "", driver.MaxPage, time.Now().Add(2*time.Hour))
 				check(err)
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -389,8 +390,8 @@ func encodeRequest(c entity.Ctx, def *definition.Definition, m *Manager, id stri
 	switch {
 	case m == nil:
 		return call, runlog.ErrNotJoined
-	case id == "" || len(id) > store.MaxKey:
-		return call, fmt.Errorf("%w: a run's ID has 1 to %d bytes", store.ErrBadArgument, store.MaxKey)
+	case id == "" || len(id) > driver.MaxKey:
+		return call, fmt.Errorf("%w: a run's ID has 1 to %d bytes", store.ErrBadArgument, driver.MaxKey)
 	case to == nil:
 		return call, fmt.Errorf("%w: the method for the result is nil, or of another type", entity.ErrUnknownMethod)
 	case codec != to.Codec && codec != wire.CBOR.Name() && codec != wire.JSON.Name():

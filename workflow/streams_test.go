@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -217,8 +217,8 @@ func TestStreamIsDeletedWithItsRun(t *testing.T) {
 			return "", errors.Join(err, workflow.Sleep(w, "sleep", 10*time.Second))
 		}, workflow.Retention(10*time.Second))
 		stored := func() bool {
-			query := store.Query{Entity: stream.ID("workflow.test", "a"), Limit: store.MaxPage}
-			return len(ok(s.db.Load(t.Context(), store.Ring{Cluster: s.Node(0).Name(), Type: "stream.words"}, []store.Query{query}))[0].Events) > 0
+			query := driver.Query{Entity: stream.ID("workflow.test", "a"), Limit: driver.MaxPage}
+			return len(ok(s.db.Load(t.Context(), driver.TypeID{Cluster: s.Node(0).Name(), Type: "stream.words"}, []driver.Query{query}))[0].Events) > 0
 		}
 		runs := s.App(0).Runs
 		s.start("a")
@@ -303,7 +303,7 @@ func TestACursorOfAPurgedStreamIsRefused(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.Kill(0)
 		time.Sleep(100 * 24 * time.Hour)
-		ring := store.Ring{Cluster: s.Node(0).Name(), Type: stream.TypePrefix + "words"}
+		ring := driver.TypeID{Cluster: s.Node(0).Name(), Type: stream.TypePrefix + "words"}
 		_, purged, err := s.db.Purge(t.Context(), ring, "", 100, time.Now())
 		equal(t, ok(purged, err), 1)
 		check(s.Restart(0))

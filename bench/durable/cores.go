@@ -13,7 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/bench/work"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -97,7 +97,7 @@ func lockWait(callers int, call func(caller int)) float64 {
 // A slowStore stands for a server with an idle core for each connection.
 type slowStore struct{ *postgres.Store }
 
-func (s slowStore) Commit(ctx context.Context, b store.Batch) error {
+func (s slowStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(time.Duration(len(b.Writes)) * time.Millisecond)
 	return s.Store.Commit(ctx, b)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // plain is the reference: prepared statements, one index, no fencing and no deduplication.
@@ -66,7 +66,7 @@ func (p *plain) insert(callers []int) {
 func (p *plain) replay() {
 	rows := must(p.pool.Query(context.Background(),
 		`SELECT seq, name, data FROM journal_events WHERE cluster = 'bench' AND type = 'counter' AND entity = 'history' ORDER BY seq`))
-	var r store.Record
+	var r driver.Record
 	must(pgx.ForEachRow(rows, []any{&r.Seq, &r.Name, &r.Data}, func() error { return cbor.Unmarshal(r.Data, new(event)) }))
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/bench/internal/mark"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -19,7 +19,7 @@ type shortLived struct {
 	ttl time.Duration
 }
 
-func (s shortLived) Commit(ctx context.Context, b store.Batch) error {
+func (s shortLived) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		for i := range w.Results {
 			w.Results[i].TTL = s.ttl

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type (
@@ -93,9 +94,9 @@ func (s *system) replay() {
 
 func (s *system) puts() float64 {
 	var at [64]store.Revision
-	ring := store.Ring{Cluster: "bench", Type: rand.Text()}
+	ring := driver.TypeID{Cluster: "bench", Type: rand.Text()}
 	return rate(len(at), func(i int) {
-		owner := store.Tenure{Shard: ring.Shard(strconv.Itoa(i)), Epoch: store.Epoch{Term: 1}}
+		owner := driver.Ownership{Shard: ring.Shard(strconv.Itoa(i)), Epoch: driver.Epoch{Term: 1}}
 		at[i] = must(s.node.Store().Put(context.Background(), owner, "key", at[i], []byte(payload)))
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -47,12 +47,12 @@ type meteredStore struct {
 	scans *atomic.Int64
 }
 
-func (m meteredStore) ListProjections(ctx context.Context, cluster string) ([]store.ProjectionState, error) {
+func (m meteredStore) ListProjections(ctx context.Context, cluster string) ([]driver.ProjectionState, error) {
 	m.scans.Add(1)
 	return m.Store.ListProjections(ctx, cluster)
 }
 
-func (m meteredStore) Offsets(ctx context.Context, id store.ProjectionID) ([]store.Offset, error) {
+func (m meteredStore) Offsets(ctx context.Context, id driver.ProjectionID) ([]driver.Offset, error) {
 	m.scans.Add(1)
 	return m.Store.Offsets(ctx, id)
 }

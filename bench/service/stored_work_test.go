@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestAReminderIsReadAFewTimesOnAnyNumberOfNodes(t *testing.T) {
@@ -76,8 +76,8 @@ func TestASharedScanCoversAllTypes(t *testing.T) {
 		const reminders = 100
 		due := time.Now().Add(20 * time.Second)
 		w.touch(reminders, func(n *node, i int) error { return w.reminder(n, i, due) })
-		orphan := store.Message{Position: store.Position{Due: due.UnixMicro()}, Type: "gone", Entity: "a"}
-		b := store.MessageBatch{Ring: store.Ring{Cluster: "troupe", Type: "gone"}, Writer: "w", Number: 1, Messages: []store.Message{orphan}}
+		orphan := driver.Message{Position: driver.Position{Due: due.UnixMicro()}, Type: "gone", Entity: "a"}
+		b := driver.MessageBatch{TypeID: driver.TypeID{Cluster: "troupe", Type: "gone"}, Writer: "w", Number: 1, Messages: []driver.Message{orphan}}
 		must(t, w.anyNode().db.Enqueue(bg, b))
 		time.Sleep(time.Until(due) + 100*time.Millisecond)
 		if done := w.deposits.Load(); done != reminders {
@@ -121,12 +121,12 @@ func TestAFirstStartReadsRecentDeadLettersOnce(t *testing.T) {
 		conn, err := w.connect()
 		must(t, err)
 		db := conn.(*pool).Memory
-		b := store.MessageBatch{Ring: store.Ring{Cluster: "troupe", Type: "type0"}, Writer: "w", Number: 1, Limit: store.Backlog{Messages: 1}}
+		b := driver.MessageBatch{TypeID: driver.TypeID{Cluster: "troupe", Type: "type0"}, Writer: "w", Number: 1, Limit: driver.Backlog{Messages: 1}}
 		for i := range letters {
-			b.Messages = append(b.Messages, store.Message{Type: "type0", Entity: fmt.Sprint(i), Sent: time.Now().UnixMicro()})
+			b.Messages = append(b.Messages, driver.Message{Type: "type0", Entity: fmt.Sprint(i), Sent: time.Now().UnixMicro()})
 		}
 		must(t, db.Enqueue(bg, b))
-		stored, err := db.Pending(bg, "troupe", store.Position{}, 1, letters)
+		stored, err := db.Pending(bg, "troupe", driver.Position{}, 1, letters)
 		must(t, err)
 		for _, m := range stored {
 			must(t, db.RecordFailure(bg, "troupe", m, true, 0))
@@ -135,7 +135,7 @@ func TestAFirstStartReadsRecentDeadLettersOnce(t *testing.T) {
 			w.start(1, "1", 0)
 			time.Sleep(2 * time.Minute)
 		})
-		if read := c["rows DeadLetters"]; read < letters || read > letters+store.MaxPage {
+		if read := c["rows DeadLetters"]; read < letters || read > letters+driver.MaxPage {
 			t.Errorf("%d rows were read for %d dead letters", read, letters)
 		}
 	})

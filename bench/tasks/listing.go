@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // insertEntities stores n entities of a type, each with a snapshot of that name. IDs have no order.
@@ -31,11 +31,11 @@ func listing(ctx context.Context) {
 			began, listed := time.Now(), 0
 			for _, err := range client.IDs(ctx, fmt.Sprintf("%04x", rand.IntN(0xf000))) {
 				check(err)
-				if listed++; listed == store.MaxPage {
+				if listed++; listed == driver.MaxPage {
 					break
 				}
 			}
-			if listed != store.MaxPage {
+			if listed != driver.MaxPage {
 				panic("the page is incomplete")
 			}
 			rounds = append(rounds, time.Since(began).Seconds()*1e3)
@@ -54,7 +54,7 @@ func purging(ctx context.Context) {
 	insertEntities(ctx, "gone", "(deleted)", 2, deleted)
 	began, total := time.Now(), 0
 	for after, more := "", true; more; more = after != "" {
-		next, purged, err := db.Purge(ctx, store.Ring{Cluster: "list", Type: "gone"}, after, store.MaxPage, began)
+		next, purged, err := db.Purge(ctx, driver.TypeID{Cluster: "list", Type: "gone"}, after, driver.MaxPage, began)
 		check(err)
 		after, total = next, total+purged
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -138,12 +138,12 @@ type countingStore struct {
 	requests atomic.Int64
 }
 
-func (s *countingStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *countingStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	s.requests.Add(1)
 	return s.Store.Load(ctx, r, queries)
 }
 
-func (s *countingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *countingStore) Commit(ctx context.Context, b driver.Batch) error {
 	s.requests.Add(1)
 	return s.Store.Commit(ctx, b)
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -180,7 +181,7 @@ func (m *moving) wantUnfinished(err error) {
 }
 
 func moveKeepsEverything(m *moving) {
-	m.firstValue = make([]byte, store.MaxValue)
+	m.firstValue = make([]byte, driver.MaxValue)
 	_, _ = rand.Read(m.firstValue) // never fails
 	want, files := m.seedSource(), m.files()
 	out := m.move(0, "step 1 of 3: 0% of the rows are checked", "step 3 of 3: 0% of the rows are verified", "rows are copied and verified")
@@ -192,13 +193,13 @@ func moveKeepsEverything(m *moving) {
 	m.move(exitFailure, "is not empty", "nothing was written")
 	m.wantCountersGoOn(db)
 
-	owners, err := db.KeyOwners(m.ctx, copyRing, []store.UniqueKey{{Index: "i", Key: "\x00\xffé"}, {Index: "i", Key: "\x00\xffa"}})
+	owners, err := db.KeyOwners(m.ctx, copyRing, []driver.UniqueKey{{Index: "i", Key: "\x00\xffé"}, {Index: "i", Key: "\x00\xffa"}})
 	m.equal("owners of unique keys", []any{owners, err}, `[[é ] <nil>]`)
-	taker := store.Write{Tenure: copyOwner, Entity: "taker", Snapshot: &store.Snapshot{Record: store.Record{Seq: 50, Name: "s"}}}
-	taker.Entries = []store.IndexEntries{{Index: "i", Keys: []string{"\x00\xffé"}, Unique: true}}
-	err = db.Commit(m.ctx, store.Batch{Writer: "w", Number: 1, Writes: []store.Write{taker}})
+	taker := driver.Write{Ownership: copyOwner, Entity: "taker", Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 50, Name: "s"}}}
+	taker.Entries = []driver.IndexEntries{{Index: "i", Keys: []string{"\x00\xffé"}, Unique: true}}
+	err = db.Commit(m.ctx, driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{taker}})
 	m.equal("a unique key is taken", errors.Is(err, store.ErrKeyTaken), true)
-	m.commit(db, store.Write{Entity: "é", After: 2, Entries: []store.IndexEntries{{Index: "i", Unique: true}}, Mail: store.Mail{Cancels: []string{"daily"}}})
+	m.commit(db, driver.Write{Entity: "é", After: 2, Entries: []driver.IndexEntries{{Index: "i", Unique: true}}, Mail: driver.Mail{Cancels: []string{"daily"}}})
 	m.commit(db, taker)
 	reminders, err := db.Reminders(m.ctx, copyRing, "é", "", 9)
 	m.equal("reminders after a cancellation", []any{len(reminders), err}, "[0 <nil>]")
@@ -206,29 +207,29 @@ func moveKeepsEverything(m *moving) {
 
 // wantCountersGoOn checks the numbers that [copying.seed] has reached.
 func (m *moving) wantCountersGoOn(db *cassandra.Store) {
-	err := db.Claim(m.ctx, store.Tenure{Shard: copyOwner.Shard, Epoch: store.Epoch{Term: 7}})
+	err := db.Claim(m.ctx, driver.Ownership{Shard: copyOwner.Shard, Epoch: driver.Epoch{Term: 7}})
 	m.equal("an earlier epoch is stale", errors.Is(err, store.ErrStaleEpoch), true)
-	_, err = db.Found(m.ctx, "shop", "second", time.Hour)
+	_, err = db.Bootstrap(m.ctx, "shop", "second", time.Hour)
 	m.check(err)
-	generation, err := db.Register(m.ctx, store.Runner{Cluster: "shop", ClusterID: "second", Address: "new:1", Incarnation: 2}, time.Hour)
+	generation, err := db.Register(m.ctx, driver.Runner{Cluster: "shop", ClusterID: "second", Address: "new:1", Incarnation: 2}, time.Hour)
 	m.equal("generation", []any{generation, err}, "[2 <nil>]")
 	lease, err := db.Acquire(m.ctx, "released", "new", time.Hour)
 	m.equal("the token of a lease", []any{lease.Token, err}, "[2 <nil>]")
 	lease, err = db.Holder(m.ctx, "held")
 	m.equal("a lease of an hour", []any{lease.Owner, lease.Left > 50*time.Minute, err}, "[old true <nil>]")
-	token, err := db.Sit(m.ctx, copyRing, store.Seat{Runner: "new"}, time.Minute)
+	token, err := db.AcquireRingLease(m.ctx, copyRing, driver.RingLease{Runner: "new"}, time.Minute)
 	m.equal("the token of a ring lease", []any{token, err}, "[2 <nil>]")
-	locks, err := db.Take(m.ctx, copyRing, "new", token, []string{"1"})
+	locks, err := db.LockShards(m.ctx, copyRing, "new", token, []string{"1"})
 	m.equal("a lock's term", []any{locks[0].Epoch.Term, err}, "[8 <nil>]")
 	term, err := db.RaiseTerm(m.ctx, copyRing, 0)
 	m.equal("the next term", []any{term, err}, "[9 <nil>]")
 
-	m.commit(db, store.Write{
-		Entity: "a", After: 2, Events: []store.Record{{Seq: 3, Name: "next"}},
-		Mail: store.Mail{Outbox: []store.Message{{Type: "stock", Entity: "b", Sent: 4}}},
+	m.commit(db, driver.Write{
+		Entity: "a", After: 2, Events: []driver.Record{{Seq: 3, Name: "next"}},
+		Mail: driver.Mail{Outbox: []driver.Message{{Type: "stock", Entity: "b", Sent: 4}}},
 	})
 	last := int64(2*len(copyIDs) + 1)
-	events, err := db.ReadEvents(m.ctx, copyRing, []store.Offset{{Shard: "0", Position: last}}, 9)
+	events, err := db.ReadEvents(m.ctx, copyRing, []driver.Offset{{Shard: "0", Position: last}}, 9)
 	m.equal("the next event", []any{len(events[0]), events[0][0].Position, events[0][0].Name, err}, []any{1, last + 1, "next", nil})
 	pages, err := db.Receive(m.ctx, copyRing, []string{"b"}, 1)
 	m.equal("the order of messages", []any{pages[0].Messages[0].Sent, pages[0].Messages[1].Sent, err}, "[1 4 <nil>]")
@@ -240,7 +241,7 @@ func (m *moving) wantCountersGoOn(db *cassandra.Store) {
 func moveRefusals(m *moving) {
 	db := m.openSource()
 	m.seed(db)
-	runner := store.Runner{Cluster: "shop", ClusterID: "first", Address: "live:1", Incarnation: 2}
+	runner := driver.Runner{Cluster: "shop", ClusterID: "first", Address: "live:1", Incarnation: 2}
 	generation, err := db.Register(m.ctx, runner, time.Minute)
 	m.check(err)
 	m.move(exitFailure, "stop all nodes first", "live:1")
@@ -358,23 +359,23 @@ func moveOfLargeEntities(m *moving) {
 	m.check(db.Claim(m.ctx, copyOwner))
 	held, err := db.Acquire(m.ctx, lease, "old", time.Hour)
 	m.check(errors.Join(err, db.Release(m.ctx, lease, "old", held.Token)))
-	var keys []store.CommandID
+	var keys []driver.CommandID
 	for i, id := range ids {
-		w := store.Write{Entity: id}
+		w := driver.Write{Entity: id}
 		for seq := int64(1); seq <= 700; seq++ {
-			w.Events = append(w.Events, store.Record{Seq: seq, Name: "e", Data: fmt.Append(nil, id, seq)})
+			w.Events = append(w.Events, driver.Record{Seq: seq, Name: "e", Data: fmt.Append(nil, id, seq)})
 			if i%2 == 0 { // the scans of the two tables then have different entities
-				w.Results = append(w.Results, store.Result{Key: fmt.Sprint("key:", seq), Data: fmt.Appendf(nil, "%30d", seq), TTL: time.Hour})
-				keys = append(keys, store.CommandID{Entity: id, Key: fmt.Sprint("key:", seq)})
+				w.Results = append(w.Results, driver.Result{Key: fmt.Sprint("key:", seq), Data: fmt.Appendf(nil, "%30d", seq), TTL: time.Hour})
+				keys = append(keys, driver.CommandID{Entity: id, Key: fmt.Sprint("key:", seq)})
 			}
 		}
 		m.commit(db, w)
-		m.commit(db, store.Write{Entity: id, After: 700, Snapshot: &store.Snapshot{Record: store.Record{Seq: 700, Name: "s", Data: make([]byte, 8<<20)}}})
+		m.commit(db, driver.Write{Entity: id, After: 700, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 700, Name: "s", Data: make([]byte, 8<<20)}}})
 	}
 	read := func(db store.Store) string {
 		var out strings.Builder
 		for _, id := range ids {
-			found, err := db.Load(m.ctx, copyRing, []store.Query{{Entity: id, Limit: 1000}, {Entity: id, Limit: 1, Snapshot: true}})
+			found, err := db.Load(m.ctx, copyRing, []driver.Query{{Entity: id, Limit: 1000}, {Entity: id, Limit: 1, Snapshot: true}})
 			m.check(err)
 			stored, err := db.ResultKeys(m.ctx, copyRing, id, "", 1000)
 			fmt.Fprintln(&out, found[0].Events, len(found[1].Snapshot.Data), len(stored), err)
@@ -390,8 +391,8 @@ func moveOfLargeEntities(m *moving) {
 	m.move(0, "only release 0.11.0")
 	moved := m.moved()
 	m.equal("contents", read(moved), want)
-	m.commit(moved, store.Write{Entity: "z", After: 700, Results: []store.Result{{Key: "other", TTL: time.Hour}}}) // it archives the full partition
-	keys = append(keys, store.CommandID{Entity: "z", Key: "key:1"})
+	m.commit(moved, driver.Write{Entity: "z", After: 700, Results: []driver.Result{{Key: "other", TTL: time.Hour}}}) // it archives the full partition
+	keys = append(keys, driver.CommandID{Entity: "z", Key: "key:1"})
 	m.equal("results after a commit", strings.Count(read(moved), "key:"), len(keys))
 	next, err := moved.Acquire(m.ctx, lease, "new", time.Hour)
 	m.equal("the token of a long name", []any{next.Token, err}, []any{held.Token + 1, nil})
@@ -477,7 +478,7 @@ func moveErasesInEachFeed(m *moving, feeds string, shardCounts ...int) {
 	model.wantInOrder("behind", ids[4:], events+1)
 
 	db := r.db.(*cassandra.Store)
-	starts, err := db.Offsets(r.ctx, store.ProjectionID{Cluster: r.name, Name: "behind"})
+	starts, err := db.Offsets(r.ctx, driver.ProjectionID{Cluster: r.name, Name: "behind"})
 	r.check(err)
 	for i := range starts {
 		starts[i].Position = 0
@@ -526,7 +527,7 @@ func moveKeepsKeysForMessages(m *moving) {
 	m.cql(`DELETE FROM $keyspace.troupe_records WHERE kind = 'entity' AND cluster = '` + r.name + `' AND type = 'purse' AND id IN ('repeated', 'reused') AND part = 'result'`) // as after a day
 	c = r.join(r.start(), r.sharding(0))
 	r.eventually("pending messages", 0, func() any {
-		pending, err := r.db.Pending(r.ctx, r.name, store.Position{}, math.MaxInt64, 9)
+		pending, err := r.db.Pending(r.ctx, r.name, driver.Position{}, math.MaxInt64, 9)
 		r.check(err)
 		return len(pending)
 	})
@@ -538,7 +539,7 @@ func moveKeepsKeysForMessages(m *moving) {
 }
 
 func stampedAt(sent int64) string {
-	message := store.Message{Sent: sent}
+	message := driver.Message{Sent: sent}
 	inbox.StampKeyTimes(&message, 0)
 	return message.Metadata
 }

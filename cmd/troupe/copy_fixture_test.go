@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/sqlite"
@@ -188,9 +189,9 @@ func (c *copying) files() (list string) {
 }
 
 var (
-	copyRing  = store.Ring{Cluster: "shop", Type: "stock"}
-	copyOwner = store.Tenure{Shard: copyRing.Shard("0"), Epoch: store.Epoch{Term: 7, N: math.MaxInt64 - 9}}
-	copyFeed  = store.ProjectionID{Cluster: "shop", Name: "totals"}
+	copyRing  = driver.TypeID{Cluster: "shop", Type: "stock"}
+	copyOwner = driver.Ownership{Shard: copyRing.Shard("0"), Epoch: driver.Epoch{Term: 7, N: math.MaxInt64 - 9}}
+	copyFeed  = driver.ProjectionID{Cluster: "shop", Name: "totals"}
 	// copyIDs are text that needs escaping, is no text, looks like another type, or sorts by locale.
 	copyIDs = []string{
 		"a", "B", "b", "_", "é", "e\u0301", "😀", "nul\x00byte", "\xff\xfe", "it's\r\n\t\\.", `\N`, `"quoted"`, "007", "1e3", "NULL",
@@ -201,54 +202,54 @@ var (
 // seed puts rows into every table that is copied, through the store's methods.
 func (c *copying) seed(db store.Store) {
 	c.Helper()
-	_, err := db.Found(c.ctx, "shop", "first", time.Millisecond)
+	_, err := db.Bootstrap(c.ctx, "shop", "first", time.Millisecond)
 	c.check(err)
-	_, err = db.Register(c.ctx, store.Runner{Cluster: "shop", ClusterID: "first", Address: "old:1", Incarnation: 1}, time.Millisecond)
+	_, err = db.Register(c.ctx, driver.Runner{Cluster: "shop", ClusterID: "first", Address: "old:1", Incarnation: 1}, time.Millisecond)
 	c.check(err)
 	held, err := db.Acquire(c.ctx, "released", "old", time.Hour)
 	c.check(err)
 	c.check(db.Release(c.ctx, "released", "old", held.Token))
 	_, err = db.Acquire(c.ctx, "held", "old", time.Hour)
 	c.check(err)
-	token, err := db.Sit(c.ctx, copyRing, store.Seat{Runner: "old"}, time.Hour)
+	token, err := db.AcquireRingLease(c.ctx, copyRing, driver.RingLease{Runner: "old"}, time.Hour)
 	c.check(err)
-	_, err = db.Take(c.ctx, copyRing, "old", token, []string{"0", "1"})
+	_, err = db.LockShards(c.ctx, copyRing, "old", token, []string{"0", "1"})
 	c.check(err)
-	c.check(db.RegisterProjection(c.ctx, store.Projection{ProjectionID: copyFeed, Type: "stock", Workers: 2}))
+	c.check(db.RegisterProjection(c.ctx, driver.Projection{ProjectionID: copyFeed, Type: "stock", Workers: 2}))
 	c.seedEntity(db, copyIDs[0], c.firstValue)
 	for _, id := range copyIDs[1:] {
 		c.seedEntity(db, id, []byte(id))
 	}
 	c.seedDeletions(db)
-	c.check(db.SaveOffsets(c.ctx, store.Checkpoint{
-		ProjectionID: copyFeed, Generation: 1, Worker: copyOwner, Offsets: []store.Offset{{Shard: "0", Position: 1, Failure: "é\n"}},
+	c.check(db.SaveOffsets(c.ctx, driver.Checkpoint{
+		ProjectionID: copyFeed, Generation: 1, Worker: copyOwner, Offsets: []driver.Offset{{Shard: "0", Position: 1, Failure: "é\n"}},
 	}))
-	rebuilt := store.ProjectionID{Cluster: "shop", Name: "rebuilt"}
-	c.check(db.RegisterProjection(c.ctx, store.Projection{ProjectionID: rebuilt, Type: "other", Workers: 1}))
+	rebuilt := driver.ProjectionID{Cluster: "shop", Name: "rebuilt"}
+	c.check(db.RegisterProjection(c.ctx, driver.Projection{ProjectionID: rebuilt, Type: "other", Workers: 1}))
 	c.check(db.RewindProjection(c.ctx, rebuilt))
 	time.Sleep(2 * time.Millisecond) // the registration expires
 }
 
-func (c *copying) commit(db store.Store, w store.Write) {
+func (c *copying) commit(db store.Store, w driver.Write) {
 	c.Helper()
-	w.Tenure = copyOwner
-	c.check(db.Commit(c.ctx, store.Batch{Writer: rand.Text(), Number: 1, Writes: []store.Write{w}}))
+	w.Ownership = copyOwner
+	c.check(db.Commit(c.ctx, driver.Batch{Writer: rand.Text(), Number: 1, Writes: []driver.Write{w}}))
 }
 
 func (c *copying) seedEntity(db store.Store, id string, data []byte) {
 	key := store.EntityKey(id)
 	_, err := db.Put(c.ctx, copyOwner, key, 0, data)
 	c.check(err)
-	record := func(seq int64) store.Record {
-		return store.Record{Seq: seq, Name: "added/é", Data: data, Checksum: math.MaxUint32}
+	record := func(seq int64) driver.Record {
+		return driver.Record{Seq: seq, Name: "added/é", Data: data, Checksum: math.MaxUint32}
 	}
-	c.commit(db, store.Write{
-		Entity: key, Events: []store.Record{record(1), record(2)}, Snapshot: &store.Snapshot{Record: record(1)}, Prune: 1,
-		Entries: []store.IndexEntries{{Index: "i", Keys: []string{"\x00\xff" + key[:min(len(key), 500)]}, Value: data[:min(len(data), 100)], Unique: len(id)%2 == 0}},
-		Results: []store.Result{{Key: "kept", Data: data, TTL: 250 * 365 * 24 * time.Hour}, {Key: "expired", TTL: time.Microsecond}},
-		Mail: store.Mail{Cancels: []string{"daily"}, Outbox: []store.Message{
+	c.commit(db, driver.Write{
+		Entity: key, Events: []driver.Record{record(1), record(2)}, Snapshot: &driver.Snapshot{Record: record(1)}, Prune: 1,
+		Entries: []driver.IndexEntries{{Index: "i", Keys: []string{"\x00\xff" + key[:min(len(key), 500)]}, Value: data[:min(len(data), 100)], Unique: len(id)%2 == 0}},
+		Results: []driver.Result{{Key: "kept", Data: data, TTL: 250 * 365 * 24 * time.Hour}, {Key: "expired", TTL: time.Microsecond}},
+		Mail: driver.Mail{Cancels: []string{"daily"}, Outbox: []driver.Message{
 			{Type: "stock", Entity: id, Sent: 1, Key: id, ReplyTo: "asker", Metadata: "a=%00", Data: data},
-			{Position: store.Position{Due: math.MaxInt64 - 1}, Type: "stock", Entity: id, Sent: 2, Reminder: "daily", Repeat: "24h"},
+			{Position: driver.Position{Due: math.MaxInt64 - 1}, Type: "stock", Entity: id, Sent: 2, Reminder: "daily", Repeat: "24h"},
 		}},
 	})
 }
@@ -259,10 +260,10 @@ func (c *copying) seedDeletions(db store.Store) {
 	c.check(err)
 	_, err = db.Delete(c.ctx, copyOwner, "gone", at)
 	c.check(err)
-	failing := store.Message{Type: "stock", Entity: "gone", Sent: 3, Data: []byte("poison")}
-	c.commit(db, store.Write{
-		Entity: "gone", Events: []store.Record{{Seq: 40, Name: "last"}}, Prune: 41, Mail: store.Mail{Outbox: []store.Message{failing, failing}},
-		Snapshot: &store.Snapshot{Record: store.Record{Seq: 41, Name: "deleted"}, Origin: 41},
+	failing := driver.Message{Type: "stock", Entity: "gone", Sent: 3, Data: []byte("poison")}
+	c.commit(db, driver.Write{
+		Entity: "gone", Events: []driver.Record{{Seq: 40, Name: "last"}}, Prune: 41, Mail: driver.Mail{Outbox: []driver.Message{failing, failing}},
+		Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 41, Name: "deleted"}, Origin: 41},
 	})
 	pages, err := db.Receive(c.ctx, copyRing, []string{"gone"}, 1)
 	c.check(err)
@@ -297,25 +298,25 @@ func (c *copying) contents(db store.Store) string {
 		text := fmt.Sprintf("%+v", v)
 		fmt.Fprintf(&out, "%.600q %x\n", text, sha256.Sum256([]byte(text)))
 	}
-	show(db.IndexRows(c.ctx, copyRing, store.IndexRange{Index: "i", To: "\xff", Limit: 99}))
+	show(db.IndexRows(c.ctx, copyRing, driver.IndexRange{Index: "i", To: "\xff", Limit: 99}))
 	for _, id := range append([]string{"gone"}, copyIDs...) {
 		key := store.EntityKey(id)
 		show(db.Get(c.ctx, copyOwner.Shard, key))
-		h, err := db.Load(c.ctx, copyRing, []store.Query{{Entity: key, Limit: 9, Snapshot: true}})
+		h, err := db.Load(c.ctx, copyRing, []driver.Query{{Entity: key, Limit: 9, Snapshot: true}})
 		c.check(err)
 		show([]any{h[0].Head, h[0].Snapshot, h[0].Events, h[0].Floor}, nil)
-		show(db.Results(c.ctx, copyRing, []store.CommandID{{Entity: key, Key: "kept"}}))
+		show(db.Results(c.ctx, copyRing, []driver.CommandID{{Entity: key, Key: "kept"}}))
 		show(db.Receive(c.ctx, copyRing, []string{id}, 1))
 	}
 	for position := range int64(2*len(copyIDs) + 1) {
-		pages, err := db.ReadEvents(c.ctx, copyRing, []store.Offset{{Shard: "0", Position: position}}, 1)
+		pages, err := db.ReadEvents(c.ctx, copyRing, []driver.Offset{{Shard: "0", Position: position}}, 1)
 		c.check(err)
 		for _, e := range pages[0] {
 			show([]any{e.Entity, e.Position, e.Time.UnixMicro(), e.Record}, nil)
 		}
 	}
 	show(db.Entities(c.ctx, copyRing, "", 100))
-	show(db.Pending(c.ctx, "shop", store.Position{}, math.MaxInt64-1, 100))
+	show(db.Pending(c.ctx, "shop", driver.Position{}, math.MaxInt64-1, 100))
 	show(db.DeadLetters(c.ctx, "shop", 0, 100))
 	show(db.Offsets(c.ctx, copyFeed))
 	show(db.Holder(c.ctx, "released"))

@@ -23,6 +23,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -62,7 +63,7 @@ func TestCopy(t *testing.T) {
 // identity columns (github.com/element-hq/synapse/issues/18053), blobs (github.com/dimitri/pgloader/issues/1231)
 // and line breaks (github.com/wbh1/grafana-sqlite-to-postgres/issues/52).
 func copyKeepsEverything(c *copying) {
-	c.firstValue = make([]byte, store.MaxValue)
+	c.firstValue = make([]byte, driver.MaxValue)
 	_, _ = rand.Read(c.firstValue) // never fails
 	want, files := c.seedFile(), c.files()
 	lines := strings.Split(c.command(0, "--json"), "\n")
@@ -82,7 +83,7 @@ func copyKeepsEverything(c *copying) {
 
 	// The same requests then have the same results on both.
 	source := c.source()
-	_, err := source.Sit(c.ctx, copyRing, store.Seat{Runner: "old"}, time.Millisecond)
+	_, err := source.AcquireRingLease(c.ctx, copyRing, driver.RingLease{Runner: "old"}, time.Millisecond)
 	c.check(err)
 	time.Sleep(2 * time.Millisecond)
 	c.equal("counters", c.continueOn(db), c.continueOn(source))
@@ -96,22 +97,22 @@ func copyKeepsEverything(c *copying) {
 func (c *copying) continueOn(db store.Store) string {
 	var out strings.Builder
 	show := func(v any, err error) { fmt.Fprintf(&out, "%+v %v\n", v, err) }
-	show(errors.Is(db.Claim(c.ctx, store.Tenure{Shard: copyOwner.Shard, Epoch: store.Epoch{Term: 7}}), store.ErrStaleEpoch), nil)
-	show(db.Found(c.ctx, "shop", "second", time.Hour))
-	show(db.Register(c.ctx, store.Runner{Cluster: "shop", ClusterID: "second", Address: "new:1", Incarnation: 2}, time.Hour))
+	show(errors.Is(db.Claim(c.ctx, driver.Ownership{Shard: copyOwner.Shard, Epoch: driver.Epoch{Term: 7}}), store.ErrStaleEpoch), nil)
+	show(db.Bootstrap(c.ctx, "shop", "second", time.Hour))
+	show(db.Register(c.ctx, driver.Runner{Cluster: "shop", ClusterID: "second", Address: "new:1", Incarnation: 2}, time.Hour))
 	lease, err := db.Acquire(c.ctx, "released", "new", time.Hour)
 	show(lease.Token, err)
-	token, err := db.Sit(c.ctx, copyRing, store.Seat{Runner: "new"}, time.Hour)
+	token, err := db.AcquireRingLease(c.ctx, copyRing, driver.RingLease{Runner: "new"}, time.Hour)
 	show(token, err)
-	show(db.Take(c.ctx, copyRing, "new", token, []string{"0", "1"}))
-	other := store.Ring{Cluster: "shop", Type: "new"}
+	show(db.LockShards(c.ctx, copyRing, "new", token, []string{"0", "1"}))
+	other := driver.TypeID{Cluster: "shop", Type: "new"}
 	show(db.RaiseTerm(c.ctx, other, 1))
-	show(db.Put(c.ctx, store.Tenure{Shard: other.Shard("0"), Epoch: store.Epoch{Term: 1}}, "key", 0, nil))
-	show(nil, db.RegisterProjection(c.ctx, store.Projection{ProjectionID: store.ProjectionID{Cluster: "shop", Name: "new"}, Type: "new", Workers: 1}))
+	show(db.Put(c.ctx, driver.Ownership{Shard: other.Shard("0"), Epoch: driver.Epoch{Term: 1}}, "key", 0, nil))
+	show(nil, db.RegisterProjection(c.ctx, driver.Projection{ProjectionID: driver.ProjectionID{Cluster: "shop", Name: "new"}, Type: "new", Workers: 1}))
 	show(db.ExpireResults(c.ctx, 100))
-	c.commit(db, store.Write{
-		Entity: "a", After: 2, Events: []store.Record{{Seq: 3, Name: "next"}},
-		Mail: store.Mail{Outbox: []store.Message{{Type: "stock", Entity: "new", Sent: 4}}},
+	c.commit(db, driver.Write{
+		Entity: "a", After: 2, Events: []driver.Record{{Seq: 3, Name: "next"}},
+		Mail: driver.Mail{Outbox: []driver.Message{{Type: "stock", Entity: "new", Sent: 4}}},
 	})
 	show(db.Offsets(c.ctx, copyFeed))
 	pages, err := db.Receive(c.ctx, copyRing, []string{"new"}, 1)
@@ -255,7 +256,7 @@ func copyRefusesOpenWork(c *copying) {
 func copyRefusesALiveSource(c *copying) {
 	db := c.source()
 	c.seed(db)
-	node := store.Runner{Cluster: "shop", ClusterID: "first", Address: "live:1", Incarnation: 1}
+	node := driver.Runner{Cluster: "shop", ClusterID: "first", Address: "live:1", Incarnation: 1}
 	generation, err := db.Register(c.ctx, node, time.Hour)
 	c.check(err)
 	c.contains(c.command(exitFailure), "stop all nodes first: the source has 1, such as live:1")
@@ -269,7 +270,7 @@ func copyRefusesALiveSource(c *copying) {
 	c.check(db.Close())
 	c.contains(c.during("verified", func() { db = c.source(); write(db) }), "was changed during the copy")
 	c.wantNoNodeStarts()
-	c.commit(db, store.Write{Entity: "a", After: 2, Events: []store.Record{{Seq: 3, Name: "late"}}})
+	c.commit(db, driver.Write{Entity: "a", After: 2, Events: []driver.Record{{Seq: 3, Name: "late"}}})
 	c.command(0)
 	c.equal("contents", c.contents(c.target()), c.contents(db))
 }
@@ -283,7 +284,7 @@ func copyRefusesATargetWithRows(c *copying) {
 	c.equal("contents", c.contents(db), want)
 
 	c.schema = "started"
-	_, err := c.target().Found(c.ctx, "other", "id", time.Hour)
+	_, err := c.target().Bootstrap(c.ctx, "other", "id", time.Hour)
 	c.check(err)
 	c.contains(c.command(exitFailure), "its table clusters differs")
 	c.target()
@@ -347,7 +348,7 @@ func copyInterrupted(c *copying) {
 
 	// The nodes have gone back to the file meanwhile.
 	source := c.source()
-	c.commit(source, store.Write{Entity: "a", After: 2, Snapshot: &store.Snapshot{Record: store.Record{Seq: 3, Name: "later"}}, Prune: 3})
+	c.commit(source, driver.Write{Entity: "a", After: 2, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 3, Name: "later"}}, Prune: 3})
 	c.command(0)
 	c.equal("contents", c.contents(c.target()), c.contents(source))
 	c.equal("the last ID", c.inSchema("", `SELECT last_value FROM inbox_dead_letters_id_seq`), "[2]")

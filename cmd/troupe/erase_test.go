@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestATaskFinishesAfterErasingItsOwnEntity(t *testing.T) {
@@ -113,7 +114,7 @@ type letterOutage struct {
 	down atomic.Bool
 }
 
-func (s *letterOutage) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+func (s *letterOutage) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]driver.Message, error) {
 	if s.down.Load() {
 		return nil, store.ErrUnknown
 	}
@@ -180,7 +181,7 @@ func TestAValidLineDoesNotExcuseARow(t *testing.T) {
 // An oldErasure is a store in which release 0.6.0 has erased each entity with the key "k", in Go and over HTTP.
 type oldErasure struct{ *store.Memory }
 
-func (s oldErasure) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+func (s oldErasure) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
 	found, err := s.Memory.Results(ctx, r, commands)
 	sum := sha256.Sum256([]byte("troupe.repair:\x00"))
 	success := append(sum[:16], 0)
@@ -188,7 +189,7 @@ func (s oldErasure) Results(ctx context.Context, r store.Ring, commands []store.
 	overHTTP := fmt.Sprintf("key:%x", sha256.Sum256([]byte(`"k" -1 `)))
 	for i := range found {
 		if key := commands[i].Key; key == "key:k" || key == overHTTP {
-			found[i] = store.Result{Key: key, Data: append(checksum, success...)}
+			found[i] = driver.Result{Key: key, Data: append(checksum, success...)}
 		}
 	}
 	return found, err

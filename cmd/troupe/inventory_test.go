@@ -23,6 +23,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -173,10 +174,10 @@ func TestErasureOfAPurgedEntityCanBeRepeated(t *testing.T) {
 // A slowLister takes a second for each listing, which first passes over ten pages of ended tasks.
 type slowLister struct{ *store.Memory }
 
-func (s slowLister) Entities(ctx context.Context, r store.Ring, after string, limit int) ([]store.Listed, error) {
+func (s slowLister) Entities(ctx context.Context, r driver.TypeID, after string, limit int) ([]driver.Listed, error) {
 	time.Sleep(time.Second)
 	if len(after) < 10 {
-		return slices.Repeat([]store.Listed{{Key: after + "a", Deleted: true}}, limit), nil
+		return slices.Repeat([]driver.Listed{{Key: after + "a", Deleted: true}}, limit), nil
 	}
 	return s.Memory.Entities(ctx, r, after, limit)
 }

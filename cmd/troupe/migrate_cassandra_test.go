@@ -12,8 +12,8 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestCassandra(t *testing.T) {
@@ -55,11 +55,11 @@ func migrateCountsTheEntities(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	owner := store.Tenure{Shard: store.Shard{Cluster: "c", Type: "t", ID: "1"}, Epoch: store.Epoch{Term: 1}}
+	owner := driver.Ownership{Shard: driver.Shard{Cluster: "c", Type: "t", ID: "1"}, Epoch: driver.Epoch{Term: 1}}
 	for i := range 2 {
 		want := fmt.Sprintln("the schema is up to date; entities indexed:", i+1)
-		w := store.Write{Tenure: owner, Entity: strings.Repeat("a", i+1), Events: []store.Record{{Seq: 1, Name: "e"}}}
-		if err := errors.Join(db.Claim(ctx, owner), db.Commit(ctx, store.Batch{Writer: "w", Number: int64(i + 1), Writes: []store.Write{w}})); err != nil {
+		w := driver.Write{Ownership: owner, Entity: strings.Repeat("a", i+1), Events: []driver.Record{{Seq: 1, Name: "e"}}}
+		if err := errors.Join(db.Claim(ctx, owner), db.Commit(ctx, driver.Batch{Writer: "w", Number: int64(i + 1), Writes: []driver.Write{w}})); err != nil {
 			t.Fatal(err)
 		}
 		var out strings.Builder
@@ -77,9 +77,9 @@ func namesTheFeedsThatItTurnsOn(t *testing.T, address string) {
 	}
 	defer db.Close()
 	for _, typ := range []string{"cart", "order", "user"} {
-		owner := store.Tenure{Shard: store.Shard{Cluster: "c", Type: typ, ID: "1"}, Epoch: store.Epoch{Term: 1}}
-		w := store.Write{Tenure: owner, Entity: "a", Events: []store.Record{{Seq: 1, Name: "e"}}}
-		if err := errors.Join(db.Claim(ctx, owner), db.Commit(ctx, store.Batch{Writer: typ, Number: 1, Writes: []store.Write{w}})); err != nil {
+		owner := driver.Ownership{Shard: driver.Shard{Cluster: "c", Type: typ, ID: "1"}, Epoch: driver.Epoch{Term: 1}}
+		w := driver.Write{Ownership: owner, Entity: "a", Events: []driver.Record{{Seq: 1, Name: "e"}}}
+		if err := errors.Join(db.Claim(ctx, owner), db.Commit(ctx, driver.Batch{Writer: typ, Number: 1, Writes: []driver.Write{w}})); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -101,7 +101,7 @@ func newClusterIsWarned(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if _, err := db.Found(t.Context(), "former", "1", time.Second); err != nil {
+	if _, err := db.Bootstrap(t.Context(), "former", "1", time.Second); err != nil {
 		t.Fatal(err)
 	}
 	for name, warned := range map[string]bool{"former": false, "renamed": true} {

@@ -16,12 +16,13 @@ import (
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // lostCheckpoints leaves the store's offsets behind those of the read model, as a crash does.
 type lostCheckpoints struct{ *cassandra.Store }
 
-func (lostCheckpoints) SaveOffsets(context.Context, store.Checkpoint) error { return nil }
+func (lostCheckpoints) SaveOffsets(context.Context, driver.Checkpoint) error { return nil }
 
 func insertEvents(ctx context.Context, tx *sql.Tx, events []projection.Event) error {
 	for _, e := range events {

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/reshard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -38,7 +39,7 @@ func reshardCommand(a *app) *cobra.Command {
 		if err := reshard.CheckCount(shards); err != nil {
 			return exitError{err, exitUsage}
 		}
-		if err := store.CheckRing(store.Ring{Cluster: cluster, Type: args[1]}); err != nil || strings.ContainsAny(args[1], ":=") {
+		if err := driver.CheckTypeID(driver.TypeID{Cluster: cluster, Type: args[1]}); err != nil || strings.ContainsAny(args[1], ":=") {
 			return fail(exitUsage, "give the database's URL, then a type's name and the shard count; --cluster must not be empty")
 		}
 		db, err := openExisting(ctx, args[0], schema, a.timeout)
@@ -46,7 +47,7 @@ func reshardCommand(a *app) *cobra.Command {
 			return err
 		}
 		defer db.Close()
-		return a.reshard(ctx, driverOf(args[0]), db, store.Ring{Cluster: cluster, Type: args[1]}, shards)
+		return a.reshard(ctx, driverOf(args[0]), db, driver.TypeID{Cluster: cluster, Type: args[1]}, shards)
 	})
 	cmd.Long = reshardHelp
 	cmd.Flags().StringVar(&cluster, "cluster", "troupe", "the cluster's `name`")
@@ -62,7 +63,7 @@ func driverOf(url string) drivers.Store {
 	return drivers.Stores[kind]
 }
 
-func (a *app) reshard(ctx context.Context, driver drivers.Store, db store.Store, ring store.Ring, shards int) error {
+func (a *app) reshard(ctx context.Context, driver drivers.Store, db store.Store, ring driver.TypeID, shards int) error {
 	shown := time.Now()
 	change := reshard.Change{
 		Store: db, Ring: ring, Shards: shards, Timeout: a.timeout, Clusters: driver.Clusters,

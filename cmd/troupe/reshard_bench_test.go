@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/placement"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var reshardLarge = flag.Int("reshard.large", 1_000_000, "entities of the large type in the benchmarks of resharding")
@@ -24,7 +24,7 @@ var reshardLarge = flag.Int("reshard.large", 1_000_000, "entities of the large t
 const benchmarkShards, reshardRounds = 300, 5
 
 var (
-	benchmarkRing = store.Ring{Cluster: "troupe", Type: "purse"}
+	benchmarkRing = driver.TypeID{Cluster: "troupe", Type: "purse"}
 	entityTables  = []string{"journal_events", "journal_snapshots", "journal_results", "inbox_messages"}
 )
 
@@ -133,17 +133,17 @@ func storeEntities(b *testing.B, url string, entities int) {
 	db, err := openExisting(b.Context(), url, "", time.Minute)
 	noError(b, err)
 	defer db.Close()
-	owner := func(shard int) store.Tenure {
-		return store.Tenure{Shard: benchmarkRing.Shard(placement.ShardText(shard)), Epoch: store.Epoch{Term: 1}}
+	owner := func(shard int) driver.Ownership {
+		return driver.Ownership{Shard: benchmarkRing.Shard(placement.ShardText(shard)), Epoch: driver.Epoch{Term: 1}}
 	}
 	for shard := range benchmarkShards {
 		noError(b, db.Claim(b.Context(), owner(shard)))
 	}
-	batch := store.Batch{Writer: rand.Text()}
+	batch := driver.Batch{Writer: rand.Text()}
 	for i := range entities {
 		id := fmt.Sprint("p", i)
-		events := []store.Record{{Seq: 1, Name: "paid", Data: make([]byte, 32)}}
-		batch.Writes = append(batch.Writes, store.Write{Tenure: owner(placement.JavaHash(id, benchmarkShards)), Entity: id, Events: events})
+		events := []driver.Record{{Seq: 1, Name: "paid", Data: make([]byte, 32)}}
+		batch.Writes = append(batch.Writes, driver.Write{Ownership: owner(placement.JavaHash(id, benchmarkShards)), Entity: id, Events: events})
 		if len(batch.Writes) == 200 || i == entities-1 {
 			batch.Number++
 			noError(b, db.Commit(b.Context(), batch))

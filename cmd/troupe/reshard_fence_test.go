@@ -14,30 +14,31 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An unregisteredStore is that of a node whose registration has expired and that never learns it:
 // its membership is in a store of its own. A real node soon stops, so this is the worst case.
 type unregisteredStore struct {
 	store.Leases
-	store.Founding
-	store.Runners
-	store.State
-	store.Journal
-	store.Inbox
-	store.Indexer
-	store.Projections
-	store.Locks
+	driver.Bootstrapper
+	driver.Runners
+	driver.State
+	driver.Journal
+	driver.Inbox
+	driver.Indexer
+	driver.Projections
+	driver.Locks
 	frozen *atomic.Bool // it takes no new ring lease
 }
 
 func (unregisteredStore) Close() error { return nil }
 
-func (s unregisteredStore) Sit(ctx context.Context, r store.Ring, seat store.Seat, ttl time.Duration) (store.Token, error) {
+func (s unregisteredStore) AcquireRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, ttl time.Duration) (store.Token, error) {
 	if s.frozen.Load() {
 		return 0, store.ErrUnknown
 	}
-	return s.Locks.Sit(ctx, r, seat, ttl)
+	return s.Locks.AcquireRingLease(ctx, r, seat, ttl)
 }
 
 func reshardFencesANodeThatMissedTheStop(r *resharding) {
@@ -110,7 +111,7 @@ func reshardRaisesEpochs(r *resharding) {
 	r.command("purse", 5, 0)
 
 	// A coordinator that could not reach the store has taken the next term, and was frozen before its claim.
-	err = r.db.Claim(r.ctx, store.Tenure{Shard: ring.Shard("0"), Epoch: store.Epoch{Term: known + 1, N: 1}})
+	err = r.db.Claim(r.ctx, driver.Ownership{Shard: ring.Shard("0"), Epoch: driver.Epoch{Term: known + 1, N: 1}})
 	r.equal("the late claim is refused", errors.Is(err, store.ErrStaleEpoch), true)
 
 	c := r.join(r.start(), r.sharding(0))
@@ -118,7 +119,7 @@ func reshardRaisesEpochs(r *resharding) {
 	r.wantCents(c, ids, 1)
 	_, locks, err := r.db.Table(r.ctx, ring)
 	r.check(err)
-	r.equal("a ring has locked it", slices.ContainsFunc(locks, func(l store.Lock) bool { return l.Shard == "-3" }), r.ring)
+	r.equal("a ring has locked it", slices.ContainsFunc(locks, func(l driver.Lock) bool { return l.Shard == "-3" }), r.ring)
 	for _, l := range locks { // otherwise a read on Cassandra would not fence the entity's old owner
 		r.equal(fmt.Sprintf("the epoch %v of shard %s is above the old ones", l.Epoch, l.Shard), l.Epoch.Term > known, true)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var reshardEntities = flag.Int("reshard.entities", 10, "entities in the tests of resharding")
@@ -154,7 +155,9 @@ func (r *resharding) contains(got string, texts ...string) {
 	}
 }
 
-func (r *resharding) storeRing(typ string) store.Ring { return store.Ring{Cluster: r.name, Type: typ} }
+func (r *resharding) storeRing(typ string) driver.TypeID {
+	return driver.TypeID{Cluster: r.name, Type: typ}
+}
 
 func (r *resharding) record(typ string) shardlayout.Record {
 	record, _, err := shardlayout.Read(r.ctx, r.db, r.storeRing(typ))

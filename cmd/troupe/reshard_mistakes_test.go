@@ -11,7 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -60,7 +60,7 @@ func TestReshardSuggestsAMissingPrefix(t *testing.T) {
 	c.check(err)
 	defer db.Close()
 	for name, typ := range map[string]string{"quest": "workflow.quest", "mail": "task.mail", "chat": "stream.chat"} {
-		_, err := shardlayout.Write(t.Context(), db, store.Ring{Cluster: "troupe", Type: typ}, 0, shardlayout.Record{Shards: 4})
+		_, err := shardlayout.Write(t.Context(), db, driver.TypeID{Cluster: "troupe", Type: typ}, 0, shardlayout.Record{Shards: 4})
 		c.check(err)
 		c.want("reshard --yes sqlite:"+path+" "+name+" 7", exitFailure, `did you mean "`+typ+`"?`)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A readModel lists the events of several projections in the order of their commits.
@@ -165,7 +165,7 @@ func reshardWithAFailingEvent(r *resharding) {
 	r.pay(c, ids, "second", 1)
 	p := r.project(n, c, h)
 	r.eventually("the failure is reported", true, func() any { return strings.Contains(fmt.Sprint(projection.Waits(n)), "cannot handle it") })
-	if _, cuts := r.db.(store.Cutter); cuts {
+	if _, cuts := r.db.(driver.Cutter); cuts {
 		r.contains(fmt.Sprint(projection.Waits(n)), "the later events of all shards wait")
 		r.eventually("the events of p2", "[1]", func() any { return h.seen("p2") })
 	}
@@ -185,9 +185,9 @@ func (r *resharding) wantWakeUps(c *entity.Client[int], ids []string) {
 		r.pay(c, []string{id}, "third", 1)
 		select {
 		case shard := <-woken:
-			events, err := r.db.ShardEvents(r.ctx, r.storeRing("purse").Shard(shard), 0, store.MaxPage)
+			events, err := r.db.ShardEvents(r.ctx, r.storeRing("purse").Shard(shard), 0, driver.MaxPage)
 			r.check(err)
-			r.equal("shard "+shard+" has the event of "+id, slices.ContainsFunc(events, func(e store.ShardEvent) bool { return e.Entity == id && e.Seq == 3 }), true)
+			r.equal("shard "+shard+" has the event of "+id, slices.ContainsFunc(events, func(e driver.ShardEvent) bool { return e.Entity == id && e.Seq == 3 }), true)
 		case <-time.After(time.Minute):
 			r.Fatal("no shard was named")
 		}

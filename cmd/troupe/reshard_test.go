@@ -27,6 +27,7 @@ import (
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -369,7 +370,7 @@ func reshardRefusals(r *resharding) {
 	old := r.record("purse")
 	err := r.reshardOn(r.ctx, 7, func(write string) {
 		if write == shardlayout.Key && r.record("purse").Next != 0 { // a node that has missed the stop writes before the fence
-			_, err := r.db.Put(r.ctx, store.Tenure{Shard: r.storeRing("purse").Shard("-4"), Epoch: store.Epoch{Term: 1}}, "state/a/b", 0, nil)
+			_, err := r.db.Put(r.ctx, driver.Ownership{Shard: r.storeRing("purse").Shard("-4"), Epoch: driver.Epoch{Term: 1}}, "state/a/b", 0, nil)
 			r.check(err)
 		}
 	})
@@ -383,17 +384,17 @@ type observedStore struct {
 	after func(write string)
 }
 
-func (s observedStore) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+func (s observedStore) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
 	defer s.after(t.Shard.ID)
 	return s.Store.Put(ctx, t, key, at, value)
 }
 
-func (s observedStore) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (uint64, error) {
+func (s observedStore) RaiseTerm(ctx context.Context, r driver.TypeID, atLeast uint64) (uint64, error) {
 	defer s.after("term")
 	return s.Store.RaiseTerm(ctx, r, atLeast)
 }
 
-func (s observedStore) Claim(ctx context.Context, t store.Tenure) error {
+func (s observedStore) Claim(ctx context.Context, t driver.Ownership) error {
 	if t.Shard.ID == "0" || t.Shard.ID == shardlayout.PinsShard {
 		defer s.after(t.Shard.ID)
 	}
@@ -402,10 +403,10 @@ func (s observedStore) Claim(ctx context.Context, t store.Tenure) error {
 
 func (r *resharding) reshardOn(ctx context.Context, shards int, after func(write string)) error {
 	var db store.Store = observedStore{r.db, after}
-	if cutter, ok := r.db.(store.Cutter); ok {
+	if cutter, ok := r.db.(driver.Cutter); ok {
 		db = struct {
 			store.Store
-			store.Cutter
+			driver.Cutter
 		}{db, cutter}
 	}
 	a := &app{client{timeout: time.Minute}, terminal{stdout: io.Discard, stderr: io.Discard, yes: true}}

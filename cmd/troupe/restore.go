@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func restoreCommand(a *app) *cobra.Command {
@@ -28,7 +29,7 @@ func restoreCommand(a *app) *cobra.Command {
 			return err
 		}
 		defer db.Close()
-		ring := store.Ring{Cluster: cmp.Or(cluster, o.Cluster), Type: typ}
+		ring := driver.TypeID{Cluster: cmp.Or(cluster, o.Cluster), Type: typ}
 		return repairs{app: a, typ: typ, source: func(ctx context.Context, id string) (console.State, error) {
 			ctx, cancel := context.WithTimeout(ctx, a.timeout)
 			defer cancel()
@@ -62,8 +63,8 @@ func openBackup(ctx context.Context, from, schema string, timeout time.Duration)
 }
 
 // readBackup returns the request that restores an entity. Its notes name what a restore leaves out.
-func readBackup(ctx context.Context, db drivers.Backup, ring store.Ring, id string) (doc console.State, _ error) {
-	found, err := db.Load(ctx, ring, []store.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
+func readBackup(ctx context.Context, db drivers.Backup, ring driver.TypeID, id string) (doc console.State, _ error) {
+	found, err := db.Load(ctx, ring, []driver.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
 	if err != nil || found[0].Head == found[0].Snapshot.Origin {
 		return doc, cmp.Or(err, fmt.Errorf("the backup has no such entity in cluster %q", ring.Cluster))
 	}

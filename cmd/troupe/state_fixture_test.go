@@ -25,6 +25,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -88,7 +89,7 @@ func lookUpClerk(ctx context.Context, name string) (context.Context, error) {
 // A damagingStore changes chosen records when they are read. One that loses its name is left out.
 type damagingStore struct {
 	*store.Memory
-	damage    sync.Map // recordID to func(*store.Record)
+	damage    sync.Map // recordID to func(*driver.Record)
 	committed atomic.Pointer[func()]
 }
 
@@ -97,26 +98,26 @@ type recordID struct {
 	seq    int64
 }
 
-func addByte(r *store.Record) { r.Data = append(r.Data, 0) }
+func addByte(r *driver.Record) { r.Data = append(r.Data, 0) }
 
-func (s *damagingStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *damagingStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.Memory.Load(ctx, r, queries)
 	for i := range found {
-		change := func(r *store.Record) {
+		change := func(r *driver.Record) {
 			if f, ok := s.damage.Load(recordID{queries[i].Entity, r.Seq}); ok {
-				f.(func(*store.Record))(r)
+				f.(func(*driver.Record))(r)
 			}
 		}
 		change(&found[i].Snapshot.Record)
 		for j := range found[i].Events {
 			change(&found[i].Events[j])
 		}
-		found[i].Events = slices.DeleteFunc(found[i].Events, func(r store.Record) bool { return r.Name == "" })
+		found[i].Events = slices.DeleteFunc(found[i].Events, func(r driver.Record) bool { return r.Name == "" })
 	}
 	return found, err
 }
 
-func (s *damagingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *damagingStore) Commit(ctx context.Context, b driver.Batch) error {
 	err := s.Memory.Commit(ctx, b)
 	if f := s.committed.Swap(nil); f != nil {
 		(*f)()

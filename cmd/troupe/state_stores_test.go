@@ -15,7 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func sqliteURL(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "troupe.db") }
@@ -35,16 +35,16 @@ func mendBadRecords(d *repairCluster, others int) {
 	backup.deploy(1, old.Type)
 	backup.want(`call customer damaged register "d@x"`, 0)
 	backup.stop()
-	ctx, ring := d.t.Context(), store.Ring{Cluster: "repairs", Type: "customer"}
-	found, err := backup.store.Load(ctx, ring, []store.Query{{Entity: "damaged", Limit: 1, Snapshot: true}})
+	ctx, ring := d.t.Context(), driver.TypeID{Cluster: "repairs", Type: "customer"}
+	found, err := backup.store.Load(ctx, ring, []driver.Query{{Entity: "damaged", Limit: 1, Snapshot: true}})
 	d.check(err)
 	addByte(&found[0].Snapshot.Record)
 
 	d.deploy(1, old.Type)
-	owner := store.Tenure{Shard: ring.Shard("damage"), Epoch: store.Epoch{Term: 1}}
+	owner := driver.Ownership{Shard: ring.Shard("damage"), Epoch: driver.Epoch{Term: 1}}
 	d.check(d.store.Claim(ctx, owner))
-	d.check(d.store.Commit(ctx, store.Batch{Writer: "damage", Number: 1, Writes: []store.Write{
-		{Tenure: owner, Entity: "damaged", Snapshot: &found[0].Snapshot}, {Tenure: owner, Entity: "lost", Snapshot: &found[0].Snapshot},
+	d.check(d.store.Commit(ctx, driver.Batch{Writer: "damage", Number: 1, Writes: []driver.Write{
+		{Ownership: owner, Entity: "damaged", Snapshot: &found[0].Snapshot}, {Ownership: owner, Entity: "lost", Snapshot: &found[0].Snapshot},
 	}}))
 	long := strings.Repeat("x", 600)
 	for id, email := range map[string]string{"ann": "a@x", "twin": "a@x", "long": long} {

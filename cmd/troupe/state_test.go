@@ -31,7 +31,7 @@ import (
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -130,8 +130,8 @@ func ledger(panicAt int, options ...entity.Option) *entity.Type[int] {
 func TestEveryKindOfDamageCanBeErased(t *testing.T) {
 	withRepairCluster(t, func(d *repairCluster) {
 		d.deploy(1, ledger(0))
-		for id, damage := range map[string]func(*store.Record){
-			"checksum": addByte, "gap": func(r *store.Record) { r.Name = "" }, "unknown": func(r *store.Record) { r.Name = "other" },
+		for id, damage := range map[string]func(*driver.Record){
+			"checksum": addByte, "gap": func(r *driver.Record) { r.Name = "" }, "unknown": func(r *driver.Record) { r.Name = "other" },
 		} {
 			d.want("call ledger "+id+" add 40", 0)
 			d.memory.damage.Store(recordID{id, 2}, damage)
@@ -336,7 +336,7 @@ func TestGetAndSetPreserveValuesOrRefuse(t *testing.T) {
 		d.deploy(2, typ, entity.Stored[[]secret]("secret"))
 		d.want("call values a fill", 0)
 		stored := func() []byte {
-			found, err := d.memory.Load(d.ctx, store.Ring{Cluster: "repairs", Type: "values"}, []store.Query{{Entity: "a", Limit: 1, Snapshot: true}})
+			found, err := d.memory.Load(d.ctx, driver.TypeID{Cluster: "repairs", Type: "values"}, []driver.Query{{Entity: "a", Limit: 1, Snapshot: true}})
 			d.check(err)
 			return found[0].Snapshot.Data
 		}
@@ -611,7 +611,7 @@ func TestADamagedRunDoesNotStopTheRetentionOfOthers(t *testing.T) {
 			d.want(fmt.Sprintf("workflows start quick r%d 0", i), 0)
 		}
 		time.Sleep(time.Second)
-		d.memory.damage.Store(recordID{"r0", 1}, func(r *store.Record) { r.Name = "" })
+		d.memory.damage.Store(recordID{"r0", 1}, func(r *driver.Record) { r.Name = "" })
 		d.deploy(1, quick)
 		time.Sleep(2 * time.Minute)
 		d.equal("stored runs", d.want("entities workflow.quick", 0), "r0\n")

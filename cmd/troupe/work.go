@@ -12,7 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func tasksCommand(a *app) *cobra.Command {
@@ -22,7 +22,7 @@ func tasksCommand(a *app) *cobra.Command {
 		var all []console.Task
 		for more := true; more; more = after != "" && len(all) < limit {
 			var page console.TaskPage
-			query := url.Values{"name": {args[0]}, "after": {after}, "limit": {fmt.Sprint(min(limit-len(all), store.MaxPage))}}
+			query := url.Values{"name": {args[0]}, "after": {after}, "limit": {fmt.Sprint(min(limit-len(all), driver.MaxPage))}}
 			if err := a.authorized(ctx, http.MethodGet, "/tasks?"+query.Encode(), nil, &page); err != nil {
 				return err
 			}

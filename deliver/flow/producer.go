@@ -7,7 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -47,7 +47,7 @@ func (s Stream[T]) Produce(ctx context.Context, n *troupe.Node) (*Producer[T], e
 		}
 	}
 	end.start(ctx, l.run)
-	return &Producer[T]{codec, min(store.MaxValue, n.MaxPayload()-frameOverhead), l}, nil
+	return &Producer[T]{codec, min(driver.MaxValue, n.MaxPayload()-frameOverhead), l}, nil
 }
 
 // Send queues a message and returns its sequence number. It waits while the buffer is full and, on

@@ -10,7 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/cluster/window"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type send struct {
@@ -148,7 +148,7 @@ func (l *producerLoop) save(ctx context.Context) {
 		return
 	}
 	var items []item
-	for size := 0; len(items) < min(len(l.unsaved), store.MaxPage) && size < store.PageBytes; {
+	for size := 0; len(items) < min(len(l.unsaved), driver.MaxPage) && size < driver.PageBytes; {
 		it := l.unsaved[len(items)].item
 		items, size = append(items, it), size+len(it.data)
 		l.open.Add(it.seq)

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -23,9 +24,9 @@ const storeTimeout = 10 * time.Second
 // A queue stores a stream as one entity of the journal. Its events are the messages, and its
 // snapshot lists the acknowledged ranges. The names and encodings here are stored data.
 type queue struct {
-	db       store.Journal
-	ring     store.Ring
-	owner    store.Tenure
+	db       driver.Journal
+	ring     driver.TypeID
+	owner    driver.Ownership
 	entity   string
 	ranges   *wire.Value[[]window.Range]
 	warnings *drops.Log
@@ -44,7 +45,7 @@ func openQueue(ctx context.Context, n *troupe.Node, stream string) (q *queue, pe
 		return nil, nil, ErrNoJournal
 	}
 	q = &queue{
-		db: db, ring: store.Ring{Cluster: n.Name(), Type: "troupe.flow"}, entity: store.EntityKey(stream),
+		db: db, ring: driver.TypeID{Cluster: n.Name(), Type: "troupe.flow"}, entity: store.EntityKey(stream),
 		writer: rand.Text(), warnings: portOf(n).warnings,
 	}
 	if q.ranges, err = wire.NewValue[[]window.Range]("acknowledged", nil); err == nil {
@@ -57,24 +58,24 @@ func openQueue(ctx context.Context, n *troupe.Node, stream string) (q *queue, pe
 }
 
 // claim takes the next epoch. Of two concurrent claims, one fails.
-func (q *queue) claim(ctx context.Context, state store.State) error {
+func (q *queue) claim(ctx context.Context, state driver.State) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	shard := q.ring.Shard(q.entity)
 	last, err := state.Get(ctx, shard, "producer")
 	if err == nil {
-		q.owner = store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1, N: last.Epoch.N + 1}}
+		q.owner = driver.Ownership{Shard: shard, Epoch: driver.Epoch{Term: 1, N: last.Epoch.N + 1}}
 		_, err = state.Put(ctx, q.owner, "producer", last.Revision, []byte(q.writer))
 	}
 	return err
 }
 
-func (q *queue) page(ctx context.Context, after uint64, snapshot bool) (store.History, error) {
+func (q *queue) page(ctx context.Context, after uint64, snapshot bool) (driver.History, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	pages, err := q.db.Load(ctx, q.ring, []store.Query{{Entity: q.entity, After: int64(after), Limit: store.MaxPage, Snapshot: snapshot}})
+	pages, err := q.db.Load(ctx, q.ring, []driver.Query{{Entity: q.entity, After: int64(after), Limit: driver.MaxPage, Snapshot: snapshot}})
 	if err != nil {
-		return store.History{}, err
+		return driver.History{}, err
 	}
 	return pages[0], nil
 }
@@ -113,17 +114,17 @@ func (q *queue) commit(ctx context.Context, items []item, acked []window.Range) 
 	if err != nil {
 		return err
 	}
-	w := store.Write{Tenure: q.owner, Entity: q.entity, After: int64(q.head), Prune: int64(prefix(acked))}
+	w := driver.Write{Ownership: q.owner, Entity: q.entity, After: int64(q.head), Prune: int64(prefix(acked))}
 	for _, it := range items {
 		w.Events, q.head = append(w.Events, record(it.seq, "message", it.data)), it.seq
 	}
-	w.Snapshot = &store.Snapshot{Record: record(q.head, "acknowledged", data)}
+	w.Snapshot = &driver.Snapshot{Record: record(q.head, "acknowledged", data)}
 	q.batch++
 	for backoff := nextBackoff(0); ; backoff = nextBackoff(backoff) {
 		attempt, cancel := context.WithTimeout(ctx, storeTimeout)
-		err := q.db.Commit(attempt, store.Batch{Writer: q.writer, Number: q.batch, Writes: []store.Write{w}})
+		err := q.db.Commit(attempt, driver.Batch{Writer: q.writer, Number: q.batch, Writes: []driver.Write{w}})
 		cancel()
-		if err == nil || store.Refused(err) || !wake.Sleep(ctx, backoff) {
+		if err == nil || driver.Refused(err) || !wake.Sleep(ctx, backoff) {
 			return err
 		}
 		q.warnings.Warn("flow commit failed; retrying", "commit", slog.String("stream", q.entity), slog.Any("error", err))
@@ -138,10 +139,10 @@ func prefix(acked []window.Range) uint64 {
 	return acked[0].Hi
 }
 
-func record(seq uint64, name string, data []byte) store.Record {
-	return store.Record{Seq: int64(seq), Name: name, Data: data, Checksum: crc32.ChecksumIEEE(data)}
+func record(seq uint64, name string, data []byte) driver.Record {
+	return driver.Record{Seq: int64(seq), Name: name, Data: data, Checksum: crc32.ChecksumIEEE(data)}
 }
 
-func intact(r store.Record, seq uint64) bool {
+func intact(r driver.Record, seq uint64) bool {
 	return uint64(r.Seq) == seq && r.Checksum == crc32.ChecksumIEEE(r.Data)
 }

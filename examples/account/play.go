@@ -12,7 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -101,8 +101,8 @@ func (s *story) payAndCrash(ctx context.Context) error {
 	fmt.Fprintf(s.out, "A payment of 250 enters at node-%d, takes one hop to node-%d and is persisted: balance %d.\n", entry, host, balance)
 
 	s.nodes[host].Kill()
-	stored, err := s.db.Load(ctx, store.Ring{Cluster: "account", Type: "account"},
-		[]store.Query{{Entity: storyAccount, Snapshot: true, Limit: store.MaxPage}})
+	stored, err := s.db.Load(ctx, driver.TypeID{Cluster: "account", Type: "account"},
+		[]driver.Query{{Entity: storyAccount, Snapshot: true, Limit: driver.MaxPage}})
 	if err != nil {
 		return err
 	}

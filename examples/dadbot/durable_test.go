@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/examples/dadbot/dad"
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestEveryMessageIsInOneJokeUnderFaults(t *testing.T) {
@@ -77,7 +77,7 @@ func waitForEmptyInbox(t *testing.T, c *faulttest.Cluster, database string) {
 	}
 	defer db.Close()
 	c.Eventually(func() error {
-		left, err := db.Pending(t.Context(), "dadbot", store.Position{}, math.MaxInt64, 10)
+		left, err := db.Pending(t.Context(), "dadbot", driver.Position{}, math.MaxInt64, 10)
 		if len(left) > 0 {
 			return fmt.Errorf("still pending: %v", left)
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/topic"
 	"github.com/troupe-go/troupe/troupetest"
@@ -77,14 +78,14 @@ type cluster struct {
 // A drillStore has the faults of a shared database. It rejects the writes of entity "locked".
 type drillStore struct {
 	*storetest.Faulty
-	store.Witness
+	driver.Witness
 	restored    atomic.Bool
-	oldest      atomic.Pointer[store.OldTransaction]
+	oldest      atomic.Pointer[driver.OldTransaction]
 	oldestFails atomic.Bool
 }
 
-func (s *drillStore) Commit(ctx context.Context, b store.Batch) error {
-	if slices.ContainsFunc(b.Writes, func(w store.Write) bool { return w.Entity == "locked" }) {
+func (s *drillStore) Commit(ctx context.Context, b driver.Batch) error {
+	if slices.ContainsFunc(b.Writes, func(w driver.Write) bool { return w.Entity == "locked" }) {
 		return fmt.Errorf("%w: lock timeout", store.ErrUnknown)
 	}
 	return s.Faulty.Commit(ctx, b)
@@ -97,11 +98,11 @@ func (s *drillStore) LastBatch(ctx context.Context, writer string) (int64, error
 	return s.Witness.LastBatch(ctx, writer)
 }
 
-func (s *drillStore) OldestTransaction(context.Context) (store.OldTransaction, error) {
+func (s *drillStore) OldestTransaction(context.Context) (driver.OldTransaction, error) {
 	if s.oldestFails.Load() {
-		return store.OldTransaction{}, context.DeadlineExceeded
+		return driver.OldTransaction{}, context.DeadlineExceeded
 	}
-	return *cmp.Or(s.oldest.Load(), &store.OldTransaction{}), nil
+	return *cmp.Or(s.oldest.Load(), &driver.OldTransaction{}), nil
 }
 
 func newCluster(t *testing.T, size int) cluster {
@@ -203,7 +204,7 @@ func TestValues(t *testing.T) {
 func TestSharedDatabaseFaultsAreNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump", Began: time.Now()})
+		c.db.oldest.Store(&driver.OldTransaction{Name: "pg_dump", Began: time.Now()})
 		_ = run.Tell(t.Context(), c.App(0).jobs, "locked", 0)
 		time.Sleep(40 * time.Second)
 		text := c.App(0).scrape(t) + c.Node(0).Why().String()
@@ -295,7 +296,7 @@ func TestDrillsFireTheirAlerts(t *testing.T) {
 			}
 		},
 		"TroupeOldTransaction": func(_ *testing.T, c cluster) {
-			c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump", Began: time.Now().Add(-time.Hour)})
+			c.db.oldest.Store(&driver.OldTransaction{Name: "pg_dump", Began: time.Now().Add(-time.Hour)})
 		},
 	}
 	tests := []object{expect("TroupeProjectionLagging TroupeNodeWaiting TroupeTasksFailing", "6m", []object{
@@ -420,7 +421,7 @@ func BenchmarkScrape(b *testing.B) {
 func TestAFailedQueryDoesNotResetTheAgeOfAnOldTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
-		c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump"})
+		c.db.oldest.Store(&driver.OldTransaction{Name: "pg_dump"})
 		for _, fails := range []bool{false, true, false} {
 			c.db.oldestFails.Store(fails)
 			time.Sleep(time.Minute)

@@ -4,11 +4,11 @@ import (
 	"context"
 	"strings"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-// Abandon implements [store.Journal]. Each entity recognizes a repeated write by itself.
-func (journal) Abandon(_ context.Context, b store.Batch) (applied bool, err error) {
+// Abandon implements [driver.Journal]. Each entity recognizes a repeated write by itself.
+func (journal) Abandon(_ context.Context, b driver.Batch) (applied bool, err error) {
 	return false, b.Check()
 }
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -115,8 +115,8 @@ func (a *agedKeyspace) passMessages(n int) {
 		all.Go(func() {
 			id := fmt.Sprint(i)
 			for range n / entities / page {
-				a.send(slices.Repeat([]store.Message{text(id, "m")}, page)...)
-				w := a.mail(id, store.Mail{Acks: acks(a.receive(id))})
+				a.send(slices.Repeat([]driver.Message{text(id, "m")}, page)...)
+				w := a.mail(id, driver.Mail{Acks: acks(a.receive(id))})
 				if i == 0 {
 					w.After = a.commands
 				}
@@ -161,7 +161,7 @@ func (a *agedKeyspace) expireRuns(round, n int) {
 // BenchmarkBusyRecipient compares an entity's own commits with and without two processes that keep sending to it.
 func BenchmarkBusyRecipient(b *testing.B) {
 	k := keyspace("cassandra://" + servertest.CassandraOptions{Production: true}.Start(b).Address + "/test?replication=1")
-	f, senders := newFixture(b, k.open(b)), []store.Inbox{k.open(b), k.open(b)}
+	f, senders := newFixture(b, k.open(b)), []driver.Inbox{k.open(b), k.open(b)}
 	var commits [2]float64
 	for round := range 22 {
 		id, end := fmt.Sprint(round), time.Now().Add(3*time.Second)

@@ -8,7 +8,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // These numbers are part of the stored format.
@@ -96,7 +96,7 @@ func (a archive) insert(part string, bucket int64, r row) statement {
 func (a archive) deleteID(ctx context.Context, commits int64) error {
 	db := a.of.db
 	return unknown(db.session.Query(`DELETE FROM `+db.archive[resultPart].inBucket()+` AND key = ? AND seq <= ?`,
-		a.args(resultPart, resultBucket(store.IDResult), store.IDResult, commits)...).WithTimestamp(afterAllClocks).ExecContext(ctx))
+		a.args(resultPart, resultBucket(driver.IDResult), driver.IDResult, commits)...).WithTimestamp(afterAllClocks).ExecContext(ctx))
 }
 
 func (a archive) copyPart(ctx context.Context, part string, lastEvent int64) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/dsn"
 )
 
@@ -51,8 +52,8 @@ type perEntity = batch.PerEntity
 
 var _ interface {
 	store.Store
-	store.Confirmer
-	store.BacklogCounter
+	driver.Confirmer
+	driver.BacklogCounter
 } = (*Store)(nil)
 
 // Open connects and creates the tables if they are missing. Let one process do that first:

@@ -7,7 +7,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // claimLife is how long the claim of an entity that has stored nothing lasts. It only has to refuse the requests
@@ -15,7 +15,7 @@ import (
 const claimLife = 24 * time.Hour
 
 // claim reads the header and raises its epoch, if that is lower.
-func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityHeader], error) {
+func (s stream) claim(ctx context.Context, epoch driver.Epoch) (versioned[entityHeader], error) {
 	for attempt := 0; ; attempt++ {
 		v, ttl, err := s.readHeader(ctx)
 		if err == nil && v.header.isPrepared() {
@@ -24,7 +24,7 @@ func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityH
 			}
 			continue
 		}
-		if err != nil || epoch == (store.Epoch{}) {
+		if err != nil || epoch == (driver.Epoch{}) {
 			return v, err
 		}
 		applied := epoch.Compare(v.header.Epoch) <= 0
@@ -45,7 +45,7 @@ func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityH
 
 // claimNew claims an entity only if it has no header. Such an entity has no events, results or mail either, so the
 // claim replaces all reads of a load.
-func (s *entities) claimNew(ctx context.Context, p partition, epoch store.Epoch) (applied bool, err error) {
+func (s *entities) claimNew(ctx context.Context, p partition, epoch driver.Epoch) (applied bool, err error) {
 	v := versioned[entityHeader]{header: entityHeader{Epoch: epoch}}
 	applied, err = s.stream(p).writeClaim(ctx, &v, 0)
 	if !applied || err != nil {

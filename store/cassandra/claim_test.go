@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const ofEntity = ` WHERE kind = 'entity' AND cluster = ? AND type = 't' AND id = ?`
@@ -53,7 +54,7 @@ func (k keyspace) expiredClaim(t *testing.T) {
 	f, former := newFixture(t, k.open(t)), k.open(t)
 	old := f.owner
 	for _, id := range []string{"claimed again", "missing"} {
-		must(former.Load(t.Context(), f.ring, []store.Query{{Entity: id, Limit: 1, Epoch: old.Epoch}}))
+		must(former.Load(t.Context(), f.ring, []driver.Query{{Entity: id, Limit: 1, Epoch: old.Epoch}}))
 		must(0, f.db.Session().Query(`DELETE version, header, mail FROM $keyspace.troupe_records`+ofEntity+` IF version > 0`, f.ring.Cluster, id).Exec())
 	}
 	f.takeOver()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -333,7 +333,7 @@ func (c *classCollector) erase(ctx context.Context, t task) error {
 			others = append(others, laneSource{lane: l})
 		}
 	}
-	err := c.hints.scanLanes(ctx, others, dueBefore(endOfTime), store.MaxPage, func(found []hint) (bool, error) {
+	err := c.hints.scanLanes(ctx, others, dueBefore(endOfTime), driver.MaxPage, func(found []hint) (bool, error) {
 		c.hints.remove(ctx, keysOf(found)...)
 		return true, nil
 	})

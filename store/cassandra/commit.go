@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A commit applies one write to its entity. That takes one transaction, unless the partition needs
@@ -14,7 +15,7 @@ type commit struct {
 	entities       *entities
 	relay          *relay
 	settler        *settler
-	write          *store.Write
+	write          *driver.Write
 	writer, digest string
 	preparation    preparation // if set, the write is only prepared
 
@@ -44,7 +45,7 @@ func (c *commit) run(ctx context.Context, p partition) error {
 		e, err = c.step(ctx, e)
 	}
 	c.entities.endReservation(ctx, e)
-	if err == nil || store.Refused(err) {
+	if err == nil || driver.Refused(err) {
 		c.settleEntries(ctx, p)
 	}
 	if err != nil {
@@ -101,7 +102,7 @@ func (c *commit) step(ctx context.Context, e entity) (entity, error) {
 // ones as published too.
 func (c *commit) catchUp(ctx context.Context, e entity) (_ entity, err error) {
 	if c.preparation.ID != 0 {
-		return c.relay.catchUp(ctx, e, c.write.Tenure.Shard.ID)
+		return c.relay.catchUp(ctx, e, c.write.Ownership.Shard.ID)
 	}
 	c.feedsOff, err = c.relay.modes.isOff(ctx, e.ring)
 	if err != nil {
@@ -118,7 +119,7 @@ func (c *commit) catchUp(ctx context.Context, e entity) (_ entity, err error) {
 		c.unrelayed = e.mail.Outbox
 		return e, nil
 	}
-	return c.relay.catchUp(ctx, e, c.write.Tenure.Shard.ID)
+	return c.relay.catchUp(ctx, e, c.write.Ownership.Shard.ID)
 }
 
 // repeated reports whether the write was its writer's last. One with only mail is admitted again.
@@ -173,7 +174,7 @@ func (c *commit) removeHandled(ctx context.Context, p partition) {
 // confirm claims the entity for its shard's owner, and returns the refusal if e is still current.
 func (c *commit) confirm(ctx context.Context, e entity, refusal error) (entity, error) {
 	var shard shardHeader
-	if _, err := shardPartition(e.db, c.write.Tenure.Shard).read(ctx, &shard); err != nil {
+	if _, err := shardPartition(e.db, c.write.Ownership.Shard).read(ctx, &shard); err != nil {
 		return e, err
 	}
 	now, err := c.entities.read(ctx, e.partition, e.db.serial)
@@ -252,7 +253,7 @@ func (c *commit) plan(ctx context.Context, e *entity) (t *txn, outbox []outboxRo
 	if c.feedsOff {
 		published = nil // a feed that has earlier events must still learn which are pruned
 	}
-	outbox = outboxRows(messages, t.publish(c.write.Tenure.Shard.ID, published))
+	outbox = outboxRows(messages, t.publish(c.write.Ownership.Shard.ID, published))
 	t.openOutbox(outbox)
 	t.mail.Outbox.First = cmp.Or(c.unrelayed.First, t.mail.Outbox.First)
 	pieces = piecesOf(c.write.Events, t.header.Pruned, outbox)
@@ -319,7 +320,7 @@ func (c *commit) refuseKey(ctx context.Context, e entity) (entity, error) {
 func (c *commit) noteEntries(t *txn) {
 	id := commitID{t.partition, c.digest}
 	all := append(t.changedEntries(), c.entities.uncertainEntries.get(id)...)
-	if n := min(len(all), store.MaxPage); n > 0 {
+	if n := min(len(all), driver.MaxPage); n > 0 {
 		c.entities.uncertainEntries.putWeighted(id, all[:n], n)
 	}
 }
@@ -333,9 +334,9 @@ func (c *commit) settleEntries(ctx context.Context, p partition) {
 }
 
 // readMail reads the entries that the write acknowledges, and returns the messages that become due again.
-func (c *commit) readMail(ctx context.Context, e *entity) (map[store.Position]*messageRow, error) {
+func (c *commit) readMail(ctx context.Context, e *entity) (map[driver.Position]*messageRow, error) {
 	var upTo [queueKinds]string
-	var again []store.Position
+	var again []driver.Position
 	for _, a := range c.write.Mail.Acks {
 		kind := queueOf(a.Position)
 		upTo[kind] = max(upTo[kind], rowKey(a.Position))
@@ -348,10 +349,10 @@ func (c *commit) readMail(ctx context.Context, e *entity) (map[store.Position]*m
 			return nil, err
 		}
 	}
-	rows, err := mapAll(again, func(p store.Position) (*messageRow, error) {
+	rows, err := mapAll(again, func(p driver.Position) (*messageRow, error) {
 		return c.entities.message(ctx, e.partition, queueOf(p), p, e.db.quorum)
 	})
-	repeating := map[store.Position]*messageRow{}
+	repeating := map[driver.Position]*messageRow{}
 	for i, p := range again {
 		repeating[p] = rows[i]
 	}
@@ -360,7 +361,7 @@ func (c *commit) readMail(ctx context.Context, e *entity) (map[store.Position]*m
 
 // applyMail changes the entity's own queues, and returns the messages for its outbox. Immediate messages
 // to itself are among those, so that a commit never competes with senders.
-func applyMail(t *txn, mail *store.Mail, repeating map[store.Position]*messageRow) (outgoing []message, refusal error) {
+func applyMail(t *txn, mail *driver.Mail, repeating map[driver.Position]*messageRow) (outgoing []message, refusal error) {
 	for _, a := range mail.Acks {
 		existed, m := t.drop(queueOf(a.Position), a.Position), repeating[a.Position]
 		if !existed || a.Next != 0 && m == nil {
@@ -382,7 +383,7 @@ func applyMail(t *txn, mail *store.Mail, repeating map[store.Position]*messageRo
 }
 
 // applyJournal applies the rest of a write, except for the rows of its events.
-func applyJournal(t *txn, w *store.Write, writer, digest string) {
+func applyJournal(t *txn, w *driver.Write, writer, digest string) {
 	h, rest := &t.header, *w
 	rest.Events = nil
 	h.Commits = cmp.Or(h.Commits, t.now.UnixMicro()) // numbers results above those that a purge has deleted
@@ -400,6 +401,6 @@ func applyJournal(t *txn, w *store.Write, writer, digest string) {
 	t.list()
 }
 
-func onlyCancels(m *store.Mail) bool {
+func onlyCancels(m *driver.Mail) bool {
 	return len(m.Cancels) > 0 && len(m.Acks)+len(m.Outbox)+len(m.Recalls) == 0
 }

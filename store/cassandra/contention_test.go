@@ -16,7 +16,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // repeat calls step with 0, 1 and so on, without a pause. stop returns the number of calls.
@@ -54,11 +54,11 @@ func (f *fixture) finishes(what string, request func(context.Context) error) {
 	}
 }
 
-func (f *fixture) state(id string, after int64) store.Write {
-	return store.Write{Tenure: f.owner, Entity: id, After: after, Snapshot: &store.Snapshot{Record: store.Record{Seq: after + 1, Name: "s"}}}
+func (f *fixture) state(id string, after int64) driver.Write {
+	return driver.Write{Ownership: f.owner, Entity: id, After: after, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: after + 1, Name: "s"}}}
 }
 
-func delayed(to, data string, due int64) store.Message {
+func delayed(to, data string, due int64) driver.Message {
 	m := text(to, data)
 	m.Due = due
 	return m
@@ -167,7 +167,7 @@ func (k keyspace) indexBesideABusyEntity(t *testing.T) {
 	must(f.db.Index(t.Context()))
 	f.equal("keys", f.keys(), "[contended growing]")
 	published := map[string]int64{}
-	for _, e := range must(f.db.ReadEvents(t.Context(), f.ring, []store.Offset{{Shard: "singleton"}}, store.MaxPage))[0] {
+	for _, e := range must(f.db.ReadEvents(t.Context(), f.ring, []driver.Offset{{Shard: "singleton"}}, driver.MaxPage))[0] {
 		published[e.Entity]++
 		f.equal("event of "+e.Entity, e.Seq, published[e.Entity])
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // conversion has a keyspace of the basic mode, whose first conversion ends before it has indexed anything.
@@ -32,5 +33,5 @@ func (k keyspace) conversion(t *testing.T) {
 
 	f.db = own.open(t)
 	f.equal("keys", f.keys(), "[a b]")
-	f.equal("published events", len(must(f.db.ReadEvents(ctx, f.ring, []store.Offset{{Shard: "singleton"}}, 10))[0]), 3)
+	f.equal("published events", len(must(f.db.ReadEvents(ctx, f.ring, []driver.Offset{{Shard: "singleton"}}, 10))[0]), 3)
 }

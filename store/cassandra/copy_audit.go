@@ -14,7 +14,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -37,7 +37,7 @@ type auditedTable struct {
 	name    string
 	columns []string // the statement's first arguments
 	written digests
-	largest []int // the sizes of its largest rows, at most store.MaxPage, in ascending order
+	largest []int // the sizes of its largest rows, at most driver.MaxPage, in ascending order
 }
 
 // digests keep the results apart, since those may expire during a long copy.
@@ -63,7 +63,7 @@ func (a *audit) note(s statement, size int) {
 }
 
 func (t *auditedTable) noteSize(size int) {
-	if len(t.largest) == store.MaxPage {
+	if len(t.largest) == driver.MaxPage {
 		if size <= t.largest[0] {
 			return
 		}
@@ -149,7 +149,7 @@ func (t *auditedTable) pageRows() int {
 			return len(t.largest) - 1 - i
 		}
 	}
-	return store.MaxPage
+	return driver.MaxPage
 }
 
 func (t *auditedTable) readPage(ctx context.Context, db *database, state []byte) (page [][]any, next []byte, _ error) {

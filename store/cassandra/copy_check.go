@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -46,7 +46,7 @@ func (c rowCheck) check(f storecopy.Fields) error {
 }
 
 func (c rowCheck) problem(f storecopy.Fields) string {
-	if f.Name == "projections" && !hasFeed(f.Text("type")) && f.Text("mode") != string(store.ProjectionRetired) {
+	if f.Name == "projections" && !hasFeed(f.Text("type")) && f.Text("mode") != string(driver.ProjectionRetired) {
 		return fmt.Sprintf(`projection %q reads type %q, whose name begins with "workflow."; retire it first`, f.Text("name"), f.Text("type"))
 	}
 	bytes := 0

@@ -11,7 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // copiedResultGrace is how much longer a copied result is stored than in the source. A message that has waited for
@@ -69,7 +69,7 @@ type copiedEntity struct {
 
 func (c *converter) newEntity(of storecopy.Entity) *copiedEntity {
 	e := &copiedEntity{from: c, out: c.out, now: time.Now()}
-	e.partition = partition{c.db, "entity", store.Ring{Cluster: of.Cluster, Type: of.Type}, of.Key}
+	e.partition = partition{c.db, "entity", driver.TypeID{Cluster: of.Cluster, Type: of.Type}, of.Key}
 	e.version, e.header.Commits = nextVersion(0, e.now), e.now.UnixMicro()
 	return e
 }
@@ -138,14 +138,14 @@ func (e *copiedEntity) indexEntry(f storecopy.Fields) {
 	e.index.Keys = append(e.index.Keys, k)
 	e.writeHint(e.entryHint(e.index, k))
 	if e.index.Unique { // as if the commit that gave the entity its version had taken the key
-		claim := uniquePartition(e.db, e.ring, store.UniqueKey{Index: name, Key: string(k.Key)})
+		claim := uniquePartition(e.db, e.ring, driver.UniqueKey{Index: name, Key: string(k.Key)})
 		e.out.header(claim, keyClaim{Entity: e.id, Version: e.version - 1})
 	}
 }
 
 func (e *copiedEntity) finishIndex() {
 	if len(e.index.Keys) > 0 {
-		e.record(e.insert(outboxPart, row{Record: store.Record{Data: encode(e.index)}, key: indexPrefix + e.index.index}))
+		e.record(e.insert(outboxPart, row{Record: driver.Record{Data: encode(e.index)}, key: indexPrefix + e.index.index}))
 	}
 }
 
@@ -154,14 +154,14 @@ func (e *copiedEntity) finishIndex() {
 func (e *copiedEntity) result(f storecopy.Fields) {
 	expiry := f.Time("expires").Add(-time.Duration(f.Int("kept_s")) * time.Second)
 	left := min(expiry.Sub(e.now), maxTraceTTL)
-	r := store.Result{Key: f.Text("key"), Data: f.Blob("data"), TTL: max(left, 0) + copiedResultGrace}
+	r := driver.Result{Key: f.Text("key"), Data: f.Blob("data"), TTL: max(left, 0) + copiedResultGrace}
 	commit, storedUntil := e.header.Commits, e.now.Add(r.TTL)
 	if key, isKept := strings.CutPrefix(r.Key, "fpr:"); isKept {
 		// This is the copy of a fingerprint that a SQL store can keep. The original may exist too, and gets the later rows.
 		r.Key = fmt.Sprintf("fingerprint:%x", sha256.Sum256([]byte(marker.KeyPrefix+key)))
 		commit, storedUntil = commit-1, storedUntil.Add(-time.Microsecond)
 	}
-	e.keyedRow(resultPart, row{Record: store.Record{Seq: commit, Data: r.Data}, key: r.Key, ttl: seconds(r.TTL)})
+	e.keyedRow(resultPart, row{Record: driver.Record{Seq: commit, Data: r.Data}, key: r.Key, ttl: seconds(r.TTL)})
 	if trace, needed := traceOf(r, storedUntil, e.now.Add(left)); needed {
 		e.keyedRow(tracePart, trace)
 		e.mail.Trimmed = e.now.UnixMicro()
@@ -222,7 +222,7 @@ func (e *copiedEntity) finish() {
 	}
 	e.finishIndex()
 	for _, events := range e.retained {
-		h := e.hint(e.newRef(prunedClass+e.ring.Type), store.Position{ID: events.Head})
+		h := e.hint(e.newRef(prunedClass+e.ring.Type), driver.Position{ID: events.Head})
 		h.Pruned = events
 		e.writeHint(h)
 	}
@@ -232,7 +232,7 @@ func (e *copiedEntity) finish() {
 	e.describeFeeds()
 	if e.header.head() > 0 {
 		e.mail.Listed = e.newRef(keysClass + e.ring.Type)
-		e.writeHint(e.hint(e.mail.Listed, store.Position{}))
+		e.writeHint(e.hint(e.mail.Listed, driver.Position{}))
 	}
 	var tail, inbox any = gocql.UnsetValue, gocql.UnsetValue
 	if e.tail != 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // tableRules convert the rows that belong to no entity, and put the events into the feeds. A table follows those that
@@ -44,13 +45,13 @@ type converter struct {
 	shards      map[int64]*copiedShard
 	projections map[int64]partition
 
-	terms           map[store.Ring]uint64 // the highest in any table
-	projectionNames map[string][]string   // by cluster
-	clusters        map[string]bool       // those that may have had dead letters
+	terms           map[driver.TypeID]uint64 // the highest in any table
+	projectionNames map[string][]string      // by cluster
+	clusters        map[string]bool          // those that may have had dead letters
 }
 
 type copiedRing struct {
-	store.Ring
+	driver.TypeID
 	token store.Token
 }
 
@@ -66,7 +67,7 @@ func newConverter(db *database, out *bulkWriter) *converter {
 	return &converter{
 		db: db, out: out, gate: openToAll,
 		rings: map[int64]copiedRing{}, shards: map[int64]*copiedShard{}, projections: map[int64]partition{},
-		terms: map[store.Ring]uint64{}, projectionNames: map[string][]string{}, clusters: map[string]bool{},
+		terms: map[driver.TypeID]uint64{}, projectionNames: map[string][]string{}, clusters: map[string]bool{},
 	}
 }
 
@@ -103,22 +104,22 @@ func (c *converter) convertAll(ctx context.Context, m storecopy.Move, counted st
 	return nil
 }
 
-func ringOf(f storecopy.Fields) store.Ring {
-	return store.Ring{Cluster: f.Text("cluster"), Type: f.Text("type")}
+func ringOf(f storecopy.Fields) driver.TypeID {
+	return driver.TypeID{Cluster: f.Text("cluster"), Type: f.Text("type")}
 }
 
-func epochOf(f storecopy.Fields) store.Epoch {
-	return store.Epoch{Term: uint64(f.Int("term")), N: uint64(f.Int("n"))}
+func epochOf(f storecopy.Fields) driver.Epoch {
+	return driver.Epoch{Term: uint64(f.Int("term")), N: uint64(f.Int("n"))}
 }
 
-func recordOf(f storecopy.Fields) store.Record {
-	return store.Record{Seq: f.Int("seq"), Name: f.Text("name"), Data: f.Blob("data"), Checksum: uint32(f.Int("checksum"))}
+func recordOf(f storecopy.Fields) driver.Record {
+	return driver.Record{Seq: f.Int("seq"), Name: f.Text("name"), Data: f.Blob("data"), Checksum: uint32(f.Int("checksum"))}
 }
 
 func (c *converter) cluster(f storecopy.Fields) {
 	c.clusters[f.Text("name")] = true
-	h := clusterHeader{ID: f.Text("id"), Until: f.Time("until"), Generation: store.Generation(f.Int("generation")), Nodes: map[string]registration{}}
-	c.out.header(partition{db: c.db, kind: "cluster", ring: store.Ring{Cluster: f.Text("name")}}, h)
+	h := clusterHeader{ID: f.Text("id"), Until: f.Time("until"), Generation: driver.Generation(f.Int("generation")), Nodes: map[string]registration{}}
+	c.out.header(partition{db: c.db, kind: "cluster", ring: driver.TypeID{Cluster: f.Text("name")}}, h)
 }
 
 func (c *converter) lease(f storecopy.Fields) {
@@ -132,7 +133,7 @@ func (c *converter) lease(f storecopy.Fields) {
 	c.out.header(leases{c.db}.partition(key), leaseHeader{f.Text("owner"), store.Token(f.Int("token")), f.Time("until")})
 }
 
-func (c *converter) noteTerm(r store.Ring, f storecopy.Fields) {
+func (c *converter) noteTerm(r driver.TypeID, f storecopy.Fields) {
 	c.terms[r] = max(c.terms[r], uint64(f.Int("term")))
 }
 
@@ -142,12 +143,12 @@ func (c *converter) ring(f storecopy.Fields) {
 }
 
 // lock keeps only the term. The first ring lease raises that, so every later lock has a higher epoch.
-func (c *converter) lock(f storecopy.Fields) { c.noteTerm(c.rings[f.Int("ring")].Ring, f) }
+func (c *converter) lock(f storecopy.Fields) { c.noteTerm(c.rings[f.Int("ring")].TypeID, f) }
 
 func (c *converter) shard(f storecopy.Fields) {
 	c.shards[f.Int("id")] = &copiedShard{
 		partition: shardPartition(c.db, ringOf(f).Shard(f.Text("shard"))),
-		header:    shardHeader{Fence: store.Fence{Epoch: epochOf(f), Deleted: store.Revision(f.Int("deleted"))}},
+		header:    shardHeader{Fence: driver.Fence{Epoch: epochOf(f), Deleted: store.Revision(f.Int("deleted"))}},
 		feed:      feedHeader{Head: f.Int("position_floor")},
 	}
 	c.noteTerm(ringOf(f), f)
@@ -155,25 +156,25 @@ func (c *converter) shard(f storecopy.Fields) {
 
 func (c *converter) stateEntry(f storecopy.Fields) {
 	s := c.shards[f.Int("shard")]
-	e := store.Entry{Key: f.Text("key"), Value: f.Blob("value"), Revision: store.Revision(f.Int("revision")), Epoch: epochOf(f)}
+	e := driver.Entry{Key: f.Text("key"), Value: f.Blob("value"), Revision: store.Revision(f.Int("revision")), Epoch: epochOf(f)}
 	s.header.Largest = max(s.header.Largest, len(e.Value))
 	c.out.record(s.insertEntry(e))
 }
 
 func (c *converter) projection(f storecopy.Fields) {
-	id := store.ProjectionID{Cluster: f.Text("cluster"), Name: f.Text("name")}
+	id := driver.ProjectionID{Cluster: f.Text("cluster"), Name: f.Text("name")}
 	p := projections{db: c.db}.partition(id)
 	c.projections[f.Int("id")] = p
 	c.projectionNames[id.Cluster] = append(c.projectionNames[id.Cluster], id.Name)
 	c.out.record(p.insert(anchorPart, row{}))
 	c.out.header(p, projectionHeader{
-		Type: f.Text("type"), Workers: int(f.Int("workers")), Mode: store.ProjectionMode(f.Text("mode")),
+		Type: f.Text("type"), Workers: int(f.Int("workers")), Mode: driver.ProjectionMode(f.Text("mode")),
 		Generation: f.Int("generation"), Resetting: f.Bool("resetting"),
 	})
 }
 
 func (c *converter) offset(f storecopy.Fields) {
-	o := store.Offset{Shard: c.shards[f.Int("shard")].id, Position: f.Int("position"), Failure: f.Text("failure")}
+	o := driver.Offset{Shard: c.shards[f.Int("shard")].id, Position: f.Int("position"), Failure: f.Text("failure")}
 	c.out.record(c.projections[f.Int("projection")].insertOffset(o))
 }
 
@@ -198,10 +199,10 @@ func (c *converter) writeCounters(lastLetter int64) {
 		c.out.header(partition{db: c.db, kind: "term", ring: r}, term)
 	}
 	for _, r := range c.rings {
-		c.out.header(ringPartition(c.db, r.Ring), ringHeader{Term: c.terms[r.Ring], Token: r.token})
+		c.out.header(ringPartition(c.db, r.TypeID), ringHeader{Term: c.terms[r.TypeID], Token: r.token})
 	}
 	for cluster := range c.clusters {
-		c.out.header(partition{db: c.db, kind: "dead letters", ring: store.Ring{Cluster: cluster}}, lastLetter)
+		c.out.header(partition{db: c.db, kind: "dead letters", ring: driver.TypeID{Cluster: cluster}}, lastLetter)
 	}
 	for cluster, names := range c.projectionNames {
 		slices.Sort(names)
@@ -222,13 +223,13 @@ func (c *converter) writeShards() {
 
 // cutBeforeSharedFeeds covers the types whose entities go on in the feeds of feeds=TYPE:N. As after resharding, a
 // projection reads all copied events of such a type before any later one, which keeps each entity's events in order.
-func (c *converter) cutBeforeSharedFeeds(ctx context.Context, db store.State) error {
+func (c *converter) cutBeforeSharedFeeds(ctx context.Context, db driver.State) error {
 	const lastGeneration = 999_998 // this cut follows all others, and no later one is written on Cassandra
-	ends, shards := map[store.Ring][]store.Offset{}, map[store.Ring]int{}
+	ends, shards := map[driver.TypeID][]driver.Offset{}, map[driver.TypeID]int{}
 	for _, s := range c.shards {
 		number, err := strconv.Atoi(s.id)
 		if isShared := err == nil && c.db.feedCounts[s.ring.Type] > 0; isShared && s.feed.Head > 0 && hasFeed(s.ring.Type) {
-			ends[s.ring] = append(ends[s.ring], store.Offset{Shard: s.id, Head: s.feed.Head})
+			ends[s.ring] = append(ends[s.ring], driver.Offset{Shard: s.id, Head: s.feed.Head})
 			shards[s.ring] = max(shards[s.ring], number+1, -number)
 		}
 	}

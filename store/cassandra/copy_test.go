@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A migration that adds a table or a column must add it to storecopy.Tables, which TestCopy checks. It then fails here
@@ -64,8 +64,8 @@ func TestAnAuditPageHasAsManyRowsAsFitIfTheLargestComeTogether(t *testing.T) {
 		large []rows
 		want  int
 	}{
-		{nil, store.MaxPage},
-		{[]rows{{3, 7 << 20}}, store.MaxPage},
+		{nil, driver.MaxPage},
+		{[]rows{{3, 7 << 20}}, driver.MaxPage},
 		{[]rows{{5000, 32 << 10}, {1, 1 << 20}}, 1 + 15*32},
 		{[]rows{{5000, 1 << 20}}, 16},
 		{[]rows{{5000, 8 << 20}}, minAuditPage},

@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // deadLetters keeps each dead letter in its recipient's partition, so that one transaction moves it.
@@ -15,8 +16,8 @@ type deadLetters struct {
 	settler  *settler
 }
 
-// RecordFailure implements [store.Inbox].
-func (d deadLetters) RecordFailure(ctx context.Context, cluster string, failed store.Message, isDead bool, next int64) error {
+// RecordFailure implements [driver.Inbox].
+func (d deadLetters) RecordFailure(ctx context.Context, cluster string, failed driver.Message, isDead bool, next int64) error {
 	return d.entities.change(ctx, d.entities.recipient(cluster, failed.Type, failed.Entity), func(t *txn) error {
 		if isDead {
 			return d.giveUp(ctx, t, failed, next)
@@ -31,7 +32,7 @@ func (d deadLetters) RecordFailure(ctx context.Context, cluster string, failed s
 	})
 }
 
-func (d deadLetters) giveUp(ctx context.Context, t *txn, failed store.Message, next int64) error {
+func (d deadLetters) giveUp(ctx context.Context, t *txn, failed driver.Message, next int64) error {
 	m, err := d.entities.take(ctx, t, queueOf(failed.Position), failed.Position)
 	if m == nil {
 		return err
@@ -73,7 +74,7 @@ func (d deadLetters) dropEarlier(ctx context.Context, t *txn, letter message) er
 
 // nextID counts, because operators type these IDs and JavaScript must be able to hold them.
 func (d deadLetters) nextID(ctx context.Context, cluster string) (int64, error) {
-	counter := partition{db: d.entities.db, kind: "dead letters", ring: store.Ring{Cluster: cluster}}
+	counter := partition{db: d.entities.db, kind: "dead letters", ring: driver.TypeID{Cluster: cluster}}
 	release, err := d.settler.relay.turns.take(ctx, counter)
 	if err != nil {
 		return 0, err
@@ -86,16 +87,16 @@ func (d deadLetters) nextID(ctx context.Context, cluster string) (int64, error) 
 	return v.header, err
 }
 
-// DeadLetters implements [store.Inbox].
-func (d deadLetters) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+// DeadLetters implements [driver.Inbox].
+func (d deadLetters) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]driver.Message, error) {
 	return d.settler.messages(ctx, cluster, []string{deadClass}, where(`due = 0 AND id > ?`, after), limit)
 }
 
-// CountDeadLetters implements [store.Inbox]. After a failure, a count may be too high for a while.
+// CountDeadLetters implements [driver.Inbox]. After a failure, a count may be too high for a while.
 func (d deadLetters) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
 	counts := map[string]int{}
 	var seen distinct
-	return counts, d.entities.hints.scan(ctx, cluster, []string{deadClass}, where(`due = 0`), 20*store.MaxPage, func(found []hint) (bool, error) {
+	return counts, d.entities.hints.scan(ctx, cluster, []string{deadClass}, where(`due = 0`), 20*driver.MaxPage, func(found []hint) (bool, error) {
 		for _, h := range seen.filter(d.settler.weed(ctx, found)) {
 			counts[h.Type]++
 		}
@@ -103,7 +104,7 @@ func (d deadLetters) CountDeadLetters(ctx context.Context, cluster string) (map[
 	})
 }
 
-// RemoveDeadLetter implements [store.Inbox].
+// RemoveDeadLetter implements [driver.Inbox].
 func (d deadLetters) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (existed bool, err error) {
 	found, err := d.settler.messages(ctx, cluster, []string{deadClass}, where(`due = 0 AND id = ?`, id), 1)
 	if err != nil || len(found) == 0 {
@@ -111,18 +112,18 @@ func (d deadLetters) RemoveDeadLetter(ctx context.Context, cluster string, id in
 	}
 	l := found[0]
 	err = d.entities.change(ctx, d.entities.recipient(cluster, l.Type, l.Entity), func(t *txn) error {
-		m, err := d.entities.take(ctx, t, dead, store.Position{ID: id})
+		m, err := d.entities.take(ctx, t, dead, driver.Position{ID: id})
 		existed = m != nil
 		if existed && retry {
-			t.add(newMessage(store.Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data}))
+			t.add(newMessage(driver.Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data}))
 		}
 		return err
 	})
 	return existed && err == nil, err
 }
 
-// EraseDeadLetters implements [store.Inbox].
-func (d deadLetters) EraseDeadLetters(ctx context.Context, r store.Ring, id string) error {
+// EraseDeadLetters implements [driver.Inbox].
+func (d deadLetters) EraseDeadLetters(ctx context.Context, r driver.TypeID, id string) error {
 	p := d.entities.partition(r, store.EntityKey(id))
 	e, err := d.entities.read(ctx, p, p.db.quorum) // spares most entities the serial read
 	for more := e.count(dead) > 0; more && err == nil; {
@@ -131,8 +132,8 @@ func (d deadLetters) EraseDeadLetters(ctx context.Context, r store.Ring, id stri
 				return err
 			}
 			letters := t.queues[dead].entries
-			more = len(letters) > store.MaxPage
-			for _, letter := range letters[:min(len(letters), store.MaxPage)] {
+			more = len(letters) > driver.MaxPage
+			for _, letter := range letters[:min(len(letters), driver.MaxPage)] {
 				t.drop(dead, letter.position())
 			}
 			return nil
@@ -141,11 +142,11 @@ func (d deadLetters) EraseDeadLetters(ctx context.Context, r store.Ring, id stri
 	return err
 }
 
-// RetryReminder implements [store.Inbox].
-func (d deadLetters) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
+// RetryReminder implements [driver.Inbox].
+func (d deadLetters) RetryReminder(ctx context.Context, cluster string, letter int64, m driver.Message, due int64) (found bool, err error) {
 	errGone := errors.New("the reminder or its dead letter is gone")
 	err = d.entities.change(ctx, d.entities.recipient(cluster, m.Type, m.Entity), func(t *txn) error {
-		if l, err := d.entities.take(ctx, t, dead, store.Position{ID: letter}); l == nil {
+		if l, err := d.entities.take(ctx, t, dead, driver.Position{ID: letter}); l == nil {
 			return cmp.Or(err, errGone)
 		}
 		reminder, err := d.entities.take(ctx, t, timed, m.Position)

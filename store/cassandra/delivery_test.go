@@ -16,12 +16,13 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A crash is a commit with two recipients and an event, whose node has stopped after some of its writes.
 type crash struct {
 	*fixture
-	write store.Write
+	write driver.Write
 }
 
 // crashes covers each step of a commit with each way in which another node finds it.
@@ -37,7 +38,7 @@ func (k keyspace) crashes(t *testing.T) {
 	recoveries := map[string]func(crash){
 		"recovery": func(c crash) { c.takeOver(); c.load("sender", 0) },
 		"result": func(c crash) {
-			must(c.db.Results(c.Context(), c.ring, []store.CommandID{{Entity: "sender", Key: "k"}}))
+			must(c.db.Results(c.Context(), c.ring, []driver.CommandID{{Entity: "sender", Key: "k"}}))
 		},
 		"repetition": func(c crash) { c.commit(c.write) },
 		"scan": func(c crash) {
@@ -52,7 +53,7 @@ func (k keyspace) crashes(t *testing.T) {
 		for n, complete := int64(0), false; !complete; n++ {
 			f := newFixture(t, survivor)
 			w := write(f.owner, "sender", 0, 1)
-			w.Mail, w.Results = outbox(text("left", "sent"), text("right", "sent")), []store.Result{{Key: "k", TTL: time.Hour}}
+			w.Mail, w.Results = outbox(text("left", "sent"), text("right", "sent")), []driver.Result{{Key: "k", TTL: time.Hour}}
 			f.load("sender", 0)
 			steps.Store(n)
 			err := dying.Commit(t.Context(), batch("w", 1, w))
@@ -99,7 +100,7 @@ func (k keyspace) lateRelay(t *testing.T) {
 	})
 	f.load("sender", 0)
 	f.equal("relayed by a recovery", f.inbox("left"), "once")
-	f.commit(f.mail("left", store.Mail{Acks: acks(f.receive("left"))}))
+	f.commit(f.mail("left", driver.Mail{Acks: acks(f.receive("left"))}))
 	f.send(text("left", "1"))
 	f.send(text("left", "2"))
 	f.equal("commit", resume(), nil)
@@ -110,7 +111,7 @@ func (k keyspace) lateSender(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	resume := k.pause(t, "left", func(db *cassandra.Store) error { return db.Enqueue(t.Context(), f.sends(text("left", "once"))) })
 	f.equal("hints", f.hints("ready", ""), 1)
-	page := must(f.db.Pending(t.Context(), f.ring.Cluster, store.Position{}, 1, 10))
+	page := must(f.db.Pending(t.Context(), f.ring.Cluster, driver.Position{}, 1, 10))
 	f.equal("confirmed", must(f.db.Confirm(t.Context(), f.ring.Cluster, page)), "[]")
 	f.db.FenceEarly()
 	eventually(t, "hints after a scan", 0, f.pending)
@@ -142,7 +143,7 @@ func (k keyspace) repeatedEnqueue(t *testing.T) {
 func (k keyspace) repeatedReplacement(t *testing.T) {
 	const timers = 100
 	f := newFixture(t, k.open(t))
-	var all []store.Message
+	var all []driver.Message
 	for i := range timers {
 		all = append(all, reminder("a", fmt.Sprint(i), int64(1+i)))
 	}
@@ -158,9 +159,9 @@ func (k keyspace) repeatedReplacement(t *testing.T) {
 		return servertest.LoseAnswer
 	})
 	f.load("a", 0)
-	f.commit(f.mail("a", store.Mail{Cancels: []string{"7"}, Outbox: []store.Message{reminder("a", "7", 2*timers)}}))
+	f.commit(f.mail("a", driver.Mail{Cancels: []string{"7"}, Outbox: []driver.Message{reminder("a", "7", 2*timers)}}))
 	f.equal("attempts", attempts.Load(), 3)
-	found := must(f.db.Messages(t.Context(), f.ring.Cluster, store.Position{}, store.MaxPage))
+	found := must(f.db.Messages(t.Context(), f.ring.Cluster, driver.Position{}, driver.MaxPage))
 	f.equal("reminders that a scan finds", len(found), timers)
 }
 
@@ -178,7 +179,7 @@ func (k keyspace) formerOwner(t *testing.T) {
 func (k keyspace) cancelledReminder(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	f.commit(f.mail("a", outbox(reminder("a", "r", 5))))
-	handled := f.mail("a", store.Mail{Acks: acks(f.receive("a"))})
+	handled := f.mail("a", driver.Mail{Acks: acks(f.receive("a"))})
 	f.equal("deleted", must(k.open(t).DeleteReminder(t.Context(), f.ring, "a", "r")), true)
 	f.equal("refused", errors.Is(f.db.Commit(t.Context(), batch("w", 1, handled)), store.ErrNoMessage), true)
 	f.equal("pending", f.pending(), 0)
@@ -201,15 +202,15 @@ func (f *fixture) changeMail(db store.Store, step int64) string {
 	due := func() int64 { return 1 + random.Int64N(2e9) }
 	page := must(db.Receive(ctx, f.ring, []string{"a"}, 1e9))[0]
 	var out bytes.Buffer
-	var mail store.Mail
+	var mail driver.Mail
 	for _, m := range page.Messages {
 		fmt.Fprint(&out, m.Due, string(m.Data), m.Attempts, " ")
 		m.Attempts++
 		switch n := random.IntN(16); {
 		case n < 3:
-			mail.Acks = append(mail.Acks, store.Ack{Position: m.Position})
+			mail.Acks = append(mail.Acks, driver.Ack{Position: m.Position})
 		case n < 5 && m.Reminder != "":
-			mail.Acks = append(mail.Acks, store.Ack{Position: m.Position, Next: m.Due + int64(n%2)*due()})
+			mail.Acks = append(mail.Acks, driver.Ack{Position: m.Position, Next: m.Due + int64(n%2)*due()})
 		case n < 7:
 			must(0, db.RecordFailure(ctx, cluster, m, n == 6, 0))
 		case n == 7 && m.Reminder != "":
@@ -218,7 +219,7 @@ func (f *fixture) changeMail(db store.Store, step int64) string {
 	}
 	if random.IntN(2) == 0 {
 		mail.Cancels = []string{name(), name()}
-		mail.Outbox = []store.Message{reminder("a", mail.Cancels[0], due()), text("a", fmt.Sprint("own", step))}
+		mail.Outbox = []driver.Message{reminder("a", mail.Cancels[0], due()), text("a", fmt.Sprint("own", step))}
 	}
 	sent := text("a", fmt.Sprint("sent", step))
 	sent.Due = random.Int64N(2) * due() / 2
@@ -227,7 +228,7 @@ func (f *fixture) changeMail(db store.Store, step int64) string {
 	if letters := must(db.DeadLetters(ctx, cluster, 0, 5)); len(letters) > 2 {
 		must(db.RemoveDeadLetter(ctx, cluster, letters[random.IntN(3)].ID, random.IntN(2) == 0, 1))
 	}
-	return fmt.Sprint(&out, page.Next, must(db.CountDeadLetters(ctx, cluster)), len(must(db.Pending(ctx, cluster, store.Position{}, math.MaxInt32, 1000))))
+	return fmt.Sprint(&out, page.Next, must(db.CountDeadLetters(ctx, cluster)), len(must(db.Pending(ctx, cluster, driver.Position{}, math.MaxInt32, 1000))))
 }
 
 func (k keyspace) deletionInTheBasicMode(t *testing.T) {
@@ -236,7 +237,7 @@ func (k keyspace) deletionInTheBasicMode(t *testing.T) {
 		delayed := text(id, "delayed")
 		delayed.Due = 2
 		f.commit(f.mail(id, outbox(reminder(id, "old", 1), delayed)))
-		deletion := store.Write{Tenure: f.owner, Entity: id, Snapshot: &store.Snapshot{Record: store.Record{Seq: 1, Name: "(deleted)"}, Origin: 1}}
+		deletion := driver.Write{Ownership: f.owner, Entity: id, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 1, Name: "(deleted)"}, Origin: 1}}
 		f.retry(func(ctx context.Context) error { return f.db.CommitBasic(ctx, deletion) })
 		if id == "written first" {
 			w := f.mail(id, outbox(reminder(id, "new", 3)))

@@ -5,8 +5,9 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"strings"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func encode(v any) []byte {
@@ -25,7 +26,7 @@ func decode(text []byte, v any) error {
 	return unknown(json.Unmarshal(text, v))
 }
 
-// A message is the stored form of a [store.Message]. Fields that may be invalid text are bytes.
+// A message is the stored form of a [driver.Message]. Fields that may be invalid text are bytes.
 type message struct {
 	Due      int64  `json:"due,omitzero"`
 	ID       int64  `json:"id,omitzero"`
@@ -45,16 +46,16 @@ type message struct {
 }
 
 // newMessage leaves out what the store assigns.
-func newMessage(m store.Message) message {
+func newMessage(m driver.Message) message {
 	return message{
 		Due: m.Due, Type: m.Type, Entity: []byte(m.Entity), Sent: m.Sent, Key: []byte(m.Key), ReplyTo: m.ReplyTo,
 		Reminder: m.Reminder, Repeat: m.Repeat, Metadata: []byte(m.Metadata), Data: m.Data,
 	}
 }
 
-func (m message) public() store.Message {
-	return store.Message{
-		Position: store.Position{Due: m.Due, ID: m.ID}, Type: m.Type, Entity: string(m.Entity), Sent: m.Sent, Key: string(m.Key),
+func (m message) public() driver.Message {
+	return driver.Message{
+		Position: driver.Position{Due: m.Due, ID: m.ID}, Type: m.Type, Entity: string(m.Entity), Sent: m.Sent, Key: string(m.Key),
 		ReplyTo: m.ReplyTo, Reminder: m.Reminder, Repeat: m.Repeat, Metadata: string(m.Metadata), Data: m.Data,
 		Attempts: m.Attempts, Error: string(m.Error),
 	}
@@ -65,7 +66,7 @@ func (m message) size() int {
 	return 100 + len(m.Type) + len(m.Entity) + len(m.Key) + len(m.ReplyTo) + len(m.Reminder) + len(m.Repeat) + len(m.Metadata) + len(m.Data)
 }
 
-// An event is the stored form of a [store.ShardEvent], without its position.
+// An event is the stored form of a [driver.ShardEvent], without its position.
 type event struct {
 	Entity   string `json:"entity"`
 	Seq      int64  `json:"seq"`
@@ -77,7 +78,7 @@ type event struct {
 
 func (e event) size() int { return 100 + len(e.Entity) + len(e.Name) + len(e.Data) }
 
-func recordSize(r store.Record) int { return 100 + len(r.Name) + len(r.Data) }
+func recordSize(r driver.Record) int { return 100 + len(r.Name) + len(r.Data) }
 
 // shortHash identifies a list of strings and numbers.
 func shortHash(values ...any) string {
@@ -85,14 +86,22 @@ func shortHash(values ...any) string {
 	return base64.RawStdEncoding.EncodeToString(sum[:15])
 }
 
+// storedSyntax prints a value of package driver that has only numbers. Stored digests depend on that
+// text, which names the package "store".
+type storedSyntax struct{ value any }
+
+func (s storedSyntax) GoString() string {
+	return strings.ReplaceAll(fmt.Sprintf("%#v", s.value), "driver.", "store.")
+}
+
 // fullDigest identifies a write of any size, including its mail.
-func fullDigest(w *store.Write) string {
+func fullDigest(w *driver.Write) string {
 	sum := sha256.New()
 	add := func(data []byte, fields ...any) {
 		fmt.Fprintf(sum, "%d %#v", len(data), fields)
 		sum.Write(data)
 	}
-	add(nil, w.Tenure.Epoch, w.After, w.Prune, len(w.Events), w.Mail.Acks, w.Mail.Cancels)
+	add(nil, storedSyntax{w.Ownership.Epoch}, w.After, w.Prune, len(w.Events), storedSyntax{w.Mail.Acks}, w.Mail.Cancels)
 	for _, e := range w.Events {
 		add(e.Data, e.Seq, e.Name)
 	}

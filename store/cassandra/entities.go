@@ -12,6 +12,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // queuePage bounds the rows of one response, and with them the tombstones between the rows.
@@ -23,7 +24,7 @@ type entities struct {
 	hints *hints
 	cache cache[partition, entity] // a stale entry only makes a condition fail
 
-	lastWasNew cache[store.Ring, bool] // see journal.load
+	lastWasNew cache[driver.TypeID, bool] // see journal.load
 
 	uncertain    cache[commitID, []hintKey]      // what a commit with an unknown outcome makes false
 	reservations cache[entityVersion, time.Time] // when this process first waited for each
@@ -32,12 +33,12 @@ type entities struct {
 	awaitedClaims    cache[entityVersion, time.Time] // like reservations
 }
 
-func (s *entities) partition(r store.Ring, key string) partition {
+func (s *entities) partition(r driver.TypeID, key string) partition {
 	return partition{s.db, "entity", r, key}
 }
 
 func (s *entities) recipient(cluster, typ, id string) partition {
-	return s.partition(store.Ring{Cluster: cluster, Type: typ}, store.EntityKey(id))
+	return s.partition(driver.TypeID{Cluster: cluster, Type: typ}, store.EntityKey(id))
 }
 
 func (s *entities) stream(p partition) stream { return stream{s.partition(p.ring, p.id)} }
@@ -164,7 +165,7 @@ func (s *entities) readMessages(ctx context.Context, e *entity, kind queueKind, 
 }
 
 // message returns nil if there is none at the position.
-func (s *entities) message(ctx context.Context, p partition, kind queueKind, at store.Position, level gocql.Consistency) (*messageRow, error) {
+func (s *entities) message(ctx context.Context, p partition, kind queueKind, at driver.Position, level gocql.Consistency) (*messageRow, error) {
 	return p.messageAt(ctx, kind, rowKey(at), level)
 }
 
@@ -231,7 +232,7 @@ func readEntryRows(ctx context.Context, q *gocql.Query) (all []entry, err error)
 }
 
 // take returns a message, or nil, and drops it in a transaction of change.
-func (s *entities) take(ctx context.Context, t *txn, kind queueKind, at store.Position) (*messageRow, error) {
+func (s *entities) take(ctx context.Context, t *txn, kind queueKind, at driver.Position) (*messageRow, error) {
 	m, err := s.message(ctx, t.partition, kind, at, s.db.quorum)
 	if err != nil || m == nil {
 		return nil, err
@@ -373,7 +374,7 @@ func (s *entities) readWithoutOrphans(ctx context.Context, p partition) (entity,
 		if !t.hasOrphans() {
 			return nil
 		}
-		err := s.cancel(ctx, t, store.AllReminders)
+		err := s.cancel(ctx, t, driver.AllReminders)
 		t.owner, t.mail.Origin = true, t.header.Origin
 		return err
 	})

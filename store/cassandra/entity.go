@@ -3,7 +3,7 @@ package cassandra
 import (
 	"strings"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An entity is what is known of an entity's partition. The partition has two sides, so that a send does
@@ -68,9 +68,9 @@ type span struct {
 	Last  int64 `json:"last"`
 }
 
-func (e *entity) backlog() store.Backlog {
+func (e *entity) backlog() driver.Backlog {
 	added, removed := e.inbox.Added, e.mail.Removed
-	return store.Backlog{Messages: int(added.Messages - removed.Messages), Bytes: int(added.Bytes - removed.Bytes)}
+	return driver.Backlog{Messages: int(added.Messages - removed.Messages), Bytes: int(added.Bytes - removed.Bytes)}
 }
 
 func (e *entity) count(kind queueKind) int {
@@ -103,7 +103,7 @@ func (e *entity) learn(kind queueKind, q queue) {
 	}
 }
 
-func (e *entity) hint(ref hintRef, at store.Position) hint {
+func (e *entity) hint(ref hintRef, at driver.Position) hint {
 	return hint{hintKey{ref, at, e.ring.Cluster, e.id, ""}, hintValue{Type: e.ring.Type}}
 }
 

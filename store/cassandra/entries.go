@@ -11,7 +11,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The key of an index row is indexPrefix and the index's name. The rows are in the outbox's part for the same
@@ -112,7 +112,7 @@ func (p partition) indexRowsAt(ctx context.Context, level gocql.Consistency) (al
 }
 
 func (e *entity) entryHint(r indexRow, k indexKey) hint {
-	h := e.hint(k.Hint, store.Position{})
+	h := e.hint(k.Hint, driver.Position{})
 	h.indexKey, h.Index, h.Unique = string(k.Key), r.index, r.Unique
 	return h
 }
@@ -127,7 +127,7 @@ func (e *entity) entryHints(rows []indexRow) (all []hint) {
 }
 
 // applyEntries applies the entries of a write to the stored rows.
-func (t *txn) applyEntries(stored []indexRow, entries []store.IndexEntries) {
+func (t *txn) applyEntries(stored []indexRow, entries []driver.IndexEntries) {
 	for _, e := range entries {
 		old := indexRow{index: e.Index}
 		if at := slices.IndexFunc(stored, func(r indexRow) bool { return r.index == e.Index }); at >= 0 {
@@ -145,7 +145,7 @@ func (t *txn) applyEntries(stored []indexRow, entries []store.IndexEntries) {
 }
 
 // replaceEntries keeps the hints and claims of the keys that stay.
-func (t *txn) replaceEntries(old indexRow, e store.IndexEntries) {
+func (t *txn) replaceEntries(old indexRow, e driver.IndexEntries) {
 	next := indexRow{index: old.index, Unique: e.Unique, Value: e.Value}
 	for _, key := range e.Keys {
 		if kept := old.find(key); kept != nil && old.Unique == e.Unique {
@@ -156,7 +156,7 @@ func (t *txn) replaceEntries(old indexRow, e store.IndexEntries) {
 		next.Keys = append(next.Keys, added)
 		t.hints = append(t.hints, t.entryHint(next, added))
 		if e.Unique {
-			t.claims = append(t.claims, store.UniqueKey{Index: e.Index, Key: key})
+			t.claims = append(t.claims, driver.UniqueKey{Index: e.Index, Key: key})
 		}
 	}
 	for _, k := range old.Keys {
@@ -186,7 +186,7 @@ func (t *txn) buildEntries() {
 		if len(r.Keys) == 0 {
 			t.changes = append(t.changes, t.remove(`part = 'outbox' AND key = ? AND seq = 0`, key))
 		} else {
-			t.changes = append(t.changes, t.insert(outboxPart, row{Record: store.Record{Data: encode(r)}, key: key}))
+			t.changes = append(t.changes, t.insert(outboxPart, row{Record: driver.Record{Data: encode(r)}, key: key}))
 		}
 	}
 }

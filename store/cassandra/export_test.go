@@ -13,7 +13,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/storage/optional"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Session runs a test's own statements, in which $keyspace stands for the store's keyspace.
@@ -75,7 +75,7 @@ func (s *Store) changeCollector(change func(*collector)) {
 // ExpireFeedHeaders treats every cached header of a feed as old.
 func (s *Store) ExpireFeedHeaders() { s.retention.feeds.headerLife = 0 }
 
-func (s *Store) Reserved(ctx context.Context, r store.Ring, key string) (bool, error) {
+func (s *Store) Reserved(ctx context.Context, r driver.TypeID, key string) (bool, error) {
 	version, err := s.inbox.entities.partition(r, key).read(ctx, new(entityHeader))
 	return isReserved(version), err
 }
@@ -90,18 +90,18 @@ func (s *Store) KeepRetiredLanes() {
 	s.changeCollector(func(c *collector) { c.waits.retired = defaultWaits.retired })
 }
 
-func (s *Store) Claimed(ctx context.Context, r store.Ring, k store.UniqueKey) (bool, error) {
+func (s *Store) Claimed(ctx context.Context, r driver.TypeID, k driver.UniqueKey) (bool, error) {
 	c, err := uniqueKeys{s.inbox.entities, r}.read(ctx, k, s.db.serial)
 	return c.nonce != 0, err
 }
 
-func (s *Store) Expires(ctx context.Context, r store.Ring, key string) bool {
+func (s *Store) Expires(ctx context.Context, r driver.TypeID, key string) bool {
 	_, ttl, _ := s.inbox.entities.stream(s.inbox.entities.partition(r, key)).readHeader(ctx)
 	return ttl > 0
 }
 
 // DeferFeeds subscribes as a node does.
-func (s *Store) DeferFeeds(ctx context.Context, r store.Ring, published func(feed string)) {
+func (s *Store) DeferFeeds(ctx context.Context, r driver.TypeID, published func(feed string)) {
 	s.journal.relay.publisher.Subscribe(r, optional.FeedSubscriber{
 		Lifetime: ctx, Failed: func(string, int, error) {}, Published: published,
 	})
@@ -109,10 +109,10 @@ func (s *Store) DeferFeeds(ctx context.Context, r store.Ring, published func(fee
 
 // CommitBasic stores a write as the basic mode of releases up to 0.12.0 did: without listing its entity, publishing its
 // events or cancelling its reminders. It never moves rows to the archive.
-func (s *Store) CommitBasic(ctx context.Context, w store.Write) error {
-	p := s.inbox.entities.partition(w.Ring(), w.Entity)
+func (s *Store) CommitBasic(ctx context.Context, w driver.Write) error {
+	p := s.inbox.entities.partition(w.TypeID(), w.Entity)
 	_, err := update(ctx, p, func(h *entityHeader) ([]statement, error) {
-		if err := w.Admit(w.Tenure.Epoch, h.head()); err != nil {
+		if err := w.Admit(w.Ownership.Epoch, h.head()); err != nil {
 			return nil, err
 		}
 		return h.apply(p, &w, "basic", strconv.FormatInt(h.Commits, 10)), nil

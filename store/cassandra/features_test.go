@@ -22,7 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -182,13 +182,13 @@ func (w *workload) round(client, n int) {
 }
 
 // explain logs what the nodes wait for, the stored messages, and the unfinished runs.
-func (w *workload) explain(db store.Inbox) {
+func (w *workload) explain(db driver.Inbox) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	for node := range 2 {
 		w.t.Logf("node %d waits for %+v", node, w.cluster.Node(node).Why().Waits)
 	}
-	messages, err := db.Messages(ctx, w.name, store.Position{}, 20)
+	messages, err := db.Messages(ctx, w.name, driver.Position{}, 20)
 	w.t.Logf("messages at %d (error: %v):", time.Now().UnixMicro(), err)
 	for _, m := range messages {
 		w.t.Logf("%s/%s %q due at %d after %d attempts: %s", m.Type, m.Entity, m.Reminder, m.Due, m.Attempts, m.Error)
@@ -246,8 +246,8 @@ func (w *workload) check(k keyspace) {
 		t.Errorf("%d finished runs are listed as open", n)
 	}
 	eventually(t, "messages, replaced reminders and dead letters", "[] []", func() any {
-		due := must(db.Pending(ctx, w.name, store.Position{}, time.Now().Add(time.Hour).UnixMicro(), store.MaxPage))
-		due = slices.DeleteFunc(due, func(m store.Message) bool { return m.Type != "list" })
+		due := must(db.Pending(ctx, w.name, driver.Position{}, time.Now().Add(time.Hour).UnixMicro(), driver.MaxPage))
+		due = slices.DeleteFunc(due, func(m driver.Message) bool { return m.Type != "list" })
 		return fmt.Sprint(must(db.Confirm(ctx, w.name, due)), must(db.DeadLetters(ctx, w.name, 0, 10)))
 	})
 	t.Logf("%d rounds", w.rounds)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -37,7 +37,7 @@ type feedMode struct {
 type feedModes struct {
 	db    *database
 	turns turns
-	known cache[store.Ring, knownMode]
+	known cache[driver.TypeID, knownMode]
 }
 
 type knownMode struct {
@@ -50,7 +50,7 @@ func (k knownMode) isUsable() bool {
 	return !k.readAt.IsZero() && (!k.off || time.Since(k.readAt) < modeLease)
 }
 
-func (db *database) modePartition(r store.Ring) partition {
+func (db *database) modePartition(r driver.TypeID) partition {
 	return partition{db, "feed", r, markerFeed}
 }
 
@@ -64,7 +64,7 @@ func (m *feedModes) wantsOff(typ string) bool {
 
 // isOff reports whether a transaction may leave events unpublished. The caller must already have read the version
 // on which that transaction is conditional; see beginRestore.
-func (m *feedModes) isOff(ctx context.Context, r store.Ring) (bool, error) {
+func (m *feedModes) isOff(ctx context.Context, r driver.TypeID) (bool, error) {
 	if !m.wantsOff(r.Type) {
 		return false, nil
 	}
@@ -98,12 +98,12 @@ func (m *feedModes) isOff(ctx context.Context, r store.Ring) (bool, error) {
 }
 
 // turnOff does nothing for a type with a projection. A retired one counts, because it can be resumed.
-func (m *feedModes) turnOff(ctx context.Context, r store.Ring) error {
+func (m *feedModes) turnOff(ctx context.Context, r driver.TypeID) error {
 	all, err := projections{db: m.db}.registered(ctx, r.Cluster) // release 0.9.0 does not set Projected
-	if err != nil || slices.ContainsFunc(all, func(p store.ProjectionState) bool { return p.Type == r.Type }) {
+	if err != nil || slices.ContainsFunc(all, func(p driver.ProjectionState) bool { return p.Type == r.Type }) {
 		return err
 	}
-	_, err = update(ctx, m.registry(), func(rings *[]store.Ring) ([]statement, error) {
+	_, err = update(ctx, m.registry(), func(rings *[]driver.TypeID) ([]statement, error) {
 		if slices.Contains(*rings, r) {
 			return nil, errUnchanged
 		}
@@ -125,7 +125,7 @@ func (m *feedModes) turnOff(ctx context.Context, r store.Ring) error {
 }
 
 // changeMode stores the edited mode if edit returns true.
-func (db *database) changeMode(ctx context.Context, r store.Ring, edit func(*feedMode) bool) (versioned[feedMode], error) {
+func (db *database) changeMode(ctx context.Context, r driver.TypeID, edit func(*feedMode) bool) (versioned[feedMode], error) {
 	return update(ctx, db.modePartition(r), func(mode *feedMode) ([]statement, error) {
 		if changed := edit(mode); !changed {
 			return nil, errUnchanged
@@ -135,7 +135,7 @@ func (db *database) changeMode(ctx context.Context, r store.Ring, edit func(*fee
 }
 
 // keepFeeds keeps a type's feeds from being turned off, or fails if they are off.
-func (db *database) keepFeeds(ctx context.Context, r store.Ring) error {
+func (db *database) keepFeeds(ctx context.Context, r driver.TypeID) error {
 	v, err := db.changeMode(ctx, r, func(mode *feedMode) bool {
 		isFirst := mode.Off == 0 && !mode.Projected
 		mode.Projected = true
@@ -147,27 +147,27 @@ func (db *database) keepFeeds(ctx context.Context, r store.Ring) error {
 	return err
 }
 
-func feedsOffError(r store.Ring) error {
+func feedsOffError(r driver.TypeID) error {
 	return unsupported(fmt.Sprintf("feed for type %q: remove feeds=%[1]s:0 from all URLs, and then run troupe migrate, or call Store.Index", r.Type))
 }
 
 // restorations are the types whose feeds one call of Index turns on again.
-type restorations map[store.Ring]versioned[feedMode]
+type restorations map[driver.TypeID]versioned[feedMode]
 
 // toRestore returns the types that [feedModes.beginRestore] would select. It changes nothing.
-func (m *feedModes) toRestore(ctx context.Context) ([]store.Ring, error) {
-	var rings []store.Ring
+func (m *feedModes) toRestore(ctx context.Context) ([]driver.TypeID, error) {
+	var rings []driver.TypeID
 	if _, err := m.registry().read(ctx, &rings); err != nil {
 		return nil, err
 	}
-	return filterAll(rings, func(r store.Ring) (bool, error) {
+	return filterAll(rings, func(r driver.TypeID) (bool, error) {
 		var mode feedMode
 		_, err := m.db.modePartition(r).read(ctx, &mode)
 		return m.restores(r, &mode), err
 	})
 }
 
-func (m *feedModes) restores(r store.Ring, mode *feedMode) bool {
+func (m *feedModes) restores(r driver.TypeID, mode *feedMode) bool {
 	return mode.Restoring || mode.Off != 0 && !m.wantsOff(r.Type)
 }
 
@@ -175,7 +175,7 @@ func (m *feedModes) restores(r store.Ring, mode *feedMode) bool {
 // lease on their mode has ended. A transaction that leaves events unpublished is then conditional on a version that
 // already exists. So once Index has changed an entity's version, no such transaction can apply to it.
 func (m *feedModes) beginRestore(ctx context.Context) (restorations, error) {
-	var rings []store.Ring
+	var rings []driver.TypeID
 	if _, err := m.registry().read(ctx, &rings); err != nil {
 		return nil, err
 	}

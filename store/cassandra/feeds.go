@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // feedBucketRows is the size of a partition of troupe_feed and troupe_positions. It is part of the stored
@@ -62,7 +62,7 @@ func insertIntoFeed(feed partition, position int64, e event) plainWrite {
 		feed.ring.Cluster, feed.ring.Type, feed.id, feedBucket(position), position, encode(e))
 }
 
-func insertPosition(db *database, r store.Ring, entity string, seq, position int64) plainWrite {
+func insertPosition(db *database, r driver.TypeID, entity string, seq, position int64) plainWrite {
 	return plain(4, `INSERT INTO `+db.prefix+`positions (cluster, type, id, bucket, seq, position) VALUES (?,?,?,?,?,?) USING TIMESTAMP 1`,
 		r.Cluster, r.Type, entity, feedBucket(seq), seq, position)
 }
@@ -84,7 +84,7 @@ type feedPosition struct {
 	position int64
 }
 
-func (f *feeds) partition(r store.Ring, shard string) partition {
+func (f *feeds) partition(r driver.TypeID, shard string) partition {
 	return partition{f.db, "feed", r, shard}
 }
 
@@ -177,7 +177,7 @@ func (f *feeds) remember(p partition, v versioned[feedHeader]) {
 
 // read returns a page of the events at some positions. It remembers how many at the start were deleted, so
 // that a call that has timed out there gets further the next time.
-func (f *feeds) read(ctx context.Context, p partition, positions span, room pageRoom) ([]store.ShardEvent, error) {
+func (f *feeds) read(ctx context.Context, p partition, positions span, room pageRoom) ([]driver.ShardEvent, error) {
 	var h feedHeader
 	if _, err := p.readAt(ctx, f.db.quorum, &h); err != nil {
 		return nil, err
@@ -220,7 +220,7 @@ func (f *feeds) readBucket(ctx context.Context, p partition, positions span, lar
 
 // lag returns the age of the oldest event after the offsets. Each call reads a few feeds and remembers the
 // others, so with many lagging feeds it takes several calls to find the oldest.
-func (f *feeds) lag(ctx context.Context, r store.Ring, offsets []store.Offset) (lag time.Duration, err error) {
+func (f *feeds) lag(ctx context.Context, r driver.TypeID, offsets []driver.Offset) (lag time.Duration, err error) {
 	const reads = 32
 	var unread []feedPosition
 	for _, o := range offsets {
@@ -247,12 +247,12 @@ func (f *feeds) lag(ctx context.Context, r store.Ring, offsets []store.Offset) (
 }
 
 type feedPage struct {
-	events []store.ShardEvent
+	events []driver.ShardEvent
 	room   pageRoom
 }
 
 func (p *feedPage) add(position int64, e event) {
-	record := store.Record{Seq: e.Seq, Name: e.Name, Data: e.Data, Checksum: e.Checksum}
-	p.events = append(p.events, store.ShardEvent{Record: record, Entity: e.Entity, Position: position, Time: time.UnixMicro(e.Time)})
+	record := driver.Record{Seq: e.Seq, Name: e.Name, Data: e.Data, Checksum: e.Checksum}
+	p.events = append(p.events, driver.ShardEvent{Record: record, Entity: e.Entity, Position: position, Time: time.UnixMicro(e.Time)})
 	p.room.use(len(e.Data))
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -67,14 +68,14 @@ func (c *requestCount) note(values any) {
 }
 
 func (f *fixture) register() error {
-	id := store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
-	return f.db.RegisterProjection(f.Context(), store.Projection{ProjectionID: id, Type: f.ring.Type, Workers: 1})
+	id := driver.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
+	return f.db.RegisterProjection(f.Context(), driver.Projection{ProjectionID: id, Type: f.ring.Type, Workers: 1})
 }
 
 // published returns the sequence numbers of each entity in the feeds. Index chooses the feed "singleton" for a fixture.
 func (f *fixture) published() any {
 	all := map[string][]int64{}
-	for _, page := range must(f.db.ReadEvents(f.Context(), f.ring, []store.Offset{{Shard: "1"}, {Shard: "singleton"}}, store.MaxPage)) {
+	for _, page := range must(f.db.ReadEvents(f.Context(), f.ring, []driver.Offset{{Shard: "1"}, {Shard: "singleton"}}, driver.MaxPage)) {
 		for _, e := range page {
 			all[e.Entity] = append(all[e.Entity], e.Seq)
 		}
@@ -122,7 +123,7 @@ func (k keyspace) feedsOffKeepTimes(t *testing.T) {
 	}
 	must(k.open(t).Index(t.Context()))
 	for position := int64(0); position < int64(len(committed)); {
-		page := must(f.db.ReadEvents(t.Context(), f.ring, []store.Offset{{Shard: "singleton", Position: position}}, store.MaxPage))[0]
+		page := must(f.db.ReadEvents(t.Context(), f.ring, []driver.Offset{{Shard: "singleton", Position: position}}, driver.MaxPage))[0]
 		f.equal("more events", len(page) > 0, true)
 		for _, e := range page {
 			if within := committed[e.Seq-1]; e.Time.Before(within[0]) || e.Time.After(within[1]) {
@@ -165,7 +166,7 @@ func (k keyspace) feedsOffErasure(t *testing.T) {
 	f.commit(write(f.owner, "copied", 2, 1), write(f.owner, "never", 0, 1))
 	f.erase("copied", 3)
 	deletion := write(f.owner, "never", 1, 1) // leaves an unpublished event
-	deletion.Snapshot = &store.Snapshot{Record: store.Record{Seq: 2, Name: "s"}, Origin: 2}
+	deletion.Snapshot = &driver.Snapshot{Record: driver.Record{Seq: 2, Name: "s"}, Origin: 2}
 	f.commit(deletion)
 	_, purged, err := f.db.Purge(t.Context(), f.ring, "", 10, time.Now())
 	f.equal("purged", must(purged, err), 2)
@@ -219,7 +220,7 @@ func (k keyspace) deferredFeeds(t *testing.T) {
 	eventually(t, "the workers were signalled", true, func() any { return signals.Load() > 0 })
 	eventually(t, "hints", 0, func() any { return f.hints("ready", "") })
 	f.equal("published once", must(p.Status(ctx)).Head, 36)
-	f.equal("feeds", len(must(f.db.Offsets(ctx, store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}))), 2)
+	f.equal("feeds", len(must(f.db.Offsets(ctx, driver.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}))), 2)
 }
 
 // feedOutage lasts until the publisher has given up. The entity's next command then waits for the feed, as every command does
@@ -283,7 +284,7 @@ func (k keyspace) deferredCrash(t *testing.T) {
 
 // signalAfterTheAppend reads a feed only when it is signalled, as a worker does between its rare polls.
 func (k keyspace) signalAfterTheAppend(t *testing.T) {
-	db, r := (k + "&feeds=log:1").open(t), store.Ring{Cluster: rand.Text(), Type: "log"}
+	db, r := (k + "&feeds=log:1").open(t), driver.TypeID{Cluster: rand.Text(), Type: "log"}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	client := logCluster(t, r.Cluster, []*cassandra.Store{db}).App(0)
@@ -303,12 +304,12 @@ func (k keyspace) newEntity(t *testing.T) {
 	var count requestCount
 	f, former := newFixture(t, k.openWith(t, count.configure)), k.open(t)
 	old := f.owner
-	rejected := store.Write{Tenure: old, Entity: "rejected", Results: []store.Result{{Key: "key:k", TTL: time.Hour}}}
+	rejected := driver.Write{Ownership: old, Entity: "rejected", Results: []driver.Result{{Key: "key:k", TTL: time.Hour}}}
 	must(0, former.Commit(t.Context(), batch("old", 1, write(old, "stored", 0, 2), rejected)))
 	f.takeOver()
-	afterANewOne := func(id string) store.History {
+	afterANewOne := func(id string) driver.History {
 		f.load(rand.Text(), 0)
-		return must(f.db.Load(t.Context(), f.ring, []store.Query{{Entity: id, Limit: 9, Epoch: f.owner.Epoch, Key: "key:k", ListKeys: 1}}))[0]
+		return must(f.db.Load(t.Context(), f.ring, []driver.Query{{Entity: id, Limit: 9, Epoch: f.owner.Epoch, Key: "key:k", ListKeys: 1}}))[0]
 	}
 	f.equal("result, known to be missing", afterANewOne("counted").Result != nil, true)
 	f.equal("requests", count.Load(), 1)
@@ -323,12 +324,12 @@ func (k keyspace) snapshotAlone(t *testing.T) {
 	f, db := newFixture(t, k.open(t)), k.open(t)
 	f.commit(write(f.owner, "a", 0, 5))
 	for i, size := range []int{10, 20, 8 << 20, 30} {
-		w := store.Write{Tenure: f.owner, Entity: "a", After: 5, Prune: int64(i)}
-		w.Snapshot = &store.Snapshot{Record: store.Record{Seq: 5, Name: fmt.Sprint("s", i), Data: bytes.Repeat([]byte{byte(i)}, size)}}
+		w := driver.Write{Ownership: f.owner, Entity: "a", After: 5, Prune: int64(i)}
+		w.Snapshot = &driver.Snapshot{Record: driver.Record{Seq: 5, Name: fmt.Sprint("s", i), Data: bytes.Repeat([]byte{byte(i)}, size)}}
 		f.retry(func(ctx context.Context) error { return db.Commit(ctx, batch("w", 1, w)) })
 		got := f.load("a", 0)
 		f.equal("snapshot", []any{got.Head, got.Snapshot.Name, bytes.Equal(got.Snapshot.Data, w.Snapshot.Data)}, []any{5, w.Snapshot.Name, true})
-		f.equal("kept events", len(must(db.Load(t.Context(), f.ring, []store.Query{{Entity: "a", Limit: 9}}))[0].Events), 5-i)
+		f.equal("kept events", len(must(db.Load(t.Context(), f.ring, []driver.Query{{Entity: "a", Limit: 9}}))[0].Events), 5-i)
 	}
 }
 

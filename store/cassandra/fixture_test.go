@@ -17,9 +17,11 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var (
@@ -98,20 +100,20 @@ func eventually(t testing.TB, what string, want any, get func() any) {
 type fixture struct {
 	testing.TB
 	db    *cassandra.Store
-	ring  store.Ring
-	owner store.Tenure
+	ring  driver.TypeID
+	owner driver.Ownership
 }
 
 func newFixture(t testing.TB, db *cassandra.Store) *fixture { return newFixtureOf(t, db, "t") }
 
 func newFixtureOf(t testing.TB, db *cassandra.Store, typ string) *fixture {
-	f := &fixture{TB: t, db: db, ring: store.Ring{Cluster: rand.Text(), Type: typ}}
+	f := &fixture{TB: t, db: db, ring: driver.TypeID{Cluster: rand.Text(), Type: typ}}
 	f.takeOver()
 	return f
 }
 
 func (f *fixture) takeOver() {
-	f.owner = store.Tenure{Shard: f.ring.Shard("1"), Epoch: store.Epoch{Term: f.owner.Epoch.Term + 1}}
+	f.owner = driver.Ownership{Shard: f.ring.Shard("1"), Epoch: driver.Epoch{Term: f.owner.Epoch.Term + 1}}
 	f.retry(func(ctx context.Context) error { return f.db.Claim(ctx, f.owner) })
 }
 
@@ -136,59 +138,59 @@ func (f *fixture) retry(request func(context.Context) error) {
 	}
 }
 
-func text(to, data string) store.Message {
-	return store.Message{Type: "t", Entity: to, Sent: time.Now().UnixMicro(), Data: []byte(data)}
+func text(to, data string) driver.Message {
+	return driver.Message{Type: "t", Entity: to, Sent: time.Now().UnixMicro(), Data: []byte(data)}
 }
 
-func reminder(of, name string, due int64) store.Message {
+func reminder(of, name string, due int64) driver.Message {
 	m := text(of, name)
 	m.Reminder, m.Due = name, due
 	return m
 }
 
-func outbox(messages ...store.Message) store.Mail { return store.Mail{Outbox: messages} }
+func outbox(messages ...driver.Message) driver.Mail { return driver.Mail{Outbox: messages} }
 
-func acks(messages []store.Message) (all []store.Ack) {
+func acks(messages []driver.Message) (all []driver.Ack) {
 	for _, m := range messages {
-		all = append(all, store.Ack{Position: m.Position})
+		all = append(all, driver.Ack{Position: m.Position})
 	}
 	return all
 }
 
-func (f *fixture) mail(id string, mail store.Mail) store.Write {
-	return store.Write{Tenure: f.owner, Entity: id, Mail: mail}
+func (f *fixture) mail(id string, mail driver.Mail) driver.Write {
+	return driver.Write{Ownership: f.owner, Entity: id, Mail: mail}
 }
 
-func (f *fixture) commit(writes ...store.Write) {
+func (f *fixture) commit(writes ...driver.Write) {
 	f.Helper()
 	f.retry(func(ctx context.Context) error { return f.db.Commit(ctx, batch("w", 1, writes...)) })
 }
 
-func (f *fixture) sends(messages ...store.Message) store.MessageBatch {
-	return store.MessageBatch{Ring: f.ring, Writer: rand.Text(), Number: 1, Limit: store.Backlog{Messages: 1 << 20, Bytes: 1 << 30}, Messages: messages}
+func (f *fixture) sends(messages ...driver.Message) driver.MessageBatch {
+	return driver.MessageBatch{TypeID: f.ring, Writer: rand.Text(), Number: 1, Limit: driver.Backlog{Messages: 1 << 20, Bytes: 1 << 30}, Messages: messages}
 }
 
-func (f *fixture) send(messages ...store.Message) {
+func (f *fixture) send(messages ...driver.Message) {
 	f.Helper()
 	b := f.sends(messages...)
 	f.retry(func(ctx context.Context) error { return f.db.Enqueue(ctx, b) })
 }
 
-func (f *fixture) load(id string, after int64) store.History {
+func (f *fixture) load(id string, after int64) driver.History {
 	f.Helper()
-	var found []store.History
+	var found []driver.History
 	f.retry(func(ctx context.Context) (err error) {
-		found, err = f.db.Load(ctx, f.ring, []store.Query{{Entity: id, After: after, Limit: store.MaxPage, Snapshot: true, Epoch: f.owner.Epoch}})
+		found, err = f.db.Load(ctx, f.ring, []driver.Query{{Entity: id, After: after, Limit: driver.MaxPage, Snapshot: true, Epoch: f.owner.Epoch}})
 		return err
 	})
 	return found[0]
 }
 
-func (f *fixture) receive(id string) []store.Message {
+func (f *fixture) receive(id string) []driver.Message {
 	f.Helper()
-	var pages []store.MessagePage
+	var pages []driver.MessagePage
 	f.retry(func(ctx context.Context) (err error) {
-		pages, err = f.db.Receive(ctx, store.Ring{Cluster: f.ring.Cluster, Type: "t"}, []string{id}, time.Now().UnixMicro())
+		pages, err = f.db.Receive(ctx, driver.TypeID{Cluster: f.ring.Cluster, Type: "t"}, []string{id}, time.Now().UnixMicro())
 		return err
 	})
 	return pages[0].Messages
@@ -206,18 +208,18 @@ func (f *fixture) inbox(id string) string {
 // pending counts the result of a scan.
 func (f *fixture) pending() any {
 	f.Helper()
-	var page []store.Message
+	var page []driver.Message
 	f.retry(func(ctx context.Context) (err error) {
-		page, err = f.db.Pending(ctx, f.ring.Cluster, store.Position{}, math.MaxInt64, 20_000)
+		page, err = f.db.Pending(ctx, f.ring.Cluster, driver.Position{}, math.MaxInt64, 20_000)
 		return err
 	})
 	return len(page)
 }
 
 // feed returns the events of shard 1.
-func (f *fixture) feed() (all []store.ShardEvent) {
+func (f *fixture) feed() (all []driver.ShardEvent) {
 	for after := int64(0); ; after = all[len(all)-1].Position {
-		page := must(f.db.ReadEvents(f.Context(), f.ring, []store.Offset{{Shard: "1", Position: after}}, store.MaxPage))[0]
+		page := must(f.db.ReadEvents(f.Context(), f.ring, []driver.Offset{{Shard: "1", Position: after}}, driver.MaxPage))[0]
 		if len(page) == 0 {
 			return all
 		}
@@ -227,7 +229,7 @@ func (f *fixture) feed() (all []store.ShardEvent) {
 
 func (f *fixture) keys() (all []string) {
 	for after := ""; ; {
-		ids, next, err := store.ListIDs(f.Context(), f.db, f.ring, after, 100)
+		ids, next, err := paging.ListIDs(f.Context(), f.db, f.ring, after, 100)
 		all, after = append(all, must(ids, err)...), next
 		if next == "" {
 			return all

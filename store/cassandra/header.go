@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The parts of an entity's partition.
@@ -33,14 +33,14 @@ var lastExpiry = time.Unix(math.MaxInt32, 0).Add(-24 * time.Hour)
 // An entityHeader describes an entity's partition. Events above Pruned exist: up to Archived in the
 // archive, and up to Last here.
 type entityHeader struct {
-	Epoch    store.Epoch `json:"epoch"`
-	Commits  int64       `json:"commits,omitzero"`
-	Last     int64       `json:"last,omitzero"`
-	Archived int64       `json:"archived,omitzero"`
-	Pruned   int64       `json:"pruned,omitzero"`
-	Sweep    [2]int64    `json:"sweep,omitzero"` // the first and last pruned event that may still be archived
-	Snapshot int64       `json:"snapshot,omitzero"`
-	Origin   int64       `json:"origin,omitzero"`
+	Epoch    driver.Epoch `json:"epoch"`
+	Commits  int64        `json:"commits,omitzero"`
+	Last     int64        `json:"last,omitzero"`
+	Archived int64        `json:"archived,omitzero"`
+	Pruned   int64        `json:"pruned,omitzero"`
+	Sweep    [2]int64     `json:"sweep,omitzero"` // the first and last pruned event that may still be archived
+	Snapshot int64        `json:"snapshot,omitzero"`
+	Origin   int64        `json:"origin,omitzero"`
 
 	Rows       int  `json:"rows,omitzero"` // written since the last move to the archive
 	Bytes      int  `json:"bytes,omitzero"`
@@ -59,11 +59,11 @@ func (h *entityHeader) head() int64 { return max(h.Last, h.Snapshot) }
 func (h *entityHeader) full() bool { return h.Rows >= archiveRows || h.Bytes >= archiveBytes }
 
 // apply updates the header for an admitted write and returns the changes to the rows.
-func (h *entityHeader) apply(p partition, w *store.Write, writer, digest string) (changes []statement) {
+func (h *entityHeader) apply(p partition, w *driver.Write, writer, digest string) (changes []statement) {
 	if h.Writer != "" && h.Writer != writer {
-		changes = append(changes, p.insert(receiptPart, row{Record: store.Record{Name: h.Digest}, key: h.Writer, ttl: seconds(store.WriterTTL)}))
+		changes = append(changes, p.insert(receiptPart, row{Record: driver.Record{Name: h.Digest}, key: h.Writer, ttl: seconds(driver.WriterTTL)}))
 	}
-	h.Epoch, h.Writer, h.Digest, h.Commits = w.Tenure.Epoch, writer, digest, h.Commits+1
+	h.Epoch, h.Writer, h.Digest, h.Commits = w.Ownership.Epoch, writer, digest, h.Commits+1
 	if w.Prune > h.Pruned {
 		if h.Archived > h.Pruned {
 			h.Sweep = [2]int64{h.Pruned + 1, min(h.Archived, w.Prune)}
@@ -82,11 +82,11 @@ func (h *entityHeader) apply(p partition, w *store.Write, writer, digest string)
 		}
 	}
 	for _, r := range w.Results { // a read chooses among the rows of one key by their commits
-		add(resultPart, row{Record: store.Record{Seq: h.Commits, Data: r.Data}, key: r.Key, ttl: seconds(r.TTL)})
+		add(resultPart, row{Record: driver.Record{Seq: h.Commits, Data: r.Data}, key: r.Key, ttl: seconds(r.TTL)})
 	}
 	if s := w.Snapshot; s != nil {
 		h.Snapshot, h.Origin = s.Seq, s.Origin
-		changes = append(changes, p.insert(snapshotPart, row{Record: store.Record{Name: s.Name, Data: s.Data, Checksum: s.Checksum}}))
+		changes = append(changes, p.insert(snapshotPart, row{Record: driver.Record{Name: s.Name, Data: s.Data, Checksum: s.Checksum}}))
 	}
 	return changes
 }

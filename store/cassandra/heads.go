@@ -4,7 +4,7 @@ import (
 	"context"
 	"hash/crc32"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 // timestamp of its write, so it only rises.
 type heads struct {
 	db   *database
-	ring store.Ring
+	ring driver.TypeID
 }
 
 func (h heads) args(shard string, more ...any) []any {
@@ -50,14 +50,14 @@ func (h heads) read(ctx context.Context, shard string) (head int64, err error) {
 }
 
 // ofFeeds returns an Offset with Shard and Head for each feed.
-func (h heads) ofFeeds(ctx context.Context) (all []store.Offset, err error) {
+func (h heads) ofFeeds(ctx context.Context) (all []driver.Offset, err error) {
 	slots := make([]int, headSlots)
 	for i := range slots {
 		slots[i] = i
 	}
 	it := h.db.session.Query(`SELECT shard, head FROM `+h.db.prefix+`heads WHERE cluster = ? AND type = ? AND slot IN ? AND shard > ''`,
 		h.ring.Cluster, h.ring.Type, slots).IterContext(ctx)
-	for o := (store.Offset{}); it.Scan(&o.Shard, &o.Head); {
+	for o := (driver.Offset{}); it.Scan(&o.Shard, &o.Head); {
 		all = append(all, o)
 	}
 	return all, unknown(it.Close())

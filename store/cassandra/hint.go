@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The names of classes. They are stored.
@@ -69,7 +69,7 @@ type hint struct {
 
 type hintKey struct {
 	hintRef
-	store.Position
+	driver.Position
 	cluster  string
 	key      string // of the entity
 	indexKey string // only in the classes of an index
@@ -85,7 +85,7 @@ func (k hintKey) column() string {
 
 // A place is what a hint points to within its target.
 type place struct {
-	store.Position
+	driver.Position
 	indexKey string
 }
 
@@ -123,7 +123,7 @@ type hintValue struct {
 
 func (k hintKey) lane() lane { return lane{class{k.cluster, k.Class}, k.Lane} }
 
-func (h hint) ring() store.Ring { return store.Ring{Cluster: h.cluster, Type: h.Type} }
+func (h hint) ring() driver.TypeID { return driver.TypeID{Cluster: h.cluster, Type: h.Type} }
 
 func (h hint) queue() queueKind {
 	if h.Class == deadClass {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // inbox stores and reads the messages of single entities.
@@ -16,9 +17,9 @@ type inbox struct {
 	admitted cache[string, int64] // each writer's last batch that may be stored in part
 }
 
-// Enqueue implements [store.Inbox]. It refuses a batch before it writes anything. After
+// Enqueue implements [driver.Inbox]. It refuses a batch before it writes anything. After
 // [store.ErrUnknown] some recipients may have their messages, and a repetition stores the rest.
-func (in *inbox) Enqueue(ctx context.Context, b store.MessageBatch) error {
+func (in *inbox) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
@@ -30,11 +31,11 @@ func (in *inbox) Enqueue(ctx context.Context, b store.MessageBatch) error {
 		return err
 	}
 	if in.admitted.get(b.Writer) < b.Number {
-		backlogs := map[string]store.Backlog{}
+		backlogs := map[string]driver.Backlog{}
 		for _, e := range recipients {
 			backlogs[e.id] = e.backlog()
 		}
-		if err := b.Admit(func(id string) store.Backlog { return backlogs[store.EntityKey(id)] }); err != nil {
+		if err := b.Admit(func(id string) driver.Backlog { return backlogs[store.EntityKey(id)] }); err != nil {
 			return err
 		}
 	}
@@ -43,30 +44,30 @@ func (in *inbox) Enqueue(ctx context.Context, b store.MessageBatch) error {
 }
 
 // groups divides a batch in the same way each time that it is repeated.
-func (in *inbox) groups(b *store.MessageBatch) map[partition][]group {
+func (in *inbox) groups(b *driver.MessageBatch) map[partition][]group {
 	messages := make([]message, len(b.Messages))
 	for i, m := range b.Messages {
 		messages[i] = newMessage(m)
 	}
 	groups := map[partition][]group{}
-	for i, run := range chunks(messages, store.MaxPage, appendBytes, message.size) {
+	for i, run := range chunks(messages, driver.MaxPage, appendBytes, message.size) {
 		t := token{shortHash(b.Writer, b.Number, i), run[len(run)-1].Sent}
-		in.relay.address(groups, b.Ring.Cluster, t, outboxID{}, run)
+		in.relay.address(groups, b.TypeID.Cluster, t, outboxID{}, run)
 	}
 	return groups
 }
 
-// Receive implements [store.Inbox].
-func (in *inbox) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+// Receive implements [driver.Inbox].
+func (in *inbox) Receive(ctx context.Context, r driver.TypeID, ids []string, now int64) ([]driver.MessagePage, error) {
 	call := &receive{entities: in.entities, now: now, barriers: map[outboxID]bool{}}
-	pages, err := mapAll(ids, func(id string) (store.MessagePage, error) {
+	pages, err := mapAll(ids, func(id string) (driver.MessagePage, error) {
 		return call.page(ctx, in.entities.partition(r, store.EntityKey(id)))
 	})
 	if err != nil {
 		return nil, err
 	}
 	return pages, forAll(slices.Collect(maps.Keys(call.barriers)), func(o outboxID) error {
-		sender := in.entities.partition(store.Ring{Cluster: r.Cluster, Type: o.Type}, o.Key)
+		sender := in.entities.partition(driver.TypeID{Cluster: r.Cluster, Type: o.Type}, o.Key)
 		return in.relay.finishRows(ctx, sender, o.Rows, sender.db.quorum)
 	})
 }
@@ -81,7 +82,7 @@ type receive struct {
 	barriers map[outboxID]bool // of the messages in its pages
 }
 
-func (r *receive) page(ctx context.Context, p partition) (page store.MessagePage, err error) {
+func (r *receive) page(ctx context.Context, p partition) (page driver.MessagePage, err error) {
 	e, err := r.entities.readWithoutOrphans(ctx, p)
 	if err != nil {
 		return page, err
@@ -98,7 +99,7 @@ func (r *receive) page(ctx context.Context, p partition) (page store.MessagePage
 	return page, nil
 }
 
-func (r *receive) filler(page *store.MessagePage) func(messageRow) bool {
+func (r *receive) filler(page *driver.MessagePage) func(messageRow) bool {
 	fill := page.Filler(r.now, &r.bytes)
 	return func(m messageRow) bool {
 		r.mu.Lock()

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -41,8 +41,8 @@ func (s *keySpan) overlaps(from, to string) bool {
 // start. The hints only select entities, and the page has the keys that those have when they are read.
 type pageReader struct {
 	indexes
-	ring  store.Ring
-	query store.IndexRange
+	ring  driver.TypeID
+	query driver.IndexRange
 
 	read    map[string]bool // entities
 	entries []foundEntry    // theirs within the query's range, in its order
@@ -104,7 +104,7 @@ func (p *pageReader) scan(ctx context.Context) error {
 
 // countUpTo counts the entries that do not follow a hint. Those that do may have unseen ones before them.
 func (p *pageReader) countUpTo(h hint) int {
-	n, found := slices.BinarySearchFunc(p.entries, foundEntry{IndexRow: store.IndexRow{Key: h.indexKey, Entity: h.key}}, entryOrder(p.query))
+	n, found := slices.BinarySearchFunc(p.entries, foundEntry{IndexRow: driver.IndexRow{Key: h.indexKey, Entity: h.key}}, entryOrder(p.query))
 	if found {
 		n++
 	}
@@ -140,7 +140,7 @@ func (p *pageReader) add(entries []foundEntry) {
 // owners of the missing keys, and reads a former owner again, because its new key may be on the page too.
 func (p *pageReader) followOwners(ctx context.Context, missing []string) error {
 	keys, index := uniqueKeys{p.entities, p.ring}, p.query.Index
-	found, err := mapAll(missing, func(key string) (foundEntry, error) { return keys.owner(ctx, store.UniqueKey{Index: index, Key: key}) })
+	found, err := mapAll(missing, func(key string) (foundEntry, error) { return keys.owner(ctx, driver.UniqueKey{Index: index, Key: key}) })
 	for err == nil {
 		p.add(found)
 		var former map[string]indexRow
@@ -159,7 +159,7 @@ func (p *pageReader) followOwners(ctx context.Context, missing []string) error {
 // pendingHints are those that a scan has passed without reading their entities.
 type pendingHints struct{ current, forwarding []hint }
 
-func (p *pendingHints) add(h hint, q store.IndexRange) {
+func (p *pendingHints) add(h hint, q driver.IndexRange) {
 	if h.Forward == nil {
 		p.current = append(p.current, h)
 	} else if h.Forward.overlaps(q.From, q.To) {
@@ -183,14 +183,14 @@ func (p *pendingHints) take(from, to string) []hint {
 }
 
 // scannedKeys returns the bounds of the keys that a scan has passed when it reaches a hint.
-func scannedKeys(q store.IndexRange, last hint) (from, to string) {
+func scannedKeys(q driver.IndexRange, last hint) (from, to string) {
 	if q.Reverse {
 		return last.indexKey, q.To
 	}
 	return q.From, last.indexKey
 }
 
-func entryOrder(q store.IndexRange) func(a, b foundEntry) int {
+func entryOrder(q driver.IndexRange) func(a, b foundEntry) int {
 	return func(a, b foundEntry) int {
 		if q.Reverse {
 			a, b = b, a
@@ -200,8 +200,8 @@ func entryOrder(q store.IndexRange) func(a, b foundEntry) int {
 }
 
 // inRange is false for the zero entry.
-func inRange(q store.IndexRange, e foundEntry) bool {
-	start, end := store.IndexRow{Key: q.From, Entity: q.After}, store.IndexRow{Key: q.To}
+func inRange(q driver.IndexRange, e foundEntry) bool {
+	start, end := driver.IndexRow{Key: q.From, Entity: q.After}, driver.IndexRow{Key: q.To}
 	if q.Reverse {
 		start.Key, end.Key = q.To, q.From
 	}

@@ -15,7 +15,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An unevenConn delays each request by up to 100 ms, so the lanes of one page are read at different times.
@@ -33,13 +33,13 @@ func (c unevenConn) Write(p []byte) (int, error) {
 }
 
 // ranked is keyed for an index that is not unique.
-func (f *fixture) ranked(id string, after int64, keys ...string) store.Write {
+func (f *fixture) ranked(id string, after int64, keys ...string) driver.Write {
 	w := f.keyed(id, after, keys...)
 	w.Entries[0].Unique = false
 	return w
 }
 
-func entitiesOf(page []store.IndexRow) (ids []string) {
+func entitiesOf(page []driver.IndexRow) (ids []string) {
 	for _, r := range page {
 		ids = append(ids, r.Entity)
 	}
@@ -63,7 +63,7 @@ func (k keyspace) leaderboard(t *testing.T) {
 			return nil
 		})
 		readPages := func() {
-			for want, q := range map[string]store.IndexRange{
+			for want, q := range map[string]driver.IndexRange{
 				"[leader l k j i h g f e d]": {Index: "i", To: "\xff", Reverse: true, Limit: 10},
 				"[leader]":                   {Index: "i", To: "\xff", Reverse: true, Limit: 1},
 				"[k l leader]":               {Index: "i", From: "j", After: "j", To: "\xff", Limit: 10},
@@ -102,7 +102,7 @@ func (k keyspace) slowPage(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	f.commit(f.ranked("gone", 0, "1"))
 	f.commit(f.ranked("mover", 0, "3"))
-	var writes []store.Write
+	var writes []driver.Write
 	for i := range 24 { // their forwarding hints fill the first response of each lane
 		id := fmt.Sprint("filler", i)
 		f.commit(f.ranked(id, 0, numberedKeys(2, 40)...))
@@ -116,7 +116,7 @@ func (k keyspace) slowPage(t *testing.T) {
 		time.Sleep(7 * time.Second)
 	})
 	reader := k.openWith(t, func(c *gocql.ClusterConfig) { c.QueryObserver = afterEntityRead(move) })
-	f.equal("the page", entitiesOf(must(reader.IndexRows(t.Context(), f.ring, store.IndexRange{Index: "i", To: "4", Limit: 1}))), "[mover]")
+	f.equal("the page", entitiesOf(must(reader.IndexRows(t.Context(), f.ring, driver.IndexRange{Index: "i", To: "4", Limit: 1}))), "[mover]")
 }
 
 // movedAway reads the front of a queue whose earlier members have just moved to its end.
@@ -125,12 +125,12 @@ func (k keyspace) movedAway(t *testing.T) {
 	f := newFixture(t, k.openWith(t, func(c *gocql.ClusterConfig) { c.QueryObserver = log }))
 	f.commit(f.ranked("next", 0, "b"))
 	for after, key := range []string{"a", "c"} {
-		var writes []store.Write
+		var writes []driver.Write
 		for i := range 50 {
 			writes = append(writes, f.ranked(fmt.Sprint(i), int64(after), key))
 		}
 		f.commit(writes...)
 	}
-	page := must(f.db.IndexRows(context.WithValue(t.Context(), loggedKey{}, log), f.ring, store.IndexRange{Index: "i", To: "z", Limit: 1}))
+	page := must(f.db.IndexRows(context.WithValue(t.Context(), loggedKey{}, log), f.ring, driver.IndexRange{Index: "i", To: "z", Limit: 1}))
 	f.equal("the page and its requests", []any{entitiesOf(page), log.kinds}, "[[next] [read entity]]")
 }

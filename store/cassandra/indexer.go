@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -33,7 +34,7 @@ type indexer struct {
 // If nodes have used feeds=TYPE:0 and this store's URL does not, Index also publishes the stored events of that type,
 // after which it can have projections.
 func (x indexer) Index(ctx context.Context) (entities int, err error) {
-	var shardCounts cache[store.Ring, int]
+	var shardCounts cache[driver.TypeID, int]
 	var registered cache[class, bool]
 	restoring, err := x.relay.modes.beginRestore(ctx)
 	if err != nil {
@@ -75,7 +76,7 @@ func retry(ctx context.Context, f func() error) error {
 	return err
 }
 
-func (x indexer) index(ctx context.Context, p partition, restoring restorations, shardCounts *cache[store.Ring, int], registered *cache[class, bool]) error {
+func (x indexer) index(ctx context.Context, p partition, restoring restorations, shardCounts *cache[driver.TypeID, int], registered *cache[class, bool]) error {
 	shard, err := x.shardOf(ctx, p, shardCounts)
 	if err != nil {
 		return err
@@ -136,7 +137,7 @@ func shouldPublish(first, e *entity) bool {
 
 // shardOf applies the default shard function to the count that package shard has recorded. Any feed would be
 // correct, but this one is the least likely to get appends from several nodes.
-func (x indexer) shardOf(ctx context.Context, p partition, counts *cache[store.Ring, int]) (string, error) {
+func (x indexer) shardOf(ctx context.Context, p partition, counts *cache[driver.TypeID, int]) (string, error) {
 	shards := counts.get(p.ring)
 	if shards == 0 {
 		layout, err := x.state.Get(ctx, p.ring.Shard("declaration"), "declaration")
@@ -167,7 +168,7 @@ func (x indexer) restoreHints(ctx context.Context, e *entity, registered *cache[
 		return err
 	}
 	if e.mail.Listed != (hintRef{}) {
-		all = append(all, e.hint(e.mail.Listed, store.Position{}))
+		all = append(all, e.hint(e.mail.Listed, driver.Position{}))
 	}
 	for kind := range queueKinds {
 		err := x.entities.readMessages(ctx, e, kind, func(m messageRow) bool {

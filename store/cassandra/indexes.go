@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -22,7 +22,7 @@ type indexes struct {
 
 // A foundEntry is a hint that its entity has confirmed.
 type foundEntry struct {
-	store.IndexRow
+	driver.IndexRow
 	unique bool
 	ref    hintRef // changes when the entity gives up the key and takes it again
 }
@@ -33,18 +33,18 @@ func (r indexRow) entry(entity, key string) foundEntry {
 	if k == nil {
 		return foundEntry{}
 	}
-	return foundEntry{store.IndexRow{Key: key, Entity: entity, Value: r.Value}, r.Unique, k.Hint}
+	return foundEntry{driver.IndexRow{Key: key, Entity: entity, Value: r.Value}, r.Unique, k.Hint}
 }
 
 func (r indexRow) entries(entity string) (all []foundEntry) {
 	for _, k := range r.Keys {
-		all = append(all, foundEntry{store.IndexRow{Key: string(k.Key), Entity: entity, Value: r.Value}, r.Unique, k.Hint})
+		all = append(all, foundEntry{driver.IndexRow{Key: string(k.Key), Entity: entity, Value: r.Value}, r.Unique, k.Hint})
 	}
 	return all
 }
 
-// IndexRows implements [store.Indexer]. It reads each entity of the page.
-func (x indexes) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange) (page []store.IndexRow, err error) {
+// IndexRows implements [driver.Indexer]. It reads each entity of the page.
+func (x indexes) IndexRows(ctx context.Context, r driver.TypeID, q driver.IndexRange) (page []driver.IndexRow, err error) {
 	if err := q.Check(r); err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (x indexes) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange
 }
 
 // indexLanes lists the classes in the order in which hints move, so that it misses none.
-func (x indexes) indexLanes(ctx context.Context, r store.Ring, index string) ([]laneSource, error) {
+func (x indexes) indexLanes(ctx context.Context, r driver.TypeID, index string) ([]laneSource, error) {
 	recent, err := x.entities.hints.lanes.list(ctx, r.Cluster, indexClass(recentClass, r.Type, index))
 	if err != nil {
 		return nil, err
@@ -69,10 +69,10 @@ func (x indexes) indexLanes(ctx context.Context, r store.Ring, index string) ([]
 	return append(recent, lasting...), err
 }
 
-func entryRange(q store.IndexRange) (hintRange, hintOrder) {
+func entryRange(q driver.IndexRange) (hintRange, hintOrder) {
 	const between = `due = 0 AND id = 0 AND entity > ? AND entity < ?`
 	bound := func(key, entity string) string { // the server limits its length
-		return joinEntry(key[:min(len(key), store.MaxIndexKey+1)], entity)
+		return joinEntry(key[:min(len(key), driver.MaxIndexKey+1)], entity)
 	}
 	if !q.Reverse {
 		return where(between, bound(q.From, q.After), bound(q.To, "")), compareHints
@@ -112,18 +112,18 @@ func (s *settler) trySettle(ctx context.Context, all []hint) {
 	}
 }
 
-// KeyOwners implements [store.Indexer].
-func (x indexes) KeyOwners(ctx context.Context, r store.Ring, keys []store.UniqueKey) ([]string, error) {
-	return mapAll(keys, func(k store.UniqueKey) (string, error) {
+// KeyOwners implements [driver.Indexer].
+func (x indexes) KeyOwners(ctx context.Context, r driver.TypeID, keys []driver.UniqueKey) ([]string, error) {
+	return mapAll(keys, func(k driver.UniqueKey) (string, error) {
 		e, err := uniqueKeys{x.entities, r}.owner(ctx, k)
 		return e.Entity, err
 	})
 }
 
-// DropIndex implements [store.Indexer]. A call continues after the tombstones of the one before. The drop is done
+// DropIndex implements [driver.Indexer]. A call continues after the tombstones of the one before. The drop is done
 // when a scan from the start finds nothing.
-func (x indexes) DropIndex(ctx context.Context, r store.Ring, index string, limit int) (done bool, err error) {
-	if err := (store.IndexRange{Index: index, Limit: limit}).Check(r); err != nil {
+func (x indexes) DropIndex(ctx context.Context, r driver.TypeID, index string, limit int) (done bool, err error) {
+	if err := (driver.IndexRange{Index: index, Limit: limit}).Check(r); err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, indexReadTimeout)
@@ -151,7 +151,7 @@ func (x indexes) dropEntries(ctx context.Context, group []hint) error {
 	return x.entities.change(ctx, x.entities.partition(group[0].ring(), group[0].key), func(t *txn) error {
 		r, err := t.indexRow(ctx, group[0].Index, t.db.serial)
 		t.fence()
-		t.replaceEntries(r, store.IndexEntries{})
+		t.replaceEntries(r, driver.IndexEntries{})
 		for _, h := range group {
 			if k := r.find(h.indexKey); k == nil || k.Hint != h.hintRef {
 				h.Forward = nil
@@ -162,12 +162,12 @@ func (x indexes) dropEntries(ctx context.Context, group []hint) error {
 	})
 }
 
-// EntriesOf implements [store.Indexer].
-func (x indexes) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
-	return mapAll(entities, func(id string) (all []store.IndexEntries, err error) {
+// EntriesOf implements [driver.Indexer].
+func (x indexes) EntriesOf(ctx context.Context, r driver.TypeID, entities []string) ([][]driver.IndexEntries, error) {
+	return mapAll(entities, func(id string) (all []driver.IndexEntries, err error) {
 		rows, err := x.entities.partition(r, id).indexRowsAt(ctx, x.entities.db.quorum)
 		for _, row := range rows {
-			e := store.IndexEntries{Index: row.index, Unique: row.Unique, Value: row.Value}
+			e := driver.IndexEntries{Index: row.index, Unique: row.Unique, Value: row.Value}
 			for _, k := range row.Keys {
 				e.Keys = append(e.Keys, string(k.Key))
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func (k keyspace) indexes(t *testing.T) {
@@ -57,19 +58,19 @@ func (k keyspace) randomIndexes(t *testing.T) {
 }
 
 // keyed returns a write of one event that gives an entity its keys in the unique index "i".
-func (f *fixture) keyed(id string, after int64, keys ...string) store.Write {
+func (f *fixture) keyed(id string, after int64, keys ...string) driver.Write {
 	w := write(f.owner, id, after, 1)
-	w.Entries = []store.IndexEntries{{Index: "i", Keys: keys, Value: []byte("v"), Unique: true}}
+	w.Entries = []driver.IndexEntries{{Index: "i", Keys: keys, Value: []byte("v"), Unique: true}}
 	return w
 }
 
 // outcome repeats a write until it is applied or refused, and returns the refusal.
-func (f *fixture) outcome(db *cassandra.Store, w store.Write) error {
+func (f *fixture) outcome(db *cassandra.Store, w driver.Write) error {
 	ctx, cancel := context.WithTimeout(f.Context(), 3*time.Minute)
 	defer cancel()
 	for {
 		err := db.Commit(ctx, batch("w", 1, w))
-		if refused, ok := errors.AsType[store.Refusals](err); ok {
+		if refused, ok := errors.AsType[driver.Refusals](err); ok {
 			return refused[0]
 		}
 		if err == nil || ctx.Err() != nil {
@@ -78,7 +79,7 @@ func (f *fixture) outcome(db *cassandra.Store, w store.Write) error {
 	}
 }
 
-var wholeIndex = store.IndexRange{Index: "i", To: "\xff", Limit: store.MaxPage}
+var wholeIndex = driver.IndexRange{Index: "i", To: "\xff", Limit: driver.MaxPage}
 
 func (f *fixture) entries() (all []string) {
 	f.retry(func(ctx context.Context) error {
@@ -92,14 +93,14 @@ func (f *fixture) entries() (all []string) {
 }
 
 func (f *fixture) keyOwner(key string) string {
-	return must(f.db.KeyOwners(f.Context(), f.ring, []store.UniqueKey{{Index: "i", Key: key}}))[0]
+	return must(f.db.KeyOwners(f.Context(), f.ring, []driver.UniqueKey{{Index: "i", Key: key}}))[0]
 }
 
 // traces counts the hints of the index, and the claims of some keys.
 func (f *fixture) traces(keys ...string) string {
 	claims := 0
 	for _, key := range keys {
-		if must(f.db.Claimed(f.Context(), f.ring, store.UniqueKey{Index: "i", Key: key})) {
+		if must(f.db.Claimed(f.Context(), f.ring, driver.UniqueKey{Index: "i", Key: key})) {
 			claims++
 		}
 	}
@@ -107,7 +108,7 @@ func (f *fixture) traces(keys ...string) string {
 }
 
 // pauseAtClaim commits on a new store until the first change of a claim.
-func (k keyspace) pauseAtClaim(f *fixture, w store.Write) (resume func() error) {
+func (k keyspace) pauseAtClaim(f *fixture, w driver.Write) (resume func() error) {
 	reached, resumed, result := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	hold := sync.OnceFunc(func() {
 		close(reached)
@@ -214,7 +215,7 @@ func (k keyspace) indexCrashes(t *testing.T) {
 	f.db.FenceEarly()
 	f.db.AuditOften()
 	eventually(t, "after an audit", fmt.Sprintf("%d hints, %[1]d claims", len(want)), func() any {
-		_, _ = f.db.IndexRows(t.Context(), f.ring, store.IndexRange{Index: "i", From: "y", To: "z", Limit: 1})
+		_, _ = f.db.IndexRows(t.Context(), f.ring, driver.IndexRange{Index: "i", From: "y", To: "z", Limit: 1})
 		return f.traces(keys...)
 	})
 	f.equal("entries", f.entries(), want)
@@ -229,7 +230,7 @@ func (k keyspace) contendedKeys(t *testing.T) {
 		var writers sync.WaitGroup
 		for i := range errs {
 			w := f.keyed(fmt.Sprint(round, "-", i), 0, "a")
-			w.Entries = append(w.Entries, store.IndexEntries{Index: "j", Keys: []string{"b"}, Unique: true})
+			w.Entries = append(w.Entries, driver.IndexEntries{Index: "j", Keys: []string{"b"}, Unique: true})
 			if i%2 == 1 {
 				slices.Reverse(w.Entries)
 			}
@@ -240,7 +241,7 @@ func (k keyspace) contendedKeys(t *testing.T) {
 		f.equal("other outcomes than ErrKeyTaken", slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, store.ErrKeyTaken) }), "[<nil>]")
 		f.equal("entries", f.entries(), "[a="+winner+"]")
 		w := f.keyed(winner, 1)
-		w.Entries = append(w.Entries, store.IndexEntries{Index: "j"})
+		w.Entries = append(w.Entries, driver.IndexEntries{Index: "j"})
 		f.equal("release", f.outcome(stores[0], w), nil)
 	}
 }
@@ -251,12 +252,12 @@ func (k keyspace) indexChurn(t *testing.T) {
 	f, x := k.countingTombstones(t)
 	f.db.KeepRetiredLanes()
 	set := func(id string, after int64, prefix string) {
-		e := store.IndexEntries{Index: "i"}
-		for i := range store.MaxIndexKeys {
+		e := driver.IndexEntries{Index: "i"}
+		for i := range driver.MaxIndexKeys {
 			e.Keys = append(e.Keys, fmt.Sprintf("%s %02d", prefix, i))
 		}
 		w := write(f.owner, id, after, 1)
-		w.Entries = []store.IndexEntries{e}
+		w.Entries = []driver.IndexEntries{e}
 		f.commit(w)
 	}
 	for i := range 8 {
@@ -264,7 +265,7 @@ func (k keyspace) indexChurn(t *testing.T) {
 	}
 	stop := repeat(t, func(ctx context.Context, n int64) error {
 		time.Sleep(300 * time.Millisecond)
-		page, err := f.db.IndexRows(ctx, f.ring, store.IndexRange{Index: "i", To: "b", Reverse: n%2 == 0, Limit: store.MaxPage})
+		page, err := f.db.IndexRows(ctx, f.ring, driver.IndexRange{Index: "i", To: "b", Reverse: n%2 == 0, Limit: driver.MaxPage})
 		if err == nil && len(page) != 800 {
 			return fmt.Errorf("a read lists %d of 800 entries", len(page))
 		}
@@ -283,7 +284,7 @@ func (k keyspace) indexChurn(t *testing.T) {
 	f.equal("entries", len(f.entries()), 1000)
 	for done := false; !done; {
 		f.retry(func(ctx context.Context) (err error) {
-			done, err = f.db.DropIndex(ctx, f.ring, "i", store.MaxPage)
+			done, err = f.db.DropIndex(ctx, f.ring, "i", driver.MaxPage)
 			return err
 		})
 	}
@@ -298,9 +299,9 @@ func (k keyspace) indexErasure(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	f.commit(f.keyed("ann", 0, "a"), f.keyed("bob", 0, "b"))
 	f.equal("before", f.traces("a", "b"), "2 hints, 2 claims")
-	deleted := &store.Snapshot{Record: store.Record{Seq: 2, Name: "deleted"}, Origin: 2}
-	f.commit(store.Write{Tenure: f.owner, Entity: "ann", After: 1, Prune: 2, Snapshot: deleted, Entries: []store.IndexEntries{{Index: "i"}}},
-		store.Write{Tenure: f.owner, Entity: "bob", After: 1, Prune: 2, Snapshot: deleted})
+	deleted := &driver.Snapshot{Record: driver.Record{Seq: 2, Name: "deleted"}, Origin: 2}
+	f.commit(driver.Write{Ownership: f.owner, Entity: "ann", After: 1, Prune: 2, Snapshot: deleted, Entries: []driver.IndexEntries{{Index: "i"}}},
+		driver.Write{Ownership: f.owner, Entity: "bob", After: 1, Prune: 2, Snapshot: deleted})
 	_, purged, err := f.db.Purge(t.Context(), f.ring, "", 10, time.Now())
 	f.equal("purged", must(purged, err), 2)
 	f.equal("afterwards", []any{f.traces("a", "b"), f.rows("ann", "outbox"), f.rows("bob", "outbox")}, "[0 hints, 0 claims 0 0]")
@@ -336,9 +337,9 @@ func (k keyspace) indexRequests(t *testing.T) {
 	log := new(requestLog)
 	f := newFixture(t, k.openWith(t, func(c *gocql.ClusterConfig) { c.BatchObserver, c.QueryObserver = log, log }))
 	f.commit(f.keyed("ann", 0, "a"))
-	requests := func(w store.Write) string {
+	requests := func(w driver.Write) string {
 		log.kinds = nil
-		w.Snapshot, w.Events = &store.Snapshot{Record: w.Events[0]}, nil
+		w.Snapshot, w.Events = &driver.Snapshot{Record: w.Events[0]}, nil
 		f.equal("commit", f.db.Commit(context.WithValue(t.Context(), loggedKey{}, log), batch("w", 1, w)), nil)
 		return strings.Join(log.kinds, ", ")
 	}

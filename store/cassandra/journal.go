@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A journal spreads a batch over its entities' partitions. It shows no commit before its messages have arrived:
@@ -19,20 +19,20 @@ type journal struct {
 	settler  *settler
 }
 
-// Commit implements [store.Journal]. Each write is a transaction of its own.
-func (j journal) Commit(ctx context.Context, b store.Batch) error {
+// Commit implements [driver.Journal]. Each write is a transaction of its own.
+func (j journal) Commit(ctx context.Context, b driver.Batch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
 	commits := make([]commit, len(b.Writes))
 	errs := each(len(commits), func(i int) error {
 		commits[i] = commit{entities: j.entities, relay: j.relay, settler: j.settler, write: &b.Writes[i], writer: writerGroup(b.Writer)}
-		return commits[i].run(ctx, j.entities.partition(b.Ring(), b.Writes[i].Entity))
+		return commits[i].run(ctx, j.entities.partition(b.TypeID(), b.Writes[i].Entity))
 	})
 	failure := j.conclude(ctx, slices.DeleteFunc(commits, func(c commit) bool { return c.applied == nil }))
-	refused := store.Refusals{}
+	refused := driver.Refusals{}
 	for i, err := range errs {
-		if store.Refused(err) {
+		if driver.Refused(err) {
 			refused[i] = err
 		} else {
 			failure = cmp.Or(failure, err)
@@ -71,12 +71,12 @@ func (j journal) conclude(ctx context.Context, commits []commit) error {
 	return err
 }
 
-// Load implements [store.Journal]. A query with an Epoch first fences out earlier owners.
-func (j journal) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
-	if err := store.CheckLoad(r, queries); err != nil {
+// Load implements [driver.Journal]. A query with an Epoch first fences out earlier owners.
+func (j journal) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
+	if err := driver.CheckLoad(r, queries); err != nil {
 		return nil, err
 	}
-	found, err := mapAll(queries, func(q store.Query) (store.History, error) { return j.load(ctx, r, q) })
+	found, err := mapAll(queries, func(q driver.Query) (driver.History, error) { return j.load(ctx, r, q) })
 	floor := sync.OnceValues(func() (int64, error) { return heads{j.entities.db, r}.read(ctx, purgeFloor) })
 	for i := range found { // after the loads, because a purge raises the floor before it erases the entity
 		if err == nil && found[i].Head == 0 && queries[i].Snapshot {
@@ -87,12 +87,12 @@ func (j journal) Load(ctx context.Context, r store.Ring, queries []store.Query) 
 }
 
 // load expects an entity to be new if the last one of its type was. A wrong guess costs one refused transaction.
-func (j journal) load(ctx context.Context, r store.Ring, q store.Query) (found store.History, _ error) {
-	p, recovers := j.entities.partition(r, q.Entity), q.Epoch != store.Epoch{}
+func (j journal) load(ctx context.Context, r driver.TypeID, q driver.Query) (found driver.History, _ error) {
+	p, recovers := j.entities.partition(r, q.Entity), q.Epoch != driver.Epoch{}
 	if recovers && j.entities.lastWasNew.get(r) && j.entities.cache.get(p).version == 0 {
 		isNew, err := j.entities.claimNew(ctx, p, q.Epoch)
 		if isNew && q.Key != "" {
-			found.Result = &store.Result{List: &store.KeyList{Asked: q.Key}}
+			found.Result = &driver.Result{List: &driver.KeyList{Asked: q.Key}}
 		}
 		if isNew || err != nil {
 			return found, err
@@ -109,10 +109,10 @@ func (j journal) load(ctx context.Context, r store.Ring, q store.Query) (found s
 	return found, err
 }
 
-// Results implements [store.Journal].
-func (j journal) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+// Results implements [driver.Journal].
+func (j journal) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
 	for _, c := range commands {
-		if !strings.HasPrefix(c.Key, store.CommitKey("")) { // an owner reads other results only after a Load or Commit
+		if !strings.HasPrefix(c.Key, driver.CommitKey("")) { // an owner reads other results only after a Load or Commit
 			continue
 		}
 		if _, err := j.entities.read(ctx, j.entities.partition(r, c.Entity), j.entities.db.serial); err != nil {
@@ -131,15 +131,15 @@ func (j journal) Results(ctx context.Context, r store.Ring, commands []store.Com
 	})...)
 }
 
-// ResultKeys implements [store.Journal].
-func (j journal) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) ([]string, error) {
+// ResultKeys implements [driver.Journal].
+func (j journal) ResultKeys(ctx context.Context, r driver.TypeID, entity, after string, limit int) ([]string, error) {
 	return j.entities.stream(j.entities.partition(r, entity)).resultKeys(ctx, after, limit)
 }
 
 // ExpireResults deletes nothing: Cassandra expires results by their TTL.
 func (journal) ExpireResults(context.Context, int) (int, error) { return 0, nil }
 
-func (j journal) finish(ctx context.Context, r store.Ring, key string) error {
+func (j journal) finish(ctx context.Context, r driver.TypeID, key string) error {
 	e, err := j.entities.peek(ctx, j.entities.partition(r, key), j.entities.db.quorum)
 	if err != nil {
 		return err
@@ -148,24 +148,24 @@ func (j journal) finish(ctx context.Context, r store.Ring, key string) error {
 	return j.relay.finish(ctx, &e)
 }
 
-// ShardEvents implements [store.Journal]. It returns no events of workflow runs, and fails for a type whose feeds are off.
-func (j journal) ShardEvents(ctx context.Context, s store.Shard, after int64, limit int) ([]store.ShardEvent, error) {
-	if err := store.CheckList(s, "", limit); err != nil {
+// ShardEvents implements [driver.Journal]. It returns no events of workflow runs, and fails for a type whose feeds are off.
+func (j journal) ShardEvents(ctx context.Context, s driver.Shard, after int64, limit int) ([]driver.ShardEvent, error) {
+	if err := driver.CheckList(s, "", limit); err != nil {
 		return nil, err
 	}
-	r, room := store.Ring{Cluster: s.Cluster, Type: s.Type}, pageRoom{limit, store.PageBytes}
+	r, room := driver.TypeID{Cluster: s.Cluster, Type: s.Type}, pageRoom{limit, driver.PageBytes}
 	var mode feedMode
 	_, err := j.entities.db.modePartition(r).read(ctx, &mode)
 	if err != nil || mode.Off != 0 {
 		return nil, cmp.Or(err, feedsOffError(r))
 	}
-	var page []store.ShardEvent
+	var page []driver.ShardEvent
 	for room.left() {
 		events, err := j.relay.feeds.read(ctx, j.relay.feeds.partition(r, s.ID), span{after + 1, math.MaxInt64}, room)
 		if err != nil || len(events) == 0 {
 			return page, err
 		}
-		kept, err := mapAll(events, func(one store.ShardEvent) (bool, error) {
+		kept, err := mapAll(events, func(one driver.ShardEvent) (bool, error) {
 			e, err := j.entities.peek(ctx, j.entities.partition(r, one.Entity), j.entities.db.quorum)
 			return e.header.Pruned < one.Seq && one.Seq <= e.header.Last, err
 		})

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // slowKnownFaults continues knownFaults with timeouts, contention, missed repairs and mass deletions.
@@ -58,9 +59,11 @@ func (k keyspace) appliedButTimedOut(t *testing.T) {
 		h, err := f.db.Acquire(ctx, f.ring.Cluster, "owner", time.Minute)
 		return h.Token, err
 	})
-	twice("Sit", func() (any, error) { return f.db.Sit(ctx, f.ring, store.Seat{Runner: "r"}, time.Minute) })
-	twice("Take", func() (any, error) {
-		held, err := f.db.Take(ctx, f.ring, "r", 1, []string{"2"})
+	twice("AcquireRingLease", func() (any, error) {
+		return f.db.AcquireRingLease(ctx, f.ring, driver.RingLease{Runner: "r"}, time.Minute)
+	})
+	twice("LockShards", func() (any, error) {
+		held, err := f.db.LockShards(ctx, f.ring, "r", 1, []string{"2"})
 		return len(held), err
 	})
 	twice("Put", func() (any, error) { return f.db.Put(ctx, f.owner, "key", 0, []byte("value")) })
@@ -124,12 +127,12 @@ func (k keyspace) contendedPartition(t *testing.T) {
 func (k keyspace) resurrectedRows(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	s := f.db.Session()
-	f.send(slices.Repeat([]store.Message{text("a", "handled")}, 10)...)
+	f.send(slices.Repeat([]driver.Message{text("a", "handled")}, 10)...)
 	f.send(delayed("a", "fired", 1))
 	hints := must(s.Query(`SELECT * FROM $keyspace.troupe_ready WHERE cluster = ? AND class = 'ready' AND lane IN ?`, f.ring.Cluster, f.lanes("ready")).Iter().SliceMap())
 	rows := must(s.Query(`SELECT part, key, seq, name, data, checksum FROM $keyspace.troupe_records`+ofEntity+` AND part IN ('message', 'timer')`, f.ring.Cluster, "a").Iter().SliceMap())
 	f.equal("hints and rows", []int{len(hints), len(rows)}, "[11 11]")
-	f.commit(f.mail("a", store.Mail{Acks: acks(f.receive("a"))}))
+	f.commit(f.mail("a", driver.Mail{Acks: acks(f.receive("a"))}))
 
 	for _, h := range hints {
 		must(0, s.Query(`INSERT INTO $keyspace.troupe_ready (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,'ready',?,?,?,?,?,?)`,
@@ -148,7 +151,7 @@ func (k keyspace) resurrectedRows(t *testing.T) {
 func (k keyspace) massPurge(t *testing.T) {
 	const entities = 1000
 	f := newFixture(t, k.open(t))
-	writes := []store.Write{f.state("kept", 0)}
+	writes := []driver.Write{f.state("kept", 0)}
 	for i := range entities {
 		deletion := f.state(fmt.Sprint(i), 0)
 		deletion.Snapshot.Origin = 1
@@ -166,10 +169,10 @@ func (k keyspace) massPurge(t *testing.T) {
 // queueWithoutAConsumer keeps sending to an entity whose messages all fail, and are then discarded.
 func (k keyspace) queueWithoutAConsumer(t *testing.T) {
 	f, ctx := newFixture(t, k.open(t)), t.Context()
-	fail := func(data string) store.Message {
+	fail := func(data string) driver.Message {
 		f.send(text("a", data))
 		must(0, f.db.RecordFailure(ctx, f.ring.Cluster, f.receive("a")[0], true, 0))
-		var letters []store.Message
+		var letters []driver.Message
 		f.retry(func(ctx context.Context) (err error) {
 			letters, err = f.db.DeadLetters(ctx, f.ring.Cluster, 0, 10)
 			return err

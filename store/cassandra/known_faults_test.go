@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // knownFaults has inputs on which queues, timers and journals on Cassandra commonly fail.
@@ -36,9 +36,9 @@ func longTTL(f *fixture) {
 	end := time.Until(time.Unix(math.MaxInt32, 0))
 	for i, ttl := range []time.Duration{end - 48*time.Hour, end - time.Second, end + time.Hour, math.MaxInt64} {
 		w := write(f.owner, "a", int64(i), 1)
-		w.Results = []store.Result{{Key: fmt.Sprint(i), Data: []byte("kept"), TTL: ttl}}
+		w.Results = []driver.Result{{Key: fmt.Sprint(i), Data: []byte("kept"), TTL: ttl}}
 		f.commit(w)
-		f.equal(fmt.Sprint("result with a TTL of ", ttl), string(must(f.db.Results(f.Context(), f.ring, []store.CommandID{{Entity: "a", Key: fmt.Sprint(i)}}))[0].Data), "kept")
+		f.equal(fmt.Sprint("result with a TTL of ", ttl), string(must(f.db.Results(f.Context(), f.ring, []driver.CommandID{{Entity: "a", Key: fmt.Sprint(i)}}))[0].Data), "kept")
 	}
 }
 
@@ -49,7 +49,7 @@ func extremeDueTimes(f *fixture) {
 		f.send(delayed("a", "m", due))
 	}
 	var got []int64
-	for _, m := range must(f.db.Messages(f.Context(), f.ring.Cluster, store.Position{}, 10)) {
+	for _, m := range must(f.db.Messages(f.Context(), f.ring.Cluster, driver.Position{}, 10)) {
 		got = append(got, m.Due)
 	}
 	f.equal("due times", got, want)
@@ -59,9 +59,9 @@ func extremeDueTimes(f *fixture) {
 
 // largeBatch is far beyond batch_size_fail_threshold, in the entities and in the index.
 func largeBatch(f *fixture) {
-	var messages []store.Message
+	var messages []driver.Message
 	for i := range 1000 {
-		messages = append(messages, delayed(fmt.Sprint(i%4, strings.Repeat("x", store.MaxKey-1)), strings.Repeat("y", 1000), 1<<55+int64(i)))
+		messages = append(messages, delayed(fmt.Sprint(i%4, strings.Repeat("x", driver.MaxKey-1)), strings.Repeat("y", 1000), 1<<55+int64(i)))
 	}
 	f.send(messages...)
 	f.equal("pending", f.pending(), 1000)
@@ -76,17 +76,17 @@ func emptyBuckets(f *fixture) {
 		w := f.state("a", 1800+int64(i))
 		w.Prune = prune
 		f.commit(w)
-		h := must(f.db.Load(f.Context(), f.ring, []store.Query{{Entity: "a", Limit: store.MaxPage}}))[0]
+		h := must(f.db.Load(f.Context(), f.ring, []driver.Query{{Entity: "a", Limit: driver.MaxPage}}))[0]
 		f.equal("head and events", []any{h.Head, len(h.Events)}, []any{1801 + i, max(1800-prune, 0)})
 	}
 }
 
 func pagesOfOneDueTime(f *fixture) {
 	for i := range 50 {
-		f.send(slices.Repeat([]store.Message{delayed(fmt.Sprint(i%10), "m", 1<<55)}, 3)...)
+		f.send(slices.Repeat([]driver.Message{delayed(fmt.Sprint(i%10), "m", 1<<55)}, 3)...)
 	}
-	seen := map[store.Position]bool{}
-	for after := (store.Position{}); ; {
+	seen := map[driver.Position]bool{}
+	for after := (driver.Position{}); ; {
 		page := must(f.db.Pending(f.Context(), f.ring.Cluster, after, 1<<55, 7))
 		for _, m := range page {
 			seen[m.Position], after = true, m.Position
@@ -135,9 +135,9 @@ func deleteThenWrite(f *fixture) {
 func pruneEveryEvent(f *fixture) {
 	for after := range int64(250) {
 		w := write(f.owner, "a", after, 1)
-		w.Snapshot, w.Prune = &store.Snapshot{Record: w.Events[0]}, after
+		w.Snapshot, w.Prune = &driver.Snapshot{Record: w.Events[0]}, after
 		must(0, f.db.Commit(f.Context(), batch("w", after+1, w)))
 	}
-	h := must(f.db.Load(f.Context(), f.ring, []store.Query{{Entity: "a", Limit: 10}}))[0]
+	h := must(f.db.Load(f.Context(), f.ring, []driver.Query{{Entity: "a", Limit: 10}}))[0]
 	f.equal("head and events", []any{h.Head, len(h.Events)}, "[250 1]")
 }

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -51,7 +51,7 @@ func (c class) table(db *database) string {
 }
 
 func (c class) partition(db *database) partition {
-	return partition{db, "lanes", store.Ring{Cluster: c.cluster}, c.name}
+	return partition{db, "lanes", driver.TypeID{Cluster: c.cluster}, c.name}
 }
 
 // A laneView is the lanes of a class at some time. It is shared, and never changed.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type leases struct{ db *database }
@@ -22,14 +23,14 @@ const sqlLeaseKey = 255
 
 func (l leases) partition(key string) partition { return partition{db: l.db, kind: "lease", id: key} }
 
-func (l leases) update(ctx context.Context, name string, change func(*store.Holding) error) (h store.Holding, err error) {
-	err = updateAt(ctx, l.partition(store.Key(name, 512)), func(stored *leaseHeader, now time.Time) error {
+func (l leases) update(ctx context.Context, name string, change func(*store.LeaseState) error) (h store.LeaseState, err error) {
+	err = updateAt(ctx, l.partition(driver.Key(name, 512)), func(stored *leaseHeader, now time.Time) error {
 		if mayBeCopied := stored.Token == 0 && len(name) >= sqlLeaseKey; mayBeCopied {
-			if _, err := l.partition(store.Key(name, sqlLeaseKey)).read(ctx, stored); err != nil {
+			if _, err := l.partition(driver.Key(name, sqlLeaseKey)).read(ctx, stored); err != nil {
 				return err
 			}
 		}
-		h = store.Holding{Token: stored.Token}
+		h = store.LeaseState{Token: stored.Token}
 		if stored.Owner != "" && now.Before(stored.Until) {
 			h.Owner, h.Left = stored.Owner, stored.Until.Sub(now)
 		}
@@ -37,23 +38,23 @@ func (l leases) update(ctx context.Context, name string, change func(*store.Hold
 		*stored = leaseHeader{h.Owner, h.Token, now.Add(h.Left)}
 		return err
 	})
-	if err != nil && !store.Refused(err) {
-		h = store.Holding{}
+	if err != nil && !driver.Refused(err) {
+		h = store.LeaseState{}
 	}
 	return h, err
 }
 
 // Acquire implements [store.Leases].
-func (l leases) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (l leases) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
-	return l.update(ctx, name, func(h *store.Holding) error {
+	return l.update(ctx, name, func(h *store.LeaseState) error {
 		switch h.Owner {
 		case owner:
 			return errUnchanged
 		case "":
-			*h = store.Holding{Owner: owner, Token: h.Token + 1, Left: ttl}
+			*h = store.LeaseState{Owner: owner, Token: h.Token + 1, Left: ttl}
 			return nil
 		}
 		return &store.HeldError{Name: name, By: h.Owner, For: h.Left}
@@ -61,11 +62,11 @@ func (l leases) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 }
 
 // Renew implements [store.Leases].
-func (l leases) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (l leases) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
-	return l.update(ctx, name, func(h *store.Holding) error {
+	return l.update(ctx, name, func(h *store.LeaseState) error {
 		if h.Owner != owner || h.Token != token {
 			return fmt.Errorf("%w: %s does not hold %q with token %d", store.ErrLeaseLost, owner, name, token)
 		}
@@ -76,20 +77,20 @@ func (l leases) Renew(ctx context.Context, name, owner string, token store.Token
 
 // Release implements [store.Leases].
 func (l leases) Release(ctx context.Context, name, owner string, token store.Token) error {
-	if err := store.CheckLease(name, owner, store.MaxTTL); err != nil {
+	if err := driver.CheckLease(name, owner, driver.MaxTTL); err != nil {
 		return err
 	}
-	_, err := l.update(ctx, name, func(h *store.Holding) error {
+	_, err := l.update(ctx, name, func(h *store.LeaseState) error {
 		if h.Owner != owner || h.Token != token {
 			return errUnchanged
 		}
-		*h = store.Holding{Token: token}
+		*h = store.LeaseState{Token: token}
 		return nil
 	})
 	return err
 }
 
 // Holder implements [store.Leases].
-func (l leases) Holder(ctx context.Context, name string) (store.Holding, error) {
-	return l.update(ctx, name, func(*store.Holding) error { return errUnchanged })
+func (l leases) Holder(ctx context.Context, name string) (store.LeaseState, error) {
+	return l.update(ctx, name, func(*store.LeaseState) error { return errUnchanged })
 }

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // purgePage is smaller than a page of keys, because each purged entity takes a transaction.
@@ -21,19 +21,19 @@ type listing struct {
 	relay    *relay
 }
 
-// Entities implements [store.Journal].
-func (l listing) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
-	if err := store.CheckEntities(r, after, limit); err != nil {
+// Entities implements [driver.Journal].
+func (l listing) Entities(ctx context.Context, r driver.TypeID, after string, limit int) (page []driver.Listed, err error) {
+	if err := driver.CheckEntities(r, after, limit); err != nil {
 		return nil, err
 	}
 	found, err := l.page(ctx, r, after, limit)
 	for _, e := range found {
-		page = append(page, store.Listed{Key: e.id, Deleted: e.deleted()})
+		page = append(page, driver.Listed{Key: e.id, Deleted: e.deleted()})
 	}
 	return page, err
 }
 
-func (l listing) page(ctx context.Context, r store.Ring, after string, limit int) (page []*entity, err error) {
+func (l listing) page(ctx context.Context, r driver.TypeID, after string, limit int) (page []*entity, err error) {
 	selected := where(`due = 0 AND id = 0 AND entity > ?`, after)
 	var seen distinct
 	err = l.entities.hints.scan(ctx, r.Cluster, []string{keysClass + r.Type}, selected, limit, func(found []hint) (bool, error) {
@@ -54,9 +54,9 @@ func (l listing) page(ctx context.Context, r store.Ring, after string, limit int
 	return page[:min(limit, len(page))], nil
 }
 
-// Purge implements [store.Journal]. It leaves an entity that has messages or dead letters.
-func (l listing) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
-	if err := store.CheckEntities(r, after, limit); err != nil {
+// Purge implements [driver.Journal]. It leaves an entity that has messages or dead letters.
+func (l listing) Purge(ctx context.Context, r driver.TypeID, after string, limit int, now time.Time) (next string, purged int, err error) {
+	if err := driver.CheckEntities(r, after, limit); err != nil {
 		return "", 0, err
 	}
 	limit = min(limit, purgePage)
@@ -121,15 +121,15 @@ func unused(e *entity) bool {
 
 func (l listing) purgeable(ctx context.Context, e *entity, now time.Time, feedsOff bool) (bool, error) {
 	awaitsIndex := !feedsOff && e.feedLags() && e.mail.Feed == ""
-	if !unused(e) || awaitsIndex || e.header.Last-e.header.Pruned > store.MaxPurgedEvents {
+	if !unused(e) || awaitsIndex || e.header.Last-e.header.Pruned > driver.MaxPurgedEvents {
 		return false, nil
 	}
 	snapshot, _, err := first(ctx, e.rows(`part = 'snapshot'`))
-	if err != nil || bytes.Compare(snapshot.Data, store.PurgeTime(now)) > 0 {
+	if err != nil || bytes.Compare(snapshot.Data, driver.PurgeTime(now)) > 0 {
 		return false, err
 	}
 	keys, err := l.entities.stream(e.partition).resultKeys(ctx, "", 2)
-	return err == nil && !slices.ContainsFunc(keys, func(key string) bool { return key != store.IDResult }), err
+	return err == nil && !slices.ContainsFunc(keys, func(key string) bool { return key != driver.IDResult }), err
 }
 
 // pruneAll ends what a deleted entity has outside its partition: in the archive, its outbox and its feed.
@@ -167,5 +167,5 @@ func erase(t *txn) {
 	for _, part := range []string{eventPart, outboxPart, resultPart, snapshotPart, tracePart} {
 		t.changes = append(t.changes, t.remove(`part = ?`, part))
 	}
-	t.obsolete = append(t.obsolete, t.hint(m.Listed, store.Position{}).hintKey)
+	t.obsolete = append(t.obsolete, t.hint(m.Listed, driver.Position{}).hintKey)
 }

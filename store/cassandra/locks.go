@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ringLocks keeps the leases and locks of a ring in one header.
@@ -17,7 +18,7 @@ type ringLocks struct {
 	renewals *renewals
 }
 
-func ringPartition(db *database, r store.Ring) partition {
+func ringPartition(db *database, r driver.TypeID) partition {
 	return partition{db: db, kind: "ring", ring: r}
 }
 
@@ -52,15 +53,15 @@ func (l ringLease) extended(to time.Time) ringLease {
 }
 
 // grant starts or renews a lease.
-func (h *ringHeader) grant(s store.Seat, token store.Token, now time.Time, ttl time.Duration) {
+func (h *ringHeader) grant(s driver.RingLease, token store.Token, now time.Time, ttl time.Duration) {
 	until := timing.Later(now.Add(reservedTTLs*ttl), h.Leases[s.Runner].Until)
-	h.Leases[s.Runner] = ringLease{Token: token, Note: s.Note, Until: until, Expires: now.Add(ttl)}
+	h.Leases[s.Runner] = ringLease{Token: token, Note: s.Metadata, Until: until, Expires: now.Add(ttl)}
 }
 
-// A ringLock is the stored form of a [store.Latch].
+// A ringLock is the stored form of a [driver.LockRecord].
 type ringLock struct {
-	Seat  store.Token `json:"token"`
-	Epoch store.Epoch `json:"epoch"`
+	Holder store.Token  `json:"token"`
+	Epoch  driver.Epoch `json:"epoch"`
 }
 
 func (h *ringHeader) holds(runner string, token store.Token) bool {
@@ -69,24 +70,24 @@ func (h *ringHeader) holds(runner string, token store.Token) bool {
 }
 
 // take locks the free ones among some shards, given their claimed epochs.
-func (h *ringHeader) take(runner string, token store.Token, shards []string, claimed []store.Epoch) (held []store.Lock, changed bool) {
+func (h *ringHeader) take(runner string, token store.Token, shards []string, claimed []driver.Epoch) (held []driver.Lock, changed bool) {
 	live := map[store.Token]bool{}
 	for _, lease := range h.Leases {
 		live[lease.Token] = true
 	}
 	for i, shard := range shards {
-		old := store.Latch(h.Locks[shard])
-		lock, isNew := old.Take(token, live[old.Seat], h.Term, claimed[i])
+		old := driver.LockRecord(h.Locks[shard])
+		lock, isNew := old.Lock(token, live[old.Holder], h.Term, claimed[i])
 		h.Locks[shard], changed = ringLock(lock), changed || isNew
-		if lock.Seat == token {
-			held = append(held, store.Lock{Shard: shard, Runner: runner, Token: token, Epoch: lock.Epoch})
+		if lock.Holder == token {
+			held = append(held, driver.Lock{Shard: shard, Runner: runner, Token: token, Epoch: lock.Epoch})
 		}
 	}
 	return held, changed
 }
 
 // update passes the header to change without its expired leases.
-func (l ringLocks) update(ctx context.Context, r store.Ring, change func(*ringHeader, time.Time) error) error {
+func (l ringLocks) update(ctx context.Context, r driver.TypeID, change func(*ringHeader, time.Time) error) error {
 	return updateAt(ctx, ringPartition(l.db, r), func(h *ringHeader, now time.Time) error {
 		if h.Leases == nil {
 			h.Leases, h.Locks = map[string]ringLease{}, map[string]ringLock{}
@@ -99,9 +100,9 @@ func (l ringLocks) update(ctx context.Context, r store.Ring, change func(*ringHe
 	})
 }
 
-// Sit implements [store.Locks].
-func (l ringLocks) Sit(ctx context.Context, r store.Ring, s store.Seat, ttl time.Duration) (token store.Token, err error) {
-	if err := store.CheckSeat(r, s, ttl); err != nil {
+// AcquireRingLease implements [driver.Locks].
+func (l ringLocks) AcquireRingLease(ctx context.Context, r driver.TypeID, s driver.RingLease, ttl time.Duration) (token store.Token, err error) {
+	if err := driver.CheckRingLease(r, s, ttl); err != nil {
 		return 0, err
 	}
 	err = l.update(ctx, r, func(h *ringHeader, now time.Time) error {
@@ -122,31 +123,31 @@ func (l ringLocks) Sit(ctx context.Context, r store.Ring, s store.Seat, ttl time
 	return token, nil
 }
 
-// Keep implements [store.Locks].
-func (l ringLocks) Keep(ctx context.Context, r store.Ring, s store.Seat, token store.Token, ttl time.Duration) error {
-	if err := store.CheckSeat(r, s, ttl); err != nil {
+// RenewRingLease implements [driver.Locks].
+func (l ringLocks) RenewRingLease(ctx context.Context, r driver.TypeID, s driver.RingLease, token store.Token, ttl time.Duration) error {
+	if err := driver.CheckRingLease(r, s, ttl); err != nil {
 		return err
 	}
-	result, err := l.renewals.renew(ctx, leaseID{r, s.Runner, token}, s.Note, ttl)
+	result, err := l.renewals.renew(ctx, leaseID{r, s.Runner, token}, s.Metadata, ttl)
 	if err != nil || result == renewed {
 		return err
 	}
 	err = l.update(ctx, r, func(h *ringHeader, now time.Time) error {
 		if !h.holds(s.Runner, token) {
-			return store.NoSeat(r, s.Runner, token)
+			return driver.NoRingLease(r, s.Runner, token)
 		}
 		h.grant(s, token, now, ttl)
 		return nil
 	})
-	if result == renewedNearBound && !store.Refused(err) { // the next call tries again
+	if result == renewedNearBound && !driver.Refused(err) { // the next call tries again
 		return nil
 	}
 	return err
 }
 
-// Rise implements [store.Locks].
-func (l ringLocks) Rise(ctx context.Context, r store.Ring, runner string, token store.Token) error {
-	if err := store.CheckRise(r, runner); err != nil {
+// ReleaseRingLease implements [driver.Locks].
+func (l ringLocks) ReleaseRingLease(ctx context.Context, r driver.TypeID, runner string, token store.Token) error {
+	if err := driver.CheckReleaseRingLease(r, runner); err != nil {
 		return err
 	}
 	return l.update(ctx, r, func(h *ringHeader, _ time.Time) error {
@@ -158,9 +159,9 @@ func (l ringLocks) Rise(ctx context.Context, r store.Ring, runner string, token 
 	})
 }
 
-// Take implements [store.Locks].
-func (l ringLocks) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) (held []store.Lock, err error) {
-	if err := store.CheckTake(r, runner, shards); err != nil {
+// LockShards implements [driver.Locks].
+func (l ringLocks) LockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, shards []string) (held []driver.Lock, err error) {
+	if err := driver.CheckLockShards(r, runner, shards); err != nil {
 		return nil, err
 	}
 	shards = slices.Compact(slices.Sorted(slices.Values(shards)))
@@ -170,7 +171,7 @@ func (l ringLocks) Take(ctx context.Context, r store.Ring, runner string, token 
 	}
 	err = l.update(ctx, r, func(h *ringHeader, _ time.Time) error {
 		if !h.holds(runner, token) {
-			return store.NoSeat(r, runner, token)
+			return driver.NoRingLease(r, runner, token)
 		}
 		var changed bool
 		held, changed = h.take(runner, token, shards, claimed)
@@ -185,9 +186,9 @@ func (l ringLocks) Take(ctx context.Context, r store.Ring, runner string, token 
 	return held, nil
 }
 
-// Give implements [store.Locks].
-func (l ringLocks) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
-	if err := store.CheckGive(r, runner, locks); err != nil {
+// UnlockShards implements [driver.Locks].
+func (l ringLocks) UnlockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, locks []driver.Lock) error {
+	if err := driver.CheckUnlockShards(r, runner, locks); err != nil {
 		return err
 	}
 	return l.update(ctx, r, func(h *ringHeader, _ time.Time) error {
@@ -203,27 +204,27 @@ func (l ringLocks) Give(ctx context.Context, r store.Ring, runner string, token 
 	})
 }
 
-// Table implements [store.Locks].
-func (l ringLocks) Table(ctx context.Context, r store.Ring) (seats []store.TakenSeat, locks []store.Lock, err error) {
-	if err := store.CheckRing(r); err != nil {
+// Table implements [driver.Locks].
+func (l ringLocks) Table(ctx context.Context, r driver.TypeID) (seats []driver.LiveRingLease, locks []driver.Lock, err error) {
+	if err := driver.CheckTypeID(r); err != nil {
 		return nil, nil, err
 	}
 	err = l.update(ctx, r, func(h *ringHeader, now time.Time) error {
 		for runner, lease := range h.Leases {
-			seats = append(seats, store.TakenSeat{Seat: store.Seat{Runner: runner, Note: lease.Note}, Token: lease.Token, Left: lease.expiry().Sub(now)})
+			seats = append(seats, driver.LiveRingLease{RingLease: driver.RingLease{Runner: runner, Metadata: lease.Note}, Token: lease.Token, Left: lease.expiry().Sub(now)})
 		}
 		for shard, lock := range h.Locks {
-			locks = append(locks, store.Lock{Shard: shard, Token: lock.Seat, Epoch: lock.Epoch})
+			locks = append(locks, driver.Lock{Shard: shard, Token: lock.Holder, Epoch: lock.Epoch})
 		}
 		return errUnchanged
 	})
-	seats, locks = store.Seated(seats, locks)
+	seats, locks = driver.LiveTable(seats, locks)
 	return seats, locks, err
 }
 
-// RaiseTerm implements [store.Locks]. It also raises the term that claims use.
-func (l ringLocks) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (term uint64, err error) {
-	if err := store.CheckTerm(r, atLeast); err != nil {
+// RaiseTerm implements [driver.Locks]. It also raises the term that claims use.
+func (l ringLocks) RaiseTerm(ctx context.Context, r driver.TypeID, atLeast uint64) (term uint64, err error) {
+	if err := driver.CheckTerm(r, atLeast); err != nil {
 		return 0, err
 	}
 	err = l.update(ctx, r, func(h *ringHeader, _ time.Time) (err error) {

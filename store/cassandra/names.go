@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A name row gives the key of a reminder's timer, so that replacing it needs no read of the other timers. It may
@@ -42,7 +42,7 @@ func (t *txn) buildNames() {
 		return room.left()
 	}
 	for _, name := range slices.SortedFunc(maps.Keys(keys), func(a, b string) int { return strings.Compare(keys[a], keys[b]) }) {
-		if !add(t.insert(outboxPart, row{Record: store.Record{Name: keys[name]}, key: namePrefix + name})) {
+		if !add(t.insert(outboxPart, row{Record: driver.Record{Name: keys[name]}, key: namePrefix + name})) {
 			m.Named = min(m.Named, keys[name])
 		}
 	}
@@ -59,7 +59,7 @@ func (t *txn) buildNames() {
 // findsByName reports whether name rows are the cheaper way to some reminders.
 func (e *entity) findsByName(names []string) bool {
 	return e.mail.Named == endKey && e.queues[timed].known != endKey && e.mail.Timers > queuePage &&
-		len(names) <= queuePage && !slices.Contains(names, store.AllReminders)
+		len(names) <= queuePage && !slices.Contains(names, driver.AllReminders)
 }
 
 // readNamed reads what a transaction must know to cancel some reminders. That is either all timers, which e

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -57,7 +57,7 @@ type outboxID struct {
 
 // outboxRows puts the events after the messages, because a projection's handler may send messages too.
 func outboxRows(messages []message, u feedUpdate) (rows []outboxRow) {
-	for _, run := range chunks(messages, outboxRowMessages, store.PageBytes, message.size) {
+	for _, run := range chunks(messages, outboxRowMessages, driver.PageBytes, message.size) {
 		rows = append(rows, outboxRow{Messages: run})
 	}
 	if u.empty() {
@@ -66,7 +66,7 @@ func outboxRows(messages []message, u feedUpdate) (rows []outboxRow) {
 	if len(rows) == 0 {
 		rows = append(rows, outboxRow{})
 	}
-	for i, run := range chunks(u.Events, store.MaxPage, store.PageBytes, event.size) {
+	for i, run := range chunks(u.Events, driver.MaxPage, driver.PageBytes, event.size) {
 		if i > 0 {
 			rows = append(rows, outboxRow{})
 		}

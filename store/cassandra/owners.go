@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // owner returns the entry of the entity that has committed a key, or the zero value. A key gets a new claim before
 // it passes on, so it was free if its claim has stayed the same and no candidate had it.
-func (u uniqueKeys) owner(ctx context.Context, k store.UniqueKey) (foundEntry, error) {
+func (u uniqueKeys) owner(ctx context.Context, k driver.UniqueKey) (foundEntry, error) {
 	for checked := int64(0); ; {
 		c, err := u.read(ctx, k, u.entities.db.quorum)
 		if err != nil || c.nonce == 0 || c.nonce == checked {
@@ -26,13 +26,13 @@ func (u uniqueKeys) owner(ctx context.Context, k store.UniqueKey) (foundEntry, e
 	}
 }
 
-func (u uniqueKeys) entry(ctx context.Context, k store.UniqueKey, id string) (foundEntry, error) {
+func (u uniqueKeys) entry(ctx context.Context, k driver.UniqueKey, id string) (foundEntry, error) {
 	r, err := u.entities.partition(u.ring, id).resolvedIndexRow(ctx, k.Index)
 	return r.entry(id, k.Key), err
 }
 
 // isLookup reports whether a range selects one key and its extensions.
-func isLookup(q store.IndexRange) bool { return q.From != "" && q.To == q.From+"\xff" }
+func isLookup(q driver.IndexRange) bool { return q.From != "" && q.To == q.From+"\xff" }
 
 // ownerless returns the unique keys that have one of some sorted hints, and no entry.
 func ownerless(hints []hint, page []foundEntry) (keys []string) {

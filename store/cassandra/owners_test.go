@@ -16,11 +16,12 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // rotation gives each of n entities the key of its neighbor.
-func (f *fixture) rotation(n, round int) store.Batch {
-	var writes []store.Write
+func (f *fixture) rotation(n, round int) driver.Batch {
+	var writes []driver.Write
 	for i := range n {
 		writes = append(writes, f.keyed(fmt.Sprint("e", i), int64(round), fmt.Sprint("k", (i+round)%n)))
 	}
@@ -37,7 +38,7 @@ func (k keyspace) swappedKeys(t *testing.T) {
 		f := newFixture(t, k.open(t))
 		f.rotate(n, 0)
 		stop := repeat(t, func(ctx context.Context, i int64) error {
-			page, err := f.db.IndexRows(ctx, f.ring, store.IndexRange{Index: "i", From: "k0", To: "k0\xff", Reverse: i%2 == 0, Limit: 1 + int(i%3)})
+			page, err := f.db.IndexRows(ctx, f.ring, driver.IndexRange{Index: "i", From: "k0", To: "k0\xff", Reverse: i%2 == 0, Limit: 1 + int(i%3)})
 			if err == nil && len(page) != 1 {
 				return fmt.Errorf("lookup %d among %d entities found %v", i, n, page)
 			}
@@ -69,7 +70,7 @@ func (k keyspace) manyKeys(t *testing.T) {
 	f := newFixture(t, k.openWith(t, func(c *gocql.ClusterConfig) { c.ProtoVersion, c.Dialer = 4, distantConn{} }))
 	f.rotate(100, 0)
 	stop := repeat(t, func(ctx context.Context, _ int64) error {
-		_, err := f.db.KeyOwners(ctx, f.ring, []store.UniqueKey{{Index: "i", Key: "k1"}})
+		_, err := f.db.KeyOwners(ctx, f.ring, []driver.UniqueKey{{Index: "i", Key: "k1"}})
 		return err
 	})
 	began := time.Now()
@@ -77,12 +78,12 @@ func (k keyspace) manyKeys(t *testing.T) {
 	t.Log("100 keys were passed on in", time.Since(began))
 	stop()
 	f.equal("owners", []any{f.keyOwner("k0"), f.keyOwner("k1"), len(f.entries())}, "[e99 e0 100]")
-	var writes []store.Write
+	var writes []driver.Write
 	for i := range 11 {
-		writes = append(writes, f.keyed(fmt.Sprint("large", i), 0, numberedKeys(i, store.MaxIndexKeys)...))
+		writes = append(writes, f.keyed(fmt.Sprint("large", i), 0, numberedKeys(i, driver.MaxIndexKeys)...))
 	}
 	err := f.db.CommitAll(t.Context(), together("large", writes...))
-	refused, _ := errors.AsType[store.Refusals](err)
+	refused, _ := errors.AsType[driver.Refusals](err)
 	f.equal(fmt.Sprint("1,100 keys: ", err), errors.Is(refused[0], store.ErrBadArgument), true)
 }
 
@@ -112,7 +113,7 @@ func (k keyspace) rivalKeys(t *testing.T) {
 		writers.Wait()
 		winner := fmt.Sprint(round, "-", slices.Index(errs, nil))
 		f.equal("other outcomes than ErrKeyTaken", slices.DeleteFunc(errs, func(err error) bool {
-			refused, _ := errors.AsType[store.Refusals](err)
+			refused, _ := errors.AsType[driver.Refusals](err)
 			return errors.Is(cmp.Or(refused[0], refused[1]), store.ErrKeyTaken)
 		}), "[<nil>]")
 		f.equal("owners", f.keyOwner(keys[0])+f.keyOwner(keys[5]), winner+"a"+winner+"b")

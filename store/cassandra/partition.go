@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type database struct {
@@ -70,13 +71,13 @@ func unknown(err error) error {
 type partition struct {
 	db   *database
 	kind string
-	ring store.Ring
+	ring driver.TypeID
 	id   string
 }
 
 // A row belongs to one part of a partition, such as its events.
 type row struct {
-	store.Record
+	driver.Record
 	key     string
 	ttl     int   // seconds; 0 for none
 	written int64 // Unix microseconds; set only in a row that was read
@@ -134,7 +135,7 @@ func first(ctx context.Context, q *gocql.Query) (found row, ok bool, err error) 
 }
 
 // pageSize bounds the bytes of one response, given the size of the largest value.
-func pageSize(largest int) int { return min(store.MaxPage, 4*store.PageBytes/max(1, largest)) }
+func pageSize(largest int) int { return min(driver.MaxPage, 4*driver.PageBytes/max(1, largest)) }
 
 // read decodes the header and returns its version, which is 0 if the partition does not exist.
 func (p partition) read(ctx context.Context, header any) (version int64, err error) {

@@ -6,7 +6,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A plainWrite is an idempotent statement without a condition.
@@ -32,7 +32,7 @@ func plainBatches(writes []plainWrite) [][]statement {
 	}
 	var batches [][]statement
 	for _, statements := range byPartition {
-		batches = append(batches, chunks(statements, store.MaxPage, store.PageBytes, statementSize)...)
+		batches = append(batches, chunks(statements, driver.MaxPage, driver.PageBytes, statementSize)...)
 	}
 	return combineSmall(batches)
 }

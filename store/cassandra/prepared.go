@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // preparedKey names the row of a prepared write, in the outbox's part. Each transaction uses the same row,
@@ -34,7 +35,7 @@ type entityName struct {
 	Key  string `json:"key"`
 }
 
-func nameOf(w *store.Write) entityName { return entityName{w.Ring().Type, w.Entity} }
+func nameOf(w *driver.Write) entityName { return entityName{w.TypeID().Type, w.Entity} }
 
 // sibling returns another entity of the same cluster.
 func (p partition) sibling(name entityName) partition {
@@ -62,22 +63,49 @@ func (h *entityHeader) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plainHeader)(h))
 }
 
+// A storedWrite is the stored form of a [driver.Write]. Gob matches fields by name, so they must keep theirs.
+type storedWrite struct {
+	Tenure      driver.Ownership
+	Entity      string
+	After       int64
+	Events      []driver.Record
+	Snapshot    *driver.Snapshot
+	Prune       int64
+	Results     []driver.Result
+	Mail        driver.Mail
+	NewAt       int64
+	Entries     []driver.IndexEntries
+	Transaction string
+	Promises    []driver.Promise
+	Revoked     []string
+}
+
 // encodeWrite uses gob, because keys and metadata may be invalid text.
-func encodeWrite(w *store.Write) []byte {
+func encodeWrite(w *driver.Write) []byte {
 	var data bytes.Buffer
-	if err := gob.NewEncoder(&data).Encode(w); err != nil {
+	stored := storedWrite{
+		Tenure: w.Ownership, Entity: w.Entity, After: w.After, Events: w.Events, Snapshot: w.Snapshot,
+		Prune: w.Prune, Results: w.Results, Mail: w.Mail, NewAt: w.NewAt,
+		Entries: w.Entries, Transaction: w.Transaction, Promises: w.Promises, Revoked: w.Revoked,
+	}
+	if err := gob.NewEncoder(&data).Encode(stored); err != nil {
 		panic(err) // a Write has only plain fields
 	}
 	return data.Bytes()
 }
 
-func decodeWrite(data []byte) (*store.Write, error) {
-	w := new(store.Write)
-	return w, unknown(gob.NewDecoder(bytes.NewReader(data)).Decode(w))
+func decodeWrite(data []byte) (*driver.Write, error) {
+	var s storedWrite
+	err := gob.NewDecoder(bytes.NewReader(data)).Decode(&s)
+	return &driver.Write{
+		Ownership: s.Tenure, Entity: s.Entity, After: s.After, Events: s.Events, Snapshot: s.Snapshot,
+		Prune: s.Prune, Results: s.Results, Mail: s.Mail, NewAt: s.NewAt,
+		Entries: s.Entries, Transaction: s.Transaction, Promises: s.Promises, Revoked: s.Revoked,
+	}, unknown(err)
 }
 
 // preparedWrite returns errChanged if the write has been applied or dropped since e was read.
-func (e *entity) preparedWrite(ctx context.Context) (*store.Write, error) {
+func (e *entity) preparedWrite(ctx context.Context) (*driver.Write, error) {
 	r, _, err := first(ctx, e.rows(`part = 'outbox' AND key = ? AND seq = 0`, preparedKey))
 	if err != nil {
 		return nil, err
@@ -90,7 +118,7 @@ func (e *entity) preparedWrite(ctx context.Context) (*store.Write, error) {
 
 // prepareInstead returns a transaction that stores w as a prepared write, given one that would apply it. Its hints
 // lead scans, listings and index reads to the entity. No entity ever refers to them.
-func prepareInstead(trial *txn, w *store.Write, p preparation) (*txn, error) {
+func prepareInstead(trial *txn, w *driver.Write, p preparation) (*txn, error) {
 	const spareRows, spareBytes = 1000, 1 << 20 // the transaction that applies w may be a little larger
 	all, err := trial.build()
 	if err != nil {
@@ -104,8 +132,8 @@ func prepareInstead(trial *txn, w *store.Write, p preparation) (*txn, error) {
 	t := newTxn(trial.old, trial.now, trial.nonce)
 	p.Expires = t.old.mail.Purged
 	t.owner, t.header.prepared = true, p
-	t.changes = append(t.changes, t.insert(outboxPart, row{Record: store.Record{Name: fmt.Sprint(p.ID), Data: data}, key: preparedKey}))
-	t.hints = append(t.hints, t.hint(t.newRef(readyClass), store.Position{Due: outboxDue, ID: t.now.UnixMicro()}))
+	t.changes = append(t.changes, t.insert(outboxPart, row{Record: driver.Record{Name: fmt.Sprint(p.ID), Data: data}, key: preparedKey}))
+	t.hints = append(t.hints, t.hint(t.newRef(readyClass), driver.Position{Due: outboxDue, ID: t.now.UnixMicro()}))
 	for _, h := range trial.hints {
 		if kind := h.target().kind; kind == keyTarget || kind == indexTarget {
 			t.hints = append(t.hints, h)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // noVersion is in the claim of a prepared write, which is pending for as long as its entity is prepared.
@@ -22,16 +23,16 @@ func (*rivalError) Error() string { return "another transaction may take one of 
 
 // A wantedKey is a unique key that a prepared write adds.
 type wantedKey struct {
-	store.UniqueKey
-	ring   store.Ring
+	driver.UniqueKey
+	ring   driver.TypeID
 	commit int    // the index of the write
 	from   string // the entity of the same transaction that gives it up, if any
 }
 
 func wantedKeys(commits []*commit) (all []wantedKey) {
 	type typedKey struct {
-		ring store.Ring
-		key  store.UniqueKey
+		ring driver.TypeID
+		key  driver.UniqueKey
 	}
 	released := map[typedKey]string{}
 	for _, c := range commits {
@@ -54,7 +55,7 @@ func wantedKeys(commits []*commit) (all []wantedKey) {
 func claimPreparedKeys(ctx context.Context, commits []*commit) error {
 	keys := wantedKeys(commits)
 	if len(keys) > maxPreparedKeys {
-		return store.Refusals{0: fmt.Errorf("%w: a transaction that takes %d unique keys is too large, limit %d", store.ErrBadArgument, len(keys), maxPreparedKeys)}
+		return driver.Refusals{0: fmt.Errorf("%w: a transaction that takes %d unique keys is too large, limit %d", store.ErrBadArgument, len(keys), maxPreparedKeys)}
 	}
 	errs := each(len(keys), func(i int) error {
 		c := commits[keys[i].commit]
@@ -62,7 +63,7 @@ func claimPreparedKeys(ctx context.Context, commits []*commit) error {
 	})
 	for i, err := range errs {
 		if errors.Is(err, store.ErrKeyTaken) {
-			return store.Refusals{keys[i].commit: err}
+			return driver.Refusals{keys[i].commit: err}
 		}
 	}
 	return cmp.Or(errs...)

@@ -4,22 +4,42 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func FuzzPreparedWrite(f *testing.F) {
-	f.Add(encodeWrite(&store.Write{Entity: "a", Events: []store.Record{{Seq: 1}}}), "\xff\x00")
+	f.Add(encodeWrite(&driver.Write{Entity: "a", Events: []driver.Record{{Seq: 1}}}), "\xff\x00")
 	f.Fuzz(func(t *testing.T, data []byte, text string) {
 		_, _ = decodeWrite(data)
-		want := &store.Write{
-			Tenure:  store.Tenure{Shard: store.Shard{Type: text}, Epoch: store.Epoch{Term: 1}},
-			Entries: []store.IndexEntries{{Keys: []string{text}}},
-			Mail:    store.Mail{Outbox: []store.Message{{Entity: text, Position: store.Position{Due: 1}}}},
+		want := &driver.Write{
+			Ownership: driver.Ownership{Shard: driver.Shard{Type: text}, Epoch: driver.Epoch{Term: 1}},
+			Entries:   []driver.IndexEntries{{Keys: []string{text}}},
+			Mail:      driver.Mail{Outbox: []driver.Message{{Entity: text, Position: driver.Position{Due: 1}}}},
 		}
 		if got, err := decodeWrite(encodeWrite(want)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("got %+v, %v; want %+v", got, err, want)
 		}
 	})
+}
+
+func TestStoredWriteHasEveryField(t *testing.T) {
+	if got, want := reflect.TypeFor[storedWrite]().NumField(), reflect.TypeFor[driver.Write]().NumField(); got != want {
+		t.Errorf("storedWrite has %d fields, and driver.Write has %d", got, want)
+	}
+}
+
+// The digests are those of release 0.12.0.
+func TestDigestsOfWritesAreUnchanged(t *testing.T) {
+	w := &driver.Write{Ownership: driver.Ownership{Epoch: driver.Epoch{Term: 2, N: 3}}, Entity: "a", After: 4}
+	for want, acks := range map[string][]driver.Ack{
+		"XhvhAq1YVKv2w9V7Iehv": nil,
+		"8DnXT1RzMW1irlZNM8UA": {{Position: driver.Position{Due: 5, ID: 6}, Next: 7}},
+	} {
+		w.Mail.Acks = acks
+		if got := fullDigest(w); got != want {
+			t.Errorf("fullDigest(%+v) = %s, want %s", w, got, want)
+		}
+	}
 }
 
 func FuzzPreparedHeader(f *testing.F) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/optional"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -39,11 +39,11 @@ type publisher struct {
 	ctx     context.Context
 	cancel  func()
 	running sync.WaitGroup
-	marked  cache[store.Ring, bool] // feedMode.Deferred is stored
+	marked  cache[driver.TypeID, bool] // feedMode.Deferred is stored
 
 	mu          sync.Mutex
 	closed      bool
-	subscribers map[store.Ring][]*optional.FeedSubscriber
+	subscribers map[driver.TypeID][]*optional.FeedSubscriber
 	queues      map[partition]*feedQueue // by feed; each has one goroutine
 	held        map[partition][]int64    // by entity: the numbers of its rows that are queued or being relayed
 }
@@ -64,7 +64,7 @@ func newPublisher(r *relay) *publisher {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &publisher{
 		relay: r, ctx: ctx, cancel: cancel,
-		subscribers: map[store.Ring][]*optional.FeedSubscriber{}, queues: map[partition]*feedQueue{}, held: map[partition][]int64{},
+		subscribers: map[driver.TypeID][]*optional.FeedSubscriber{}, queues: map[partition]*feedQueue{}, held: map[partition][]int64{},
 	}
 }
 
@@ -78,7 +78,7 @@ func (db *database) firstFeed(typ, shard string) string {
 }
 
 // Subscribe implements [optional.DeferredFeeds].
-func (p *publisher) Subscribe(r store.Ring, s optional.FeedSubscriber) {
+func (p *publisher) Subscribe(r driver.TypeID, s optional.FeedSubscriber) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.subscribers[r] = append(p.subscribers[r], &s)
@@ -89,21 +89,21 @@ func (p *publisher) Subscribe(r store.Ring, s optional.FeedSubscriber) {
 	})
 }
 
-func (p *publisher) subscribersOf(r store.Ring) []*optional.FeedSubscriber {
+func (p *publisher) subscribersOf(r driver.TypeID) []*optional.FeedSubscriber {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.subscribers[r])
 }
 
 // isDeferrable reports whether a write's outbox is at most one small row, for which no recipient must wait.
-func isDeferrable(w *store.Write) bool {
-	bytes := sum(w.Events, recordSize) + len(w.Events)*len(w.Entity) + sum(w.Mail.Outbox, func(m store.Message) int { return len(m.Data) })
-	return len(w.Mail.Outbox) <= 1 && len(w.Events) <= store.MaxPage && bytes <= deferredWriteBytes
+func isDeferrable(w *driver.Write) bool {
+	bytes := sum(w.Events, recordSize) + len(w.Events)*len(w.Entity) + sum(w.Mail.Outbox, func(m driver.Message) int { return len(m.Data) })
+	return len(w.Mail.Outbox) <= 1 && len(w.Events) <= driver.MaxPage && bytes <= deferredWriteBytes
 }
 
 // accepts reports whether a write's outbox may be left to the publisher.
-func (p *publisher) accepts(ctx context.Context, w *store.Write) (bool, error) {
-	r, db := w.Ring(), p.relay.entities.db
+func (p *publisher) accepts(ctx context.Context, w *driver.Write) (bool, error) {
+	r, db := w.TypeID(), p.relay.entities.db
 	if db.feedCounts[r.Type] == 0 || !isDeferrable(w) {
 		return false, nil
 	}
@@ -126,7 +126,7 @@ func (p *publisher) accepts(ctx context.Context, w *store.Write) (bool, error) {
 }
 
 // Holds implements [optional.DeferredFeeds].
-func (p *publisher) Holds(r store.Ring, entity string) bool {
+func (p *publisher) Holds(r driver.TypeID, entity string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.held[p.relay.entities.partition(r, entity)]) > 0
@@ -267,7 +267,7 @@ func (p *publisher) publish(ctx context.Context, rows []deferredRow) error {
 
 // Flush implements [optional.DeferredFeeds]. It relies on the hints, because the rows may be queued in another process,
 // or in one that has crashed.
-func (p *publisher) Flush(ctx context.Context, r store.Ring) error {
+func (p *publisher) Flush(ctx context.Context, r driver.TypeID) error {
 	entities := p.relay.entities
 	var mode feedMode
 	_, err := entities.db.modePartition(r).readAt(ctx, entities.db.quorum, &mode)
@@ -297,9 +297,9 @@ func (p *publisher) Flush(ctx context.Context, r store.Ring) error {
 
 // eachHint visits the hints of a type's outboxes, some perhaps twice. The collector never moves such a hint: it relays
 // the outbox instead.
-func (p *publisher) eachHint(ctx context.Context, r store.Ring, visit func(hint)) error {
+func (p *publisher) eachHint(ctx context.Context, r driver.TypeID, visit func(hint)) error {
 	return retry(ctx, func() error {
-		return p.relay.entities.hints.scan(ctx, r.Cluster, []string{readyClass}, where(`due = ?`, outboxDue), store.MaxPage, func(page []hint) (bool, error) {
+		return p.relay.entities.hints.scan(ctx, r.Cluster, []string{readyClass}, where(`due = ?`, outboxDue), driver.MaxPage, func(page []hint) (bool, error) {
 			for _, h := range page {
 				if h.Type == r.Type {
 					visit(h)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A queueKind is one of the three sorted lists of messages in an entity's partition.
@@ -20,7 +20,7 @@ const (
 
 func (k queueKind) part() string { return [...]string{"message", "timer", "dead"}[k] }
 
-func queueOf(p store.Position) queueKind {
+func queueOf(p driver.Position) queueKind {
 	if p.Due == 0 {
 		return immediate
 	}
@@ -28,7 +28,7 @@ func queueOf(p store.Position) queueKind {
 }
 
 // rowKey sorts as positions do, and below endKey.
-func rowKey(p store.Position) string { return fmt.Sprintf("%016x%016x", p.Due, p.ID) }
+func rowKey(p driver.Position) string { return fmt.Sprintf("%016x%016x", p.Due, p.ID) }
 
 const endKey = "g"
 
@@ -43,7 +43,7 @@ type entry struct {
 	Hint     hintRef `json:"hint"`
 }
 
-func (e entry) position() store.Position { return store.Position{Due: e.Due, ID: e.ID} }
+func (e entry) position() driver.Position { return driver.Position{Due: e.Due, ID: e.ID} }
 
 // A queue is the beginning of a stored list: all entries with keys up to known. Its entries are shared,
 // and never changed.
@@ -56,7 +56,7 @@ func (q queue) search(key string) (int, bool) {
 	return slices.BinarySearchFunc(q.entries, key, func(e entry, key string) int { return strings.Compare(e.key, key) })
 }
 
-func (q queue) find(p store.Position) (entry, bool) {
+func (q queue) find(p driver.Position) (entry, bool) {
 	at, ok := q.search(rowKey(p))
 	if !ok {
 		return entry{}, false

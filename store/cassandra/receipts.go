@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Limits of one transaction that appends to an inbox or a feed.
@@ -62,7 +62,7 @@ func (r *receipts) missing(ctx context.Context, p partition, groups []group) (re
 func (r *receipts) record(p partition, groups []group) (before []plainWrite) {
 	for _, t := range r.Last {
 		r.Copied = max(r.Copied, t.Born)
-		before = append(before, plain(1, `INSERT INTO `+p.db.prefix+`receipts (receipt) VALUES (?) USING TTL ?`, receiptKey(p, t), seconds(store.WriterTTL)))
+		before = append(before, plain(1, `INSERT INTO `+p.db.prefix+`receipts (receipt) VALUES (?) USING TTL ?`, receiptKey(p, t), seconds(driver.WriterTTL)))
 	}
 	r.Last = nil
 	for _, g := range groups {

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Importing this package lets package app open cassandra:// URLs.
@@ -37,7 +38,7 @@ func driverWith(login drivers.Login) drivers.Store {
 	}
 }
 
-func feedsToRestore(ctx context.Context, db store.Store) ([]store.Ring, error) {
+func feedsToRestore(ctx context.Context, db store.Store) ([]driver.TypeID, error) {
 	return db.(*Store).journal.relay.modes.toRestore(ctx)
 }
 

@@ -8,7 +8,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A relay carries outboxes to inboxes and feeds.
@@ -198,7 +198,7 @@ func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) e
 		}
 		for i, events := range row.prunedByFeed(head) {
 			ref := hintRef{Class: prunedClass + feed.ring.Type, Nonce: int64(i)}
-			h := (&entity{partition: row.from}).hint(ref, store.Position{ID: row.number})
+			h := (&entity{partition: row.from}).hint(ref, driver.Position{ID: row.number})
 			h.Pruned = events
 			pruned = append(pruned, h)
 		}
@@ -244,7 +244,7 @@ func (r *relay) catchUpWhile(ctx context.Context, e entity, shard string, needed
 // change, and a busy owner then has little time to refuse it.
 func (r *relay) nextPage(ctx context.Context, e entity, shard string) (*txn, error) {
 	after := e.mail.Published
-	page, times, err := r.entities.stream(e.partition).loadWithTimes(ctx, store.Query{After: after, Limit: store.MaxPage})
+	page, times, err := r.entities.stream(e.partition).loadWithTimes(ctx, driver.Query{After: after, Limit: driver.MaxPage})
 	if err != nil {
 		return nil, err
 	}

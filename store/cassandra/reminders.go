@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // reminders reads and changes an entity's reminders outside its commits.
 type reminders struct{ entities *entities }
 
-// Reminders implements [store.Inbox].
-func (s reminders) Reminders(ctx context.Context, r store.Ring, id, from string, limit int) ([]store.Message, error) {
+// Reminders implements [driver.Inbox].
+func (s reminders) Reminders(ctx context.Context, r driver.TypeID, id, from string, limit int) ([]driver.Message, error) {
 	e, err := s.entities.readWithoutOrphans(ctx, s.entities.partition(r, store.EntityKey(id)))
 	for err == nil {
 		page, complete, failed := s.page(ctx, &e, from, limit)
@@ -26,7 +27,7 @@ func (s reminders) Reminders(ctx context.Context, r store.Ring, id, from string,
 }
 
 // page is incomplete if a reminder has gone meanwhile, because it may only have moved to another time.
-func (s reminders) page(ctx context.Context, e *entity, from string, limit int) (page []store.Message, complete bool, err error) {
+func (s reminders) page(ctx context.Context, e *entity, from string, limit int) (page []driver.Message, complete bool, err error) {
 	if limit == 1 && e.findsByName([]string{from}) {
 		m, err := s.named(ctx, e, from)
 		if m != nil || err != nil {
@@ -41,11 +42,11 @@ func (s reminders) page(ctx context.Context, e *entity, from string, limit int) 
 		return nil, true, nil
 	}
 	slices.SortFunc(named, func(a, b entry) int { return strings.Compare(a.Reminder, b.Reminder) })
-	named = chunks(named, limit, store.PageBytes, func(t entry) int { return t.Size })[0]
+	named = chunks(named, limit, driver.PageBytes, func(t entry) int { return t.Size })[0]
 	rows, err := mapAll(named, func(t entry) (*messageRow, error) {
 		return s.entities.message(ctx, e.partition, timed, t.position(), e.db.quorum)
 	})
-	page = appendMessages(nil, rows, &pageRoom{limit, store.PageBytes})
+	page = appendMessages(nil, rows, &pageRoom{limit, driver.PageBytes})
 	return page, len(page) == len(named), err
 }
 
@@ -62,8 +63,8 @@ func (s reminders) named(ctx context.Context, e *entity, name string) (*messageR
 	return m, err
 }
 
-// PostponeReminder implements [store.Inbox].
-func (s reminders) PostponeReminder(ctx context.Context, cluster string, failed store.Message, due int64) error {
+// PostponeReminder implements [driver.Inbox].
+func (s reminders) PostponeReminder(ctx context.Context, cluster string, failed driver.Message, due int64) error {
 	return s.entities.change(ctx, s.entities.recipient(cluster, failed.Type, failed.Entity), func(t *txn) error {
 		m, err := s.entities.take(ctx, t, queueOf(failed.Position), failed.Position)
 		if m != nil {
@@ -74,9 +75,9 @@ func (s reminders) PostponeReminder(ctx context.Context, cluster string, failed 
 	})
 }
 
-// DeleteReminder implements [store.Inbox].
-func (s reminders) DeleteReminder(ctx context.Context, r store.Ring, id, name string) (existed bool, err error) {
-	if err := store.CheckReminder(name); err != nil {
+// DeleteReminder implements [driver.Inbox].
+func (s reminders) DeleteReminder(ctx context.Context, r driver.TypeID, id, name string) (existed bool, err error) {
+	if err := driver.CheckReminder(name); err != nil {
 		return false, err
 	}
 	err = s.entities.change(ctx, s.entities.partition(r, store.EntityKey(id)), func(t *txn) error {

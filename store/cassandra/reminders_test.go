@@ -17,19 +17,20 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // sendTimers and remind are for entity a.
 func (f *fixture) sendTimers(n int) {
-	var timers []store.Message
+	var timers []driver.Message
 	for i := range n {
 		timers = append(timers, delayed("a", "m", time.Now().Add(time.Hour).UnixMicro()+int64(i)*1000))
 	}
 	f.send(timers...)
 }
 
-func remind(due int64) store.Mail {
-	return store.Mail{Cancels: []string{"r"}, Outbox: []store.Message{reminder("a", "r", due)}}
+func remind(due int64) driver.Mail {
+	return driver.Mail{Cancels: []string{"r"}, Outbox: []driver.Message{reminder("a", "r", due)}}
 }
 
 // reminderAmongTimers counts the rows that a process without a cache reads to set, find, replace and delete a
@@ -79,7 +80,7 @@ func (k keyspace) namesAsInMemory(t *testing.T) {
 	must(0, model.Claim(ctx, f.owner))
 	change := func(db store.Store, step int64) string {
 		random := mathrand.New(mathrand.NewPCG(3, uint64(step)))
-		var mail store.Mail
+		var mail driver.Mail
 		for i := 0; step == 0 && i < 120; i++ {
 			mail.Outbox = append(mail.Outbox, delayed("a", "m", 1e6+int64(i/40)*1e6+int64(i)))
 		}
@@ -95,7 +96,7 @@ func (k keyspace) namesAsInMemory(t *testing.T) {
 		}
 		must(0, db.Commit(ctx, batch("w", step+1, f.mail("a", mail))))
 		var named []string
-		for _, m := range must(db.Messages(ctx, f.ring.Cluster, store.Position{}, 200*int(step%10/9))) {
+		for _, m := range must(db.Messages(ctx, f.ring.Cluster, driver.Position{}, 200*int(step%10/9))) {
 			named = append(named, fmt.Sprint(m.Reminder, "@", m.Due))
 		}
 		return fmt.Sprint(len(named), named)
@@ -131,7 +132,7 @@ func (k keyspace) longRead(t *testing.T) {
 		return f.db.Enqueue(ctx, f.sends(delayed("a", "m", 1<<55)))
 	})
 	f.finishes("commit", func(ctx context.Context) error {
-		return slow.Commit(ctx, batch("w", 1, f.mail("a", store.Mail{Cancels: []string{store.AllReminders}})))
+		return slow.Commit(ctx, batch("w", 1, f.mail("a", driver.Mail{Cancels: []string{driver.AllReminders}})))
 	})
 	sent := stop()
 	f.equal("timers", f.rows("a", "timer"), 1500+sent)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // reservedTTLs is how far ahead, in TTLs, a transaction sets the bound of a ring lease.
@@ -22,12 +23,12 @@ type renewals struct {
 }
 
 type leaseID struct {
-	ring   store.Ring
+	ring   driver.TypeID
 	runner string
 	token  store.Token
 }
 
-func (s *renewals) partition(r store.Ring) partition {
+func (s *renewals) partition(r driver.TypeID) partition {
 	return partition{db: s.db, kind: "renewals", ring: r}
 }
 
@@ -85,7 +86,7 @@ func (s *renewals) write(ctx context.Context, id leaseID, expires time.Time, ttl
 }
 
 // apply extends the leases of a header. It reads rows by token, and so passes none of the expired ones.
-func (s *renewals) apply(ctx context.Context, r store.Ring, h *ringHeader) error {
+func (s *renewals) apply(ctx context.Context, r driver.TypeID, h *ringHeader) error {
 	var tokens []int64
 	runners := map[int64]string{}
 	for runner, lease := range h.Leases {

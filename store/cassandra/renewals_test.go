@@ -15,6 +15,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ringTTL is so long that only the test's clock ends a lease.
@@ -38,16 +39,16 @@ func (k keyspace) leasedRing(t *testing.T) *leasedRing {
 	db := k.openWith(t, func(c *gocql.ClusterConfig) { c.QueryObserver, c.BatchObserver = hook, hook })
 	db.StopClock(time.Now())
 	db.ShiftClock(&r.shift)
-	r.fixture = &fixture{TB: t, db: db, ring: store.Ring{Cluster: name, Type: "t"}}
+	r.fixture = &fixture{TB: t, db: db, ring: driver.TypeID{Cluster: name, Type: "t"}}
 	for i := range 3 {
-		must(db.Sit(t.Context(), r.ring, store.Seat{Runner: fmt.Sprint(i)}, ringTTL))
+		must(db.AcquireRingLease(t.Context(), r.ring, driver.RingLease{Runner: fmt.Sprint(i)}, ringTTL))
 	}
 	r.transactions.Store(0)
 	return r
 }
 
 func (r *leasedRing) keep(runner int) error {
-	return r.db.Keep(r.Context(), r.ring, store.Seat{Runner: fmt.Sprint(runner)}, store.Token(runner+1), ringTTL)
+	return r.db.RenewRingLease(r.Context(), r.ring, driver.RingLease{Runner: fmt.Sprint(runner)}, store.Token(runner+1), ringTTL)
 }
 
 // renew lets a fifth of the TTL pass before each round.
@@ -86,7 +87,7 @@ func (k keyspace) ringRenewals(t *testing.T) {
 		r.equal("time left", r.left(), []time.Duration{ringTTL, ringTTL, ringTTL / 5})
 		r.renew(1, 0, 1)
 		r.equal("an expired lease is lost", errors.Is(r.keep(2), store.ErrLeaseLost), true)
-		must(0, k.open(t).Rise(t.Context(), r.ring, "1", 2))
+		must(0, k.open(t).ReleaseRingLease(t.Context(), r.ring, "1", 2))
 		r.equal("a lease that another store has released is lost", errors.Is(r.keep(1), store.ErrLeaseLost), true)
 		r.equal("time left", r.left(), []time.Duration{ringTTL})
 	})
@@ -110,10 +111,10 @@ func (k keyspace) ringRenewals(t *testing.T) {
 		for i := range 300 {
 			shards = append(shards, fmt.Sprintf("%03d", i))
 		}
-		must(0, r.db.Claim(t.Context(), store.Tenure{Shard: r.ring.Shard("123"), Epoch: store.Epoch{Term: 7, N: 7}}))
+		must(0, r.db.Claim(t.Context(), driver.Ownership{Shard: r.ring.Shard("123"), Epoch: driver.Epoch{Term: 7, N: 7}}))
 		r.requests.Store(0)
-		locks := must(r.db.Take(t.Context(), r.ring, "0", 1, shards))
-		r.equal("epoch of the claimed shard", locks[123].Epoch, store.Epoch{Term: 7, N: 8})
+		locks := must(r.db.LockShards(t.Context(), r.ring, "0", 1, shards))
+		r.equal("epoch of the claimed shard", locks[123].Epoch, driver.Epoch{Term: 7, N: 8})
 		r.equal("requests", r.requests.Load(), 18)
 	})
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // TestReplicas freezes each server in turn, cuts one off and kills one, while entities count. No count
@@ -83,7 +83,7 @@ func TestReplicasAfterMissedDeletions(t *testing.T) {
 	}
 	servers := servertest.StartCassandraCluster(t, 3)
 	db := keyspace("cassandra://" + servers[0].Address + "/test?replication=3").open(t)
-	f := &fixture{TB: t, owner: store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 1}}}
+	f := &fixture{TB: t, owner: driver.Ownership{Shard: ring.Shard("1"), Epoch: driver.Epoch{Term: 1}}}
 	f.retry(func(ctx context.Context) error { return db.Claim(ctx, f.owner) })
 	var head, failures int64
 	commit := func(events int64) {
@@ -146,7 +146,7 @@ func TestReplicasReadPastMissedDeletions(t *testing.T) {
 	heal := servers[1].Isolate()
 	remove("a")
 	remove("d")
-	f.commit(f.mail("e", store.Mail{Acks: acks(f.receive("e")[1:4])}))
+	f.commit(f.mail("e", driver.Mail{Acks: acks(f.receive("e")[1:4])}))
 	time.Sleep(7 * time.Second) // the messages to the server expire
 	heal()
 	for began := time.Now(); time.Since(began) < 8*time.Second; {

@@ -1,10 +1,10 @@
 package cassandra
 
-import "github.com/troupe-go/troupe/store"
+import "github.com/troupe-go/troupe/store/driver"
 
-var _ store.FeedLocator = (*Store)(nil)
+var _ driver.FeedLocator = (*Store)(nil)
 
-// FeedOf implements [store.FeedLocator]. An entity keeps its first feed.
-func (j journal) FeedOf(r store.Ring, entity string) string {
+// FeedOf implements [driver.FeedLocator]. An entity keeps its first feed.
+func (j journal) FeedOf(r driver.TypeID, entity string) string {
 	return j.entities.cache.get(j.entities.partition(r, entity)).mail.Feed
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // resolveAfter is how long a reader leaves a transaction to its writer, with which serial reads would compete.
@@ -23,10 +24,10 @@ type resolver struct {
 // A member is an entity of a committed transaction.
 type member struct {
 	entity
-	write *store.Write // nil until it is read
+	write *driver.Write // nil until it is read
 }
 
-func (r *resolver) newCommit(w *store.Write) *commit {
+func (r *resolver) newCommit(w *driver.Write) *commit {
 	j := r.commits
 	return &commit{entities: j.entities, relay: j.relay, settler: j.settler, write: w, writer: transactionWriter}
 }

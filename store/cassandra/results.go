@@ -9,12 +9,12 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // results reads the stored results, without waiting for the messages of their commits.
-func (s *entities) results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
-	return mapAll(commands, func(c store.CommandID) (store.Result, error) {
+func (s *entities) results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+	return mapAll(commands, func(c driver.CommandID) (driver.Result, error) {
 		if strings.HasPrefix(c.Key, marker.TracePrefix) {
 			return s.stream(s.partition(r, c.Entity)).trace(ctx, c.Key)
 		}
@@ -26,7 +26,7 @@ func (s *entities) results(ctx context.Context, r store.Ring, commands []store.C
 			}
 			return true
 		})
-		return store.Result{Key: found.key, Data: found.Data}, err
+		return driver.Result{Key: found.key, Data: found.Data}, err
 	})
 }
 

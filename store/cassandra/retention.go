@@ -5,7 +5,7 @@ import (
 	"math"
 	"sync"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -32,10 +32,10 @@ type retention struct {
 	resume      *cache[lane, int64] // the ID at which the next call continues
 }
 
-// ReleaseEvents implements [store.Projections]. Every pruned event stays in its feed until then, even if no
+// ReleaseEvents implements [driver.Projections]. Every pruned event stays in its feed until then, even if no
 // projection needs it. It first relays the outboxes that crashes have left, because a program without
 // durable messages never calls Pending.
-func (s retention) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (int, error) {
+func (s retention) ReleaseEvents(ctx context.Context, r driver.TypeID, limit int) (int, error) {
 	err := s.scanner.finishOutboxes(ctx, r.Cluster)
 	if err != nil {
 		return 0, err
@@ -54,7 +54,7 @@ func (s retention) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (
 // A release is one call of ReleaseEvents.
 type release struct {
 	retention
-	ring    store.Ring
+	ring    driver.TypeID
 	skipped int
 
 	mu      sync.Mutex
@@ -106,18 +106,18 @@ func (r *release) page(ctx context.Context, found []hint) error {
 }
 
 // readers returns the offsets of the projections for which events are retained.
-func (r *release) readers(ctx context.Context) ([]map[string]store.Offset, error) {
+func (r *release) readers(ctx context.Context) ([]map[string]driver.Offset, error) {
 	all, err := r.projections.registered(ctx, r.ring.Cluster)
 	if err != nil {
 		return nil, err
 	}
-	var ids []store.ProjectionID
+	var ids []driver.ProjectionID
 	for _, p := range all {
-		if p.Type == r.ring.Type && p.Mode != store.ProjectionRetired {
+		if p.Type == r.ring.Type && p.Mode != driver.ProjectionRetired {
 			ids = append(ids, p.ProjectionID)
 		}
 	}
-	return mapAll(ids, func(id store.ProjectionID) (map[string]store.Offset, error) { return r.projections.saved(ctx, id) })
+	return mapAll(ids, func(id driver.ProjectionID) (map[string]driver.Offset, error) { return r.projections.saved(ctx, id) })
 }
 
 // erase deletes a hint's events up to a position, and the hint once none is left.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type queryObserver func(gocql.ObservedQuery)
@@ -26,7 +27,7 @@ func (k keyspace) longPrunedRange(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	f.commit(write(f.owner, "a", 0, 1))
 	w := write(f.owner, "a", pruned, 1)
-	w.After, w.Prune, w.Snapshot = 1, pruned, &store.Snapshot{Record: store.Record{Seq: pruned, Name: "s"}}
+	w.After, w.Prune, w.Snapshot = 1, pruned, &driver.Snapshot{Record: driver.Record{Seq: pruned, Name: "s"}}
 	must(0, f.db.CommitBasic(t.Context(), w))
 	f.commit(write(f.owner, "a", pruned+1, 1))
 	for range 5 {
@@ -54,14 +55,14 @@ func (k keyspace) longPrunedRange(t *testing.T) {
 // stuckProjection has more unread prunings of one shard in a lane than a call passes over.
 func (k keyspace) stuckProjection(t *testing.T) {
 	f, ctx := newFixture(t, k.open(t)), t.Context()
-	reader := store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
-	must(0, f.db.RegisterProjection(ctx, store.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
-	stuck := store.Tenure{Shard: f.ring.Shard("stuck"), Epoch: f.owner.Epoch}
+	reader := driver.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
+	must(0, f.db.RegisterProjection(ctx, driver.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
+	stuck := driver.Ownership{Shard: f.ring.Shard("stuck"), Epoch: f.owner.Epoch}
 	must(0, f.db.Claim(ctx, stuck))
-	for id, owner := range map[string]store.Tenure{"unread": stuck, "erased": f.owner} {
+	for id, owner := range map[string]driver.Ownership{"unread": stuck, "erased": f.owner} {
 		f.commit(write(owner, id, 0, 1))
 		deletion := f.state(id, 1)
-		deletion.Tenure, deletion.Prune = owner, 2
+		deletion.Ownership, deletion.Prune = owner, 2
 		f.commit(deletion)
 	}
 	var lane int
@@ -77,12 +78,12 @@ func (k keyspace) stuckProjection(t *testing.T) {
 		}
 		must(0, b.Exec())
 	}
-	must(0, f.db.SaveOffsets(ctx, store.Checkpoint{ProjectionID: reader, Generation: 1, Worker: f.owner, Offsets: []store.Offset{{Shard: "1", Position: 1}}}))
+	must(0, f.db.SaveOffsets(ctx, driver.Checkpoint{ProjectionID: reader, Generation: 1, Worker: f.owner, Offsets: []driver.Offset{{Shard: "1", Position: 1}}}))
 	released := 0
 	for range size(1, 2) {
 		released += must(f.db.ReleaseEvents(ctx, f.ring, 1000))
 	}
-	unread := must(f.db.ReadEvents(ctx, f.ring, []store.Offset{{Shard: "stuck"}}, 10))[0]
+	unread := must(f.db.ReadEvents(ctx, f.ring, []driver.Offset{{Shard: "stuck"}}, 10))[0]
 	f.equal("released, retained and unread", []int{released, len(f.feed()), len(unread)}, "[1 0 1]")
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // runners keeps a cluster's ID and nodes in one header, so that bootstrap and registration exclude
@@ -17,22 +18,22 @@ type runners struct{ db *database }
 type clusterHeader struct {
 	ID         string                  `json:"id"`
 	Until      time.Time               `json:"until"` // for the first node to register
-	Generation store.Generation        `json:"generation"`
+	Generation driver.Generation       `json:"generation"`
 	Nodes      map[string]registration `json:"nodes"` // by address
 }
 
 type registration struct {
-	Incarnation int64            `json:"incarnation"`
-	Generation  store.Generation `json:"generation"`
-	Until       time.Time        `json:"until"`
+	Incarnation int64             `json:"incarnation"`
+	Generation  driver.Generation `json:"generation"`
+	Until       time.Time         `json:"until"`
 }
 
-func (c *clusterHeader) list(cluster string, now time.Time) (live []store.LiveRunner, lapsed []store.Runner) {
+func (c *clusterHeader) list(cluster string, now time.Time) (live []driver.LiveRunner, lapsed []driver.Runner) {
 	for _, address := range slices.Sorted(maps.Keys(c.Nodes)) {
 		n := c.Nodes[address]
-		r := store.Runner{Cluster: cluster, ClusterID: c.ID, Address: address, Incarnation: n.Incarnation}
+		r := driver.Runner{Cluster: cluster, ClusterID: c.ID, Address: address, Incarnation: n.Incarnation}
 		if now.Before(n.Until) {
-			live = append(live, store.LiveRunner{Runner: r, Generation: n.Generation, Left: n.Until.Sub(now)})
+			live = append(live, driver.LiveRunner{Runner: r, Generation: n.Generation, Left: n.Until.Sub(now)})
 		} else {
 			lapsed = append(lapsed, r)
 		}
@@ -41,12 +42,12 @@ func (c *clusterHeader) list(cluster string, now time.Time) (live []store.LiveRu
 }
 
 func (s runners) update(ctx context.Context, cluster string, change func(*clusterHeader, time.Time) error) error {
-	return updateAt(ctx, partition{db: s.db, kind: "cluster", ring: store.Ring{Cluster: cluster}}, change)
+	return updateAt(ctx, partition{db: s.db, kind: "cluster", ring: driver.TypeID{Cluster: cluster}}, change)
 }
 
 // updateAs is update on behalf of a runner, which must have the cluster's ID.
-func (s runners) updateAs(ctx context.Context, r store.Runner, ttl time.Duration, change func(*clusterHeader, time.Time) error) error {
-	if err := store.CheckRunner(r, ttl); err != nil {
+func (s runners) updateAs(ctx context.Context, r driver.Runner, ttl time.Duration, change func(*clusterHeader, time.Time) error) error {
+	if err := driver.CheckRunner(r, ttl); err != nil {
 		return err
 	}
 	return s.update(ctx, r.Cluster, func(c *clusterHeader, now time.Time) error {
@@ -57,9 +58,9 @@ func (s runners) updateAs(ctx context.Context, r store.Runner, ttl time.Duration
 	})
 }
 
-// Found implements [store.Founding].
-func (s runners) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (id string, err error) {
-	if err := store.CheckFounding(cluster, proposal, ttl); err != nil {
+// Bootstrap implements [driver.Bootstrapper].
+func (s runners) Bootstrap(ctx context.Context, cluster, proposal string, ttl time.Duration) (id string, err error) {
+	if err := driver.CheckBootstrap(cluster, proposal, ttl); err != nil {
 		return "", err
 	}
 	err = s.update(ctx, cluster, func(c *clusterHeader, now time.Time) error {
@@ -73,8 +74,8 @@ func (s runners) Found(ctx context.Context, cluster, proposal string, ttl time.D
 	return id, err
 }
 
-// Register implements [store.Runners].
-func (s runners) Register(ctx context.Context, r store.Runner, ttl time.Duration) (g store.Generation, err error) {
+// Register implements [driver.Runners].
+func (s runners) Register(ctx context.Context, r driver.Runner, ttl time.Duration) (g driver.Generation, err error) {
 	err = s.updateAs(ctx, r, ttl, func(c *clusterHeader, now time.Time) error {
 		maps.DeleteFunc(c.Nodes, func(_ string, n registration) bool { return now.Sub(n.Until) > ttl })
 		n, ok := c.Nodes[r.Address]
@@ -91,8 +92,8 @@ func (s runners) Register(ctx context.Context, r store.Runner, ttl time.Duration
 	return g, nil
 }
 
-// Refresh implements [store.Runners].
-func (s runners) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
+// Refresh implements [driver.Runners].
+func (s runners) Refresh(ctx context.Context, r driver.Runner, g driver.Generation, ttl time.Duration) error {
 	return s.updateAs(ctx, r, ttl, func(c *clusterHeader, now time.Time) error {
 		n, ok := c.Nodes[r.Address]
 		if !ok || n.Generation != g {
@@ -103,8 +104,8 @@ func (s runners) Refresh(ctx context.Context, r store.Runner, g store.Generation
 	})
 }
 
-// Remove implements [store.Runners].
-func (s runners) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
+// Remove implements [driver.Runners].
+func (s runners) Remove(ctx context.Context, r driver.Runner, g driver.Generation) error {
 	return s.update(ctx, r.Cluster, func(c *clusterHeader, _ time.Time) error {
 		if n, ok := c.Nodes[r.Address]; !ok || n.Generation != g {
 			return errUnchanged
@@ -114,8 +115,8 @@ func (s runners) Remove(ctx context.Context, r store.Runner, g store.Generation)
 	})
 }
 
-// Live implements [store.Runners].
-func (s runners) Live(ctx context.Context, cluster string) (live []store.LiveRunner, err error) {
+// Live implements [driver.Runners].
+func (s runners) Live(ctx context.Context, cluster string) (live []driver.LiveRunner, err error) {
 	err = s.update(ctx, cluster, func(c *clusterHeader, now time.Time) error {
 		live, _ = c.list(cluster, now)
 		return errUnchanged
@@ -123,8 +124,8 @@ func (s runners) Live(ctx context.Context, cluster string) (live []store.LiveRun
 	return live, err
 }
 
-// Lapsed implements [store.Runners].
-func (s runners) Lapsed(ctx context.Context, cluster string) (lapsed []store.Runner, err error) {
+// Lapsed implements [driver.Runners].
+func (s runners) Lapsed(ctx context.Context, cluster string) (lapsed []driver.Runner, err error) {
 	err = s.update(ctx, cluster, func(c *clusterHeader, now time.Time) error {
 		_, lapsed = c.list(cluster, now)
 		return errUnchanged

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // floorLife bounds the delay of a timed hint that was written below a timedFloor, by a node of release 0.4.0
@@ -25,10 +25,10 @@ type timedFloor struct {
 	since time.Time // the last scan from the start
 }
 
-// Pending implements [store.Inbox]. It may list messages that are gone; see [store.Confirmer]. A call for
+// Pending implements [driver.Inbox]. It may list messages that are gone; see [driver.Confirmer]. A call for
 // the first page also relays the outboxes that crashes have left.
-func (s *scanner) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) (page []store.Message, err error) {
-	now, floor, fromStart := time.Now(), s.floors.get(cluster), after == store.Position{}
+func (s *scanner) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) (page []driver.Message, err error) {
+	now, floor, fromStart := time.Now(), s.floors.get(cluster), after == driver.Position{}
 	if now.Sub(floor.since) > floorLife {
 		floor = timedFloor{since: now}
 	}
@@ -41,7 +41,7 @@ func (s *scanner) Pending(ctx context.Context, cluster string, after store.Posit
 	emptyBelow := min(until, now.UnixMicro())
 	err = s.entities.hints.scan(ctx, cluster, classesBetween(after.Due, until), dueBetween(after, until, floor.due), limit, func(found []hint) (bool, error) {
 		for _, h := range seen.filter(s.settler.weed(ctx, found)) {
-			page = append(page, store.Message{Position: h.Position, Type: h.Type, Entity: string(h.Entity), Sent: h.Sent})
+			page = append(page, driver.Message{Position: h.Position, Type: h.Type, Entity: string(h.Entity), Sent: h.Sent})
 			if h.Class == timedClass {
 				emptyBelow = min(emptyBelow, h.Due)
 			}
@@ -54,44 +54,44 @@ func (s *scanner) Pending(ctx context.Context, cluster string, after store.Posit
 	return page[:min(len(page), max(limit, 0))], err
 }
 
-func dueBetween(after store.Position, until, fixedFloor int64) hintRange {
+func dueBetween(after driver.Position, until, fixedFloor int64) hintRange {
 	return func(s laneSource) statement {
 		from, lowest := after, s.floor
 		if s.name == timedClass && s.fixed() {
 			lowest = fixedFloor
 		}
 		if from.Due < lowest {
-			from = store.Position{Due: lowest}
+			from = driver.Position{Due: lowest}
 		}
 		return statement{`(due, id) > (?, ?) AND (due) <= (?)`, []any{from.Due, from.ID, until}}
 	}
 }
 
 func (s *scanner) finishOutboxes(ctx context.Context, cluster string) error {
-	return s.entities.hints.scan(ctx, cluster, []string{readyClass}, where(`due = ?`, outboxDue), store.MaxPage, func(found []hint) (bool, error) {
+	return s.entities.hints.scan(ctx, cluster, []string{readyClass}, where(`due = ?`, outboxDue), driver.MaxPage, func(found []hint) (bool, error) {
 		s.settler.weed(ctx, found)
 		return false, nil
 	})
 }
 
-// Backlogs implements [store.BacklogCounter].
-func (s *scanner) Backlogs(ctx context.Context, r store.Ring, ids []string) ([]store.Backlog, error) {
-	return mapAll(ids, func(id string) (store.Backlog, error) {
+// Backlogs implements [driver.BacklogCounter].
+func (s *scanner) Backlogs(ctx context.Context, r driver.TypeID, ids []string) ([]driver.Backlog, error) {
+	return mapAll(ids, func(id string) (driver.Backlog, error) {
 		e, err := s.entities.peek(ctx, s.entities.recipient(r.Cluster, r.Type, id), s.entities.db.quorum)
 		return e.backlog(), err
 	})
 }
 
-// Confirm implements [store.Confirmer].
-func (s *scanner) Confirm(ctx context.Context, cluster string, page []store.Message) (stored []store.Message, err error) {
-	return filterAll(page, func(m store.Message) (bool, error) {
+// Confirm implements [driver.Confirmer].
+func (s *scanner) Confirm(ctx context.Context, cluster string, page []driver.Message) (stored []driver.Message, err error) {
+	return filterAll(page, func(m driver.Message) (bool, error) {
 		p := s.entities.recipient(cluster, m.Type, m.Entity)
 		row, err := s.entities.message(ctx, p, queueOf(m.Position), m.Position, p.db.quorum)
 		return row != nil, err
 	})
 }
 
-// Messages implements [store.Inbox].
-func (s *scanner) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+// Messages implements [driver.Inbox].
+func (s *scanner) Messages(ctx context.Context, cluster string, after driver.Position, limit int) ([]driver.Message, error) {
 	return s.settler.messages(ctx, cluster, classesBetween(after.Due, math.MaxInt64), dueBetween(after, math.MaxInt64, 0), limit)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func must[T any](v T, err error) T {
@@ -100,44 +101,44 @@ func (k keyspace) joinLeases(t *testing.T) {
 	}
 }
 
-var ring = store.Ring{Cluster: "own", Type: "t"}
+var ring = driver.TypeID{Cluster: "own", Type: "t"}
 
-func write(owner store.Tenure, id string, after, events int64) store.Write {
-	w := store.Write{Tenure: owner, Entity: id, After: after}
+func write(owner driver.Ownership, id string, after, events int64) driver.Write {
+	w := driver.Write{Ownership: owner, Entity: id, After: after}
 	for seq := after + 1; seq <= after+events; seq++ {
-		w.Events = append(w.Events, store.Record{Seq: seq, Name: "e", Data: fmt.Appendf(nil, "%100d", seq), Checksum: uint32(seq)})
+		w.Events = append(w.Events, driver.Record{Seq: seq, Name: "e", Data: fmt.Appendf(nil, "%100d", seq), Checksum: uint32(seq)})
 	}
 	return w
 }
 
-func batch(writer string, number int64, writes ...store.Write) store.Batch {
-	return store.Batch{Writer: writer, Number: number, Writes: writes}
+func batch(writer string, number int64, writes ...driver.Write) driver.Batch {
+	return driver.Batch{Writer: writer, Number: number, Writes: writes}
 }
 
 // longJournal compares random appends, snapshots and pruning by two processes with store.Memory.
 func (k keyspace) longJournal(t *testing.T) {
 	ctx, random, model := t.Context(), rand.New(rand.NewPCG(1, 1)), store.NewMemory()
-	stores, owner := []*cassandra.Store{k.open(t), k.open(t)}, store.Tenure{Shard: ring.Shard("long"), Epoch: store.Epoch{Term: 1}}
+	stores, owner := []*cassandra.Store{k.open(t), k.open(t)}, driver.Ownership{Shard: ring.Shard("long"), Epoch: driver.Epoch{Term: 1}}
 	must(0, errors.Join(model.Claim(ctx, owner), stores[0].Claim(ctx, owner)))
 	var head, pruned int64
 	for n := int64(1); n <= 120; n++ {
 		s, w := stores[random.IntN(2)], write(owner, "long", head, 1+random.Int64N(150))
 		head += int64(len(w.Events))
-		w.Results = []store.Result{{Key: fmt.Sprint(random.IntN(60)), Data: fmt.Append(nil, n), TTL: time.Hour}}
+		w.Results = []driver.Result{{Key: fmt.Sprint(random.IntN(60)), Data: fmt.Append(nil, n), TTL: time.Hour}}
 		if n%12 == 0 {
-			w.Snapshot, w.Prune = &store.Snapshot{Record: w.Events[len(w.Events)-1]}, max(0, head-[]int64{1500, 0, 200}[n/12%10%3])
+			w.Snapshot, w.Prune = &driver.Snapshot{Record: w.Events[len(w.Events)-1]}, max(0, head-[]int64{1500, 0, 200}[n/12%10%3])
 			pruned = max(pruned, w.Prune)
 		}
 		b := batch("w", n, w)
 		must(0, errors.Join(model.Commit(ctx, b), s.Commit(ctx, b), s.Commit(ctx, b)))
-		q := []store.Query{{Entity: "long", After: random.Int64N(head), Limit: 1 + random.IntN(store.MaxPage), Snapshot: n%2 == 0}}
-		read := func(j store.Journal) []any {
+		q := []driver.Query{{Entity: "long", After: random.Int64N(head), Limit: 1 + random.IntN(driver.MaxPage), Snapshot: n%2 == 0}}
+		read := func(j driver.Journal) []any {
 			keys := must(j.ResultKeys(ctx, ring, "long", "2", 100))
 			slices.Sort(keys)
-			return []any{keys, must(j.Results(ctx, ring, []store.CommandID{{Entity: "long", Key: w.Results[0].Key}})), must(j.Load(ctx, ring, q))}
+			return []any{keys, must(j.Results(ctx, ring, []driver.CommandID{{Entity: "long", Key: w.Results[0].Key}})), must(j.Load(ctx, ring, q))}
 		}
 		got, want := read(s), read(model)
-		want[2].([]store.History)[0].KeepsKeys = false // unlike the model, Cassandra expires keys by the clock
+		want[2].([]driver.History)[0].KeepsKeys = false // unlike the model, Cassandra expires keys by the clock
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("write %d, query %+v: got %.500s, want %.500s", n, q, fmt.Sprint(got), fmt.Sprint(want))
 		}
@@ -153,14 +154,14 @@ func (k keyspace) longJournal(t *testing.T) {
 
 func (k keyspace) fencing(t *testing.T) {
 	ctx, a, b := t.Context(), k.open(t), k.open(t)
-	old := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 40}}
+	old := driver.Ownership{Shard: ring.Shard("1"), Epoch: driver.Epoch{Term: 40}}
 	must(0, a.Claim(ctx, old))
-	must(a.Load(ctx, ring, []store.Query{{Entity: "empty", Limit: 1, Epoch: old.Epoch}}))
+	must(a.Load(ctx, ring, []driver.Query{{Entity: "empty", Limit: 1, Epoch: old.Epoch}}))
 	must(0, a.Commit(ctx, batch("a", 1, write(old, "used", 0, 1))))
-	next := store.Tenure{Shard: old.Shard, Epoch: store.Epoch{Term: must(b.RaiseTerm(ctx, ring, 1))}}
+	next := driver.Ownership{Shard: old.Shard, Epoch: driver.Epoch{Term: must(b.RaiseTerm(ctx, ring, 1))}}
 	must(0, b.Claim(ctx, next))
 	for id, head := range map[string]int64{"empty": 0, "used": 1} {
-		must(b.Load(ctx, ring, []store.Query{{Entity: id, Limit: 1, Epoch: next.Epoch}}))
+		must(b.Load(ctx, ring, []driver.Query{{Entity: id, Limit: 1, Epoch: next.Epoch}}))
 		if err := a.Commit(ctx, batch("a", 2, write(old, id, head, 1))); !errors.Is(err, store.ErrStaleEpoch) {
 			t.Errorf("append to %q after the new owner's read = %v, want ErrStaleEpoch", id, err)
 		}
@@ -170,7 +171,7 @@ func (k keyspace) fencing(t *testing.T) {
 // deletedEntries deletes more entries than a read may skip tombstones.
 func (k keyspace) deletedEntries(t *testing.T) {
 	ctx, s, random := t.Context(), k.open(t), rand.New(rand.NewPCG(2, 2))
-	owner, live := store.Tenure{Shard: ring.Shard("churn"), Epoch: store.Epoch{Term: 50}}, map[string]store.Revision{}
+	owner, live := driver.Ownership{Shard: ring.Shard("churn"), Epoch: driver.Epoch{Term: 50}}, map[string]store.Revision{}
 	must(0, s.Claim(ctx, owner))
 	for deleted := 0; deleted < 300; {
 		keys := slices.Sorted(maps.Keys(live))
@@ -204,7 +205,7 @@ func (s secureServer) expiredResults(t *testing.T) {
 	archive := func(after int64, n int, ttl time.Duration) {
 		w := write(f.owner, "a", after, 1)
 		for i := range n {
-			w.Results = append(w.Results, store.Result{Key: fmt.Sprint(after, "-", i), TTL: ttl})
+			w.Results = append(w.Results, driver.Result{Key: fmt.Sprint(after, "-", i), TTL: ttl})
 		}
 		f.commit(w)
 		f.commit(write(f.owner, "a", after+1, 1))
@@ -237,12 +238,12 @@ func (s secureServer) expiredResults(t *testing.T) {
 // largestWrite exceeds the server's limit only with the names that each row repeats. Its results cannot be divided
 // between transactions, so the store must refuse it. Otherwise the caller retries it for ever.
 func (k keyspace) largestWrite(t *testing.T) {
-	names := store.Ring{Cluster: strings.Repeat("c", 100), Type: strings.Repeat("t", 100)}
-	s, owner := k.open(t), store.Tenure{Shard: names.Shard("1"), Epoch: store.Epoch{Term: 1}}
+	names := driver.TypeID{Cluster: strings.Repeat("c", 100), Type: strings.Repeat("t", 100)}
+	s, owner := k.open(t), driver.Ownership{Shard: names.Shard("1"), Epoch: driver.Epoch{Term: 1}}
 	must(0, s.Claim(t.Context(), owner))
 	w := write(owner, "large", 0, 1)
 	for i := range 50_000 {
-		w.Results = append(w.Results, store.Result{Key: fmt.Sprint(i), Data: make([]byte, 100), TTL: time.Hour})
+		w.Results = append(w.Results, driver.Result{Key: fmt.Sprint(i), Data: make([]byte, 100), TTL: time.Hour})
 	}
 	if err := s.Commit(t.Context(), batch("w", 1, w)); !errors.Is(err, store.ErrBadArgument) {
 		t.Errorf("Commit = %v, want ErrBadArgument", err)

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func refusal(t *testing.T, url string) string {
@@ -83,5 +83,5 @@ func TestReplicasInTwoDataCenters(t *testing.T) {
 	eventually(t, "the later store stops", true, func() any {
 		return strings.Contains(fmt.Sprint(errorOf(third.Holder(t.Context(), "lease"))), "dc=dc0 while a running node has dc=dc1")
 	})
-	must(second.Acquire(t.Context(), "lease", "second", store.MaxTTL))
+	must(second.Acquire(t.Context(), "lease", "second", driver.MaxTTL))
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -181,8 +181,8 @@ func (s *settler) discard(ctx context.Context, h hint) {
 }
 
 // messages returns a page of the messages that the selected hints point to.
-func (s *settler) messages(ctx context.Context, cluster string, classes []string, selected hintRange, limit int) (page []store.Message, err error) {
-	room := pageRoom{limit, store.PageBytes}
+func (s *settler) messages(ctx context.Context, cluster string, classes []string, selected hintRange, limit int) (page []driver.Message, err error) {
+	room := pageRoom{limit, driver.PageBytes}
 	var seen distinct
 	err = s.entities.hints.scan(ctx, cluster, classes, selected, min(limit, messagesAtOnce), func(found []hint) (bool, error) {
 		rows, err := mapAll(seen.filter(found), func(h hint) (*messageRow, error) {
@@ -199,7 +199,7 @@ func (s *settler) messages(ctx context.Context, cluster string, classes []string
 }
 
 // appendMessages skips the rows that are nil.
-func appendMessages(page []store.Message, rows []*messageRow, room *pageRoom) []store.Message {
+func appendMessages(page []driver.Message, rows []*messageRow, room *pageRoom) []driver.Message {
 	for _, m := range rows {
 		if m != nil && room.left() {
 			page = append(page, m.body.public())

@@ -3,7 +3,7 @@ package cassandra
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A write is staged if its events and its outbox exceed these limits.
@@ -24,16 +24,16 @@ type staging struct {
 
 // A piece is the rows of one staging transaction.
 type piece struct {
-	events []store.Record
+	events []driver.Record
 	outbox []outboxRow
 }
 
 // piecesOf returns nil for a write that needs no staging. pruned is the last event that needs no row.
-func piecesOf(events []store.Record, pruned int64, outbox []outboxRow) (pieces []piece) {
+func piecesOf(events []driver.Record, pruned int64, outbox []outboxRow) (pieces []piece) {
 	if len(events) <= stageRows && sum(events, recordSize)+sum(outbox, outboxRow.size) <= 2*stageBytes {
 		return nil
 	}
-	kept := slices.DeleteFunc(slices.Clone(events), func(r store.Record) bool { return r.Seq <= pruned })
+	kept := slices.DeleteFunc(slices.Clone(events), func(r driver.Record) bool { return r.Seq <= pruned })
 	for _, run := range chunks(kept, stageRows, stageBytes, recordSize) {
 		pieces = append(pieces, piece{events: run})
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // state keeps a shard's fence and entries in one partition, and a type's term in another.
@@ -18,29 +19,29 @@ type state struct {
 func newState(db *database) *state { return &state{db: db} }
 
 type shardHeader struct {
-	Fence   store.Fence `json:"fence"`
-	Largest int         `json:"largest"` // bytes of a value
+	Fence   driver.Fence `json:"fence"`
+	Largest int          `json:"largest"` // bytes of a value
 }
 
 // entryName is the name column of an entry: its revision and epoch.
 const entryName = "%d@%d.%d"
 
-func shardPartition(db *database, s store.Shard) partition {
-	return partition{db, "shard", store.Ring{Cluster: s.Cluster, Type: s.Type}, s.ID}
+func shardPartition(db *database, s driver.Shard) partition {
+	return partition{db, "shard", driver.TypeID{Cluster: s.Cluster, Type: s.Type}, s.ID}
 }
 
-func (p partition) insertEntry(e store.Entry) statement {
-	record := store.Record{Name: fmt.Sprintf(entryName, e.Revision, e.Epoch.Term, e.Epoch.N), Data: e.Value}
+func (p partition) insertEntry(e driver.Entry) statement {
+	record := driver.Record{Name: fmt.Sprintf(entryName, e.Revision, e.Epoch.Term, e.Epoch.N), Data: e.Value}
 	return p.insert("entry", row{Record: record, key: e.Key})
 }
 
-func toEntry(r row) (store.Entry, error) {
-	e := store.Entry{Key: r.key, Value: r.Data}
+func toEntry(r row) (driver.Entry, error) {
+	e := driver.Entry{Key: r.key, Value: r.Data}
 	_, err := fmt.Sscanf(r.Name, entryName, &e.Revision, &e.Epoch.Term, &e.Epoch.N)
 	return e, unknown(err)
 }
 
-func (h *shardHeader) entry(ctx context.Context, p partition, key string) (store.Entry, error) {
+func (h *shardHeader) entry(ctx context.Context, p partition, key string) (driver.Entry, error) {
 	r, ok, err := first(ctx, p.rows(`part = 'entry' AND key = ?`, key))
 	if err != nil || !ok {
 		return h.Fence.Absent(key), err
@@ -48,7 +49,7 @@ func (h *shardHeader) entry(ctx context.Context, p partition, key string) (store
 	return toEntry(r)
 }
 
-func (s *state) raise(ctx context.Context, r store.Ring, by, atLeast uint64) (uint64, error) {
+func (s *state) raise(ctx context.Context, r driver.TypeID, by, atLeast uint64) (uint64, error) {
 	v, err := update(ctx, partition{db: s.db, kind: "term", ring: r}, func(term *uint64) ([]statement, error) {
 		if by == 0 && *term >= atLeast {
 			return nil, errUnchanged
@@ -64,7 +65,7 @@ func (s *state) raise(ctx context.Context, r store.Ring, by, atLeast uint64) (ui
 
 // fenced applies a change unless the tenure is stale. A new term is recorded for the whole type
 // first, so that RaiseTerm stays above every claim.
-func (s *state) fenced(ctx context.Context, t store.Tenure, change func(partition, *shardHeader) ([]statement, error)) error {
+func (s *state) fenced(ctx context.Context, t driver.Ownership, change func(partition, *shardHeader) ([]statement, error)) error {
 	p := shardPartition(s.db, t.Shard)
 	release, err := s.turns.take(ctx, p)
 	if err != nil {
@@ -85,9 +86,9 @@ func (s *state) fenced(ctx context.Context, t store.Tenure, change func(partitio
 	return err
 }
 
-// Claim implements [store.State].
-func (s *state) Claim(ctx context.Context, t store.Tenure) error {
-	if err := store.CheckClaim(t); err != nil {
+// Claim implements [driver.State].
+func (s *state) Claim(ctx context.Context, t driver.Ownership) error {
+	if err := driver.CheckClaim(t); err != nil {
 		return err
 	}
 	return s.fenced(ctx, t, func(partition, *shardHeader) ([]statement, error) { return nil, nil })
@@ -97,10 +98,10 @@ func (s *state) Claim(ctx context.Context, t store.Tenure) error {
 const shardsPerRead = 20
 
 // claimedEpochs returns the epoch of each shard's fence.
-func (s *state) claimedEpochs(ctx context.Context, r store.Ring, shards []string) ([]store.Epoch, error) {
+func (s *state) claimedEpochs(ctx context.Context, r driver.TypeID, shards []string) ([]driver.Epoch, error) {
 	const where = ` WHERE kind = 'shard' AND cluster = ? AND type = ? AND id IN ?`
-	chunks, err := mapAll(slices.Collect(slices.Chunk(shards, shardsPerRead)), func(ids []string) (_ []store.Epoch, damaged error) {
-		epochs := make([]store.Epoch, len(ids))
+	chunks, err := mapAll(slices.Collect(slices.Chunk(shards, shardsPerRead)), func(ids []string) (_ []driver.Epoch, damaged error) {
+		epochs := make([]driver.Epoch, len(ids))
 		// With paging, the server reads the partitions one after another.
 		it := s.db.session.Query(`SELECT DISTINCT id, header FROM `+s.db.records+where, r.Cluster, r.Type, ids).PageSize(0).IterContext(ctx)
 		var id string
@@ -115,21 +116,21 @@ func (s *state) claimedEpochs(ctx context.Context, r store.Ring, shards []string
 	return slices.Concat(chunks...), err
 }
 
-// Get implements [store.State].
-func (s *state) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
-	if err := store.CheckRead(shard, key); err != nil {
-		return store.Entry{}, err
+// Get implements [driver.State].
+func (s *state) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
+	if err := driver.CheckRead(shard, key); err != nil {
+		return driver.Entry{}, err
 	}
 	p, h := shardPartition(s.db, shard), new(shardHeader)
 	if _, err := p.read(ctx, h); err != nil {
-		return store.Entry{}, err
+		return driver.Entry{}, err
 	}
 	return h.entry(ctx, p, key)
 }
 
-// Put implements [store.State].
-func (s *state) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
-	if err := store.CheckWrite(t, key, value); err != nil {
+// Put implements [driver.State].
+func (s *state) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
+	if err := driver.CheckWrite(t, key, value); err != nil {
 		return 0, err
 	}
 	err := s.fenced(ctx, t, func(p partition, h *shardHeader) ([]statement, error) {
@@ -138,7 +139,7 @@ func (s *state) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 			e, err = h.Fence.Put(t, e, at, value)
 		}
 		h.Largest = max(h.Largest, len(value))
-		return []statement{p.insertEntry(store.Entry{Key: key, Value: value, Revision: e.Revision, Epoch: e.Epoch})}, err
+		return []statement{p.insertEntry(driver.Entry{Key: key, Value: value, Revision: e.Revision, Epoch: e.Epoch})}, err
 	})
 	if err != nil {
 		return 0, err
@@ -146,9 +147,9 @@ func (s *state) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 	return at + 1, nil
 }
 
-// Delete implements [store.State].
-func (s *state) Delete(ctx context.Context, t store.Tenure, key string, at store.Revision) (now store.Revision, err error) {
-	if err := store.CheckWrite(t, key, nil); err != nil {
+// Delete implements [driver.State].
+func (s *state) Delete(ctx context.Context, t driver.Ownership, key string, at store.Revision) (now store.Revision, err error) {
+	if err := driver.CheckWrite(t, key, nil); err != nil {
 		return 0, err
 	}
 	err = s.fenced(ctx, t, func(p partition, h *shardHeader) ([]statement, error) {
@@ -182,9 +183,9 @@ func removeEntry(ctx context.Context, p partition, key string) ([]statement, err
 	return []statement{p.remove(`part = 'entry' AND key > ? AND key < ?`, before.key, after.key)}, err
 }
 
-// List implements [store.State].
-func (s *state) List(ctx context.Context, shard store.Shard, after string, limit int) (page []store.Entry, err error) {
-	if err := store.CheckList(shard, after, limit); err != nil {
+// List implements [driver.State].
+func (s *state) List(ctx context.Context, shard driver.Shard, after string, limit int) (page []driver.Entry, err error) {
+	if err := driver.CheckList(shard, after, limit); err != nil {
 		return nil, err
 	}
 	p, h := shardPartition(s.db, shard), new(shardHeader)
@@ -195,13 +196,13 @@ func (s *state) List(ctx context.Context, shard store.Shard, after string, limit
 	err = scan(ctx, p.rows(`part = 'entry' AND key > ? LIMIT ?`, after, limit).PageSize(pageSize(h.Largest)), func(r row) bool {
 		e, err := toEntry(r)
 		page, size, damaged = append(page, e), size+len(e.Value), err
-		return err == nil && size < store.PageBytes
+		return err == nil && size < driver.PageBytes
 	})
 	return page, cmp.Or(err, damaged)
 }
 
 // SampleKeys returns no keys. Sampling is for state that was stored without its shard count, and
 // no version with this store has done that.
-func (*state) SampleKeys(context.Context, store.Ring, string) ([]store.ShardKey, error) {
+func (*state) SampleKeys(context.Context, driver.TypeID, string) ([]driver.ShardKey, error) {
 	return nil, nil
 }

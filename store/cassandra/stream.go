@@ -3,7 +3,7 @@ package cassandra
 import (
 	"context"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A stream is one entity's journal. Everything that must be atomic happens in its partition; the
@@ -23,31 +23,31 @@ func (s stream) sweep(ctx context.Context, v *versioned[entityHeader]) error {
 
 // An eventPage is consecutive events of one entity.
 type eventPage struct {
-	records []store.Record
+	records []driver.Record
 	times   []int64 // of their commits, in Unix microseconds; 0 where that is unknown
 }
 
-func (s stream) load(ctx context.Context, q store.Query) (store.History, error) {
+func (s stream) load(ctx context.Context, q driver.Query) (driver.History, error) {
 	found, _, err := s.loadWithTimes(ctx, q)
 	return found, err
 }
 
 // loadWithTimes starts over if a concurrent write has moved or replaced what it read.
-func (s stream) loadWithTimes(ctx context.Context, q store.Query) (_ store.History, times []int64, _ error) {
+func (s stream) loadWithTimes(ctx context.Context, q driver.Query) (_ driver.History, times []int64, _ error) {
 	for {
 		v, err := s.claim(ctx, q.Epoch)
 		h := v.header
 		if err != nil || h.head() == 0 {
-			return store.History{}, nil, err
+			return driver.History{}, nil, err
 		}
-		found := store.History{Head: h.head()}
+		found := driver.History{Head: h.head()}
 		if q.Snapshot && h.Snapshot > 0 {
 			r, _, err := first(ctx, s.rows(`part = 'snapshot'`))
 			if err != nil {
 				return found, nil, err
 			}
 			r.Seq = h.Snapshot
-			found.Snapshot = store.Snapshot{Record: r.Record, Origin: h.Origin}
+			found.Snapshot = driver.Snapshot{Record: r.Record, Origin: h.Origin}
 		}
 		page, err := s.events(ctx, &h, max(q.After, found.Snapshot.Seq, h.Pruned), q.Limit)
 		if err != nil {
@@ -77,7 +77,7 @@ func (s stream) events(ctx context.Context, h *entityHeader, after int64, limit 
 			}
 			page.records, page.times = append(page.records, r.Record), append(page.times, r.written)
 			size += len(r.Data)
-			room = len(page.records) < limit && size < store.PageBytes
+			room = len(page.records) < limit && size < driver.PageBytes
 			return room
 		})
 		after = end
@@ -88,7 +88,7 @@ func (s stream) events(ctx context.Context, h *entityHeader, after int64, limit 
 // archivePage copies the oldest page of the partition's events to the archive. It updates h and returns
 // the changes that complete the move.
 func (s stream) archivePage(ctx context.Context, h *entityHeader) ([]statement, error) {
-	page, err := s.events(ctx, h, max(h.Archived, h.Pruned), store.MaxPage)
+	page, err := s.events(ctx, h, max(h.Archived, h.Pruned), driver.MaxPage)
 	if err != nil {
 		return nil, err
 	}

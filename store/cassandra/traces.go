@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file lets a message be recognized as a repeat however long it waits. The transaction that stores the
@@ -29,18 +29,18 @@ const maxTraceTTL = 20 * maxTTL
 
 // traceOf returns the trace of a result, if that belongs to an idempotency key. A result that never expires needs one
 // too. Otherwise the trace of the key's earlier use would stay the latest, and each repeat would count as a new use.
-func traceOf(r store.Result, resultExpiry, keyExpiry time.Time) (trace row, needed bool) {
+func traceOf(r driver.Result, resultExpiry, keyExpiry time.Time) (trace row, needed bool) {
 	isReply := strings.HasPrefix(r.Key, "key:") && len(r.Data) >= marker.TraceTo
 	if isReply {
 		r.Data = r.Data[marker.TraceFrom:marker.TraceTo]
 	} else if !strings.HasPrefix(r.Key, "fingerprint:") {
 		return row{}, false
 	}
-	record := store.Record{Seq: resultExpiry.UnixMicro(), Name: strconv.FormatInt(keyExpiry.UnixMicro(), 10), Data: r.Data}
+	record := driver.Record{Seq: resultExpiry.UnixMicro(), Name: strconv.FormatInt(keyExpiry.UnixMicro(), 10), Data: r.Data}
 	return row{Record: record, key: shortHash(r.Key)}, true
 }
 
-func (t *txn) addTraces(results []store.Result) {
+func (t *txn) addTraces(results []driver.Result) {
 	for _, r := range results {
 		ttl := min(r.TTL, maxTraceTTL)
 		keyExpiry := t.now.Add((ttl + marker.KeyGrace) / 2) // the TTL has two lifetimes and one grace
@@ -53,11 +53,11 @@ func (t *txn) addTraces(results []store.Result) {
 }
 
 // trace answers a [marker.TraceKey] with the key's latest use.
-func (s stream) trace(ctx context.Context, request string) (store.Result, error) {
+func (s stream) trace(ctx context.Context, request string) (driver.Result, error) {
 	number, key, _ := strings.Cut(strings.TrimPrefix(request, marker.TracePrefix), ":")
 	at, invalid := strconv.ParseInt(number, 10, 64)
 	key, asksExpiry := strings.CutPrefix(key, marker.ExpiryPrefix)
-	found, latest := store.Result{Key: request}, int64(0)
+	found, latest := driver.Result{Key: request}, int64(0)
 	err := s.eachRow(ctx, tracePart, shortHash(key), at, false, func(r row) bool {
 		expiry, _ := marker.ParseExpiry([]byte(r.Name))
 		expiry = cmp.Or(expiry, r.Seq)

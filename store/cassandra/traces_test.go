@@ -18,15 +18,15 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // A hastyStore lets results expire in a second, and makes every message three days older.
 type hastyStore struct{ *cassandra.Store }
 
-func (s hastyStore) Commit(ctx context.Context, b store.Batch) error {
+func (s hastyStore) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		for i := range w.Results {
 			w.Results[i].TTL = time.Second
@@ -35,7 +35,7 @@ func (s hastyStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Store.Commit(ctx, b)
 }
 
-func (s hastyStore) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+func (s hastyStore) Receive(ctx context.Context, r driver.TypeID, ids []string, now int64) ([]driver.MessagePage, error) {
 	pages, err := s.Store.Receive(ctx, r, ids, now)
 	for _, page := range pages {
 		for i := range page.Messages {
@@ -94,7 +94,7 @@ type futureStore struct {
 	ahead atomic.Int64 // a time.Duration
 }
 
-func (s *futureStore) Enqueue(ctx context.Context, b store.MessageBatch) error {
+func (s *futureStore) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	for i := range b.Messages {
 		b.Messages[i].Sent += time.Duration(s.ahead.Load()).Microseconds()
 		inbox.StampKeyTimes(&b.Messages[i], 0)
@@ -125,7 +125,7 @@ func (k keyspace) trimmedTraces(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	f.db.TrimOften()
 	ids, sent := []string{"waiting", "delayed", "dead", "unkeyed"}, time.Now().UnixMicro()
-	messages := []store.Message{text(ids[0], "pay"), text(ids[1], "pay"), text(ids[2], "pay"), text(ids[3], "pay")}
+	messages := []driver.Message{text(ids[0], "pay"), text(ids[1], "pay"), text(ids[2], "pay"), text(ids[3], "pay")}
 	for i := range 3 {
 		messages[i].Key, messages[i].Sent = "pay", sent
 	}
@@ -136,13 +136,13 @@ func (k keyspace) trimmedTraces(t *testing.T) {
 		for _, id := range ids {
 			w := f.state(id, round)
 			for i := range 4 { // they fill the partition
-				w.Results = append(w.Results, store.Result{Key: fmt.Sprint("key:", round, i), Data: slices.Repeat([]byte{1}, store.MaxValue), TTL: time.Millisecond})
+				w.Results = append(w.Results, driver.Result{Key: fmt.Sprint("key:", round, i), Data: slices.Repeat([]byte{1}, driver.MaxValue), TTL: time.Millisecond})
 			}
 			f.commit(w)
 		}
 	}
 	traceSize := func(id string, at int64) int {
-		return len(must(f.db.Results(t.Context(), f.ring, []store.CommandID{{Entity: id, Key: marker.TraceKey(at, "key:0 0")}}))[0].Data)
+		return len(must(f.db.Results(t.Context(), f.ring, []driver.CommandID{{Entity: id, Key: marker.TraceKey(at, "key:0 0")}}))[0].Data)
 	}
 	eventually(t, "a trace that nothing needs", 0, func() any { return traceSize("unkeyed", sent) })
 	for _, id := range ids[:3] {
@@ -157,7 +157,7 @@ type shortLivedStore struct {
 	raised atomic.Bool
 }
 
-func (s *shortLivedStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *shortLivedStore) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		for i := 0; i < len(w.Results) && !s.raised.Load(); i++ {
 			w.Results[i].TTL = 2*time.Hour + marker.KeyGrace

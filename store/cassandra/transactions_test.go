@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func (k keyspace) transactions(t *testing.T) {
@@ -41,12 +42,12 @@ func (k keyspace) transactions(t *testing.T) {
 	}
 }
 
-func withMarker(w store.Write, transaction, data string) store.Write {
-	w.Results = append(slices.Clip(w.Results), store.Result{Key: store.CommitKey(transaction), Data: []byte(data), TTL: time.Hour})
+func withMarker(w driver.Write, transaction, data string) driver.Write {
+	w.Results = append(slices.Clip(w.Results), driver.Result{Key: driver.CommitKey(transaction), Data: []byte(data), TTL: time.Hour})
 	return w
 }
 
-func together(name string, writes ...store.Write) store.Batch {
+func together(name string, writes ...driver.Write) driver.Batch {
 	b := batch(name, 1)
 	for _, w := range writes {
 		w.Transaction = name
@@ -114,8 +115,8 @@ func (k keyspace) newInterrupter(t *testing.T) *interrupter {
 }
 
 // start returns when the commit has ended or is paused. finish delivers a delayed request, and returns the result.
-func (x *interrupter) start(ctx context.Context, in *interruption, b store.Batch) (finish func() error) {
-	in.cluster, in.reached, in.resume = b.Ring().Cluster, make(chan struct{}), make(chan struct{})
+func (x *interrupter) start(ctx context.Context, in *interruption, b driver.Batch) (finish func() error) {
+	in.cluster, in.reached, in.resume = b.TypeID().Cluster, make(chan struct{}), make(chan struct{})
 	x.current.Store(in)
 	ctx, cancel := context.WithCancel(ctx)
 	var err error
@@ -150,7 +151,7 @@ func (f *fixture) activate(ids ...string) {
 // askOutcome does what an entity in doubt does.
 func (f *fixture) askOutcome(id string, after int64, transaction string) (committed bool) {
 	err := f.outcome(f.db, withMarker(write(f.owner, id, after, 0), transaction, "aborted"))
-	found := must(f.db.Results(f.Context(), f.ring, []store.CommandID{{Entity: id, Key: store.CommitKey(transaction)}}))
+	found := must(f.db.Results(f.Context(), f.ring, []driver.CommandID{{Entity: id, Key: driver.CommitKey(transaction)}}))
 	committed = string(found[0].Data) == "committed"
 	f.equal("the marker was refused", errors.Is(err, store.ErrConflict), committed)
 	return committed
@@ -165,7 +166,7 @@ func (k keyspace) interruptEachStep(t *testing.T, m mishap) {
 		f.send(text("bob", "in"))
 		name, in := fmt.Sprint("step ", step), &interruption{mishap: m, step: step, everyWrite: *large}
 		ann, bob := f.keyed("ann", 1+swaps, fmt.Sprint((swaps+1)%2)), f.keyed("bob", 1+swaps, fmt.Sprint(swaps%2))
-		bob.Mail = store.Mail{Acks: acks(f.receive("bob")[:1]), Outbox: []store.Message{text("reader", name)}}
+		bob.Mail = driver.Mail{Acks: acks(f.receive("bob")[:1]), Outbox: []driver.Message{text("reader", name)}}
 		finish := x.start(t.Context(), in, together(name, ann, bob))
 		committed := f.askOutcome(ids[step%2], 1+swaps, name)
 		if committed {
@@ -229,7 +230,7 @@ func (k keyspace) readersResolve(t *testing.T) {
 			f.equal("inbox", f.inbox("bob"), "now delayed")
 		},
 		"Results": func(f *fixture) {
-			found := must(db.Results(f.Context(), f.ring, []store.CommandID{{Entity: "ann", Key: store.CommitKey("x")}}))
+			found := must(db.Results(f.Context(), f.ring, []driver.CommandID{{Entity: "ann", Key: driver.CommitKey("x")}}))
 			f.equal("result and message", string(found[0].Data)+" "+f.inbox("reader"), "committed hello")
 		},
 		"OnlyScans": func(f *fixture) {
@@ -253,7 +254,7 @@ func (k keyspace) readersResolve(t *testing.T) {
 // largestTransaction has up to 100 entities, and a write that is applied in pieces, by readers.
 func (k keyspace) largestTransaction(t *testing.T) {
 	f, x := newFixture(t, k.open(t)), k.newInterrupter(t)
-	writes := []store.Write{write(f.owner, "ann", 0, 1), write(f.owner, "bob", 0, 8)}
+	writes := []driver.Write{write(f.owner, "ann", 0, 1), write(f.owner, "bob", 0, 8)}
 	for i := range writes[1].Events {
 		writes[1].Events[i].Data = bytes.Repeat([]byte{byte(i)}, 500<<10)
 	}
@@ -278,7 +279,7 @@ func (k keyspace) largestTransaction(t *testing.T) {
 // cancelAfterTransaction: the owner's write equals its last one, but is no repetition.
 func (k keyspace) cancelAfterTransaction(t *testing.T) {
 	f, other := newFixture(t, k.open(t)), k.open(t)
-	cancel := f.mail("bob", store.Mail{Cancels: []string{"r"}})
+	cancel := f.mail("bob", driver.Mail{Cancels: []string{"r"}})
 	f.commit(cancel)
 	for _, db := range []*cassandra.Store{other, f.db} {
 		b := together(rand.Text(), write(f.owner, "ann", 0, 0), f.mail("bob", outbox(reminder("bob", "r", 1))))
@@ -292,9 +293,9 @@ func (k keyspace) refusedTransaction(t *testing.T) {
 	f := newFixture(t, k.open(t))
 	f.commit(f.keyed("eve", 0, "z"))
 	err := f.db.CommitAll(t.Context(), together("x", f.keyed("ann", 0, "a"), f.keyed("bob", 0, "z")))
-	f.equal("refusal", err, store.Refusals{1: store.ErrKeyTaken})
+	f.equal("refusal", err, driver.Refusals{1: store.ErrKeyTaken})
 	eventually(t, "entries and the other claim", "[z=eve] false", func() any {
-		return fmt.Sprint(f.entries(), must(f.db.Claimed(t.Context(), f.ring, store.UniqueKey{Index: "i", Key: "a"})))
+		return fmt.Sprint(f.entries(), must(f.db.Claimed(t.Context(), f.ring, driver.UniqueKey{Index: "i", Key: "a"})))
 	})
 	f.equal("keys", f.keys(), "[eve]")
 	f.load("new", 0)

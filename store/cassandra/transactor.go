@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -22,8 +23,8 @@ type transactor struct {
 	resolver *resolver
 }
 
-// CommitAll implements [store.Journal]. The whole batch takes effect or none of it.
-func (x transactor) CommitAll(ctx context.Context, b store.Batch) error {
+// CommitAll implements [driver.Journal]. The whole batch takes effect or none of it.
+func (x transactor) CommitAll(ctx context.Context, b driver.Batch) error {
 	if err := b.CheckAll(); err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func (x transactor) CommitAll(ctx context.Context, b store.Batch) error {
 	}
 }
 
-func (x transactor) attempt(ctx context.Context, writes []store.Write) error {
+func (x transactor) attempt(ctx context.Context, writes []driver.Write) error {
 	commits := x.newCommits(writes)
 	err := x.prepareAll(ctx, commits)
 	if err == nil {
@@ -59,7 +60,7 @@ func (x transactor) attempt(ctx context.Context, writes []store.Write) error {
 }
 
 // newCommits makes the first write's entity the initiator.
-func (x transactor) newCommits(writes []store.Write) (commits []*commit) {
+func (x transactor) newCommits(writes []driver.Write) (commits []*commit) {
 	p := preparation{ID: newNonce(), Initiator: nameOf(&writes[0]), Timeout: prepareTimeout(writes)}
 	for i := range writes {
 		c := x.resolver.newCommit(&writes[i])
@@ -74,10 +75,10 @@ func (x transactor) newCommits(writes []store.Write) (commits []*commit) {
 }
 
 // prepareTimeout grows with the work, so that readers do not abort a large transaction each time.
-func prepareTimeout(writes []store.Write) time.Duration {
+func prepareTimeout(writes []driver.Write) time.Duration {
 	const least, most, perRequest, bytesPerRequest = 2 * time.Second, 10 * time.Second, 100 * time.Millisecond, 64 << 10
-	requests := sum(writes, func(w store.Write) int {
-		bytes := sum(w.Events, recordSize) + sum(w.Mail.Outbox, func(m store.Message) int { return len(m.Data) })
+	requests := sum(writes, func(w driver.Write) int {
+		bytes := sum(w.Events, recordSize) + sum(w.Mail.Outbox, func(m driver.Message) int { return len(m.Data) })
 		if w.Snapshot != nil {
 			bytes += len(w.Snapshot.Data)
 		}
@@ -89,15 +90,15 @@ func prepareTimeout(writes []store.Write) time.Duration {
 // prepareAll prepares the initiator first. A participant whose initiator is not prepared can therefore be dropped.
 func (x transactor) prepareAll(ctx context.Context, commits []*commit) error {
 	prepare := func(c *commit) error {
-		return c.run(ctx, x.commits.entities.partition(c.write.Ring(), c.write.Entity))
+		return c.run(ctx, x.commits.entities.partition(c.write.TypeID(), c.write.Entity))
 	}
 	errs := []error{prepare(commits[0])}
 	if errs[0] == nil {
 		errs = append(errs, each(len(commits)-1, func(i int) error { return prepare(commits[i+1]) })...)
 	}
-	refused := store.Refusals{}
+	refused := driver.Refusals{}
 	for i, err := range errs {
-		if store.Refused(err) {
+		if driver.Refused(err) {
 			refused[i] = err
 		}
 	}
@@ -112,7 +113,7 @@ func (x transactor) abort(ctx context.Context, commits []*commit) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	_ = forAll(commits, func(c *commit) error {
-		err := x.resolver.drop(ctx, c.entities.partition(c.write.Ring(), c.write.Entity), c.preparation.ID)
+		err := x.resolver.drop(ctx, c.entities.partition(c.write.TypeID(), c.write.Entity), c.preparation.ID)
 		if err == nil && c.applied != nil {
 			c.entities.retract(ctx, c.applied.hints)
 		}
@@ -151,8 +152,8 @@ func (x transactor) commitPrepared(ctx context.Context, commits []*commit) error
 
 // checkMarker returns store.ErrAborted if the entity has the result that ends the write's transaction.
 func (c *commit) checkMarker(ctx context.Context) error {
-	marker := store.CommandID{Entity: c.write.Entity, Key: store.CommitKey(c.write.Transaction)}
-	found, err := c.entities.results(ctx, c.write.Ring(), []store.CommandID{marker})
+	marker := driver.CommandID{Entity: c.write.Entity, Key: driver.CommitKey(c.write.Transaction)}
+	found, err := c.entities.results(ctx, c.write.TypeID(), []driver.CommandID{marker})
 	if err == nil && found[0].Key != "" {
 		return store.ErrAborted
 	}

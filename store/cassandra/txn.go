@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // anchorPart has one empty row, which sorts first. To read a static column Cassandra looks for the first
@@ -33,9 +34,9 @@ type txn struct {
 	hints    []hint    // that it makes true
 	obsolete []hintKey // that it makes false
 
-	indexed   []indexRow        // as they will be
-	unindexed []hint            // of the entries that it removes
-	claims    []store.UniqueKey // must precede it
+	indexed   []indexRow         // as they will be
+	unindexed []hint             // of the entries that it removes
+	claims    []driver.UniqueKey // must precede it
 }
 
 func newTxn(e entity, now time.Time, nonce int64) *txn {
@@ -118,11 +119,11 @@ func (t *txn) rewrite(kind queueKind, m messageRow) {
 }
 
 func (p partition) insertMessage(kind queueKind, m messageRow) statement {
-	return p.insert(kind.part(), row{Record: store.Record{Name: string(encode(m.entry)), Data: encode(m.body)}, key: m.key})
+	return p.insert(kind.part(), row{Record: driver.Record{Name: string(encode(m.entry)), Data: encode(m.body)}, key: m.key})
 }
 
 // drop deletes a message from the known part of a queue, and reports whether it was there.
-func (t *txn) drop(kind queueKind, p store.Position) bool {
+func (t *txn) drop(kind queueKind, p driver.Position) bool {
 	e, ok := t.queues[kind].find(p)
 	return ok && t.dropEntry(kind, e)
 }
@@ -166,7 +167,7 @@ func (t *txn) cancel(names []string) {
 		named[name] = true
 	}
 	for _, e := range slices.Concat(t.queues[timed].entries, t.excerpt.entries) {
-		if e.Reminder != "" && (named[e.Reminder] || named[store.AllReminders]) {
+		if e.Reminder != "" && (named[e.Reminder] || named[driver.AllReminders]) {
 			t.dropEntry(timed, e)
 		}
 	}
@@ -176,13 +177,13 @@ func (t *txn) cancel(names []string) {
 func (t *txn) list() {
 	if t.header.head() > 0 && t.mail.Listed == (hintRef{}) {
 		t.owner, t.mail.Listed = true, t.newRef(keysClass+t.ring.Type)
-		t.hints = append(t.hints, t.hint(t.mail.Listed, store.Position{}))
+		t.hints = append(t.hints, t.hint(t.mail.Listed, driver.Position{}))
 	}
 }
 
 // publish returns what the feed must learn: the given events, and which ones the header has pruned. An
 // entity keeps its first feed, and so the order of its events.
-func (t *txn) publish(shard string, records []store.Record) (u feedUpdate) {
+func (t *txn) publish(shard string, records []driver.Record) (u feedUpdate) {
 	if !hasFeed(t.ring.Type) {
 		return u
 	}
@@ -212,12 +213,12 @@ func (t *txn) openOutbox(rows []outboxRow) {
 	for i := range rows {
 		rows[i].from, rows[i].outbox, rows[i].number = t.partition, t.mail.Outbox, first+int64(i)
 	}
-	t.hints = append(t.hints, t.hint(t.newRef(readyClass), store.Position{Due: outboxDue, ID: t.now.UnixMicro()}))
+	t.hints = append(t.hints, t.hint(t.newRef(readyClass), driver.Position{Due: outboxDue, ID: t.now.UnixMicro()}))
 }
 
 func (t *txn) storeOutbox(rows []outboxRow) {
 	for _, r := range rows {
-		t.changes = append(t.changes, t.insert(outboxPart, row{Record: store.Record{Seq: r.number, Data: encode(r)}}))
+		t.changes = append(t.changes, t.insert(outboxPart, row{Record: driver.Record{Seq: r.number, Data: encode(r)}}))
 	}
 }
 
@@ -332,7 +333,7 @@ func (t *txn) buildQueue(kind queueKind) {
 func (t *txn) buildHeaders() (all []statement) {
 	ttl := 0
 	if t.mail.Purged {
-		ttl = seconds(store.WriterTTL)
+		ttl = seconds(driver.WriterTTL)
 	}
 	update := `UPDATE ` + t.db.records + ` USING TTL ? SET `
 	if t.owner {

@@ -9,6 +9,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A writer waits this long for another's commit before it fences that. The time doubles when a claim is
@@ -21,9 +22,9 @@ const (
 // A keyClaim is the header of a unique key's partition. It names the entities that may have the key. It is
 // written after the key's hint and before the commit, and deleted before the hint.
 type keyClaim struct {
-	store.UniqueKey `json:"-"`
-	partition       partition
-	nonce           int64 // the version of the partition, or 0 if there is no claim
+	driver.UniqueKey `json:"-"`
+	partition        partition
+	nonce            int64 // the version of the partition, or 0 if there is no claim
 
 	Entity   string `json:"entity"`
 	Version  int64  `json:"version"`           // of the entity; the commit is conditional on it
@@ -58,15 +59,15 @@ func (c keyClaim) successor(e *entity) keyClaim {
 // uniqueKeys reads and changes the claims of one entity type.
 type uniqueKeys struct {
 	entities *entities
-	ring     store.Ring
+	ring     driver.TypeID
 }
 
 // uniquePartition is named by a hash, since the name of a deleted one stays until compaction.
-func uniquePartition(db *database, r store.Ring, k store.UniqueKey) partition {
+func uniquePartition(db *database, r driver.TypeID, k driver.UniqueKey) partition {
 	return partition{db, "unique", r, shortHash(k.Index, []byte(k.Key))}
 }
 
-func (u uniqueKeys) read(ctx context.Context, k store.UniqueKey, level gocql.Consistency) (c keyClaim, err error) {
+func (u uniqueKeys) read(ctx context.Context, k driver.UniqueKey, level gocql.Consistency) (c keyClaim, err error) {
 	c.UniqueKey, c.partition = k, uniquePartition(u.entities.db, u.ring, k)
 	c.nonce, err = c.partition.readAt(ctx, level, &c)
 	return c, err
@@ -96,11 +97,11 @@ func (u uniqueKeys) state(ctx context.Context, c keyClaim, own int64) (_ claimSt
 }
 
 // claimAll claims keys for a commit on e. All writers take them in one order, so none waits in a cycle.
-func (u uniqueKeys) claimAll(ctx context.Context, e *entity, keys []store.UniqueKey) error {
-	slices.SortFunc(keys, func(a, b store.UniqueKey) int {
+func (u uniqueKeys) claimAll(ctx context.Context, e *entity, keys []driver.UniqueKey) error {
+	slices.SortFunc(keys, func(a, b driver.UniqueKey) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Key, b.Key))
 	})
-	found, err := mapAll(keys, func(k store.UniqueKey) (keyClaim, error) { return u.read(ctx, k, e.db.quorum) })
+	found, err := mapAll(keys, func(k driver.UniqueKey) (keyClaim, error) { return u.read(ctx, k, e.db.quorum) })
 	for i := 0; err == nil && i < len(found); i++ {
 		err = u.claim(ctx, e, found[i])
 	}
@@ -168,7 +169,7 @@ func (c keyClaim) replace(ctx context.Context, nonce *int64, header []byte) (app
 }
 
 // release deletes an entity's claim if that is void.
-func (u uniqueKeys) release(ctx context.Context, k store.UniqueKey, entity string) error {
+func (u uniqueKeys) release(ctx context.Context, k driver.UniqueKey, entity string) error {
 	c, err := u.read(ctx, k, u.entities.db.serial)
 	if err != nil || !slices.Contains(c.candidates(), entity) {
 		return err
@@ -180,7 +181,7 @@ func (u uniqueKeys) release(ctx context.Context, k store.UniqueKey, entity strin
 	return err
 }
 
-func (h hint) uniqueKey() store.UniqueKey { return store.UniqueKey{Index: h.Index, Key: h.indexKey} }
+func (h hint) uniqueKey() driver.UniqueKey { return driver.UniqueKey{Index: h.Index, Key: h.indexKey} }
 
 // retract deletes false hints and their claims. A hint stays if its claim does, so that a reader finds both.
 func (s *entities) retract(ctx context.Context, all []hint) {

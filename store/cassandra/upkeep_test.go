@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // upkeep runs its tests side by side, because they mostly wait for the collector.
@@ -109,13 +110,13 @@ func (k keyspace) countingTombstones(t *testing.T) (*fixture, *tombstones) {
 // handle passes pages of 256 messages through an entity.
 func (f *fixture) handle(id string, pages int) {
 	for range pages {
-		f.send(slices.Repeat([]store.Message{text(id, "m")}, store.ReceiveMessages)...)
-		f.commit(f.mail(id, store.Mail{Acks: acks(f.receive(id))}))
+		f.send(slices.Repeat([]driver.Message{text(id, "m")}, driver.ReceiveMessages)...)
+		f.commit(f.mail(id, driver.Mail{Acks: acks(f.receive(id))}))
 	}
 }
 
 func (f *fixture) scanDue(ctx context.Context) error {
-	_, err := f.db.Pending(ctx, f.ring.Cluster, store.Position{}, time.Now().UnixMicro(), 5000)
+	_, err := f.db.Pending(ctx, f.ring.Cluster, driver.Position{}, time.Now().UnixMicro(), 5000)
 	return err
 }
 
@@ -128,8 +129,8 @@ func (k keyspace) wornLanes(t *testing.T) {
 	first := f.lanes("ready")
 	stop := repeat(t, func(ctx context.Context, _ int64) error {
 		time.Sleep(100 * time.Millisecond)
-		page, err := f.db.Pending(ctx, f.ring.Cluster, store.Position{}, 1, 5000)
-		stuck := slices.DeleteFunc(page, func(m store.Message) bool { return m.Entity == "busy" })
+		page, err := f.db.Pending(ctx, f.ring.Cluster, driver.Position{}, 1, 5000)
+		stuck := slices.DeleteFunc(page, func(m driver.Message) bool { return m.Entity == "busy" })
 		if err == nil && len(stuck) != 40 {
 			return fmt.Errorf("a scan lists %d of 40 messages", len(stuck))
 		}
@@ -142,7 +143,7 @@ func (k keyspace) wornLanes(t *testing.T) {
 	eventually(t, "rows in the first lanes", 0, func() any { return f.count("ready", `class = 'ready' AND lane IN ?`, first) })
 	for i := range 8 {
 		id := fmt.Sprint("stuck", i)
-		f.commit(f.mail(id, store.Mail{Acks: acks(f.receive(id))}))
+		f.commit(f.mail(id, driver.Mail{Acks: acks(f.receive(id))}))
 	}
 	eventually(t, "hints after the acknowledgements", 0, func() any { return f.hints("ready", "") })
 }
@@ -153,20 +154,20 @@ func (k keyspace) wornIndexes(t *testing.T) {
 	dues := []int64{time.Now().Add(time.Hour).UnixMicro(), time.Date(9000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()}
 	f.commit(f.mail("kept", outbox(reminder("kept", "timer", dues[0]), reminder("kept", "marker", dues[1]))))
 	for range 6 {
-		var set store.Mail
+		var set driver.Mail
 		for i := range 512 {
 			set.Outbox = append(set.Outbox, reminder("a", fmt.Sprint(i), dues[i%2]))
 		}
 		f.commit(f.mail("a", set))
-		f.commit(f.mail("a", store.Mail{Cancels: []string{store.AllReminders}}))
+		f.commit(f.mail("a", driver.Mail{Cancels: []string{driver.AllReminders}}))
 	}
-	var listed []store.Message
+	var listed []driver.Message
 	x.awaitFew(t, "a list", func(ctx context.Context) (err error) {
-		listed, err = f.db.Messages(ctx, f.ring.Cluster, store.Position{}, 10)
+		listed, err = f.db.Messages(ctx, f.ring.Cluster, driver.Position{}, 10)
 		return err
 	})
 	f.equal("listed", len(listed), 2)
-	f.commit(f.mail("kept", store.Mail{Cancels: []string{"timer", "marker"}}))
+	f.commit(f.mail("kept", driver.Mail{Cancels: []string{"timer", "marker"}}))
 	eventually(t, "pending", 0, f.pending)
 }
 
@@ -177,16 +178,16 @@ func (k keyspace) firedTimers(t *testing.T) {
 	f.db.ShiftClock(&shift)
 	soon := time.Now().Add(time.Hour)
 	f.send(delayed("overdue", "m", soon.UnixMicro()))
-	f.send(slices.Repeat([]store.Message{delayed("later", "m", soon.Add(24*time.Hour).UnixMicro())}, 600)...)
-	f.send(slices.Repeat([]store.Message{delayed("a", "m", soon.UnixMicro()+1)}, 6*store.ReceiveMessages)...)
+	f.send(slices.Repeat([]driver.Message{delayed("later", "m", soon.Add(24*time.Hour).UnixMicro())}, 600)...)
+	f.send(slices.Repeat([]driver.Message{delayed("a", "m", soon.UnixMicro()+1)}, 6*driver.ReceiveMessages)...)
 	now := soon.Add(time.Hour).UnixMicro()
 	for range 6 {
-		f.commit(f.mail("a", store.Mail{Acks: acks(must(f.db.Receive(t.Context(), f.ring, []string{"a"}, now))[0].Messages)}))
+		f.commit(f.mail("a", driver.Mail{Acks: acks(must(f.db.Receive(t.Context(), f.ring, []string{"a"}, now))[0].Messages)}))
 	}
 	shift.Store(int64(2 * time.Hour))
-	var page []store.Message
+	var page []driver.Message
 	scan := func(ctx context.Context) (err error) {
-		page, err = f.db.Pending(ctx, f.ring.Cluster, store.Position{}, now, 5000)
+		page, err = f.db.Pending(ctx, f.ring.Cluster, driver.Position{}, now, 5000)
 		return err
 	}
 	x.awaitFew(t, "a scan", scan)
@@ -269,8 +270,8 @@ func (k keyspace) fixedLanes(t *testing.T) {
 		must(0, f.db.RecordFailure(t.Context(), f.ring.Cluster, f.receive("a")[0], true, 0))
 	}, classes...)
 	f.db.CollectEarly()
-	reader := store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
-	must(0, f.db.RegisterProjection(t.Context(), store.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
+	reader := driver.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
+	must(0, f.db.RegisterProjection(t.Context(), driver.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
 	eventually(t, "erased fixed lanes", len(classes), func() any {
 		dead := must(f.db.CountDeadLetters(t.Context(), f.ring.Cluster))
 		f.equal("meanwhile", []any{f.pending(), f.keys(), dead, must(f.db.ReleaseEvents(t.Context(), f.ring, 10))}, "[2 [a] map[t:1] 0]")
@@ -283,16 +284,16 @@ func (k keyspace) fixedLanes(t *testing.T) {
 		}
 		return erased
 	})
-	must(0, f.db.SetProjectionMode(t.Context(), reader, store.ProjectionRetired))
+	must(0, f.db.SetProjectionMode(t.Context(), reader, driver.ProjectionRetired))
 	f.equal("released", must(f.db.ReleaseEvents(t.Context(), f.ring, 10)), 2)
 	f.equal("pending and keys", []any{f.pending(), f.keys()}, "[2 [a]]")
-	f.commit(store.Write{Tenure: f.owner, Entity: "a", After: 3, Mail: store.Mail{Acks: acks(f.receive("a")), Cancels: []string{"r"}}})
+	f.commit(driver.Write{Ownership: f.owner, Entity: "a", After: 3, Mail: driver.Mail{Acks: acks(f.receive("a")), Cancels: []string{"r"}}})
 	f.equal("pending at the end", f.pending(), 0)
 }
 
 // skewedClocks counts the hints directly, since a scan would delete those that are left.
 func (k keyspace) skewedClocks(t *testing.T) {
-	send := func(f *fixture) { f.send(slices.Repeat([]store.Message{text("a", "m")}, 10)...) }
+	send := func(f *fixture) { f.send(slices.Repeat([]driver.Message{text("a", "m")}, 10)...) }
 	released, f := k.asReleased(t, send, "ready"), newFixture(t, k.open(t))
 	send(f)
 	var stamp int64
@@ -300,7 +301,7 @@ func (k keyspace) skewedClocks(t *testing.T) {
 		f.ring.Cluster, f.lanes("ready")).Scan(&stamp))
 	f.equal("timestamp, which any clock exceeds", stamp, 1)
 	for _, f := range []*fixture{released, f} {
-		f.commit(f.mail("a", store.Mail{Acks: acks(f.receive("a"))}))
+		f.commit(f.mail("a", driver.Mail{Acks: acks(f.receive("a"))}))
 		f.equal("hints", f.hints("ready", ""), 0)
 		f.equal("pending", f.pending(), 0)
 		f.expectRoom("a")
@@ -324,18 +325,18 @@ func (k keyspace) lateCommits(t *testing.T) {
 			}
 			return servertest.Deliver
 		}))
-		var writes []store.Write
+		var writes []driver.Write
 		var ids []string
 		for i := range 8 {
 			id := fmt.Sprint(i)
-			f.send(slices.Repeat([]store.Message{text(id, "m")}, size(20, 256))...)
+			f.send(slices.Repeat([]driver.Message{text(id, "m")}, size(20, 256))...)
 			f.load(id, 0)
-			writes, ids = append(writes, f.mail(id, store.Mail{Acks: acks(f.receive(id))})), append(ids, id)
+			writes, ids = append(writes, f.mail(id, driver.Mail{Acks: acks(f.receive(id))})), append(ids, id)
 		}
 		losing.Store(true)
 		f.equal("unknown outcome", errors.Is(f.db.Commit(t.Context(), batch("w", 1, writes...)), store.ErrUnknown), true)
 		losing.Store(false)
-		f.equal("backlogs", must(f.db.Backlogs(t.Context(), f.ring, ids)), make([]store.Backlog, 8))
+		f.equal("backlogs", must(f.db.Backlogs(t.Context(), f.ring, ids)), make([]driver.Backlog, 8))
 		if repeater != "same" {
 			f.db = k.open(t)
 		}

@@ -14,16 +14,17 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // churn passes messages through an entity, and replaces its reminder.
 func (f *fixture) churn(id string, replacements, messagesEach int) {
 	for range replacements {
-		f.send(slices.Repeat([]store.Message{text(id, "m")}, messagesEach)...)
+		f.send(slices.Repeat([]driver.Message{text(id, "m")}, messagesEach)...)
 		page := f.receive(id)
 		f.equal("received", len(page), messagesEach)
 		next := reminder(id, "r", time.Now().Add(time.Hour).UnixMicro())
-		f.commit(f.mail(id, store.Mail{Acks: acks(page), Cancels: []string{"r"}, Outbox: []store.Message{next}}))
+		f.commit(f.mail(id, driver.Mail{Acks: acks(page), Cancels: []string{"r"}, Outbox: []driver.Message{next}}))
 	}
 }
 
@@ -36,7 +37,7 @@ func (k keyspace) deletedMessages(t *testing.T) {
 
 func (k keyspace) manyReminders(t *testing.T) {
 	f, n := newFixture(t, k.open(t)), size(600, 10_000)
-	var set, cancel store.Mail
+	var set, cancel driver.Mail
 	for i := range n {
 		name := fmt.Sprint(i)
 		set.Cancels, set.Outbox = append(set.Cancels, name), append(set.Outbox, reminder("a", name, int64(1+i)))
@@ -54,14 +55,14 @@ func (k keyspace) manyReminders(t *testing.T) {
 			f.equal("reminder", m.Reminder, next)
 			next += 2
 		}
-		f.commit(f.mail("a", store.Mail{Acks: acks(page)}))
+		f.commit(f.mail("a", driver.Mail{Acks: acks(page)}))
 	}
 	f.equal("end", next, n)
 	eventually(t, "pending", 0, f.pending)
 }
 
 // interrupted returns a fixture whose commits fail once they have used up an allowance of transactions.
-func (k keyspace) interrupted(t *testing.T, typ string) (f *fixture, commit func(w store.Write, transactions int64) error) {
+func (k keyspace) interrupted(t *testing.T, typ string) (f *fixture, commit func(w driver.Write, transactions int64) error) {
 	var left atomic.Int64
 	db := k.openFaulty(t, func(request []byte) servertest.Fault {
 		if isTransaction(request, "") && left.Add(-1) < 0 {
@@ -69,7 +70,7 @@ func (k keyspace) interrupted(t *testing.T, typ string) (f *fixture, commit func
 		}
 		return servertest.Deliver
 	})
-	return newFixtureOf(t, k.open(t), typ), func(w store.Write, transactions int64) error {
+	return newFixtureOf(t, k.open(t), typ), func(w driver.Write, transactions int64) error {
 		left.Store(transactions)
 		return db.Commit(t.Context(), batch("w", 1, w))
 	}
@@ -78,7 +79,7 @@ func (k keyspace) interrupted(t *testing.T, typ string) (f *fixture, commit func
 // manyRecipients can only succeed if every repetition advances.
 func (k keyspace) manyRecipients(t *testing.T) {
 	f, commit := k.interrupted(t, "t")
-	w := f.mail("sender", store.Mail{})
+	w := f.mail("sender", driver.Mail{})
 	for i := range size(300, 5000) {
 		w.Mail.Outbox = append(w.Mail.Outbox, text(fmt.Sprint(i), "once"))
 	}
@@ -91,10 +92,10 @@ func (k keyspace) manyRecipients(t *testing.T) {
 // largeWrite is a workflow's compaction and its result for many parents, beyond Cassandra's largest mutation.
 func (k keyspace) largeWrite(t *testing.T) {
 	f, commit := k.interrupted(t, "workflow.w")
-	megabyte := bytes.Repeat([]byte("x"), store.MaxValue)
+	megabyte := bytes.Repeat([]byte("x"), driver.MaxValue)
 	f.commit(write(f.owner, "run", 0, 1))
 	w := write(f.owner, "run", 2, int64(size(20, 10_000)))
-	w.After, w.Prune, w.Snapshot = 1, 2, &store.Snapshot{Record: store.Record{Seq: 2, Name: "s"}, Origin: 2}
+	w.After, w.Prune, w.Snapshot = 1, 2, &driver.Snapshot{Record: driver.Record{Seq: 2, Name: "s"}, Origin: 2}
 	for i := range size(17, 40) {
 		w.Events[i].Data = megabyte
 	}
@@ -109,7 +110,7 @@ func (k keyspace) largeWrite(t *testing.T) {
 	want := slices.Concat(w.Events, next.Events)
 	for len(want) > 0 {
 		page := f.load("run", want[0].Seq-1).Events
-		same := slices.EqualFunc(page, want[:len(page)], func(a, b store.Record) bool { return a.Seq == b.Seq && bytes.Equal(a.Data, b.Data) })
+		same := slices.EqualFunc(page, want[:len(page)], func(a, b driver.Record) bool { return a.Seq == b.Seq && bytes.Equal(a.Data, b.Data) })
 		f.equal(fmt.Sprint("events from ", want[0].Seq), same && len(page) > 0, true)
 		want = want[len(page):]
 	}
@@ -141,7 +142,7 @@ func (k keyspace) growingIndex(t *testing.T) {
 	f.db.SetLaneCapacity(capacity)
 	var want []string
 	add := func() {
-		var writes []store.Write
+		var writes []driver.Write
 		for range capacity / 8 {
 			want = append(want, fmt.Sprint(len(want)))
 			writes = append(writes, write(f.owner, want[len(want)-1], 0, 1))
@@ -178,15 +179,15 @@ func (k keyspace) growingIndex(t *testing.T) {
 // erasure deletes an entity with archived events, and then purges it.
 func (k keyspace) erasure(t *testing.T) {
 	f, ctx := newFixture(t, k.open(t)), t.Context()
-	reader := store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
-	must(0, f.db.RegisterProjection(ctx, store.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
+	reader := driver.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
+	must(0, f.db.RegisterProjection(ctx, driver.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
 	created := write(f.owner, "a", 0, 600)
-	created.Results = []store.Result{{Key: store.IDResult, TTL: time.Hour}}
+	created.Results = []driver.Result{{Key: driver.IDResult, TTL: time.Hour}}
 	f.commit(created)
 	f.commit(write(f.owner, "a", 600, 1))
-	f.commit(store.Write{Tenure: f.owner, Entity: "a", After: 601, Prune: 602, Snapshot: &store.Snapshot{Record: store.Record{Seq: 602, Name: "s"}, Origin: 602}})
+	f.commit(driver.Write{Ownership: f.owner, Entity: "a", After: 601, Prune: 602, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 602, Name: "s"}, Origin: 602}})
 	f.equal("released and retained", []int{must(f.db.ReleaseEvents(ctx, f.ring, 1000)), len(f.feed())}, "[0 601]")
-	must(0, f.db.SaveOffsets(ctx, store.Checkpoint{ProjectionID: reader, Generation: 1, Worker: f.owner, Offsets: []store.Offset{{Shard: "1", Position: 601}}}))
+	must(0, f.db.SaveOffsets(ctx, driver.Checkpoint{ProjectionID: reader, Generation: 1, Worker: f.owner, Offsets: []driver.Offset{{Shard: "1", Position: 601}}}))
 	f.equal("released and retained", []int{must(f.db.ReleaseEvents(ctx, f.ring, 1000)), len(f.feed())}, "[601 0]")
 	const buckets = ` AND type = 't' AND bucket IN (0,1,2,3,4)`
 	f.equal("copies", []int{
@@ -201,9 +202,9 @@ func (k keyspace) erasure(t *testing.T) {
 	sent := f.sends(text("a", "once"))
 	must(0, f.db.Enqueue(ctx, sent))
 	f.equal("purged with a message", purge(), 0)
-	f.commit(store.Write{Tenure: f.owner, Entity: "a", After: 602, Mail: store.Mail{Acks: acks(f.receive("a"))}})
+	f.commit(driver.Write{Ownership: f.owner, Entity: "a", After: 602, Mail: driver.Mail{Acks: acks(f.receive("a"))}})
 	f.equal("purged, and the floor", []any{purge(), f.load("a", 0).Floor}, "[1 602]")
-	f.equal("exact ID", must(f.db.Results(ctx, f.ring, []store.CommandID{{Entity: "a", Key: store.IDResult}}))[0].Key, "")
+	f.equal("exact ID", must(f.db.Results(ctx, f.ring, []driver.CommandID{{Entity: "a", Key: driver.IDResult}}))[0].Key, "")
 	must(0, f.db.Enqueue(ctx, sent))
 	f.send(text("a", "new"))
 	again := write(f.owner, "a", 602, 1)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -82,7 +82,7 @@ func (k keyspace) expiry(t *testing.T) {
 	client := must(carts.Join(n))
 	must(fill(ctx, client, "a", 5))
 	eventually(t, "purged", 1, func() any {
-		_, purged, err := n.Store().Purge(ctx, store.Ring{Cluster: n.Name(), Type: "cart"}, "", 10, time.Now().Add(48*time.Hour))
+		_, purged, err := n.Store().Purge(ctx, driver.TypeID{Cluster: n.Name(), Type: "cart"}, "", 10, time.Now().Add(48*time.Hour))
 		return must(purged, err)
 	})
 	if got, err := fill(ctx, client, "a", 1); got != 1 || err != nil {
@@ -93,7 +93,7 @@ func (k keyspace) expiry(t *testing.T) {
 // removedWorkflow finds the run of a workflow that is no longer declared, and deletes it with its dead letter.
 func (k keyspace) removedWorkflow(t *testing.T) {
 	ctx, old := k.fullNode(t)
-	db, ring := k.open(t), store.Ring{Cluster: old.Name(), Type: "workflow.old"}
+	db, ring := k.open(t), driver.TypeID{Cluster: old.Name(), Type: "workflow.old"}
 	await := func(what string, f func() bool) {
 		for ; !f(); time.Sleep(100 * time.Millisecond) {
 			if ctx.Err() != nil {
@@ -109,8 +109,8 @@ func (k keyspace) removedWorkflow(t *testing.T) {
 	await("the run to wait", func() bool { return must(runs.Status(ctx, "a")).Status == workflow.Waiting })
 	must(0, old.Leave(ctx))
 	for _, id := range []string{"a", "b"} {
-		messages := []store.Message{{Type: ring.Type, Entity: id}}
-		must(0, db.Enqueue(ctx, store.MessageBatch{Ring: ring, Writer: rand.Text(), Number: 1, Limit: store.Backlog{Messages: 9, Bytes: 9}, Messages: messages}))
+		messages := []driver.Message{{Type: ring.Type, Entity: id}}
+		must(0, db.Enqueue(ctx, driver.MessageBatch{TypeID: ring, Writer: rand.Text(), Number: 1, Limit: driver.Backlog{Messages: 9, Bytes: 9}, Messages: messages}))
 		must(0, db.RecordFailure(ctx, ring.Cluster, must(db.Receive(ctx, ring, []string{id}, 1))[0].Messages[0], true, 0))
 	}
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // stateAddresses remembers where the commits that lock their shards, such as transactions, have stored each state. The
@@ -16,15 +16,15 @@ type stateAddresses struct {
 }
 
 // onlyReplacesState reports whether a write is that of a durable-state entity, whose head is that of its snapshot.
-func onlyReplacesState(w *store.Write) bool {
+func onlyReplacesState(w *driver.Write) bool {
 	return w.Snapshot != nil && len(w.Events) == 0 && w.Snapshot.Seq > max(w.After, w.Snapshot.Origin)
 }
 
 // find returns the state that a write replaces, or the zero value.
-func (all *stateAddresses) find(w *store.Write) entityState {
+func (all *stateAddresses) find(w *driver.Write) entityState {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	known := all.states.get(recipient{w.Ring(), w.Entity})
+	known := all.states.get(recipient{w.TypeID(), w.Entity})
 	if known.head != w.After || !onlyReplacesState(w) {
 		return entityState{}
 	}
@@ -32,13 +32,13 @@ func (all *stateAddresses) find(w *store.Write) entityState {
 }
 
 // remember takes the addresses of the snapshots of a committed batch.
-func (all *stateAddresses) remember(b *store.Batch, plans []writePlan) {
+func (all *stateAddresses) remember(b *driver.Batch, plans []writePlan) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.states.age(time.Now())
 	for i := range plans {
 		if w := &b.Writes[i]; onlyReplacesState(w) && !creates(w) {
-			all.states.set(recipient{w.Ring(), w.Entity}, entityState{head: w.Head(), address: plans[i].stored})
+			all.states.set(recipient{w.TypeID(), w.Entity}, entityState{head: w.Head(), address: plans[i].stored})
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/batchsize"
 )
 
@@ -21,7 +22,7 @@ var errOutdated = errors.New("shards or entities keep changing during the commit
 type attempt struct {
 	mode
 	writer *writerState
-	batch  *store.Batch
+	batch  *driver.Batch
 	mail   *batchMail
 
 	previous       int64 // the writer's last batch
@@ -56,13 +57,13 @@ type writePlan struct {
 
 // A shardUse is a tenure's part in an attempt.
 type shardUse struct {
-	tenure  *store.Tenure
+	tenure  *driver.Ownership
 	binding *binding
 	unbound int // its place in attempt.unbound, from 1; 0 if it is bound
 	events  int64
 }
 
-func newAttempt(w *writerState, b *store.Batch, hints *inboxHints, m mode) *attempt {
+func newAttempt(w *writerState, b *driver.Batch, hints *inboxHints, m mode) *attempt {
 	a := &attempt{mode: m, writer: w, batch: b, mail: newBatchMail(b, hints), previous: w.last, fence: w.fence}
 	a.bytes, a.plans = batchsize.Of(b.Writes), make([]writePlan, len(b.Writes))
 	if !m.locking {
@@ -86,16 +87,16 @@ func (a *attempt) isShareable(failedAfter time.Time) bool {
 func (a *attempt) useShards() {
 	type key struct {
 		shard string
-		epoch store.Epoch
+		epoch driver.Epoch
 	}
 	uses, seen := make([]shardUse, len(a.plans)), make(map[key]*shardUse, len(a.plans))
 	for i := range a.batch.Writes {
 		w := &a.batch.Writes[i]
-		k := key{w.Tenure.Shard.ID, w.Tenure.Epoch}
+		k := key{w.Ownership.Shard.ID, w.Ownership.Epoch}
 		use := seen[k]
 		if use == nil {
 			use = &uses[i]
-			seen[k], use.tenure, use.binding = use, &w.Tenure, a.writer.shards[k.shard]
+			seen[k], use.tenure, use.binding = use, &w.Ownership, a.writer.shards[k.shard]
 			if use.binding != nil && use.binding.epoch == k.epoch {
 				a.bound = append(a.bound, use)
 				a.fence = min(a.fence, use.binding.fence)
@@ -129,7 +130,7 @@ func (a *attempt) planWrite(i int) {
 	}
 }
 
-func snapshotSeq(w *store.Write) int64 {
+func snapshotSeq(w *driver.Write) int64 {
 	if w.Snapshot == nil {
 		return 0
 	}
@@ -168,8 +169,8 @@ func (a *attempt) conclude() error {
 }
 
 // refusals returns the error of each refused write. An entity's own fault precedes the abort of its transaction.
-func (a *attempt) refusals(o *outcome) store.Refusals {
-	refused := store.Refusals{}
+func (a *attempt) refusals(o *outcome) driver.Refusals {
+	refused := driver.Refusals{}
 	maps.Copy(refused, o.refusals)
 	for _, i := range o.changedReads {
 		read := &a.batch.Reads[i]
@@ -177,10 +178,10 @@ func (a *attempt) refusals(o *outcome) store.Refusals {
 	}
 	for i := range a.batch.Writes {
 		w := &a.batch.Writes[i]
-		if slices.ContainsFunc(w.Promises, func(p store.Promise) bool { return o.epochOf(p.Tenure, o.locks[p.Tenure]) != p.Tenure.Epoch }) {
+		if slices.ContainsFunc(w.Promises, func(p driver.Promise) bool { return o.epochOf(p.Ownership, o.locks[p.Ownership]) != p.Ownership.Epoch }) {
 			refused[i] = store.ErrAborted
 		}
-		place := o.locks[w.Tenure]
+		place := o.locks[w.Ownership]
 		if !a.locking {
 			place = a.plans[i].shard.unbound
 		}
@@ -188,15 +189,15 @@ func (a *attempt) refusals(o *outcome) store.Refusals {
 		if !differs {
 			head = w.After
 		}
-		if err := w.Admit(o.epochOf(w.Tenure, place), head); err != nil {
+		if err := w.Admit(o.epochOf(w.Ownership, place), head); err != nil {
 			refused[i] = err
 		}
 	}
 	return refused
 }
 
-func (a *attempt) belowFloor(floor int64) store.Refusals {
-	refused := store.Refusals{}
+func (a *attempt) belowFloor(floor int64) driver.Refusals {
+	refused := driver.Refusals{}
 	for i := range a.batch.Writes {
 		if at := a.batch.Writes[i].NewAt; at != 0 && at <= floor {
 			refused[i] = fmt.Errorf("%w: new entities begin above %d", store.ErrConflict, floor)
@@ -238,4 +239,4 @@ func (a *attempt) committed(o *outcome) {
 
 // creates reports whether w is an entity's first change. Many entities never have a second, so the
 // cache does not take them yet. One that was not loaded is a workflow's run, which has.
-func creates(w *store.Write) bool { return w.After == 0 && w.Head() > 0 }
+func creates(w *driver.Write) bool { return w.After == 0 && w.Head() > 0 }

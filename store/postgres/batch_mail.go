@@ -4,24 +4,25 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A batchMail is the part of a commit that concerns messages and does not depend on the writer's state.
 type batchMail struct {
-	batch    *store.Batch
+	batch    *driver.Batch
 	hints    *inboxHints
-	messages []store.Message // all outboxes
-	cancels  [][]string      // of each write, without the names of new reminders
-	ordered  []int           // those whose receipt asks whether they are first
-	view     hintView        // of their recipients
+	messages []driver.Message // all outboxes
+	cancels  [][]string       // of each write, without the names of new reminders
+	ordered  []int            // those whose receipt asks whether they are first
+	view     hintView         // of their recipients
 }
 
-func newBatchMail(b *store.Batch, hints *inboxHints) *batchMail {
+func newBatchMail(b *driver.Batch, hints *inboxHints) *batchMail {
 	count := 0
 	for i := range b.Writes {
 		count += len(b.Writes[i].Mail.Outbox)
 	}
-	m := &batchMail{batch: b, hints: hints, messages: make([]store.Message, 0, count), cancels: make([][]string, len(b.Writes))}
+	m := &batchMail{batch: b, hints: hints, messages: make([]driver.Message, 0, count), cancels: make([][]string, len(b.Writes))}
 	for i := range b.Writes {
 		m.cancels[i] = withoutNewNames(&b.Writes[i].Mail)
 		m.messages = append(m.messages, b.Writes[i].Mail.Outbox...)
@@ -35,7 +36,7 @@ func newBatchMail(b *store.Batch, hints *inboxHints) *batchMail {
 }
 
 // withoutNewNames returns the cancellations that may find a reminder.
-func withoutNewNames(mail *store.Mail) []string {
+func withoutNewNames(mail *driver.Mail) []string {
 	var unused map[string]bool
 	for i := range mail.Outbox {
 		if m := &mail.Outbox[i]; m.Reminder != "" && m.Receipt != nil {
@@ -52,13 +53,13 @@ func withoutNewNames(mail *store.Mail) []string {
 }
 
 // acknowledgedTwice refuses the writes that acknowledge a message more than once.
-func acknowledgedTwice(writes []store.Write) (refused store.Refusals) {
+func acknowledgedTwice(writes []driver.Write) (refused driver.Refusals) {
 	for i := range writes {
 		acks := writes[i].Mail.Acks
 		if len(acks) < 2 {
 			continue
 		}
-		seen := make(map[store.Position]bool, len(acks))
+		seen := make(map[driver.Position]bool, len(acks))
 		for _, ack := range acks {
 			seen[ack.Position] = true
 		}
@@ -66,7 +67,7 @@ func acknowledgedTwice(writes []store.Write) (refused store.Refusals) {
 			continue
 		}
 		if refused == nil {
-			refused = store.Refusals{}
+			refused = driver.Refusals{}
 		}
 		refused[i] = store.ErrNoMessage
 	}
@@ -78,7 +79,7 @@ func (m *batchMail) addTo(in *request) {
 	for i := range m.batch.Writes {
 		w := &m.batch.Writes[i]
 		for _, ack := range w.Mail.Acks {
-			in.acks.row().index(i).text(w.Tenure.Shard.Type).text(w.Entity).int(ack.Due).int(ack.ID).int(ack.Next)
+			in.acks.row().index(i).text(w.Ownership.Shard.Type).text(w.Entity).int(ack.Due).int(ack.ID).int(ack.Next)
 		}
 		for _, r := range w.Mail.Recalls {
 			in.recalls.row().text(r.Type).text(store.EntityKey(r.Entity)).int(r.ID)
@@ -105,7 +106,7 @@ func (m *batchMail) addTo(in *request) {
 func (m *batchMail) recipients() []recipient {
 	all := make([]recipient, len(m.ordered))
 	for n, i := range m.ordered {
-		all[n] = recipient{store.Ring{Cluster: m.batch.Ring().Cluster, Type: m.messages[i].Type}, store.EntityKey(m.messages[i].Entity)}
+		all[n] = recipient{driver.TypeID{Cluster: m.batch.TypeID().Cluster, Type: m.messages[i].Type}, store.EntityKey(m.messages[i].Entity)}
 	}
 	return all
 }

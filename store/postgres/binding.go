@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A writerState is what a writer knows from its earlier commits, which spares the next one its
 // probes. It is valid while the database's last batch of that writer is last: a commit requires
 // that, so it cannot build on a lost one.
 type writerState struct {
-	ring      store.Ring
+	ring      driver.TypeID
 	last      int64
 	fence     int64
 	shards    map[string]*binding
@@ -26,7 +27,7 @@ type writerState struct {
 
 // A binding lets a writer commit to a shard without reading its row.
 type binding struct {
-	epoch    store.Epoch
+	epoch    driver.Epoch
 	id       int64
 	position int64
 	fence    int64 // of the writer, when the binding was last confirmed
@@ -100,7 +101,7 @@ func (w *writerState) forget() {
 }
 
 // prepare drops the knowledge that a batch must not rely on.
-func (w *writerState) prepare(b *store.Batch) {
+func (w *writerState) prepare(b *driver.Batch) {
 	if w.last >= b.Number {
 		w.last = 0 // the database decides whether this is a repetition
 		w.forget()
@@ -108,7 +109,7 @@ func (w *writerState) prepare(b *store.Batch) {
 	w.expect(b.Previous)
 	for i := range b.Writes {
 		if onlyReindexes(&b.Writes[i]) {
-			delete(w.shards, b.Writes[i].Tenure.Shard.ID) // binding it again locks it
+			delete(w.shards, b.Writes[i].Ownership.Shard.ID) // binding it again locks it
 		}
 	}
 }
@@ -140,12 +141,12 @@ type writerStates struct {
 	aging bool // a timer will call age
 }
 
-func (all *writerStates) take(writer string, r store.Ring) *writerState {
+func (all *writerStates) take(writer string, r driver.TypeID) *writerState {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	w := all.idle[writer]
 	delete(all.idle, writer)
-	if w != nil && w.ring == r && time.Since(w.used) < store.WriterTTL/2 {
+	if w != nil && w.ring == r && time.Since(w.used) < driver.WriterTTL/2 {
 		return w
 	}
 	maps.DeleteFunc(all.idle, func(_ string, w *writerState) bool { return time.Since(w.used) > forgetWriter })

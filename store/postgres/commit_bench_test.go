@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // cpuTime returns the nanoseconds for which a process has run.
@@ -49,7 +49,7 @@ func benchmarkCommit(b *testing.B, kind string, size int) {
 	}
 	next := func() {
 		seq++
-		batch := store.Batch{Writer: "w", Number: seq, Previous: seq - 1, Timeout: time.Second}
+		batch := driver.Batch{Writer: "w", Number: seq, Previous: seq - 1, Timeout: time.Second}
 		for i := range size {
 			batch.Writes = append(batch.Writes, sampleWrite(kind, fmt.Sprint("account-", i), seq))
 		}
@@ -71,7 +71,7 @@ func benchmarkCommit(b *testing.B, kind string, size int) {
 	b.ReportMetric((cpuTime(b, backend)-server)/float64(b.N), "server-ns/op")
 }
 
-func sampleWrite(kind, entity string, seq int64) store.Write {
+func sampleWrite(kind, entity string, seq int64) driver.Write {
 	data, key := make([]byte, 100), fmt.Sprint(entity, "/", seq)
 	event, state := eventOf(entity, seq), stateOf(entity, seq)
 	event.Events[0].Data, state.Snapshot.Data = data, data
@@ -79,10 +79,10 @@ func sampleWrite(kind, entity string, seq int64) store.Write {
 	case "event":
 		return event
 	case "keyed":
-		event.Results = []store.Result{{Key: key, Data: data[:8], TTL: time.Hour}}
+		event.Results = []driver.Result{{Key: key, Data: data[:8], TTL: time.Hour}}
 		return event
 	case "message":
-		event.Mail.Outbox = []store.Message{{Type: "other", Entity: entity, Key: key, Data: data}}
+		event.Mail.Outbox = []driver.Message{{Type: "other", Entity: entity, Key: key, Data: data}}
 		return event
 	case "unique":
 		state.Entries = stateOf(entity, seq, key).Entries

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A slow or frozen owner must lose to a claim, whichever of them reaches the database first.
@@ -20,8 +21,8 @@ func TestClaimFencesABoundWriter(t *testing.T) {
 	c, ctx := fresh(t), t.Context()
 	s, admin := opened(t, c), session(t, c)
 	commit := func(seq int64) error {
-		w := store.Write{Tenure: owner, Entity: "a", After: seq - 1, Events: []store.Record{{Seq: seq, Name: "e"}}}
-		return s.Commit(ctx, store.Batch{Writer: "w", Number: seq, Writes: []store.Write{w}})
+		w := driver.Write{Ownership: owner, Entity: "a", After: seq - 1, Events: []driver.Record{{Seq: seq, Name: "e"}}}
+		return s.Commit(ctx, driver.Batch{Writer: "w", Number: seq, Writes: []driver.Write{w}})
 	}
 	must(t, s.Claim(ctx, owner))
 	must(t, commit(1))
@@ -112,12 +113,12 @@ func BenchmarkPagesUnderAnOldSnapshot(b *testing.B) {
 				before := total()
 				for range commits {
 					seq++
-					r := store.Record{Seq: seq, Name: "e", Data: make([]byte, 100)}
-					w := store.Write{Tenure: owner, Entity: "a", After: seq - 1, Events: []store.Record{r}}
+					r := driver.Record{Seq: seq, Name: "e", Data: make([]byte, 100)}
+					w := driver.Write{Ownership: owner, Entity: "a", After: seq - 1, Events: []driver.Record{r}}
 					if kind == "stored" {
-						w.Events, w.Snapshot = nil, &store.Snapshot{Record: r}
+						w.Events, w.Snapshot = nil, &driver.Snapshot{Record: r}
 					}
-					must(b, s.Commit(ctx, store.Batch{Writer: "w", Number: seq, Writes: []store.Write{w}}))
+					must(b, s.Commit(ctx, driver.Batch{Writer: "w", Number: seq, Writes: []driver.Write{w}}))
 				}
 				return (total() - before) / float64(commits)
 			}
@@ -136,18 +137,18 @@ func TestCommitKeepsTextThatLooksLikeSyntax(t *testing.T) {
 	s, ctx := opened(t, fresh(t)), t.Context()
 	for _, text := range []string{`a"b""`, `\`, `a\"\\`, `(a,b)`, `)","(`, `{}`, `NULL`, ` a `, "\t\n", `'); --`, `$1`, `é世`} {
 		w := stateOf(text, 1, text)
-		w.Tenure.Shard = store.Shard{Cluster: text, Type: text, ID: text}
+		w.Ownership.Shard = driver.Shard{Cluster: text, Type: text, ID: text}
 		w.Snapshot.Name, w.Entries[0].Index = text, text
-		w.Events, w.Results = []store.Record{w.Snapshot.Record}, []store.Result{{Key: text, TTL: time.Hour}}
-		w.Mail.Outbox = []store.Message{{Type: text, Entity: text, Key: text, Metadata: text}}
-		must(t, s.Claim(ctx, w.Tenure))
-		must(t, s.Commit(ctx, store.Batch{Writer: text, Number: 1, Writes: []store.Write{w}}))
+		w.Events, w.Results = []driver.Record{w.Snapshot.Record}, []driver.Result{{Key: text, TTL: time.Hour}}
+		w.Mail.Outbox = []driver.Message{{Type: text, Entity: text, Key: text, Metadata: text}}
+		must(t, s.Claim(ctx, w.Ownership))
+		must(t, s.Commit(ctx, driver.Batch{Writer: text, Number: 1, Writes: []driver.Write{w}}))
 
-		found, err := s.Load(ctx, w.Ring(), []store.Query{{Entity: text, Limit: 1, Snapshot: true, Key: text}})
+		found, err := s.Load(ctx, w.TypeID(), []driver.Query{{Entity: text, Limit: 1, Snapshot: true, Key: text}})
 		must(t, err)
-		owners, err := s.KeyOwners(ctx, w.Ring(), w.UniqueKeys())
+		owners, err := s.KeyOwners(ctx, w.TypeID(), w.UniqueKeys())
 		must(t, err)
-		messages, err := s.Messages(ctx, text, store.Position{}, 1)
+		messages, err := s.Messages(ctx, text, driver.Position{}, 1)
 		must(t, err)
 		for i, got := range []string{found[0].Snapshot.Name, found[0].Result.Key, owners[0], messages[0].Type, messages[0].Metadata} {
 			if got != text {

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var (
@@ -94,7 +95,7 @@ func (l *workload) tolerate(err error) {
 	}
 }
 
-func (l *workload) tenure(typ, shard int) store.Tenure {
+func (l *workload) tenure(typ, shard int) driver.Ownership {
 	t := tenureOf(fmt.Sprint(shard))
 	t.Shard.Type, t.Epoch.Term = contendedTypes[typ], l.terms[typ][shard].Load()
 	return t
@@ -108,11 +109,11 @@ func (l *workload) claim(typ, shard int) {
 }
 
 func (l *workload) write(r *rand.Rand, typ int, transacts bool) {
-	var b store.Batch
+	var b driver.Batch
 	var err error
 	for step := range 80 {
 		if step%20 == 0 || errors.Is(err, store.ErrUnknown) { // an old writer stops binding
-			b = store.Batch{Writer: fmt.Sprint(l.numbers.Add(1)), Timeout: time.Second}
+			b = driver.Batch{Writer: fmt.Sprint(l.numbers.Add(1)), Timeout: time.Second}
 		}
 		b.Number++
 		b.Writes = nil
@@ -147,13 +148,13 @@ func (l *workload) write(r *rand.Rand, typ int, transacts bool) {
 	}
 }
 
-func (l *workload) expectNoLostUpdate(writes []store.Write) {
+func (l *workload) expectNoLostUpdate(writes []driver.Write) {
 	for i := range writes {
 		w := &writes[i]
 		if w.After == 0 || w.Head() == w.After { // a purged entity begins at 0 again
 			continue
 		}
-		version := fmt.Sprintf("%v %s at %d", w.Ring(), w.Entity, w.After)
+		version := fmt.Sprintf("%v %s at %d", w.TypeID(), w.Entity, w.After)
 		this := fmt.Sprintf("{transaction %q, %d events, snapshot %d, prune %d}", w.Transaction, len(w.Events), snapshotSeq(w), w.Prune)
 		other, twice := l.changed.LoadOrStore(version, this)
 		if twice {
@@ -162,12 +163,12 @@ func (l *workload) expectNoLostUpdate(writes []store.Write) {
 	}
 }
 
-func (l *workload) randomWrite(r *rand.Rand, typ int, entity string) store.Write {
-	w := store.Write{Tenure: l.tenure(typ, int(entity[len(entity)-1]-'0')), Entity: entity}
-	found, err := l.Load(l.t.Context(), w.Ring(), []store.Query{{Entity: entity, Limit: 1, Snapshot: true}})
+func (l *workload) randomWrite(r *rand.Rand, typ int, entity string) driver.Write {
+	w := driver.Write{Ownership: l.tenure(typ, int(entity[len(entity)-1]-'0')), Entity: entity}
+	found, err := l.Load(l.t.Context(), w.TypeID(), []driver.Query{{Entity: entity, Limit: 1, Snapshot: true}})
 	l.tolerate(err)
 	w.After = found[0].Head
-	next := store.Record{Seq: w.After + 1, Name: "r"}
+	next := driver.Record{Seq: w.After + 1, Name: "r"}
 	if w.After == 0 { // above the numbers of a purged entity
 		next.Seq = 1000 * l.numbers.Add(1)
 	}
@@ -177,7 +178,7 @@ func (l *workload) randomWrite(r *rand.Rand, typ int, entity string) store.Write
 		changeEvents(r, &w, next)
 	}
 	for _, key := range r.Perm(3)[:r.IntN(3)] {
-		w.Results = append(w.Results, store.Result{Key: fmt.Sprint(w.After, "/", key)})
+		w.Results = append(w.Results, driver.Result{Key: fmt.Sprint(w.After, "/", key)})
 	}
 	if r.IntN(3) == 0 {
 		l.addMail(r, &w)
@@ -186,7 +187,7 @@ func (l *workload) randomWrite(r *rand.Rand, typ int, entity string) store.Write
 }
 
 // changeState stores a state whose bytes are its unique keys.
-func changeState(r *rand.Rand, w *store.Write, next store.Record, state string) {
+func changeState(r *rand.Rand, w *driver.Write, next driver.Record, state string) {
 	kind, keys := r.IntN(6), strings.Split(state, "")
 	if state == "" || kind < 3 {
 		kind, keys = 0, []string{string('a' + r.Int32N(26)), string('a' + r.Int32N(26))}
@@ -194,55 +195,55 @@ func changeState(r *rand.Rand, w *store.Write, next store.Record, state string) 
 		keys = slices.Compact(keys)
 	}
 	next.Data = []byte(strings.Join(keys, ""))
-	w.Snapshot = &store.Snapshot{Record: next}
-	w.Entries = []store.IndexEntries{{Index: "unique", Keys: keys, Unique: true}, {Index: "plain", Keys: keys}}
+	w.Snapshot = &driver.Snapshot{Record: next}
+	w.Entries = []driver.IndexEntries{{Index: "unique", Keys: keys, Unique: true}, {Index: "plain", Keys: keys}}
 	switch kind {
 	case 3:
 		w.Snapshot = nil
 	case 4:
-		w.Entries = []store.IndexEntries{{Index: "plain", ValueOnly: true}, {Index: "unique", ValueOnly: true}}
+		w.Entries = []driver.IndexEntries{{Index: "plain", ValueOnly: true}, {Index: "unique", ValueOnly: true}}
 	case 5:
 		w.Entries = nil
 	}
 }
 
-func changeEvents(r *rand.Rand, w *store.Write, next store.Record) {
+func changeEvents(r *rand.Rand, w *driver.Write, next driver.Record) {
 	switch r.IntN(6) {
 	case 0: // a deletion, which may leave its events to a purge
-		next.Data = store.PurgeTime(time.Now().Add(100 * time.Millisecond))
-		w.Snapshot, w.Prune = &store.Snapshot{Record: next, Origin: next.Seq}, next.Seq*r.Int64N(2)
+		next.Data = driver.PurgeTime(time.Now().Add(100 * time.Millisecond))
+		w.Snapshot, w.Prune = &driver.Snapshot{Record: next, Origin: next.Seq}, next.Seq*r.Int64N(2)
 	case 1:
-		w.Events, w.Snapshot, w.Prune = []store.Record{next}, &store.Snapshot{Record: next}, next.Seq-r.Int64N(2)
+		w.Events, w.Snapshot, w.Prune = []driver.Record{next}, &driver.Snapshot{Record: next}, next.Seq-r.Int64N(2)
 	default:
-		w.Events = []store.Record{next}
+		w.Events = []driver.Record{next}
 	}
 }
 
-func (l *workload) messages(r *rand.Rand) []store.Message {
-	page, err := l.Messages(l.t.Context(), owner.Shard.Cluster, store.Position{}, 200)
+func (l *workload) messages(r *rand.Rand) []driver.Message {
+	page, err := l.Messages(l.t.Context(), owner.Shard.Cluster, driver.Position{}, 200)
 	l.tolerate(err)
 	rand.New(rand.NewPCG(r.Uint64(), 0)).Shuffle(len(page), func(i, j int) { page[i], page[j] = page[j], page[i] })
 	return page
 }
 
-func (l *workload) addMail(r *rand.Rand, w *store.Write) {
+func (l *workload) addMail(r *rand.Rand, w *driver.Write) {
 	for i, m := range l.messages(r) {
-		if m.Type == w.Ring().Type && m.Entity == w.Entity {
-			w.Mail.Acks = append(w.Mail.Acks, store.Ack{Position: m.Position, Next: m.Due + min(m.Due, 1)})
+		if m.Type == w.TypeID().Type && m.Entity == w.Entity {
+			w.Mail.Acks = append(w.Mail.Acks, driver.Ack{Position: m.Position, Next: m.Due + min(m.Due, 1)})
 		} else if i < 2 && m.Due == 0 {
-			w.Mail.Recalls = append(w.Mail.Recalls, store.Recall{Type: m.Type, Entity: m.Entity, ID: m.ID})
+			w.Mail.Recalls = append(w.Mail.Recalls, driver.Recall{Type: m.Type, Entity: m.Entity, ID: m.ID})
 		}
 	}
 	w.Mail.Acks = w.Mail.Acks[:min(len(w.Mail.Acks), r.IntN(3))]
-	m := store.Message{Type: w.Ring().Type, Entity: w.Entity, Key: "k"}
+	m := driver.Message{Type: w.TypeID().Type, Entity: w.Entity, Key: "k"}
 	switch r.IntN(4) {
 	case 0:
-		w.Mail.Cancels = []string{store.AllReminders}
+		w.Mail.Cancels = []string{driver.AllReminders}
 	case 1:
 		m.Reminder, m.Due = fmt.Sprint("r", r.IntN(2)), 1
 		w.Mail.Cancels = []string{m.Reminder}
 	}
-	w.Mail.Outbox = []store.Message{m}
+	w.Mail.Outbox = []driver.Message{m}
 }
 
 // maintain makes the writes that are not commits.
@@ -250,7 +251,7 @@ func (l *workload) maintain(r *rand.Rand) {
 	ctx := l.t.Context()
 	for step := range 200 {
 		typ, shard := r.IntN(3), r.IntN(3)
-		ring := store.Ring{Cluster: owner.Shard.Cluster, Type: contendedTypes[typ]}
+		ring := driver.TypeID{Cluster: owner.Shard.Cluster, Type: contendedTypes[typ]}
 		var err error
 		switch r.IntN(7) {
 		case 0:

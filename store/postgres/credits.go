@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // credits spare most sends the count of their recipient's backlog. After a count, this store may
@@ -16,7 +16,7 @@ type credits struct {
 	began   time.Time // all credits end together
 }
 
-type credit struct{ counted, spent store.Backlog }
+type credit struct{ counted, spent driver.Backlog }
 
 const (
 	creditShare = 64
@@ -25,12 +25,12 @@ const (
 )
 
 // within reports whether b is at most a share of the limit.
-func within(b, limit store.Backlog, share int) bool {
+func within(b, limit driver.Backlog, share int) bool {
 	return b.Messages <= limit.Messages/share && b.Bytes <= limit.Bytes/share
 }
 
 // spend returns those entities, and what the batch adds for them, whose backlog must be counted.
-func (c *credits) spend(b *store.MessageBatch, entities []string, added []store.Backlog, now time.Time) ([]string, []store.Backlog) {
+func (c *credits) spend(b *driver.MessageBatch, entities []string, added []driver.Backlog, now time.Time) ([]string, []driver.Backlog) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.began) >= creditLife {
@@ -38,7 +38,7 @@ func (c *credits) spend(b *store.MessageBatch, entities []string, added []store.
 	}
 	n := 0
 	for i, entity := range entities {
-		key := recipient{b.Ring, entity}
+		key := recipient{b.TypeID, entity}
 		has, ok := c.granted[key]
 		if has.spent = sum(has.spent, added[i]); ok && within(sum(has.counted, has.spent), b.Limit, 1) && within(has.spent, b.Limit, creditShare) {
 			c.granted[key] = has
@@ -52,7 +52,7 @@ func (c *credits) spend(b *store.MessageBatch, entities []string, added []store.
 }
 
 // grant records the backlogs that were counted before an admitted batch.
-func (c *credits) grant(r store.Ring, entities []string, added []store.Backlog, backlogs map[string]store.Backlog) {
+func (c *credits) grant(r driver.TypeID, entities []string, added []driver.Backlog, backlogs map[string]driver.Backlog) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.granted == nil {

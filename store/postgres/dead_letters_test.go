@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestErasingDeadLettersReadsOnlyTheEntitys(t *testing.T) {
@@ -19,7 +19,7 @@ func TestErasingDeadLettersReadsOnlyTheEntitys(t *testing.T) {
 INSERT INTO troupe.inbox_dead_letters (due, sent, attempts, cluster, type, entity, recipient, key, reply_to, reminder, repeat, error, metadata, data)
 SELECT 0, 0, 1, 'c', 't', i::text, '', '', '', '', '', '', '', '' FROM generate_series(1, %d) i`, letters))
 	for i := range erased {
-		must(t, s.EraseDeadLetters(t.Context(), store.Ring{Cluster: "c", Type: "t"}, fmt.Sprint(1+i)))
+		must(t, s.EraseDeadLetters(t.Context(), driver.TypeID{Cluster: "c", Type: "t"}, fmt.Sprint(1+i)))
 	}
 	must(t, s.Close()) // a session reports its statistics when it ends
 	const statistics = ` FROM pg_stat_user_tables WHERE relname = 'inbox_dead_letters'`

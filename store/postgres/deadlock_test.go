@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A contest is a store on a server of its own, which looks for deadlocks at once.
@@ -40,18 +41,18 @@ func (c *contest) expectNoDeadlock() {
 	}
 }
 
-func (c *contest) commit(writes ...store.Write) func() error {
+func (c *contest) commit(writes ...driver.Write) func() error {
 	c.batches++
-	b := store.Batch{Writer: "owner", Number: c.batches, Writes: writes}
+	b := driver.Batch{Writer: "owner", Number: c.batches, Writes: writes}
 	return func() error { return c.Commit(c.t.Context(), b) }
 }
 
-func (c *contest) transact(name string, writes ...store.Write) func() error {
+func (c *contest) transact(name string, writes ...driver.Write) func() error {
 	for i := range writes {
 		writes[i].Transaction = name
 		writes[i].Results = append(writes[i].Results, markerOf(name)...)
 	}
-	b := store.Batch{Writer: rand.Text(), Number: 1, Writes: writes}
+	b := driver.Batch{Writer: rand.Text(), Number: 1, Writes: writes}
 	return func() error { return c.CommitAll(c.t.Context(), b) }
 }
 
@@ -77,30 +78,30 @@ func (c *contest) overlap(trigger string, calls ...func() error) (errs []error) 
 	return errs
 }
 
-func markerOf(transaction string) []store.Result {
-	return []store.Result{{Key: store.CommitKey(transaction), TTL: time.Hour}}
+func markerOf(transaction string) []driver.Result {
+	return []driver.Result{{Key: driver.CommitKey(transaction), TTL: time.Hour}}
 }
 
 // tenureOf puts an entity into the shard that its last character names.
-func tenureOf(entity string) store.Tenure {
+func tenureOf(entity string) driver.Ownership {
 	t := owner
 	t.Shard.ID = entity[len(entity)-1:]
 	return t
 }
 
-func eventOf(entity string, seq int64) store.Write {
-	return store.Write{Tenure: tenureOf(entity), Entity: entity, After: seq - 1, Events: []store.Record{{Seq: seq, Name: "e"}}}
+func eventOf(entity string, seq int64) driver.Write {
+	return driver.Write{Ownership: tenureOf(entity), Entity: entity, After: seq - 1, Events: []driver.Record{{Seq: seq, Name: "e"}}}
 }
 
-func stateOf(entity string, seq int64, uniqueKeys ...string) store.Write {
-	w := store.Write{Tenure: tenureOf(entity), Entity: entity, After: seq - 1, Snapshot: &store.Snapshot{Record: store.Record{Seq: seq, Name: "s"}}}
+func stateOf(entity string, seq int64, uniqueKeys ...string) driver.Write {
+	w := driver.Write{Ownership: tenureOf(entity), Entity: entity, After: seq - 1, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: seq, Name: "s"}}}
 	if uniqueKeys != nil {
-		w.Entries = []store.IndexEntries{{Index: "unique", Keys: uniqueKeys, Unique: true}}
+		w.Entries = []driver.IndexEntries{{Index: "unique", Keys: uniqueKeys, Unique: true}}
 	}
 	return w
 }
 
-func deletionOf(entity string, seq int64) store.Write {
+func deletionOf(entity string, seq int64) driver.Write {
 	w := stateOf(entity, seq)
 	w.Snapshot.Origin, w.Prune = seq, seq
 	return w
@@ -118,11 +119,11 @@ func TestOverlappingCommitsDoNotDeadlock(t *testing.T) {
 				c.commit(deletionOf("a2", 2), deletionOf("b1", 2)), c.transact("t", eventOf("c1", 1), eventOf("d2", 1)))
 		}, [2][]error{{nil}, {nil}}},
 		"the next commit and an aborted transaction": {func(c *contest) []error {
-			must(c.t, c.commit(store.Write{Tenure: tenureOf("a1"), Entity: "a1", Results: markerOf("t")})())
+			must(c.t, c.commit(driver.Write{Ownership: tenureOf("a1"), Entity: "a1", Results: markerOf("t")})())
 			return c.overlap(`AFTER INSERT ON journal_events`, c.commit(eventOf("a1", 1)), c.transact("t", eventOf("a1", 1)))
 		}, [2][]error{{nil}, {store.ErrAborted, store.ErrConflict}}},
 		"the next commit in a bound shard and an aborted transaction": {func(c *contest) []error {
-			must(c.t, c.commit(store.Write{Tenure: tenureOf("a1"), Entity: "a1", Results: markerOf("t")})())
+			must(c.t, c.commit(driver.Write{Ownership: tenureOf("a1"), Entity: "a1", Results: markerOf("t")})())
 			must(c.t, c.commit(eventOf("b1", 1))())
 			return c.overlap(`AFTER INSERT ON journal_events`, c.commit(eventOf("a1", 1)), c.transact("t", eventOf("a1", 1)))
 		}, [2][]error{{nil}, {store.ErrAborted, store.ErrConflict}}},

@@ -17,12 +17,13 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
 var (
-	wallets = store.Ring{Cluster: "c", Type: "wallet"}
-	owner   = store.Tenure{Shard: wallets.Shard("7"), Epoch: store.Epoch{Term: 1, N: 1}}
+	wallets = driver.TypeID{Cluster: "c", Type: "wallet"}
+	owner   = driver.Ownership{Shard: wallets.Shard("7"), Epoch: driver.Epoch{Term: 1, N: 1}}
 )
 
 func must(t testing.TB, err error) {
@@ -155,26 +156,26 @@ func TestRenewalsDoNotQueueBehindWrites(t *testing.T) {
 // controlCalls returns every change to leases, membership and rings, in an order that succeeds on
 // an empty schema.
 func controlCalls(s *Store) []func(context.Context) error {
-	runner, seat := store.Runner{Cluster: "c", ClusterID: "id", Address: "a:1"}, store.Seat{Runner: "a"}
+	runner, seat := driver.Runner{Cluster: "c", ClusterID: "id", Address: "a:1"}, driver.RingLease{Runner: "a"}
 	shards := make([]string, 300)
 	for i := range shards {
 		shards[i] = fmt.Sprint(i)
 	}
 	return []func(context.Context) error{
-		func(ctx context.Context) error { return errOf(s.Acquire(ctx, "l", "a", store.MaxTTL)) },
+		func(ctx context.Context) error { return errOf(s.Acquire(ctx, "l", "a", driver.MaxTTL)) },
 		func(ctx context.Context) error { return errOf(s.Renew(ctx, "l", "a", 1, time.Hour)) },
 		func(ctx context.Context) error { return s.Release(ctx, "l", "a", 1) },
-		func(ctx context.Context) error { return errOf(s.Found(ctx, "c", "id", time.Hour)) },
+		func(ctx context.Context) error { return errOf(s.Bootstrap(ctx, "c", "id", time.Hour)) },
 		func(ctx context.Context) error { return errOf(s.Register(ctx, runner, time.Hour)) },
 		func(ctx context.Context) error { return s.Refresh(ctx, runner, 1, time.Hour) },
 		func(ctx context.Context) error { return s.Remove(ctx, runner, 1) },
-		func(ctx context.Context) error { return errOf(s.Sit(ctx, wallets, seat, time.Hour)) },
-		func(ctx context.Context) error { return s.Keep(ctx, wallets, seat, 1, time.Hour) },
-		func(ctx context.Context) error { return errOf(s.Take(ctx, wallets, "a", 1, shards)) },
+		func(ctx context.Context) error { return errOf(s.AcquireRingLease(ctx, wallets, seat, time.Hour)) },
+		func(ctx context.Context) error { return s.RenewRingLease(ctx, wallets, seat, 1, time.Hour) },
+		func(ctx context.Context) error { return errOf(s.LockShards(ctx, wallets, "a", 1, shards)) },
 		func(ctx context.Context) error {
-			return s.Give(ctx, wallets, "a", 1, []store.Lock{{Shard: "1", Epoch: owner.Epoch}})
+			return s.UnlockShards(ctx, wallets, "a", 1, []driver.Lock{{Shard: "1", Epoch: owner.Epoch}})
 		},
-		func(ctx context.Context) error { return s.Rise(ctx, wallets, "a", 1) },
+		func(ctx context.Context) error { return s.ReleaseRingLease(ctx, wallets, "a", 1) },
 		func(ctx context.Context) error { return errOf(s.RaiseTerm(ctx, wallets, 1)) },
 	}
 }
@@ -225,8 +226,8 @@ func TestEveryJournalCommitIsSynchronous(t *testing.T) {
 		`CREATE CONSTRAINT TRIGGER t AFTER INSERT ON journal_events INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f()`)
 	must(t, s.Claim(t.Context(), owner))
 	for after := range int64(4) { // the later ones need no check
-		w := store.Write{Tenure: owner, Entity: "a", After: after, Events: []store.Record{{Seq: after + 1, Name: "e"}}}
-		must(t, s.Commit(t.Context(), store.Batch{Writer: "w", Number: after + 1, Writes: []store.Write{w}}))
+		w := driver.Write{Ownership: owner, Entity: "a", After: after, Events: []driver.Record{{Seq: after + 1, Name: "e"}}}
+		must(t, s.Commit(t.Context(), driver.Batch{Writer: "w", Number: after + 1, Writes: []driver.Write{w}}))
 	}
 }
 
@@ -255,10 +256,10 @@ func TestFailoverFromAReadOnlyPrimary(t *testing.T) {
 	must(t, errOf(s.Renew(ctx, "l", "a", 1, time.Hour)))
 	must(t, errOf(s.Put(ctx, owner, "k", 1, nil)))
 
-	w := store.Write{Tenure: owner, Entity: "a", Events: []store.Record{{Seq: 1, Name: "e"}}}
-	w.Mail.Outbox = []store.Message{{Type: wallets.Type, Entity: "a"}}
-	must(t, committer.Commit(ctx, store.Batch{Writer: "w", Number: 1, Writes: []store.Write{w}}))
-	if found, err := loader.Load(ctx, wallets, []store.Query{{Entity: "a", Limit: 1}}); err != nil || found[0].Head != 1 {
+	w := driver.Write{Ownership: owner, Entity: "a", Events: []driver.Record{{Seq: 1, Name: "e"}}}
+	w.Mail.Outbox = []driver.Message{{Type: wallets.Type, Entity: "a"}}
+	must(t, committer.Commit(ctx, driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{w}}))
+	if found, err := loader.Load(ctx, wallets, []driver.Query{{Entity: "a", Limit: 1}}); err != nil || found[0].Head != 1 {
 		t.Errorf("first Load after the failover = %v, %v; want the new primary's event", found, err)
 	}
 	if pages, err := receiver.Receive(ctx, wallets, []string{"a"}, 0); err != nil || len(pages[0].Messages) != 1 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/inboxtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // encoded creates a database and returns its name and URL.
@@ -60,7 +61,7 @@ func TestTextSurvivesEveryClientEncoding(t *testing.T) {
 				t.Run(server+"/"+client+"/"+source, func(t *testing.T) {
 					c := Config{URL: url, Schema: "größe"}
 					configure(t, &c)
-					checkText(t, opened(t, c), store.Ring{Cluster: client + source, Type: "größe"})
+					checkText(t, opened(t, c), driver.TypeID{Cluster: client + source, Type: "größe"})
 				})
 			}
 		}
@@ -68,23 +69,23 @@ func TestTextSurvivesEveryClientEncoding(t *testing.T) {
 }
 
 // checkText stores IDs that most encodings lack, and reads them back as keys and as recipients.
-func checkText(t *testing.T, s *Store, r store.Ring) {
+func checkText(t *testing.T, s *Store, r driver.TypeID) {
 	t.Helper()
 	ids := []string{"Zoë", "ann", "ソ日本", "😀"}
-	tenure := store.Tenure{Shard: r.Shard("ü"), Epoch: store.Epoch{Term: 1, N: 1}}
-	batch := store.MessageBatch{Ring: r, Writer: r.Cluster, Number: 1, Limit: store.Backlog{Messages: 10, Bytes: 100}}
+	tenure := driver.Ownership{Shard: r.Shard("ü"), Epoch: driver.Epoch{Term: 1, N: 1}}
+	batch := driver.MessageBatch{TypeID: r, Writer: r.Cluster, Number: 1, Limit: driver.Backlog{Messages: 10, Bytes: 100}}
 	for _, id := range ids {
 		must(t, errOf(s.Put(t.Context(), tenure, id, 0, []byte(id))))
-		batch.Messages = append(batch.Messages, store.Message{Type: r.Type, Entity: id, Data: []byte(id)})
+		batch.Messages = append(batch.Messages, driver.Message{Type: r.Type, Entity: id, Data: []byte(id)})
 	}
 	must(t, s.Enqueue(t.Context(), batch))
 	entries, err := s.List(t.Context(), tenure.Shard, "", 10)
 	must(t, err)
 	pages, err := s.Receive(t.Context(), r, ids, 0)
 	must(t, err)
-	write := store.Write{Tenure: tenure, Entity: ids[2], Events: []store.Record{{Seq: 1, Name: ids[3]}}}
-	must(t, s.Commit(t.Context(), store.Batch{Writer: r.Cluster, Number: 1, Writes: []store.Write{write}}))
-	if found, err := s.Load(t.Context(), r, []store.Query{{Entity: ids[2], Limit: 1}}); err != nil || len(found[0].Events) != 1 || found[0].Events[0].Name != ids[3] {
+	write := driver.Write{Ownership: tenure, Entity: ids[2], Events: []driver.Record{{Seq: 1, Name: ids[3]}}}
+	must(t, s.Commit(t.Context(), driver.Batch{Writer: r.Cluster, Number: 1, Writes: []driver.Write{write}}))
+	if found, err := s.Load(t.Context(), r, []driver.Query{{Entity: ids[2], Limit: 1}}); err != nil || len(found[0].Events) != 1 || found[0].Events[0].Name != ids[3] {
 		t.Errorf("Load = %+v, %v; want the event %q", found, err, ids[3])
 	}
 	for i, id := range ids {

@@ -4,21 +4,21 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/indexrows"
 )
 
 // The table is that of migration 15.
 const entriesOfIndex = ` FROM journal_index_entries WHERE cluster = $1 AND type = $2 AND name = $3 AND length(key) > 0`
 
-// IndexRows implements [store.Indexer].
-func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange) ([]store.IndexRow, error) {
+// IndexRows implements [driver.Indexer].
+func (s *Store) IndexRows(ctx context.Context, r driver.TypeID, in driver.IndexRange) ([]driver.IndexRow, error) {
 	if err := in.Check(r); err != nil {
 		return nil, err
 	}
-	var page []store.IndexRow
-	var entry store.Entry
-	withKey := in.With != nil && in.With.Shard.Cluster == r.Cluster && store.CheckRead(in.With.Shard, in.With.Key) == nil
+	var page []driver.IndexRow
+	var entry driver.Entry
+	withKey := in.With != nil && in.With.Shard.Cluster == r.Cluster && driver.CheckRead(in.With.Shard, in.With.Key) == nil
 	err := s.shared.read(ctx, r.Cluster, batch.Kind{Work: "index", Type: r.Type, Name: in.Index}, 1+in.Limit/indexRowsPerLoad, func(all *questions) {
 		all.indexRows(r.Type, in, &page)
 		if withKey {
@@ -37,8 +37,8 @@ func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange
 // indexRowsPerLoad is about how many rows of a page count as one load. Most pages are far from full.
 const indexRowsPerLoad = 100
 
-// KeyOwners implements [store.Indexer].
-func (s *Store) KeyOwners(ctx context.Context, r store.Ring, keys []store.UniqueKey) ([]string, error) {
+// KeyOwners implements [driver.Indexer].
+func (s *Store) KeyOwners(ctx context.Context, r driver.TypeID, keys []driver.UniqueKey) ([]string, error) {
 	var payload []byte
 	var index column
 	var key blobs
@@ -56,9 +56,9 @@ SELECT k.i, e.entity FROM unnest($4::text[], $5::int[], $6::int[]) WITH ORDINALI
 	return owners, s.query(ctx, "read unique keys of", r.String(), q)
 }
 
-// DropIndex implements [store.Indexer].
-func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit int) (done bool, err error) {
-	err = store.IndexRange{Index: index, Limit: limit}.Check(r)
+// DropIndex implements [driver.Indexer].
+func (s *Store) DropIndex(ctx context.Context, r driver.TypeID, index string, limit int) (done bool, err error) {
+	err = driver.IndexRange{Index: index, Limit: limit}.Check(r)
 	if err != nil {
 		return false, err
 	}
@@ -71,16 +71,16 @@ func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit
 	return err == nil && done, err
 }
 
-// EntriesOf implements [store.Indexer].
-func (s *Store) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
+// EntriesOf implements [driver.Indexer].
+func (s *Store) EntriesOf(ctx context.Context, r driver.TypeID, entities []string) ([][]driver.IndexEntries, error) {
 	var names column
 	for _, entity := range entities {
 		names.text(entity)
 	}
 	var i int
-	var e store.IndexEntries
+	var e driver.IndexEntries
 	var key []byte
-	all, q := make([][]store.IndexEntries, len(entities)), indexed()
+	all, q := make([][]driver.IndexEntries, len(entities)), indexed()
 	q.add(`
 SELECT k.i, e.* FROM unnest($3::text[]) WITH ORDINALITY k(entity, i), LATERAL (
 	SELECT name, key, is_unique, value FROM journal_index_entries WHERE entity = k.entity AND type = $2 AND cluster = $1 OFFSET 0) e

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -31,7 +31,7 @@ type cleanupCursor struct {
 type cleanupCursors struct{ byRing syncmap.Map }
 
 // resume returns the cursor for the next batch.
-func (all *cleanupCursors) resume(ctx context.Context, db store.Vacuumed, r store.Ring) cleanupCursor {
+func (all *cleanupCursors) resume(ctx context.Context, db driver.Vacuumed, r driver.TypeID) cleanupCursor {
 	stored, _ := all.byRing.Load(r)
 	c, _ := stored.(cleanupCursor)
 	if c.inPass {
@@ -44,13 +44,13 @@ func (all *cleanupCursors) resume(ctx context.Context, db store.Vacuumed, r stor
 	return c
 }
 
-// ExpireResults implements [store.Journal].
+// ExpireResults implements [driver.Journal].
 func (s *Store) ExpireResults(ctx context.Context, limit int) (deleted int, err error) {
-	c, q := s.cleanups.resume(ctx, s, store.Ring{}), indexed()
+	c, q := s.cleanups.resume(ctx, s, driver.TypeID{}), indexed()
 	if c.expires == 0 { // these tables have a dead row for each commit since the oldest transaction began
-		q.add(`DELETE FROM journal_writers WHERE written < now() - $1`, store.WriterTTL)
+		q.add(`DELETE FROM journal_writers WHERE written < now() - $1`, driver.WriterTTL)
 		q.add(`WITH idle AS (DELETE FROM journal_batches WHERE written < now() - $1 RETURNING writer)
-DELETE FROM journal_fences WHERE writer = ANY (ARRAY(SELECT writer FROM idle))`, store.WriterTTL)
+DELETE FROM journal_fences WHERE writer = ANY (ARRAY(SELECT writer FROM idle))`, driver.WriterTTL)
 	}
 	var reached int64
 	q.add(`
@@ -69,7 +69,7 @@ FROM gone`, max(limit, 0), c.expires).into(&deleted, &reached)
 		c.expires = max(c.expires, time.Now().Add(-recentExpiry).UnixMicro())
 	}
 	c.inPass = err == nil && deleted >= limit
-	s.cleanups.byRing.Store(store.Ring{}, c)
+	s.cleanups.byRing.Store(driver.TypeID{}, c)
 	return deleted, err
 }
 
@@ -78,8 +78,8 @@ FROM gone`, max(limit, 0), c.expires).into(&deleted, &reached)
 const keysAreIndexed = `SELECT count(*) = 2 FROM pg_index
 	WHERE indexrelid IN (to_regclass('inbox_messages_key'), to_regclass('inbox_dead_letters_key')) AND indisvalid`
 
-// ReleaseEvents implements [store.Projections].
-func (s *Store) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (deleted int, err error) {
+// ReleaseEvents implements [driver.Projections].
+func (s *Store) ReleaseEvents(ctx context.Context, r driver.TypeID, limit int) (deleted int, err error) {
 	c, q := s.cleanups.resume(ctx, s, r), indexed()
 	positions := map[string]int64{}
 	maps.Copy(positions, c.positions)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -23,7 +23,7 @@ type health struct {
 
 	mu        sync.Mutex
 	succeeded time.Time // when a confirmed call last ended
-	outage    *store.Problem
+	outage    *driver.Problem
 }
 
 func newHealth() *health { return &health{suspected: make(chan struct{}, 1)} }
@@ -42,7 +42,7 @@ func (h *health) confirmed() {
 }
 
 // watch runs diagnose, which returns nil if it finds no outage, until ctx ends.
-func (h *health) watch(ctx context.Context, diagnose func(context.Context) *store.Problem) {
+func (h *health) watch(ctx context.Context, diagnose func(context.Context) *driver.Problem) {
 	for {
 		if woken := wake.Await(ctx, h.suspected); !woken {
 			return
@@ -62,7 +62,7 @@ func (h *health) lastSuccess() time.Time {
 
 // record keeps a diagnosis, unless a call has succeeded since the given one. Only a success ends an
 // outage, because a diagnosis misses a standby when no commit happens to be waiting.
-func (h *health) record(found *store.Problem, lastSuccess time.Time) {
+func (h *health) record(found *driver.Problem, lastSuccess time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if found == nil || h.succeeded.After(lastSuccess) {
@@ -75,13 +75,13 @@ func (h *health) record(found *store.Problem, lastSuccess time.Time) {
 	h.outage = found
 }
 
-func (h *health) problems() []store.Problem {
+func (h *health) problems() []driver.Problem {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.outage == nil {
 		return nil
 	}
-	return []store.Problem{*h.outage}
+	return []driver.Problem{*h.outage}
 }
 
 // explain adds a missing standby to a call's error, which otherwise only shows a timeout.
@@ -95,7 +95,7 @@ func (h *health) explain(err error) error {
 }
 
 // diagnose looks for an outage. Any role sees the waits of its own sessions and the names of standbys.
-func (s *Store) diagnose(ctx context.Context) *store.Problem {
+func (s *Store) diagnose(ctx context.Context) *driver.Problem {
 	ctx, cancel := context.WithTimeout(ctx, diagnoseWithin)
 	defer cancel()
 	var waiting bool
@@ -112,7 +112,7 @@ SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND que
 	}
 	switch err := through.runOnPrimary(ctx, &q); {
 	case err != nil:
-		return &store.Problem{
+		return &driver.Problem{
 			Outage: true, Why: "no writable server answers: " + strings.Join(strings.Fields(err.Error()), " "),
 			Act: "restore the database or the connection to it; the work then resumes by itself",
 		}
@@ -124,12 +124,12 @@ SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND que
 
 const standbyMissing = "a synchronous standby is missing or does not confirm commits"
 
-func missingStandby(required, connected string) *store.Problem {
+func missingStandby(required, connected string) *driver.Problem {
 	standbys := "no standby is connected"
 	if connected != "" {
 		standbys = "connected: " + connected
 	}
-	return &store.Problem{
+	return &driver.Problem{
 		Outage: true,
 		Why:    fmt.Sprintf("%s (synchronous_standby_names is '%s'; %s)", standbyMissing, required, standbys),
 		Act:    "start or repair that standby, or name another in synchronous_standby_names; the work then resumes by itself",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // inboxHints remember where messages can be, and how many immediate ones an entity had. Reads use
@@ -33,16 +34,16 @@ const (
 )
 
 type recipient struct {
-	ring   store.Ring
+	ring   driver.TypeID
 	entity string
 }
 
 // An entityHint describes the immediate messages of one entity.
 type entityHint struct {
-	floor int64         // none has a lower ID
-	mark  int64         // count covers the IDs up to here; 0 if there is no count
-	head  int64         // the first ID that was counted
-	count store.Backlog // an upper bound, and exact while head is pending: messages leave in order
+	floor int64          // none has a lower ID
+	mark  int64          // count covers the IDs up to here; 0 if there is no count
+	head  int64          // the first ID that was counted
+	count driver.Backlog // an upper bound, and exact while head is pending: messages leave in order
 }
 
 // raise returns h with a floor that is at least the given one.
@@ -96,7 +97,7 @@ func (h *inboxHints) liveLocked(cluster string) idRanges {
 	return allIDs
 }
 
-func (h *inboxHints) view(r store.Ring, entities []string, work int) hintView {
+func (h *inboxHints) view(r driver.TypeID, entities []string, work int) hintView {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.work += work
@@ -155,7 +156,7 @@ func (h *inboxHints) setLocked(key recipient, hint entityHint) {
 }
 
 // received records the first immediate message of each entity, which is 0 if it had none.
-func (h *inboxHints) received(v hintView, r store.Ring, entities []string, heads []int64, horizon int64, rows int) {
+func (h *inboxHints) received(v hintView, r driver.TypeID, entities []string, heads []int64, horizon int64, rows int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.work += rows
@@ -169,16 +170,16 @@ func (h *inboxHints) received(v hintView, r store.Ring, entities []string, heads
 
 // A backlogReport is what an admission check found for one entity.
 type backlogReport struct {
-	head    int64         // its first immediate message, or 0
-	added   store.Backlog // above the hint's mark
-	settled store.Backlog // the part of that up to the horizon
-	fits    bool          // only set if head is
+	head    int64          // its first immediate message, or 0
+	added   driver.Backlog // above the hint's mark
+	settled driver.Backlog // the part of that up to the horizon
+	fits    bool           // only set if head is
 }
 
 // counted records an admission check. It returns an upper bound of each entity's backlog, and
 // whether that is exact for all entities whose messages might not fit.
-func (h *inboxHints) counted(v hintView, r store.Ring, entities []string, found []backlogReport) (backlogs map[string]store.Backlog, exact bool) {
-	backlogs, exact = make(map[string]store.Backlog, len(entities)), true
+func (h *inboxHints) counted(v hintView, r driver.TypeID, entities []string, found []backlogReport) (backlogs map[string]driver.Backlog, exact bool) {
+	backlogs, exact = make(map[string]driver.Backlog, len(entities)), true
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i, f := range found {
@@ -237,7 +238,7 @@ func (h *inboxHints) audited(began, ended time.Time) {
 }
 
 // scanned records a page of Pending. With full, messages may follow it.
-func (h *inboxHints) scanned(v scanView, page []store.Message, full bool, horizon int64) {
+func (h *inboxHints) scanned(v scanView, page []driver.Message, full bool, horizon int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if v.generation != h.generation {
@@ -254,7 +255,7 @@ func (h *inboxHints) scanned(v scanView, page []store.Message, full bool, horizo
 			return
 		}
 		if v.audit {
-			h.lowerLocked(recipient{store.Ring{Cluster: v.cluster, Type: m.Type}, store.EntityKey(m.Entity)}, m.ID)
+			h.lowerLocked(recipient{driver.TypeID{Cluster: v.cluster, Type: m.Type}, store.EntityKey(m.Entity)}, m.ID)
 		}
 	}
 	if full {

@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // proxyWithOwnIDs returns the URL of a proxy that gives each client its own session, but invents its process ID.
@@ -134,12 +134,12 @@ func TestSequencesBehindTheirTablesAreRefused(t *testing.T) {
 	t.Parallel()
 	server := pgtest.New(t)
 	for _, due := range []int64{0, 1} {
-		c, ring := Config{URL: server.URL(), Schema: fmt.Sprint("Ann's copy ", schemas.Add(1))}, store.Ring{Cluster: "shop", Type: "cart"}
-		send := func(r store.Ring, text string) {
-			m := store.Message{Type: r.Type, Entity: "ann", Position: store.Position{Due: due}, Data: []byte(text)}
-			must(t, opened(t, c).Enqueue(t.Context(), store.MessageBatch{Ring: r, Writer: text, Number: 1, Limit: store.Backlog{Messages: 9, Bytes: 999}, Messages: []store.Message{m}}))
+		c, ring := Config{URL: server.URL(), Schema: fmt.Sprint("Ann's copy ", schemas.Add(1))}, driver.TypeID{Cluster: "shop", Type: "cart"}
+		send := func(r driver.TypeID, text string) {
+			m := driver.Message{Type: r.Type, Entity: "ann", Position: driver.Position{Due: due}, Data: []byte(text)}
+			must(t, opened(t, c).Enqueue(t.Context(), driver.MessageBatch{TypeID: r, Writer: text, Number: 1, Limit: driver.Backlog{Messages: 9, Bytes: 999}, Messages: []driver.Message{m}}))
 		}
-		send(store.Ring{Cluster: "bank", Type: "cart"}, "0")
+		send(driver.TypeID{Cluster: "bank", Type: "cart"}, "0")
 		send(ring, "1")
 		send(ring, "2")
 		exec := func(sql string) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -17,8 +18,8 @@ const (
 )
 
 // message parses id and messageColumns, or only the first five of those.
-func (r *textRow) message() store.Message {
-	m := store.Message{Position: store.Position{ID: r.int(0), Due: r.int(1)}, Type: string(r.values[2]), Entity: string(r.bytes(3)), Sent: r.int(4)}
+func (r *textRow) message() driver.Message {
+	m := driver.Message{Position: driver.Position{ID: r.int(0), Due: r.int(1)}, Type: string(r.values[2]), Entity: string(r.bytes(3)), Sent: r.int(4)}
 	if len(r.values) > dataColumn {
 		m.Key, m.ReplyTo, m.Reminder, m.Repeat = string(r.bytes(5)), string(r.values[6]), string(r.values[7]), string(r.values[8])
 		m.Attempts, m.Error, m.Metadata, m.Data = int(r.int(9)), string(r.values[10]), string(r.values[11]), r.bytes(dataColumn)
@@ -26,7 +27,7 @@ func (r *textRow) message() store.Message {
 	return m
 }
 
-func collectMessages(page *[]store.Message) func([][]byte) error {
+func collectMessages(page *[]driver.Message) func([][]byte) error {
 	return func(values [][]byte) error {
 		row := textRow{values: values}
 		*page = append(*page, row.message())
@@ -54,23 +55,23 @@ func (s *Store) queryInbox(ctx context.Context, what, name string, v hintView, a
 	return horizon, valid, nil
 }
 
-// Enqueue implements [store.Inbox].
-func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
+// Enqueue implements [driver.Inbox].
+func (s *Store) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
 	recipients, added := immediateMessages(b.Messages)
 	recipients, added = s.credits.spend(&b, recipients, added, time.Now())
 	for recount := false; ; recount = true {
-		v := s.hints.view(b.Ring, recipients, len(b.Messages))
+		v := s.hints.view(b.TypeID, recipients, len(b.Messages))
 		if v.timed = (timedFloor{}); recount {
 			v.forgetCounts()
 		}
 		var admitted bool
 		var report string
-		_, valid, err := s.queryInbox(ctx, "enqueue for", b.Ring.String(), v, func(q *script) {
+		_, valid, err := s.queryInbox(ctx, "enqueue for", b.TypeID.String(), v, func(q *script) {
 			q.addCall(`SELECT admitted, backlogs, CASE WHEN admitted THEN $2 END FROM $1`,
-				admitCall(&b, recipients, added, v), insertCall(b.Ring.Cluster, b.Messages)).raw = func(values [][]byte) error {
+				admitCall(&b, recipients, added, v), insertCall(b.TypeID.Cluster, b.Messages)).raw = func(values [][]byte) error {
 				admitted, report = string(values[0]) == "t", string(values[1])
 				return nil
 			}
@@ -79,22 +80,22 @@ func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
 			return err
 		}
 		found := parseBacklogs(report, len(recipients))
-		backlogs, exact := s.hints.counted(v, b.Ring, recipients, found)
+		backlogs, exact := s.hints.counted(v, b.TypeID, recipients, found)
 		if admitted {
 			if valid {
-				s.credits.grant(b.Ring, recipients, added, backlogs)
+				s.credits.grant(b.TypeID, recipients, added, backlogs)
 			}
 			return nil
 		}
 		if valid && exact {
-			return cmp.Or(b.Admit(func(entity string) store.Backlog { return backlogs[store.EntityKey(entity)] }),
-				unknown("enqueue for", b.Ring.String(), errors.New("the server refused a batch that fits")))
+			return cmp.Or(b.Admit(func(entity string) driver.Backlog { return backlogs[store.EntityKey(entity)] }),
+				unknown("enqueue for", b.TypeID.String(), errors.New("the server refused a batch that fits")))
 		}
 	}
 }
 
-// Receive implements [store.Inbox].
-func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
+// Receive implements [driver.Inbox].
+func (s *Store) Receive(ctx context.Context, r driver.TypeID, entities []string, now int64) ([]driver.MessagePage, error) {
 	var entity column
 	keys, index := make([]string, len(entities)), make(map[string]int, len(entities))
 	for i, id := range entities {
@@ -104,7 +105,7 @@ func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, no
 	}
 	for {
 		v, received := s.hints.view(r, keys, 0), 0
-		pages, heads := make([]store.MessagePage, len(keys)), make([]int64, len(keys))
+		pages, heads := make([]driver.MessagePage, len(keys)), make([]int64, len(keys))
 		var floors column
 		for _, h := range v.entities {
 			floors.int(h.floor)
@@ -112,7 +113,7 @@ func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, no
 		horizon, valid, err := s.queryInbox(ctx, "receive for", r.String(), v, func(q *script) {
 			args := argumentList{
 				r.Cluster, r.Type, entity, floors, number(max(v.timed.due, 1)), number(now),
-				number(store.ReceiveMessages), number(store.ReceiveBytes), number(store.PageBytes),
+				number(driver.ReceiveMessages), number(driver.ReceiveBytes), number(driver.PageBytes),
 			}
 			q.addCall(`SELECT id, `+messageColumns+`, entity FROM $1`, functionCall{"inbox_pages", args}).raw = func(values [][]byte) error {
 				row, i := textRow{values: values}, index[string(values[dataColumn+1])]
@@ -137,8 +138,8 @@ func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, no
 	}
 }
 
-// Pending implements [store.Inbox].
-func (s *Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+// Pending implements [driver.Inbox].
+func (s *Store) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	// The first branch reads the immediate messages in each range of IDs, the second the timed ones.
 	const (
 		read    = `SELECT id, due, type, recipient, sent FROM inbox_messages WHERE cluster = $1 AND sent <> -1 AND `
@@ -153,16 +154,16 @@ LIMIT $5`
 	}
 	from, timed := int64(math.MaxInt64), after
 	if after.Due <= 0 {
-		from, timed = min(after.ID, math.MaxInt64-1)+1, store.Position{ID: math.MaxInt64}
+		from, timed = min(after.ID, math.MaxInt64-1)+1, driver.Position{ID: math.MaxInt64}
 	}
 	for {
 		began := time.Now()
 		v := s.hints.scanView(cluster, from, began)
 		start := timed
 		if start.Due < v.timed.due {
-			start = store.Position{Due: v.timed.due}
+			start = driver.Position{Due: v.timed.due}
 		}
-		var page []store.Message
+		var page []driver.Message
 		var first, last column
 		for _, r := range v.scanned() {
 			first.int(r.first)
@@ -192,15 +193,15 @@ LIMIT $5`
 
 // firstTimed returns a lower bound of the due times of timed messages, given a page of Pending that
 // began before them. With full, messages may follow the page.
-func firstTimed(page []store.Message, full bool, until int64) (due int64, known bool) {
-	if i := slices.IndexFunc(page, func(m store.Message) bool { return m.Due != 0 }); i >= 0 {
+func firstTimed(page []driver.Message, full bool, until int64) (due int64, known bool) {
+	if i := slices.IndexFunc(page, func(m driver.Message) bool { return m.Due != 0 }); i >= 0 {
 		return page[i].Due, true
 	}
 	return until, !full
 }
 
-// RecordFailure implements [store.Inbox].
-func (s *Store) RecordFailure(ctx context.Context, cluster string, m store.Message, dead bool, next int64) error {
+// RecordFailure implements [driver.Inbox].
+func (s *Store) RecordFailure(ctx context.Context, cluster string, m driver.Message, dead bool, next int64) error {
 	const ofMessage = ` WHERE cluster = $1 AND type = $2 AND entity = $3 AND due = $4 AND id = $5`
 	q, args := indexed(), []any{cluster, m.Type, store.EntityKey(m.Entity), m.Due, m.ID, m.Attempts, m.Error, next}
 	q.add(`UPDATE inbox_messages SET attempts = $6, error = $7`+ofMessage, args...) // also locks the row
@@ -215,18 +216,18 @@ SELECT cluster, entity, `+messageColumns+` FROM inbox_messages`+ofMessage, args.
 	return s.query(ctx, "record a failure of", m.Type, q)
 }
 
-// DeadLetters implements [store.Inbox].
-func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) (page []store.Message, err error) {
+// DeadLetters implements [driver.Inbox].
+func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) (page []driver.Message, err error) {
 	q := indexed()
 	q.add(`SELECT id, `+messageColumns+` FROM (
 	SELECT *, sum(octet_length(data)) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING) AS total FROM inbox_dead_letters
 	WHERE cluster = $1 AND id > $2 ORDER BY id LIMIT $3
-) l WHERE total - octet_length(data) < $4 ORDER BY id`, cluster, after, max(limit, 0), store.PageBytes).raw = collectMessages(&page)
+) l WHERE total - octet_length(data) < $4 ORDER BY id`, cluster, after, max(limit, 0), driver.PageBytes).raw = collectMessages(&page)
 	err = s.query(ctx, "list dead letters of", cluster, q)
 	return page, err
 }
 
-// CountDeadLetters implements [store.Inbox].
+// CountDeadLetters implements [driver.Inbox].
 func (s *Store) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
 	q := script{replication: unconfirmed}
 	var typ string
@@ -236,7 +237,7 @@ func (s *Store) CountDeadLetters(ctx context.Context, cluster string) (map[strin
 	return counts, s.query(ctx, "count dead letters of", cluster, &q)
 }
 
-// RemoveDeadLetter implements [store.Inbox].
+// RemoveDeadLetter implements [driver.Inbox].
 func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (bool, error) {
 	sql := `DELETE FROM inbox_dead_letters WHERE cluster = $1 AND id = $2`
 	if retry {
@@ -250,8 +251,8 @@ SELECT cluster, type, entity, recipient, key, metadata, data, 0, $3 FROM l`
 	return removed.rows > 0, err
 }
 
-// EraseDeadLetters implements [store.Inbox].
-func (s *Store) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
+// EraseDeadLetters implements [driver.Inbox].
+func (s *Store) EraseDeadLetters(ctx context.Context, r driver.TypeID, entity string) error {
 	q := indexed()
 	q.add(`DELETE FROM inbox_dead_letters WHERE cluster = $1 AND type = $2 AND entity = $3`, r.Cluster, r.Type, store.EntityKey(entity))
 	return s.query(ctx, "erase dead letters of", r.Type, q)

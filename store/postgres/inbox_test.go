@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A mailTest sends and handles messages through one store, as a node does.
@@ -37,17 +38,17 @@ func newMailTest(t *testing.T) *mailTest {
 
 func (m *mailTest) send(entity, data string, copies int) error {
 	m.number++
-	one := store.Message{Type: wallets.Type, Entity: entity, Data: []byte(data)}
-	return m.Enqueue(m.t.Context(), store.MessageBatch{
-		Ring: wallets, Writer: "sender", Number: m.number,
-		Limit: store.Backlog{Messages: m.limit, Bytes: 1 << 30}, Messages: slices.Repeat([]store.Message{one}, copies),
+	one := driver.Message{Type: wallets.Type, Entity: entity, Data: []byte(data)}
+	return m.Enqueue(m.t.Context(), driver.MessageBatch{
+		TypeID: wallets, Writer: "sender", Number: m.number,
+		Limit: driver.Backlog{Messages: m.limit, Bytes: 1 << 30}, Messages: slices.Repeat([]driver.Message{one}, copies),
 	})
 }
 
-func (m *mailTest) commit(entity string, mail store.Mail) error {
+func (m *mailTest) commit(entity string, mail driver.Mail) error {
 	m.number++ // and a new writer, which keeps the journal's bookkeeping out of the counts
-	return m.Commit(m.t.Context(), store.Batch{
-		Writer: fmt.Sprint("w", m.number), Number: 1, Writes: []store.Write{{Tenure: owner, Entity: entity, Mail: mail}},
+	return m.Commit(m.t.Context(), driver.Batch{
+		Writer: fmt.Sprint("w", m.number), Number: 1, Writes: []driver.Write{{Ownership: owner, Entity: entity, Mail: mail}},
 	})
 }
 
@@ -55,17 +56,17 @@ func (m *mailTest) commit(entity string, mail store.Mail) error {
 func (m *mailTest) handle(entity string) string {
 	pages, err := m.Receive(m.t.Context(), wallets, []string{entity}, 1)
 	must(m.t, err)
-	var mail store.Mail
+	var mail driver.Mail
 	var data []string
 	for _, one := range pages[0].Messages {
-		mail.Acks, data = append(mail.Acks, store.Ack{Position: one.Position}), append(data, string(one.Data))
+		mail.Acks, data = append(mail.Acks, driver.Ack{Position: one.Position}), append(data, string(one.Data))
 	}
 	must(m.t, m.commit(entity, mail))
 	return strings.Join(data, " ")
 }
 
 func (m *mailTest) scan() (entities string) {
-	page, err := m.Pending(m.t.Context(), wallets.Cluster, store.Position{}, 1, 5000)
+	page, err := m.Pending(m.t.Context(), wallets.Cluster, driver.Position{}, 1, 5000)
 	must(m.t, err)
 	for _, one := range page {
 		entities += one.Entity
@@ -120,22 +121,22 @@ func TestOldTransactionDoesNotSlowTheInbox(t *testing.T) {
 }
 
 // remind sets a reminder of entity a through one writer, as its owner does.
-func (m *mailTest) remind(acks []store.Ack, due int64) {
-	mail := store.Mail{Acks: acks}
+func (m *mailTest) remind(acks []driver.Ack, due int64) {
+	mail := driver.Mail{Acks: acks}
 	if due != 0 {
 		mail.Cancels = []string{"alarm"}
-		mail.Outbox = []store.Message{{Position: store.Position{Due: due}, Type: wallets.Type, Entity: "a", Reminder: "alarm"}}
+		mail.Outbox = []driver.Message{{Position: driver.Position{Due: due}, Type: wallets.Type, Entity: "a", Reminder: "alarm"}}
 	}
 	m.number++
-	must(m.t, m.Commit(m.t.Context(), store.Batch{Writer: "owner", Number: m.number, Writes: []store.Write{{Tenure: owner, Entity: "a", Mail: mail}}}))
+	must(m.t, m.Commit(m.t.Context(), driver.Batch{Writer: "owner", Number: m.number, Writes: []driver.Write{{Ownership: owner, Entity: "a", Mail: mail}}}))
 }
 
 // due returns the messages of entity a that are due at now, after checking that a scan agrees.
-func (m *mailTest) due(now int64, scan bool) []store.Message {
+func (m *mailTest) due(now int64, scan bool) []driver.Message {
 	pages, err := m.Receive(m.t.Context(), wallets, []string{"a"}, now)
 	must(m.t, err)
 	if scan {
-		page, err := m.Pending(m.t.Context(), wallets.Cluster, store.Position{}, now, 5000)
+		page, err := m.Pending(m.t.Context(), wallets.Cluster, driver.Position{}, now, 5000)
 		if must(m.t, err); len(page) != len(pages[0].Messages) {
 			m.t.Fatalf("at %d the scan found %d messages, and the entity %d", now, len(page), len(pages[0].Messages))
 		}
@@ -144,11 +145,11 @@ func (m *mailTest) due(now int64, scan bool) []store.Message {
 }
 
 func TestOldTransactionDoesNotSlowReminders(t *testing.T) {
-	for name, again := range map[string]func(m *mailTest, p store.Position){
-		"repeating":      func(m *mailTest, p store.Position) { m.remind([]store.Ack{{Position: p, Next: p.Due + 1}}, 0) },
-		"set by itself":  func(m *mailTest, p store.Position) { m.remind([]store.Ack{{Position: p}}, p.Due+1) },
-		"set afterwards": func(m *mailTest, p store.Position) { m.remind([]store.Ack{{Position: p}}, 0); m.remind(nil, p.Due+1) },
-		"replaced":       func(m *mailTest, p store.Position) { m.remind(nil, p.Due+1) },
+	for name, again := range map[string]func(m *mailTest, p driver.Position){
+		"repeating":      func(m *mailTest, p driver.Position) { m.remind([]driver.Ack{{Position: p, Next: p.Due + 1}}, 0) },
+		"set by itself":  func(m *mailTest, p driver.Position) { m.remind([]driver.Ack{{Position: p}}, p.Due+1) },
+		"set afterwards": func(m *mailTest, p driver.Position) { m.remind([]driver.Ack{{Position: p}}, 0); m.remind(nil, p.Due+1) },
+		"replaced":       func(m *mailTest, p driver.Position) { m.remind(nil, p.Due+1) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, now := newMailTest(t), int64(100_000)
@@ -197,15 +198,15 @@ func TestMessageDueInThePastIsFound(t *testing.T) {
 		if len(due) != 2 || due[0].Due != 1 {
 			t.Fatalf("received %v, want the message and then the reminder", due)
 		}
-		m.remind([]store.Ack{{Position: due[0].Position}}, 0)
+		m.remind([]driver.Ack{{Position: due[0].Position}}, 0)
 	}
 }
 
 func TestReminderSetByAnotherWriterIsReplaced(t *testing.T) {
 	m := newMailTest(t)
 	m.remind(nil, 500)
-	must(t, m.commit("a", store.Mail{Cancels: []string{"alarm"}, Outbox: []store.Message{
-		{Position: store.Position{Due: 100}, Type: wallets.Type, Entity: "a", Reminder: "alarm"},
+	must(t, m.commit("a", driver.Mail{Cancels: []string{"alarm"}, Outbox: []driver.Message{
+		{Position: driver.Position{Due: 100}, Type: wallets.Type, Entity: "a", Reminder: "alarm"},
 	}}))
 	m.remind(nil, 700)
 	if due := m.due(1000, true); len(due) != 1 || due[0].Due != 700 {
@@ -260,7 +261,7 @@ func TestInboxRefusalsAreNoServerErrors(t *testing.T) {
 		if err := m.send("a", "secret", 1); !errors.Is(err, store.ErrBacklog) {
 			t.Errorf("Enqueue = %v, want ErrBacklog", err)
 		}
-		if err := m.commit("a", store.Mail{Acks: []store.Ack{{Position: store.Position{ID: 99}}}}); !errors.Is(err, store.ErrNoMessage) {
+		if err := m.commit("a", driver.Mail{Acks: []driver.Ack{{Position: driver.Position{ID: 99}}}}); !errors.Is(err, store.ErrNoMessage) {
 			t.Errorf("Commit = %v, want ErrNoMessage", err)
 		}
 	}); n != 0 {
@@ -329,11 +330,11 @@ func TestLockedMessageDelaysNoSend(t *testing.T) {
 func TestReplacingRemindersIsLinear(t *testing.T) {
 	m := newMailTest(t)
 	measure := func(entity string, n int) int {
-		var mail store.Mail
+		var mail driver.Mail
 		for i := range n {
 			name := strconv.Itoa(i)
 			mail.Cancels = append(mail.Cancels, name)
-			mail.Outbox = append(mail.Outbox, store.Message{Position: store.Position{Due: 9}, Type: wallets.Type, Entity: entity, Reminder: name})
+			mail.Outbox = append(mail.Outbox, driver.Message{Position: driver.Position{Due: 9}, Type: wallets.Type, Entity: entity, Reminder: name})
 		}
 		must(t, m.commit(entity, mail))
 		return m.pages(func() { must(t, m.commit(entity, mail)) }, "inbox_messages")

@@ -30,7 +30,7 @@ type user struct {
 // add reports whether an attempt is independent of all earlier ones.
 func (all *independent) add(a *attempt) bool {
 	b := a.batch
-	fits := b.Ring().Cluster == all.cluster
+	fits := b.TypeID().Cluster == all.cluster
 	use := func(r resource, changes bool) {
 		earlier := all.users[r]
 		if earlier.attempt != nil && earlier.attempt != a && (earlier.changes || changes) {
@@ -44,7 +44,7 @@ func (all *independent) add(a *attempt) bool {
 	}
 	for i := range b.Writes {
 		w := &b.Writes[i]
-		use(resource{anEntity, w.Tenure.Shard.Type, w.Entity}, !w.Empty())
+		use(resource{anEntity, w.Ownership.Shard.Type, w.Entity}, !w.Empty())
 		if a.transacts {
 			use(resource{kind: aTransaction, name: w.Transaction}, true)
 		}

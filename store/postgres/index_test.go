@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
@@ -25,9 +25,9 @@ func outdated(t *testing.T) (*postgrestest.Server, Config, *pgx.Conn) {
 	execute(t, admin, fmt.Sprintf(`INSERT INTO migrations (version_id, is_applied) VALUES (%d, true)`, len(steps())))
 	s := connect(t, c)
 	must(t, s.Claim(t.Context(), owner))
-	w := store.Write{Tenure: owner, Entity: "a", Events: []store.Record{{Seq: 1, Name: "e"}}, Snapshot: &store.Snapshot{Record: store.Record{Seq: 1, Name: "s"}}}
-	w.Mail.Outbox = []store.Message{{Type: wallets.Type, Entity: "a", Reminder: "r", Position: store.Position{Due: 5}}}
-	must(t, s.Commit(t.Context(), store.Batch{Writer: "w", Number: 1, Writes: []store.Write{w}}))
+	w := driver.Write{Ownership: owner, Entity: "a", Events: []driver.Record{{Seq: 1, Name: "e"}}, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 1, Name: "s"}}}
+	w.Mail.Outbox = []driver.Message{{Type: wallets.Type, Entity: "a", Reminder: "r", Position: driver.Position{Due: 5}}}
+	must(t, s.Commit(t.Context(), driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{w}}))
 	must(t, s.Close())
 	execute(t, admin, `DELETE FROM migrations WHERE version_id > 27`)
 	must(t, errOf(gooseOn(t, c).DownTo(t.Context(), 8)))
@@ -51,7 +51,7 @@ func TestUpgradeBesideALongTransaction(t *testing.T) {
 			first, second := opened(t, c), opened(t, c)
 			must(t, errOf(first.Put(t.Context(), owner, "k", 0, nil)))
 			for range 2 { // the second call would use what the first has learnt about timed messages
-				if page, err := first.Pending(t.Context(), "c", store.Position{}, 9, 9); err != nil || len(page) != 1 {
+				if page, err := first.Pending(t.Context(), "c", driver.Position{}, 9, 9); err != nil || len(page) != 1 {
 					t.Errorf("Pending during the build = %v, %v; want the reminder", page, err)
 				}
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // timedIndex makes a timedFloor cheap to check. The other indexes only serve listing and purging.
@@ -92,13 +92,13 @@ func (w *indexWatch) has(name string) bool {
 	return !slices.Contains(w.missing, name)
 }
 
-func (w *indexWatch) problems() []store.Problem {
+func (w *indexWatch) problems() []driver.Problem {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.missing) == 0 {
 		return nil
 	}
-	p := store.Problem{Since: w.since, Why: "listing entities is slow until these indexes are built: " + strings.Join(w.missing, ", ")}
+	p := driver.Problem{Since: w.since, Why: "listing entities is slow until these indexes are built: " + strings.Join(w.missing, ", ")}
 	switch {
 	case w.state.blockers != "":
 		p.Why += "; the build waits for " + w.state.blockers
@@ -110,5 +110,5 @@ func (w *indexWatch) problems() []store.Problem {
 	case !w.mayBuild:
 		p.Act = "run postgres.Migrate"
 	}
-	return []store.Problem{p}
+	return []driver.Problem{p}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // limit is how long the names of leases in the table get, in bytes. An index
@@ -15,9 +16,9 @@ import (
 const limit = 255
 
 // Acquire implements [store.Leases].
-func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
 	if strings.HasPrefix(name, lease.JoinPrefix) {
 		q := script{replication: unconfirmed}
@@ -34,13 +35,13 @@ ON CONFLICT (name) DO UPDATE
 	WHERE l.owner = '' OR l.until <= clock()
 RETURNING token, until - clock()`
 	for {
-		h, err := s.grant(ctx, owner, acquire, store.Key(name, limit), owner, ttl)
+		h, err := s.grant(ctx, owner, acquire, driver.Key(name, limit), owner, ttl)
 		if err == nil && h.Owner == "" {
 			h, err = s.look(ctx, name)
 		}
 		switch {
 		case err != nil:
-			return store.Holding{}, unknown("acquire", name, err)
+			return store.LeaseState{}, unknown("acquire", name, err)
 		case h.Owner == owner:
 			return h, nil
 		case h.Owner != "": // else it became free in between
@@ -50,15 +51,15 @@ RETURNING token, until - clock()`
 }
 
 // Renew implements [store.Leases].
-func (s *Store) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (s *Store) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
 	const renew = `
 UPDATE leases SET until = clock() + $4
 WHERE name = $1 AND owner = $2 AND token = $3 AND until > clock()
 RETURNING token, until - clock()`
-	h, err := s.grant(ctx, owner, renew, store.Key(name, limit), owner, int64(token), ttl)
+	h, err := s.grant(ctx, owner, renew, driver.Key(name, limit), owner, int64(token), ttl)
 	switch {
 	case err == nil && h.Owner == "":
 		return h, fmt.Errorf("%w: renew %q: the store knows no such holder with token %d", store.ErrLeaseLost, name, token)
@@ -71,45 +72,45 @@ RETURNING token, until - clock()`
 
 // Release implements [store.Leases].
 func (s *Store) Release(ctx context.Context, name, owner string, token store.Token) error {
-	if err := store.CheckLease(name, owner, store.MaxTTL); err != nil {
+	if err := driver.CheckLease(name, owner, driver.MaxTTL); err != nil {
 		return err
 	}
 	const release = `UPDATE leases SET owner = '' WHERE name = $1 AND owner = $2 AND token = $3`
 	var q script
-	q.add(release, store.Key(name, limit), owner, int64(token))
+	q.add(release, driver.Key(name, limit), owner, int64(token))
 	err := s.control.run(ctx, &q)
 	return unknown("release", name, err)
 }
 
 // Holder implements [store.Leases].
-func (s *Store) Holder(ctx context.Context, name string) (store.Holding, error) {
+func (s *Store) Holder(ctx context.Context, name string) (store.LeaseState, error) {
 	h, err := s.look(ctx, name)
 	if err != nil {
-		return store.Holding{}, unknown("look at", name, err)
+		return store.LeaseState{}, unknown("look at", name, err)
 	}
 	return h, nil
 }
 
-func (s *Store) look(ctx context.Context, name string) (store.Holding, error) {
+func (s *Store) look(ctx context.Context, name string) (store.LeaseState, error) {
 	const look = `SELECT token, until - clock(), owner FROM leases WHERE name = $1`
 	var q script
-	var h store.Holding
-	q.add(look, store.Key(name, limit)).into(&h.Token, &h.Left, &h.Owner)
+	var h store.LeaseState
+	q.add(look, driver.Key(name, limit)).into(&h.Token, &h.Left, &h.Owner)
 	err := s.control.run(ctx, &q)
 	if h.Owner == "" || h.Left <= 0 {
-		h = store.Holding{Token: h.Token}
+		h = store.LeaseState{Token: h.Token}
 	}
 	return h, err
 }
 
 // grant runs a statement that returns the token and remaining time of owner's lease. Without a
 // row the result is zero.
-func (s *Store) grant(ctx context.Context, owner, sql string, args ...any) (store.Holding, error) {
+func (s *Store) grant(ctx context.Context, owner, sql string, args ...any) (store.LeaseState, error) {
 	var q script
-	h := store.Holding{Owner: owner}
+	h := store.LeaseState{Owner: owner}
 	granted := q.add(sql, args...).into(&h.Token, &h.Left)
 	if err := s.control.run(ctx, &q); err != nil || granted.rows == 0 {
-		return store.Holding{}, err
+		return store.LeaseState{}, err
 	}
 	return h, nil
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -19,11 +19,11 @@ const (
 )
 
 // maxPurgedBytes keeps the rest of an interrupted deletion from making every purge time out.
-const maxPurgedBytes = 16 * store.MaxValue
+const maxPurgedBytes = 16 * driver.MaxValue
 
-// Entities implements [store.Journal].
-func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
-	if err := store.CheckEntities(r, after, limit); err != nil {
+// Entities implements [driver.Journal].
+func (s *Store) Entities(ctx context.Context, r driver.TypeID, after string, limit int) (page []driver.Listed, err error) {
+	if err := driver.CheckEntities(r, after, limit); err != nil {
 		return nil, err
 	}
 	q := indexed()
@@ -35,17 +35,17 @@ SELECT entity, bool_or(deleted) FROM (
 	UNION ALL
 	(SELECT entity, false FROM journal_events WHERE seq = 1 AND`+pageOfType+`)
 ) e GROUP BY entity ORDER BY entity LIMIT $4`, r.Cluster, r.Type, after, limit).raw = func(values [][]byte) error {
-		page = append(page, store.Listed{Key: string(values[0]), Deleted: string(values[1]) == "t"})
+		page = append(page, driver.Listed{Key: string(values[0]), Deleted: string(values[1]) == "t"})
 		return nil
 	}
 	err = s.query(ctx, "list entities of", r.String(), q)
 	return page, err
 }
 
-// Purge implements [store.Journal]. A commit that creates a deleted entity again writes its snapshot,
+// Purge implements [driver.Journal]. A commit that creates a deleted entity again writes its snapshot,
 // so the lock on that row orders the two.
-func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
-	if err := store.CheckEntities(r, after, limit); err != nil {
+func (s *Store) Purge(ctx context.Context, r driver.TypeID, after string, limit int, now time.Time) (next string, purged int, err error) {
+	if err := driver.CheckEntities(r, after, limit); err != nil {
 		return "", 0, err
 	}
 	q := indexed()
@@ -79,7 +79,7 @@ WITH page AS MATERIALIZED (
 ) SELECT CASE WHEN count(*) = $4 THEN max(entity) ELSE '' END, (SELECT count(*) FROM gone), count(*) FILTER (WHERE live),
 	journal_delete_events(ARRAY(SELECT e.ctid FROM gone s, LATERAL (SELECT ctid FROM journal_events`+ofEntityS+` OFFSET 0) e))
 FROM page`,
-		r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents, maxPurgedBytes).into(&next, &purged, &live)
+		r.Cluster, r.Type, after, limit, driver.PurgeTime(now), driver.IDResult, driver.MaxPurgedEvents, maxPurgedBytes).into(&next, &purged, &live)
 	err = s.query(ctx, "purge entities of", r.String(), q)
 	if err == nil && live > 0 {
 		err = s.markLive(ctx, r, candidates, after, limit)
@@ -89,7 +89,7 @@ FROM page`,
 
 // markLive keeps later purges from reading the live entities of a page. It has a transaction of its own and waits for
 // no row, so it cannot deadlock with a commit.
-func (s *Store) markLive(ctx context.Context, r store.Ring, candidates, after string, limit int) error {
+func (s *Store) markLive(ctx context.Context, r driver.TypeID, candidates, after string, limit int) error {
 	q := indexed()
 	q.add(`SET LOCAL enable_sort = off`)
 	q.add(`

@@ -7,22 +7,22 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestLargeLoadsAreDividedAmongStatements(t *testing.T) {
 	s, ctx := opened(t, fresh(t)), t.Context()
 	size := func(i int) int { return []int{10, 300 << 10, 10, 3 << 20}[i%4] }
-	queries := make([]store.Query, 32)
+	queries := make([]driver.Query, 32)
 	for i := range queries {
 		w := stateOf(fmt.Sprint(i, "/1"), 1)
 		w.Snapshot.Data = bytes.Repeat([]byte{byte(i)}, size(i))
-		queries[i] = store.Query{Entity: w.Entity, Limit: 1, Snapshot: true}
-		must(t, s.Claim(ctx, w.Tenure))
-		must(t, s.Commit(ctx, store.Batch{Writer: "w", Number: int64(i + 1), Writes: []store.Write{w}}))
+		queries[i] = driver.Query{Entity: w.Entity, Limit: 1, Snapshot: true}
+		must(t, s.Claim(ctx, w.Ownership))
+		must(t, s.Commit(ctx, driver.Batch{Writer: "w", Number: int64(i + 1), Writes: []driver.Write{w}}))
 	}
 	before := s.data.conns.Stat().AcquireCount()
-	found, err := s.Load(ctx, new(stateOf("0/1", 1)).Ring(), queries)
+	found, err := s.Load(ctx, new(stateOf("0/1", 1)).TypeID(), queries)
 	must(t, err)
 	for i, h := range found {
 		if h.Head != 1 || !bytes.Equal(h.Snapshot.Data, bytes.Repeat([]byte{byte(i)}, size(i))) {

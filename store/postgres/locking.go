@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Binding a shard costs several commits. A writer that loses bindings to transactions this often stops binding for a while.
@@ -35,8 +35,8 @@ func (s *sharing) locks(now time.Time) bool { return now.Before(s.until) }
 
 // abortsTransaction reports whether an owner's writes have the marker of a transaction. The owner then
 // locks first, so that it checks its writes after that transaction has ended.
-func abortsTransaction(writes []store.Write) bool {
-	prefix := store.CommitKey("")
+func abortsTransaction(writes []driver.Write) bool {
+	prefix := driver.CommitKey("")
 	for i := range writes {
 		for _, r := range writes[i].Results {
 			if strings.HasPrefix(r.Key, prefix) {
@@ -49,8 +49,8 @@ func abortsTransaction(writes []store.Write) bool {
 
 // keepsBinding reports whether a write leaves true what the shard's writer relies on: its position, and the
 // times of reminders. That writer notices a new sequence number by itself.
-func keepsBinding(w *store.Write) bool {
-	reminds := slices.ContainsFunc(w.Mail.Outbox, func(m store.Message) bool { return m.Reminder != "" })
+func keepsBinding(w *driver.Write) bool {
+	reminds := slices.ContainsFunc(w.Mail.Outbox, func(m driver.Message) bool { return m.Reminder != "" })
 	deletes := w.Snapshot != nil && w.Snapshot.Origin == w.Snapshot.Seq // it shares no row with a concurrent event
 	touchesEvents := len(w.Events) > 0 || w.Prune > 0 || deletes
 	return w.Transaction != "" && !touchesEvents && !reminds && !onlyReindexes(w)
@@ -58,6 +58,6 @@ func keepsBinding(w *store.Write) bool {
 
 // onlyReindexes reports whether a write changes index rows but not its entity. Only an exclusive lock on its shard
 // then keeps a transaction away from those rows.
-func onlyReindexes(w *store.Write) bool {
+func onlyReindexes(w *driver.Write) bool {
 	return len(w.Entries) > 0 && w.Snapshot == nil && len(w.Events) == 0
 }

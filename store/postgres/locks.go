@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Every change of a ring except a renewal is a script that first locks the ring's row.
@@ -16,14 +17,14 @@ const ring = `(SELECT id FROM rings WHERE cluster = $1 AND type = $2)`
 // A change is the statements of one transaction on a ring.
 type change struct {
 	script
-	ring   store.Ring
+	ring   driver.TypeID
 	shards int // that it locks or unlocks
 	err    error
 }
 
 // at begins a change of the ring: after it has the lock, seats that have run out
 // are gone. There is one moment, and after it a seat that is there lasts.
-func at(r store.Ring) *change {
+func at(r driver.TypeID) *change {
 	c := &change{ring: r}
 	c.do(`INSERT INTO rings (cluster, type, term, token) VALUES ($1, $2, 0, 0) ON CONFLICT DO NOTHING`)
 	c.do(`SELECT FROM rings WHERE cluster = $1 AND type = $2 FOR UPDATE`)
@@ -42,9 +43,9 @@ func (s *Store) carry(ctx context.Context, what string, c *change) error {
 	return unknown(what, c.ring.String(), err)
 }
 
-// Sit implements [store.Locks].
-func (s *Store) Sit(ctx context.Context, r store.Ring, seat store.Seat, ttl time.Duration) (store.Token, error) {
-	if err := store.CheckSeat(r, seat, ttl); err != nil {
+// AcquireRingLease implements [driver.Locks].
+func (s *Store) AcquireRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, ttl time.Duration) (store.Token, error) {
+	if err := driver.CheckRingLease(r, seat, ttl); err != nil {
 		return 0, err
 	}
 	const (
@@ -61,32 +62,32 @@ RETURNING token`
 	var token int64
 	c := at(r)
 	c.do(count, seat.Runner)
-	c.do(sit, seat.Runner, slices.Clone(seat.Note), ttl).into(&token)
+	c.do(sit, seat.Runner, slices.Clone(seat.Metadata), ttl).into(&token)
 	if err := s.carry(ctx, "sit down in", c); err != nil {
 		return 0, err
 	}
 	return store.Token(token), nil
 }
 
-// Keep implements [store.Locks].
-func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token store.Token, ttl time.Duration) error {
-	if err := store.CheckSeat(r, seat, ttl); err != nil {
+// RenewRingLease implements [driver.Locks].
+func (s *Store) RenewRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, token store.Token, ttl time.Duration) error {
+	if err := driver.CheckRingLease(r, seat, ttl); err != nil {
 		return err
 	}
-	seat.Note = slices.Clone(seat.Note) // the caller may stop waiting
+	seat.Metadata = slices.Clone(seat.Metadata) // the caller may stop waiting
 	call := &renewal{ring: r, seat: seat, token: token, ttl: ttl}
 	if err := s.rings.renew(ctx, call); err != nil {
 		return unknown("renew a ring lease in", r.String(), err)
 	}
 	if !call.live {
-		return store.NoSeat(r, seat.Runner, token)
+		return driver.NoRingLease(r, seat.Runner, token)
 	}
 	return nil
 }
 
-// Rise implements [store.Locks].
-func (s *Store) Rise(ctx context.Context, r store.Ring, runner string, token store.Token) error {
-	if err := store.CheckRise(r, runner); err != nil {
+// ReleaseRingLease implements [driver.Locks].
+func (s *Store) ReleaseRingLease(ctx context.Context, r driver.TypeID, runner string, token store.Token) error {
+	if err := driver.CheckReleaseRingLease(r, runner); err != nil {
 		return err
 	}
 	c := at(r)
@@ -94,9 +95,9 @@ func (s *Store) Rise(ctx context.Context, r store.Ring, runner string, token sto
 	return s.carry(ctx, "rise from", c)
 }
 
-// Take implements [store.Locks]. It locks by the rules of [store.Latch].
-func (s *Store) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
-	if err := store.CheckTake(r, runner, shards); err != nil {
+// LockShards implements [driver.Locks]. It locks by the rules of [driver.LockRecord].
+func (s *Store) LockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, shards []string) ([]driver.Lock, error) {
+	if err := driver.CheckLockShards(r, runner, shards); err != nil {
 		return nil, err
 	}
 	const take = `
@@ -121,19 +122,19 @@ ON CONFLICT (ring, shard) DO UPDATE SET token = excluded.token, term = excluded.
 }
 
 // mine reads which of the shards the runner has now.
-func (s *Store) mine(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
+func (s *Store) mine(ctx context.Context, r driver.TypeID, runner string, token store.Token, shards []string) ([]driver.Lock, error) {
 	leases, locks, err := s.Table(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(leases, func(l store.TakenSeat) bool { return l.Runner == runner && l.Token == token }) {
-		return nil, store.NoSeat(r, runner, token)
+	if !slices.ContainsFunc(leases, func(l driver.LiveRingLease) bool { return l.Runner == runner && l.Token == token }) {
+		return nil, driver.NoRingLease(r, runner, token)
 	}
 	asked := make(map[string]bool, len(shards))
 	for _, id := range shards {
 		asked[id] = true
 	}
-	var mine []store.Lock
+	var mine []driver.Lock
 	for _, l := range locks {
 		if l.Token == token && asked[l.Shard] {
 			mine = append(mine, l)
@@ -142,9 +143,9 @@ func (s *Store) mine(ctx context.Context, r store.Ring, runner string, token sto
 	return mine, nil
 }
 
-// Give implements [store.Locks].
-func (s *Store) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
-	if err := store.CheckGive(r, runner, locks); err != nil {
+// UnlockShards implements [driver.Locks].
+func (s *Store) UnlockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, locks []driver.Lock) error {
+	if err := driver.CheckUnlockShards(r, runner, locks); err != nil {
 		return err
 	}
 	const give = `
@@ -163,18 +164,18 @@ WHERE s.ring = ` + ring + ` AND s.runner = $3 AND s.token = $4
 	return s.carry(ctx, "give shards back to", c)
 }
 
-// Table implements [store.Locks].
-func (s *Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
-	if err := store.CheckRing(r); err != nil {
+// Table implements [driver.Locks].
+func (s *Store) Table(ctx context.Context, r driver.TypeID) ([]driver.LiveRingLease, []driver.Lock, error) {
+	if err := driver.CheckTypeID(r); err != nil {
 		return nil, nil, err
 	}
 	seats, locks, err := s.rings.tables.Read(ctx, r)
 	return seats, locks, unknown("look at", r.String(), err)
 }
 
-// RaiseTerm implements [store.Locks].
-func (s *Store) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (uint64, error) {
-	if err := store.CheckTerm(r, atLeast); err != nil {
+// RaiseTerm implements [driver.Locks].
+func (s *Store) RaiseTerm(ctx context.Context, r driver.TypeID, atLeast uint64) (uint64, error) {
+	if err := driver.CheckTerm(r, atLeast); err != nil {
 		return 0, err
 	}
 	const raise = `

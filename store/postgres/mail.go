@@ -6,17 +6,18 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // insertCall returns an expression that stores messages.
-func insertCall(cluster string, messages []store.Message) any {
+func insertCall(cluster string, messages []driver.Message) any {
 	if len(messages) == 0 {
 		return boolean(true)
 	}
 	return functionCall{"inbox_insert", argumentList{cluster, messageArguments(messages)}}
 }
 
-func messageArguments(messages []store.Message) argumentList {
+func messageArguments(messages []driver.Message) argumentList {
 	size := 0
 	for i := range messages {
 		size += len(messages[i].Entity) + len(messages[i].Key) + len(messages[i].Data)
@@ -62,9 +63,9 @@ func (w *writerState) cancellations(entity string, names []string, shard *bindin
 }
 
 // rememberReminders records the reminders that a committed write has cancelled or set.
-func (w *writerState) rememberReminders(write *store.Write, cancels []string, shard *binding) {
+func (w *writerState) rememberReminders(write *driver.Write, cancels []string, shard *binding) {
 	for _, name := range cancels {
-		if name != store.AllReminders {
+		if name != driver.AllReminders {
 			w.reminders.set(reminderID{write.Entity, name}, reminderState{shard, math.MaxInt64})
 		}
 	}
@@ -81,7 +82,7 @@ func (w *writerState) rememberReminders(write *store.Write, cancels []string, sh
 }
 
 // immediateMessages returns the keys of the entities that get immediate messages, and how much each.
-func immediateMessages(messages []store.Message) (entities []string, added []store.Backlog) {
+func immediateMessages(messages []driver.Message) (entities []string, added []driver.Backlog) {
 	index := make(map[string]int, len(messages))
 	for _, m := range messages {
 		if m.Due != 0 {
@@ -90,19 +91,19 @@ func immediateMessages(messages []store.Message) (entities []string, added []sto
 		i, seen := index[m.Entity]
 		if !seen {
 			i, index[m.Entity] = len(entities), len(entities)
-			entities, added = append(entities, store.EntityKey(m.Entity)), append(added, store.Backlog{})
+			entities, added = append(entities, store.EntityKey(m.Entity)), append(added, driver.Backlog{})
 		}
-		added[i] = sum(added[i], store.Backlog{Messages: 1, Bytes: len(m.Data)})
+		added[i] = sum(added[i], driver.Backlog{Messages: 1, Bytes: len(m.Data)})
 	}
 	return entities, added
 }
 
-func sum(a, b store.Backlog) store.Backlog {
-	return store.Backlog{Messages: a.Messages + b.Messages, Bytes: a.Bytes + b.Bytes}
+func sum(a, b driver.Backlog) driver.Backlog {
+	return driver.Backlog{Messages: a.Messages + b.Messages, Bytes: a.Bytes + b.Bytes}
 }
 
 // admitCall returns the call that checks a batch against the backlogs of its recipients.
-func admitCall(b *store.MessageBatch, recipients []string, added []store.Backlog, v hintView) functionCall {
+func admitCall(b *driver.MessageBatch, recipients []string, added []driver.Backlog, v hintView) functionCall {
 	var entity, floor, mark, messages, bytes column
 	for i, h := range v.entities {
 		known := sum(added[i], h.count)
@@ -113,7 +114,7 @@ func admitCall(b *store.MessageBatch, recipients []string, added []store.Backlog
 		bytes.int(int64(b.Limit.Bytes - known.Bytes))
 	}
 	return functionCall{"inbox_reserve", argumentList{
-		b.Ring.Cluster, b.Ring.Type, b.Writer, number(b.Number), number(v.horizon), entity, floor, mark, messages, bytes,
+		b.TypeID.Cluster, b.TypeID.Type, b.Writer, number(b.Number), number(v.horizon), entity, floor, mark, messages, bytes,
 	}}
 }
 
@@ -133,8 +134,8 @@ func parseBacklogs(report string, entities int) []backlogReport {
 		if i := n[0] - 1; i >= 0 && i < int64(entities) {
 			found[i] = backlogReport{
 				head: n[1], fits: n[2] == 1,
-				added:   store.Backlog{Messages: int(n[3]), Bytes: int(n[4])},
-				settled: store.Backlog{Messages: int(n[5]), Bytes: int(n[6])},
+				added:   driver.Backlog{Messages: int(n[3]), Bytes: int(n[4])},
+				settled: driver.Backlog{Messages: int(n[5]), Bytes: int(n[6])},
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The first of the two commits is stopped just before it stores its marker.
@@ -18,14 +19,14 @@ func TestRevocationRacesACommit(t *testing.T) {
 			suffix := kind + first
 			w := eventOf(suffix+"1", 1)
 			if kind == "state" {
-				w.Events, w.Snapshot = nil, &store.Snapshot{Record: w.Events[0]}
+				w.Events, w.Snapshot = nil, &driver.Snapshot{Record: w.Events[0]}
 			}
-			w.Promises = []store.Promise{{Name: "*promise" + suffix, Tenure: tenureOf("2"), Entity: "shop2", Seq: 1}}
+			w.Promises = []driver.Promise{{Name: "*promise" + suffix, Ownership: tenureOf("2"), Entity: "shop2", Seq: 1}}
 			read := c.transact("*reader"+suffix, w)
-			var atRevocation []store.History
+			var atRevocation []driver.History
 			revoke := func() (err error) {
-				revoked := c.commit(store.Write{Tenure: tenureOf("2"), Entity: "any", Results: markerOf("*promise" + suffix)})()
-				atRevocation, err = c.Load(t.Context(), w.Ring(), []store.Query{{Entity: w.Entity, Limit: 1, Snapshot: true}})
+				revoked := c.commit(driver.Write{Ownership: tenureOf("2"), Entity: "any", Results: markerOf("*promise" + suffix)})()
+				atRevocation, err = c.Load(t.Context(), w.TypeID(), []driver.Query{{Entity: w.Entity, Limit: 1, Snapshot: true}})
 				return errors.Join(revoked, err)
 			}
 			trigger := `BEFORE INSERT ON journal_results FOR EACH ROW WHEN (NEW.key = 'commit:*` + first + suffix + `')`

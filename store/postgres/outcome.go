@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A verdict says how a commit has ended.
@@ -33,16 +34,16 @@ type outcome struct {
 
 	lastBatch, floor int64
 	lost             []int64
-	shared           bool                 // a commit that locks first has ended one of the lost bindings
-	epochs           []store.Epoch        // of each tenure, or none if all are right
-	heads            map[int]int64        // by write
-	locks            map[store.Tenure]int // the places in epochs, if the request locks its shards first
+	shared           bool                     // a commit that locks first has ended one of the lost bindings
+	epochs           []driver.Epoch           // of each tenure, or none if all are right
+	heads            map[int]int64            // by write
+	locks            map[driver.Ownership]int // the places in epochs, if the request locks its shards first
 	changedReads     []int64
-	refusals         store.Refusals
+	refusals         driver.Refusals
 }
 
 // epochOf returns the stored epoch of a shard. place counts from 1, and is 0 for a bound shard.
-func (o *outcome) epochOf(t store.Tenure, place int) store.Epoch {
+func (o *outcome) epochOf(t driver.Ownership, place int) driver.Epoch {
 	if place == 0 || o.epochs == nil {
 		return t.Epoch
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -121,7 +122,7 @@ func TestSmallestPool(t *testing.T) {
 	c.MaxConns = 1
 	s := connect(t, c)
 	defer s.Close()
-	if _, err := s.Found(t.Context(), "small", "id", time.Minute); err != nil {
+	if _, err := s.Bootstrap(t.Context(), "small", "id", time.Minute); err != nil {
 		t.Error(err)
 	}
 }
@@ -172,17 +173,17 @@ func TestDWN03PausedWriterDelaysNoSeat(t *testing.T) {
 	next, paused := connect(t, c), connect(t, c)
 	defer next.Close()
 	defer paused.Close()
-	ring, seat := store.Ring{Cluster: "c", Type: "Dad"}, store.Seat{Runner: "next"}
-	before := store.Tenure{Shard: ring.Shard("7"), Epoch: store.Epoch{Term: 1, N: 1}}
+	ring, seat := driver.TypeID{Cluster: "c", Type: "Dad"}, driver.RingLease{Runner: "next"}
+	before := driver.Ownership{Shard: ring.Shard("7"), Epoch: driver.Epoch{Term: 1, N: 1}}
 	must(t, paused.Claim(t.Context(), before))
 	execute(t, session(t, c), `BEGIN; SELECT FROM shards FOR UPDATE`)
-	token, err := next.Sit(t.Context(), ring, seat, time.Hour)
+	token, err := next.AcquireRingLease(t.Context(), ring, seat, time.Hour)
 	must(t, err)
-	locks, err := next.Take(t.Context(), ring, seat.Runner, token, []string{"7", "8"})
+	locks, err := next.LockShards(t.Context(), ring, seat.Runner, token, []string{"7", "8"})
 	if err != nil || len(locks) != 2 {
 		t.Errorf("Take meanwhile = %v, %v; want both shards", locks, err)
 	}
-	must(t, next.Keep(t.Context(), ring, seat, token, time.Hour))
+	must(t, next.RenewRingLease(t.Context(), ring, seat, token, time.Hour))
 }
 
 func BenchmarkPut(b *testing.B) {

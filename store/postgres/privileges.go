@@ -6,14 +6,14 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A privilegeWatch knows what the store's role lacks, and which tables are open to a data API.
 type privilegeWatch struct {
 	catalog pool
 	schema  string
-	found   atomic.Value // a []store.Problem
+	found   atomic.Value // a []driver.Problem
 }
 
 // missingGrants is an expression for the statements that give the current role what it lacks in schema $1.
@@ -43,12 +43,12 @@ func (w *privilegeWatch) inspect(ctx context.Context) (grants string, err error)
 	if err := w.catalog.run(ctx, &q); err != nil {
 		return "", err
 	}
-	var found []store.Problem
+	var found []driver.Problem
 	if grants != "" {
-		found = append(found, store.Problem{Why: "the database role lacks privileges, so requests can fail, some only with a synchronous standby", Act: pgtables.AsOwner + grants})
+		found = append(found, driver.Problem{Why: "the database role lacks privileges, so requests can fail, some only with a synchronous standby", Act: pgtables.AsOwner + grants})
 	}
 	if revocation != "" {
-		found = append(found, store.Problem{Why: pgtables.Exposed, Act: pgtables.AsOwner + revocation})
+		found = append(found, driver.Problem{Why: pgtables.Exposed, Act: pgtables.AsOwner + revocation})
 	}
 	w.found.Store(found)
 	return grants, nil
@@ -62,7 +62,7 @@ func (w *privilegeWatch) follow(ctx context.Context) {
 	}
 }
 
-func (w *privilegeWatch) problems() []store.Problem {
-	found, _ := w.found.Load().([]store.Problem)
+func (w *privilegeWatch) problems() []driver.Problem {
+	found, _ := w.found.Load().([]driver.Problem)
 	return found
 }

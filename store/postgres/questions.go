@@ -5,6 +5,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The columns of journal_read_all.
@@ -55,7 +56,7 @@ func (all *questions) ask(list *rows, take func(*textRow)) *rows {
 func (all *questions) addTo(q *script, share int) {
 	var row textRow
 	lists := []rows{all.loads, all.results, all.shardKeys, all.ascending, all.descending}
-	args := argumentList{all.cluster, all.payload, lists, number(store.PageBytes), number(share)}
+	args := argumentList{all.cluster, all.payload, lists, number(driver.PageBytes), number(share)}
 	q.addCall(`SELECT * FROM $1`, functionCall{"journal_read_all", args}).raw = func(values [][]byte) error {
 		row.values = values
 		one := all.asked[row.int(questionColumn)]
@@ -71,13 +72,13 @@ func (all *questions) addTo(q *script, share int) {
 	}
 }
 
-func (all *questions) load(typ string, q store.Query, h *store.History) {
-	*h = store.History{KeepsKeys: q.Snapshot}
-	key, withSnapshot, list := q.Key, q.Snapshot, new(store.KeyList)
+func (all *questions) load(typ string, q driver.Query, h *driver.History) {
+	*h = driver.History{KeepsKeys: q.Snapshot}
+	key, withSnapshot, list := q.Key, q.Snapshot, new(driver.KeyList)
 	if key == "" {
 		q.ListKeys = 0
 	} else {
-		h.Result, list.Asked = new(store.Result), key
+		h.Result, list.Asked = new(driver.Result), key
 	}
 	if onlyList := q.ListKeys > 0 && key == marker.NoKey; key != "" && !onlyList {
 		all.result(typ, q.Entity, key, func(data []byte, expiry int64) { h.Result.Key, h.Result.Data, list.Expiry = key, data, expiry })
@@ -86,14 +87,14 @@ func (all *questions) load(typ string, q store.Query, h *store.History) {
 		h.Result.List = list
 	}
 	all.ask(&all.loads, func(row *textRow) {
-		record := store.Record{Seq: row.int(seqColumn), Checksum: uint32(row.int(checksumColumn)), Name: string(row.values[nameColumn]), Data: row.bytes(valueColumn)}
+		record := driver.Record{Seq: row.int(seqColumn), Checksum: uint32(row.int(checksumColumn)), Name: string(row.values[nameColumn]), Data: row.bytes(valueColumn)}
 		switch kind := row.values[kindColumn]; {
 		case string(kind) == "event":
 			h.Events = append(h.Events, record)
 		case string(kind) == "key":
 			list.Keys = append(list.Keys, record.Name)
 		case row.values[valueColumn] != nil:
-			h.Head, h.Snapshot = row.int(columnA), store.Snapshot{Record: record, Origin: row.int(columnB)}
+			h.Head, h.Snapshot = row.int(columnA), driver.Snapshot{Record: record, Origin: row.int(columnB)}
 		case row.int(columnA) == 0:
 			h.Floor, h.ChecksNew = row.int(columnB), withSnapshot
 		default:
@@ -111,20 +112,20 @@ func (all *questions) result(typ, entity, key string, found func(data []byte, ex
 	}).result(typ, entity, key)
 }
 
-func (all *questions) shardKey(shard store.Shard, key string, e *store.Entry) {
-	*e = store.Entry{Key: key}
+func (all *questions) shardKey(shard driver.Shard, key string, e *driver.Entry) {
+	*e = driver.Entry{Key: key}
 	all.ask(&all.shardKeys, func(row *textRow) {
 		e.Revision, e.Epoch, e.Value = store.Revision(row.int(seqColumn)), epoch(row.int(columnA), row.int(columnB)), row.blob(valueColumn)
 	}).text(shard.Type).text(shard.ID).text(key)
 }
 
-func (all *questions) indexRows(typ string, in store.IndexRange, page *[]store.IndexRow) {
+func (all *questions) indexRows(typ string, in driver.IndexRange, page *[]driver.IndexRow) {
 	list := &all.ascending
 	if in.Reverse {
 		list = &all.descending
 	}
 	*page = nil
 	all.ask(list, func(row *textRow) {
-		*page = append(*page, store.IndexRow{Key: string(row.bytes(keyColumn)), Entity: string(row.values[nameColumn]), Value: row.blob(valueColumn)})
+		*page = append(*page, driver.IndexRow{Key: string(row.bytes(keyColumn)), Entity: string(row.values[nameColumn]), Value: row.blob(valueColumn)})
 	}).indexRange(&all.payload, typ, in).null()
 }

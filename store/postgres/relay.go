@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -27,9 +27,9 @@ const (
 	mailboxLocks     = 1_919_249_505 << 32 // the high half of the keys of their advisory locks
 )
 
-var _ store.Relay = (*Store)(nil)
+var _ driver.Relay = (*Store)(nil)
 
-// Exchange implements [store.Relay]. It uses a connection of its own, and does not wait for a standby.
+// Exchange implements [driver.Relay]. It uses a connection of its own, and does not wait for a standby.
 func (s *Store) Exchange(ctx context.Context, mailbox, cursor string, out map[string][]byte) (in [][]byte, next string, err error) {
 	var deleted, read int64
 	_, _ = fmt.Sscan(cursor, &deleted, &read) // both are 0 if it is empty

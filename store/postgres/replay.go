@@ -6,19 +6,19 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-const maxLongPage = 10 * store.MaxPage
+const maxLongPage = 10 * driver.MaxPage
 
 // loadSmall reads a page of a long replay without adding up sizes on the server, which costs more
 // than the read. It reports false if an event exceeds its share of the page. COPY is the only way
 // for the simple protocol to send binary rows while the query runs.
-func (s *Store) loadSmall(ctx context.Context, r store.Ring, query store.Query) (h store.History, ok bool, err error) {
+func (s *Store) loadSmall(ctx context.Context, r driver.TypeID, query driver.Query) (h driver.History, ok bool, err error) {
 	const ofEntity = ` WHERE cluster = $1 AND type = $2 AND entity = $3`
-	limit, share := query.Limit, store.PageBytes/query.Limit
+	limit, share := query.Limit, driver.PageBytes/query.Limit
 	if long := min(query.LongPage, maxLongPage); long > limit {
-		limit, share = long, 2*store.PageBytes/long
+		limit, share = long, 2*driver.PageBytes/long
 	}
 	q, args := shortScript(s.timeout), []any{r.Cluster, r.Type, query.Entity, query.After, limit, share}
 	q.add(`SET LOCAL client_encoding = 'SQL_ASCII'`) // no conversion
@@ -38,7 +38,7 @@ FROM journal_events`+ofEntity+` AND seq > $4 ORDER BY seq LIMIT $5) TO STDOUT (F
 // A pageDecoder reads the rows of loadSmall. The server sends each row in a message of its own.
 type pageDecoder struct {
 	limit    int
-	history  store.History
+	history  driver.History
 	tooLarge bool
 	name     string // of the last event
 	chunk    []byte // holds the data of several events
@@ -71,7 +71,7 @@ func (d *pageDecoder) Write(message []byte) (int, error) {
 
 func (d *pageDecoder) event(seq int64, checksum uint32, name, data []byte) {
 	if d.history.Events == nil {
-		d.history.Events = make([]store.Record, 0, d.limit)
+		d.history.Events = make([]driver.Record, 0, d.limit)
 	}
 	if d.name != string(name) {
 		d.name = string(name)
@@ -80,7 +80,7 @@ func (d *pageDecoder) event(seq int64, checksum uint32, name, data []byte) {
 		d.chunk = make([]byte, 0, max(len(data), chunkSize))
 	}
 	d.chunk = append(d.chunk, data...)
-	d.history.Events = append(d.history.Events, store.Record{Seq: seq, Checksum: checksum, Name: d.name, Data: d.chunk[:len(data):len(data)]})
+	d.history.Events = append(d.history.Events, driver.Record{Seq: seq, Checksum: checksum, Name: d.name, Data: d.chunk[:len(data):len(data)]})
 	d.chunk, d.tooLarge = d.chunk[len(data):], d.tooLarge || data == nil
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func FuzzPageDecoder(f *testing.F) {
@@ -38,15 +38,15 @@ func FuzzPageDecoder(f *testing.F) {
 func TestLongPageEndsAtLargeEvents(t *testing.T) {
 	s, ctx := opened(t, fresh(t)), t.Context()
 	must(t, s.Claim(ctx, owner))
-	w := store.Write{Tenure: owner, Entity: "a"}
+	w := driver.Write{Ownership: owner, Entity: "a"}
 	for seq := range int64(5000) {
-		w.Events = append(w.Events, store.Record{Seq: seq + 1, Name: "é", Checksum: ^uint32(seq), Data: make([]byte, seq%7+seq/4000*2000)})
+		w.Events = append(w.Events, driver.Record{Seq: seq + 1, Name: "é", Checksum: ^uint32(seq), Data: make([]byte, seq%7+seq/4000*2000)})
 	}
-	must(t, s.Commit(ctx, store.Batch{Writer: "w", Number: 1, Writes: []store.Write{w}}))
+	must(t, s.Commit(ctx, driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{w}}))
 	for after, want := range map[int64]int{0: 3000, 2000: 1000, 4000: 524} {
-		found, err := s.Load(ctx, wallets, []store.Query{{Entity: "a", After: after, Limit: store.MaxPage, LongPage: 3000}})
+		found, err := s.Load(ctx, wallets, []driver.Query{{Entity: "a", After: after, Limit: driver.MaxPage, LongPage: 3000}})
 		must(t, err)
-		if h := found[0]; h.Head != 5000 || !slices.EqualFunc(h.Events, w.Events[after:][:want], func(a, b store.Record) bool {
+		if h := found[0]; h.Head != 5000 || !slices.EqualFunc(h.Events, w.Events[after:][:want], func(a, b driver.Record) bool {
 			return a.Seq == b.Seq && a.Name == b.Name && a.Checksum == b.Checksum && bytes.Equal(a.Data, b.Data)
 		}) {
 			t.Errorf("after %d: head %d and %d events, want 5000 and the next %d", after, h.Head, len(h.Events), want)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A request has the attempts of one or more writers as the arguments of journal_apply_all, and divides its outcome among
@@ -29,12 +29,12 @@ type request struct {
 
 	boundShards, newBindings int
 	adding, replacing        []*placedWrite // of the rows in added and replaced
-	sharedMarkers            []store.Result
+	sharedMarkers            []driver.Result
 }
 
 // A placedWrite is a write with what the request has assigned to it.
 type placedWrite struct {
-	*store.Write
+	*driver.Write
 	part, index int   // in request.attempts, and in that attempt's batch
 	shard       int64 // see journal_typed_event
 	position    int64 // that its events follow
@@ -49,7 +49,7 @@ func newRequest(attempts ...*attempt) *request {
 		count += len(a.batch.Writes)
 		size += a.bytes
 	}
-	r := &request{attempts: attempts, cluster: attempts[0].batch.Ring().Cluster, payload: make([]byte, 0, size)}
+	r := &request{attempts: attempts, cluster: attempts[0].batch.TypeID().Cluster, payload: make([]byte, 0, size)}
 	r.shards.expected = count + count/2 // with those of promises
 	writes := make([]placedWrite, 0, count)
 	for part, a := range attempts {
@@ -63,19 +63,19 @@ func newRequest(attempts ...*attempt) *request {
 		sorted[i] = &writes[i]
 	}
 	slices.SortFunc(sorted, func(a, b *placedWrite) int {
-		return cmp.Or(strings.Compare(a.Tenure.Shard.Type, b.Tenure.Shard.Type), strings.Compare(a.Entity, b.Entity))
+		return cmp.Or(strings.Compare(a.Ownership.Shard.Type, b.Ownership.Shard.Type), strings.Compare(a.Entity, b.Entity))
 	})
 	for _, w := range sorted {
 		r.addWrite(w)
 	}
 	slices.SortStableFunc(r.sharedMarkers, compareKeys)
-	for _, m := range slices.CompactFunc(r.sharedMarkers, func(a, b store.Result) bool { return a.Key == b.Key }) {
+	for _, m := range slices.CompactFunc(r.sharedMarkers, func(a, b driver.Result) bool { return a.Key == b.Key }) {
 		r.addResult(marker.Owner, marker.Owner, m)
 	}
 	return r
 }
 
-func compareKeys(a, b store.Result) int { return strings.Compare(a.Key, b.Key) }
+func compareKeys(a, b driver.Result) int { return strings.Compare(a.Key, b.Key) }
 
 // place appends the writes of an attempt.
 func (r *request) place(writes []placedWrite, part int) []placedWrite {
@@ -84,7 +84,7 @@ func (r *request) place(writes []placedWrite, part int) []placedWrite {
 		w, plan := placedWrite{Write: &a.batch.Writes[i], part: part, index: i}, &a.plans[i]
 		switch {
 		case a.locking:
-			w.shard, w.position = r.shards.add(w.Tenure, !keepsBinding(w.Write), len(w.Events))
+			w.shard, w.position = r.shards.add(w.Ownership, !keepsBinding(w.Write), len(w.Events))
 		case plan.shard.unbound > 0:
 			w.binding, w.position = r.newBindings+plan.shard.unbound, plan.position
 		default:
@@ -112,7 +112,7 @@ func (r *request) addPart(a *attempt) {
 	r.boundShards += len(a.bound)
 	r.newBindings += len(a.unbound)
 	if a.newAt != 0 {
-		r.creations.row().text(a.batch.Ring().Type).int(a.newAt)
+		r.creations.row().text(a.batch.TypeID().Type).int(a.newAt)
 	}
 }
 
@@ -125,7 +125,7 @@ func (r *request) addDependencies(a *attempt) {
 		r.indexes.add(lockOf(r.cluster, read.Type, read.Range.Index), true)
 		r.reads.row().index(i).indexRange(&r.payload, read.Type, read.Range).text(hex.EncodeToString([]byte(read.Digest)))
 	}
-	checked := map[store.Promise]bool{}
+	checked := map[driver.Promise]bool{}
 	for i := range a.batch.Writes {
 		w := &a.batch.Writes[i]
 		for _, p := range w.Promises {
@@ -133,20 +133,20 @@ func (r *request) addDependencies(a *attempt) {
 				continue
 			}
 			checked[p] = true
-			r.shards.add(p.Tenure, false, 0)
-			r.promises.row().index(i).text(store.CommitKey(p.Name)).text(p.Tenure.Shard.Type).text(p.Entity).int(p.Seq)
+			r.shards.add(p.Ownership, false, 0)
+			r.promises.row().index(i).text(driver.CommitKey(p.Name)).text(p.Ownership.Shard.Type).text(p.Entity).int(p.Seq)
 		}
 		for _, name := range w.Revoked {
-			r.revocations.row().index(i).result(w.Tenure.Shard.Type, w.Entity, store.CommitKey(name))
+			r.revocations.row().index(i).result(w.Ownership.Shard.Type, w.Entity, driver.CommitKey(name))
 		}
 		if a.mayExist {
-			r.markers.row().index(i).result(w.Tenure.Shard.Type, w.Entity, store.CommitKey(w.Transaction))
+			r.markers.row().index(i).result(w.Ownership.Shard.Type, w.Entity, driver.CommitKey(w.Transaction))
 		}
 	}
 }
 
 func (r *request) addWrite(w *placedWrite) {
-	typ, plan := w.Tenure.Shard.Type, &r.attempts[w.part].plans[w.index]
+	typ, plan := w.Ownership.Shard.Type, &r.attempts[w.part].plans[w.index]
 	if !plan.known {
 		r.heads.row().index(w.index).text(typ).text(w.Entity).int(w.After).int(snapshotSeq(w.Write)).index(w.binding)
 	}
@@ -172,8 +172,8 @@ func (r *request) addWrite(w *placedWrite) {
 }
 
 // record begins a row of events or snapshots.
-func (r *request) record(list *rows, w *placedWrite, record *store.Record) *rows {
-	return list.row().text(w.Tenure.Shard.Type).text(w.Entity).
+func (r *request) record(list *rows, w *placedWrite, record *driver.Record) *rows {
+	return list.row().text(w.Ownership.Shard.Type).text(w.Entity).
 		int(record.Seq).text(record.Name).int(int64(record.Checksum)).bytes(&r.payload, record.Data)
 }
 
@@ -186,17 +186,17 @@ func (r *request) addResults(w *placedWrite) {
 		if marker.IsSharedKey(one.Key) {
 			r.sharedMarkers = append(r.sharedMarkers, one)
 		} else {
-			r.addResult(w.Tenure.Shard.Type, w.Entity, one)
+			r.addResult(w.Ownership.Shard.Type, w.Entity, one)
 		}
 	}
 }
 
-func (r *request) addResult(typ, entity string, one store.Result) {
+func (r *request) addResult(typ, entity string, one driver.Result) {
 	r.results.row().text(typ).text(entity).text(one.Key).int(one.TTL.Milliseconds()).bytes(&r.payload, one.Data)
 }
 
 func (r *request) addEntries(w *placedWrite) {
-	typ := w.Tenure.Shard.Type
+	typ := w.Ownership.Shard.Type
 	for _, e := range w.Entries {
 		r.indexes.add(lockOf(r.cluster, typ, e.Index), false)
 		oldRows, newRows := &r.cleared, &r.plainKeys

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An indexLock is the number of an advisory lock.
@@ -43,21 +43,21 @@ func (all *indexLocks) argument() any {
 // shardLocks has the shards that a request locks first. It locks each once, because two requests that both raised
 // a shared lock would deadlock.
 type shardLocks struct {
-	places   map[store.Tenure]int // in list, from 1
+	places   map[driver.Ownership]int // in list, from 1
 	list     []shardLock
 	expected int // about how many there will be
 }
 
 type shardLock struct {
-	tenure    store.Tenure
+	tenure    driver.Ownership
 	exclusive bool
 	events    int64
 }
 
 // add returns the shard and the position for a write's events; see journal_typed_event.
-func (all *shardLocks) add(t store.Tenure, exclusive bool, events int) (shard, position int64) {
+func (all *shardLocks) add(t driver.Ownership, exclusive bool, events int) (shard, position int64) {
 	if all.places == nil {
-		all.places, all.list = make(map[store.Tenure]int, all.expected), make([]shardLock, 0, all.expected)
+		all.places, all.list = make(map[driver.Ownership]int, all.expected), make([]shardLock, 0, all.expected)
 	}
 	place := all.places[t]
 	if place == 0 {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The ALTER TABLE in this test does what the last step of pg_repack does: under an exclusive lock, it replaces a table's
@@ -17,19 +17,19 @@ func TestReadsThatWaitForARewriteSeeAllRows(t *testing.T) {
 	c, ctx := fresh(t), t.Context()
 	s, admin := opened(t, c), session(t, c)
 	state, event := stateOf("s7", 1, "k"), eventOf("e7", 1)
-	state.Results = []store.Result{{Key: "key:paid", Data: []byte("receipt"), TTL: time.Hour}}
-	ring, tenure := state.Ring(), state.Tenure
-	id := store.ProjectionID{Cluster: ring.Cluster, Name: "p"}
+	state.Results = []driver.Result{{Key: "key:paid", Data: []byte("receipt"), TTL: time.Hour}}
+	ring, tenure := state.TypeID(), state.Ownership
+	id := driver.ProjectionID{Cluster: ring.Cluster, Name: "p"}
 	must(t, s.Claim(ctx, tenure))
-	must(t, s.Commit(ctx, store.Batch{Writer: "w", Number: 1, Writes: []store.Write{state, event}}))
+	must(t, s.Commit(ctx, driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{state, event}}))
 	_, err := s.Put(ctx, tenure, "status", 0, []byte("ready"))
 	must(t, err)
-	must(t, s.Enqueue(ctx, store.MessageBatch{
-		Ring: ring, Writer: "m", Number: 1, Limit: store.Backlog{Messages: 9, Bytes: 999},
-		Messages: []store.Message{{Type: ring.Type, Entity: "e7", Data: []byte("m")}},
+	must(t, s.Enqueue(ctx, driver.MessageBatch{
+		TypeID: ring, Writer: "m", Number: 1, Limit: driver.Backlog{Messages: 9, Bytes: 999},
+		Messages: []driver.Message{{Type: ring.Type, Entity: "e7", Data: []byte("m")}},
 	}))
-	must(t, s.RegisterProjection(ctx, store.Projection{ProjectionID: id, Type: ring.Type, Workers: 1}))
-	must(t, s.SaveOffsets(ctx, store.Checkpoint{ProjectionID: id, Generation: 1, Worker: tenure, Offsets: []store.Offset{{Shard: "7", Position: 1}}}))
+	must(t, s.RegisterProjection(ctx, driver.Projection{ProjectionID: id, Type: ring.Type, Workers: 1}))
+	must(t, s.SaveOffsets(ctx, driver.Checkpoint{ProjectionID: id, Generation: 1, Worker: tenure, Offsets: []driver.Offset{{Shard: "7", Position: 1}}}))
 	execute(t, admin, fmt.Sprintf(`INSERT INTO journal_floors (cluster, type, seq) VALUES ('%s', '%s', 5)`, ring.Cluster, ring.Type))
 
 	show := func(v any, err error) string {
@@ -39,14 +39,14 @@ func TestReadsThatWaitForARewriteSeeAllRows(t *testing.T) {
 		}
 		return string(text)
 	}
-	load := func(q store.Query) func() string {
+	load := func(q driver.Query) func() string {
 		q.Limit = 10
-		return func() string { return show(s.Load(ctx, ring, []store.Query{q})) }
+		return func() string { return show(s.Load(ctx, ring, []driver.Query{q})) }
 	}
 	find := func(reverse bool) func() string {
 		return func() string {
-			with := &store.KeyRead{Shard: tenure.Shard, Key: "status"}
-			rows, err := s.IndexRows(ctx, ring, store.IndexRange{Index: "unique", From: "a", To: "z", Limit: 10, Reverse: reverse, With: with})
+			with := &driver.KeyRead{Shard: tenure.Shard, Key: "status"}
+			rows, err := s.IndexRows(ctx, ring, driver.IndexRange{Index: "unique", From: "a", To: "z", Limit: 10, Reverse: reverse, With: with})
 			return show([]any{rows, with.Entry}, err)
 		}
 	}
@@ -54,13 +54,13 @@ func TestReadsThatWaitForARewriteSeeAllRows(t *testing.T) {
 		name, table string
 		read        func() string
 	}{
-		{"result", "journal_results", func() string { return show(s.Results(ctx, ring, []store.CommandID{{Entity: "s7", Key: "key:paid"}})) }},
-		{"listed keys", "journal_results", load(store.Query{Entity: "s7", Snapshot: true, Key: "key:other", ListKeys: 10})},
-		{"snapshot", "journal_snapshots", load(store.Query{Entity: "s7", Snapshot: true})},
-		{"events", "journal_events", load(store.Query{Entity: "e7", Snapshot: true})},
-		{"later page", "journal_events", load(store.Query{Entity: "e7"})},
-		{"head of a later page", "journal_snapshots", load(store.Query{Entity: "s7"})},
-		{"floor", "journal_floors", load(store.Query{Entity: "new", Snapshot: true})},
+		{"result", "journal_results", func() string { return show(s.Results(ctx, ring, []driver.CommandID{{Entity: "s7", Key: "key:paid"}})) }},
+		{"listed keys", "journal_results", load(driver.Query{Entity: "s7", Snapshot: true, Key: "key:other", ListKeys: 10})},
+		{"snapshot", "journal_snapshots", load(driver.Query{Entity: "s7", Snapshot: true})},
+		{"events", "journal_events", load(driver.Query{Entity: "e7", Snapshot: true})},
+		{"later page", "journal_events", load(driver.Query{Entity: "e7"})},
+		{"head of a later page", "journal_snapshots", load(driver.Query{Entity: "s7"})},
+		{"floor", "journal_floors", load(driver.Query{Entity: "new", Snapshot: true})},
 		{"ascending index", "journal_index_entries", find(false)},
 		{"descending index", "journal_index_entries", find(true)},
 		{"key of a shard", "state", find(false)},
@@ -68,7 +68,7 @@ func TestReadsThatWaitForARewriteSeeAllRows(t *testing.T) {
 		{"inbox", "inbox_messages", func() string { return show(s.Receive(ctx, ring, []string{"e7"}, 1)) }},
 		{"offsets", "projection_offsets", func() string { return show(s.Offsets(ctx, id)) }},
 		{"projections", "projection_offsets", func() string { return show(s.ListProjections(ctx, ring.Cluster)) }},
-		{"events of a projection", "journal_events", func() string { return show(s.ReadEvents(ctx, ring, []store.Offset{{Shard: "7"}}, 10)) }},
+		{"events of a projection", "journal_events", func() string { return show(s.ReadEvents(ctx, ring, []driver.Offset{{Shard: "7"}}, 10)) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			want, answer := tt.read(), make(chan string, 1)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/ringcalls"
 )
 
@@ -40,8 +41,8 @@ type ringBatches struct {
 
 // A renewal is one call of Keep.
 type renewal struct {
-	ring  store.Ring
-	seat  store.Seat
+	ring  driver.TypeID
+	seat  driver.RingLease
 	token store.Token
 	ttl   time.Duration
 	live  bool
@@ -172,7 +173,7 @@ func (b *ringBatches) renewAll(ctx context.Context, all []*renewal) {
 		runners.text(r.seat.Runner)
 		tokens.int(int64(r.token))
 		ttls.int(r.ttl.Microseconds())
-		notes.add(&payload, r.seat.Note)
+		notes.add(&payload, r.seat.Metadata)
 		r.live, r.err = false, nil
 	}
 	var q script
@@ -219,10 +220,10 @@ SELECT i, t.* FROM asked a, LATERAL (
 		row := textRow{values: values}
 		t, token, name := tables[row.int(0)], store.Token(row.int(1)), string(values[2])
 		if isLock := values[5] != nil; isLock {
-			t.Locks = append(t.Locks, store.Lock{Shard: name, Token: token, Epoch: epoch(row.int(4), row.int(5))})
+			t.Locks = append(t.Locks, driver.Lock{Shard: name, Token: token, Epoch: epoch(row.int(4), row.int(5))})
 		} else {
-			seat, left := store.Seat{Runner: name, Note: row.bytes(3)}, time.Duration(row.int(4))*time.Microsecond
-			t.Leases = append(t.Leases, store.TakenSeat{Seat: seat, Token: token, Left: left})
+			seat, left := driver.RingLease{Runner: name, Metadata: row.bytes(3)}, time.Duration(row.int(4))*time.Microsecond
+			t.Leases = append(t.Leases, driver.LiveRingLease{RingLease: seat, Token: token, Left: left})
 		}
 		return row.err
 	}

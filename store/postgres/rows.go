@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // rows builds the text of an array of a composite type. Without a row it is NULL.
@@ -36,7 +36,7 @@ func (r *rows) bool(b bool) *rows { return r.text(strconv.FormatBool(b)[:1]) }
 
 func (r *rows) null() { r.text("") }
 
-func (r *rows) tenure(t store.Tenure) *rows {
+func (r *rows) tenure(t driver.Ownership) *rows {
 	return r.text(t.Shard.Type).text(t.Shard.ID).int(int64(t.Epoch.Term)).int(int64(t.Epoch.N))
 }
 
@@ -47,7 +47,7 @@ func (r *rows) result(typ, entity, key string) {
 }
 
 // indexRange adds a journal_index_range without its first and last fields.
-func (r *rows) indexRange(payload *[]byte, typ string, in store.IndexRange) *rows {
+func (r *rows) indexRange(payload *[]byte, typ string, in driver.IndexRange) *rows {
 	return r.text(typ).text(in.Index).bytes(payload, []byte(in.From)).bytes(payload, []byte(in.To)).text(in.After).index(in.Limit).bool(in.Reverse)
 }
 

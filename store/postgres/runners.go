@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Whoever changes who is registered, or which cluster it is, first locks the
@@ -16,9 +17,9 @@ const (
 	sameCluster = `(` + clusterID + `) = $2`
 )
 
-// Found implements [store.Founding].
-func (s *Store) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
-	if err := store.CheckFounding(cluster, proposal, ttl); err != nil {
+// Bootstrap implements [driver.Bootstrapper].
+func (s *Store) Bootstrap(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
+	if err := driver.CheckBootstrap(cluster, proposal, ttl); err != nil {
 		return "", err
 	}
 	const (
@@ -46,9 +47,9 @@ DELETE FROM runners WHERE cluster IN (SELECT name FROM founded)`
 	return id, nil
 }
 
-// Register implements [store.Runners].
-func (s *Store) Register(ctx context.Context, r store.Runner, ttl time.Duration) (store.Generation, error) {
-	if err := store.CheckRunner(r, ttl); err != nil {
+// Register implements [driver.Runners].
+func (s *Store) Register(ctx context.Context, r driver.Runner, ttl time.Duration) (driver.Generation, error) {
+	if err := driver.CheckRunner(r, ttl); err != nil {
 		return 0, err
 	}
 	const (
@@ -71,7 +72,7 @@ RETURNING generation`
 	var (
 		q  script
 		id string
-		g  store.Generation
+		g  driver.Generation
 	)
 	q.add(clusterID+` FOR UPDATE`, r.Cluster).into(&id)
 	q.add(clean, r.Cluster, r.ClusterID, ttl)
@@ -85,9 +86,9 @@ RETURNING generation`
 	return g, nil
 }
 
-// Refresh implements [store.Runners].
-func (s *Store) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
-	if err := store.CheckRunner(r, ttl); err != nil {
+// Refresh implements [driver.Runners].
+func (s *Store) Refresh(ctx context.Context, r driver.Runner, g driver.Generation, ttl time.Duration) error {
+	if err := driver.CheckRunner(r, ttl); err != nil {
 		return err
 	}
 	const refresh = `
@@ -109,8 +110,8 @@ WHERE cluster = $1 AND address = $3 AND generation = $4 AND ` + sameCluster
 	}
 }
 
-// Remove implements [store.Runners].
-func (s *Store) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
+// Remove implements [driver.Runners].
+func (s *Store) Remove(ctx context.Context, r driver.Runner, g driver.Generation) error {
 	const remove = `DELETE FROM runners WHERE cluster = $1 AND address = $2 AND generation = $3`
 	var q script
 	q.add(remove, r.Cluster, r.Address, int64(g))
@@ -118,8 +119,8 @@ func (s *Store) Remove(ctx context.Context, r store.Runner, g store.Generation) 
 	return unknown("remove", r.Address, err)
 }
 
-// Live implements [store.Runners].
-func (s *Store) Live(ctx context.Context, cluster string) ([]store.LiveRunner, error) {
+// Live implements [driver.Runners].
+func (s *Store) Live(ctx context.Context, cluster string) ([]driver.LiveRunner, error) {
 	const live = `
 SELECT c.name, c.id, r.address, r.incarnation, r.generation, r.until - clock()
 FROM runners r JOIN clusters c ON c.name = r.cluster
@@ -127,8 +128,8 @@ WHERE c.name = $1
 ORDER BY r.address COLLATE "C"`
 	var (
 		q   script
-		all []store.LiveRunner
-		r   store.LiveRunner
+		all []driver.LiveRunner
+		r   driver.LiveRunner
 	)
 	q.add(live, cluster).into(&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation, &r.Generation, &r.Left).each(func() {
 		if r.Left > 0 {
@@ -141,8 +142,8 @@ ORDER BY r.address COLLATE "C"`
 	return all, nil
 }
 
-// Lapsed implements [store.Runners].
-func (s *Store) Lapsed(ctx context.Context, cluster string) ([]store.Runner, error) {
+// Lapsed implements [driver.Runners].
+func (s *Store) Lapsed(ctx context.Context, cluster string) ([]driver.Runner, error) {
 	const lapsed = `
 SELECT c.name, c.id, r.address, r.incarnation
 FROM runners r JOIN clusters c ON c.name = r.cluster
@@ -150,8 +151,8 @@ WHERE c.name = $1 AND r.until <= clock()
 ORDER BY r.address COLLATE "C"`
 	var (
 		q   script
-		all []store.Runner
-		r   store.Runner
+		all []driver.Runner
+		r   driver.Runner
 	)
 	q.add(lapsed, cluster).into(&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation).each(func() { all = append(all, r) })
 	if err := s.control.run(ctx, &q); err != nil {
@@ -161,7 +162,7 @@ ORDER BY r.address COLLATE "C"`
 }
 
 // otherCluster refuses a runner whose cluster has the given ID instead of its own, or none.
-func otherCluster(what string, r store.Runner, id string) error {
+func otherCluster(what string, r driver.Runner, id string) error {
 	if id == "" {
 		return fmt.Errorf("%s %s: %w: %q was never founded", what, r.Address, store.ErrOtherCluster, r.Cluster)
 	}

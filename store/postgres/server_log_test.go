@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const secret = "s3cret"
@@ -20,27 +21,27 @@ const secret = "s3cret"
 // secretCalls returns calls of each form, whose IDs, keys and data contain the secret.
 func secretCalls(t *testing.T, s *Store) map[string]func() error {
 	ctx, data, number := t.Context(), []byte(secret), int64(0)
-	commit := func(writes ...store.Write) error {
+	commit := func(writes ...driver.Write) error {
 		number++
-		return s.Commit(ctx, store.Batch{Writer: "w", Number: number, Writes: writes, Timeout: time.Second})
+		return s.Commit(ctx, driver.Batch{Writer: "w", Number: number, Writes: writes, Timeout: time.Second})
 	}
 	heads := map[string]int64{}
-	write := func(entity string) store.Write {
+	write := func(entity string) driver.Write {
 		entity = secret + entity
-		w := store.Write{Tenure: owner, Entity: entity, After: heads[entity]}
-		w.Events = []store.Record{{Seq: w.After + 1, Name: "e", Data: data}}
-		w.Results = []store.Result{{Key: "key:" + secret, Data: data, TTL: time.Hour}} // a repeat violates the primary key
+		w := driver.Write{Ownership: owner, Entity: entity, After: heads[entity]}
+		w.Events = []driver.Record{{Seq: w.After + 1, Name: "e", Data: data}}
+		w.Results = []driver.Result{{Key: "key:" + secret, Data: data, TTL: time.Hour}} // a repeat violates the primary key
 		heads[entity]++
 		return w
 	}
-	message := store.Message{Type: wallets.Type, Entity: secret, Key: secret, Data: data, Error: secret}
+	message := driver.Message{Type: wallets.Type, Entity: secret, Key: secret, Data: data, Error: secret}
 	revision := store.Revision(0)
 	return map[string]func() error{
 		"one write":  func() error { return commit(write("a")) },
 		"two writes": func() error { return commit(write("b"), write("c")) },
 		"a unique key": func() error {
 			w := write("d")
-			w.Entries = []store.IndexEntries{{Index: "email", Unique: true, Keys: []string{secret}}}
+			w.Entries = []driver.IndexEntries{{Index: "email", Unique: true, Keys: []string{secret}}}
 			return commit(w)
 		},
 		"put": func() (err error) {
@@ -49,17 +50,17 @@ func secretCalls(t *testing.T, s *Store) map[string]func() error {
 		},
 		"enqueue": func() error {
 			number++
-			limit := store.Backlog{Messages: 100, Bytes: 1000}
-			return s.Enqueue(ctx, store.MessageBatch{Ring: wallets, Writer: "m", Number: number, Limit: limit, Messages: []store.Message{message}})
+			limit := driver.Backlog{Messages: 100, Bytes: 1000}
+			return s.Enqueue(ctx, driver.MessageBatch{TypeID: wallets, Writer: "m", Number: number, Limit: limit, Messages: []driver.Message{message}})
 		},
 		"failure": func() error { return s.RecordFailure(ctx, wallets.Cluster, message, true, 0) },
 		"receive": func() error { return errOf(s.Receive(ctx, wallets, []string{secret}, 0)) },
-		"load":    func() error { return errOf(s.Load(ctx, wallets, []store.Query{{Entity: secret + "a", Limit: 1}})) },
+		"load":    func() error { return errOf(s.Load(ctx, wallets, []driver.Query{{Entity: secret + "a", Limit: 1}})) },
 		"replay": func() error {
-			return errOf(s.Load(ctx, wallets, []store.Query{{Entity: secret + "a", After: 1, Limit: 1000}}))
+			return errOf(s.Load(ctx, wallets, []driver.Query{{Entity: secret + "a", After: 1, Limit: 1000}}))
 		},
 		"key owners": func() error {
-			return errOf(s.KeyOwners(ctx, wallets, []store.UniqueKey{{Index: "email", Key: secret}}))
+			return errOf(s.KeyOwners(ctx, wallets, []driver.UniqueKey{{Index: "email", Key: secret}}))
 		},
 		"reminder": func() error { return errOf(s.DeleteReminder(ctx, wallets, secret, secret)) },
 		"relay": func() error {

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -78,7 +78,7 @@ func (s *sharedRequests) prepareCommits(calls []*batch.Call) func(context.Contex
 	others, timeout := independent{users: make(map[resource]user, 4*len(calls))}, s.timeout
 	for _, c := range calls {
 		a := c.Item.(*attempt)
-		others.cluster = cmp.Or(others.cluster, a.batch.Ring().Cluster)
+		others.cluster = cmp.Or(others.cluster, a.batch.TypeID().Cluster)
 		fits := others.add(a)
 		if fits {
 			included, attempts = append(included, c), append(attempts, a)
@@ -147,23 +147,23 @@ func (s *sharedRequests) prepareReads(calls []*batch.Call) func(context.Context)
 
 // A claim has the shard's fence once it is answered.
 type claim struct {
-	store.Tenure
-	fence store.Fence
+	driver.Ownership
+	fence driver.Fence
 }
 
 func (s *sharedRequests) prepareClaims(calls []*batch.Call) func(context.Context) {
 	var list rows
 	var included, claimed []*batch.Call
-	cluster, seen := calls[0].Item.(*claim).Shard.Cluster, map[store.Shard]bool{}
+	cluster, seen := calls[0].Item.(*claim).Shard.Cluster, map[driver.Shard]bool{}
 	for _, c := range calls {
 		if one := c.Item.(*claim); one.Shard.Cluster == cluster && !seen[one.Shard] {
 			seen[one.Shard] = true
-			list.row().tenure(one.Tenure)
+			list.row().tenure(one.Ownership)
 			included = append(included, c)
 		}
 	}
 	var place int
-	var epoch store.Epoch
+	var epoch driver.Epoch
 	q := s.script(sharedTimeout)
 	call := functionCall{"journal_claim_all", argumentList{cluster, list}}
 	q.addCall(`SELECT * FROM $1`, call).into(&place, &epoch.Term, &epoch.N).each(func() {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // together runs calls at once, until they have met in shared requests. Requests that never end make them wait for each other.
@@ -38,8 +39,8 @@ func together(t *testing.T, c *batch.Combiner, n int, call func(i int)) {
 	blockers.Wait()
 }
 
-func ofType(typ int, w store.Write) store.Write {
-	w.Tenure.Shard.Type = fmt.Sprint("type", typ)
+func ofType(typ int, w driver.Write) driver.Write {
+	w.Ownership.Shard.Type = fmt.Sprint("type", typ)
 	return w
 }
 
@@ -56,7 +57,7 @@ const fleetSize, fleetOwners = 9, 6
 func newFleet(t *testing.T, c Config) *fleet {
 	f := &fleet{Store: opened(t, c), t: t, model: store.NewMemory()}
 	for i := range 3 * fleetSize {
-		tenure := ofType(i/3, store.Write{Tenure: tenureOf(fmt.Sprint(i % 3))}).Tenure
+		tenure := ofType(i/3, driver.Write{Ownership: tenureOf(fmt.Sprint(i % 3))}).Ownership
 		must(t, errors.Join(f.Claim(t.Context(), tenure), f.model.Claim(t.Context(), tenure)))
 	}
 	must(t, errors.Join(f.commitRound(nil)...))
@@ -64,27 +65,27 @@ func newFleet(t *testing.T, c Config) *fleet {
 }
 
 type fleetStore interface {
-	store.Journal
-	store.Inbox
-	store.Indexer
+	driver.Journal
+	driver.Inbox
+	driver.Indexer
 }
 
 // batch returns the same writes for both stores, apart from the IDs of messages.
-func (f *fleet) batch(db fleetStore, writer int) store.Batch {
+func (f *fleet) batch(db fleetStore, writer int) driver.Batch {
 	r, seq := rand.New(rand.NewPCG(uint64(writer), uint64(f.round))), f.round
 	name := fmt.Sprint(writer, "-", seq)
 	event, state, created := eventOf(fmt.Sprint("e", writer, "/0"), seq), stateOf(fmt.Sprint("s", writer, "/0"), seq, name), eventOf(fmt.Sprint(name, "/", seq%3), 1)
 	event.Events[0].Data, state.Snapshot.Data = []byte("event "+name), []byte("state "+name)
-	event.Results = []store.Result{{Key: "key:" + name, Data: []byte(name), TTL: time.Hour}}
-	state.Entries = append(state.Entries, store.IndexEntries{Index: "plain", Keys: []string{"all", "of " + name}, Value: []byte(name)})
+	event.Results = []driver.Result{{Key: "key:" + name, Data: []byte(name), TTL: time.Hour}}
+	state.Entries = append(state.Entries, driver.IndexEntries{Index: "plain", Keys: []string{"all", "of " + name}, Value: []byte(name)})
 	if seq%2 == 0 {
 		state.Entries[1].Keys, state.Entries[1].ValueOnly = nil, true
 	}
 	if r.IntN(3) == 0 {
-		event.Snapshot, event.Prune = &store.Snapshot{Record: event.Events[0]}, seq-r.Int64N(2)
+		event.Snapshot, event.Prune = &driver.Snapshot{Record: event.Events[0]}, seq-r.Int64N(2)
 	}
-	b := store.Batch{Writer: fmt.Sprint(writer), Number: seq, Previous: seq - 1, Timeout: 8 * time.Second}
-	for i, w := range []store.Write{state, event, created} {
+	b := driver.Batch{Writer: fmt.Sprint(writer), Number: seq, Previous: seq - 1, Timeout: 8 * time.Second}
+	for i, w := range []driver.Write{state, event, created} {
 		w = ofType(min(writer, fleetOwners+i%2), w)
 		if writer >= fleetOwners {
 			w.Transaction, w.Results = "*"+name, append(w.Results, markerOf("*"+name)...)
@@ -92,19 +93,19 @@ func (f *fleet) batch(db fleetStore, writer int) store.Batch {
 		b.Writes = append(b.Writes, w)
 	}
 	w := &b.Writes[0]
-	pages, err := db.Receive(f.t.Context(), w.Ring(), []string{w.Entity}, 1000)
+	pages, err := db.Receive(f.t.Context(), w.TypeID(), []string{w.Entity}, 1000)
 	must(f.t, err)
 	for _, m := range pages[0].Messages {
-		w.Mail.Acks = append(w.Mail.Acks, store.Ack{Position: m.Position, Next: m.Due + min(m.Due, 1)})
+		w.Mail.Acks = append(w.Mail.Acks, driver.Ack{Position: m.Position, Next: m.Due + min(m.Due, 1)})
 	}
-	message := store.Message{Type: w.Ring().Type, Entity: w.Entity, Data: []byte(name)}
+	message := driver.Message{Type: w.TypeID().Type, Entity: w.Entity, Data: []byte(name)}
 	reminder := message
-	reminder.Reminder, reminder.Due, message.Receipt = fmt.Sprint("r", r.IntN(3)), 10*seq, &store.Receipt{Order: writer%2 == 0}
-	w.Mail.Cancels, w.Mail.Outbox = []string{reminder.Reminder}, []store.Message{message, reminder}
+	reminder.Reminder, reminder.Due, message.Receipt = fmt.Sprint("r", r.IntN(3)), 10*seq, &driver.Receipt{Order: writer%2 == 0}
+	w.Mail.Cancels, w.Mail.Outbox = []string{reminder.Reminder}, []driver.Message{message, reminder}
 	return b
 }
 
-func commitTo(ctx context.Context, db store.Journal, b store.Batch) error {
+func commitTo(ctx context.Context, db driver.Journal, b driver.Batch) error {
 	if b.Writes[0].Transaction != "" {
 		return db.CommitAll(ctx, b)
 	}
@@ -112,9 +113,9 @@ func commitTo(ctx context.Context, db store.Journal, b store.Batch) error {
 }
 
 // commitRound commits a batch of each writer. spoil, which may be nil, changes that of the first.
-func (f *fleet) commitRound(spoil func(*store.Batch)) []error {
+func (f *fleet) commitRound(spoil func(*driver.Batch)) []error {
 	f.round++
-	ctx, errs, batches := f.t.Context(), make([]error, fleetSize), make([]store.Batch, fleetSize)
+	ctx, errs, batches := f.t.Context(), make([]error, fleetSize), make([]driver.Batch, fleetSize)
 	for i := range batches {
 		batches[i] = f.batch(f.Store, i)
 	}
@@ -128,7 +129,7 @@ func (f *fleet) commitRound(spoil func(*store.Batch)) []error {
 		}
 		must(f.t, commitTo(ctx, f.model, f.batch(f.model, i)))
 		w := &b.Writes[0]
-		pages, err := f.Receive(ctx, w.Ring(), []string{w.Entity}, 0)
+		pages, err := f.Receive(ctx, w.TypeID(), []string{w.Entity}, 0)
 		must(f.t, err)
 		if id, _ := w.Mail.Outbox[0].Receipt.Stored(); id != pages[0].Messages[0].ID {
 			f.t.Errorf("the receipt of writer %d has ID %d; want %d", i, id, pages[0].Messages[0].ID)
@@ -139,14 +140,14 @@ func (f *fleet) commitRound(spoil func(*store.Batch)) []error {
 
 // describe returns all that a store has of a type.
 func (f *fleet) describe(db fleetStore, typ int) (lines []string) {
-	ctx, ring := f.t.Context(), store.Ring{Cluster: owner.Shard.Cluster, Type: fmt.Sprint("type", typ)}
+	ctx, ring := f.t.Context(), driver.TypeID{Cluster: owner.Shard.Cluster, Type: fmt.Sprint("type", typ)}
 	add := func(value any, err error) { lines = append(lines, fmt.Sprint(value, err)) }
-	add(db.IndexRows(ctx, ring, store.IndexRange{Index: "plain", To: "z", Limit: 50, Reverse: typ%2 == 0}))
-	add(db.IndexRows(ctx, ring, store.IndexRange{Index: "unique", To: "z", Limit: 50}))
+	add(db.IndexRows(ctx, ring, driver.IndexRange{Index: "plain", To: "z", Limit: 50, Reverse: typ%2 == 0}))
+	add(db.IndexRows(ctx, ring, driver.IndexRange{Index: "unique", To: "z", Limit: 50}))
 	for writer := range fleetSize {
 		state, event := fmt.Sprint("s", writer, "/0"), fmt.Sprint("e", writer, "/0")
-		add(db.Load(ctx, ring, []store.Query{{Entity: state, Limit: 1, Snapshot: true}, {Entity: event, Limit: 50}}))
-		results, err := db.Results(ctx, ring, []store.CommandID{{Entity: event, Key: fmt.Sprint("key:", writer, "-", f.round)}})
+		add(db.Load(ctx, ring, []driver.Query{{Entity: state, Limit: 1, Snapshot: true}, {Entity: event, Limit: 50}}))
+		results, err := db.Results(ctx, ring, []driver.CommandID{{Entity: event, Key: fmt.Sprint("key:", writer, "-", f.round)}})
 		for i, r := range results {
 			add(r.List != nil && r.List.Expiry > 0, nil)
 			results[i].List = nil // each store has its own time of expiry
@@ -193,11 +194,11 @@ func TestAllKindsOfWriteShareARequest(t *testing.T) {
 func TestOneWritersFailureIsNotShared(t *testing.T) {
 	for name, test := range map[string]struct {
 		sql   string
-		spoil func(*store.Batch)
+		spoil func(*driver.Batch)
 		want  error
 	}{
-		"a missing message":  {"", func(b *store.Batch) { b.Writes[0].Mail.Acks[0].ID = 9999 }, store.ErrNoMessage},
-		"an old state":       {"", func(b *store.Batch) { b.Writes[0].After = 0 }, store.ErrConflict},
+		"a missing message":  {"", func(b *driver.Batch) { b.Writes[0].Mail.Acks[0].ID = 9999 }, store.ErrNoMessage},
+		"an old state":       {"", func(b *driver.Batch) { b.Writes[0].After = 0 }, store.ErrConflict},
 		"a lost shard":       {`UPDATE shards SET term = term + 1 WHERE type = 'type0'`, nil, store.ErrStaleEpoch},
 		"a lost batch":       {`UPDATE journal_batches SET batch = 0 WHERE writer = '0'`, nil, store.ErrRewound},
 		"a taken key":        {`UPDATE journal_index_entries SET entity = 'other', key = '0-2' WHERE type = 'type0' AND is_unique`, nil, store.ErrKeyTaken},
@@ -229,9 +230,9 @@ func TestTransactionsThatShareARequestStaySerializable(t *testing.T) {
 	f, errs := newFleet(t, fresh(t)), make([]error, fleetSize-fleetOwners)
 	together(t, &f.shared.commits, len(errs), func(i int) {
 		w := ofType(0, stateOf(fmt.Sprint(i, "/1"), 1))
-		w.Transaction, w.Results, w.Entries = w.Entity, markerOf(w.Entity), []store.IndexEntries{{Index: "seat", Keys: []string{"a"}}}
-		read := store.IndexRead{Type: "type0", Range: store.IndexRange{Index: "seat", To: "z", Limit: 9}, Digest: store.DigestRows(nil)}
-		errs[i] = f.CommitAll(t.Context(), store.Batch{Writer: fmt.Sprint(fleetOwners + i), Previous: 1, Number: 2, Writes: []store.Write{w}, Reads: []store.IndexRead{read}})
+		w.Transaction, w.Results, w.Entries = w.Entity, markerOf(w.Entity), []driver.IndexEntries{{Index: "seat", Keys: []string{"a"}}}
+		read := driver.IndexRead{Type: "type0", Range: driver.IndexRange{Index: "seat", To: "z", Limit: 9}, Digest: driver.DigestRows(nil)}
+		errs[i] = f.CommitAll(t.Context(), driver.Batch{Writer: fmt.Sprint(fleetOwners + i), Previous: 1, Number: 2, Writes: []driver.Write{w}, Reads: []driver.IndexRead{read}})
 	})
 	if left := slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, store.ErrAborted) }); len(left) != 1 || left[0] != nil {
 		t.Errorf("besides the aborted ones, the transactions have ended with %v; want one success", left)
@@ -259,33 +260,33 @@ func TestSharedCommitKeepsTheOrderOfLocks(t *testing.T) {
 func TestReadsShareARequestUnlessTheirAnswersAreLarge(t *testing.T) {
 	const readers = 40
 	s, ctx := opened(t, fresh(t)), t.Context()
-	large := bytes.Repeat([]byte("x"), store.MaxValue)
+	large := bytes.Repeat([]byte("x"), driver.MaxValue)
 	w := stateOf("a1", 1)
-	w.Snapshot.Data, w.Results = large, []store.Result{{Key: "key:a", Data: large, TTL: time.Hour}}
-	w.Events = []store.Record{{Seq: 2, Name: "e", Data: large[:200<<10]}, {Seq: 3, Name: "e", Data: large[:200<<10]}, {Seq: 4, Name: "e"}}
-	w.Entries = []store.IndexEntries{{Index: "i", Value: large[:store.MaxIndexValue]}}
-	for i := range store.MaxIndexKeys {
+	w.Snapshot.Data, w.Results = large, []driver.Result{{Key: "key:a", Data: large, TTL: time.Hour}}
+	w.Events = []driver.Record{{Seq: 2, Name: "e", Data: large[:200<<10]}, {Seq: 3, Name: "e", Data: large[:200<<10]}, {Seq: 4, Name: "e"}}
+	w.Entries = []driver.IndexEntries{{Index: "i", Value: large[:driver.MaxIndexValue]}}
+	for i := range driver.MaxIndexKeys {
 		w.Entries[0].Keys = append(w.Entries[0].Keys, fmt.Sprint(100+i))
 	}
-	must(t, errors.Join(s.Claim(ctx, w.Tenure), s.Commit(ctx, store.Batch{Writer: "w", Number: 1, Writes: []store.Write{w}}), errOf(s.Put(ctx, w.Tenure, "k", 0, large))))
+	must(t, errors.Join(s.Claim(ctx, w.Ownership), s.Commit(ctx, driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{w}}), errOf(s.Put(ctx, w.Ownership, "k", 0, large))))
 	before := s.data.conns.Stat().AcquireCount()
 	together(t, &s.shared.reads, readers, func(i int) {
 		var complete bool
 		switch i {
 		case 0, 1:
-			h, err := s.Load(ctx, w.Ring(), []store.Query{{Entity: "a1", Limit: 9, Snapshot: i == 0}, {Entity: "b", Limit: 1}})
+			h, err := s.Load(ctx, w.TypeID(), []driver.Query{{Entity: "a1", Limit: 9, Snapshot: i == 0}, {Entity: "b", Limit: 1}})
 			complete = err == nil && len(h[0].Events) == 3 && len(h[0].Events[1].Data) == 200<<10 && len(h[0].Snapshot.Data) == (1-i)*len(large)
 		case 2:
-			found, err := s.Results(ctx, w.Ring(), []store.CommandID{{Entity: "a1", Key: "key:a"}})
+			found, err := s.Results(ctx, w.TypeID(), []driver.CommandID{{Entity: "a1", Key: "key:a"}})
 			complete = err == nil && bytes.Equal(found[0].Data, large)
 		case 3:
-			e, err := s.Get(ctx, w.Tenure.Shard, "k")
+			e, err := s.Get(ctx, w.Ownership.Shard, "k")
 			complete = err == nil && bytes.Equal(e.Value, large)
 		case 4, 5:
-			page, err := s.IndexRows(ctx, w.Ring(), store.IndexRange{Index: "i", To: "z", Limit: 200, Reverse: i == 5})
-			complete = err == nil && len(page) == store.MaxIndexKeys
+			page, err := s.IndexRows(ctx, w.TypeID(), driver.IndexRange{Index: "i", To: "z", Limit: 200, Reverse: i == 5})
+			complete = err == nil && len(page) == driver.MaxIndexKeys
 		default:
-			h, err := s.Load(ctx, store.Ring{Cluster: w.Ring().Cluster, Type: fmt.Sprint(i)}, []store.Query{{Entity: "a1", Limit: 1, Snapshot: true}})
+			h, err := s.Load(ctx, driver.TypeID{Cluster: w.TypeID().Cluster, Type: fmt.Sprint(i)}, []driver.Query{{Entity: "a1", Limit: 1, Snapshot: true}})
 			complete = err == nil && h[0].ChecksNew
 		}
 		if !complete {
@@ -307,7 +308,7 @@ func TestClaimsShareARequestAndPassABusyShard(t *testing.T) {
 	go func() { others.Wait(); giveUp() }()
 	before := f.data.conns.Stat().AcquireCount()
 	together(t, &f.shared.claims, len(errs), func(i int) {
-		tenure := ofType(i%fleetSize, store.Write{Tenure: tenureOf(fmt.Sprint(i / fleetSize))}).Tenure
+		tenure := ofType(i%fleetSize, driver.Write{Ownership: tenureOf(fmt.Sprint(i / fleetSize))}).Ownership
 		tenure.Epoch.Term++
 		errs[i] = f.Claim(blocked, tenure)
 		if i > 0 {

@@ -32,7 +32,7 @@ func asSingleWrite(a *attempt) *singleWrite {
 func (s *singleWrite) addTo(q *script) {
 	w, plan := &s.batch.Writes[0], &s.plans[0]
 	writer := argumentList{s.batch.Writer, number(s.previous), number(s.batch.Number), number(s.fence), number(plan.shard.binding.id)}
-	entity := argumentList{w.Tenure.Shard.Cluster, w.Tenure.Shard.Type, w.Entity, number(w.After), boolean(plan.known)}
+	entity := argumentList{w.Ownership.Shard.Cluster, w.Ownership.Shard.Type, w.Entity, number(w.After), boolean(plan.known)}
 	result := argumentList{null{}, null{}, null{}}
 	for _, r := range w.Results {
 		result = argumentList{r.Key, number(r.TTL.Milliseconds()), r.Data}

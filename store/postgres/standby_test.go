@@ -21,6 +21,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
@@ -81,29 +82,31 @@ func (p *pair) endWaits(function string) (stop func()) {
 // everyCall returns a call of each method whose result must survive a failover.
 func everyCall(ctx context.Context, s *Store) map[string]func() error {
 	var (
-		runner  = store.Runner{Cluster: "c", ClusterID: "id", Address: "a:1"}
-		seat    = store.Seat{Runner: "a"}
-		message = store.Message{Type: wallets.Type, Entity: "a", Data: []byte("m")}
-		id      = store.ProjectionID{Cluster: "c", Name: "p"}
-		offsets = []store.Offset{{Shard: owner.Shard.ID}}
-		batch   = store.Batch{Writer: "w", Number: 1, Writes: []store.Write{{Tenure: owner, Entity: "a", Events: []store.Record{{Seq: 1, Name: "e"}}}}}
+		runner  = driver.Runner{Cluster: "c", ClusterID: "id", Address: "a:1"}
+		seat    = driver.RingLease{Runner: "a"}
+		message = driver.Message{Type: wallets.Type, Entity: "a", Data: []byte("m")}
+		id      = driver.ProjectionID{Cluster: "c", Name: "p"}
+		offsets = []driver.Offset{{Shard: owner.Shard.ID}}
+		batch   = driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{{Ownership: owner, Entity: "a", Events: []driver.Record{{Seq: 1, Name: "e"}}}}}
 	)
 	return map[string]func() error{
-		"Acquire":   func() error { return errOf(s.Acquire(ctx, "l", "a", time.Hour)) },
-		"Renew":     func() error { return errOf(s.Renew(ctx, "l", "a", 1, time.Hour)) },
-		"Release":   func() error { return s.Release(ctx, "other", "a", 1) },
-		"Holder":    func() error { return errOf(s.Holder(ctx, "l")) },
-		"Found":     func() error { return errOf(s.Found(ctx, "c", "id", time.Hour)) },
-		"Register":  func() error { return errOf(s.Register(ctx, runner, time.Hour)) },
-		"Refresh":   func() error { return s.Refresh(ctx, runner, 1, time.Hour) },
-		"Remove":    func() error { return s.Remove(ctx, runner, 9) },
-		"Live":      func() error { return errOf(s.Live(ctx, "c")) },
-		"Lapsed":    func() error { return errOf(s.Lapsed(ctx, "c")) },
-		"Sit":       func() error { return errOf(s.Sit(ctx, wallets, seat, time.Hour)) },
-		"Keep":      func() error { return s.Keep(ctx, wallets, seat, 1, time.Hour) },
-		"Rise":      func() error { return s.Rise(ctx, wallets, "b", 9) },
-		"Take":      func() error { return errOf(s.Take(ctx, wallets, "a", 1, []string{"1"})) },
-		"Give":      func() error { return s.Give(ctx, wallets, "a", 1, []store.Lock{{Shard: "2", Epoch: owner.Epoch}}) },
+		"Acquire":  func() error { return errOf(s.Acquire(ctx, "l", "a", time.Hour)) },
+		"Renew":    func() error { return errOf(s.Renew(ctx, "l", "a", 1, time.Hour)) },
+		"Release":  func() error { return s.Release(ctx, "other", "a", 1) },
+		"Holder":   func() error { return errOf(s.Holder(ctx, "l")) },
+		"Found":    func() error { return errOf(s.Bootstrap(ctx, "c", "id", time.Hour)) },
+		"Register": func() error { return errOf(s.Register(ctx, runner, time.Hour)) },
+		"Refresh":  func() error { return s.Refresh(ctx, runner, 1, time.Hour) },
+		"Remove":   func() error { return s.Remove(ctx, runner, 9) },
+		"Live":     func() error { return errOf(s.Live(ctx, "c")) },
+		"Lapsed":   func() error { return errOf(s.Lapsed(ctx, "c")) },
+		"Sit":      func() error { return errOf(s.AcquireRingLease(ctx, wallets, seat, time.Hour)) },
+		"Keep":     func() error { return s.RenewRingLease(ctx, wallets, seat, 1, time.Hour) },
+		"Rise":     func() error { return s.ReleaseRingLease(ctx, wallets, "b", 9) },
+		"Take":     func() error { return errOf(s.LockShards(ctx, wallets, "a", 1, []string{"1"})) },
+		"Give": func() error {
+			return s.UnlockShards(ctx, wallets, "a", 1, []driver.Lock{{Shard: "2", Epoch: owner.Epoch}})
+		},
 		"Table":     func() error { _, _, err := s.Table(ctx, wallets); return err },
 		"RaiseTerm": func() error { return errOf(s.RaiseTerm(ctx, wallets, 1)) },
 
@@ -115,50 +118,50 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 		"SampleKeys": func() error { return errOf(s.SampleKeys(ctx, wallets, "")) },
 
 		"Commit":  func() error { return s.Commit(ctx, batch) },
-		"Abandon": func() error { return errOf(s.Abandon(ctx, store.Batch{Writer: "x", Number: 1, Writes: batch.Writes})) },
+		"Abandon": func() error { return errOf(s.Abandon(ctx, driver.Batch{Writer: "x", Number: 1, Writes: batch.Writes})) },
 		"Load": func() error {
-			return errOf(s.Load(ctx, wallets, []store.Query{{Entity: "a", Limit: 9, Snapshot: true}}))
+			return errOf(s.Load(ctx, wallets, []driver.Query{{Entity: "a", Limit: 9, Snapshot: true}}))
 		},
-		"Load of pages": func() error { return errOf(s.Load(ctx, wallets, []store.Query{{Entity: "a", Limit: 9}})) },
-		"Results":       func() error { return errOf(s.Results(ctx, wallets, []store.CommandID{{Entity: "a", Key: "k"}})) },
+		"Load of pages": func() error { return errOf(s.Load(ctx, wallets, []driver.Query{{Entity: "a", Limit: 9}})) },
+		"Results":       func() error { return errOf(s.Results(ctx, wallets, []driver.CommandID{{Entity: "a", Key: "k"}})) },
 		"ResultKeys":    func() error { return errOf(s.ResultKeys(ctx, wallets, "a", "", 9)) },
 		"ExpireResults": func() error { return errOf(s.ExpireResults(ctx, 9)) },
 		"ShardEvents":   func() error { return errOf(s.ShardEvents(ctx, owner.Shard, 0, 9)) },
 		"Entities":      func() error { return errOf(s.Entities(ctx, wallets, "", 9)) },
 		"Purge":         func() error { _, _, err := s.Purge(ctx, wallets, "", 9, time.Now()); return err },
 		"CommitAll": func() error {
-			w := store.Write{Tenure: owner, Entity: "t", Transaction: "t", Results: []store.Result{{Key: store.CommitKey("t"), TTL: time.Hour}}}
-			return s.CommitAll(ctx, store.Batch{Writer: rand.Text(), Number: 1, Writes: []store.Write{w}})
+			w := driver.Write{Ownership: owner, Entity: "t", Transaction: "t", Results: []driver.Result{{Key: driver.CommitKey("t"), TTL: time.Hour}}}
+			return s.CommitAll(ctx, driver.Batch{Writer: rand.Text(), Number: 1, Writes: []driver.Write{w}})
 		},
-		"IndexRows": func() error { return errOf(s.IndexRows(ctx, wallets, store.IndexRange{Index: "i", Limit: 9})) },
-		"KeyOwners": func() error { return errOf(s.KeyOwners(ctx, wallets, []store.UniqueKey{{Index: "i", Key: "k"}})) },
+		"IndexRows": func() error { return errOf(s.IndexRows(ctx, wallets, driver.IndexRange{Index: "i", Limit: 9})) },
+		"KeyOwners": func() error { return errOf(s.KeyOwners(ctx, wallets, []driver.UniqueKey{{Index: "i", Key: "k"}})) },
 		"EntriesOf": func() error { return errOf(s.EntriesOf(ctx, wallets, []string{"a"})) },
 		"DropIndex": func() error { return errOf(s.DropIndex(ctx, wallets, "i", 9)) },
 
 		"Enqueue": func() error {
-			return s.Enqueue(ctx, store.MessageBatch{
-				Ring: wallets, Writer: "sender", Number: 1, Messages: []store.Message{message}, Limit: store.Backlog{Messages: 9, Bytes: 99},
+			return s.Enqueue(ctx, driver.MessageBatch{
+				TypeID: wallets, Writer: "sender", Number: 1, Messages: []driver.Message{message}, Limit: driver.Backlog{Messages: 9, Bytes: 99},
 			})
 		},
 		"Receive":          func() error { return errOf(s.Receive(ctx, wallets, []string{"a"}, 0)) },
-		"Pending":          func() error { return errOf(s.Pending(ctx, "c", store.Position{Due: 5}, 5, 9)) },
+		"Pending":          func() error { return errOf(s.Pending(ctx, "c", driver.Position{Due: 5}, 5, 9)) },
 		"RecordFailure":    func() error { return s.RecordFailure(ctx, "c", message, true, 0) },
 		"DeadLetters":      func() error { return errOf(s.DeadLetters(ctx, "c", 0, 9)) },
 		"RemoveDeadLetter": func() error { return errOf(s.RemoveDeadLetter(ctx, "c", 9, true, 0)) },
 		"EraseDeadLetters": func() error { return s.EraseDeadLetters(ctx, wallets, "a") },
-		"Messages":         func() error { return errOf(s.Messages(ctx, "c", store.Position{}, 9)) },
+		"Messages":         func() error { return errOf(s.Messages(ctx, "c", driver.Position{}, 9)) },
 		"Reminders":        func() error { return errOf(s.Reminders(ctx, wallets, "a", "", 9)) },
 		"PostponeReminder": func() error { return s.PostponeReminder(ctx, "c", message, 9) },
 		"DeleteReminder":   func() error { return errOf(s.DeleteReminder(ctx, wallets, "a", "r")) },
 		"RetryReminder":    func() error { return errOf(s.RetryReminder(ctx, "c", 9, message, 9)) },
 
 		"RegisterProjection": func() error {
-			return s.RegisterProjection(ctx, store.Projection{ProjectionID: id, Type: wallets.Type, Workers: 1})
+			return s.RegisterProjection(ctx, driver.Projection{ProjectionID: id, Type: wallets.Type, Workers: 1})
 		},
-		"SetProjectionMode": func() error { return s.SetProjectionMode(ctx, id, store.ProjectionRunning) },
+		"SetProjectionMode": func() error { return s.SetProjectionMode(ctx, id, driver.ProjectionRunning) },
 		"RewindProjection":  func() error { return s.RewindProjection(ctx, id) },
 		"SaveOffsets": func() error {
-			return s.SaveOffsets(ctx, store.Checkpoint{ProjectionID: id, Generation: 1, Worker: owner, Offsets: offsets})
+			return s.SaveOffsets(ctx, driver.Checkpoint{ProjectionID: id, Generation: 1, Worker: owner, Offsets: offsets})
 		},
 		"Offsets":         func() error { return errOf(s.Offsets(ctx, id)) },
 		"ListProjections": func() error { return errOf(s.ListProjections(ctx, "c")) },
@@ -197,7 +200,7 @@ func TestNoCallSucceedsWithoutTheStandby(t *testing.T) {
 		stop := p.endWaits(function)
 		for through, s := range stores {
 			for name, call := range everyCall(t.Context(), s) {
-				if err := call(); !errors.Is(err, store.ErrUnknown) || store.Refused(err) {
+				if err := call(); !errors.Is(err, store.ErrUnknown) || driver.Refused(err) {
 					t.Errorf("%s through %s under %s = %v, want ErrUnknown", name, through, function, err)
 				}
 			}

@@ -5,12 +5,13 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/puts"
 )
 
 // The statements of a write share their arguments: $1 to $3 name the shard, $4 and $5 are the
 // epoch, $6 is the key, $7 the expected revision and $8 the value. SQL applies the rules of
-// [store.Fence] and returns what it found, from which the Fence derives the caller's result.
+// [driver.Fence] and returns what it found, from which the Fence derives the caller's result.
 const (
 	// lockShard creates the shard's row or locks it: ON CONFLICT locks a row even when its
 	// condition is false. A claim thus waits for earlier writes, and later reads see them.
@@ -32,11 +33,11 @@ SELECT term, n, deleted, revision, coalesce(vterm, 0), coalesce(vn, 0), (stored 
 // write locks the tenure's shard and runs changes, a list of CTEs over the row f of withFound. It
 // returns the admitted fence and the entry as they were before. The entry's value is not
 // transferred: it only equals value if the stored one does.
-func (s *Store) write(ctx context.Context, what, changes string, t store.Tenure, key string, at store.Revision, value []byte) (store.Fence, store.Entry, error) {
+func (s *Store) write(ctx context.Context, what, changes string, t driver.Ownership, key string, at store.Revision, value []byte) (driver.Fence, driver.Entry, error) {
 	var (
 		q    script
-		f    store.Fence
-		e    = store.Entry{Key: key}
+		f    driver.Fence
+		e    = driver.Entry{Key: key}
 		same bool
 	)
 	args := append(tenureArgs(t), key, int64(at), value)
@@ -55,13 +56,13 @@ func (s *Store) write(ctx context.Context, what, changes string, t store.Tenure,
 	return f, e, err
 }
 
-func tenureArgs(t store.Tenure) []any {
+func tenureArgs(t driver.Ownership) []any {
 	return []any{t.Shard.Cluster, t.Shard.Type, t.Shard.ID, int64(t.Epoch.Term), int64(t.Epoch.N)}
 }
 
-// Claim implements [store.State].
-func (s *Store) Claim(ctx context.Context, t store.Tenure) error {
-	if err := store.CheckClaim(t); err != nil {
+// Claim implements [driver.State].
+func (s *Store) Claim(ctx context.Context, t driver.Ownership) error {
+	if err := driver.CheckClaim(t); err != nil {
 		return err
 	}
 	const claimAlone = `
@@ -69,7 +70,7 @@ INSERT INTO shards AS s (cluster, type, shard, term, n, deleted) VALUES ($1, $2,
 ON CONFLICT (cluster, type, shard) DO UPDATE
 	SET term = greatest(s.term, $4), n = CASE WHEN (s.term, s.n) < ($4, $5) THEN $5 ELSE s.n END
 RETURNING term, n`
-	one := &claim{Tenure: t}
+	one := &claim{Ownership: t}
 	err := s.shared.do(ctx, &s.shared.claims, &batch.Call{Item: one, Rows: 1}, func() error {
 		var q script
 		q.add(claimAlone, tenureArgs(t)...).into(&one.fence.Epoch.Term, &one.fence.Epoch.N)
@@ -82,9 +83,9 @@ RETURNING term, n`
 	return err
 }
 
-// Put implements [store.State].
-func (s *Store) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
-	if err := store.CheckWrite(t, key, value); err != nil {
+// Put implements [driver.State].
+func (s *Store) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
+	if err := driver.CheckWrite(t, key, value); err != nil {
 		return 0, err
 	}
 	return s.puts.Do(ctx, puts.Put{Tenure: t, Key: key, At: at, Value: value}, func() (store.Revision, error) {
@@ -92,7 +93,7 @@ func (s *Store) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 	})
 }
 
-func (s *Store) putOne(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+func (s *Store) putOne(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
 	if done, err := s.putOwned(ctx, t, key, at, value); err != nil {
 		return 0, unknown("put to", t.Shard.String(), err)
 	} else if done {
@@ -118,7 +119,7 @@ claimed AS (
 
 // putOwned handles the usual Put, in a claimed shard and at the right revision, with a statement
 // that is much cheaper to plan. If it reports false, it has changed nothing.
-func (s *Store) putOwned(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (bool, error) {
+func (s *Store) putOwned(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (bool, error) {
 	const owned = ` FROM shards WHERE cluster = $1 AND type = $2 AND shard = $3 AND term = $4 AND n = $5`
 	sql := `
 UPDATE state SET revision = revision + 1, term = $4, n = $5, value = $8
@@ -135,9 +136,9 @@ ON CONFLICT DO NOTHING`
 	return written.rows > 0, err
 }
 
-// Delete implements [store.State].
-func (s *Store) Delete(ctx context.Context, t store.Tenure, key string, at store.Revision) (store.Revision, error) {
-	if err := store.CheckWrite(t, key, nil); err != nil {
+// Delete implements [driver.State].
+func (s *Store) Delete(ctx context.Context, t driver.Ownership, key string, at store.Revision) (store.Revision, error) {
+	if err := driver.CheckWrite(t, key, nil); err != nil {
 		return 0, err
 	}
 	const remove = `
@@ -158,22 +159,22 @@ claimed AS (
 	return fence.Deleted, nil
 }
 
-// Get implements [store.State].
-func (s *Store) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
-	if err := store.CheckRead(shard, key); err != nil {
-		return store.Entry{}, err
+// Get implements [driver.State].
+func (s *Store) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
+	if err := driver.CheckRead(shard, key); err != nil {
+		return driver.Entry{}, err
 	}
-	var e store.Entry
+	var e driver.Entry
 	err := s.shared.read(ctx, shard.Cluster, batch.Kind{Work: "value", Type: shard.Type}, 1, func(all *questions) { all.shardKey(shard, key, &e) })
 	if err != nil {
-		return store.Entry{}, unknown("get from", shard.String(), err)
+		return driver.Entry{}, unknown("get from", shard.String(), err)
 	}
 	return e, nil
 }
 
-// List implements [store.State].
-func (s *Store) List(ctx context.Context, shard store.Shard, after string, limit int) ([]store.Entry, error) {
-	if err := store.CheckList(shard, after, limit); err != nil {
+// List implements [driver.State].
+func (s *Store) List(ctx context.Context, shard driver.Shard, after string, limit int) ([]driver.Entry, error) {
+	if err := driver.CheckList(shard, after, limit); err != nil {
 		return nil, err
 	}
 	// The server adds up the sizes, so that it sends no more than is read. With a join in place of
@@ -192,10 +193,10 @@ WHERE before < $6
 ORDER BY key`
 	var (
 		q    = indexed()
-		page []store.Entry
-		e    store.Entry
+		page []driver.Entry
+		e    driver.Entry
 	)
-	q.add(list, shard.Cluster, shard.Type, shard.ID, after, limit, store.PageBytes).
+	q.add(list, shard.Cluster, shard.Type, shard.ID, after, limit, driver.PageBytes).
 		into(&e.Key, &e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value).each(func() { page = append(page, e) })
 	if err := s.data.run(ctx, q); err != nil {
 		return nil, unknown("list", shard.String(), err)
@@ -203,9 +204,9 @@ ORDER BY key`
 	return page, nil
 }
 
-// SampleKeys implements [store.State].
-func (s *Store) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
-	if err := store.CheckRing(r); err != nil {
+// SampleKeys implements [driver.State].
+func (s *Store) SampleKeys(ctx context.Context, r driver.TypeID, after string) ([]driver.ShardKey, error) {
+	if err := driver.CheckTypeID(r); err != nil {
 		return nil, err
 	}
 	const query = `
@@ -215,10 +216,10 @@ WHERE s.cluster = $1 AND s.type = $2
 LIMIT $5`
 	var (
 		q      script
-		sample []store.ShardKey
-		k      store.ShardKey
+		sample []driver.ShardKey
+		k      driver.ShardKey
 	)
-	q.add(query, r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample).
+	q.add(query, r.Cluster, r.Type, after, driver.SamplePerShard, driver.MaxSample).
 		into(&k.Shard, &k.Key).each(func() { sample = append(sample, k) })
 	if err := s.data.run(ctx, &q); err != nil {
 		return nil, unknown("sample keys of", r.String(), err)
@@ -226,4 +227,4 @@ LIMIT $5`
 	return sample, nil
 }
 
-func epoch(term, n int64) store.Epoch { return store.Epoch{Term: uint64(term), N: uint64(n)} }
+func epoch(term, n int64) driver.Epoch { return driver.Epoch{Term: uint64(term), N: uint64(n)} }

@@ -4,15 +4,15 @@ import (
 	"context"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-var _ store.Vacuumed = (*Store)(nil)
+var _ driver.Vacuumed = (*Store)(nil)
 
-// OldestTransaction implements [store.Vacuumed]. It considers the sessions and prepared
+// OldestTransaction implements [driver.Vacuumed]. It considers the sessions and prepared
 // transactions of this database, and the feedback of standbys. The server reveals when another
 // role's transaction began only to members of pg_read_all_stats.
-func (s *Store) OldestTransaction(ctx context.Context) (oldest store.OldTransaction, err error) {
+func (s *Store) OldestTransaction(ctx context.Context) (oldest driver.OldTransaction, err error) {
 	q := script{replication: unconfirmed}
 	var age *int64
 	q.add(`

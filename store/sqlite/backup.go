@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A backup reads single entities from a file that it does not change. Its queries must work with the
@@ -27,8 +28,8 @@ func openBackup(ctx context.Context, url, _ string, _ time.Duration) (drivers.Ba
 }
 
 // Load reads only the snapshots.
-func (b backup) Load(ctx context.Context, r store.Ring, queries []store.Query) (found []store.History, err error) {
-	found = make([]store.History, len(queries))
+func (b backup) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) (found []driver.History, err error) {
+	found = make([]driver.History, len(queries))
 	for i := 0; i < len(found) && err == nil; i++ {
 		h := &found[i]
 		err = eachRow(ctx, b.tx, `SELECT `+recordColumns+`, origin FROM journal_snapshots`+ofEntity, []any{r.Cluster, r.Type, queries[i].Entity},
@@ -38,22 +39,22 @@ func (b backup) Load(ctx context.Context, r store.Ring, queries []store.Query) (
 	return found, err
 }
 
-func (b backup) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
+func (b backup) Reminders(ctx context.Context, r driver.TypeID, entity, from string, limit int) ([]driver.Message, error) {
 	return b.messages(ctx, r, entity, `reminder <> '' AND reminder >= ?4 ORDER BY reminder`, from, limit)
 }
 
 // Receive leaves out reminders, and does not set Next.
-func (b backup) Receive(ctx context.Context, r store.Ring, entities []string, now int64) (pages []store.MessagePage, err error) {
-	pages = make([]store.MessagePage, len(entities))
+func (b backup) Receive(ctx context.Context, r driver.TypeID, entities []string, now int64) (pages []driver.MessagePage, err error) {
+	pages = make([]driver.MessagePage, len(entities))
 	for i := 0; i < len(pages) && err == nil; i++ {
-		pages[i].Messages, err = b.messages(ctx, r, entities[i], `reminder = '' AND due <= ?4 ORDER BY due, id`, now, store.ReceiveMessages)
+		pages[i].Messages, err = b.messages(ctx, r, entities[i], `reminder = '' AND due <= ?4 ORDER BY due, id`, now, driver.ReceiveMessages)
 	}
 	return pages, err
 }
 
 // messages reads those of an entity that match a condition, in which ?4 is the bound.
-func (b backup) messages(ctx context.Context, r store.Ring, entity, condition string, bound any, limit int) ([]store.Message, error) {
-	var m store.Message
+func (b backup) messages(ctx context.Context, r driver.TypeID, entity, condition string, bound any, limit int) ([]driver.Message, error) {
+	var m driver.Message
 	query := `SELECT id, ` + messageColumns + ` FROM inbox_messages` + ofEntity + ` AND ` + condition + ` LIMIT ?5`
 	return allRows(ctx, b.tx, query, []any{r.Cluster, r.Type, store.EntityKey(entity), bound, limit}, &m, messageFields(&m)...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/indexrows"
 )
 
@@ -13,9 +14,9 @@ const (
 )
 
 // applyEntries deletes the old rows of all writes, and then inserts the new ones.
-func applyEntries(q *session, writes []store.Write) store.Refusals {
+func applyEntries(q *session, writes []driver.Write) driver.Refusals {
 	for i := range writes {
-		r := writes[i].Ring()
+		r := writes[i].TypeID()
 		for _, e := range writes[i].Entries {
 			args := []any{r.Cluster, r.Type, writes[i].Entity, e.Index}
 			if e.ValueOnly {
@@ -25,9 +26,9 @@ func applyEntries(q *session, writes []store.Write) store.Refusals {
 			}
 		}
 	}
-	refused := store.Refusals{}
+	refused := driver.Refusals{}
 	for i := range writes {
-		r := writes[i].Ring()
+		r := writes[i].TypeID()
 		for _, e := range writes[i].Entries {
 			for _, key := range e.Keys {
 				inserted := q.exec(`INSERT INTO journal_index_entries (cluster, type, entity, name, key, is_unique, value)
@@ -42,8 +43,8 @@ func applyEntries(q *session, writes []store.Write) store.Refusals {
 	return refused
 }
 
-// IndexRows implements [store.Indexer].
-func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange) (page []store.IndexRow, err error) {
+// IndexRows implements [driver.Indexer].
+func (s *Store) IndexRows(ctx context.Context, r driver.TypeID, in driver.IndexRange) (page []driver.IndexRow, err error) {
 	if err := in.Check(r); err != nil {
 		return nil, err
 	}
@@ -51,18 +52,18 @@ func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange
 	return page, err
 }
 
-func indexRows(q *session, r store.Ring, in store.IndexRange) []store.IndexRow {
+func indexRows(q *session, r driver.TypeID, in driver.IndexRange) []driver.IndexRow {
 	selected := ` AND (key, entity) > (?4, ?6) AND key < ?5 ORDER BY key, entity`
 	if in.Reverse {
 		selected = ` AND (key, entity) < (?5, ?6) AND key >= ?4 ORDER BY key DESC, entity DESC`
 	}
 	args := []any{r.Cluster, r.Type, in.Index, []byte(in.From), []byte(in.To), in.After, in.Limit}
-	var row store.IndexRow
+	var row driver.IndexRow
 	return collect(q, `SELECT key, entity, value`+entriesOfIndex+selected+` LIMIT ?7`, args, &row, &row.Key, &row.Entity, &row.Value)
 }
 
-// KeyOwners implements [store.Indexer].
-func (s *Store) KeyOwners(ctx context.Context, r store.Ring, keys []store.UniqueKey) ([]string, error) {
+// KeyOwners implements [driver.Indexer].
+func (s *Store) KeyOwners(ctx context.Context, r driver.TypeID, keys []driver.UniqueKey) ([]string, error) {
 	owners := make([]string, len(keys))
 	return owners, s.session(ctx, "read unique keys of", r, true, func(q *session) {
 		for i, k := range keys {
@@ -71,9 +72,9 @@ func (s *Store) KeyOwners(ctx context.Context, r store.Ring, keys []store.Unique
 	})
 }
 
-// DropIndex implements [store.Indexer].
-func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit int) (done bool, err error) {
-	err = store.IndexRange{Index: index, Limit: limit}.Check(r)
+// DropIndex implements [driver.Indexer].
+func (s *Store) DropIndex(ctx context.Context, r driver.TypeID, index string, limit int) (done bool, err error) {
+	err = driver.IndexRange{Index: index, Limit: limit}.Check(r)
 	if err != nil {
 		return false, err
 	}
@@ -84,11 +85,11 @@ func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit
 	return err == nil && deleted < int64(limit), err
 }
 
-// EntriesOf implements [store.Indexer].
-func (s *Store) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
-	all := make([][]store.IndexEntries, len(entities))
+// EntriesOf implements [driver.Indexer].
+func (s *Store) EntriesOf(ctx context.Context, r driver.TypeID, entities []string) ([][]driver.IndexEntries, error) {
+	all := make([][]driver.IndexEntries, len(entities))
 	return all, s.session(ctx, "read index entries of", r, true, func(q *session) {
-		var e store.IndexEntries
+		var e driver.IndexEntries
 		var key string
 		for i, entity := range entities {
 			q.query(`SELECT name, key, is_unique, value FROM`+entriesByEntity+ofEntity+` ORDER BY name, key`,

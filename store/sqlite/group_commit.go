@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/batchsize"
 )
 
@@ -18,7 +18,7 @@ type groupCommit struct {
 }
 
 type pendingBatch struct {
-	store.Batch
+	driver.Batch
 	stopWaiting context.CancelFunc // for the connection
 	ended       chan struct{}
 	applied     bool // in another batch's transaction, which has been committed
@@ -60,14 +60,14 @@ func (g *groupCommit) take(own *pendingBatch) (taken []*pendingBatch) {
 }
 
 // commit applies a batch. If a shared transaction does not, the batch gets one of its own, which finds its outcome.
-func (g *groupCommit) commit(ctx context.Context, s *Store, b store.Batch) error {
+func (g *groupCommit) commit(ctx context.Context, s *Store, b driver.Batch) error {
 	waiting, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
 	own := &pendingBatch{Batch: b, stopWaiting: stopWaiting, ended: make(chan struct{})}
 	g.add(own)
 	var others []*pendingBatch
 	withdraw := sync.OnceValue(func() bool { return g.withdraw(own) })
-	err := s.session(waiting, "commit to", b.Ring(), false, func(q *session) {
+	err := s.session(waiting, "commit to", b.TypeID(), false, func(q *session) {
 		if withdrawn := withdraw(); !withdrawn {
 			return
 		}
@@ -91,5 +91,5 @@ func (g *groupCommit) commit(ctx context.Context, s *Store, b store.Batch) error
 	if own.applied {
 		return nil
 	}
-	return s.session(ctx, "commit to", b.Ring(), false, func(q *session) { applyBatch(q, b) })
+	return s.session(ctx, "commit to", b.TypeID(), false, func(q *session) { applyBatch(q, b) })
 }

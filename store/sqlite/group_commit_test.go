@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestBatchesOfAllTypesShareATransactionButNotAFailure(t *testing.T) {
@@ -24,11 +25,11 @@ func TestBatchesOfAllTypesShareATransactionButNotAFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { s.Close() })
-		writes, errs := make([]store.Write, types), make([]error, types)
+		writes, errs := make([]driver.Write, types), make([]error, types)
 		for i := range writes {
-			writes[i] = store.Write{Tenure: tenure(1), Entity: "a", Events: []store.Record{{Seq: 2, Name: "e"}}, Results: []store.Result{{Key: fmt.Sprint(i)}}}
-			writes[i].Tenure.Shard.Type = fmt.Sprint(i)
-			errs[i] = s.Claim(ctx, writes[i].Tenure)
+			writes[i] = driver.Write{Ownership: tenure(1), Entity: "a", Events: []driver.Record{{Seq: 2, Name: "e"}}, Results: []driver.Result{{Key: fmt.Sprint(i)}}}
+			writes[i].Ownership.Shard.Type = fmt.Sprint(i)
+			errs[i] = s.Claim(ctx, writes[i].Ownership)
 		}
 		writes[0].After = 1
 		_, err = s.db.ExecContext(ctx, `CREATE TRIGGER fail BEFORE INSERT ON journal_results WHEN NEW.key = '1' BEGIN SELECT RAISE(`+failure+`, 'no'); END;
@@ -42,7 +43,7 @@ func TestBatchesOfAllTypesShareATransactionButNotAFailure(t *testing.T) {
 		impatient, giveUp := context.WithCancel(ctx)
 		for i := range writes {
 			all.Go(func() {
-				errs[i] = s.Commit(map[bool]context.Context{false: ctx, true: impatient}[i == 2], store.Batch{Writer: fmt.Sprint(i), Number: 1, Writes: writes[i : i+1]})
+				errs[i] = s.Commit(map[bool]context.Context{false: ctx, true: impatient}[i == 2], driver.Batch{Writer: fmt.Sprint(i), Number: 1, Writes: writes[i : i+1]})
 			})
 		}
 		awaitWaiting(s.commits, types)
@@ -53,7 +54,7 @@ func TestBatchesOfAllTypesShareATransactionButNotAFailure(t *testing.T) {
 
 		for i, got := range errs {
 			want := map[int]error{0: store.ErrConflict, 1: store.ErrUnknown, 2: store.ErrUnknown}[i]
-			found, err := s.Load(ctx, writes[i].Ring(), []store.Query{{Entity: "a", Limit: 9}})
+			found, err := s.Load(ctx, writes[i].TypeID(), []driver.Query{{Entity: "a", Limit: 9}})
 			if err != nil || !errors.Is(got, want) || (len(found[0].Events) == 1) != (want == nil) {
 				t.Errorf("%s: batch %d = %v, and has stored %v, %v; want %v", failure, i, got, found, err, want)
 			}

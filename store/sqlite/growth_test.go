@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 func succeed(t *testing.T, err error) {
@@ -48,7 +49,7 @@ func TestWALShrinksAfterALongReader(t *testing.T) {
 	defer reader.Close()
 	_, err = reader.ExecContext(ctx, `BEGIN DEFERRED; SELECT count(*) FROM state`)
 	succeed(t, err)
-	grown := sizeAfter(24, store.MaxValue)
+	grown := sizeAfter(24, storedriver.MaxValue)
 	_, err = reader.ExecContext(ctx, `COMMIT`)
 	succeed(t, err)
 	if size := sizeAfter(3, 10); grown < 2*walLimit || size > walLimit {
@@ -60,10 +61,10 @@ func TestMigrationCountsStoredMessages(t *testing.T) {
 	ctx, c := t.Context(), Config{Path: filepath.Join(folder(t), "old.db")}
 	s, err := Open(ctx, c)
 	succeed(t, err)
-	m := store.Message{Type: "t", Entity: "a", Data: []byte("abc")}
-	b := store.MessageBatch{
-		Ring: store.Ring{Cluster: "c", Type: "t"}, Writer: "w", Number: 1,
-		Limit: store.Backlog{Messages: 3, Bytes: 100}, Messages: []store.Message{m, m},
+	m := storedriver.Message{Type: "t", Entity: "a", Data: []byte("abc")}
+	b := storedriver.MessageBatch{
+		TypeID: storedriver.TypeID{Cluster: "c", Type: "t"}, Writer: "w", Number: 1,
+		Limit: storedriver.Backlog{Messages: 3, Bytes: 100}, Messages: []storedriver.Message{m, m},
 	}
 	succeed(t, s.Enqueue(ctx, b))
 	downTo(t, s, 6)
@@ -72,7 +73,7 @@ func TestMigrationCountsStoredMessages(t *testing.T) {
 	succeed(t, err)
 	defer s.Close()
 	b.Number++
-	if refused, _ := errors.AsType[store.Refusals](s.Enqueue(ctx, b)); len(refused) != 1 || !errors.Is(refused[1], store.ErrBacklog) {
+	if refused, _ := errors.AsType[storedriver.Refusals](s.Enqueue(ctx, b)); len(refused) != 1 || !errors.Is(refused[1], store.ErrBacklog) {
 		t.Errorf("Enqueue of a third and a fourth message = %v, want the fourth refused", refused)
 	}
 }

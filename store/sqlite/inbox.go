@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -12,11 +13,11 @@ const (
 	ofMessage      = ofEntity + ` AND due = ?4 AND id = ?5`
 )
 
-func messageFields(m *store.Message) []any {
+func messageFields(m *driver.Message) []any {
 	return []any{&m.ID, &m.Due, &m.Type, &m.Entity, &m.Sent, &m.Key, &m.ReplyTo, &m.Reminder, &m.Repeat, &m.Attempts, &m.Error, &m.Metadata, &m.Data}
 }
 
-func insertMessages(q *session, cluster string, messages []store.Message) {
+func insertMessages(q *session, cluster string, messages []driver.Message) {
 	for _, m := range messages {
 		q.exec(`INSERT INTO inbox_messages (cluster, entity, `+messageColumns+`)
 			VALUES (?, ?, ?, ?, ?, ?, coalesce(?, x''), ?, ?, ?, 0, '', ?, coalesce(?, x''))`,
@@ -25,7 +26,7 @@ func insertMessages(q *session, cluster string, messages []store.Message) {
 }
 
 // acknowledge reports whether the message was pending.
-func acknowledge(q *session, r store.Ring, entity string, a store.Ack) bool {
+func acknowledge(q *session, r driver.TypeID, entity string, a driver.Ack) bool {
 	if a.Next == 0 {
 		return q.exec(`DELETE FROM inbox_messages`+ofMessage, r.Cluster, r.Type, entity, a.Due, a.ID) > 0
 	}
@@ -33,7 +34,7 @@ func acknowledge(q *session, r store.Ring, entity string, a store.Ack) bool {
 }
 
 // applyMail returns a refusal, after which the transaction must be rolled back.
-func applyMail(q *session, r store.Ring, w store.Write) error {
+func applyMail(q *session, r driver.TypeID, w driver.Write) error {
 	for _, a := range w.Mail.Acks {
 		if !acknowledge(q, r, w.Entity, a) {
 			return store.ErrNoMessage
@@ -41,7 +42,7 @@ func applyMail(q *session, r store.Ring, w store.Write) error {
 	}
 	const cancel = `DELETE FROM inbox_messages INDEXED BY inbox_messages_reminder` + ofEntity + ` AND reminder <> ''`
 	for _, name := range w.Mail.Cancels {
-		if name == store.AllReminders {
+		if name == driver.AllReminders {
 			q.exec(cancel, r.Cluster, r.Type, w.Entity)
 		} else {
 			q.exec(cancel+` AND reminder = ?4`, r.Cluster, r.Type, w.Entity, name)
@@ -51,31 +52,31 @@ func applyMail(q *session, r store.Ring, w store.Write) error {
 	return nil
 }
 
-// Enqueue implements [store.Inbox].
-func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
+// Enqueue implements [driver.Inbox].
+func (s *Store) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
-	return s.session(ctx, "enqueue for", b.Ring, false, func(q *session) {
+	return s.session(ctx, "enqueue for", b.TypeID, false, func(q *session) {
 		if repeated(q, b.Writer, b.Number, time.Now().UnixMicro()) {
 			return
 		}
-		refused := b.Admit(func(entity string) (has store.Backlog) {
+		refused := b.Admit(func(entity string) (has driver.Backlog) {
 			q.query(`SELECT messages, bytes FROM inbox_backlogs`+ofEntity,
-				[]any{b.Ring.Cluster, b.Ring.Type, store.EntityKey(entity)}, []any{&has.Messages, &has.Bytes}, nil)
+				[]any{b.TypeID.Cluster, b.TypeID.Type, store.EntityKey(entity)}, []any{&has.Messages, &has.Bytes}, nil)
 			return has
 		})
 		q.fail(refused)
-		insertMessages(q, b.Ring.Cluster, b.Messages)
+		insertMessages(q, b.TypeID.Cluster, b.Messages)
 	})
 }
 
-// Receive implements [store.Inbox].
-func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
+// Receive implements [driver.Inbox].
+func (s *Store) Receive(ctx context.Context, r driver.TypeID, entities []string, now int64) ([]driver.MessagePage, error) {
 	const read = `SELECT id, ` + messageColumns + ` FROM inbox_messages INDEXED BY inbox_messages_entity` + ofEntity
-	pages, total := make([]store.MessagePage, len(entities)), 0
+	pages, total := make([]driver.MessagePage, len(entities)), 0
 	return pages, s.session(ctx, "receive for", r, true, func(q *session) {
-		var m store.Message
+		var m driver.Message
 		for i, entity := range entities {
 			for _, part := range [...]string{read + ` AND due = 0 ORDER BY id`, read + ` AND due > 0 ORDER BY due, id`} {
 				add := pages[i].Filler(now, &total)
@@ -85,20 +86,20 @@ func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, no
 	})
 }
 
-// Pending implements [store.Inbox].
-func (s *Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) (page []store.Message, err error) {
+// Pending implements [driver.Inbox].
+func (s *Store) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) (page []driver.Message, err error) {
 	const read = `SELECT due, id, type, recipient, sent FROM inbox_messages INDEXED BY inbox_messages_due WHERE cluster = ?1`
-	err = s.session(ctx, "list messages of", store.Ring{Cluster: cluster}, true, func(q *session) {
-		var m store.Message
+	err = s.session(ctx, "list messages of", driver.TypeID{Cluster: cluster}, true, func(q *session) {
+		var m driver.Message
 		page = collect(q, read+` AND due = ?2 AND id > ?3 UNION ALL `+read+` AND due > ?2 AND due <= ?4 ORDER BY due, id LIMIT ?5`,
 			[]any{cluster, after.Due, after.ID, until, max(limit, 0)}, &m, &m.Due, &m.ID, &m.Type, &m.Entity, &m.Sent)
 	})
 	return page, err
 }
 
-// RecordFailure implements [store.Inbox].
-func (s *Store) RecordFailure(ctx context.Context, cluster string, m store.Message, dead bool, next int64) error {
-	r, entity := store.Ring{Cluster: cluster, Type: m.Type}, store.EntityKey(m.Entity)
+// RecordFailure implements [driver.Inbox].
+func (s *Store) RecordFailure(ctx context.Context, cluster string, m driver.Message, dead bool, next int64) error {
+	r, entity := driver.TypeID{Cluster: cluster, Type: m.Type}, store.EntityKey(m.Entity)
 	return s.session(ctx, "record a failure of", r, false, func(q *session) {
 		q.exec(`UPDATE inbox_messages SET attempts = ?6, error = ?7`+ofMessage, cluster, m.Type, entity, m.Due, m.ID, m.Attempts, m.Error)
 		if dead {
@@ -106,21 +107,21 @@ func (s *Store) RecordFailure(ctx context.Context, cluster string, m store.Messa
 				AND (reminder, data) = (SELECT reminder, data FROM inbox_messages`+ofMessage+` AND repeat <> '')`, cluster, m.Type, entity, m.Due, m.ID)
 			q.exec(`INSERT INTO inbox_dead_letters (cluster, entity, `+messageColumns+`)
 				SELECT cluster, entity, `+messageColumns+` FROM inbox_messages`+ofMessage, cluster, m.Type, entity, m.Due, m.ID)
-			acknowledge(q, r, entity, store.Ack{Position: m.Position, Next: next})
+			acknowledge(q, r, entity, driver.Ack{Position: m.Position, Next: next})
 		}
 	})
 }
 
-// DeadLetters implements [store.Inbox].
-func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+// DeadLetters implements [driver.Inbox].
+func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]driver.Message, error) {
 	const read = `SELECT id, ` + messageColumns + ` FROM inbox_dead_letters NOT INDEXED WHERE cluster = ? AND id > ? ORDER BY id LIMIT ?`
-	return s.messagePage(ctx, "list dead letters of", store.Ring{Cluster: cluster}, read, cluster, after, max(limit, 0))
+	return s.messagePage(ctx, "list dead letters of", driver.TypeID{Cluster: cluster}, read, cluster, after, max(limit, 0))
 }
 
-// CountDeadLetters implements [store.Inbox].
+// CountDeadLetters implements [driver.Inbox].
 func (s *Store) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
 	counts := map[string]int{}
-	return counts, s.session(ctx, "count dead letters of", store.Ring{Cluster: cluster}, true, func(q *session) {
+	return counts, s.session(ctx, "count dead letters of", driver.TypeID{Cluster: cluster}, true, func(q *session) {
 		var typ string
 		var n int
 		q.query(`SELECT type, count(*) FROM inbox_dead_letters WHERE cluster = ? GROUP BY type`, []any{cluster}, []any{&typ, &n}, func() bool {
@@ -130,10 +131,10 @@ func (s *Store) CountDeadLetters(ctx context.Context, cluster string) (map[strin
 	})
 }
 
-// RemoveDeadLetter implements [store.Inbox].
+// RemoveDeadLetter implements [driver.Inbox].
 func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (found bool, err error) {
 	const letter = ` FROM inbox_dead_letters WHERE cluster = ?1 AND id = ?2`
-	err = s.session(ctx, "remove a dead letter of", store.Ring{Cluster: cluster}, false, func(q *session) {
+	err = s.session(ctx, "remove a dead letter of", driver.TypeID{Cluster: cluster}, false, func(q *session) {
 		if retry {
 			q.exec(`INSERT INTO inbox_messages (cluster, type, entity, recipient, key, metadata, data, due, sent)
 				SELECT cluster, type, entity, recipient, key, metadata, data, 0, ?3`+letter, cluster, id, now)
@@ -143,8 +144,8 @@ func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, 
 	return found, err
 }
 
-// EraseDeadLetters implements [store.Inbox].
-func (s *Store) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
+// EraseDeadLetters implements [driver.Inbox].
+func (s *Store) EraseDeadLetters(ctx context.Context, r driver.TypeID, entity string) error {
 	return s.session(ctx, "erase dead letters of", r, false, func(q *session) {
 		q.exec(`DELETE FROM inbox_dead_letters INDEXED BY inbox_dead_letters_entity`+ofEntity, r.Cluster, r.Type, store.EntityKey(entity))
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // limit is how long the names of leases in the table get, in bytes.
@@ -27,18 +28,18 @@ ON CONFLICT (name) DO UPDATE
 RETURNING token, until - clock()`
 
 // Acquire implements [store.Leases].
-func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
-	var h store.Holding
+	var h store.LeaseState
 	err := s.transact(ctx, false, func(q *session) {
 		if strings.HasPrefix(name, lease.JoinPrefix) {
 			const forget = `DELETE FROM leases WHERE name GLOB ?1 AND (boot <> boot() OR until < clock() - ?2)`
 			q.exec(forget, lease.JoinPrefix+"*", lease.KeepJoins.Microseconds())
 		}
 		var micros int64
-		granted := q.optionalRow(acquire, []any{store.Key(name, limit), owner, ttl.Microseconds()}, &h.Token, &micros)
+		granted := q.optionalRow(acquire, []any{driver.Key(name, limit), owner, ttl.Microseconds()}, &h.Token, &micros)
 		h.Owner, h.Left = owner, time.Duration(micros)*time.Microsecond
 		if !granted && q.err == nil {
 			h, q.err = look(ctx, q.tx, name)
@@ -46,7 +47,7 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 	})
 	switch {
 	case err != nil:
-		return store.Holding{}, unknown("acquire", name, err)
+		return store.LeaseState{}, unknown("acquire", name, err)
 	case h.Owner != owner:
 		return h, &store.HeldError{Name: name, By: h.Owner, For: h.Left}
 	default:
@@ -60,37 +61,37 @@ WHERE name = ?1 AND owner = ?2 AND token = ?3 AND ` + left + ` > 0
 RETURNING token, until - clock()`
 
 // Renew implements [store.Leases].
-func (s *Store) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	if err := store.CheckLease(name, owner, ttl); err != nil {
-		return store.Holding{}, err
+func (s *Store) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
+	if err := driver.CheckLease(name, owner, ttl); err != nil {
+		return store.LeaseState{}, err
 	}
 	if err := s.inPlace(); err != nil {
-		return store.Holding{}, unknown("renew", name, err)
+		return store.LeaseState{}, unknown("renew", name, err)
 	}
 	var micros int64
-	err := s.db.QueryRowContext(ctx, renew, store.Key(name, limit), owner, int64(token), ttl.Microseconds()).Scan(&token, &micros)
+	err := s.db.QueryRowContext(ctx, renew, driver.Key(name, limit), owner, int64(token), ttl.Microseconds()).Scan(&token, &micros)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return store.Holding{}, fmt.Errorf("%w: renew %q: the store knows no such holder with token %d", store.ErrLeaseLost, name, token)
+		return store.LeaseState{}, fmt.Errorf("%w: renew %q: the store knows no such holder with token %d", store.ErrLeaseLost, name, token)
 	case err != nil:
-		return store.Holding{}, unknown("renew", name, err)
+		return store.LeaseState{}, unknown("renew", name, err)
 	default:
-		return store.Holding{Owner: owner, Token: token, Left: time.Duration(micros) * time.Microsecond}, nil
+		return store.LeaseState{Owner: owner, Token: token, Left: time.Duration(micros) * time.Microsecond}, nil
 	}
 }
 
 // Release implements [store.Leases].
 func (s *Store) Release(ctx context.Context, name, owner string, token store.Token) error {
-	if err := store.CheckLease(name, owner, store.MaxTTL); err != nil {
+	if err := driver.CheckLease(name, owner, driver.MaxTTL); err != nil {
 		return err
 	}
 	const release = `UPDATE leases SET owner = '' WHERE name = ?1 AND owner = ?2 AND token = ?3`
-	_, err := s.db.ExecContext(ctx, release, store.Key(name, limit), owner, int64(token))
+	_, err := s.db.ExecContext(ctx, release, driver.Key(name, limit), owner, int64(token))
 	return unknown("release", name, err)
 }
 
 // Holder implements [store.Leases].
-func (s *Store) Holder(ctx context.Context, name string) (store.Holding, error) {
+func (s *Store) Holder(ctx context.Context, name string) (store.LeaseState, error) {
 	h, err := look(ctx, s.db, name)
 	return h, unknown("look at", name, err)
 }
@@ -131,19 +132,19 @@ func allRows[T any](ctx context.Context, q querier, query string, args []any, ro
 	return all, nil
 }
 
-func look(ctx context.Context, q querier, name string) (store.Holding, error) {
+func look(ctx context.Context, q querier, name string) (store.LeaseState, error) {
 	const look = `SELECT owner, token, ` + left + ` FROM leases WHERE name = ?1`
 	var owner string
 	var token, micros int64
-	err := q.QueryRowContext(ctx, look, store.Key(name, limit)).Scan(&owner, &token, &micros)
+	err := q.QueryRowContext(ctx, look, driver.Key(name, limit)).Scan(&owner, &token, &micros)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return store.Holding{}, nil
+		return store.LeaseState{}, nil
 	case err != nil:
-		return store.Holding{}, err
+		return store.LeaseState{}, err
 	case owner == "" || micros <= 0:
-		return store.Holding{Token: store.Token(token)}, nil
+		return store.LeaseState{Token: store.Token(token)}, nil
 	default:
-		return store.Holding{Owner: owner, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond}, nil
+		return store.LeaseState{Owner: owner, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond}, nil
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -14,13 +14,13 @@ const (
 	deletedS   = `s.seq = s.origin AND NOT EXISTS (SELECT 1 FROM journal_events` + ofEntityS + ` AND seq > s.seq)`
 )
 
-// Entities implements [store.Journal].
-func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
-	if err := store.CheckEntities(r, after, limit); err != nil {
+// Entities implements [driver.Journal].
+func (s *Store) Entities(ctx context.Context, r driver.TypeID, after string, limit int) (page []driver.Listed, err error) {
+	if err := driver.CheckEntities(r, after, limit); err != nil {
 		return nil, err
 	}
 	err = s.session(ctx, "list entities of", r, true, func(q *session) {
-		var e store.Listed
+		var e driver.Listed
 		page = collect(q, `SELECT entity, max(deleted) FROM (
 			SELECT * FROM (SELECT entity, CASE WHEN `+deletedS+` THEN 1 ELSE 0 END AS deleted`+snapshotsS+`)
 			UNION ALL
@@ -30,9 +30,9 @@ func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit 
 	return page, err
 }
 
-// Purge implements [store.Journal].
-func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
-	if err := store.CheckEntities(r, after, limit); err != nil {
+// Purge implements [driver.Journal].
+func (s *Store) Purge(ctx context.Context, r driver.TypeID, after string, limit int, now time.Time) (next string, purged int, err error) {
+	if err := driver.CheckEntities(r, after, limit); err != nil {
 		return "", 0, err
 	}
 	var gone []string
@@ -44,7 +44,7 @@ func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int
 			AND NOT EXISTS (SELECT 1 FROM journal_results`+ofEntityS+` AND key <> ?6)
 			AND (SELECT 1 FROM journal_events`+ofEntityS+` LIMIT 1 OFFSET ?7) IS NULL THEN s.seq ELSE 0 END
 			FROM journal_snapshots s INDEXED BY journal_snapshots_deleted WHERE seq = origin AND data < x'ff' AND`+pageOfType,
-			[]any{r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents}, []any{&key, &seq}, func() bool {
+			[]any{r.Cluster, r.Type, after, limit, driver.PurgeTime(now), driver.IDResult, driver.MaxPurgedEvents}, []any{&key, &seq}, func() bool {
 				if examined++; seq > 0 {
 					gone, floor = append(gone, key), max(floor, seq)
 				}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -33,13 +33,13 @@ func (w *lockWatch) note(began time.Time, err error) {
 	}
 }
 
-// Problems implements [store.Diagnoser]. It reports a write lock that another connection does not release.
-func (s *Store) Problems() []store.Problem {
+// Problems implements [driver.Diagnoser]. It reports a write lock that another connection does not release.
+func (s *Store) Problems() []driver.Problem {
 	f := s.lock.failing.Load()
 	if f == nil || f.last.Sub(f.first) < lockedAfter || time.Since(f.last) > lockedFor {
 		return nil
 	}
-	return []store.Problem{{
+	return []driver.Problem{{
 		Outage: true, Since: f.first, Why: "the SQLite file " + s.path + " is locked by another connection",
 		Act: "end the transaction that holds the write lock; look for an open sqlite3 shell, a backup or a suspended process",
 	}}

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // at runs f in a transaction on a ring, of which the seats that have run out are
 // gone: there is one moment, and after it a seat that is there lasts. If ctx ends first, f may
 // still be running when at returns.
-func (s *Store) at(ctx context.Context, what string, r store.Ring, shards int, f func(q *session, ring int64)) error {
+func (s *Store) at(ctx context.Context, what string, r driver.TypeID, shards int, f func(q *session, ring int64)) error {
 	const (
 		enter = `INSERT INTO rings (cluster, type, term, token) VALUES (?1, ?2, 0, 0) ON CONFLICT DO NOTHING`
 		look  = `SELECT id FROM rings WHERE cluster = ?1 AND type = ?2`
@@ -33,9 +34,9 @@ func (s *Store) at(ctx context.Context, what string, r store.Ring, shards int, f
 	return unknownUnlessRefused(what, r.String(), err)
 }
 
-// Sit implements [store.Locks].
-func (s *Store) Sit(ctx context.Context, r store.Ring, seat store.Seat, ttl time.Duration) (store.Token, error) {
-	if err := store.CheckSeat(r, seat, ttl); err != nil {
+// AcquireRingLease implements [driver.Locks].
+func (s *Store) AcquireRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, ttl time.Duration) (store.Token, error) {
+	if err := driver.CheckRingLease(r, seat, ttl); err != nil {
 		return 0, err
 	}
 	const (
@@ -49,10 +50,10 @@ RETURNING token`
 INSERT INTO seats (ring, runner, note, token, boot, until)
 VALUES (?1, ?2, coalesce(?3, x''), ?5, boot(), clock() + ?4)`
 	)
-	seat.Note = slices.Clone(seat.Note)
+	seat.Metadata = slices.Clone(seat.Metadata)
 	var token int64
 	err := s.at(ctx, "sit down in", r, 0, func(q *session, ring int64) {
-		row := []any{ring, seat.Runner, seat.Note, ttl.Microseconds()}
+		row := []any{ring, seat.Runner, seat.Metadata, ttl.Microseconds()}
 		renewed := q.optionalRow(known, row, &token)
 		if !renewed {
 			q.row(next, []any{ring}, &token)
@@ -65,26 +66,26 @@ VALUES (?1, ?2, coalesce(?3, x''), ?5, boot(), clock() + ?4)`
 	return store.Token(token), nil
 }
 
-// Keep implements [store.Locks].
-func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token store.Token, ttl time.Duration) error {
-	if err := store.CheckSeat(r, seat, ttl); err != nil {
+// RenewRingLease implements [driver.Locks].
+func (s *Store) RenewRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, token store.Token, ttl time.Duration) error {
+	if err := driver.CheckRingLease(r, seat, ttl); err != nil {
 		return err
 	}
 	const keep = `
 UPDATE seats SET note = coalesce(?4, x''), until = clock() + ?5
 WHERE ring = ?1 AND runner = ?2 AND token = ?3`
-	seat.Note = slices.Clone(seat.Note)
+	seat.Metadata = slices.Clone(seat.Metadata)
 	return s.at(ctx, "renew a ring lease in", r, 0, func(q *session, ring int64) {
-		renewed := q.exec(keep, ring, seat.Runner, int64(token), seat.Note, ttl.Microseconds())
+		renewed := q.exec(keep, ring, seat.Runner, int64(token), seat.Metadata, ttl.Microseconds())
 		if renewed == 0 {
-			q.fail(store.NoSeat(r, seat.Runner, token))
+			q.fail(driver.NoRingLease(r, seat.Runner, token))
 		}
 	})
 }
 
-// Rise implements [store.Locks].
-func (s *Store) Rise(ctx context.Context, r store.Ring, runner string, token store.Token) error {
-	if err := store.CheckRise(r, runner); err != nil {
+// ReleaseRingLease implements [driver.Locks].
+func (s *Store) ReleaseRingLease(ctx context.Context, r driver.TypeID, runner string, token store.Token) error {
+	if err := driver.CheckReleaseRingLease(r, runner); err != nil {
 		return err
 	}
 	const rise = `DELETE FROM seats WHERE ring = ?1 AND runner = ?2 AND token = ?3`
@@ -93,7 +94,7 @@ func (s *Store) Rise(ctx context.Context, r store.Ring, runner string, token sto
 	})
 }
 
-// take locks by the rules of [store.Latch].
+// take locks by the rules of [driver.LockRecord].
 const take = `
 INSERT INTO locks (ring, shard, token, term, n)
 SELECT r.id, ask.value, ?2,
@@ -107,9 +108,9 @@ WHERE r.id = ?1
 	AND (holder.token IS NULL OR holder.token = ?2 AND (f.term, f.n) > (l.term, l.n))
 ON CONFLICT (ring, shard) DO UPDATE SET token = excluded.token, term = excluded.term, n = excluded.n`
 
-// Take implements [store.Locks].
-func (s *Store) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
-	if err := store.CheckTake(r, runner, shards); err != nil {
+// LockShards implements [driver.Locks].
+func (s *Store) LockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, shards []string) ([]driver.Lock, error) {
+	if err := driver.CheckLockShards(r, runner, shards); err != nil {
 		return nil, err
 	}
 	const sits = `SELECT EXISTS (SELECT 1 FROM seats WHERE ring = ?1 AND runner = ?2 AND token = ?3)`
@@ -117,15 +118,15 @@ func (s *Store) Take(ctx context.Context, r store.Ring, runner string, token sto
 	if err != nil {
 		return nil, fmt.Errorf("%w: shards %q: %w", store.ErrBadArgument, shards, err)
 	}
-	var locks []store.Lock
+	var locks []driver.Lock
 	err = s.at(ctx, "take shards of", r, len(shards), func(q *session, ring int64) {
 		var there bool
 		q.row(sits, []any{ring, runner, int64(token)}, &there)
 		if !there {
-			q.fail(store.NoSeat(r, runner, token))
+			q.fail(driver.NoRingLease(r, runner, token))
 		}
 		q.exec(take, ring, int64(token), string(ask))
-		l := store.Lock{Runner: runner, Token: token}
+		l := driver.Lock{Runner: runner, Token: token}
 		locks = collect(q, held, []any{ring, int64(token), string(ask)}, &l, &l.Shard, &l.Epoch.Term, &l.Epoch.N)
 	})
 	if err != nil {
@@ -140,9 +141,9 @@ SELECT shard, term, n FROM locks
 WHERE ring = ?1 AND token = ?2 AND shard IN (SELECT value FROM json_each(?3))
 ORDER BY shard`
 
-// Give implements [store.Locks].
-func (s *Store) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
-	if err := store.CheckGive(r, runner, locks); err != nil {
+// UnlockShards implements [driver.Locks].
+func (s *Store) UnlockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, locks []driver.Lock) error {
+	if err := driver.CheckUnlockShards(r, runner, locks); err != nil {
 		return err
 	}
 	const give = `
@@ -163,18 +164,18 @@ WHERE ring = ?1 AND token = ?3
 	})
 }
 
-// Table implements [store.Locks].
-func (s *Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
-	if err := store.CheckRing(r); err != nil {
+// Table implements [driver.Locks].
+func (s *Store) Table(ctx context.Context, r driver.TypeID) ([]driver.LiveRingLease, []driver.Lock, error) {
+	if err := driver.CheckTypeID(r); err != nil {
 		return nil, nil, err
 	}
 	seats, locks, err := s.ringTables.Read(ctx, r)
 	return seats, locks, unknown("look at", r.String(), err)
 }
 
-// RaiseTerm implements [store.Locks].
-func (s *Store) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (uint64, error) {
-	if err := store.CheckTerm(r, atLeast); err != nil {
+// RaiseTerm implements [driver.Locks].
+func (s *Store) RaiseTerm(ctx context.Context, r driver.TypeID, atLeast uint64) (uint64, error) {
+	if err := driver.CheckTerm(r, atLeast); err != nil {
 		return 0, err
 	}
 	const raise = `

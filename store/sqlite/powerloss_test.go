@@ -19,6 +19,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // A faultyDisk passes I/O to real files, and tracks what a power loss could leave of them.
@@ -92,14 +93,14 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-var powerRing = store.Ring{Cluster: "c", Type: "t"}
+var powerRing = storedriver.TypeID{Cluster: "c", Type: "t"}
 
 // cutPower commits batches, and returns a copy of the files at each write with the sequence
 // number that had been acknowledged by then. Each batch first meets a full disk.
 func cutPower(t *testing.T, pragmas string) map[string]int64 {
 	s, err := Open(t.Context(), Config{Path: filepath.Join(t.TempDir(), "db")})
 	noError(t, err)
-	owner := store.Tenure{Shard: powerRing.Shard("1"), Epoch: store.Epoch{Term: 1}}
+	owner := storedriver.Ownership{Shard: powerRing.Shard("1"), Epoch: storedriver.Epoch{Term: 1}}
 	noError(t, errors.Join(s.Claim(t.Context(), owner), s.Close()))
 	images, acknowledged, random := map[string]int64{}, int64(0), rand.New(rand.NewPCG(1, 2))
 	disk := &faultyDisk{VFSFilename: vfs.Find("").(vfs.VFSFilename), files: map[string]*faultyFile{}}
@@ -116,9 +117,9 @@ func cutPower(t *testing.T, pragmas string) map[string]int64 {
 	noError(t, err)
 	defer s.Close()
 	for ; acknowledged < 3; acknowledged++ {
-		r := store.Record{Seq: acknowledged + 1, Name: "e", Data: bytes.Repeat([]byte{byte(acknowledged + 1)}, 5000)}
-		b := store.Batch{Writer: "w", Number: r.Seq, Writes: []store.Write{
-			{Tenure: owner, Entity: "a", After: acknowledged, Events: []store.Record{r}, Snapshot: &store.Snapshot{Record: r}},
+		r := storedriver.Record{Seq: acknowledged + 1, Name: "e", Data: bytes.Repeat([]byte{byte(acknowledged + 1)}, 5000)}
+		b := storedriver.Batch{Writer: "w", Number: r.Seq, Writes: []storedriver.Write{
+			{Ownership: owner, Entity: "a", After: acknowledged, Events: []storedriver.Record{r}, Snapshot: &storedriver.Snapshot{Record: r}},
 		}}
 		if disk.full = true; !errors.Is(s.Commit(t.Context(), b), store.ErrUnknown) {
 			t.Fatal("a commit to a full disk did not fail")
@@ -135,7 +136,7 @@ func checkImages(ctx context.Context, images map[string]int64) error {
 		if err != nil {
 			return err
 		}
-		h, err := s.Load(ctx, powerRing, []store.Query{{Entity: "a", Limit: 9}, {Entity: "a", Limit: 9, Snapshot: true}})
+		h, err := s.Load(ctx, powerRing, []storedriver.Query{{Entity: "a", Limit: 9}, {Entity: "a", Limit: 9, Snapshot: true}})
 		if err := errors.Join(err, s.Close()); err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The tests here run the test binary once more as another process, with what to
@@ -125,7 +126,7 @@ func write(s *Store) error {
 
 // dads is the ring of these tests, and shards are those that are divided.
 var (
-	dads   = store.Ring{Cluster: "c", Type: "Dad"}
+	dads   = driver.TypeID{Cluster: "c", Type: "Dad"}
 	shards = []string{"0", "1", "2", "3", "4", "5", "6", "7"}
 )
 
@@ -133,13 +134,13 @@ var (
 // gives the lock back: read, then written, so that two at once would lose one. What
 // it has in the end it keeps, as one does that crashes.
 func divide(s *Store, file string) error {
-	ctx, seat := context.Background(), store.Seat{Runner: strconv.Itoa(os.Getpid())}
-	token, err := s.Sit(ctx, dads, seat, time.Minute)
+	ctx, seat := context.Background(), driver.RingLease{Runner: strconv.Itoa(os.Getpid())}
+	token, err := s.AcquireRingLease(ctx, dads, seat, time.Minute)
 	if err != nil {
 		return err
 	}
 	for n := range rounds {
-		locks, err := s.Take(ctx, dads, seat.Runner, token, shards)
+		locks, err := s.LockShards(ctx, dads, seat.Runner, token, shards)
 		if err != nil {
 			return err
 		}
@@ -153,12 +154,12 @@ func divide(s *Store, file string) error {
 			}
 		}
 		if n < rounds-1 {
-			if err := s.Give(ctx, dads, seat.Runner, token, locks); err != nil {
+			if err := s.UnlockShards(ctx, dads, seat.Runner, token, locks); err != nil {
 				return err
 			}
 		}
 	}
-	return s.Keep(ctx, dads, seat, token, ttl)
+	return s.RenewRingLease(ctx, dads, seat, token, ttl)
 }
 
 // process starts the test binary once more.
@@ -352,14 +353,14 @@ func TestProcessesDivideShards(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	heir := store.Seat{Runner: "heir"}
-	token, err := s.Sit(t.Context(), dads, heir, time.Minute)
+	heir := driver.RingLease{Runner: "heir"}
+	token, err := s.AcquireRingLease(t.Context(), dads, heir, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var locks []store.Lock
+	var locks []driver.Lock
 	for len(locks) < len(shards) {
-		if locks, err = s.Take(t.Context(), dads, heir.Runner, token, shards); err != nil {
+		if locks, err = s.LockShards(t.Context(), dads, heir.Runner, token, shards); err != nil {
 			t.Fatal(err)
 		}
 		seats, _, err := s.Table(t.Context(), dads)

@@ -4,23 +4,23 @@ import (
 	"context"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // updateProjection runs a transaction that returns how many projections it matched.
-func (s *Store) updateProjection(ctx context.Context, id store.ProjectionID, update func(*session) int64) error {
+func (s *Store) updateProjection(ctx context.Context, id driver.ProjectionID, update func(*session) int64) error {
 	if err := id.Check(); err != nil {
 		return err
 	}
-	return s.session(ctx, "update projection", store.Ring{Cluster: id.Cluster, Type: id.Name}, false, func(q *session) {
+	return s.session(ctx, "update projection", driver.TypeID{Cluster: id.Cluster, Type: id.Name}, false, func(q *session) {
 		if update(q) == 0 && q.err == nil {
 			q.err = id.Conflict()
 		}
 	})
 }
 
-// RegisterProjection implements [store.Projections].
-func (s *Store) RegisterProjection(ctx context.Context, p store.Projection) error {
+// RegisterProjection implements [driver.Projections].
+func (s *Store) RegisterProjection(ctx context.Context, p driver.Projection) error {
 	return s.updateProjection(ctx, p.ProjectionID, func(q *session) int64 {
 		return q.exec(`INSERT INTO projections (cluster, name, type, workers) VALUES (?1, ?2, ?3, ?4)
 			ON CONFLICT DO UPDATE SET mode = replace(mode, 'retired', 'running') WHERE type = ?3 AND workers = ?4`,
@@ -28,23 +28,23 @@ func (s *Store) RegisterProjection(ctx context.Context, p store.Projection) erro
 	})
 }
 
-// SetProjectionMode implements [store.Projections].
-func (s *Store) SetProjectionMode(ctx context.Context, id store.ProjectionID, mode store.ProjectionMode) error {
+// SetProjectionMode implements [driver.Projections].
+func (s *Store) SetProjectionMode(ctx context.Context, id driver.ProjectionID, mode driver.ProjectionMode) error {
 	return s.updateProjection(ctx, id, func(q *session) int64 {
 		return q.exec(`UPDATE projections SET mode = ? WHERE cluster = ? AND name = ?`, string(mode), id.Cluster, id.Name)
 	})
 }
 
-// RewindProjection implements [store.Projections].
-func (s *Store) RewindProjection(ctx context.Context, id store.ProjectionID) error {
+// RewindProjection implements [driver.Projections].
+func (s *Store) RewindProjection(ctx context.Context, id driver.ProjectionID) error {
 	return s.updateProjection(ctx, id, func(q *session) int64 {
 		q.exec(`DELETE FROM projection_offsets WHERE projection = (SELECT id FROM projections WHERE cluster = ? AND name = ?)`, id.Cluster, id.Name)
 		return q.exec(`UPDATE projections SET generation = generation + 1, resetting = 1 WHERE cluster = ? AND name = ?`, id.Cluster, id.Name)
 	})
 }
 
-// SaveOffsets implements [store.Projections].
-func (s *Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
+// SaveOffsets implements [driver.Projections].
+func (s *Store) SaveOffsets(ctx context.Context, c driver.Checkpoint) error {
 	return s.updateProjection(ctx, c.ProjectionID, func(q *session) int64 {
 		for _, o := range c.Offsets {
 			if hasLostEvent(q, c, o) {
@@ -60,8 +60,8 @@ func (s *Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
 	})
 }
 
-// hasLostEvent reports whether an offset contradicts [store.Checkpoint.Times].
-func hasLostEvent(q *session, c store.Checkpoint, o store.Offset) bool {
+// hasLostEvent reports whether an offset contradicts [driver.Checkpoint.Times].
+func hasLostEvent(q *session, c driver.Checkpoint, o driver.Offset) bool {
 	const there = ` WHERE shard = s.id AND position = ?4`
 	handled := int64(c.Times[o.Shard])
 	if handled == 0 {
@@ -78,10 +78,10 @@ const projectionOffsets = ` FROM projections p
 	LEFT JOIN shards s ON s.cluster = p.cluster AND s.type = p.type AND s.position > 0
 	LEFT JOIN projection_offsets o ON o.projection = p.id AND o.shard = s.id WHERE p.cluster = ?1`
 
-// Offsets implements [store.Projections].
-func (s *Store) Offsets(ctx context.Context, id store.ProjectionID) (all []store.Offset, err error) {
-	err = s.session(ctx, "read offsets of", store.Ring{Cluster: id.Cluster, Type: id.Name}, true, func(q *session) {
-		var o store.Offset
+// Offsets implements [driver.Projections].
+func (s *Store) Offsets(ctx context.Context, id driver.ProjectionID) (all []driver.Offset, err error) {
+	err = s.session(ctx, "read offsets of", driver.TypeID{Cluster: id.Cluster, Type: id.Name}, true, func(q *session) {
+		var o driver.Offset
 		all = collect(q, `SELECT s.shard, coalesce(o.position, 0), s.position, coalesce(o.failure, '')`+projectionOffsets+` AND p.name = ?2 AND s.id NOT NULL`,
 			[]any{id.Cluster, id.Name}, &o, &o.Shard, &o.Position, &o.Head, &o.Failure)
 	})
@@ -94,10 +94,10 @@ func eventsAfter(columns, shard, position string) string {
 	return `SELECT ` + columns + ` FROM journal_events` + where + ` UNION ALL SELECT ` + columns + ` FROM journal_retained` + where + ` ORDER BY position`
 }
 
-// ListProjections implements [store.Projections].
-func (s *Store) ListProjections(ctx context.Context, cluster string) (all []store.ProjectionState, err error) {
-	err = s.session(ctx, "list projections of", store.Ring{Cluster: cluster}, true, func(q *session) {
-		var p store.ProjectionState
+// ListProjections implements [driver.Projections].
+func (s *Store) ListProjections(ctx context.Context, cluster string) (all []driver.ProjectionState, err error) {
+	err = s.session(ctx, "list projections of", driver.TypeID{Cluster: cluster}, true, func(q *session) {
+		var p driver.ProjectionState
 		var lag int64
 		q.query(`SELECT p.name, p.type, workers, mode, generation, resetting,
 			coalesce(sum(s.position), 0), coalesce(sum(o.position), 0), coalesce(max(o.failure), ''),
@@ -113,13 +113,13 @@ func (s *Store) ListProjections(ctx context.Context, cluster string) (all []stor
 	return all, err
 }
 
-// ReadEvents implements [store.Projections].
-func (s *Store) ReadEvents(ctx context.Context, r store.Ring, after []store.Offset, limit int) ([][]store.ShardEvent, error) {
+// ReadEvents implements [driver.Projections].
+func (s *Store) ReadEvents(ctx context.Context, r driver.TypeID, after []driver.Offset, limit int) ([][]driver.ShardEvent, error) {
 	read := eventsAfter(recordColumns+`, entity, position, written`, `(SELECT id FROM shards WHERE cluster = ?1 AND type = ?2 AND shard = ?3)`, `?4`)
-	pages, size := make([][]store.ShardEvent, len(after)), 0
-	room := func() bool { return limit > 0 && size < store.PageBytes }
+	pages, size := make([][]driver.ShardEvent, len(after)), 0
+	room := func() bool { return limit > 0 && size < driver.PageBytes }
 	return pages, s.session(ctx, "read events of", r, true, func(q *session) {
-		var e store.ShardEvent
+		var e driver.ShardEvent
 		var written int64
 		for i := 0; i < len(after) && room(); i++ {
 			q.query(read, []any{r.Cluster, r.Type, after[i].Shard, after[i].Position}, recordFields(&e.Record, &e.Entity, &e.Position, &written), func() bool {
@@ -131,21 +131,21 @@ func (s *Store) ReadEvents(ctx context.Context, r store.Ring, after []store.Offs
 	})
 }
 
-// EventTimes implements [store.Witness].
-func (s *Store) EventTimes(ctx context.Context, r store.Ring, at []store.Offset) ([]store.EventTime, error) {
+// EventTimes implements [driver.Witness].
+func (s *Store) EventTimes(ctx context.Context, r driver.TypeID, at []driver.Offset) ([]driver.EventTime, error) {
 	const there = ` WHERE shard = s.id AND position = ?4`
-	times := make([]store.EventTime, len(at))
+	times := make([]driver.EventTime, len(at))
 	return times, s.session(ctx, "read event times of", r, true, func(q *session) {
 		for i, o := range at {
 			q.query(`SELECT coalesce((SELECT written FROM journal_events`+there+`), (SELECT written FROM journal_retained`+there+`), ?5)
 				FROM shards s WHERE cluster = ?1 AND type = ?2 AND shard = ?3 AND s.position >= ?4`,
-				[]any{r.Cluster, r.Type, o.Shard, o.Position, int64(store.EventDeleted)}, []any{&times[i]}, nil)
+				[]any{r.Cluster, r.Type, o.Shard, o.Position, int64(driver.EventDeleted)}, []any{&times[i]}, nil)
 		}
 	})
 }
 
-// ReleaseEvents implements [store.Projections].
-func (s *Store) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (n int, err error) {
+// ReleaseEvents implements [driver.Projections].
+func (s *Store) ReleaseEvents(ctx context.Context, r driver.TypeID, limit int) (n int, err error) {
 	err = s.session(ctx, "release events of", r, false, func(q *session) {
 		n = int(q.exec(`DELETE FROM journal_retained WHERE rowid IN (
 			SELECT e.rowid FROM shards s CROSS JOIN journal_retained e ON e.shard = s.id AND e.position <= coalesce((

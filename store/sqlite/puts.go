@@ -3,7 +3,7 @@ package sqlite
 import (
 	"context"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/puts"
 )
 
@@ -16,7 +16,7 @@ WHERE cluster = ?1 AND type = ?2 AND shard = ?3 AND term = ?4 AND n = ?5
 	AND ?7 = coalesce((SELECT revision FROM state WHERE shard = s.id AND key = ?6), deleted)
 ON CONFLICT (shard, key) DO UPDATE
 	SET revision = excluded.revision, term = excluded.term, n = excluded.n, value = excluded.value`
-	return s.session(ctx, "put", store.Ring{}, false, func(q *session) {
+	return s.session(ctx, "put", driver.TypeID{}, false, func(q *session) {
 		for _, p := range all {
 			shard, epoch := p.Tenure.Shard, p.Tenure.Epoch
 			p.Done = q.exec(put, shard.Cluster, shard.Type, shard.ID, int64(epoch.Term), int64(epoch.N), p.Key, int64(p.At), p.Value) > 0

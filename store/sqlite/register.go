@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/store"
+	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // Importing this package lets package app open sqlite:FILE.
@@ -66,7 +67,7 @@ func openSQL(text string) (*sql.DB, error) {
 }
 
 func clusterNames(ctx context.Context, db store.Store, limit int) (names []string, err error) {
-	err = db.(*Store).session(ctx, "list the clusters", store.Ring{}, true, func(q *session) {
+	err = db.(*Store).session(ctx, "list the clusters", storedriver.TypeID{}, true, func(q *session) {
 		var name string
 		names = collect(q, `SELECT name FROM clusters ORDER BY name LIMIT ?1`, []any{limit}, &name, &name)
 	})

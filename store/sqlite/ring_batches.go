@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/ringcalls"
 )
 
@@ -64,15 +65,15 @@ SELECT i, token, '', NULL, 0, shard, term, n FROM asked JOIN locks USING (ring)`
 	if err != nil {
 		return err
 	}
-	var seat store.Seat
+	var seat driver.RingLease
 	var shard sql.NullString
 	var i, token, micros, term, n int64
-	return eachRow(ctx, s.db, read, []any{string(asked)}, []any{&i, &token, &seat.Runner, &seat.Note, &micros, &shard, &term, &n}, func() error {
+	return eachRow(ctx, s.db, read, []any{string(asked)}, []any{&i, &token, &seat.Runner, &seat.Metadata, &micros, &shard, &term, &n}, func() error {
 		t := tables[i]
 		if shard.Valid {
-			t.Locks = append(t.Locks, store.Lock{Shard: shard.String, Token: store.Token(token), Epoch: epoch(term, n)})
+			t.Locks = append(t.Locks, driver.Lock{Shard: shard.String, Token: store.Token(token), Epoch: epoch(term, n)})
 		} else {
-			t.Leases = append(t.Leases, store.TakenSeat{Seat: seat, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond})
+			t.Leases = append(t.Leases, driver.LiveRingLease{RingLease: seat, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond})
 		}
 		return nil
 	})

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-// Found implements [store.Founding].
-func (s *Store) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
-	if err := store.CheckFounding(cluster, proposal, ttl); err != nil {
+// Bootstrap implements [driver.Bootstrapper].
+func (s *Store) Bootstrap(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
+	if err := driver.CheckBootstrap(cluster, proposal, ttl); err != nil {
 		return "", err
 	}
 	const found = `
@@ -34,9 +35,9 @@ ON CONFLICT (name) DO UPDATE
 	return id, nil
 }
 
-// Register implements [store.Runners].
-func (s *Store) Register(ctx context.Context, r store.Runner, ttl time.Duration) (store.Generation, error) {
-	if err := store.CheckRunner(r, ttl); err != nil {
+// Register implements [driver.Runners].
+func (s *Store) Register(ctx context.Context, r driver.Runner, ttl time.Duration) (driver.Generation, error) {
+	if err := driver.CheckRunner(r, ttl); err != nil {
 		return 0, err
 	}
 	const (
@@ -63,12 +64,12 @@ VALUES (?1, ?2, ?3, ?4, boot(), clock() + ?5)`
 	if err != nil {
 		return 0, outcome("register", r, err)
 	}
-	return store.Generation(g), nil
+	return driver.Generation(g), nil
 }
 
-// Refresh implements [store.Runners].
-func (s *Store) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
-	if err := store.CheckRunner(r, ttl); err != nil {
+// Refresh implements [driver.Runners].
+func (s *Store) Refresh(ctx context.Context, r driver.Runner, g driver.Generation, ttl time.Duration) error {
+	if err := driver.CheckRunner(r, ttl); err != nil {
 		return err
 	}
 	const refresh = `
@@ -84,25 +85,25 @@ WHERE cluster = ?1 AND address = ?2 AND generation = ?3`
 	return outcome("refresh", r, err)
 }
 
-// Remove implements [store.Runners].
-func (s *Store) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
+// Remove implements [driver.Runners].
+func (s *Store) Remove(ctx context.Context, r driver.Runner, g driver.Generation) error {
 	const remove = `DELETE FROM runners WHERE cluster = ?1 AND address = ?2 AND generation = ?3`
 	_, err := s.db.ExecContext(ctx, remove, r.Cluster, r.Address, int64(g))
 	return unknown("remove", r.Address, err)
 }
 
-// Live implements [store.Runners].
-func (s *Store) Live(ctx context.Context, cluster string) ([]store.LiveRunner, error) {
+// Live implements [driver.Runners].
+func (s *Store) Live(ctx context.Context, cluster string) ([]driver.LiveRunner, error) {
 	const live = `
 SELECT c.name, c.id, r.address, r.incarnation, r.generation, r.until - clock() AS micros
 FROM runners r JOIN clusters c ON c.name = r.cluster
 WHERE c.name = ?1 AND r.boot = boot() AND micros > 0
 ORDER BY r.address`
-	var all []store.LiveRunner
-	var r store.LiveRunner
+	var all []driver.LiveRunner
+	var r driver.LiveRunner
 	var g, micros int64
 	err := eachRow(ctx, s.db, live, []any{cluster}, []any{&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation, &g, &micros}, func() error {
-		r.Generation, r.Left = store.Generation(g), time.Duration(micros)*time.Microsecond
+		r.Generation, r.Left = driver.Generation(g), time.Duration(micros)*time.Microsecond
 		all = append(all, r)
 		return nil
 	})
@@ -112,20 +113,20 @@ ORDER BY r.address`
 	return all, nil
 }
 
-// Lapsed implements [store.Runners].
-func (s *Store) Lapsed(ctx context.Context, cluster string) ([]store.Runner, error) {
+// Lapsed implements [driver.Runners].
+func (s *Store) Lapsed(ctx context.Context, cluster string) ([]driver.Runner, error) {
 	const lapsed = `
 SELECT c.name, c.id, r.address, r.incarnation
 FROM runners r JOIN clusters c ON c.name = r.cluster
 WHERE c.name = ?1 AND (r.boot <> boot() OR r.until <= clock())
 ORDER BY r.address`
-	var r store.Runner
+	var r driver.Runner
 	all, err := allRows(ctx, s.db, lapsed, []any{cluster}, &r, &r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation)
 	return all, unknown("list lapsed runners of", cluster, err)
 }
 
 // sameCluster refuses a runner whose cluster has another id now.
-func sameCluster(q *session, r store.Runner) {
+func sameCluster(q *session, r driver.Runner) {
 	var id string
 	founded := q.optionalRow(`SELECT id FROM clusters WHERE name = ?1`, []any{r.Cluster}, &id)
 	switch {
@@ -137,8 +138,8 @@ func sameCluster(q *session, r store.Runner) {
 }
 
 // outcome keeps a refusal, and takes all else for unknown.
-func outcome(what string, r store.Runner, err error) error {
-	if store.Refused(err) {
+func outcome(what string, r driver.Runner, err error) error {
+	if driver.Refused(err) {
 		return fmt.Errorf("%s %s: %w", what, r.Address, err)
 	}
 	return unknown(what, r.Address, err)

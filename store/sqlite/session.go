@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A session is a transaction that prepares each statement once and stops at its first error.
@@ -19,7 +19,7 @@ type session struct {
 }
 
 // session waits for its turn at the connection, and then runs f in a transaction.
-func (s *Store) session(ctx context.Context, what string, r store.Ring, readOnly bool, f func(*session)) error {
+func (s *Store) session(ctx context.Context, what string, r driver.TypeID, readOnly bool, f func(*session)) error {
 	leave, err := s.lineUp(ctx, what, r.Shard(""))
 	if err != nil {
 		return err

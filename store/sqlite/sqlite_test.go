@@ -15,6 +15,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -96,7 +97,7 @@ func TestOpenOfManyAtOnce(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			if _, err := s.Found(t.Context(), "many", "id", time.Minute); err != nil {
+			if _, err := s.Bootstrap(t.Context(), "many", "id", time.Minute); err != nil {
 				t.Error(err)
 			}
 			if err := s.Close(); err != nil {
@@ -151,10 +152,10 @@ func TestReboot(t *testing.T) {
 		}
 		return s
 	}
-	r := store.Runner{Cluster: "c", ClusterID: "first", Address: "a:1", Incarnation: 1}
+	r := driver.Runner{Cluster: "c", ClusterID: "first", Address: "a:1", Incarnation: 1}
 	s := boot("first", 100*time.Hour)
 	_, err1 := s.Acquire(t.Context(), "lease", "a", time.Hour)
-	_, err2 := s.Found(t.Context(), "c", "first", time.Hour)
+	_, err2 := s.Bootstrap(t.Context(), "c", "first", time.Hour)
 	g, err3 := s.Register(t.Context(), r, time.Hour)
 	if err := errors.Join(err1, err2, err3, s.Close()); err != nil {
 		t.Fatal(err)
@@ -162,7 +163,7 @@ func TestReboot(t *testing.T) {
 
 	s = boot("second", time.Minute)
 	defer s.Close()
-	if h, err := s.Holder(t.Context(), "lease"); err != nil || h != (store.Holding{Token: 1}) {
+	if h, err := s.Holder(t.Context(), "lease"); err != nil || h != (store.LeaseState{Token: 1}) {
 		t.Errorf("Holder after a reboot = %+v, %v; want nobody, after token 1", h, err)
 	}
 	if _, err := s.Renew(t.Context(), "lease", "a", 1, time.Hour); !errors.Is(err, store.ErrLeaseLost) {
@@ -174,7 +175,7 @@ func TestReboot(t *testing.T) {
 	if live, err := s.Live(t.Context(), "c"); err != nil || len(live) != 0 {
 		t.Errorf("Live after a reboot = %+v, %v; want none", live, err)
 	}
-	if id, err := s.Found(t.Context(), "c", "second", time.Hour); err != nil || id != "second" {
+	if id, err := s.Bootstrap(t.Context(), "c", "second", time.Hour); err != nil || id != "second" {
 		t.Errorf("Found after a reboot = %q, %v; want a new cluster", id, err)
 	}
 	r.ClusterID = "second"
@@ -210,7 +211,7 @@ func TestDWN06BusyFile(t *testing.T) {
 		if err := tx.Rollback(); err != nil {
 			t.Fatal(err)
 		}
-		if h, err := stores[1].Holder(t.Context(), "lease"); err != nil || h != (store.Holding{}) {
+		if h, err := stores[1].Holder(t.Context(), "lease"); err != nil || h != (store.LeaseState{}) {
 			t.Errorf("Holder = %+v, %v; want nobody ever", h, err)
 		}
 	})
@@ -284,8 +285,8 @@ func TestMachineClock(t *testing.T) {
 }
 
 // tenure is the n-th ownership of the shard of these tests.
-func tenure(n uint64) store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: store.Epoch{Term: 1, N: n}}
+func tenure(n uint64) driver.Ownership {
+	return driver.Ownership{Shard: driver.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: driver.Epoch{Term: 1, N: n}}
 }
 
 // downTo takes back the migrations above a version.

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/internal/puts"
 )
 
@@ -13,12 +14,12 @@ import (
 type fenced struct {
 	*session
 	shard int64 // its id
-	fence store.Fence
+	fence driver.Fence
 }
 
 // fenced runs f in a transaction in which the tenure's epoch is the shard's. The
 // file's lock, which the transaction has, keeps it so. What is no refusal is unknown.
-func (s *Store) fenced(ctx context.Context, what string, t store.Tenure, f func(fenced)) error {
+func (s *Store) fenced(ctx context.Context, what string, t driver.Ownership, f func(fenced)) error {
 	const (
 		enter = `INSERT INTO shards (cluster, type, shard, term, n, deleted) VALUES (?1, ?2, ?3, 0, 0, 0) ON CONFLICT DO NOTHING`
 		look  = `SELECT id, term, n, deleted FROM shards WHERE cluster = ?1 AND type = ?2 AND shard = ?3`
@@ -33,7 +34,7 @@ func (s *Store) fenced(ctx context.Context, what string, t store.Tenure, f func(
 		name := []any{t.Shard.Cluster, t.Shard.Type, t.Shard.ID}
 		q.exec(enter, name...)
 		var shard int64
-		var before store.Fence
+		var before driver.Fence
 		q.row(look, name, &shard, &before.Epoch.Term, &before.Epoch.N, &before.Deleted)
 		fence, err := before.Admit(t)
 		q.fail(err)
@@ -47,7 +48,7 @@ func (s *Store) fenced(ctx context.Context, what string, t store.Tenure, f func(
 
 // lineUp waits until no other call for an entity's state has the connection or is
 // next to have it.
-func (s *Store) lineUp(ctx context.Context, what string, shard store.Shard) (leave func(), err error) {
+func (s *Store) lineUp(ctx context.Context, what string, shard driver.Shard) (leave func(), err error) {
 	select {
 	case s.state <- struct{}{}:
 		return func() { <-s.state }, nil
@@ -57,24 +58,24 @@ func (s *Store) lineUp(ctx context.Context, what string, shard store.Shard) (lea
 }
 
 // entry reads what is under a key.
-func (w fenced) entry(key string) store.Entry {
+func (w fenced) entry(key string) driver.Entry {
 	const look = `SELECT key, revision, term, n, value FROM state WHERE shard = ?1 AND key = ?2`
 	e := w.fence.Absent(key)
 	w.optionalRow(look, []any{w.shard, key}, entryFields(&e)...)
 	return e
 }
 
-// Claim implements [store.State].
-func (s *Store) Claim(ctx context.Context, t store.Tenure) error {
-	if err := store.CheckClaim(t); err != nil {
+// Claim implements [driver.State].
+func (s *Store) Claim(ctx context.Context, t driver.Ownership) error {
+	if err := driver.CheckClaim(t); err != nil {
 		return err
 	}
 	return s.fenced(ctx, "claim", t, func(fenced) {})
 }
 
-// Put implements [store.State].
-func (s *Store) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
-	if err := store.CheckWrite(t, key, value); err != nil {
+// Put implements [driver.State].
+func (s *Store) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
+	if err := driver.CheckWrite(t, key, value); err != nil {
 		return 0, err
 	}
 	return s.puts.Do(ctx, puts.Put{Tenure: t, Key: key, At: at, Value: value}, func() (store.Revision, error) {
@@ -82,12 +83,12 @@ func (s *Store) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 	})
 }
 
-func (s *Store) putOne(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+func (s *Store) putOne(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
 	const put = `
 INSERT INTO state (shard, key, revision, term, n, value) VALUES (?1, ?2, ?3, ?4, ?5, coalesce(?6, x''))
 ON CONFLICT (shard, key) DO UPDATE
 	SET revision = excluded.revision, term = excluded.term, n = excluded.n, value = excluded.value`
-	var e store.Entry
+	var e driver.Entry
 	err := s.fenced(ctx, "put to", t, func(w fenced) {
 		var err error
 		e, err = w.fence.Put(t, w.entry(key), at, value)
@@ -100,16 +101,16 @@ ON CONFLICT (shard, key) DO UPDATE
 	return e.Revision, nil
 }
 
-// Delete implements [store.State].
-func (s *Store) Delete(ctx context.Context, t store.Tenure, key string, at store.Revision) (store.Revision, error) {
-	if err := store.CheckWrite(t, key, nil); err != nil {
+// Delete implements [driver.State].
+func (s *Store) Delete(ctx context.Context, t driver.Ownership, key string, at store.Revision) (store.Revision, error) {
+	if err := driver.CheckWrite(t, key, nil); err != nil {
 		return 0, err
 	}
 	const (
 		remove = `DELETE FROM state WHERE shard = ?1 AND key = ?2`
 		rise   = `UPDATE shards SET deleted = ?2 WHERE id = ?1`
 	)
-	var fence store.Fence
+	var fence driver.Fence
 	err := s.fenced(ctx, "delete from", t, func(w fenced) {
 		var err error
 		fence, err = w.fence.Delete(t, w.entry(key), at)
@@ -125,31 +126,31 @@ func (s *Store) Delete(ctx context.Context, t store.Tenure, key string, at store
 	return fence.Deleted, nil
 }
 
-// Get implements [store.State].
-func (s *Store) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
-	if err := store.CheckRead(shard, key); err != nil {
-		return store.Entry{}, err
+// Get implements [driver.State].
+func (s *Store) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
+	if err := driver.CheckRead(shard, key); err != nil {
+		return driver.Entry{}, err
 	}
 	const get = `
 SELECT coalesce(v.revision, s.deleted), coalesce(v.term, 0), coalesce(v.n, 0), v.value
 FROM shards s LEFT JOIN state v ON v.shard = s.id AND v.key = ?4
 WHERE s.cluster = ?1 AND s.type = ?2 AND s.shard = ?3`
-	e := store.Entry{Key: key}
+	e := driver.Entry{Key: key}
 	leave, err := s.lineUp(ctx, "get from", shard)
 	if err != nil {
-		return store.Entry{}, err
+		return driver.Entry{}, err
 	}
 	defer leave()
 	err = s.db.QueryRowContext(ctx, get, shard.Cluster, shard.Type, shard.ID, key).Scan(&e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return store.Entry{}, unknown("get from", shard.String(), err)
+		return driver.Entry{}, unknown("get from", shard.String(), err)
 	}
 	return e, nil
 }
 
-// List implements [store.State].
-func (s *Store) List(ctx context.Context, shard store.Shard, after string, limit int) ([]store.Entry, error) {
-	if err := store.CheckList(shard, after, limit); err != nil {
+// List implements [driver.State].
+func (s *Store) List(ctx context.Context, shard driver.Shard, after string, limit int) ([]driver.Entry, error) {
+	if err := driver.CheckList(shard, after, limit); err != nil {
 		return nil, err
 	}
 	const list = `
@@ -167,9 +168,9 @@ ORDER BY v.key LIMIT ?5`
 		return nil, unknown("list", shard.String(), err)
 	}
 	defer rows.Close()
-	var page []store.Entry
-	for size := 0; size < store.PageBytes && rows.Next(); {
-		var e store.Entry
+	var page []driver.Entry
+	for size := 0; size < driver.PageBytes && rows.Next(); {
+		var e driver.Entry
 		if err := rows.Scan(entryFields(&e)...); err != nil {
 			return nil, unknown("list", shard.String(), err)
 		}
@@ -183,15 +184,15 @@ ORDER BY v.key LIMIT ?5`
 }
 
 // entryFields returns the destinations for the columns key, revision, term, n and value.
-func entryFields(e *store.Entry) []any {
+func entryFields(e *driver.Entry) []any {
 	return []any{&e.Key, &e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value}
 }
 
-func epoch(term, n int64) store.Epoch { return store.Epoch{Term: uint64(term), N: uint64(n)} }
+func epoch(term, n int64) driver.Epoch { return driver.Epoch{Term: uint64(term), N: uint64(n)} }
 
-// SampleKeys implements [store.State].
-func (s *Store) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
-	if err := store.CheckRing(r); err != nil {
+// SampleKeys implements [driver.State].
+func (s *Store) SampleKeys(ctx context.Context, r driver.TypeID, after string) ([]driver.ShardKey, error) {
+	if err := driver.CheckTypeID(r); err != nil {
 		return nil, err
 	}
 	const query = `
@@ -199,7 +200,7 @@ SELECT s.shard, v.key FROM shards s CROSS JOIN state v
 WHERE s.cluster = ?1 AND s.type = ?2 AND v.shard = s.id
 	AND v.key IN (SELECT key FROM state WHERE shard = s.id AND key > ?3 ORDER BY key LIMIT ?4)
 LIMIT ?5`
-	var k store.ShardKey
-	sample, err := allRows(ctx, s.db, query, []any{r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample}, &k, &k.Shard, &k.Key)
+	var k driver.ShardKey
+	sample, err := allRows(ctx, s.db, query, []any{r.Cluster, r.Type, after, driver.SamplePerShard, driver.MaxSample}, &k, &k.Shard, &k.Key)
 	return sample, unknown("sample keys of", r.String(), err)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Fault is what happens to the calls of a [Faulty] store.
@@ -23,7 +24,7 @@ const (
 )
 
 // Faulty is a [store.Store] that injects faults into calls to another. Of the optional interfaces, it
-// passes on [store.Isolator] and [store.Arbiter]. [Stale] affects only Holder, Live, Get, List and Table.
+// passes on [driver.Isolator] and [driver.Arbiter]. [Stale] affects only Holder, Live, Get, List and Table.
 type Faulty struct {
 	forwarder
 
@@ -35,10 +36,10 @@ type Faulty struct {
 
 type forwarder = faulty.Store
 
-// tables are the two answers of [store.Locks.Table].
+// tables are the two answers of [driver.Locks.Table].
 type tables struct {
-	seats []store.TakenSeat
-	locks []store.Lock
+	seats []driver.LiveRingLease
+	locks []driver.Lock
 }
 
 var _ store.Store = (*Faulty)(nil)
@@ -122,27 +123,27 @@ func read[T any](f *Faulty, key string, call func() (T, error)) (T, error) {
 }
 
 // Holder implements [store.Leases].
-func (f *Faulty) Holder(ctx context.Context, name string) (store.Holding, error) {
-	return read(f, name, func() (store.Holding, error) { return f.forwarder.Holder(ctx, name) })
+func (f *Faulty) Holder(ctx context.Context, name string) (store.LeaseState, error) {
+	return read(f, name, func() (store.LeaseState, error) { return f.forwarder.Holder(ctx, name) })
 }
 
-// Live implements [store.Runners].
-func (f *Faulty) Live(ctx context.Context, cluster string) ([]store.LiveRunner, error) {
-	return read(f, cluster, func() ([]store.LiveRunner, error) { return f.forwarder.Live(ctx, cluster) })
+// Live implements [driver.Runners].
+func (f *Faulty) Live(ctx context.Context, cluster string) ([]driver.LiveRunner, error) {
+	return read(f, cluster, func() ([]driver.LiveRunner, error) { return f.forwarder.Live(ctx, cluster) })
 }
 
-// Get implements [store.State].
-func (f *Faulty) Get(ctx context.Context, s store.Shard, key string) (store.Entry, error) {
-	return read(f, fmt.Sprintf("%q %q", s, key), func() (store.Entry, error) { return f.forwarder.Get(ctx, s, key) })
+// Get implements [driver.State].
+func (f *Faulty) Get(ctx context.Context, s driver.Shard, key string) (driver.Entry, error) {
+	return read(f, fmt.Sprintf("%q %q", s, key), func() (driver.Entry, error) { return f.forwarder.Get(ctx, s, key) })
 }
 
-// List implements [store.State].
-func (f *Faulty) List(ctx context.Context, s store.Shard, after string, limit int) ([]store.Entry, error) {
-	return read(f, fmt.Sprintf("%q %q", s, after), func() ([]store.Entry, error) { return f.forwarder.List(ctx, s, after, limit) })
+// List implements [driver.State].
+func (f *Faulty) List(ctx context.Context, s driver.Shard, after string, limit int) ([]driver.Entry, error) {
+	return read(f, fmt.Sprintf("%q %q", s, after), func() ([]driver.Entry, error) { return f.forwarder.List(ctx, s, after, limit) })
 }
 
-// Table implements [store.Locks].
-func (f *Faulty) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
+// Table implements [driver.Locks].
+func (f *Faulty) Table(ctx context.Context, r driver.TypeID) ([]driver.LiveRingLease, []driver.Lock, error) {
 	got, err := read(f, fmt.Sprintf("%q", r), func() (got tables, err error) {
 		got.seats, got.locks, err = f.forwarder.Table(ctx, r)
 		return got, err

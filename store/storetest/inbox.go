@@ -10,50 +10,51 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type inboxTest struct {
 	*journalTest
-	limit store.Backlog
+	limit driver.Backlog
 }
 
 func onInbox(f func(*inboxTest)) func(*testing.T, *world) {
 	return onJournal(func(_ *testing.T, j *journalTest) {
-		f(&inboxTest{j, store.Backlog{Messages: 1000, Bytes: 1 << 30}})
+		f(&inboxTest{j, driver.Backlog{Messages: 1000, Bytes: 1 << 30}})
 	})
 }
 
-func message(entity, data string, due int64) store.Message {
-	return store.Message{Position: store.Position{Due: due}, Type: "t", Entity: entity, Sent: 7, Data: []byte(data)}
+func message(entity, data string, due int64) driver.Message {
+	return driver.Message{Position: driver.Position{Due: due}, Type: "t", Entity: entity, Sent: 7, Data: []byte(data)}
 }
 
-func reminder(name string, due int64) store.Message {
+func reminder(name string, due int64) driver.Message {
 	m := message("a", name, due)
 	m.Reminder = name
 	return m
 }
 
-func (j *inboxTest) enqueue(messages ...store.Message) error {
+func (j *inboxTest) enqueue(messages ...driver.Message) error {
 	j.number++
-	return j.Enqueue(wait(j.t), store.MessageBatch{Ring: j.ring, Writer: "w", Number: j.number, Limit: j.limit, Messages: messages})
+	return j.Enqueue(wait(j.t), driver.MessageBatch{TypeID: j.ring, Writer: "w", Number: j.number, Limit: j.limit, Messages: messages})
 }
 
 // mail commits one event of entity "a" together with m.
-func (j *inboxTest) mail(after int64, m store.Mail) error {
+func (j *inboxTest) mail(after int64, m driver.Mail) error {
 	w := j.write("a", after, 1)
 	w.Mail = m
 	return j.commit(w)
 }
 
 // receive returns an entity's page at time 100.
-func (j *inboxTest) receive(entity string) store.MessagePage {
+func (j *inboxTest) receive(entity string) driver.MessagePage {
 	pages, err := j.Receive(wait(j.t), j.ring, []string{"nobody", entity}, 100)
 	j.equal(err, nil)
-	j.equal(pages[0], store.MessagePage{})
+	j.equal(pages[0], driver.MessagePage{})
 	return pages[1]
 }
 
-func (j *inboxTest) expect(entity, want string, next int64) []store.Message {
+func (j *inboxTest) expect(entity, want string, next int64) []driver.Message {
 	j.t.Helper()
 	page := j.receive(entity)
 	var got []string
@@ -69,17 +70,17 @@ func testEnqueue(j *inboxTest) {
 		j.number = 0
 		j.equal(j.enqueue(message("a", "later", 101), message("a", "due", 100), message("a", "1", 0), message("a", "2", 0)), nil)
 	}
-	var after store.Position
+	var after driver.Position
 	for _, m := range j.expect("a", "1 2 due", 101) {
 		page, err := j.Pending(wait(j.t), "c", after, 100, 1)
 		m.Data, after = nil, m.Position
-		j.equal([]any{page, err}, []any{[]store.Message{m}, nil})
+		j.equal([]any{page, err}, []any{[]driver.Message{m}, nil})
 	}
-	for cluster, from := range map[string]store.Position{"c": after, "other": {}} {
+	for cluster, from := range map[string]driver.Position{"c": after, "other": {}} {
 		page, err := j.Pending(wait(j.t), cluster, from, 100, 10)
 		j.equal([]any{len(page), err}, []any{0, nil})
 	}
-	for _, id := range []string{"\x00\xff", `'"\{},$1`, "NULL", strings.Repeat("é", store.MaxKey/2)} {
+	for _, id := range []string{"\x00\xff", `'"\{},$1`, "NULL", strings.Repeat("é", driver.MaxKey/2)} {
 		m := message(id, id, 0)
 		m.Key, m.ReplyTo, m.Metadata = id, `'"\`, "a=b"
 		j.equal(j.enqueue(m), nil)
@@ -91,28 +92,28 @@ func testEnqueue(j *inboxTest) {
 }
 
 func testBacklog(j *inboxTest) {
-	j.limit = store.Backlog{Messages: 2, Bytes: 5}
+	j.limit = driver.Backlog{Messages: 2, Bytes: 5}
 	j.equal(j.enqueue(message("a", "1", 0), message("b", "1234", 0)), nil)
 	err := j.enqueue(message("a", "2", 0), message("a", "3", 0), message("a", "delayed", 9), message("b", "56", 0), message("c", "1", 0))
-	refused, _ := errors.AsType[store.Refusals](err)
+	refused, _ := errors.AsType[driver.Refusals](err)
 	j.equal(len(refused) == 2 && errors.Is(refused[1], store.ErrBacklog) && errors.Is(refused[3], store.ErrBacklog), true)
 	j.expect("c", "", 0)
 }
 
 // testBacklogWhileReceiving keeps two inboxes near their limits, which a cached count must not blur.
 func testBacklogWhileReceiving(j *inboxTest) {
-	j.limit = store.Backlog{Messages: 60, Bytes: 150}
+	j.limit = driver.Backlog{Messages: 60, Bytes: 150}
 	random, stored, after := rand.New(rand.NewPCG(1, 1)), map[string][]string{}, int64(0)
 	for step := range 150 {
-		b := store.MessageBatch{Limit: j.limit}
+		b := driver.MessageBatch{Limit: j.limit}
 		for range 1 + random.IntN(8) {
 			b.Messages = append(b.Messages, message([]string{"a", "a", "b"}[random.IntN(3)], strings.Repeat("x", random.IntN(6)), 0))
 		}
-		want := b.Admit(func(entity string) store.Backlog {
-			return store.Backlog{Messages: len(stored[entity]), Bytes: len(strings.Join(stored[entity], ""))}
+		want := b.Admit(func(entity string) driver.Backlog {
+			return driver.Backlog{Messages: len(stored[entity]), Bytes: len(strings.Join(stored[entity], ""))}
 		})
 		refused := func(err error) []int {
-			r, _ := errors.AsType[store.Refusals](err)
+			r, _ := errors.AsType[driver.Refusals](err)
 			j.equal(err == nil, len(r) == 0)
 			return slices.Sorted(maps.Keys(r))
 		}
@@ -123,12 +124,12 @@ func testBacklogWhileReceiving(j *inboxTest) {
 		if step%4 != 3 {
 			continue
 		}
-		page, err := j.Pending(wait(j.t), "c", store.Position{}, 100, 1000)
+		page, err := j.Pending(wait(j.t), "c", driver.Position{}, 100, 1000)
 		j.equal([]any{len(page), err}, []any{len(stored["a"]) + len(stored["b"]), nil})
-		var mail store.Mail
+		var mail driver.Mail
 		all := j.expect("a", strings.Join(stored["a"], " "), 0)
 		for _, m := range all[:min(len(all), random.IntN(12))] {
-			mail.Acks, stored["a"] = append(mail.Acks, store.Ack{Position: m.Position}), stored["a"][1:]
+			mail.Acks, stored["a"] = append(mail.Acks, driver.Ack{Position: m.Position}), stored["a"][1:]
 		}
 		j.equal(j.mail(after, mail), nil)
 		after++
@@ -140,45 +141,45 @@ func testBacklogWhileReceiving(j *inboxTest) {
 }
 
 func testInboxPages(j *inboxTest) {
-	large := message("b", strings.Repeat("x", store.ReceiveBytes), 0)
-	messages := []store.Message{large, large, message("a", "due", 5)}
-	for range store.ReceiveMessages + 1 {
+	large := message("b", strings.Repeat("x", driver.ReceiveBytes), 0)
+	messages := []driver.Message{large, large, message("a", "due", 5)}
+	for range driver.ReceiveMessages + 1 {
 		messages = append(messages, message("a", "", 0))
 	}
 	j.equal(j.enqueue(messages...), nil)
-	j.expect("a", strings.Repeat(" ", store.ReceiveMessages)+"due", 1)
+	j.expect("a", strings.Repeat(" ", driver.ReceiveMessages)+"due", 1)
 	j.expect("b", string(large.Data), 1)
 }
 
 func testMail(j *inboxTest) {
 	j.equal(j.enqueue(message("a", "in", 0)), nil)
-	ack := store.Ack{Position: j.expect("a", "in", 0)[0].Position}
-	mail := store.Mail{Acks: []store.Ack{ack}, Outbox: []store.Message{message("b", "1", 0), message("b", "2", 0)}}
+	ack := driver.Ack{Position: j.expect("a", "in", 0)[0].Position}
+	mail := driver.Mail{Acks: []driver.Ack{ack}, Outbox: []driver.Message{message("b", "1", 0), message("b", "2", 0)}}
 	j.equal(errors.Is(j.mail(5, mail), store.ErrConflict), true)
-	j.equal(errors.Is(j.mail(0, store.Mail{Acks: []store.Ack{ack, ack}}), store.ErrNoMessage), true)
+	j.equal(errors.Is(j.mail(0, driver.Mail{Acks: []driver.Ack{ack, ack}}), store.ErrNoMessage), true)
 	j.expect("a", "in", 0)
 	j.equal(j.mail(0, mail), nil)
 	j.number--
 	j.equal(j.mail(0, mail), nil) // the same batch
-	j.equal(j.mail(1, mail), store.Refusals{0: store.ErrNoMessage})
+	j.equal(j.mail(1, mail), driver.Refusals{0: store.ErrNoMessage})
 	j.expect("a", "", 0)
 	j.expect("b", "1 2", 0)
-	j.equal(j.mail(1, store.Mail{}), nil) // the refused event was not stored
+	j.equal(j.mail(1, driver.Mail{}), nil) // the refused event was not stored
 }
 
 func testReminders(j *inboxTest) {
-	j.equal(j.mail(0, store.Mail{Outbox: []store.Message{reminder("x", 1), reminder("y", 2), reminder("z", 3), message("a", "delayed", 4)}}), nil)
-	again := []store.Ack{{Position: j.expect("a", "x y z delayed", 0)[0].Position, Next: 50}}
-	j.equal(j.mail(1, store.Mail{Acks: again, Cancels: []string{"y", "z"}, Outbox: []store.Message{reminder("y", 200)}}), nil)
+	j.equal(j.mail(0, driver.Mail{Outbox: []driver.Message{reminder("x", 1), reminder("y", 2), reminder("z", 3), message("a", "delayed", 4)}}), nil)
+	again := []driver.Ack{{Position: j.expect("a", "x y z delayed", 0)[0].Position, Next: 50}}
+	j.equal(j.mail(1, driver.Mail{Acks: again, Cancels: []string{"y", "z"}, Outbox: []driver.Message{reminder("y", 200)}}), nil)
 	j.expect("a", "delayed x", 200)
-	j.equal(errors.Is(j.mail(2, store.Mail{Acks: again}), store.ErrNoMessage), true)
-	j.equal(j.mail(2, store.Mail{Cancels: []string{store.AllReminders}}), nil)
+	j.equal(errors.Is(j.mail(2, driver.Mail{Acks: again}), store.ErrNoMessage), true)
+	j.equal(j.mail(2, driver.Mail{Cancels: []string{driver.AllReminders}}), nil)
 	j.expect("a", "delayed", 0)
 }
 
 func testDeadLetters(j *inboxTest) {
 	ctx := wait(j.t)
-	j.equal(j.mail(0, store.Mail{Outbox: []store.Message{message("a", "1", 0), message("a", "2", 0), reminder("r", 9)}}), nil)
+	j.equal(j.mail(0, driver.Mail{Outbox: []driver.Message{message("a", "1", 0), message("a", "2", 0), reminder("r", 9)}}), nil)
 	all := j.expect("a", "1 2 r", 0)
 	all[0].Attempts, all[0].Error = 3, "it's broken"
 	j.equal(j.RecordFailure(ctx, "c", all[0], false, 0), nil)
@@ -191,7 +192,7 @@ func testDeadLetters(j *inboxTest) {
 	counts, err := j.CountDeadLetters(ctx, "c")
 	j.equal([]any{counts, err}, []any{map[string]int{"t": 2}, nil})
 	var id int64
-	for i, want := range []store.Message{all[0], all[2]} {
+	for i, want := range []driver.Message{all[0], all[2]} {
 		page, err := j.DeadLetters(ctx, "c", id, 1)
 		j.equal([]any{len(page), err}, []any{1, nil})
 		id, want.ID = page[0].ID, page[0].ID
@@ -220,7 +221,7 @@ func testEraseDeadLetters(j *inboxTest) {
 		}
 		return all
 	}
-	for _, other := range []store.Ring{{Cluster: "other", Type: "t"}, {Cluster: "c", Type: "other"}} {
+	for _, other := range []driver.TypeID{{Cluster: "other", Type: "t"}, {Cluster: "c", Type: "other"}} {
 		j.equal(j.EraseDeadLetters(ctx, other, erased), nil)
 	}
 	j.equal(len(recipients()), 4)
@@ -235,12 +236,12 @@ func testEraseDeadLetters(j *inboxTest) {
 
 func testRepeatedDeadLetters(j *inboxTest) {
 	ctx := wait(j.t)
-	repeating := func(entity, name, data string) store.Message {
+	repeating := func(entity, name, data string) driver.Message {
 		m := message(entity, data, 9)
 		m.Reminder, m.Repeat = name, "every 1s"
 		return m
 	}
-	for i, m := range []store.Message{
+	for i, m := range []driver.Message{
 		reminder("r", 9), repeating("a", "r", "r"), repeating("b", "r", "r"), repeating("a", "other", "r"),
 		repeating("a", "r", "changed"), repeating("a", "r", "r"), reminder("r", 9),
 	} {
@@ -262,11 +263,11 @@ func testRepeatedDeadLetters(j *inboxTest) {
 func testRetryReminder(j *inboxTest) {
 	const distant = 1 << 57
 	ctx := wait(j.t)
-	j.equal(j.mail(0, store.Mail{Cancels: []string{"r"}, Outbox: []store.Message{reminder("r", 9)}}), nil)
+	j.equal(j.mail(0, driver.Mail{Cancels: []string{"r"}, Outbox: []driver.Message{reminder("r", 9)}}), nil)
 	for _, due := range []int64{50, 0} {
 		m := j.expect("a", "r", 0)[0]
 		j.equal(j.RecordFailure(ctx, "c", m, true, distant), nil)
-		_, err := j.Pending(ctx, "c", store.Position{}, 100, 10) // a store may remember that nothing is due
+		_, err := j.Pending(ctx, "c", driver.Position{}, 100, 10) // a store may remember that nothing is due
 		letters, failed := j.DeadLetters(ctx, "c", 0, 10)
 		j.equal([]any{len(letters), err, failed}, []any{1, nil, nil})
 		retry := func(letter int64, want bool) {

@@ -14,19 +14,20 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type journalTest struct {
 	*world
 	store.Store
-	ring   store.Ring
-	owner  store.Tenure
+	ring   driver.TypeID
+	owner  driver.Ownership
 	number int64
 }
 
 func onJournal(f func(*testing.T, *journalTest)) func(*testing.T, *world) {
 	return func(t *testing.T, w *world) {
-		j := &journalTest{world: w, Store: w.open(), ring: store.Ring{Cluster: "c", Type: "t"}}
+		j := &journalTest{world: w, Store: w.open(), ring: driver.TypeID{Cluster: "c", Type: "t"}}
 		j.owner = j.claim("1", 1)
 		f(t, j)
 	}
@@ -39,30 +40,30 @@ func (j *journalTest) equal(got, want any) {
 	}
 }
 
-func (j *journalTest) claim(shard string, term uint64) store.Tenure {
-	t := store.Tenure{Shard: j.ring.Shard(shard), Epoch: store.Epoch{Term: term}}
+func (j *journalTest) claim(shard string, term uint64) driver.Ownership {
+	t := driver.Ownership{Shard: j.ring.Shard(shard), Epoch: driver.Epoch{Term: term}}
 	j.equal(j.Claim(wait(j.t), t), nil)
 	return t
 }
 
-func (j *journalTest) write(entity string, after, events int64) store.Write {
-	w := store.Write{Tenure: j.owner, Entity: entity, After: after}
+func (j *journalTest) write(entity string, after, events int64) driver.Write {
+	w := driver.Write{Ownership: j.owner, Entity: entity, After: after}
 	for i := range events {
-		w.Events = append(w.Events, store.Record{Seq: after + i + 1, Name: "e", Data: []byte("\x00\xff" + entity), Checksum: 1<<32 - 1})
+		w.Events = append(w.Events, driver.Record{Seq: after + i + 1, Name: "e", Data: []byte("\x00\xff" + entity), Checksum: 1<<32 - 1})
 	}
 	return w
 }
 
-func (j *journalTest) commit(writes ...store.Write) error {
+func (j *journalTest) commit(writes ...driver.Write) error {
 	j.number++
-	return j.Commit(wait(j.t), store.Batch{Writer: "w", Number: j.number, Writes: writes})
+	return j.Commit(wait(j.t), driver.Batch{Writer: "w", Number: j.number, Writes: writes})
 }
 
-func (j *journalTest) load(entity string, snapshot bool) store.History {
-	found, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: "absent", Limit: 1}, {Entity: entity, Snapshot: snapshot, Limit: 10}})
+func (j *journalTest) load(entity string, snapshot bool) driver.History {
+	found, err := j.Load(wait(j.t), j.ring, []driver.Query{{Entity: "absent", Limit: 1}, {Entity: entity, Snapshot: snapshot, Limit: 10}})
 	j.equal(err, nil)
-	j.equal(found[0], store.History{})
-	alone, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: entity, Snapshot: snapshot, Limit: 10}})
+	j.equal(found[0], driver.History{})
+	alone, err := j.Load(wait(j.t), j.ring, []driver.Query{{Entity: entity, Snapshot: snapshot, Limit: 10}})
 	j.equal([]any{alone, err}, []any{found[1:], nil})
 	found[1].ChecksNew, found[1].KeepsKeys = false, false // optional; see testWriteWithoutALoad and testKeptKeys
 	return found[1]
@@ -96,12 +97,12 @@ func (j *journalTest) wantEvents(after int64, want string) {
 
 func testSnapshots(_ *testing.T, j *journalTest) {
 	w := j.write("a", 0, 4)
-	w.Snapshot, w.Prune = &store.Snapshot{Record: w.Events[2], Origin: 1}, 2
+	w.Snapshot, w.Prune = &driver.Snapshot{Record: w.Events[2], Origin: 1}, 2
 	j.equal(j.commit(j.write("b", 0, 1), w), nil)
-	j.equal(j.load("a", true), store.History{Head: 4, Snapshot: *w.Snapshot, Events: w.Events[3:]})
-	j.equal(j.load("a", false), store.History{Head: 4, Events: w.Events[2:]})
+	j.equal(j.load("a", true), driver.History{Head: 4, Snapshot: *w.Snapshot, Events: w.Events[3:]})
+	j.equal(j.load("a", false), driver.History{Head: 4, Events: w.Events[2:]})
 	w = j.write("a", 4, 0)
-	w.Snapshot, w.Prune = &store.Snapshot{Record: store.Record{Seq: 5, Name: "empty"}}, 5
+	w.Snapshot, w.Prune = &driver.Snapshot{Record: driver.Record{Seq: 5, Name: "empty"}}, 5
 	j.equal(j.commit(w), nil)
 	j.equal(j.load("a", true).Snapshot.Name, "empty")
 	j.equal(errors.Is(j.commit(j.write("a", 0, 1)), store.ErrConflict), true)
@@ -114,7 +115,7 @@ func testTwoWriters(t *testing.T, j *journalTest) {
 	var won atomic.Int32
 	for i := range 8 {
 		all.Go(func() {
-			err := j.Commit(wait(t), store.Batch{Writer: fmt.Sprint(i), Number: 1, Writes: []store.Write{j.write("a", 0, 2)}})
+			err := j.Commit(wait(t), driver.Batch{Writer: fmt.Sprint(i), Number: 1, Writes: []driver.Write{j.write("a", 0, 2)}})
 			if err == nil {
 				won.Add(1)
 			} else if !errors.Is(err, store.ErrConflict) {
@@ -129,20 +130,20 @@ func testTwoWriters(t *testing.T, j *journalTest) {
 
 func testRefusals(_ *testing.T, j *journalTest) {
 	good, stale, unclaimed := j.write("a", 0, 1), j.write("b", 0, 1), j.write("c", 0, 1)
-	stale.Tenure, unclaimed.Tenure.Shard.ID = j.claim("2", 1), "3"
+	stale.Ownership, unclaimed.Ownership.Shard.ID = j.claim("2", 1), "3"
 	newer := j.claim("2", 2)
-	refused, _ := errors.AsType[store.Refusals](j.commit(good, stale, unclaimed, j.write("d", 7, 1)))
+	refused, _ := errors.AsType[driver.Refusals](j.commit(good, stale, unclaimed, j.write("d", 7, 1)))
 	j.equal(len(refused), 3)
-	j.equal(refused[1], &store.StaleEpochError{Shard: newer.Shard, Epoch: stale.Tenure.Epoch, Highest: newer.Epoch})
+	j.equal(refused[1], &driver.StaleEpochError{Shard: newer.Shard, Epoch: stale.Ownership.Epoch, Highest: newer.Epoch})
 	j.equal(errors.Is(refused[2], store.ErrBadArgument) && errors.Is(refused[3], store.ErrConflict), true)
-	refused, _ = errors.AsType[store.Refusals](j.commit(good, good, j.write("\x00", 0, 1)))
+	refused, _ = errors.AsType[driver.Refusals](j.commit(good, good, j.write("\x00", 0, 1)))
 	j.equal(len(refused), 2)
 	j.equal(j.commit(good), nil)
 	j.wantEvents(0, "1:a1")
 }
 
 func testRepeatedBatch(t *testing.T, j *journalTest) {
-	b := store.Batch{Writer: "old", Number: 1, Writes: []store.Write{j.write("a", 0, 1)}}
+	b := driver.Batch{Writer: "old", Number: 1, Writes: []driver.Write{j.write("a", 0, 1)}}
 	j.equal(j.Commit(wait(t), b), nil)
 	j.owner = j.claim("1", 2)
 	j.equal(j.commit(j.write("a", 1, 1)), nil)
@@ -154,7 +155,7 @@ func testRepeatedBatch(t *testing.T, j *journalTest) {
 // batch late.
 func testAbandon(t *testing.T, j *journalTest) {
 	s := j.Store
-	b := store.Batch{Writer: "w/1", Number: 1, Writes: []store.Write{j.write("a", 0, 1), j.write("b", 0, 1)}}
+	b := driver.Batch{Writer: "w/1", Number: 1, Writes: []driver.Write{j.write("a", 0, 1), j.write("b", 0, 1)}}
 	for range 2 {
 		applied, err := s.Abandon(wait(t), b)
 		j.equal([]any{applied, err}, []any{false, nil})
@@ -162,7 +163,7 @@ func testAbandon(t *testing.T, j *journalTest) {
 	j.equal(j.commit(b.Writes[1]), nil)
 	j.equal(j.commit(b.Writes[0]), nil)
 	j.equal(j.Commit(wait(t), b), nil)
-	b.Number, b.Writes = 3, []store.Write{j.write("a", 1, 1)}
+	b.Number, b.Writes = 3, []driver.Write{j.write("a", 1, 1)}
 	j.equal(j.Commit(wait(t), b), nil)
 	applied, err := s.Abandon(wait(t), b)
 	if j.equal(err, nil); !applied {
@@ -173,7 +174,7 @@ func testAbandon(t *testing.T, j *journalTest) {
 
 func testDistinctIDs(_ *testing.T, j *journalTest) {
 	long := strings.Repeat("é", 3000)
-	var writes []store.Write
+	var writes []driver.Write
 	for _, id := range []string{"a", "a-1", "a-1-2", "A", "a%2d1", long, long + "x", "", `""`, "\x00", "\xff", "NULL", `a'",{$1}\`, " a"} {
 		writes = append(writes, j.write(store.EntityKey(id), 0, 1))
 	}
@@ -182,23 +183,23 @@ func testDistinctIDs(_ *testing.T, j *journalTest) {
 		j.equal(j.load(w.Entity, true).Events, w.Events)
 	}
 	j.ring.Type = "other"
-	j.equal(j.load("a", true), store.History{})
+	j.equal(j.load("a", true), driver.History{})
 }
 
 func testJournalPages(_ *testing.T, j *journalTest) {
 	large := j.write("b", 0, 3)
 	for i := range large.Events {
-		large.Events[i].Data = make([]byte, store.PageBytes/2)
+		large.Events[i].Data = make([]byte, driver.PageBytes/2)
 	}
 	j.equal(j.commit(j.write("a", 0, 12), large), nil)
-	j.equal(j.load("a", true), store.History{Head: 12, Events: j.write("a", 0, 10).Events})
+	j.equal(j.load("a", true), driver.History{Head: 12, Events: j.write("a", 0, 10).Events})
 	j.equal(len(j.load("b", false).Events), 2)
 	j.wantEvents(11, "12:a12 13:b1 14:b2")
 }
 
 func testResults(t *testing.T, j *journalTest) {
 	w := j.write("a", 0, 0)
-	w.Results = []store.Result{{Key: "short", TTL: time.Second}, {Key: "long", Data: []byte("first"), TTL: time.Hour}}
+	w.Results = []driver.Result{{Key: "short", TTL: time.Second}, {Key: "long", Data: []byte("first"), TTL: time.Hour}}
 	j.equal(j.commit(w), nil)
 	w.Results[1].Data = []byte("second")
 	j.equal(j.commit(w), nil)
@@ -211,8 +212,8 @@ func testResults(t *testing.T, j *journalTest) {
 	} else {
 		j.equal([]any{n, err}, []any{1, nil})
 	}
-	found, err := j.Results(wait(t), j.ring, []store.CommandID{{Entity: "a", Key: "short"}, {Entity: "a", Key: "long"}, {Entity: "b", Key: "long"}})
-	j.equal([]any{found, err}, []any{[]store.Result{{}, {Key: "long", Data: []byte("first")}, {}}, nil})
+	found, err := j.Results(wait(t), j.ring, []driver.CommandID{{Entity: "a", Key: "short"}, {Entity: "a", Key: "long"}, {Entity: "b", Key: "long"}})
+	j.equal([]any{found, err}, []any{[]driver.Result{{}, {Key: "long", Data: []byte("first")}, {}}, nil})
 }
 
 // testBatchedPuts has enough concurrent puts that a driver's group commit handles most of them.

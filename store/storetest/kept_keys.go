@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // testKeptKeys gives each form of key an entity, whose message waits, becomes a dead letter and is discarded.
 func testKeptKeys(j *inboxTest) {
-	loaded, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: "a", Snapshot: true, Limit: 1}})
+	loaded, err := j.Load(wait(j.t), j.ring, []driver.Query{{Entity: "a", Snapshot: true, Limit: 1}})
 	j.equal(err, nil)
 	if !loaded[0].KeepsKeys {
 		j.t.Skip("the store expires keys by the clock alone")
@@ -20,7 +21,7 @@ func testKeptKeys(j *inboxTest) {
 		"k", `"k"`, quoted, `"é"`, `{"a":1}`, "\x1fé", "\xff\xff", "a\x00b", "run 1/k",
 		strings.Repeat("é", 255), strings.Repeat("long", 512), strings.Repeat(`"`, 400) + "k",
 	}
-	var ids []store.CommandID
+	var ids []driver.CommandID
 	for i, key := range keys {
 		w, m := j.write(strconv.Itoa(i), 0, 0), message(strconv.Itoa(i), "", int64(i%2))
 		m.Key, m.Sent = key, time.Now().UnixMicro()
@@ -30,15 +31,15 @@ func testKeptKeys(j *inboxTest) {
 		}
 		for _, form := range forms {
 			for _, prefix := range []string{"key:", "fpr:"} {
-				id := store.CommandID{Entity: w.Entity, Key: prefix + store.EntityKey(form)}
-				ids, w.Results = append(ids, id), append(w.Results, store.Result{Key: id.Key, Data: []byte("reply"), TTL: time.Second})
+				id := driver.CommandID{Entity: w.Entity, Key: prefix + store.EntityKey(form)}
+				ids, w.Results = append(ids, id), append(w.Results, driver.Result{Key: id.Key, Data: []byte("reply"), TTL: time.Second})
 			}
 		}
 		j.equal([]error{j.commit(w), j.enqueue(m), j.enqueue(message(m.Entity, "without a key", 1<<60))}, []error{nil, nil, nil})
 	}
 	expire := func(want string) {
 		j.pass(2 * time.Minute)
-		_, err := j.ExpireResults(wait(j.t), store.MaxPage)
+		_, err := j.ExpireResults(wait(j.t), driver.MaxPage)
 		j.equal(err, nil)
 		found, err := j.Results(wait(j.t), j.ring, ids)
 		for i, id := range ids {
@@ -50,7 +51,7 @@ func testKeptKeys(j *inboxTest) {
 		j.equal(j.RecordFailure(wait(j.t), "c", j.receive(strconv.Itoa(i)).Messages[0], true, 0), nil)
 	}
 	expire("reply")
-	letters, err := j.DeadLetters(wait(j.t), "c", 0, store.MaxPage)
+	letters, err := j.DeadLetters(wait(j.t), "c", 0, driver.MaxPage)
 	j.equal(err, nil)
 	for _, l := range letters {
 		_, err := j.RemoveDeadLetter(wait(j.t), "c", l.ID, false, 0)

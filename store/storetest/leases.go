@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // acquire expects the lease to be given, with this token.
@@ -22,7 +23,7 @@ func acquire(t testing.TB, s store.Store, name, owner string, want store.Token) 
 }
 
 // holder expects the lease to be held by owner, or by nobody if it is empty.
-func holder(t testing.TB, s store.Store, name, owner string, want store.Token) store.Holding {
+func holder(t testing.TB, s store.Store, name, owner string, want store.Token) store.LeaseState {
 	t.Helper()
 	h, err := s.Holder(wait(t), name)
 	if err != nil || h.Owner != owner || h.Token != want || (h.Left > 0) != (owner != "") || h.Left > ttl {
@@ -34,7 +35,7 @@ func holder(t testing.TB, s store.Store, name, owner string, want store.Token) s
 // refused expects an error of that kind.
 func refused(t testing.TB, what string, err, want error) {
 	t.Helper()
-	if !errors.Is(err, want) || !store.Refused(err) {
+	if !errors.Is(err, want) || !driver.Refused(err) {
 		t.Fatalf("%s = %v; want the refusal %v", what, err, want)
 	}
 }
@@ -181,19 +182,19 @@ func testLongNames(t *testing.T, w *world) {
 
 func testBadArguments(t *testing.T, w *world) {
 	a := w.open()
-	good := store.Runner{Cluster: "c", ClusterID: "id", Address: "a:1", Incarnation: 1}
+	good := driver.Runner{Cluster: "c", ClusterID: "id", Address: "a:1", Incarnation: 1}
 	for what, call := range map[string]func(context.Context) error{
 		"acquire without a name":    func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "", "a", ttl)) },
 		"acquire without an owner":  func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "", ttl)) },
 		"acquire for no time":       func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "a", 0)) },
-		"acquire for ever":          func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "a", store.MaxTTL+1)) },
+		"acquire for ever":          func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "a", driver.MaxTTL+1)) },
 		"acquire what is not UTF-8": func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "\xff", "a", ttl)) },
 		"acquire with a zero byte":  func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "a\x00", ttl)) },
 		"renew for no time":         func(ctx context.Context) error { return errorOf(a.Renew(ctx, "lease", "a", 1, 0)) },
 		"release without a name":    func(ctx context.Context) error { return a.Release(ctx, "", "a", 1) },
-		"found without a proposal":  func(ctx context.Context) error { return errorOf(a.Found(ctx, "c", "", ttl)) },
+		"found without a proposal":  func(ctx context.Context) error { return errorOf(a.Bootstrap(ctx, "c", "", ttl)) },
 		"register without an address": func(ctx context.Context) error {
-			return errorOf(a.Register(ctx, store.Runner{Cluster: "c", ClusterID: "id"}, ttl))
+			return errorOf(a.Register(ctx, driver.Runner{Cluster: "c", ClusterID: "id"}, ttl))
 		},
 		"refresh for no time": func(ctx context.Context) error { return a.Refresh(ctx, good, 1, 0) },
 	} {
@@ -207,7 +208,7 @@ func testEndedContext(t *testing.T, w *world) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := a.Acquire(ctx, "lease", "a", ttl)
-	if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.Canceled) || store.Refused(err) {
+	if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.Canceled) || driver.Refused(err) {
 		t.Errorf("Acquire when its context has ended = %v; want an unknown outcome because of %v", err, context.Canceled)
 	}
 	succeeded(t, "Holder after a call was cancelled", errorOf(a.Holder(wait(t), "lease")))
@@ -220,8 +221,8 @@ func testRestart(t *testing.T, w *world) {
 	}
 	a, b := w.open(), w.open()
 	acquire(t, a, "lease", "a", 1)
-	succeeded(t, "Found", errorOf(a.Found(wait(t), "restart", "id", ttl)))
-	r := store.Runner{Cluster: "restart", ClusterID: "id", Address: "a:1", Incarnation: 1}
+	succeeded(t, "Bootstrap", errorOf(a.Bootstrap(wait(t), "restart", "id", ttl)))
+	r := driver.Runner{Cluster: "restart", ClusterID: "id", Address: "a:1", Incarnation: 1}
 	g, err := a.Register(wait(t), r, ttl)
 	succeeded(t, "Register", err)
 	w.Restart(t)
@@ -243,7 +244,7 @@ func again(t testing.TB, call func(context.Context) error) {
 		switch err := call(ctx); {
 		case err == nil:
 			return
-		case store.Refused(err) || ctx.Err() != nil:
+		case driver.Refused(err) || ctx.Err() != nil:
 			t.Fatal(err)
 		}
 		time.Sleep(100 * time.Millisecond)

@@ -8,10 +8,11 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // dads is the ring of the tests.
-var dads = store.Ring{Cluster: "c", Type: "Dad"}
+var dads = driver.TypeID{Cluster: "c", Type: "Dad"}
 
 // A runner is one who sits in the ring by a way to the store.
 type runner struct {
@@ -24,44 +25,44 @@ type runner struct {
 // sits has a runner sit down, and expects that token.
 func sits(t *testing.T, s store.Store, name string, want store.Token) runner {
 	t.Helper()
-	token, err := s.Sit(wait(t), dads, store.Seat{Runner: name, Note: []byte("of " + name)}, ttl)
+	token, err := s.AcquireRingLease(wait(t), dads, driver.RingLease{Runner: name, Metadata: []byte("of " + name)}, ttl)
 	if err != nil || token != want {
-		t.Fatalf("Sit of %s = %d, %v; want token %d", name, token, err, want)
+		t.Fatalf("AcquireRingLease of %s = %d, %v; want token %d", name, token, err, want)
 	}
 	return runner{t: t, s: s, name: name, token: token}
 }
 
 func (r runner) keep() error {
-	return r.s.Keep(wait(r.t), dads, store.Seat{Runner: r.name, Note: []byte("of " + r.name)}, r.token, ttl)
+	return r.s.RenewRingLease(wait(r.t), dads, driver.RingLease{Runner: r.name, Metadata: []byte("of " + r.name)}, r.token, ttl)
 }
 
 func (r runner) rise() {
 	r.t.Helper()
-	succeeded(r.t, "Rise of "+r.name, r.s.Rise(wait(r.t), dads, r.name, r.token))
+	succeeded(r.t, "ReleaseRingLease of "+r.name, r.s.ReleaseRingLease(wait(r.t), dads, r.name, r.token))
 }
 
 // take asks for shards, and expects to have those of the epochs then.
-func (r runner) take(shards string, want string) []store.Lock {
+func (r runner) take(shards string, want string) []driver.Lock {
 	r.t.Helper()
-	locks, err := r.s.Take(wait(r.t), dads, r.name, r.token, strings.Fields(shards))
+	locks, err := r.s.LockShards(wait(r.t), dads, r.name, r.token, strings.Fields(shards))
 	if got := told(locks); err != nil || got != want {
-		r.t.Fatalf("Take of %q by %s = %q, %v; want %q", shards, r.name, got, err, want)
+		r.t.Fatalf("LockShards of %q by %s = %q, %v; want %q", shards, r.name, got, err, want)
 	}
 	for _, l := range locks {
 		if l.Runner != r.name || l.Token != r.token {
-			r.t.Errorf("Take by %s with token %d gives the lock %+v", r.name, r.token, l)
+			r.t.Errorf("LockShards by %s with token %d gives the lock %+v", r.name, r.token, l)
 		}
 	}
 	return locks
 }
 
-func (r runner) give(locks []store.Lock) {
+func (r runner) give(locks []driver.Lock) {
 	r.t.Helper()
-	succeeded(r.t, fmt.Sprintf("Give of %v by %s", locks, r.name), r.s.Give(wait(r.t), dads, r.name, r.token, locks))
+	succeeded(r.t, fmt.Sprintf("UnlockShards of %v by %s", locks, r.name), r.s.UnlockShards(wait(r.t), dads, r.name, r.token, locks))
 }
 
 // told is each lock's shard and epoch.
-func told(locks []store.Lock) string {
+func told(locks []driver.Lock) string {
 	var words []string
 	for _, l := range locks {
 		words = append(words, fmt.Sprint(l.Shard, "@", l.Epoch))
@@ -70,19 +71,19 @@ func told(locks []store.Lock) string {
 }
 
 // table expects who sits, with the token, and what each one has.
-func table(t *testing.T, s store.Store, want string) []store.TakenSeat {
+func table(t *testing.T, s store.Store, want string) []driver.LiveRingLease {
 	t.Helper()
 	seats, locks, err := s.Table(wait(t), dads)
 	var words []string
 	for _, s := range seats {
 		words = append(words, fmt.Sprint(s.Runner, ":", s.Token))
-		if s.Left <= 0 || s.Left > ttl || string(s.Note) != "of "+s.Runner {
+		if s.Left <= 0 || s.Left > ttl || string(s.Metadata) != "of "+s.Runner {
 			t.Errorf("Table gives %+v; want at most %v left", s, ttl)
 		}
 	}
 	for _, l := range locks {
 		words = append(words, fmt.Sprint(l.Shard, "@", l.Epoch, "=", l.Runner))
-		if !slices.ContainsFunc(seats, func(s store.TakenSeat) bool { return s.Runner == l.Runner && s.Token == l.Token }) {
+		if !slices.ContainsFunc(seats, func(s driver.LiveRingLease) bool { return s.Runner == l.Runner && s.Token == l.Token }) {
 			t.Errorf("Table gives %+v, and no such seat", l)
 		}
 	}
@@ -102,28 +103,28 @@ func testSeats(t *testing.T, w *world) {
 	table(t, s, "a:2 b:1 ä:3")
 
 	stranger := runner{t: t, s: s, name: "a", token: 1}
-	refused(t, "Keep with another's token", stranger.keep(), store.ErrLeaseLost)
+	refused(t, "RenewRingLease with another's token", stranger.keep(), store.ErrLeaseLost)
 	stranger.rise()
-	succeeded(t, "Keep", s.Keep(wait(t), dads, store.Seat{Runner: "b"}, b.token, ttl))
-	if seats, _, err := other.Table(wait(t), dads); err != nil || len(seats) != 3 || len(seats[1].Note) > 0 {
+	succeeded(t, "RenewRingLease", s.RenewRingLease(wait(t), dads, driver.RingLease{Runner: "b"}, b.token, ttl))
+	if seats, _, err := other.Table(wait(t), dads); err != nil || len(seats) != 3 || len(seats[1].Metadata) > 0 {
 		t.Errorf("Table = %+v, %v; want b's note to be empty", seats, err)
 	}
-	succeeded(t, "Keep", b.keep())
+	succeeded(t, "RenewRingLease", b.keep())
 	for range 2 {
 		a.rise()
 		table(t, s, "b:1 ä:3")
 	}
-	refused(t, "Keep after Rise", a.keep(), store.ErrLeaseLost)
-	_, err := s.Take(wait(t), dads, "a", a.token, []string{"7"})
-	refused(t, "Take after Rise", err, store.ErrLeaseLost)
+	refused(t, "RenewRingLease after Rise", a.keep(), store.ErrLeaseLost)
+	_, err := s.LockShards(wait(t), dads, "a", a.token, []string{"7"})
+	refused(t, "LockShards after Rise", err, store.ErrLeaseLost)
 	sits(t, s, "a", 4)
 
-	elsewhere := store.Ring{Cluster: "c", Type: "Mum"}
+	elsewhere := driver.TypeID{Cluster: "c", Type: "Mum"}
 	if seats, locks, err := s.Table(wait(t), elsewhere); err != nil || len(seats)+len(locks) > 0 {
 		t.Errorf("Table of another ring = %v, %v, %v; want nothing", seats, locks, err)
 	}
-	if token, err := s.Sit(wait(t), elsewhere, store.Seat{Runner: "a"}, ttl); err != nil || token != 1 {
-		t.Errorf("Sit in another ring = %d, %v; want its first token", token, err)
+	if token, err := s.AcquireRingLease(wait(t), elsewhere, driver.RingLease{Runner: "a"}, ttl); err != nil || token != 1 {
+		t.Errorf("AcquireRingLease in another ring = %d, %v; want its first token", token, err)
 	}
 }
 
@@ -135,19 +136,19 @@ func testSeatRunsOut(t *testing.T, w *world) {
 	a.take("7 8", "7@1.1 8@1.1")
 	w.pass(ttl * 3 / 4)
 	b := sits(t, other, "b", 2)
-	succeeded(t, "Keep", a.keep())
+	succeeded(t, "RenewRingLease", a.keep())
 	w.pass(ttl * 3 / 4)
 	b.take("7", "")
-	succeeded(t, "Keep", b.keep())
+	succeeded(t, "RenewRingLease", b.keep())
 	if left := table(t, other, "a:1 b:2 7@1.1=a 8@1.1=a")[0].Left; left > ttl/2 {
 		t.Errorf("%v left at three quarters of the ttl; want a quarter of %v", left, ttl)
 	}
 	w.pass(ttl / 2)
 	table(t, s, "b:2")
-	refused(t, "Keep of what ran out", a.keep(), store.ErrLeaseLost)
-	_, err := s.Take(wait(t), dads, "a", a.token, []string{"9"})
-	refused(t, "Take on a seat that ran out", err, store.ErrLeaseLost)
-	a.give([]store.Lock{{Shard: "7", Epoch: store.Epoch{Term: 1, N: 1}}})
+	refused(t, "RenewRingLease of what ran out", a.keep(), store.ErrLeaseLost)
+	_, err := s.LockShards(wait(t), dads, "a", a.token, []string{"9"})
+	refused(t, "LockShards on a seat that ran out", err, store.ErrLeaseLost)
+	a.give([]driver.Lock{{Shard: "7", Epoch: driver.Epoch{Term: 1, N: 1}}})
 	a = sits(t, s, "a", 3)
 	table(t, s, "a:3 b:2")
 	b.take("7", "7@1.2")
@@ -165,10 +166,10 @@ func testLocks(t *testing.T, w *world) {
 	table(t, s, "a:1 b:2 %@1.1=a '@1.1=a 10@1.1=a 11@1.1=b 7@1.1=a 8@1.1=a 9@1.1=b ä@1.1=a")
 	a.take("10 7 8", "10@1.1 7@1.1 8@1.1") // the same again
 
-	_, err := s.Take(wait(t), dads, "a", b.token, []string{"7"})
-	refused(t, "Take with another's token", err, store.ErrLeaseLost)
-	_, err = s.Take(wait(t), store.Ring{Cluster: "c", Type: "Mum"}, "a", a.token, []string{"7"})
-	refused(t, "Take in another ring", err, store.ErrLeaseLost)
+	_, err := s.LockShards(wait(t), dads, "a", b.token, []string{"7"})
+	refused(t, "LockShards with another's token", err, store.ErrLeaseLost)
+	_, err = s.LockShards(wait(t), driver.TypeID{Cluster: "c", Type: "Mum"}, "a", a.token, []string{"7"})
+	refused(t, "LockShards in another ring", err, store.ErrLeaseLost)
 }
 
 // testFreeAtOnce: what is given back, or its holder rises from, waits for no time
@@ -208,14 +209,14 @@ func testEpochsGrow(t *testing.T, w *world) {
 	b = sits(t, s, "b", 4)
 	a.take("7", "7@3.5")
 	b.take("8", "8@3.2")
-	claim(t, s, store.Tenure{Shard: dads.Shard("9"), Epoch: store.Epoch{Term: 2, N: 40}})
-	claim(t, s, store.Tenure{Shard: dads.Shard("10"), Epoch: store.Epoch{Term: 50, N: 6}})
+	claim(t, s, driver.Ownership{Shard: dads.Shard("9"), Epoch: driver.Epoch{Term: 2, N: 40}})
+	claim(t, s, driver.Ownership{Shard: dads.Shard("10"), Epoch: driver.Epoch{Term: 50, N: 6}})
 	b.take("9 10", "10@50.7 9@3.41") // above what a coordinator gave out
 }
 
 func testTerms(t *testing.T, w *world) {
 	s, other := w.open(), w.open()
-	raise := func(s store.Store, r store.Ring, atLeast, want uint64) {
+	raise := func(s store.Store, r driver.TypeID, atLeast, want uint64) {
 		t.Helper()
 		if term, err := s.RaiseTerm(wait(t), r, atLeast); err != nil || term != want {
 			t.Fatalf("RaiseTerm of %v to %d = %d, %v; want %d", r, atLeast, term, err, want)
@@ -231,10 +232,10 @@ func testTerms(t *testing.T, w *world) {
 	sits(t, s, "b", 2)
 	a.give(a.take("7", "7@12.1")) // an owner keeps its epoch
 	a.take("7 8", "7@13.2 8@13.1")
-	claim(t, s, store.Tenure{Shard: dads.Shard("9"), Epoch: store.Epoch{Term: 20, N: 1}})
+	claim(t, s, driver.Ownership{Shard: dads.Shard("9"), Epoch: driver.Epoch{Term: 20, N: 1}})
 	raise(s, dads, 15, 21)
-	raise(s, store.Ring{Cluster: "c", Type: "Mum"}, 0, 1)
-	raise(s, store.Ring{Cluster: "d", Type: "Dad"}, 3, 3)
+	raise(s, driver.TypeID{Cluster: "c", Type: "Mum"}, 0, 1)
+	raise(s, driver.TypeID{Cluster: "d", Type: "Dad"}, 3, 3)
 }
 
 // testOutdone: a lock whose shard was claimed by a higher epoch is worth nothing to
@@ -243,12 +244,12 @@ func testOutdone(t *testing.T, w *world) {
 	s := w.open()
 	a, b := sits(t, s, "a", 1), sits(t, s, "b", 2)
 	a.take("7 8", "7@1.1 8@1.1")
-	claim(t, s, store.Tenure{Shard: dads.Shard("7"), Epoch: store.Epoch{Term: 1, N: 1}})
+	claim(t, s, driver.Ownership{Shard: dads.Shard("7"), Epoch: driver.Epoch{Term: 1, N: 1}})
 	a.take("7 8", "7@1.1 8@1.1")
-	claim(t, s, store.Tenure{Shard: dads.Shard("7"), Epoch: store.Epoch{Term: 4, N: 9}})
+	claim(t, s, driver.Ownership{Shard: dads.Shard("7"), Epoch: driver.Epoch{Term: 4, N: 9}})
 	b.take("7 8", "")
 	a.take("7 8", "7@4.10 8@1.1")
-	claim(t, s, store.Tenure{Shard: dads.Shard("7"), Epoch: store.Epoch{Term: 4, N: 10}})
+	claim(t, s, driver.Ownership{Shard: dads.Shard("7"), Epoch: driver.Epoch{Term: 4, N: 10}})
 	a.take("7", "7@4.10")
 }
 
@@ -258,8 +259,8 @@ func testTakeWithoutAnswer(t *testing.T, w *world) {
 	way := NewFaulty(w.open())
 	a, b := sits(t, way, "a", 1), sits(t, s, "b", 2)
 	way.Set(LoseAnswer)
-	unanswered(t, "Take without an answer", errorOf(way.Take(wait(t), dads, "a", a.token, []string{"7", "8"})))
-	unanswered(t, "Sit without an answer", errorOf(way.Sit(wait(t), dads, store.Seat{Runner: "a"}, ttl)))
+	unanswered(t, "LockShards without an answer", errorOf(way.LockShards(wait(t), dads, "a", a.token, []string{"7", "8"})))
+	unanswered(t, "AcquireRingLease without an answer", errorOf(way.AcquireRingLease(wait(t), dads, driver.RingLease{Runner: "a"}, ttl)))
 	way.Set(None)
 	b.take("7 8", "")
 	a.take("7 8 9", "7@1.1 8@1.1 9@1.1")
@@ -275,10 +276,10 @@ func testLateLocks(t *testing.T, w *world) {
 	way.Set(Delay)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	unanswered(t, "Give without an answer", way.Give(ended, dads, "a", a.token, old))
-	unanswered(t, "Keep without an answer", way.Keep(ended, dads, store.Seat{Runner: "a"}, a.token, ttl))
-	unanswered(t, "Rise without an answer", way.Rise(ended, dads, "a", a.token))
-	unanswered(t, "Take without an answer", errorOf(way.Take(ended, dads, "a", a.token, []string{"7", "8", "9"})))
+	unanswered(t, "UnlockShards without an answer", way.UnlockShards(ended, dads, "a", a.token, old))
+	unanswered(t, "RenewRingLease without an answer", way.RenewRingLease(ended, dads, driver.RingLease{Runner: "a"}, a.token, ttl))
+	unanswered(t, "ReleaseRingLease without an answer", way.ReleaseRingLease(ended, dads, "a", a.token))
+	unanswered(t, "LockShards without an answer", errorOf(way.LockShards(ended, dads, "a", a.token, []string{"7", "8", "9"})))
 	way.Set(None)
 	a.rise()
 	a = sits(t, way, "a", 3)
@@ -299,7 +300,7 @@ func testLocksThroughARestart(t *testing.T, w *world) {
 	locks := a.take("7 8", "7@1.1 8@1.1")
 	w.Restart(t)
 	again(t, func(ctx context.Context) error {
-		return s.Keep(ctx, dads, store.Seat{Runner: "a", Note: []byte("of a")}, a.token, ttl)
+		return s.RenewRingLease(ctx, dads, driver.RingLease{Runner: "a", Metadata: []byte("of a")}, a.token, ttl)
 	})
 	table(t, s, "a:1 7@1.1=a 8@1.1=a")
 	a.give(locks[:1])
@@ -314,35 +315,35 @@ func testLocksThroughARestart(t *testing.T, w *world) {
 func testLocksBadArguments(t *testing.T, w *world) {
 	s := w.open()
 	long := strings.Repeat("x", 513)
-	many := shardsOf(store.MaxLocks + 1)
-	sit := func(r store.Ring, seat store.Seat) error {
-		return errorOf(s.Sit(wait(t), r, seat, ttl))
+	many := shardsOf(driver.MaxLocks + 1)
+	sit := func(r driver.TypeID, seat driver.RingLease) error {
+		return errorOf(s.AcquireRingLease(wait(t), r, seat, ttl))
 	}
 	take := func(shards ...string) error {
-		return errorOf(s.Take(wait(t), dads, "a", 1, shards))
+		return errorOf(s.LockShards(wait(t), dads, "a", 1, shards))
 	}
-	raise := func(r store.Ring, term uint64) error {
+	raise := func(r driver.TypeID, term uint64) error {
 		return errorOf(s.RaiseTerm(wait(t), r, term))
 	}
-	_, _, table := s.Table(wait(t), store.Ring{Cluster: "c"})
-	_, forNoTime := s.Sit(wait(t), dads, store.Seat{Runner: "a"}, 0)
+	_, _, table := s.Table(wait(t), driver.TypeID{Cluster: "c"})
+	_, forNoTime := s.AcquireRingLease(wait(t), dads, driver.RingLease{Runner: "a"}, 0)
 	for what, err := range map[string]error{
-		"sit in no cluster":           sit(store.Ring{Type: "Dad"}, store.Seat{Runner: "a"}),
-		"sit in no type":              sit(store.Ring{Cluster: "c"}, store.Seat{Runner: "a"}),
-		"sit as nobody":               sit(dads, store.Seat{}),
-		"sit as what is not UTF-8":    sit(dads, store.Seat{Runner: "\xff"}),
-		"sit with a note too long":    sit(dads, store.Seat{Runner: "a", Note: make([]byte, store.MaxNote+1)}),
+		"sit in no cluster":           sit(driver.TypeID{Type: "Dad"}, driver.RingLease{Runner: "a"}),
+		"sit in no type":              sit(driver.TypeID{Cluster: "c"}, driver.RingLease{Runner: "a"}),
+		"sit as nobody":               sit(dads, driver.RingLease{}),
+		"sit as what is not UTF-8":    sit(dads, driver.RingLease{Runner: "\xff"}),
+		"sit with a note too long":    sit(dads, driver.RingLease{Runner: "a", Metadata: make([]byte, driver.MaxMetadata+1)}),
 		"sit for no time":             forNoTime,
-		"keep as nobody":              s.Keep(wait(t), dads, store.Seat{}, 1, ttl),
-		"keep with a note too long":   s.Keep(wait(t), dads, store.Seat{Runner: "a", Note: make([]byte, store.MaxNote+1)}, 1, ttl),
-		"rise as a name too long":     s.Rise(wait(t), dads, long, 1),
+		"keep as nobody":              s.RenewRingLease(wait(t), dads, driver.RingLease{}, 1, ttl),
+		"keep with a note too long":   s.RenewRingLease(wait(t), dads, driver.RingLease{Runner: "a", Metadata: make([]byte, driver.MaxMetadata+1)}, 1, ttl),
+		"rise as a name too long":     s.ReleaseRingLease(wait(t), dads, long, 1),
 		"take a shard without a name": take("7", ""),
 		"take a name too long":        take(long),
 		"take a zero byte":            take("7\x00"),
 		"take too many":               take(many...),
-		"give a name too long":        s.Give(wait(t), dads, "a", 1, []store.Lock{{Shard: long}}),
+		"give a name too long":        s.UnlockShards(wait(t), dads, "a", 1, []driver.Lock{{Shard: long}}),
 		"look at no type":             table,
-		"raise the term of no type":   raise(store.Ring{Cluster: "c"}, 1),
+		"raise the term of no type":   raise(driver.TypeID{Cluster: "c"}, 1),
 		"raise a term too high":       raise(dads, 1<<62),
 	} {
 		refused(t, what, err, store.ErrBadArgument)

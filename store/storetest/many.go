@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // testStateOfManyAtOnce has owners of growing epochs count in one entry, each as
@@ -52,10 +53,10 @@ func testStateOfManyAtOnce(t *testing.T, w *world) {
 
 // count appends the epoch's count to an entry, so often or until a newer owner has
 // the shard, and tells how often it did.
-func count(ctx context.Context, s store.Store, as store.Tenure, rounds int) (done int, err error) {
+func count(ctx context.Context, s store.Store, as driver.Ownership, rounds int) (done int, err error) {
 	err = s.Claim(ctx, as)
 	for done < rounds && err == nil {
-		var e store.Entry
+		var e driver.Entry
 		if e, err = s.Get(ctx, as.Shard, "key"); err != nil {
 			break
 		}
@@ -110,10 +111,10 @@ func testAsInMemory(t *testing.T, w *world) {
 
 // kind is what a refusal is, with what it tells.
 func kind(err error) string {
-	if stale, ok := errors.AsType[*store.StaleEpochError](err); ok {
+	if stale, ok := errors.AsType[*driver.StaleEpochError](err); ok {
 		return stale.Error()
 	}
-	if conflict, ok := errors.AsType[*store.ConflictError](err); ok {
+	if conflict, ok := errors.AsType[*driver.ConflictError](err); ok {
 		return conflict.Error()
 	}
 	return fmt.Sprint(err)

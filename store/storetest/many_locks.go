@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // shardsOf are so many names.
@@ -31,7 +32,7 @@ func testLocksOfManyAtOnce(t *testing.T, w *world) {
 	ctx := wait(t)
 	var mu sync.Mutex
 	holders, last := map[string]string{}, map[string]uint64{}
-	enter := func(name string, locks []store.Lock) {
+	enter := func(name string, locks []driver.Lock) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, l := range locks {
@@ -41,7 +42,7 @@ func testLocksOfManyAtOnce(t *testing.T, w *world) {
 			holders[l.Shard], last[l.Shard] = name, l.Epoch.N
 		}
 	}
-	leave := func(locks []store.Lock) {
+	leave := func(locks []driver.Lock) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, l := range locks {
@@ -78,21 +79,21 @@ func testLocksOfManyAtOnce(t *testing.T, w *world) {
 
 // turn sits down, takes what is free of the shards, gives one half of it back and
 // rises from the other.
-func turn(ctx context.Context, s store.Store, name string, ids []string, enter func(string, []store.Lock), leave func([]store.Lock)) (int, error) {
-	token, err := s.Sit(ctx, dads, store.Seat{Runner: name}, ttl)
+func turn(ctx context.Context, s store.Store, name string, ids []string, enter func(string, []driver.Lock), leave func([]driver.Lock)) (int, error) {
+	token, err := s.AcquireRingLease(ctx, dads, driver.RingLease{Runner: name}, ttl)
 	if err != nil {
 		return 0, err
 	}
-	locks, err := s.Take(ctx, dads, name, token, ids)
+	locks, err := s.LockShards(ctx, dads, name, token, ids)
 	if err != nil {
 		return 0, err
 	}
 	enter(name, locks)
 	leave(locks)
-	if err := s.Give(ctx, dads, name, token, locks[:len(locks)/2]); err != nil {
+	if err := s.UnlockShards(ctx, dads, name, token, locks[:len(locks)/2]); err != nil {
 		return 0, err
 	}
-	return len(locks), s.Rise(ctx, dads, name, token)
+	return len(locks), s.ReleaseRingLease(ctx, dads, name, token)
 }
 
 // testManyLocks: calls may be about many shards, and take no longer for each.
@@ -100,32 +101,32 @@ func testManyLocks(t *testing.T, w *world) {
 	s := w.open()
 	ids := shardsOf(3000)
 	a, b := sits(t, s, "a", 1), sits(t, s, "b", 2)
-	locks, err := s.Take(wait(t), dads, "a", a.token, ids)
+	locks, err := s.LockShards(wait(t), dads, "a", a.token, ids)
 	if err != nil || len(locks) != len(ids) {
-		t.Fatalf("Take of %d shards = %d locks, %v", len(ids), len(locks), err)
+		t.Fatalf("LockShards of %d shards = %d locks, %v", len(ids), len(locks), err)
 	}
 	if _, all, err := s.Table(wait(t), dads); err != nil || !slices.Equal(all, locks) {
 		t.Errorf("Table = %d locks, %v; want the %d that were taken", len(all), err, len(locks))
 	}
 	a.give(locks)
-	got, err := s.Take(wait(t), dads, "b", b.token, ids)
-	if err != nil || len(got) != len(ids) || got[0].Epoch != (store.Epoch{Term: 1, N: 2}) {
-		t.Errorf("Take of %d shards that were given back = %d locks, %v", len(ids), len(got), err)
+	got, err := s.LockShards(wait(t), dads, "b", b.token, ids)
+	if err != nil || len(got) != len(ids) || got[0].Epoch != (driver.Epoch{Term: 1, N: 2}) {
+		t.Errorf("LockShards of %d shards that were given back = %d locks, %v", len(ids), len(got), err)
 	}
 }
 
 // testLocksAsInMemory: whatever is called at random has the same outcome as with
-// the store in memory, which decides by [store.Latch].
+// the store in memory, which decides by [driver.LockRecord].
 func testLocksAsInMemory(t *testing.T, w *world) {
 	s, model := w.open(), store.NewMemory()
 	const seed = 5
 	rng := rand.New(rand.NewPCG(seed, seed))
 	runners, ids := []string{"a", "b", "c"}, []string{"1", "2", "3", "4"}
-	tokens, had := map[string]store.Token{}, map[string][]store.Lock{}
+	tokens, had := map[string]store.Token{}, map[string][]driver.Lock{}
 	for step := range 600 {
 		name := runners[rng.IntN(len(runners))]
 		some := ids[rng.IntN(len(ids)):]
-		seat := store.Seat{Runner: name, Note: fmt.Append(nil, step)}
+		seat := driver.RingLease{Runner: name, Metadata: fmt.Append(nil, step)}
 		token := tokens[name]
 		if rng.IntN(10) == 0 {
 			token = store.Token(rng.IntN(5))
@@ -133,27 +134,27 @@ func testLocksAsInMemory(t *testing.T, w *world) {
 		call, what := (func(store.Store) (any, error))(nil), ""
 		switch n := rng.IntN(20); {
 		case n < 4:
-			what, call = "Sit", func(s store.Store) (any, error) {
-				got, err := s.Sit(wait(t), dads, seat, ttl)
+			what, call = "AcquireRingLease", func(s store.Store) (any, error) {
+				got, err := s.AcquireRingLease(wait(t), dads, seat, ttl)
 				tokens[name] = got
 				return got, err
 			}
 		case n < 7:
-			what, call = "Keep", func(s store.Store) (any, error) { return nil, s.Keep(wait(t), dads, seat, token, ttl) }
+			what, call = "RenewRingLease", func(s store.Store) (any, error) { return nil, s.RenewRingLease(wait(t), dads, seat, token, ttl) }
 		case n < 8:
-			what, call = "Rise", func(s store.Store) (any, error) { return nil, s.Rise(wait(t), dads, name, token) }
+			what, call = "ReleaseRingLease", func(s store.Store) (any, error) { return nil, s.ReleaseRingLease(wait(t), dads, name, token) }
 		case n < 13:
-			what, call = "Take", func(s store.Store) (any, error) {
-				got, err := s.Take(wait(t), dads, name, token, some)
+			what, call = "LockShards", func(s store.Store) (any, error) {
+				got, err := s.LockShards(wait(t), dads, name, token, some)
 				had[name] = got
 				return got, err
 			}
 		case n < 15:
-			what, call = "Give", func(s store.Store) (any, error) { return nil, s.Give(wait(t), dads, name, token, had[name]) }
+			what, call = "UnlockShards", func(s store.Store) (any, error) { return nil, s.UnlockShards(wait(t), dads, name, token, had[name]) }
 		case n < 16:
 			what, call = "RaiseTerm", func(s store.Store) (any, error) { return s.RaiseTerm(wait(t), dads, uint64(step/4)) }
 		case n < 18:
-			as := store.Tenure{Shard: dads.Shard(some[0]), Epoch: store.Epoch{Term: rng.Uint64N(uint64(step/4 + 2)), N: 1 + rng.Uint64N(9)}}
+			as := driver.Ownership{Shard: dads.Shard(some[0]), Epoch: driver.Epoch{Term: rng.Uint64N(uint64(step/4 + 2)), N: 1 + rng.Uint64N(9)}}
 			what, call = "Claim", func(s store.Store) (any, error) { return nil, s.Claim(wait(t), as) }
 		default:
 			w.pass(time.Duration(rng.Int64N(int64(ttl))))
@@ -189,17 +190,17 @@ func same(t *testing.T, step int, a, b store.Store) {
 // back 1,000 shards.
 func BenchmarkLocks(b *testing.B, s store.Store) {
 	const runner = "10.0.0.1:2551#1"
-	token, err := s.Sit(b.Context(), dads, store.Seat{Runner: runner}, time.Hour)
-	succeeded(b, "Sit", err)
+	token, err := s.AcquireRingLease(b.Context(), dads, driver.RingLease{Runner: runner}, time.Hour)
+	succeeded(b, "AcquireRingLease", err)
 	ids := shardsOf(1000)
-	var locks []store.Lock
+	var locks []driver.Lock
 	take := func(b *testing.B) {
-		if locks, err = s.Take(b.Context(), dads, runner, token, ids); err != nil || len(locks) != len(ids) {
-			b.Fatalf("Take = %d locks, %v", len(locks), err)
+		if locks, err = s.LockShards(b.Context(), dads, runner, token, ids); err != nil || len(locks) != len(ids) {
+			b.Fatalf("LockShards = %d locks, %v", len(locks), err)
 		}
 	}
 	give := func(b *testing.B) {
-		if err := s.Give(b.Context(), dads, runner, token, locks); err != nil {
+		if err := s.UnlockShards(b.Context(), dads, runner, token, locks); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -225,10 +226,10 @@ func BenchmarkLocks(b *testing.B, s store.Store) {
 			}
 		}
 	})
-	b.Run("Keep", func(b *testing.B) {
+	b.Run("RenewRingLease", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if err := s.Keep(b.Context(), dads, store.Seat{Runner: runner}, token, time.Hour); err != nil {
+			if err := s.RenewRingLease(b.Context(), dads, driver.RingLease{Runner: runner}, token, time.Hour); err != nil {
 				b.Fatal(err)
 			}
 		}

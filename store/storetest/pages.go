@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func testPages(t *testing.T, w *world) {
 	a, as := w.open(), of(1, 1)
 	var want []string
-	for i := range 2*store.MaxPage/100 + 5 {
+	for i := range 2*driver.MaxPage/100 + 5 {
 		want = append(want, fmt.Sprint("key ", i))
 	}
 	want = append(want, "K", "Key", "key", "Ä", "ä", "z", "€", "😀", "￿", "_", "~", " ", "'", `"`, "%")
@@ -23,7 +23,7 @@ func testPages(t *testing.T, w *world) {
 	other.Shard.ID = "8"
 	put(t, a, other, "key of another shard", 0, "")
 	slices.Sort(want)
-	for _, limit := range []int{1, 3, len(want), store.MaxPage} {
+	for _, limit := range []int{1, 3, len(want), driver.MaxPage} {
 		var got []string
 		for after := ""; ; {
 			page, err := a.List(wait(t), as.Shard, after, limit)
@@ -45,7 +45,7 @@ func testPages(t *testing.T, w *world) {
 			t.Errorf("List in pages of %d gives\n%q\nwant\n%q", limit, got, want)
 		}
 	}
-	if page, err := a.List(wait(t), store.Shard{Cluster: "c", Type: "Dad", ID: "none"}, "", 10); err != nil || len(page) > 0 {
+	if page, err := a.List(wait(t), driver.Shard{Cluster: "c", Type: "Dad", ID: "none"}, "", 10); err != nil || len(page) > 0 {
 		t.Errorf("List of a shard that never was = %+v, %v; want nothing", page, err)
 	}
 }
@@ -53,13 +53,13 @@ func testPages(t *testing.T, w *world) {
 // testLargePages: a page ends when its values are large, but has one at least.
 func testLargePages(t *testing.T, w *world) {
 	a, as := w.open(), of(1, 1)
-	half := strings.Repeat("x", store.PageBytes/2)
+	half := strings.Repeat("x", driver.PageBytes/2)
 	for _, e := range []struct{ key, value string }{{"a", half}, {"b", half}, {"c", half}, {"d", half + half}, {"e", half[1:]}, {"f", half}, {"g", half}, {"h", half}} {
 		put(t, a, as, e.key, 0, e.value)
 	}
 	var got []string
 	for after := ""; ; {
-		page, err := a.List(wait(t), as.Shard, after, store.MaxPage)
+		page, err := a.List(wait(t), as.Shard, after, driver.MaxPage)
 		succeeded(t, "List", err)
 		if len(page) == 0 {
 			break

@@ -3,27 +3,27 @@ package storetest
 import (
 	"strings"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-// testReminderEdits tests store.Inbox.
+// testReminderEdits tests driver.Inbox.
 func testReminderEdits(j *inboxTest) {
 	db := j.Store
 	ctx := wait(j.t)
-	data := func(page []store.Message, err error) (all []string) {
+	data := func(page []driver.Message, err error) (all []string) {
 		j.equal(err, nil)
 		for _, m := range page {
 			all = append(all, string(m.Data[:1]))
 		}
 		return all
 	}
-	j.equal(j.enqueue(message("a", "m", 0), message("b", strings.Repeat("L", store.PageBytes), 25)), nil)
-	j.equal(j.mail(0, store.Mail{Cancels: []string{"y", "x", "Z"}, Outbox: []store.Message{reminder("y", 10), reminder("x", 20), reminder("Z", 30)}}), nil)
+	j.equal(j.enqueue(message("a", "m", 0), message("b", strings.Repeat("L", driver.PageBytes), 25)), nil)
+	j.equal(j.mail(0, driver.Mail{Cancels: []string{"y", "x", "Z"}, Outbox: []driver.Message{reminder("y", 10), reminder("x", 20), reminder("Z", 30)}}), nil)
 	j.equal(data(db.Reminders(ctx, j.ring, "a", "", 10)), []string{"Z", "x", "y"})
 	j.equal(data(db.Reminders(ctx, j.ring, "a", "x", 1)), []string{"x"})
 	j.equal(data(db.Reminders(ctx, j.ring, "b", "", 10)), []string(nil))
 
-	all, err := db.Messages(ctx, j.ring.Cluster, store.Position{}, 10)
+	all, err := db.Messages(ctx, j.ring.Cluster, driver.Position{}, 10)
 	j.equal(data(all, err), []string{"m", "y", "x", "L"})
 	j.equal(data(db.Messages(ctx, j.ring.Cluster, all[0].Position, 2)), []string{"y", "x"})
 	j.equal(data(db.Messages(ctx, j.ring.Cluster, all[3].Position, 10)), []string{"Z"})

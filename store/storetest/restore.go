@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func (j *journalTest) backUp() (restore func()) {
-	optional[store.Witness](j)
+	optional[driver.Witness](j)
 	if j.Backup == nil {
 		j.t.Skip("the harness has no Backup")
 	}
@@ -16,11 +17,11 @@ func (j *journalTest) backUp() (restore func()) {
 }
 
 // batch returns a batch that has the first event of an entity.
-func (j *journalTest) batch(writer string, number, previous int64, entity string) store.Batch {
-	return store.Batch{Writer: writer, Number: number, Previous: previous, Writes: []store.Write{j.write(entity, 0, 1)}}
+func (j *journalTest) batch(writer string, number, previous int64, entity string) driver.Batch {
+	return driver.Batch{Writer: writer, Number: number, Previous: previous, Writes: []driver.Write{j.write(entity, 0, 1)}}
 }
 
-func (j *journalTest) wantApplied(b store.Batch) {
+func (j *journalTest) wantApplied(b driver.Batch) {
 	j.t.Helper()
 	j.equal(j.Commit(wait(j.t), b), nil)
 }
@@ -31,7 +32,7 @@ func (j *journalTest) wantRewound(err error, writer string, last int64) {
 	if !errors.Is(err, store.ErrRewound) {
 		j.t.Fatalf("the batch after a lost one: %v; want %v", err, store.ErrRewound)
 	}
-	got, err := optional[store.Witness](j).LastBatch(wait(j.t), writer)
+	got, err := optional[driver.Witness](j).LastBatch(wait(j.t), writer)
 	j.equal([]any{got, err}, []any{last, nil})
 }
 

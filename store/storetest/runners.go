@@ -8,18 +8,19 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // found expects the cluster to have this id.
 func found(t testing.TB, s store.Store, cluster, proposal, want string) {
 	t.Helper()
-	if id, err := s.Found(wait(t), cluster, proposal, ttl); err != nil || id != want {
-		t.Fatalf("Found %q with proposal %q = %q, %v; want %q", cluster, proposal, id, err, want)
+	if id, err := s.Bootstrap(wait(t), cluster, proposal, ttl); err != nil || id != want {
+		t.Fatalf("Bootstrap %q with proposal %q = %q, %v; want %q", cluster, proposal, id, err, want)
 	}
 }
 
 // register expects the runner to be entered.
-func register(t testing.TB, s store.Store, r store.Runner) store.Generation {
+func register(t testing.TB, s store.Store, r driver.Runner) driver.Generation {
 	t.Helper()
 	g, err := s.Register(wait(t), r, ttl)
 	if err != nil || g == 0 {
@@ -29,10 +30,10 @@ func register(t testing.TB, s store.Store, r store.Runner) store.Generation {
 }
 
 // live expects these runners, in this order.
-func live(t testing.TB, s store.Store, cluster string, want ...store.Runner) []store.LiveRunner {
+func live(t testing.TB, s store.Store, cluster string, want ...driver.Runner) []driver.LiveRunner {
 	t.Helper()
 	rows, err := s.Live(wait(t), cluster)
-	var got []store.Runner
+	var got []driver.Runner
 	for _, r := range rows {
 		got = append(got, r.Runner)
 		if r.Left <= 0 || r.Left > ttl || r.Generation == 0 {
@@ -46,7 +47,7 @@ func live(t testing.TB, s store.Store, cluster string, want ...store.Runner) []s
 }
 
 // lapsed expects that the rows of these runners have run out.
-func lapsed(t testing.TB, s store.Store, cluster string, want ...store.Runner) {
+func lapsed(t testing.TB, s store.Store, cluster string, want ...driver.Runner) {
 	t.Helper()
 	if got, err := s.Lapsed(wait(t), cluster); err != nil || !slices.Equal(got, want) {
 		t.Fatalf("Lapsed %q = %+v, %v; want %+v", cluster, got, err, want)
@@ -56,13 +57,13 @@ func lapsed(t testing.TB, s store.Store, cluster string, want ...store.Runner) {
 func testFounding(t *testing.T, w *world) {
 	a, b := w.open(), w.open()
 	live(t, a, "founding")
-	_, err := a.Register(wait(t), store.Runner{Cluster: "founding", ClusterID: "first", Address: "a:1"}, ttl)
+	_, err := a.Register(wait(t), driver.Runner{Cluster: "founding", ClusterID: "first", Address: "a:1"}, ttl)
 	refused(t, "Register before the founding", err, store.ErrOtherCluster)
 	found(t, a, "founding", "first", "first")
 	found(t, b, "founding", "second", "first")
 	found(t, a, "founding", "first", "first") // repeated after a lost answer
 	found(t, b, "founding elsewhere", "second", "second")
-	_, err = b.Register(wait(t), store.Runner{Cluster: "founding", ClusterID: "second", Address: "b:1"}, ttl)
+	_, err = b.Register(wait(t), driver.Runner{Cluster: "founding", ClusterID: "second", Address: "b:1"}, ttl)
 	refused(t, "Register with another id", err, store.ErrOtherCluster)
 }
 
@@ -75,10 +76,10 @@ func testFoundingLapses(t *testing.T, w *world) {
 	found(t, b, "lapse", "second", "first")
 	w.pass(ttl)
 	found(t, b, "lapse", "second", "second")
-	_, err := a.Register(wait(t), store.Runner{Cluster: "lapse", ClusterID: "first", Address: "a:1"}, ttl)
+	_, err := a.Register(wait(t), driver.Runner{Cluster: "lapse", ClusterID: "first", Address: "a:1"}, ttl)
 	refused(t, "Register with an id that lapsed", err, store.ErrOtherCluster)
 
-	r := store.Runner{Cluster: "lapse", ClusterID: "second", Address: "b:1", Incarnation: 7}
+	r := driver.Runner{Cluster: "lapse", ClusterID: "second", Address: "b:1", Incarnation: 7}
 	g := register(t, b, r)
 	for range 3 {
 		w.pass(ttl * 3 / 4)
@@ -107,8 +108,8 @@ func testFoundingOfManyAtOnce(t *testing.T, w *world) {
 	for i := range nodes {
 		wg.Go(func() {
 			var err error
-			if ids[i], err = stores[i%len(stores)].Found(wait(t), "many", fmt.Sprint("proposal ", i), ttl); err != nil {
-				t.Errorf("Found = %v", err)
+			if ids[i], err = stores[i%len(stores)].Bootstrap(wait(t), "many", fmt.Sprint("proposal ", i), ttl); err != nil {
+				t.Errorf("Bootstrap = %v", err)
 			}
 		})
 	}
@@ -121,8 +122,8 @@ func testFoundingOfManyAtOnce(t *testing.T, w *world) {
 func testRunners(t *testing.T, w *world) {
 	a, b := w.open(), w.open()
 	found(t, a, "runners", "id", "id")
-	first := store.Runner{Cluster: "runners", ClusterID: "id", Address: "a:1", Incarnation: 1}
-	other := store.Runner{Cluster: "runners", ClusterID: "id", Address: "b:1", Incarnation: -5}
+	first := driver.Runner{Cluster: "runners", ClusterID: "id", Address: "a:1", Incarnation: 1}
+	other := driver.Runner{Cluster: "runners", ClusterID: "id", Address: "b:1", Incarnation: -5}
 	ob := register(t, b, other)
 	of := register(t, a, first)
 	if of <= ob {
@@ -153,8 +154,8 @@ func testRunners(t *testing.T, w *world) {
 func testDeadRows(t *testing.T, w *world) {
 	a, b := w.open(), w.open()
 	found(t, a, "dead", "old", "old")
-	dead := store.Runner{Cluster: "dead", ClusterID: "old", Address: "a:1", Incarnation: 1}
-	also := store.Runner{Cluster: "dead", ClusterID: "old", Address: "b:1", Incarnation: 1}
+	dead := driver.Runner{Cluster: "dead", ClusterID: "old", Address: "a:1", Incarnation: 1}
+	also := driver.Runner{Cluster: "dead", ClusterID: "old", Address: "b:1", Incarnation: 1}
 	gd, ga := register(t, a, dead), register(t, b, also)
 
 	w.pass(ttl * 5 / 4) // both rows have run out; the store alone was away
@@ -165,13 +166,13 @@ func testDeadRows(t *testing.T, w *world) {
 
 	w.pass(ttl)
 	succeeded(t, "Refresh", b.Refresh(wait(t), also, ga, ttl))
-	late := store.Runner{Cluster: "dead", ClusterID: "old", Address: "c:1", Incarnation: 1}
+	late := driver.Runner{Cluster: "dead", ClusterID: "old", Address: "c:1", Incarnation: 1}
 	register(t, b, late) // deletes the row that ran out more than a ttl ago
 	refused(t, "Refresh of a row that was cleaned", a.Refresh(wait(t), dead, gd, ttl), store.ErrRunnerGone)
 
 	w.pass(2 * ttl)
 	found(t, a, "dead", "new", "new")
-	alone := store.Runner{Cluster: "dead", ClusterID: "new", Address: "a:1", Incarnation: 2}
+	alone := driver.Runner{Cluster: "dead", ClusterID: "new", Address: "a:1", Incarnation: 2}
 	register(t, a, alone)
 	live(t, a, "dead", alone)
 }
@@ -180,7 +181,7 @@ func testDeadRows(t *testing.T, w *world) {
 func testRemovedBehindItsBack(t *testing.T, w *world) {
 	a, b := w.open(), w.open()
 	found(t, a, "voted", "id", "id")
-	out := store.Runner{Cluster: "voted", ClusterID: "id", Address: "a:1", Incarnation: 1}
+	out := driver.Runner{Cluster: "voted", ClusterID: "id", Address: "a:1", Incarnation: 1}
 	register(t, a, out)
 	rows := live(t, b, "voted", out)
 	succeeded(t, "Remove", b.Remove(wait(t), rows[0].Runner, rows[0].Generation))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // lacksShortcut skips the test. It fails it for the memory store and PostgreSQL, which promise all shortcuts.
@@ -22,11 +23,11 @@ func (j *journalTest) lacksShortcut(reason string) {
 
 func testLoadWithAKey(t *testing.T, j *journalTest) {
 	w := j.write("a", 0, 1)
-	w.Results = []store.Result{{Key: "k", Data: []byte("\x00reply"), TTL: time.Hour}}
+	w.Results = []driver.Result{{Key: "k", Data: []byte("\x00reply"), TTL: time.Hour}}
 	j.equal(j.commit(w), nil)
-	var queries []store.Query
-	for _, id := range []store.CommandID{{Entity: "a", Key: "k"}, {Entity: "a", Key: "other"}, {Entity: "b", Key: "k"}, {Entity: "a"}} {
-		queries = append(queries, store.Query{Entity: id.Entity, Key: id.Key, Snapshot: true, Limit: 1})
+	var queries []driver.Query
+	for _, id := range []driver.CommandID{{Entity: "a", Key: "k"}, {Entity: "a", Key: "other"}, {Entity: "b", Key: "k"}, {Entity: "a"}} {
+		queries = append(queries, driver.Query{Entity: id.Entity, Key: id.Key, Snapshot: true, Limit: 1})
 	}
 	found, err := j.Load(wait(t), j.ring, queries)
 	j.equal(err, nil)
@@ -34,17 +35,17 @@ func testLoadWithAKey(t *testing.T, j *journalTest) {
 		j.lacksShortcut("the store reads no key with a history")
 	}
 	j.equal([]any{found[0].Head, found[0].Events}, []any{int64(1), w.Events})
-	j.equal([]*store.Result{found[0].Result, found[1].Result, found[2].Result, found[3].Result},
-		[]*store.Result{{Key: "k", Data: []byte("\x00reply")}, {}, {}, nil})
+	j.equal([]*driver.Result{found[0].Result, found[1].Result, found[2].Result, found[3].Result},
+		[]*driver.Result{{Key: "k", Data: []byte("\x00reply")}, {}, {}, nil})
 }
 
 func testLoadListsKeys(t *testing.T, j *journalTest) {
 	w := j.write("a", 0, 1)
 	for _, key := range []string{"delivery:1", "key:1", "key:2", "key:3"} {
-		w.Results = append(w.Results, store.Result{Key: key, Data: []byte(key), TTL: time.Hour})
+		w.Results = append(w.Results, driver.Result{Key: key, Data: []byte(key), TTL: time.Hour})
 	}
 	j.equal(j.commit(w), nil)
-	found, err := j.Load(wait(t), j.ring, []store.Query{
+	found, err := j.Load(wait(t), j.ring, []driver.Query{
 		{Entity: "a", Key: "key:2", ListKeys: 9, Snapshot: true, Limit: 1},
 		{Entity: "a", Key: "key:", ListKeys: 2, Snapshot: true, Limit: 1},
 		{Entity: "b", Key: "key:2", ListKeys: 9, Snapshot: true, Limit: 1},
@@ -65,19 +66,19 @@ func testLoadListsKeys(t *testing.T, j *journalTest) {
 }
 
 func testWriteWithoutALoad(t *testing.T, j *journalTest) {
-	found, err := j.Load(wait(t), j.ring, []store.Query{{Entity: "a", Snapshot: true, Limit: 1}})
+	found, err := j.Load(wait(t), j.ring, []driver.Query{{Entity: "a", Snapshot: true, Limit: 1}})
 	j.equal(err, nil)
 	if !found[0].ChecksNew {
 		j.lacksShortcut("the store needs a load before a write")
 	}
-	create := func(entity string, at int64) store.Write {
+	create := func(entity string, at int64) driver.Write {
 		w := j.write(entity, at-1, 1)
 		w.After, w.NewAt = 0, at
 		return w
 	}
-	wantConflict := func(refused store.Write) {
+	wantConflict := func(refused driver.Write) {
 		t.Helper()
-		refusals, _ := errors.AsType[store.Refusals](j.commit(create("innocent", 100), refused))
+		refusals, _ := errors.AsType[driver.Refusals](j.commit(create("innocent", 100), refused))
 		j.equal([]any{len(refusals), errors.Is(refusals[1], store.ErrConflict), errors.Is(refusals, store.ErrRewound)}, []any{1, true, false})
 		j.equal(j.load("innocent", false).Head, int64(0))
 	}
@@ -94,9 +95,9 @@ func testWriteWithoutALoad(t *testing.T, j *journalTest) {
 }
 
 // post commits messages with receipts, and returns the ID of each and whether it was first.
-func (j *inboxTest) post(after int64, mail store.Mail) (ids []int64, firsts []bool) {
+func (j *inboxTest) post(after int64, mail driver.Mail) (ids []int64, firsts []bool) {
 	for i := range mail.Outbox {
-		mail.Outbox[i].Receipt = &store.Receipt{Order: mail.Outbox[i].Due == 0}
+		mail.Outbox[i].Receipt = &driver.Receipt{Order: mail.Outbox[i].Due == 0}
 	}
 	j.equal(j.mail(after, mail), nil)
 	for _, m := range mail.Outbox {
@@ -112,29 +113,29 @@ func (j *inboxTest) post(after int64, mail store.Mail) (ids []int64, firsts []bo
 func testReceipts(j *inboxTest) {
 	j.equal(j.enqueue(message("a", "handled", 0), message("busy", "earlier", 0), message("idle", "timed", 50)), nil)
 	handled := j.expect("a", "handled", 0)[0]
-	ids, firsts := j.post(0, store.Mail{
-		Acks: []store.Ack{{Position: handled.Position}}, Cancels: []string{"r"},
-		Outbox: []store.Message{message("idle", "1", 0), reminder("r", 60), message("idle", "2", 0), message("busy", "3", 0), message("a", "4", 0)},
+	ids, firsts := j.post(0, driver.Mail{
+		Acks: []driver.Ack{{Position: handled.Position}}, Cancels: []string{"r"},
+		Outbox: []driver.Message{message("idle", "1", 0), reminder("r", 60), message("idle", "2", 0), message("busy", "3", 0), message("a", "4", 0)},
 	})
 	j.equal(firsts, []bool{true, false, false, false, true})
 	idle, busy, own := j.expect("idle", "1 2 timed", 0), j.expect("busy", "earlier 3", 0), j.expect("a", "4 r", 0)
 	j.equal(ids, []int64{idle[0].ID, own[1].ID, idle[1].ID, busy[1].ID, own[0].ID})
-	j.equal(idle[0].Receipt, (*store.Receipt)(nil))
+	j.equal(idle[0].Receipt, (*driver.Receipt)(nil))
 
 	refused := message("other", "refused", 0)
-	refused.Receipt = &store.Receipt{Order: true}
-	j.equal(errors.Is(j.mail(0, store.Mail{Outbox: []store.Message{refused}}), store.ErrConflict), true)
+	refused.Receipt = &driver.Receipt{Order: true}
+	j.equal(errors.Is(j.mail(0, driver.Mail{Outbox: []driver.Message{refused}}), store.ErrConflict), true)
 	id, first := refused.Receipt.Stored()
 	j.equal([]any{id, first}, []any{int64(0), false})
 }
 
 func testRecalls(j *inboxTest) {
-	ids, _ := j.post(0, store.Mail{Outbox: []store.Message{message("\xffb", "1", 0), message("\xffb", "2", 0), message("c", "3", 0)}})
-	recalls := []store.Recall{{Type: "t", Entity: "\xffb", ID: ids[0]}, {Type: "other", Entity: "c", ID: ids[2]}, {Type: "t", Entity: "c", ID: ids[1]}}
-	j.equal(errors.Is(j.mail(0, store.Mail{Recalls: recalls}), store.ErrConflict), true)
+	ids, _ := j.post(0, driver.Mail{Outbox: []driver.Message{message("\xffb", "1", 0), message("\xffb", "2", 0), message("c", "3", 0)}})
+	recalls := []driver.Recall{{Type: "t", Entity: "\xffb", ID: ids[0]}, {Type: "other", Entity: "c", ID: ids[2]}, {Type: "t", Entity: "c", ID: ids[1]}}
+	j.equal(errors.Is(j.mail(0, driver.Mail{Recalls: recalls}), store.ErrConflict), true)
 	j.expect("\xffb", "1 2", 0)
 	for after := range int64(2) { // the second finds nothing
-		j.equal(j.mail(after+1, store.Mail{Recalls: recalls}), nil)
+		j.equal(j.mail(after+1, driver.Mail{Recalls: recalls}), nil)
 		j.expect("\xffb", "2", 0)
 		j.expect("c", "3", 0)
 	}

@@ -8,22 +8,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // of is an ownership of shard 7 of the tests.
-func of(term, n uint64) store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: store.Epoch{Term: term, N: n}}
+func of(term, n uint64) driver.Ownership {
+	return driver.Ownership{Shard: driver.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: driver.Epoch{Term: term, N: n}}
 }
 
 // claim expects the epoch to become the shard's.
-func claim(t testing.TB, s store.Store, as store.Tenure) {
+func claim(t testing.TB, s store.Store, as driver.Ownership) {
 	t.Helper()
 	succeeded(t, fmt.Sprintf("Claim %v of %v", as.Epoch, as.Shard), s.Claim(wait(t), as))
 }
 
 // put expects the value to be written.
-func put(t testing.TB, s store.Store, as store.Tenure, key string, at store.Revision, value string) store.Revision {
+func put(t testing.TB, s store.Store, as driver.Ownership, key string, at store.Revision, value string) store.Revision {
 	t.Helper()
 	next, err := s.Put(wait(t), as, key, at, []byte(value))
 	if err != nil || next <= at {
@@ -33,7 +35,7 @@ func put(t testing.TB, s store.Store, as store.Tenure, key string, at store.Revi
 }
 
 // remove expects the entry to be deleted.
-func remove(t testing.TB, s store.Store, as store.Tenure, key string, at store.Revision) store.Revision {
+func remove(t testing.TB, s store.Store, as driver.Ownership, key string, at store.Revision) store.Revision {
 	t.Helper()
 	next, err := s.Delete(wait(t), as, key, at)
 	if err != nil || next <= at {
@@ -43,7 +45,7 @@ func remove(t testing.TB, s store.Store, as store.Tenure, key string, at store.R
 }
 
 // has expects the value under the key, written in the tenure.
-func has(t testing.TB, s store.Store, as store.Tenure, key, value string) store.Revision {
+func has(t testing.TB, s store.Store, as driver.Ownership, key, value string) store.Revision {
 	t.Helper()
 	e, err := s.Get(wait(t), as.Shard, key)
 	if err != nil || !e.Exists() || e.Key != key || string(e.Value) != value || e.Epoch != as.Epoch || e.Revision == 0 {
@@ -53,7 +55,7 @@ func has(t testing.TB, s store.Store, as store.Tenure, key, value string) store.
 }
 
 // hasNot expects no such key.
-func hasNot(t testing.TB, s store.Store, shard store.Shard, key string) store.Revision {
+func hasNot(t testing.TB, s store.Store, shard driver.Shard, key string) store.Revision {
 	t.Helper()
 	e, err := s.Get(wait(t), shard, key)
 	if err != nil || e.Exists() || e.Key != key || len(e.Value) > 0 {
@@ -63,11 +65,11 @@ func hasNot(t testing.TB, s store.Store, shard store.Shard, key string) store.Re
 }
 
 // stale expects the tenure to be refused in favour of a higher one.
-func stale(t testing.TB, what string, err error, as, highest store.Tenure) {
+func stale(t testing.TB, what string, err error, as, highest driver.Ownership) {
 	t.Helper()
 	refused(t, what, err, store.ErrStaleEpoch)
-	var e *store.StaleEpochError
-	if !errors.As(err, &e) || *e != (store.StaleEpochError{Shard: as.Shard, Epoch: as.Epoch, Highest: highest.Epoch}) {
+	var e *driver.StaleEpochError
+	if !errors.As(err, &e) || *e != (driver.StaleEpochError{Shard: as.Shard, Epoch: as.Epoch, Highest: highest.Epoch}) {
 		t.Errorf("%s = %#v; want both epochs, %v and %v", what, err, as.Epoch, highest.Epoch)
 	}
 	for _, text := range []string{as.Epoch.String(), highest.Epoch.String(), as.Shard.String()} {
@@ -81,7 +83,7 @@ func stale(t testing.TB, what string, err error, as, highest store.Tenure) {
 func conflicts(t testing.TB, what string, err error, at, found store.Revision, exists bool) {
 	t.Helper()
 	refused(t, what, err, store.ErrConflict)
-	var e *store.ConflictError
+	var e *driver.ConflictError
 	if !errors.As(err, &e) || e.Key == "" || e.At != at || e.Found != found || e.Exists != exists {
 		t.Errorf("%s = %#v; want revision %d (there: %t), not %d", what, err, found, exists, at)
 	}
@@ -135,7 +137,7 @@ func testState(t *testing.T, w *world) {
 	}
 	at = hasNot(t, b, as.Shard, "key")
 
-	for _, value := range []string{"", "\x00\xff", strings.Repeat("x", store.MaxValue)} {
+	for _, value := range []string{"", "\x00\xff", strings.Repeat("x", driver.MaxValue)} {
 		at = put(t, a, as, "key", at, value)
 		has(t, b, as, "key", value)
 	}
@@ -163,8 +165,8 @@ func testValuesAreCopied(t *testing.T, w *world) {
 // testShards: what names a shard tells it from all others, in data and in epochs.
 func testShards(t *testing.T, w *world) {
 	a := w.open()
-	var all []store.Tenure
-	for i, s := range []store.Shard{
+	var all []driver.Ownership
+	for i, s := range []driver.Shard{
 		{Cluster: "c", Type: "Dad", ID: "7"},
 		{Cluster: "d", Type: "Dad", ID: "7"},
 		{Cluster: "c", Type: "Mum", ID: "7"},
@@ -174,7 +176,7 @@ func testShards(t *testing.T, w *world) {
 		{Cluster: "c", Type: "dad", ID: "7"},
 		{Cluster: strings.Repeat("ä", 256), Type: strings.Repeat("t", 512), ID: strings.Repeat("7", 512)},
 	} {
-		all = append(all, store.Tenure{Shard: s, Epoch: store.Epoch{Term: uint64(100 - i), N: 1}})
+		all = append(all, driver.Ownership{Shard: s, Epoch: driver.Epoch{Term: uint64(100 - i), N: 1}})
 	}
 	for _, as := range all {
 		claim(t, a, as)
@@ -188,7 +190,7 @@ func testShards(t *testing.T, w *world) {
 // testClaims: the highest epoch that was seen is the shard's.
 func testClaims(t *testing.T, w *world) {
 	a, b := w.open(), w.open()
-	tenures := []store.Tenure{of(0, 1), of(1, 1), of(1, 2), of(2, 1), of(10, 0), of(1<<62-1, 1<<63-1)}
+	tenures := []driver.Ownership{of(0, 1), of(1, 1), of(1, 2), of(2, 1), of(10, 0), of(1<<62-1, 1<<63-1)}
 	for i, now := range tenures {
 		claim(t, a, now)
 		claim(t, b, now) // again
@@ -202,7 +204,7 @@ func testClaims(t *testing.T, w *world) {
 		hasNot(t, a, now.Shard, "key")
 	}
 
-	fresh := func(term uint64) store.Tenure {
+	fresh := func(term uint64) driver.Ownership {
 		as := of(term, 1)
 		as.Shard.ID = "8"
 		return as
@@ -364,33 +366,33 @@ func testStateThroughARestart(t *testing.T, w *world) {
 
 func testStateBadArguments(t *testing.T, w *world) {
 	a, as := w.open(), of(1, 1)
-	put := func(as store.Tenure, key string, value []byte) error {
+	put := func(as driver.Ownership, key string, value []byte) error {
 		return errorOf(a.Put(wait(t), as, key, 0, value))
 	}
-	long := strings.Repeat("k", store.MaxKey)
+	long := strings.Repeat("k", driver.MaxKey)
 	succeeded(t, "Put under the longest key", put(as, long, nil))
 	for what, err := range map[string]error{
 		"claim for nobody":       a.Claim(wait(t), of(0, 0)),
 		"claim a term too high":  a.Claim(wait(t), of(1<<62, 0)),
 		"claim a count too high": a.Claim(wait(t), of(1, 1<<63)),
-		"claim a shard of none":  a.Claim(wait(t), store.Tenure{Epoch: as.Epoch}),
+		"claim a shard of none":  a.Claim(wait(t), driver.Ownership{Epoch: as.Epoch}),
 		"put for nobody":         put(of(0, 0), "key", nil),
 		"put without a key":      put(as, "", nil),
 		"put under a longer key": put(as, long+"k", nil),
 		"put what is not UTF-8":  put(as, "\xff", nil),
 		"put a zero byte":        put(as, "k\x00", nil),
-		"put too much":           put(as, "key", bytes.Repeat([]byte{1}, store.MaxValue+1)),
+		"put too much":           put(as, "key", bytes.Repeat([]byte{1}, driver.MaxValue+1)),
 		"delete without a key":   errorOf(a.Delete(wait(t), as, "", 1)),
 		"get without a key":      errorOf(a.Get(wait(t), as.Shard, "")),
-		"get from no shard":      errorOf(a.Get(wait(t), store.Shard{}, "key")),
+		"get from no shard":      errorOf(a.Get(wait(t), driver.Shard{}, "key")),
 		"list nothing":           errorOf(a.List(wait(t), as.Shard, "", 0)),
-		"list too much":          errorOf(a.List(wait(t), as.Shard, "", store.MaxPage+1)),
+		"list too much":          errorOf(a.List(wait(t), as.Shard, "", driver.MaxPage+1)),
 		"list after no UTF-8":    errorOf(a.List(wait(t), as.Shard, "\xff", 1)),
 	} {
 		refused(t, what, err, store.ErrBadArgument)
 	}
 	keys := 0
-	for e, err := range store.Entries(wait(t), a, as.Shard) {
+	for e, err := range paging.Entries(wait(t), a, as.Shard) {
 		if keys++; err != nil || e.Key != long {
 			t.Errorf("what was refused is there: %.40q, %v", e.Key, err)
 		}
@@ -401,7 +403,7 @@ func testStateBadArguments(t *testing.T, w *world) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := a.Put(ctx, as, "key", 0, nil)
-	if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.Canceled) || store.Refused(err) {
+	if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.Canceled) || driver.Refused(err) {
 		t.Errorf("Put when its context has ended = %v; want an unknown outcome because of %v", err, context.Canceled)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Harness is how the suite gets at an empty database.
@@ -31,7 +32,7 @@ type Harness struct {
 	// that could be restarted without an end of its users.
 	Restart func(t testing.TB)
 	// Backup copies the database, and returns a function that restores the copy
-	// while the stores stay open. If it is nil, [store.Witness] is not tested.
+	// while the stores stay open. If it is nil, [driver.Witness] is not tested.
 	Backup func(t testing.TB) (restore func())
 }
 
@@ -120,7 +121,7 @@ func ofLocks() []test {
 	}
 }
 
-// ofJournal lists the tests of store.Journal, Inbox, Indexer and Projections. A test of an optional
+// ofJournal lists the tests of driver.Journal, Inbox, Indexer and Projections. A test of an optional
 // interface is skipped for a store that lacks it.
 func ofJournal() []test {
 	return []test{
@@ -179,7 +180,7 @@ func ofJournal() []test {
 	}
 }
 
-// ofTransactions lists the tests of store.Journal.CommitAll.
+// ofTransactions lists the tests of driver.Journal.CommitAll.
 func ofTransactions() []test {
 	return []test{
 		{"TransactionBesideOwners", onTransactor(testBesideOwners)},
@@ -263,7 +264,7 @@ func succeeded(t testing.TB, what string, err error) {
 // unanswered ends the test unless the outcome of a call is unknown.
 func unanswered(t testing.TB, what string, err error) {
 	t.Helper()
-	if !errors.Is(err, store.ErrUnknown) || store.Refused(err) {
+	if !errors.Is(err, store.ErrUnknown) || driver.Refused(err) {
 		t.Fatalf("%s = %v; want %v", what, err, store.ErrUnknown)
 	}
 }

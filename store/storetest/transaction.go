@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A transactionTest has the owner of each of two types, and a third process that commits transactions.
 type transactionTest struct {
 	*journalTest
 	other *journalTest
-	db    store.Journal
+	db    driver.Journal
 }
 
 func onTransactor(f func(transactionTest)) func(*testing.T, *world) {
@@ -27,23 +28,23 @@ func onTransactor(f func(transactionTest)) func(*testing.T, *world) {
 	})
 }
 
-func marked(w store.Write, transaction, data string) store.Write {
-	w.Results = append(slices.Clip(w.Results), store.Result{Key: store.CommitKey(transaction), Data: []byte(data), TTL: time.Hour})
+func marked(w driver.Write, transaction, data string) driver.Write {
+	w.Results = append(slices.Clip(w.Results), driver.Result{Key: driver.CommitKey(transaction), Data: []byte(data), TTL: time.Hour})
 	return w
 }
 
-func (x transactionTest) commitAll(name string, writes ...store.Write) error {
+func (x transactionTest) commitAll(name string, writes ...driver.Write) error {
 	for i := range writes {
 		writes[i] = marked(writes[i], name, "committed")
 		writes[i].Transaction = name
 	}
-	return x.db.CommitAll(wait(x.t), store.Batch{Writer: name, Number: 1, Writes: writes})
+	return x.db.CommitAll(wait(x.t), driver.Batch{Writer: name, Number: 1, Writes: writes})
 }
 
 // heads recovers an entity of each type.
 func (x transactionTest) heads(entity string) (heads [2]int64) {
 	for i, j := range []*journalTest{x.journalTest, x.other} {
-		found, err := j.Load(wait(x.t), j.ring, []store.Query{{Entity: entity, Limit: 1, Snapshot: true, Epoch: j.owner.Epoch}})
+		found, err := j.Load(wait(x.t), j.ring, []driver.Query{{Entity: entity, Limit: 1, Snapshot: true, Epoch: j.owner.Epoch}})
 		x.equal(err, nil)
 		heads[i] = found[0].Head
 	}
@@ -58,23 +59,23 @@ func testBesideOwners(x transactionTest) {
 	x.equal(errors.Is(x.commit(x.write("a", 11, 1)), store.ErrConflict), true)
 	x.equal(errors.Is(x.commit(x.saved("s", 11, 12, 0, nil)), store.ErrConflict), true)
 	x.equal([]any{x.heads("a"), x.heads("s")}, []any{[2]int64{12, 6}, [2]int64{12, 0}})
-	if _, ordersInCommit := x.Store.(store.Cutter); ordersInCommit {
-		events, err := x.ShardEvents(wait(x.t), x.owner.Shard, 0, store.MaxPage)
+	if _, ordersInCommit := x.Store.(driver.Cutter); ordersInCommit {
+		events, err := x.ShardEvents(wait(x.t), x.owner.Shard, 0, driver.MaxPage)
 		x.equal([]any{len(events), err}, []any{12, nil})
 		for _, e := range events {
 			x.equal(e.Position, e.Seq)
 		}
 	}
-	if w, ok := x.Store.(store.Witness); ok {
+	if w, ok := x.Store.(driver.Witness); ok {
 		last, err := w.LastBatch(wait(x.t), "t2")
 		x.equal([]any{last, err}, []any{int64(1), nil})
 	}
 }
 
 func testTransactionRefusals(x transactionTest) {
-	refusedWith := func(name string, w store.Write, want error) {
+	refusedWith := func(name string, w driver.Write, want error) {
 		x.t.Helper()
-		refused, _ := errors.AsType[store.Refusals](x.commitAll(name, x.other.write("a", 0, 1), w))
+		refused, _ := errors.AsType[driver.Refusals](x.commitAll(name, x.other.write("a", 0, 1), w))
 		x.equal([]any{len(refused), errors.Is(refused[1], want), x.heads("a")}, []any{1, true, [2]int64{1, 0}})
 	}
 	x.equal(x.commit(marked(x.write("a", 0, 1), "aborted", "aborted")), nil)
@@ -84,7 +85,7 @@ func testTransactionRefusals(x transactionTest) {
 	x.owner = x.claim("1", 2)
 	x.heads("a")
 	refusedWith("stale", late, store.ErrStaleEpoch)
-	refused, _ := errors.AsType[store.Refusals](x.commitAll("second type", x.write("a", 1, 1), x.other.write("a", 7, 1)))
+	refused, _ := errors.AsType[driver.Refusals](x.commitAll("second type", x.write("a", 1, 1), x.other.write("a", 7, 1)))
 	x.equal([]any{len(refused), errors.Is(refused[1], store.ErrConflict)}, []any{1, true})
 	withOldResult := marked(x.write("a", 1, 0), "aborted", "ignored")
 	x.equal(x.commitAll("valid", x.other.write("a", 0, 1), withOldResult), nil)
@@ -97,12 +98,12 @@ func testRaceWithAbort(x transactionTest) {
 		name, events := fmt.Sprint("t", i), int64(i%2)
 		var committed error
 		var initiator sync.WaitGroup
-		writes := []store.Write{x.other.write("a", want[1], 1), x.write("a", want[0], events)}
+		writes := []driver.Write{x.other.write("a", want[1], 1), x.write("a", want[0], events)}
 		initiator.Go(func() { committed = x.commitAll(name, writes...) })
 		if i%3 == 0 {
 			initiator.Wait()
 		}
-		abort := store.Batch{Writer: "abort " + name, Number: 1, Writes: []store.Write{marked(x.write("a", want[0], 0), name, "aborted")}}
+		abort := driver.Batch{Writer: "abort " + name, Number: 1, Writes: []driver.Write{marked(x.write("a", want[0], 0), name, "aborted")}}
 		err := x.Commit(wait(x.t), abort)
 		if errors.Is(err, store.ErrUnknown) { // each may have waited for the other
 			err = x.Commit(wait(x.t), abort)
@@ -110,7 +111,7 @@ func testRaceWithAbort(x transactionTest) {
 		if err != nil && !errors.Is(err, store.ErrConflict) {
 			x.t.Fatalf("abort of %s: got %v, want success or a conflict", name, err)
 		}
-		results, err := x.Results(wait(x.t), x.ring, []store.CommandID{{Entity: "a", Key: store.CommitKey(name)}})
+		results, err := x.Results(wait(x.t), x.ring, []driver.CommandID{{Entity: "a", Key: driver.CommitKey(name)}})
 		x.equal(err, nil)
 		initiator.Wait()
 		applied := string(results[0].Data) == "committed"
@@ -126,18 +127,18 @@ func testSwappedKeys(x transactionTest) {
 	in := indexTest{x.journalTest}
 	x.equal(x.commit(in.indexed("ann", 0, uniqueEntries("a")), in.indexed("bob", 0, uniqueEntries("b"))), nil)
 	x.equal(x.commitAll("swap", in.indexed("ann", 1, uniqueEntries("b")), in.indexed("bob", 1, uniqueEntries("a"))), nil)
-	refused, _ := errors.AsType[store.Refusals](x.commitAll("take", x.other.write("ann", 0, 1), in.indexed("ann", 2, uniqueEntries("a"))))
+	refused, _ := errors.AsType[driver.Refusals](x.commitAll("take", x.other.write("ann", 0, 1), in.indexed("ann", 2, uniqueEntries("a"))))
 	x.equal([]any{len(refused), errors.Is(refused[1], store.ErrKeyTaken), x.heads("ann")}, []any{1, true, [2]int64{2, 0}})
 	x.equal([]string{in.all("unique"), in.ownerOf("a"), in.ownerOf("b")}, []string{"a=bob b=ann", "bob", "ann"})
 }
 
 func testForeignReminder(x transactionTest) {
 	db := x.Store
-	remind := func(dues ...int64) store.Write {
+	remind := func(dues ...int64) driver.Write {
 		w := x.write("a", 1, 0)
 		w.Mail.Cancels = []string{"r"}
 		for _, due := range dues {
-			w.Mail.Outbox = []store.Message{{Position: store.Position{Due: due}, Type: x.ring.Type, Entity: "a", Reminder: "r"}}
+			w.Mail.Outbox = []driver.Message{{Position: driver.Position{Due: due}, Type: x.ring.Type, Entity: "a", Reminder: "r"}}
 		}
 		return w
 	}

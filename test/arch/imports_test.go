@@ -71,7 +71,11 @@ var rules = []rule{
 	{at: "internal/basics/drops", may: "internal/basics/seldom"},
 	{at: "internal/storage/lease", pure: true, may: "internal/basics/timing"},
 	{at: "internal/storage/marker", pure: true},
-	{at: "store", may: "internal/basics/problems internal/basics/wake internal/basics/extension internal/storage/marker internal/storage/lease actor"},
+	{at: "internal/storage/storebase", may: "actor"},
+	{at: "store/driver", may: "internal/storage/marker internal/storage/storebase"},
+	{at: "internal/storage/paging", may: "internal/storage/storebase store/driver"},
+	{at: "internal/storage/renewer", may: "internal/basics/problems internal/basics/wake internal/storage/lease internal/storage/storebase store/driver actor"},
+	{at: "store", may: "internal/basics/extension internal/storage/marker internal/storage/lease internal/storage/renewer internal/storage/storebase store/driver"},
 	{at: "internal/storage/optional", may: "store"},
 	{at: "internal/storage/relay", may: "internal/basics/timing internal/basics/member internal/basics/wake store", libs: "github.com/fxamacker/cbor/v2"},
 	{at: "transport/internal/native", may: "actor internal/basics/member"},
@@ -86,7 +90,7 @@ var rules = []rule{
 	{at: "internal/storage/storecopy"},
 	{at: "internal/storage/drivers", may: "discover internal/storage/storecopy store"},
 	{at: "internal/storage/faulty", may: "internal/basics/wake store"},
-	{at: "store/storetest", may: "internal/storage/faulty store"},
+	{at: "store/storetest", may: "internal/storage/renewer internal/storage/faulty store"},
 	{at: "internal/storage/startup", may: "store"},
 	{at: "store/sqlite", may: "internal/storage/marker internal/storage/lease internal/storage/startup internal/basics/batch internal/storage/storecopy internal/storage/drivers store store/internal/batchsize store/internal/indexrows store/internal/puts store/internal/ringcalls", libs: "github.com/ncruces/go-sqlite3 golang.org/x/sys"},
 	{at: "internal/storage/outage", may: "internal/basics/member internal/basics/observe internal/basics/printable store"},
@@ -142,7 +146,7 @@ var rules = []rule{
 	{at: "shard/internal/fence", may: "internal/basics/extension internal/basics/timing internal/basics/member internal/basics/wake internal/storage/shardlayout placement shard/internal/shardid store"},
 	{at: "shard/internal/remember", may: "internal/basics/timing internal/storage/shardlayout internal/basics/drops shard/internal/entity shard/internal/fence shard/internal/shardid store"},
 	{at: "shard/internal/replicated", may: ". crdt replica shard/internal/coordinator store"},
-	{at: "shard/internal/authority", may: "internal/storage/lease internal/cluster/node/shutdown internal/basics/wake internal/storage/ringleases internal/storage/shardlayout . actor internal/basics/drops internal/basics/member internal/cluster/node/bootstrap shard/internal/coordinator shard/internal/protocol shard/internal/replicated shard/internal/ring store"},
+	{at: "shard/internal/authority", may: "internal/storage/renewer internal/storage/lease internal/cluster/node/shutdown internal/basics/wake internal/storage/ringleases internal/storage/shardlayout . actor internal/basics/drops internal/basics/member internal/cluster/node/bootstrap shard/internal/coordinator shard/internal/protocol shard/internal/replicated shard/internal/ring store"},
 	{at: "shard/internal/control", may: "internal/basics/member internal/basics/timing . actor internal/basics/observe internal/basics/drops internal/basics/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
 	{at: "shard", may: "internal/cluster/node/shutdown internal/cluster/release internal/basics/problems internal/basics/fields internal/basics/timing internal/basics/wake internal/cluster/node/callonly internal/storage/storeuse internal/basics/extension internal/storage/ringleases internal/storage/shardlayout intercept internal/basics/printable internal/basics/observe . actor internal/basics/drops internal/basics/layout internal/basics/member internal/cluster/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/cluster/window store transport wire"},
@@ -283,7 +287,7 @@ func badImports(r rule, imports []string) []error {
 		may = append(may, "internal/basics/syncmap")
 	}
 	if slices.Contains(may, "store") {
-		may = append(may, "internal/storage/optional") // it stands in for type assertions on a store
+		may = append(may, "store/driver", "internal/storage/optional", "internal/storage/paging") // these serve any caller of a store
 	}
 	for _, p := range imports {
 		first, _, _ := strings.Cut(p, "/")

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This version and the previous release take turns on a database of release 0.2.0, and the program's types change in
@@ -55,7 +55,7 @@ func convertLedger(s site) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if page, err := db.Entities(t.Context(), store.Ring{Cluster: "ledger", Type: "account"}, "", 100); len(page) != 10 || err != nil {
+	if page, err := db.Entities(t.Context(), driver.TypeID{Cluster: "ledger", Type: "account"}, "", 100); len(page) != 10 || err != nil {
 		t.Errorf("listed accounts: %v, %v; want 10", page, err)
 	}
 }

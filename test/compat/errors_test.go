@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -55,7 +56,7 @@ func TestErrorIdentities(t *testing.T) {
 		case "panic":
 			panic(errNo)
 		case "grow":
-			*state = make([]byte, store.MaxValue)
+			*state = make([]byte, driver.MaxValue)
 		case "sleep":
 			time.Sleep(2 * time.Second)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/topic"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -90,13 +91,13 @@ func TestRingDescription(t *testing.T) {
 		node, _, _ := startPair(t, troupe.Config{Store: db})
 		join(t, node, shard.Type[save]{Ring: new(shard.Ring)})
 		time.Sleep(5 * time.Second)
-		leases, _, err := db.Table(t.Context(), store.Ring{Cluster: "bank", Type: "account"})
+		leases, _, err := db.Table(t.Context(), driver.TypeID{Cluster: "bank", Type: "account"})
 		check(t, err)
 		if len(leases) != 1 {
 			t.Fatalf("got %d ring leases; want 1", len(leases))
 		}
 		const want = "300 shards, ShardOf 4c7341f6, ring by least-movement of group default"
-		if got := string(leases[0].Note); !strings.Contains(got, string(rune(len(want)))+want) {
+		if got := string(leases[0].Metadata); !strings.Contains(got, string(rune(len(want)))+want) {
 			t.Errorf("the lease's metadata is %q; want it to contain %q", got, want)
 		}
 	})
@@ -111,7 +112,7 @@ func TestStoredKeys(t *testing.T) {
 		check(t, err)
 		check(t, accounts.SetHome(t.Context(), "7", node.ID().Address))
 		time.Sleep(5 * time.Second)
-		ring := store.Ring{Cluster: "bank", Type: "account"}
+		ring := driver.TypeID{Cluster: "bank", Type: "account"}
 		for _, want := range []struct{ shard, key, value string }{
 			{"969", "state/a%2Fb%25/balance", "saved"},
 			{"969", "remembered/12", "\"a/b%\"\n"},

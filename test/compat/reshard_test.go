@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/reshard"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	_ "github.com/troupe-go/troupe/store/postgres"
 	_ "github.com/troupe-go/troupe/store/sqlite"
 )
@@ -57,7 +57,7 @@ func reshardAll(t *testing.T, url, effects string, shards int) {
 		if !isType || strings.HasPrefix(name, "limit.") {
 			continue
 		}
-		ring := store.Ring{Cluster: "rollback", Type: name}
+		ring := driver.TypeID{Cluster: "rollback", Type: name}
 		record, _, err := shardlayout.Read(t.Context(), db, ring)
 		check(t, err)
 		if record.Shards > 0 {

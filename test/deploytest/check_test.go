@@ -31,6 +31,7 @@ import (
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	_ "github.com/troupe-go/troupe/store/postgres"
 	_ "github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/topic"
@@ -224,7 +225,7 @@ func TestTheFlagPrintsAReportInsteadOfServing(t *testing.T) {
 
 type unreadableStore struct{ *store.Memory }
 
-func (unreadableStore) Load(context.Context, store.Ring, []store.Query) ([]store.History, error) {
+func (unreadableStore) Load(context.Context, driver.TypeID, []driver.Query) ([]driver.History, error) {
 	return nil, errors.New("the disk has failed")
 }
 

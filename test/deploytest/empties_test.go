@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -198,7 +199,7 @@ func TestResettingTheMapThatOnActivateHasMadeIsNoChange(t *testing.T) {
 						t.Errorf("%s, %s: %s returned %v", codec.Name(), actions, action, err)
 					}
 				}
-				stored := must(db.Load(t.Context(), cluster.App(0).Feed().Ring(), []store.Query{{Entity: actions, Limit: 1}}))[0]
+				stored := must(db.Load(t.Context(), cluster.App(0).Feed().Ring(), []driver.Query{{Entity: actions, Limit: 1}}))[0]
 				if stored.Head != writes {
 					t.Errorf("%s, %s: got %d writes, want %d", codec.Name(), actions, stored.Head, writes)
 				}

@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
@@ -44,11 +45,11 @@ type recordStore struct {
 	fails    atomic.Bool
 }
 
-func (s *recordStore) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
+func (s *recordStore) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
 	if shard.Type == "troupe.builds" { // every write follows a read
 		s.requests.Add(1)
 		if s.fails.Load() {
-			return store.Entry{}, errors.New("the disk has failed")
+			return driver.Entry{}, errors.New("the disk has failed")
 		}
 	}
 	return s.Memory.Get(ctx, shard, key)
@@ -199,7 +200,7 @@ func TestNodesThatStartTogetherShareOneRecord(t *testing.T) {
 		time.Sleep(time.Minute)
 		name := cluster.Node(0).Name()
 		entries := recordsOf(s.T, s.db, name).Entries
-		rows := must(s.db.List(s.Context(), store.Shard{Cluster: name, Type: "troupe.builds", ID: "builds"}, "", 100))
+		rows := must(s.db.List(s.Context(), driver.Shard{Cluster: name, Type: "troupe.builds", ID: "builds"}, "", 100))
 		if len(entries) != 1 || len(entries[0].Nodes) != nodes || len(rows) != 2 {
 			t.Errorf("%d rows with the entries %+v, want the catalog and one build with %d nodes", len(rows), entries, nodes)
 		}

@@ -13,7 +13,9 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -23,20 +25,20 @@ type meteredStore struct {
 	rows, keys, polls atomic.Int64
 }
 
-func (m *meteredStore) counted(page []store.Message, err error) ([]store.Message, error) {
+func (m *meteredStore) counted(page []driver.Message, err error) ([]driver.Message, error) {
 	m.rows.Add(int64(len(page)))
 	return page, err
 }
 
-func (m *meteredStore) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+func (m *meteredStore) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	return m.counted(m.Memory.Pending(ctx, cluster, after, until, limit))
 }
 
-func (m *meteredStore) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+func (m *meteredStore) Messages(ctx context.Context, cluster string, after driver.Position, limit int) ([]driver.Message, error) {
 	return m.counted(m.Memory.Messages(ctx, cluster, after, limit))
 }
 
-func (m *meteredStore) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+func (m *meteredStore) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]driver.Message, error) {
 	return m.counted(m.Memory.DeadLetters(ctx, cluster, after, limit))
 }
 
@@ -46,19 +48,19 @@ func (m *meteredStore) CountDeadLetters(ctx context.Context, cluster string) (ma
 	return counts, err
 }
 
-func (m *meteredStore) Entities(ctx context.Context, r store.Ring, after string, limit int) ([]store.Listed, error) {
+func (m *meteredStore) Entities(ctx context.Context, r driver.TypeID, after string, limit int) ([]driver.Listed, error) {
 	page, err := m.Memory.Entities(ctx, r, after, limit)
 	m.rows.Add(int64(len(page)))
 	return page, err
 }
 
-func (m *meteredStore) ResultKeys(ctx context.Context, r store.Ring, id, after string, limit int) ([]string, error) {
+func (m *meteredStore) ResultKeys(ctx context.Context, r driver.TypeID, id, after string, limit int) ([]string, error) {
 	keys, err := m.Memory.ResultKeys(ctx, r, id, after, limit)
 	m.keys.Add(int64(len(keys)))
 	return keys, err
 }
 
-func (m *meteredStore) ListProjections(ctx context.Context, cluster string) ([]store.ProjectionState, error) {
+func (m *meteredStore) ListProjections(ctx context.Context, cluster string) ([]driver.ProjectionState, error) {
 	m.polls.Add(1)
 	return m.Memory.ListProjections(ctx, cluster)
 }
@@ -208,7 +210,7 @@ func TestRunsOfARemovedWorkflowExpire(t *testing.T) {
 				idleMinute()
 				atMost(t, 900, "rows in an idle minute", &db.rows, idleMinute) // 120 scans of all would read 36,000
 				time.Sleep(11 * time.Minute)
-				left, _, err := store.ListIDs(t.Context(), db, store.Ring{Cluster: s.Node(0).Name(), Type: "workflow.order"}, "", store.MaxPage)
+				left, _, err := paging.ListIDs(t.Context(), db, driver.TypeID{Cluster: s.Node(0).Name(), Type: "workflow.order"}, "", driver.MaxPage)
 				if err != nil || len(left) != c.want {
 					t.Errorf("%d runs are left (%v), want %d", len(left), err, c.want)
 				}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -21,13 +21,13 @@ SELECT 'c', 't', 'e', CAST('e' AS BLOB), 0, 1, CAST('order-' || (i * 10) AS BLOB
 INSERT INTO inbox_dead_letters (cluster, type, entity, recipient, due, sent, key, metadata, data, reply_to, reminder, repeat, attempts, error)
 SELECT 'c', 't', 'e', CAST('e' AS BLOB), 0, 1, CAST('order-' || (i * 10 - 1) AS BLOB), '', CAST('' AS BLOB), '', '', '', 1, '' FROM numbers`
 
-func expireBesideMessages(t *testing.T, db store.Journal) {
+func expireBesideMessages(t *testing.T, db driver.Journal) {
 	for _, want := range []int{5000, 0} {
 		if n, err := db.ExpireResults(t.Context(), 5000); n != want || err != nil {
 			t.Errorf("the cleanup passes %d keys (%v), want %d", n, err, want)
 		}
 	}
-	kept, err := db.ResultKeys(t.Context(), store.Ring{Cluster: "c", Type: "t"}, "e", "", 5000)
+	kept, err := db.ResultKeys(t.Context(), driver.TypeID{Cluster: "c", Type: "t"}, "e", "", 5000)
 	if len(kept) != 1000 || err != nil {
 		t.Errorf("%d keys are kept (%v), want 1000", len(kept), err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -21,7 +22,7 @@ type letterCounter struct {
 	read atomic.Int64
 }
 
-func (s *letterCounter) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+func (s *letterCounter) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]driver.Message, error) {
 	page, err := s.Memory.DeadLetters(ctx, cluster, after, limit)
 	s.read.Add(int64(len(page)))
 	return page, err
@@ -31,12 +32,12 @@ func TestAFirstStartReadsDeadLettersOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const letters = 2000
 		db := &letterCounter{Memory: store.NewMemory()}
-		b := store.MessageBatch{Ring: store.Ring{Cluster: "troupe", Type: "balance"}, Writer: "w", Number: 1, Limit: store.Backlog{Messages: 1}}
+		b := driver.MessageBatch{TypeID: driver.TypeID{Cluster: "troupe", Type: "balance"}, Writer: "w", Number: 1, Limit: driver.Backlog{Messages: 1}}
 		for i := range letters {
-			b.Messages = append(b.Messages, store.Message{Type: "balance", Entity: fmt.Sprint(i), Sent: time.Now().UnixMicro()})
+			b.Messages = append(b.Messages, driver.Message{Type: "balance", Entity: fmt.Sprint(i), Sent: time.Now().UnixMicro()})
 		}
 		check(t, db.Enqueue(t.Context(), b))
-		stored, err := db.Pending(t.Context(), "troupe", store.Position{}, 1, letters)
+		stored, err := db.Pending(t.Context(), "troupe", driver.Position{}, 1, letters)
 		check(t, err)
 		for _, m := range stored {
 			check(t, db.RecordFailure(t.Context(), "troupe", m, true, 0))

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
@@ -117,7 +118,7 @@ func TestTenTimesTheDataCostsNoMore(t *testing.T) {
 
 func TestCleanupPassesDeadRowsOnce(t *testing.T) {
 	d := newDatabase(t)
-	db, ring := d.open(t), store.Ring{Cluster: "c", Type: "t"}
+	db, ring := d.open(t), driver.TypeID{Cluster: "c", Type: "t"}
 	d.exec(t, `
 INSERT INTO troupe.journal_results SELECT 'c', 't', i % 100, i, now() - interval '1 day' + i / 7 * interval '1 ms', '' FROM generate_series(1, 20100) i;
 INSERT INTO troupe.shards (cluster, type, shard, term, n, deleted, position_floor) VALUES ('c', 't', '0', 1, 1, 0, 20100);
@@ -146,7 +147,7 @@ func TestPurgeSkipsEntitiesThatWereNeverDeleted(t *testing.T) {
 	d.exec(t, `INSERT INTO troupe.journal_snapshots SELECT 'c', 't', i, 2, 2 * (i = 9999)::int, 0, 'n', '' FROM generate_series(1, 20000) i; ANALYZE`)
 	for _, want := range []int{1, 0} {
 		c := d.measure(t, func() {
-			next, purged, err := db.Purge(t.Context(), store.Ring{Cluster: "c", Type: "t"}, "", store.MaxPage, time.Now())
+			next, purged, err := db.Purge(t.Context(), driver.TypeID{Cluster: "c", Type: "t"}, "", driver.MaxPage, time.Now())
 			if next != "" || purged != want || err != nil {
 				t.Errorf("Purge = %q, %d, %v; want the end and %d", next, purged, err, want)
 			}
@@ -164,7 +165,7 @@ func TestPurgeReadsALiveEntityOnce(t *testing.T) {
 		t.Helper()
 		total := 0
 		for after, more := "", true; more; more = after != "" {
-			next, purged, err := db.Purge(t.Context(), store.Ring{Cluster: "c", Type: "t"}, after, store.MaxPage, time.Now())
+			next, purged, err := db.Purge(t.Context(), driver.TypeID{Cluster: "c", Type: "t"}, after, driver.MaxPage, time.Now())
 			check(t, err)
 			after, total = next, total+purged
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -127,7 +128,7 @@ type lockedStore struct {
 	locked atomic.Bool
 }
 
-func (s *lockedStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *lockedStore) Commit(ctx context.Context, b driver.Batch) error {
 	if s.locked.Load() {
 		return store.ErrUnknown
 	}

@@ -13,7 +13,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
@@ -54,7 +56,7 @@ func withoutWorker(t *testing.T, open func() store.Store) *troupetest.Cluster[in
 }
 
 func countStored(t *testing.T, n *troupe.Node, typ string) int {
-	ids, _, err := store.ListIDs(t.Context(), n.Store(), store.Ring{Cluster: n.Name(), Type: typ}, "", store.MaxPage)
+	ids, _, err := paging.ListIDs(t.Context(), n.Store(), driver.TypeID{Cluster: n.Name(), Type: typ}, "", driver.MaxPage)
 	check(t, err)
 	return len(ids)
 }
@@ -98,8 +100,8 @@ type deletionHook struct {
 	before func() error
 }
 
-func (h *deletionHook) Commit(ctx context.Context, b store.Batch) error {
-	if b.Ring().Type == "workflow.report" && b.Writes[0].Prune > 0 {
+func (h *deletionHook) Commit(ctx context.Context, b driver.Batch) error {
+	if b.TypeID().Type == "workflow.report" && b.Writes[0].Prune > 0 {
 		if err := h.before(); err != nil {
 			return err
 		}

@@ -16,13 +16,14 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
 // slowLoads makes an index build last long enough for calls to overlap it.
 type slowLoads struct{ *store.Memory }
 
-func (s slowLoads) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s slowLoads) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	defer wake.Pause(ctx.Done(), 200*time.Millisecond)
 	return s.Memory.Load(ctx, r, queries)
 }

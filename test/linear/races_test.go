@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A race is a schedule that random histories rarely have, and the planted bug that makes it illegal.
@@ -98,9 +99,9 @@ type stagedStore struct {
 
 func (s *stagedStore) onNext(f func(commit func() error) error) { s.next.Store(&f) }
 
-func (s *stagedStore) Commit(ctx context.Context, b store.Batch) error {
-	dropped := func(r store.Result) bool {
-		if !strings.HasPrefix(r.Key, store.CommitKey("")) {
+func (s *stagedStore) Commit(ctx context.Context, b driver.Batch) error {
+	dropped := func(r driver.Result) bool {
+		if !strings.HasPrefix(r.Key, driver.CommitKey("")) {
 			return false
 		}
 		_, repeated := s.markers.LoadOrStore(r.Key, nil)
@@ -109,13 +110,13 @@ func (s *stagedStore) Commit(ctx context.Context, b store.Batch) error {
 		return lost || planted
 	}
 	for i, w := range b.Writes {
-		s.tenures.Store(w.Entity, w.Tenure)
+		s.tenures.Store(w.Entity, w.Ownership)
 		b.Writes[i].Results = slices.DeleteFunc(slices.Clone(w.Results), dropped)
 	}
 	return s.database.Commit(ctx, b)
 }
 
-func (s *stagedStore) CommitAll(ctx context.Context, b store.Batch) error {
+func (s *stagedStore) CommitAll(ctx context.Context, b driver.Batch) error {
 	commit := func() error {
 		for i := range b.Writes {
 			s.promises.Add(int64(len(b.Writes[i].Promises)))
@@ -130,7 +131,7 @@ func (s *stagedStore) CommitAll(ctx context.Context, b store.Batch) error {
 	return commit()
 }
 
-func (s *stagedStore) plant(w *store.Write) {
+func (s *stagedStore) plant(w *driver.Write) {
 	w.Promises, w.Results = slices.Clone(w.Promises), slices.Clone(w.Results)
 	for i, p := range w.Promises {
 		switch s.bug {
@@ -138,7 +139,7 @@ func (s *stagedStore) plant(w *store.Write) {
 			w.Promises[i].Seq = 0
 		case uncheckedEpoch:
 			latest, _ := s.tenures.Load(p.Entity)
-			w.Promises[i].Tenure = latest.(store.Tenure)
+			w.Promises[i].Ownership = latest.(driver.Ownership)
 		}
 	}
 	if s.bug == uncheckedRevoked {
@@ -148,7 +149,7 @@ func (s *stagedStore) plant(w *store.Write) {
 		return
 	}
 	for i, r := range w.Results {
-		if r.Key == store.CommitKey(w.Transaction) {
+		if r.Key == driver.CommitKey(w.Transaction) {
 			w.Results[i].Key += "!"
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -81,7 +82,7 @@ func newRegister(c *actor.Ctx[step]) (actor.Behavior[step], error) {
 		return nil, err
 	}
 	r := &register{state: state, kept: kept{Last: map[int]done{}}}
-	var e store.Entry
+	var e driver.Entry
 	err = patiently(c, func(ctx context.Context) (err error) {
 		e, err = state.Get(ctx, key)
 		return err
@@ -132,7 +133,7 @@ func patiently(ctx context.Context, call func(context.Context) error) error {
 		try, cancel := context.WithTimeout(ctx, time.Second)
 		err := call(try)
 		cancel()
-		if err == nil || store.Refused(err) || ctx.Err() != nil {
+		if err == nil || driver.Refused(err) || ctx.Err() != nil {
 			return err
 		}
 		select {

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -95,8 +96,8 @@ const (
 // A database is the memory store or PostgreSQL.
 type database interface {
 	store.Store
-	store.Arbiter
-	store.Witness
+	driver.Arbiter
+	driver.Witness
 }
 
 // A lossyStore refuses or loses some commits of transactions, or their answers, or applies them late.
@@ -107,15 +108,15 @@ type lossyStore struct {
 	commits  atomic.Int64
 }
 
-func (s *lossyStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *lossyStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(2 * time.Millisecond)
 	return s.database.Commit(ctx, b)
 }
 
-func (s *lossyStore) CommitAll(ctx context.Context, b store.Batch) error {
+func (s *lossyStore) CommitAll(ctx context.Context, b driver.Batch) error {
 	for i := 0; i < len(b.Writes) && s.bug == noMarker; i++ {
 		b.Writes[i].Transaction += "!"
-		b.Writes[i].Results = append(slices.Clip(b.Writes[i].Results), store.Result{Key: store.CommitKey(b.Writes[i].Transaction)})
+		b.Writes[i].Results = append(slices.Clip(b.Writes[i].Results), driver.Result{Key: driver.CommitKey(b.Writes[i].Transaction)})
 	}
 	for _, w := range b.Writes {
 		s.promises.Add(int64(len(w.Promises)))
@@ -128,7 +129,7 @@ func (s *lossyStore) CommitAll(ctx context.Context, b store.Batch) error {
 	switch s.commits.Add(1) % 20 {
 	case 0:
 	case 3:
-		return store.Refusals{len(b.Writes) - 1: store.ErrAborted}
+		return driver.Refusals{len(b.Writes) - 1: store.ErrAborted}
 	case 7:
 		_ = commit()
 	case 14:

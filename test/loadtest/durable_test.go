@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -41,9 +42,9 @@ type flakyJournal struct {
 	commits atomic.Int64
 }
 
-func (j *flakyJournal) Commit(ctx context.Context, b store.Batch) (err error) {
+func (j *flakyJournal) Commit(ctx context.Context, b driver.Batch) (err error) {
 	n := j.commits.Add(1)
-	if slices.ContainsFunc(b.Writes, func(w store.Write) bool { return w.Entity == poisoned }) {
+	if slices.ContainsFunc(b.Writes, func(w driver.Write) bool { return w.Entity == poisoned }) {
 		if n%2 == 0 {
 			<-ctx.Done()
 		}

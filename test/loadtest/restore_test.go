@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A restorable is a store whose journal, shard claims, ring leases and shard locks can return to a
@@ -58,14 +59,14 @@ func (s *restorable) restore() {
 	s.restored.Store(true)
 }
 
-func (s *restorable) Claim(ctx context.Context, t store.Tenure) error {
+func (s *restorable) Claim(ctx context.Context, t driver.Ownership) error {
 	if err := s.Memory.Claim(ctx, t); err != nil && !s.ring {
 		return err
 	}
 	return s.change(func(m *store.Memory) error { return m.Claim(context.Background(), t) })
 }
 
-func (s *restorable) Commit(_ context.Context, b store.Batch) error {
+func (s *restorable) Commit(_ context.Context, b driver.Batch) error {
 	time.Sleep(time.Duration(b.Number%7) * 10 * time.Millisecond)
 	defer time.Sleep(time.Duration(b.Number%5) * 20 * time.Millisecond)
 	err := s.change(func(m *store.Memory) error { return m.Commit(context.Background(), b) })
@@ -75,7 +76,7 @@ func (s *restorable) Commit(_ context.Context, b store.Batch) error {
 	return err
 }
 
-func (s *restorable) Abandon(_ context.Context, b store.Batch) (bool, error) {
+func (s *restorable) Abandon(_ context.Context, b driver.Batch) (bool, error) {
 	return changeFor(s, func(m *store.Memory) (bool, error) { return m.Abandon(context.Background(), b) })
 }
 
@@ -83,11 +84,11 @@ func (s *restorable) LastBatch(ctx context.Context, writer string) (int64, error
 	return s.journal.Load().LastBatch(ctx, writer)
 }
 
-func (s *restorable) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *restorable) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	return s.journal.Load().Load(ctx, r, queries)
 }
 
-func (s *restorable) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+func (s *restorable) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
 	return s.journal.Load().Results(ctx, r, commands)
 }
 
@@ -99,33 +100,35 @@ func changeFor[T any](s *restorable, f func(*store.Memory) (T, error)) (T, error
 	return f(s.journal.Load())
 }
 
-func (s *restorable) Sit(_ context.Context, r store.Ring, seat store.Seat, ttl time.Duration) (store.Token, error) {
-	return changeFor(s, func(m *store.Memory) (store.Token, error) { return m.Sit(context.Background(), r, seat, ttl) })
-}
-
-func (s *restorable) Keep(_ context.Context, r store.Ring, seat store.Seat, token store.Token, ttl time.Duration) error {
-	return s.change(func(m *store.Memory) error { return m.Keep(context.Background(), r, seat, token, ttl) })
-}
-
-func (s *restorable) Rise(_ context.Context, r store.Ring, runner string, token store.Token) error {
-	return s.change(func(m *store.Memory) error { return m.Rise(context.Background(), r, runner, token) })
-}
-
-func (s *restorable) Take(_ context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
-	return changeFor(s, func(m *store.Memory) ([]store.Lock, error) {
-		return m.Take(context.Background(), r, runner, token, shards)
+func (s *restorable) AcquireRingLease(_ context.Context, r driver.TypeID, seat driver.RingLease, ttl time.Duration) (store.Token, error) {
+	return changeFor(s, func(m *store.Memory) (store.Token, error) {
+		return m.AcquireRingLease(context.Background(), r, seat, ttl)
 	})
 }
 
-func (s *restorable) Give(_ context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
-	return s.change(func(m *store.Memory) error { return m.Give(context.Background(), r, runner, token, locks) })
+func (s *restorable) RenewRingLease(_ context.Context, r driver.TypeID, seat driver.RingLease, token store.Token, ttl time.Duration) error {
+	return s.change(func(m *store.Memory) error { return m.RenewRingLease(context.Background(), r, seat, token, ttl) })
 }
 
-func (s *restorable) RaiseTerm(_ context.Context, r store.Ring, atLeast uint64) (uint64, error) {
+func (s *restorable) ReleaseRingLease(_ context.Context, r driver.TypeID, runner string, token store.Token) error {
+	return s.change(func(m *store.Memory) error { return m.ReleaseRingLease(context.Background(), r, runner, token) })
+}
+
+func (s *restorable) LockShards(_ context.Context, r driver.TypeID, runner string, token store.Token, shards []string) ([]driver.Lock, error) {
+	return changeFor(s, func(m *store.Memory) ([]driver.Lock, error) {
+		return m.LockShards(context.Background(), r, runner, token, shards)
+	})
+}
+
+func (s *restorable) UnlockShards(_ context.Context, r driver.TypeID, runner string, token store.Token, locks []driver.Lock) error {
+	return s.change(func(m *store.Memory) error { return m.UnlockShards(context.Background(), r, runner, token, locks) })
+}
+
+func (s *restorable) RaiseTerm(_ context.Context, r driver.TypeID, atLeast uint64) (uint64, error) {
 	return changeFor(s, func(m *store.Memory) (uint64, error) { return m.RaiseTerm(context.Background(), r, atLeast) })
 }
 
-func (s *restorable) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
+func (s *restorable) Table(ctx context.Context, r driver.TypeID) ([]driver.LiveRingLease, []driver.Lock, error) {
 	return s.journal.Load().Table(ctx, r)
 }
 

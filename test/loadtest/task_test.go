@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -86,7 +87,7 @@ func TestRandomTaskWorkload(t *testing.T) {
 				}
 				r.work.Wait()
 				time.Sleep(3 * time.Minute)
-				if left, err := r.db.Messages(ctx, r.Node(0).Name(), store.Position{}, 5); len(left) > 0 || err != nil {
+				if left, err := r.db.Messages(ctx, r.Node(0).Name(), driver.Position{}, 5); len(left) > 0 || err != nil {
 					t.Errorf("work is left without traffic: %+v, %v", left, err)
 				}
 				for _, check := range checks {

@@ -27,7 +27,7 @@ func (w *world) copyRegistrations(from store.Store, ttl time.Duration) store.Sto
 	ctx, to := w.t.Context(), newDatabase()
 	rows, err := from.Live(ctx, "troupe")
 	for _, r := range rows {
-		_, foundErr := to.Found(ctx, r.Cluster, r.ClusterID, ttl)
+		_, foundErr := to.Bootstrap(ctx, r.Cluster, r.ClusterID, ttl)
 		_, registerErr := to.Register(ctx, r.Runner, ttl)
 		err = errors.Join(err, foundErr, registerErr)
 	}

@@ -130,16 +130,16 @@ func TestRestartWithoutProofWaits(t *testing.T) {
 // unwatched makes a member behave like a released one, which knows nothing of challenges.
 type unwatched struct{ store.Store }
 
-func (u unwatched) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
+func (u unwatched) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
 	if strings.HasPrefix(name, "troupe.watched/") {
-		return store.Holding{}, nil
+		return store.LeaseState{}, nil
 	}
 	return u.Store.Acquire(ctx, name, owner, ttl)
 }
 
-func (u unwatched) Holder(ctx context.Context, name string) (store.Holding, error) {
+func (u unwatched) Holder(ctx context.Context, name string) (store.LeaseState, error) {
 	if strings.HasPrefix(name, "troupe.challenge/") {
-		return store.Holding{}, nil
+		return store.LeaseState{}, nil
 	}
 	return u.Store.Holder(ctx, name)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -23,7 +24,7 @@ type keylessStore struct {
 	asked atomic.Bool
 }
 
-func (s *keylessStore) ResultKeys(ctx context.Context, _ store.Ring, _, _ string, _ int) ([]string, error) {
+func (s *keylessStore) ResultKeys(ctx context.Context, _ driver.TypeID, _, _ string, _ int) ([]string, error) {
 	s.asked.Store(true)
 	<-ctx.Done()
 	return nil, fmt.Errorf("%w: %w", store.ErrUnknown, ctx.Err())

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -387,7 +388,7 @@ func TestLeavesInARowAreQuick(t *testing.T) {
 
 type slowRemoval struct{ store.Store }
 
-func (s slowRemoval) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
+func (s slowRemoval) Remove(ctx context.Context, r driver.Runner, g driver.Generation) error {
 	time.Sleep(300 * time.Millisecond)
 	return s.Store.Remove(ctx, r, g)
 }

@@ -70,10 +70,10 @@ type lostRenewals struct {
 	losing *atomic.Bool
 }
 
-func (s lostRenewals) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
+func (s lostRenewals) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
 	isOwnLease := name == "troupe/alive/"+owner
 	if isOwnLease && s.losing.Load() {
-		return store.Holding{}, store.ErrUnknown
+		return store.LeaseState{}, store.ErrUnknown
 	}
 	return s.hostStore.Acquire(ctx, name, owner, ttl)
 }

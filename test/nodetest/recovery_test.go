@@ -41,9 +41,9 @@ func (w *world) awaitPromotion(leader *troupe.Node, members int) {
 // An unfenceableStore fails each request to acquire the liveness lease of n1.
 type unfenceableStore struct{ store.Store }
 
-func (s unfenceableStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
+func (s unfenceableStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
 	if strings.Contains(name, "/alive/n1:") {
-		return store.Holding{}, store.ErrUnknown
+		return store.LeaseState{}, store.ErrUnknown
 	}
 	return s.Store.Acquire(ctx, name, owner, ttl)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // startWith starts a node with what differs from the usual.
@@ -329,14 +330,14 @@ type outage struct {
 	down atomic.Bool
 }
 
-func (o *outage) Live(ctx context.Context, cluster string) ([]store.LiveRunner, error) {
+func (o *outage) Live(ctx context.Context, cluster string) ([]driver.LiveRunner, error) {
 	if o.down.Load() {
 		return nil, store.ErrUnknown
 	}
 	return o.Store.Live(ctx, cluster)
 }
 
-func (o *outage) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
+func (o *outage) Refresh(ctx context.Context, r driver.Runner, g driver.Generation, ttl time.Duration) error {
 	if o.down.Load() {
 		return store.ErrUnknown
 	}
@@ -377,7 +378,7 @@ type slow struct {
 	once sync.Once
 }
 
-func (s *slow) Register(ctx context.Context, r store.Runner, ttl time.Duration) (store.Generation, error) {
+func (s *slow) Register(ctx context.Context, r driver.Runner, ttl time.Duration) (driver.Generation, error) {
 	g, err := s.Store.Register(ctx, r, ttl)
 	s.once.Do(func() {
 		time.Sleep(10 * time.Second)
@@ -443,23 +444,23 @@ type full struct {
 	down atomic.Bool
 }
 
-func (f *full) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
+func (f *full) Refresh(ctx context.Context, r driver.Runner, g driver.Generation, ttl time.Duration) error {
 	if f.down.Load() {
 		return store.ErrUnknown
 	}
 	return f.Store.Refresh(ctx, r, g, ttl)
 }
 
-func (f *full) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
+func (f *full) Bootstrap(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
 	if f.down.Load() {
 		return "", store.ErrUnknown
 	}
-	return f.Store.Found(ctx, cluster, proposal, ttl)
+	return f.Store.Bootstrap(ctx, cluster, proposal, ttl)
 }
 
-func (f *full) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
+func (f *full) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
 	if f.down.Load() {
-		return store.Holding{}, store.ErrUnknown
+		return store.LeaseState{}, store.ErrUnknown
 	}
 	return f.Store.Acquire(ctx, name, owner, ttl)
 }

@@ -43,24 +43,24 @@ type slowLeases struct {
 	slowness *slowness
 }
 
-func (s slowLeases) slowly(ctx context.Context, request func() (store.Holding, error)) (store.Holding, error) {
+func (s slowLeases) slowly(ctx context.Context, request func() (store.LeaseState, error)) (store.LeaseState, error) {
 	oneWay := s.slowness.roundTrip() / 2
 	if !wake.Sleep(ctx, oneWay) {
-		return store.Holding{}, store.ErrUnknown
+		return store.LeaseState{}, store.ErrUnknown
 	}
 	h, err := request()
 	if !wake.Sleep(ctx, oneWay) {
-		return store.Holding{}, store.ErrUnknown
+		return store.LeaseState{}, store.ErrUnknown
 	}
 	return h, err
 }
 
-func (s slowLeases) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	return s.slowly(ctx, func() (store.Holding, error) { return s.Faulty.Acquire(ctx, name, owner, ttl) })
+func (s slowLeases) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
+	return s.slowly(ctx, func() (store.LeaseState, error) { return s.Faulty.Acquire(ctx, name, owner, ttl) })
 }
 
-func (s slowLeases) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	return s.slowly(ctx, func() (store.Holding, error) { return s.Faulty.Renew(ctx, name, owner, token, ttl) })
+func (s slowLeases) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
+	return s.slowly(ctx, func() (store.LeaseState, error) { return s.Faulty.Renew(ctx, name, owner, token, ttl) })
 }
 
 // A renewal of the liveness lease takes two requests, and only the first is answered in time at these round trips.

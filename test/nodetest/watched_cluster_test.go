@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -337,14 +338,14 @@ func newLeaseDatabase() *leaseDatabase {
 // loseLeases has the effect of a failover to a replica that has received none of the leases.
 func (db *leaseDatabase) loseLeases() { db.leases.Store(store.NewMemory()) }
 
-func (db *leaseDatabase) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
+func (db *leaseDatabase) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
 	if strings.Contains(name, "/verdicts/") {
 		db.verdictWrites.Add(1)
 	}
 	return db.leases.Load().Acquire(ctx, name, owner, ttl)
 }
 
-func (db *leaseDatabase) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
+func (db *leaseDatabase) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
 	return db.leases.Load().Renew(ctx, name, owner, token, ttl)
 }
 
@@ -352,14 +353,14 @@ func (db *leaseDatabase) Release(ctx context.Context, name, owner string, token 
 	return db.leases.Load().Release(ctx, name, owner, token)
 }
 
-func (db *leaseDatabase) Holder(ctx context.Context, name string) (store.Holding, error) {
+func (db *leaseDatabase) Holder(ctx context.Context, name string) (store.LeaseState, error) {
 	return db.leases.Load().Holder(ctx, name)
 }
 
 // A hostStore is one node's connection to the database.
 type hostStore struct {
 	*storetest.Faulty
-	relay        store.Relay
+	relay        driver.Relay
 	disconnected atomic.Bool
 	roundTrip    atomic.Int64 // of a request for a lease
 }
@@ -383,29 +384,29 @@ func (s *hostStore) Exchange(ctx context.Context, mailbox, cursor string, out ma
 }
 
 // delayed delays a request, and then its answer, by half of a round trip.
-func (s *hostStore) delayed(ctx context.Context, request func() (store.Holding, error)) (store.Holding, error) {
+func (s *hostStore) delayed(ctx context.Context, request func() (store.LeaseState, error)) (store.LeaseState, error) {
 	oneWay := time.Duration(s.roundTrip.Load() / 2)
 	if oneWay == 0 {
 		return request()
 	}
 	if !wake.Sleep(ctx, oneWay) {
-		return store.Holding{}, store.ErrUnknown
+		return store.LeaseState{}, store.ErrUnknown
 	}
 	h, err := request()
 	if !wake.Sleep(ctx, oneWay) {
-		return store.Holding{}, store.ErrUnknown
+		return store.LeaseState{}, store.ErrUnknown
 	}
 	return h, err
 }
 
-func (s *hostStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	return s.delayed(ctx, func() (store.Holding, error) { return s.Faulty.Acquire(ctx, name, owner, ttl) })
+func (s *hostStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
+	return s.delayed(ctx, func() (store.LeaseState, error) { return s.Faulty.Acquire(ctx, name, owner, ttl) })
 }
 
-func (s *hostStore) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	return s.delayed(ctx, func() (store.Holding, error) { return s.Faulty.Renew(ctx, name, owner, token, ttl) })
+func (s *hostStore) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
+	return s.delayed(ctx, func() (store.LeaseState, error) { return s.Faulty.Renew(ctx, name, owner, token, ttl) })
 }
 
-func (s *hostStore) Holder(ctx context.Context, name string) (store.Holding, error) {
-	return s.delayed(ctx, func() (store.Holding, error) { return s.Faulty.Holder(ctx, name) })
+func (s *hostStore) Holder(ctx context.Context, name string) (store.LeaseState, error) {
+	return s.delayed(ctx, func() (store.LeaseState, error) { return s.Faulty.Holder(ctx, name) })
 }

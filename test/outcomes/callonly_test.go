@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func onEachPlacement(t *testing.T, test func(*testing.T, entity.Sharding)) {
@@ -124,8 +125,8 @@ func TestCachedViewsOfACallOnlyNodeSurviveCrashes(t *testing.T) {
 // refusedCommits finds every write too large.
 type refusedCommits struct{ *store.Memory }
 
-func (refusedCommits) Commit(_ context.Context, b store.Batch) error {
-	refusals := store.Refusals{}
+func (refusedCommits) Commit(_ context.Context, b driver.Batch) error {
+	refusals := driver.Refusals{}
 	for i := range b.Writes {
 		refusals[i] = fmt.Errorf("%w: the write is too large", store.ErrBadArgument)
 	}

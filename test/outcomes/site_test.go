@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -101,7 +102,7 @@ type flakyLoads struct {
 	fail *atomic.Bool
 }
 
-func (s flakyLoads) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s flakyLoads) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	if s.fail.Load() {
 		return nil, errors.New("the key service is down")
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The costs of the model. With them, it carries about capacity keyed calls a second to entities that must be loaded.
@@ -67,7 +68,7 @@ func (p *pool) spend(ctx context.Context, cost, timeout time.Duration) error {
 	return nil
 }
 
-func (p *pool) write(ctx context.Context, b store.Batch, commit func(context.Context, store.Batch) error) error {
+func (p *pool) write(ctx context.Context, b driver.Batch, commit func(context.Context, driver.Batch) error) error {
 	if err := p.spend(ctx, time.Duration(len(b.Writes))*perWrite, b.Timeout); err != nil {
 		return err
 	}
@@ -84,51 +85,51 @@ func read[R any](ctx context.Context, p *pool, rows int, f func() (R, error)) (r
 	return f()
 }
 
-func (p *pool) Commit(ctx context.Context, b store.Batch) error {
+func (p *pool) Commit(ctx context.Context, b driver.Batch) error {
 	return p.write(ctx, b, p.Memory.Commit)
 }
 
-func (p *pool) CommitAll(ctx context.Context, b store.Batch) error {
+func (p *pool) CommitAll(ctx context.Context, b driver.Batch) error {
 	return p.write(ctx, b, p.Memory.CommitAll)
 }
 
-func (p *pool) Abandon(ctx context.Context, b store.Batch) (bool, error) {
+func (p *pool) Abandon(ctx context.Context, b driver.Batch) (bool, error) {
 	return read(ctx, p, 1, func() (bool, error) { return p.Memory.Abandon(ctx, b) })
 }
 
-func (p *pool) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
+func (p *pool) Load(ctx context.Context, r driver.TypeID, q []driver.Query) ([]driver.History, error) {
 	p.loads.Add(int64(len(q)))
-	return read(ctx, p, len(q), func() ([]store.History, error) { return p.Memory.Load(ctx, r, q) })
+	return read(ctx, p, len(q), func() ([]driver.History, error) { return p.Memory.Load(ctx, r, q) })
 }
 
-func (p *pool) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
-	return read(ctx, p, len(ids)/2, func() ([]store.Result, error) { return p.Memory.Results(ctx, r, ids) })
+func (p *pool) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+	return read(ctx, p, len(ids)/2, func() ([]driver.Result, error) { return p.Memory.Results(ctx, r, ids) })
 }
 
-func (p *pool) ResultKeys(ctx context.Context, r store.Ring, id, after string, limit int) ([]string, error) {
+func (p *pool) ResultKeys(ctx context.Context, r driver.TypeID, id, after string, limit int) ([]string, error) {
 	return read(ctx, p, 1, func() ([]string, error) { return p.Memory.ResultKeys(ctx, r, id, after, limit) })
 }
 
-func (p *pool) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
-	return read(ctx, p, len(ids)/2, func() ([]store.MessagePage, error) { return p.Memory.Receive(ctx, r, ids, now) })
+func (p *pool) Receive(ctx context.Context, r driver.TypeID, ids []string, now int64) ([]driver.MessagePage, error) {
+	return read(ctx, p, len(ids)/2, func() ([]driver.MessagePage, error) { return p.Memory.Receive(ctx, r, ids, now) })
 }
 
-func (p *pool) Enqueue(ctx context.Context, b store.MessageBatch) error {
+func (p *pool) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	_, err := read(ctx, p, len(b.Messages), func() (none, error) { return none{}, p.Memory.Enqueue(ctx, b) })
 	return err
 }
 
-func (p *pool) RecordFailure(ctx context.Context, cluster string, m store.Message, dead bool, next int64) error {
+func (p *pool) RecordFailure(ctx context.Context, cluster string, m driver.Message, dead bool, next int64) error {
 	_, err := read(ctx, p, 1, func() (none, error) { return none{}, p.Memory.RecordFailure(ctx, cluster, m, dead, next) })
 	return err
 }
 
-func (p *pool) Claim(ctx context.Context, t store.Tenure) error {
+func (p *pool) Claim(ctx context.Context, t driver.Ownership) error {
 	_, err := read(ctx, p, 0, func() (none, error) { return none{}, p.Memory.Claim(ctx, t) })
 	return err
 }
 
-func (p *pool) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+func (p *pool) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	page, err := p.Memory.Pending(ctx, cluster, after, until, limit)
 	if err != nil {
 		return nil, err

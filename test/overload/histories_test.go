@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/troupetest"
@@ -135,11 +136,11 @@ func newPagedStore(page int) *pagedStore {
 	return &pagedStore{Memory: store.NewMemory(), connections: make(chan struct{}, 4), page: page}
 }
 
-func (s *pagedStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *pagedStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	s.connections <- struct{}{}
 	defer func() { <-s.connections }()
 	for i := range queries {
-		queries[i].Limit, queries[i].LongPage = max(queries[i].Limit*s.page/store.MaxPage, 1), 0
+		queries[i].Limit, queries[i].LongPage = max(queries[i].Limit*s.page/driver.MaxPage, 1), 0
 	}
 	found, err := s.Memory.Load(ctx, r, queries)
 	for _, h := range found {
@@ -148,7 +149,7 @@ func (s *pagedStore) Load(ctx context.Context, r store.Ring, queries []store.Que
 	return found, err
 }
 
-func (s *pagedStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *pagedStore) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		if err := s.refusal.Load(); err != nil && w.Snapshot != nil {
 			return *err
@@ -167,7 +168,7 @@ func (s *pagedStore) Commit(ctx context.Context, b store.Batch) error {
 
 func TestShortLoadsPassLongHistories(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		page := tier.Size(100, store.MaxPage)
+		page := tier.Size(100, driver.MaxPage)
 		d := startDiaries(t, 1, newPagedStore(page))
 		each(t, 400, 10, func(i int) error { return d.write(nth(i%100), entries{N: 10 * page}) })
 		d.must(d.write("ann", entries{N: 2 * page}))
@@ -192,7 +193,7 @@ func TestShortLoadsPassLongHistories(t *testing.T) {
 func TestALongReplayEndsWithASnapshot(t *testing.T) {
 	for _, refusal := range []error{store.ErrBadArgument, store.ErrUnknown} {
 		synctest.Test(t, func(t *testing.T) {
-			db := newPagedStore(store.MaxPage)
+			db := newPagedStore(driver.MaxPage)
 			d := startDiaries(t, 1, db)
 			old := d.code
 			d.must(d.write("ann", entries{N: 5000}))
@@ -220,7 +221,7 @@ func TestReadsPassASlowSnapshotAndWritesFollowIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				db := newPagedStore(store.MaxPage)
+				db := newPagedStore(driver.MaxPage)
 				d := startDiaries(t, 1, db)
 				d.must(d.write("ann", entries{N: 2000}))
 				d.code = newDiaryCode(entity.StateName("v2"))
@@ -239,7 +240,7 @@ func TestReadsPassASlowSnapshotAndWritesFollowIt(t *testing.T) {
 
 func TestALeavingNodeStoresTheWriteBehindASlowSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db := newPagedStore(store.MaxPage)
+		db := newPagedStore(driver.MaxPage)
 		d := startDiaries(t, 1, db)
 		d.must(d.write("ann", entries{N: 2000}))
 		d.code = newDiaryCode(entity.StateName("v2"))
@@ -275,7 +276,7 @@ func TestOnlyTheLatestDeploymentReplacesAnotherVersionsSnapshot(t *testing.T) {
 			t.Fatal("the outgoing version has loaded nothing")
 		}
 		for i := range 20 {
-			found, err := db.Load(t.Context(), d.App(0).client.Feed().Ring(), []store.Query{{Entity: nth(i), Limit: 1, Snapshot: true}})
+			found, err := db.Load(t.Context(), d.App(0).client.Feed().Ring(), []driver.Query{{Entity: nth(i), Limit: 1, Snapshot: true}})
 			if err != nil || found[0].Snapshot.Name != "v2" {
 				t.Errorf("the outgoing version has replaced the snapshot of %s: %v", nth(i), err)
 			}
@@ -381,7 +382,7 @@ func TestSnapshotsWorkUpToEightMiB(t *testing.T) {
 func TestARefusedLargeSnapshotFailsNoCommand(t *testing.T) {
 	for _, refusal := range []error{store.ErrBadArgument, store.ErrUnknown} {
 		synctest.Test(t, func(t *testing.T) {
-			db := newPagedStore(store.MaxPage)
+			db := newPagedStore(driver.MaxPage)
 			db.refusal.Store(&refusal)
 			d := startDiaries(t, 1, db, entity.KeepEvents(10))
 			each(t, 3, 3, func(int) error { return d.write("ann", entries{1000, 2000}) })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/transporttest"
 )
@@ -26,7 +27,7 @@ func TestSuite(t *testing.T) {
 
 // A tap sees the chunks that one node sends, and may drop them.
 type tap struct {
-	store.Relay
+	driver.Relay
 	keeps func(to string, data []byte) bool
 }
 
@@ -40,12 +41,12 @@ func (t tap) Exchange(ctx context.Context, mailbox, cursor string, out map[strin
 	return t.Relay.Exchange(ctx, mailbox, cursor, kept)
 }
 
-func open(t *testing.T, db store.Relay) (transport.Endpoint, *transporttest.Recorder) {
+func open(t *testing.T, db driver.Relay) (transport.Endpoint, *transporttest.Recorder) {
 	got := new(transporttest.Recorder)
 	return transporttest.Open(t, transport.Relay{Store: db}, transport.Config{Cluster: "test"}, got), got
 }
 
-func connect(db *faulty.Database) store.Relay { return db.Connect(nil).Store().(store.Relay) }
+func connect(db *faulty.Database) driver.Relay { return db.Connect(nil).Store().(driver.Relay) }
 
 func TestUnknownOutcomesNeitherRepeatNorReorder(t *testing.T) {
 	for seed := range uint64(5) {
@@ -111,7 +112,7 @@ func TestAFrozenPeerAndALargeFrameDelayNoHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := faulty.New(1)
 		conn := db.Connect(nil)
-		frozen, gotFrozen := open(t, conn.Store().(store.Relay))
+		frozen, gotFrozen := open(t, conn.Store().(driver.Relay))
 		var backlog atomic.Int64
 		a, _ := open(t, tap{connect(db), func(to string, data []byte) bool {
 			time.Sleep(time.Duration(len(data)) * 200) // 5 MB a second

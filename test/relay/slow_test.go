@@ -14,13 +14,14 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/transporttest"
 )
 
 // A slowRelay delays each request and each answer by a time that may depend on its size.
 type slowRelay struct {
-	store.Relay
+	driver.Relay
 	delay func(bytes int) time.Duration
 }
 
@@ -47,7 +48,7 @@ func TestASlowDatabaseEndsNoNode(t *testing.T) {
 			var roundTrip atomic.Int64
 			p.configure = func(c *troupe.Config) {
 				delay := func(int) time.Duration { return time.Duration(roundTrip.Load()) * time.Millisecond / 2 }
-				c.Transport = transport.Relay{Store: slowRelay{c.Store.(store.Relay), delay}}
+				c.Transport = transport.Relay{Store: slowRelay{c.Store.(driver.Relay), delay}}
 			}
 			all := p.start(3)
 			_ = p.underLoad(func() {

@@ -7,7 +7,7 @@ import (
 
 	_ "github.com/ncruces/go-sqlite3/driver"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // openSQL opens an application's database. It has one connection, since a wait for SQLite's lock would stop virtual time.
@@ -25,14 +25,14 @@ func openSQL(t *testing.T, schema string) *sql.DB {
 }
 
 // messages returns all stored messages and reminders. It reads the memory store without faults.
-func (sim *simulation) messages() []store.Message {
-	return allPages(func(last store.Message) ([]store.Message, error) {
-		return sim.db.Messages(sim.ctx, "troupe", last.Position, store.MaxPage)
+func (sim *simulation) messages() []driver.Message {
+	return allPages(func(last driver.Message) ([]driver.Message, error) {
+		return sim.db.Messages(sim.ctx, "troupe", last.Position, driver.MaxPage)
 	})
 }
 
-func allPages(after func(last store.Message) ([]store.Message, error)) (all []store.Message) {
-	for last := (store.Message{}); ; last = all[len(all)-1] {
+func allPages(after func(last driver.Message) ([]driver.Message, error)) (all []driver.Message) {
+	for last := (driver.Message{}); ; last = all[len(all)-1] {
 		page, _ := after(last) // it fails only when the simulation has ended
 		if len(page) == 0 {
 			return all

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/storage/faulty"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // atCommit is the fault that strikes just before or after a kind of commit, and is followed by reads.
@@ -29,8 +29,8 @@ type commitTrap struct {
 }
 
 // kindOfCommit describes a write by its entity's type and the parts that it has.
-func kindOfCommit(w *store.Write) string {
-	kind := w.Tenure.Shard.Type
+func kindOfCommit(w *driver.Write) string {
+	kind := w.Ownership.Shard.Type
 	for _, part := range []struct {
 		name string
 		has  bool
@@ -55,7 +55,7 @@ func kindOfCommit(w *store.Write) string {
 }
 
 // Sending implements faulty.Observer.
-func (sim *simulation) Sending(from *faulty.Conn, b store.Batch) (loss faulty.Fault, kills bool) {
+func (sim *simulation) Sending(from *faulty.Conn, b driver.Batch) (loss faulty.Fault, kills bool) {
 	trap := sim.commitTrap.Load()
 	for i := 0; trap != nil && i < len(b.Writes); i++ {
 		kind := kindOfCommit(&b.Writes[i])
@@ -103,7 +103,7 @@ func (sim *simulation) interruptCommit(s fault) {
 
 // deliverStragglers lets a request that seemed lost arrive at the worst time: just after a new owner's read.
 func (sim *simulation) deliverStragglers() {
-	var due, later []store.Batch
+	var due, later []driver.Batch
 	sim.locked(func() {
 		for _, b := range sim.stragglers {
 			if slices.ContainsFunc(b.Writes, sim.superseded) {

@@ -4,23 +4,23 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A journal is what the simulation has seen of the database's journal. The simulation's mutex guards it.
 type journal struct {
-	readers map[[2]string]store.Epoch // the newest owner that has read each entity, by its type and key
-	heads   map[[2]string]int64       // each entity's committed sequence number
+	readers map[[2]string]driver.Epoch // the newest owner that has read each entity, by its type and key
+	heads   map[[2]string]int64        // each entity's committed sequence number
 
-	stragglers []store.Batch // see deliverStragglers
+	stragglers []driver.Batch // see deliverStragglers
 }
 
 func newJournal() journal {
-	return journal{readers: map[[2]string]store.Epoch{}, heads: map[[2]string]int64{}}
+	return journal{readers: map[[2]string]driver.Epoch{}, heads: map[[2]string]int64{}}
 }
 
 // Loaded implements faulty.Observer.
-func (sim *simulation) Loaded(r store.Ring, queries []store.Query) {
+func (sim *simulation) Loaded(r driver.TypeID, queries []driver.Query) {
 	sim.locked(func() {
 		for _, q := range queries {
 			if name := [2]string{r.Type, q.Entity}; q.Epoch.Compare(sim.readers[name]) > 0 {
@@ -32,12 +32,12 @@ func (sim *simulation) Loaded(r store.Ring, queries []store.Query) {
 }
 
 // superseded reports whether a newer owner than that of a write has read its entity.
-func (j *journal) superseded(w store.Write) bool {
-	return w.Tenure.Epoch.Compare(j.readers[[2]string{w.Tenure.Shard.Type, w.Entity}]) < 0
+func (j *journal) superseded(w driver.Write) bool {
+	return w.Ownership.Epoch.Compare(j.readers[[2]string{w.Ownership.Shard.Type, w.Entity}]) < 0
 }
 
 // Committing checks that the database refuses a former owner's write once a new owner has read the entity.
-func (sim *simulation) Committing(b store.Batch) (accepted func()) {
+func (sim *simulation) Committing(b driver.Batch) (accepted func()) {
 	last, _ := sim.db.LastBatch(context.Background(), b.Writer) // the memory store, without faults
 	if last >= b.Number {
 		return func() {} // a batch that was applied or abandoned succeeds without an effect
@@ -47,7 +47,7 @@ func (sim *simulation) Committing(b store.Batch) (accepted func()) {
 		for _, w := range b.Writes {
 			if sim.superseded(w) {
 				sim.counts["writes of former owners"]++
-				stale = append(stale, fmt.Sprintf("%s under the epoch %v, after a newer owner's read", w.Entity, w.Tenure.Epoch))
+				stale = append(stale, fmt.Sprintf("%s under the epoch %v, after a newer owner's read", w.Entity, w.Ownership.Epoch))
 			}
 		}
 	})
@@ -62,7 +62,7 @@ func (sim *simulation) Committing(b store.Batch) (accepted func()) {
 		}
 		sim.locked(func() {
 			for _, w := range b.Writes {
-				name := [2]string{w.Tenure.Shard.Type, w.Entity}
+				name := [2]string{w.Ownership.Shard.Type, w.Entity}
 				sim.heads[name] = max(sim.heads[name], w.Head())
 			}
 		})

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // interrupt pauses while requests are in progress.
@@ -46,7 +46,7 @@ func (l *lifetime) pause(d time.Duration, meanwhile func()) {
 	}
 	time.Sleep(time.Until(end))
 	if !l.oneIn(4) { // as a node does that is back a minute before the others
-		_, _ = l.db.ExpireResults(l.ctx, store.MaxPage)
+		_, _ = l.db.ExpireResults(l.ctx, driver.MaxPage)
 	}
 	l.await(settleTimeout, 250*time.Millisecond, l.allUp)
 	l.startOutsider()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -215,7 +216,7 @@ func (l *lifetime) nextFaults() (all []fault) {
 
 // finish removes every cause of trouble, and has the operator repair what is left. No work may remain then.
 func (l *lifetime) finish() {
-	if !slices.ContainsFunc(slices.Concat(l.messages(), l.deadLetters()), func(m store.Message) bool { return m.Type != "alarm" }) {
+	if !slices.ContainsFunc(slices.Concat(l.messages(), l.deadLetters()), func(m driver.Message) bool { return m.Type != "alarm" }) {
 		return
 	}
 	last := l.releases[len(l.releases)-1]
@@ -226,7 +227,7 @@ func (l *lifetime) finish() {
 			o.mended = true
 		}
 	})
-	if slices.ContainsFunc(l.deadLetters(), func(m store.Message) bool { return m.Type == "wallet" }) {
+	if slices.ContainsFunc(l.deadLetters(), func(m driver.Message) bool { return m.Type == "wallet" }) {
 		// Customers pay again as soon as the fix is deployed. The operator retries their dead letters only after the keys' lifetime.
 		l.pause(0, nil)
 		for range 3 {

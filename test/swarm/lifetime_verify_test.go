@@ -11,7 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/manage"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -74,9 +74,9 @@ func (l *lifetime) waits() (text string) {
 	return text
 }
 
-func (l *lifetime) deadLetters() []store.Message {
-	return allPages(func(last store.Message) ([]store.Message, error) {
-		return l.db.DeadLetters(l.ctx, "troupe", last.ID, store.MaxPage)
+func (l *lifetime) deadLetters() []driver.Message {
+	return allPages(func(last driver.Message) ([]driver.Message, error) {
+		return l.db.DeadLetters(l.ctx, "troupe", last.ID, driver.MaxPage)
 	})
 }
 

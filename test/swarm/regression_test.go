@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -97,7 +98,7 @@ type lateEnqueuer struct {
 	calls atomic.Int64
 }
 
-func (s *lateEnqueuer) Enqueue(ctx context.Context, b store.MessageBatch) error {
+func (s *lateEnqueuer) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	call := s.calls.Add(1)
 	if call != 2 {
 		return s.Memory.Enqueue(ctx, b)

@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -130,7 +130,7 @@ func (l *lifetime) retryDeadLetters(random *rand.Rand) {
 
 // isLateRepeat reports whether a dead letter is that of a repeat which was sent before its key expired, and was
 // due afterwards. Its payment must have been made, and a bulk retry must leave it out.
-func (l *lifetime) isLateRepeat(m store.Message) (late bool) {
+func (l *lifetime) isLateRepeat(m driver.Message) (late bool) {
 	l.locked(func() {
 		late = slices.ContainsFunc(l.payments, func(p *payment) bool { return p.outlastsKey && strings.Contains(m.Key, p.id) })
 	})
@@ -152,7 +152,7 @@ func (l *lifetime) checkPayments(s *shop) {
 	stored := slices.Concat(l.messages(), slices.DeleteFunc(l.deadLetters(), l.isLateRepeat))
 	paid := l.paid(s)
 	for _, p := range l.payments {
-		waits := slices.ContainsFunc(stored, func(m store.Message) bool { return m.Entity == p.wallet })
+		waits := slices.ContainsFunc(stored, func(m driver.Message) bool { return m.Entity == p.wallet })
 		n, charges := occurrences(paid, p.id), l.balance(p.id, "charge").made
 		switch {
 		case n > 1, charges > 1:

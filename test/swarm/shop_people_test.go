@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -143,7 +144,7 @@ func (l *lifetime) checkPeople(s *shop) {
 		if p.id == "" {
 			continue
 		}
-		others := func(m store.Message) bool { return m.Entity != p.id }
+		others := func(m driver.Message) bool { return m.Entity != p.id }
 		got := l.entriesOf(s.people, p.id)
 		for range slices.DeleteFunc(l.messages(), others) {
 			got = append(got, newsletter)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type timersAPI struct {
@@ -76,7 +76,7 @@ func (l *lifetime) issueCoupon(random *rand.Rand) {
 func (l *lifetime) checkCoupons(s *shop) {
 	for i := 0; i < len(l.coupons) && s.code.coupons; i++ {
 		age, exists := time.Since(l.coupons[i]), len(l.entriesOf(s.coupons, couponID(i))) > 0
-		willExpire := slices.ContainsFunc(l.messages(), func(m store.Message) bool {
+		willExpire := slices.ContainsFunc(l.messages(), func(m driver.Message) bool {
 			return m.Entity == couponID(i) && m.Due <= time.Now().Add(keyTTL).UnixMicro()
 		})
 		if !exists && age < keyTTL || exists && !willExpire {

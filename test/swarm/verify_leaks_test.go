@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/internal/storage/paging"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -44,9 +45,9 @@ func (v *verifier) checkLeftovers() {
 }
 
 func (v *verifier) leftovers() []string {
-	left := v.rows(func(store.Message) bool { return true })
+	left := v.rows(func(driver.Message) bool { return true })
 	for _, typ := range []string{"task.task", "task.failing", "stream.words", "workflow.flow", "workflow.collector"} {
-		if ids, _, _ := store.ListIDs(v.ctx, v.db, store.Ring{Cluster: "troupe", Type: typ}, "", store.MaxPage); len(ids) > 0 {
+		if ids, _, _ := paging.ListIDs(v.ctx, v.db, driver.TypeID{Cluster: "troupe", Type: typ}, "", driver.MaxPage); len(ids) > 0 {
 			left = append(left, fmt.Sprint(typ, ids))
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // positions has the places of each entry in a log, counted from 1.
@@ -56,7 +56,7 @@ func (v *verifier) retryRejected() {
 	v.checkCausesOfRejected()
 	w := v.retryInBulk(api, "")
 	handled := v.await(settleTimeout, time.Second, func() bool {
-		return len(v.rows(func(m store.Message) bool { return m.Type == tallyType })) == 0
+		return len(v.rows(func(m driver.Message) bool { return m.Type == tallyType })) == 0
 	})
 	if w.Code != http.StatusOK || !handled {
 		v.failf("stuck: after a bulk retry with the answer %d %s; %s", w.Code, w.Body, v.why())

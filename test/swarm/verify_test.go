@@ -10,7 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -97,7 +97,7 @@ func (v *verifier) isSlowByPlan(open []string) bool {
 }
 
 // rows describes the stored messages and reminders, except those of the schedule.
-func (v *verifier) rows(keep func(store.Message) bool) (all []string) {
+func (v *verifier) rows(keep func(driver.Message) bool) (all []string) {
 	for _, m := range v.messages() {
 		if m.Type != "workflow.tick" && m.Entity != tickAccount && keep(m) {
 			all = append(all, fmt.Sprintf("%s/%s %q due %s %s", m.Type, m.Entity, m.Reminder, time.UnixMicro(m.Due).UTC().Format(time.DateTime), m.Error))
@@ -124,7 +124,7 @@ func (v *verifier) unsettled() []string {
 	a := v.runningNode(0, true)
 	ctx, cancel := context.WithTimeout(v.ctx, time.Second)
 	defer cancel()
-	open := v.rows(func(m store.Message) bool {
+	open := v.rows(func(m driver.Message) bool {
 		return m.Reminder != "troupe.presence" && (m.Due == 0 || !strings.HasPrefix(m.Type, workflow.TypePrefix))
 	})
 	for _, m := range workflow.Managers(a.node) {

@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The kinds of parts and findings. Pipelines read them.
@@ -96,7 +96,7 @@ func (c *checker) isOfAnotherMode(ctx context.Context, typ string, old recorded)
 	ctx, cancel := context.WithTimeout(ctx, itemLimit)
 	defer cancel()
 	return slices.ContainsFunc(added, func(name string) bool {
-		stored, _, _ := shardlayout.Read(ctx, c.db, store.Ring{Cluster: c.node.Name(), Type: name}) // checkShards reports a failure
+		stored, _, _ := shardlayout.Read(ctx, c.db, driver.TypeID{Cluster: c.node.Name(), Type: name}) // checkShards reports a failure
 		return stored.Shards > 0
 	})
 }
@@ -156,7 +156,7 @@ func (c *checker) checkShards(ctx context.Context) error {
 	layouts := shardlayout.Declared(c.node.Component)
 	for _, typ := range slices.DeleteFunc(sorting.Keys(layouts), c.skips) {
 		reading, cancel := context.WithTimeout(ctx, itemLimit)
-		stored, _, err := shardlayout.Read(reading, c.db, store.Ring{Cluster: c.node.Name(), Type: typ})
+		stored, _, err := shardlayout.Read(reading, c.db, driver.TypeID{Cluster: c.node.Name(), Type: typ})
 		err = cmp.Or(layouts[typ].Check(reading, c.db), err)
 		cancel()
 		if errors.Is(err, shardlayout.ErrLayout) {
@@ -189,7 +189,7 @@ func (c *checker) checkProjections(ctx context.Context) error {
 	for _, stored := range all {
 		positions[stored.Name] = stored.Position
 	}
-	for _, stored := range slices.DeleteFunc(all, func(s store.ProjectionState) bool { return c.skips(s.Type) }) {
+	for _, stored := range slices.DeleteFunc(all, func(s driver.ProjectionState) bool { return c.skips(s.Type) }) {
 		name := "projection " + stored.Name
 		if p, isJoined := candidate.Projections[stored.Name]; isJoined && p != (builds.Projection{Source: stored.Type, Workers: stored.Workers}) {
 			cause := fmt.Sprintf("a node would not start: it is stored with the source %q and %d workers, and declared with %q and %d", stored.Type, stored.Workers, p.Source, p.Workers)
@@ -199,7 +199,7 @@ func (c *checker) checkProjections(ctx context.Context) error {
 			next := candidate.RenamedProjections(old.Build)[stored.Name]
 			// A projection that runs already, or that has got as far as this one, belongs to another mode of the program.
 			isBehind := positions[next] < stored.Position && !c.history.runs(func(b *builds.Build) bool { return b.Projections[next].Source != "" })
-			if next != "" && stored.Mode != store.ProjectionRetired && isBehind {
+			if next != "" && stored.Mode != driver.ProjectionRetired && isBehind {
 				r := builds.RenamedProjection(stored.Name, next)
 				c.report.explain(Finding{ID: r.ID, Kind: kindSettings, Type: name, Cause: r.Problem, Remedy: r.Advice})
 			}

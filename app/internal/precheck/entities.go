@@ -8,7 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const sampleSize = 5000
@@ -24,7 +24,7 @@ func (c *checker) checkEntities(ctx context.Context, typ string, j journal) erro
 	p := c.report.begin(kindEntities, typ, "declare the stored state and events again, or read them with an entity.Upcast")
 	var sample []string
 	began := time.Now()
-	err := engine.ScanIDs(ctx, c.db, store.Ring{Cluster: c.node.Name(), Type: typ}, "", "", func(id string, _ error) bool {
+	err := engine.ScanIDs(ctx, c.db, driver.TypeID{Cluster: c.node.Name(), Type: typ}, "", "", func(id string, _ error) bool {
 		p.Stored++
 		if len(sample) < sampleSize {
 			sample = append(sample, id)
@@ -52,7 +52,7 @@ func (c *checker) checkEntities(ctx context.Context, typ string, j journal) erro
 
 // firstEntities returns some stored IDs of a type, which the build need not join, and their number up to sampleSize.
 func (c *checker) firstEntities(ctx context.Context, typ string) (found group, _ error) {
-	err := engine.ScanIDs(ctx, c.db, store.Ring{Cluster: c.node.Name(), Type: typ}, "", "", func(id string, _ error) bool {
+	err := engine.ScanIDs(ctx, c.db, driver.TypeID{Cluster: c.node.Name(), Type: typ}, "", "", func(id string, _ error) bool {
 		found.add(id)
 		return found.Count < sampleSize
 	})

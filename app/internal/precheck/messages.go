@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -28,11 +28,11 @@ func (c *checker) checkMessages(ctx context.Context) error {
 	p := c.report.begin(kindMessages, "", "declare the method again, or its name as an alias, until this work has ended")
 	never, began := work.Never.UnixMicro(), time.Now()
 	for _, span := range [][2]int64{{never + 1, math.MaxInt64}, {0, never}} {
-		for after := (store.Position{Due: span[0]}); !p.More; p.More = time.Since(began) > scanLimit {
+		for after := (driver.Position{Due: span[0]}); !p.More; p.More = time.Since(began) > scanLimit {
 			reading, cancel := context.WithTimeout(ctx, itemLimit)
-			page, err := c.db.Messages(reading, c.node.Name(), after, store.MaxPage)
+			page, err := c.db.Messages(reading, c.node.Name(), after, driver.MaxPage)
 			cancel()
-			page = slices.DeleteFunc(page, func(m store.Message) bool { return m.Due > span[1] })
+			page = slices.DeleteFunc(page, func(m driver.Message) bool { return m.Due > span[1] })
 			if err != nil {
 				return err
 			} else if len(page) == 0 {
@@ -42,7 +42,7 @@ func (c *checker) checkMessages(ctx context.Context) error {
 				problem := within(ctx, itemLimit, func(context.Context) error { return c.checkMessage(&m) }) // it calls the codec
 				after = m.Position
 				if problem == nil && m.Due > never {
-					after = store.Position{Due: m.Due + 1}
+					after = driver.Position{Due: m.Due + 1}
 					continue
 				}
 				p.Stored++
@@ -57,7 +57,7 @@ func (c *checker) checkMessages(ctx context.Context) error {
 	return nil
 }
 
-func (c *checker) checkMessage(m *store.Message) error {
+func (c *checker) checkMessage(m *driver.Message) error {
 	lacksType, err := inbox.Of(c.node).Check(m)
 	switch {
 	case c.skips(m.Type):
@@ -70,7 +70,7 @@ func (c *checker) checkMessage(m *store.Message) error {
 
 // needsItsType reports whether a message stands for work that is left undone without its type. The
 // reminders of ended runs, streams and limits do not.
-func needsItsType(m *store.Message) bool {
+func needsItsType(m *driver.Message) bool {
 	if strings.HasPrefix(m.Type, workflow.TypePrefix) {
 		marks := func(s runlog.Status) bool { return m.Due == listing.Marker(m.Type, s).UnixMicro() }
 		return m.Reminder == "" || marks(runlog.StatusRunning) || marks(runlog.StatusWaiting)

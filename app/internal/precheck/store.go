@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A readOnly is the store of the check's node. It reads histories and the lists of runs from the
@@ -22,13 +23,13 @@ type readOnly struct {
 	abort  context.CancelCauseFunc
 }
 
-// Found keeps the node from forming a cluster of its own.
-func (*readOnly) Found(context.Context, string, string, time.Duration) (string, error) {
+// Bootstrap keeps the node from forming a cluster of its own.
+func (*readOnly) Bootstrap(context.Context, string, string, time.Duration) (string, error) {
 	return "", errors.New("this node only checks a build")
 }
 
 // Load ends the check after a failure, which would otherwise look like a finding.
-func (r *readOnly) Load(ctx context.Context, ring store.Ring, queries []store.Query) ([]store.History, error) {
+func (r *readOnly) Load(ctx context.Context, ring driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	pages, err := r.stored.Load(ctx, ring, queries)
 	if err != nil && ctx.Err() == nil {
 		r.abort(err)
@@ -37,7 +38,7 @@ func (r *readOnly) Load(ctx context.Context, ring store.Ring, queries []store.Qu
 }
 
 // Pending may list a run that is not stored, which the check then does not find.
-func (r *readOnly) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+func (r *readOnly) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, itemLimit)
 	defer cancel()
 	return r.stored.Pending(ctx, cluster, after, until, limit)

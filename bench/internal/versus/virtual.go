@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -18,27 +19,27 @@ const (
 
 type distantStore struct{ *store.Memory }
 
-func (s distantStore) Commit(ctx context.Context, b store.Batch) error {
+func (s distantStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(commitTime)
 	return s.Memory.Commit(ctx, b)
 }
 
-func (s distantStore) CommitAll(ctx context.Context, b store.Batch) error {
+func (s distantStore) CommitAll(ctx context.Context, b driver.Batch) error {
 	time.Sleep(commitTime)
 	return s.Memory.CommitAll(ctx, b)
 }
 
-func (s distantStore) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
+func (s distantStore) Load(ctx context.Context, r driver.TypeID, q []driver.Query) ([]driver.History, error) {
 	time.Sleep(readTime)
 	return s.Memory.Load(ctx, r, q)
 }
 
-func (s distantStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+func (s distantStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
 	time.Sleep(readTime)
 	return s.Memory.Results(ctx, r, ids)
 }
 
-func (s distantStore) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange) ([]store.IndexRow, error) {
+func (s distantStore) IndexRows(ctx context.Context, r driver.TypeID, q driver.IndexRange) ([]driver.IndexRow, error) {
 	time.Sleep(readTime)
 	return s.Memory.IndexRows(ctx, r, q)
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 	"github.com/troupe-go/troupe/bench/internal/service"
 	"github.com/troupe-go/troupe/manage/prometheus"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -40,7 +40,7 @@ func (c *counted) note(more Counts) {
 	c.n["requests"]++
 }
 
-func (c *counted) CommitAll(ctx context.Context, b store.Batch) error {
+func (c *counted) CommitAll(ctx context.Context, b driver.Batch) error {
 	err, n := c.Store.CommitAll(ctx, b), Counts{"commits": 1}
 	for i := range b.Writes {
 		n["results"] += float64(len(b.Writes[i].Results))
@@ -55,17 +55,17 @@ func (c *counted) CommitAll(ctx context.Context, b store.Batch) error {
 	return err
 }
 
-func (c *counted) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
+func (c *counted) Load(ctx context.Context, r driver.TypeID, q []driver.Query) ([]driver.History, error) {
 	c.note(Counts{"loads": 1})
 	return c.Store.Load(ctx, r, q)
 }
 
-func (c *counted) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+func (c *counted) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
 	c.note(Counts{"key reads": 1})
 	return c.Store.Results(ctx, r, ids)
 }
 
-func (c *counted) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange) ([]store.IndexRow, error) {
+func (c *counted) IndexRows(ctx context.Context, r driver.TypeID, q driver.IndexRange) ([]driver.IndexRow, error) {
 	c.note(Counts{"finds": 1})
 	return c.Store.IndexRows(ctx, r, q)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -49,11 +50,11 @@ type slowStore struct {
 	committed   atomic.Pointer[func()]
 }
 
-func (s *slowStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *slowStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(time.Millisecond)
 	defer time.Sleep(time.Millisecond)
 	if s.refuse.Swap(false) {
-		return store.Refusals{0: store.ErrConflict}
+		return driver.Refusals{0: store.ErrConflict}
 	}
 	if f := s.committed.Swap(nil); f != nil {
 		defer (*f)()
@@ -61,20 +62,20 @@ func (s *slowStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Faulty.Commit(ctx, b)
 }
 
-func (s *slowStore) Enqueue(ctx context.Context, b store.MessageBatch) error {
+func (s *slowStore) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	s.enqueues.Add(1)
 	time.Sleep(s.enqueueTime)
 	return s.Faulty.Enqueue(ctx, b)
 }
 
-func (s *slowStore) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+func (s *slowStore) Receive(ctx context.Context, r driver.TypeID, ids []string, now int64) ([]driver.MessagePage, error) {
 	s.queries.Add(1)
 	time.Sleep(time.Millisecond)
 	defer time.Sleep(time.Millisecond)
 	return s.Faulty.Receive(ctx, r, ids, now)
 }
 
-func (s *slowStore) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+func (s *slowStore) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	s.queries.Add(1)
 	return s.Faulty.Pending(ctx, cluster, after, until, limit)
 }
@@ -152,7 +153,7 @@ func (a *app) owner(id string) int {
 
 // stored counts the messages and reminders in the store, without starting an entity.
 func (a *app) stored() int {
-	all, err := a.db.Pending(a.t.Context(), "troupe", store.Position{}, 1<<62, 1<<20)
+	all, err := a.db.Pending(a.t.Context(), "troupe", driver.Position{}, 1<<62, 1<<20)
 	a.is(err, nil)
 	return len(all)
 }

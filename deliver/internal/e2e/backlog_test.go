@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -26,11 +26,11 @@ func (s crowdedStore) CountDeadLetters(context.Context, string) (map[string]int,
 	return map[string]int{"notes": s.dead}, nil
 }
 
-func (s crowdedStore) Pending(_ context.Context, _ string, after store.Position, _ int64, limit int) ([]store.Message, error) {
+func (s crowdedStore) Pending(_ context.Context, _ string, after driver.Position, _ int64, limit int) ([]driver.Message, error) {
 	time.Sleep(15 * time.Millisecond) // slow scans are rare, which keeps the test cheap
-	page := make([]store.Message, min(int64(limit), s.pending-after.ID))
+	page := make([]driver.Message, min(int64(limit), s.pending-after.ID))
 	for i := range page {
-		page[i] = store.Message{Position: store.Position{Due: s.due, ID: after.ID + int64(i) + 1}, Type: "notes", Entity: "crowd"}
+		page[i] = driver.Message{Position: driver.Position{Due: s.due, ID: after.ID + int64(i) + 1}, Type: "notes", Entity: "crowd"}
 	}
 	return page, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -262,7 +263,7 @@ func TestInvalidSendsStoreNothing(t *testing.T) {
 			return nil
 		}
 		a.start(1)
-		ctx, long := a.t.Context(), strings.Repeat("x", store.MaxValue)
+		ctx, long := a.t.Context(), strings.Repeat("x", driver.MaxValue)
 		a.is(a.add.SendDurable(ctx, a.App(0), long, "x"), store.ErrBadArgument)
 		a.is(a.add.SendDurable(ctx, a.App(0), "a", long), store.ErrBadArgument)
 		a.is(a.add.SendDurable(entity.WithKey(ctx, long), a.App(0), "a", "x"), store.ErrBadArgument)
@@ -281,9 +282,9 @@ func TestPER10UnknownMessagesBlockNothing(t *testing.T) {
 		proxy, err := later.Join(a.Node(1), entity.Sharding{Role: "not-deployed"})
 		a.is(err, nil)
 		a.is(op.SendDurable(a.t.Context(), proxy, "x", 1), nil)
-		a.is(a.db.Enqueue(a.t.Context(), store.MessageBatch{
-			Ring: store.Ring{Cluster: "troupe", Type: "notes"}, Writer: "newer version", Number: 1, Limit: store.Backlog{Messages: 1, Bytes: 100},
-			Messages: []store.Message{{Type: "notes", Entity: "a", Data: []byte("\x03new")}},
+		a.is(a.db.Enqueue(a.t.Context(), driver.MessageBatch{
+			TypeID: driver.TypeID{Cluster: "troupe", Type: "notes"}, Writer: "newer version", Number: 1, Limit: driver.Backlog{Messages: 1, Bytes: 100},
+			Messages: []driver.Message{{Type: "notes", Entity: "a", Data: []byte("\x03new")}},
 		}), nil)
 		for i := range 2 {
 			_, err := a.add.CallDurable(a.t.Context(), a.App(i), "b", "x")

@@ -16,12 +16,12 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
-func (s *slowStore) RecordFailure(ctx context.Context, cluster string, m store.Message, dead bool, next int64) error {
+func (s *slowStore) RecordFailure(ctx context.Context, cluster string, m driver.Message, dead bool, next int64) error {
 	s.failures.Add(1)
 	return s.Faulty.RecordFailure(ctx, cluster, m, dead, next)
 }

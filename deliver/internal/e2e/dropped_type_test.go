@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -21,7 +22,7 @@ type scannedStore struct {
 	rows atomic.Int64
 }
 
-func (s *scannedStore) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+func (s *scannedStore) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	page, err := s.Memory.Pending(ctx, cluster, after, until, limit)
 	s.rows.Add(int64(len(page)))
 	return page, err

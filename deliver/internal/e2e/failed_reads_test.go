@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -24,14 +25,14 @@ type failingReader struct {
 	reminders, receives atomic.Int32
 }
 
-func (s *failingReader) Reminders(ctx context.Context, r store.Ring, id, from string, limit int) ([]store.Message, error) {
+func (s *failingReader) Reminders(ctx context.Context, r driver.TypeID, id, from string, limit int) ([]driver.Message, error) {
 	if r.Type == "invoice" && s.reminders.Add(-1) >= 0 {
 		return nil, store.ErrUnknown
 	}
 	return s.Memory.Reminders(ctx, r, id, from, limit)
 }
 
-func (s *failingReader) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+func (s *failingReader) Receive(ctx context.Context, r driver.TypeID, ids []string, now int64) ([]driver.MessagePage, error) {
 	if r.Type == "invoice" && s.receives.Add(-1) >= 0 {
 		return nil, store.ErrUnknown
 	}

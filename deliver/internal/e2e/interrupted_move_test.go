@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -31,9 +32,9 @@ func (a *app) describe(id string) string {
 			fmt.Fprintf(&text, "\nnode %d routes to %d and hosts %v: %v %v", i, a.Index(home), region.Hosted(), region.Troubles(), deliver.Backlogs(a.Node(i)))
 		}
 	}
-	_, locks, err := a.db.Table(a.t.Context(), store.Ring{Cluster: "troupe", Type: "notes"})
+	_, locks, err := a.db.Table(a.t.Context(), driver.TypeID{Cluster: "troupe", Type: "notes"})
 	fmt.Fprintf(&text, "\nlocks: %+v %v", locks, err)
-	pending, err := a.db.Pending(a.t.Context(), "troupe", store.Position{}, 1<<62, 20)
+	pending, err := a.db.Pending(a.t.Context(), "troupe", driver.Position{}, 1<<62, 20)
 	fmt.Fprintf(&text, "\npending: %v %v", pending, err)
 	return text.String()
 }
@@ -154,8 +155,8 @@ type fatalLock struct {
 	crash func()
 }
 
-func (s fatalLock) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
-	locks, err := s.Faulty.Take(ctx, r, runner, token, shards)
+func (s fatalLock) LockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, shards []string) ([]driver.Lock, error) {
+	locks, err := s.Faulty.LockShards(ctx, r, runner, token, shards)
 	if armed := s.armed.Swap(false); armed {
 		s.Set(storetest.LoseRequest)
 		go s.crash()

@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -136,16 +136,16 @@ func TestARepeatHasNoEffectIfAnotherNodeDeletesExpiredKeysFirst(t *testing.T) {
 // A clockStore is a custom store whose results expire whatever messages wait.
 type clockStore struct{ *unreadableInbox }
 
-func (s clockStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s clockStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.unreadableInbox.Load(ctx, r, queries)
 	for i, h := range found {
-		found[i] = store.History{Head: h.Head, Snapshot: h.Snapshot, Events: h.Events}
+		found[i] = driver.History{Head: h.Head, Snapshot: h.Snapshot, Events: h.Events}
 	}
 	return found, err
 }
 
 // Commit renames the results, so that the memory store does not know them as those of keys.
-func (s clockStore) Commit(ctx context.Context, b store.Batch) error {
+func (s clockStore) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		for i := range w.Results {
 			w.Results[i].Key = strings.ToUpper(w.Results[i].Key)
@@ -154,7 +154,7 @@ func (s clockStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.unreadableInbox.Commit(ctx, b)
 }
 
-func (s clockStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+func (s clockStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
 	for i := range ids {
 		ids[i].Key = strings.ToUpper(ids[i].Key)
 	}
@@ -207,7 +207,7 @@ func TestTheCopyOfAResultThatAnEarlierReleaseStoredCounts(t *testing.T) {
 		a.startOn(db)
 		a.pay()
 		time.Sleep(time.Second)
-		results, err := db.Results(ctx, store.Ring{Cluster: "troupe", Type: "notes"}, []store.CommandID{{Entity: "a", Key: "key:payment"}})
+		results, err := db.Results(ctx, driver.TypeID{Cluster: "troupe", Type: "notes"}, []driver.CommandID{{Entity: "a", Key: "key:payment"}})
 		a.is(err, nil)
 		copied, err := json.Marshal(results)
 		a.is(err, nil)
@@ -215,7 +215,7 @@ func TestTheCopyOfAResultThatAnEarlierReleaseStoredCounts(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		db.broken.Store(true)
 		a.pay()
-		waiting, err := db.Messages(ctx, "troupe", store.Position{}, 1)
+		waiting, err := db.Messages(ctx, "troupe", driver.Position{}, 1)
 		a.is(err, nil)
 		waiting[0].Error = fmt.Sprintf("[troupe scheduled=0 starts=0 node=0][troupe lost=0 until=0][troupe spared=0][troupe buried=0][troupe results=%x]", copied)
 		a.is(db.RecordFailure(ctx, "troupe", waiting[0], false, 0), nil)

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
@@ -200,7 +201,7 @@ func TestACallThatWaitsInItsMailboxBeyondTheExpiryStaysADuplicate(t *testing.T) 
 // An unstampedInbox stores messages as release 0.8.0 does.
 type unstampedInbox struct{ *slowStore }
 
-func (s unstampedInbox) Enqueue(ctx context.Context, b store.MessageBatch) error {
+func (s unstampedInbox) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	for i := range b.Messages {
 		b.Messages[i].Metadata = ""
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -18,16 +18,16 @@ import (
 // Those of "empty" are handled.
 type staleStore struct{ *slowStore }
 
-func (staleStore) Pending(context.Context, string, store.Position, int64, int) (page []store.Message, _ error) {
+func (staleStore) Pending(context.Context, string, driver.Position, int64, int) (page []driver.Message, _ error) {
 	for i := range int64(6) {
-		page = append(page, store.Message{Position: store.Position{ID: i + 1}, Type: "notes", Entity: []string{"empty", "full"}[i%2]})
+		page = append(page, driver.Message{Position: driver.Position{ID: i + 1}, Type: "notes", Entity: []string{"empty", "full"}[i%2]})
 	}
 	return page, nil
 }
 
-func (staleStore) Backlogs(_ context.Context, _ store.Ring, ids []string) (all []store.Backlog, _ error) {
+func (staleStore) Backlogs(_ context.Context, _ driver.TypeID, ids []string) (all []driver.Backlog, _ error) {
 	for _, id := range ids {
-		all = append(all, map[string]store.Backlog{"full": {Messages: 3}}[id])
+		all = append(all, map[string]driver.Backlog{"full": {Messages: 3}}[id])
 	}
 	return all, nil
 }

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 // shortKeys keeps every result for a minute, which spares a test the simulation of a day.
 type shortKeys struct{ *unreadableInbox }
 
-func (s shortKeys) Commit(ctx context.Context, b store.Batch) error {
+func (s shortKeys) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		for i := range w.Results {
 			w.Results[i].TTL = time.Minute

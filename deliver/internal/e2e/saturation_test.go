@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -29,7 +30,7 @@ type saturatedStore struct {
 
 const writeCost = 10 * time.Millisecond
 
-func (s *saturatedStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *saturatedStore) Commit(ctx context.Context, b driver.Batch) error {
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	for range min(len(b.Writes), 64) {
@@ -63,7 +64,7 @@ func (s *saturatedStore) request(ctx context.Context) {
 	}
 }
 
-func (*saturatedStore) Abandon(context.Context, store.Batch) (applied bool, err error) {
+func (*saturatedStore) Abandon(context.Context, driver.Batch) (applied bool, err error) {
 	return false, nil
 }
 

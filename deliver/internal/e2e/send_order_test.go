@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -20,7 +21,7 @@ type unreadableInbox struct {
 	broken atomic.Bool
 }
 
-func (s *unreadableInbox) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+func (s *unreadableInbox) Receive(ctx context.Context, r driver.TypeID, ids []string, now int64) ([]driver.MessagePage, error) {
 	if s.broken.Load() {
 		return nil, store.ErrUnknown
 	}

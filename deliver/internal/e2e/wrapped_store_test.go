@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A sealingStore binds the data of each result to its key, as authenticated encryption does.
@@ -25,7 +26,7 @@ type sealingStore struct {
 	unsealed atomic.Int64 // results that it has not written
 }
 
-func (s *sealingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *sealingStore) Commit(ctx context.Context, b driver.Batch) error {
 	b.Writes = slices.Clone(b.Writes)
 	for i := range b.Writes {
 		w := &b.Writes[i]
@@ -43,7 +44,7 @@ func (s *sealingStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
-func (s *sealingStore) open(r *store.Result) error {
+func (s *sealingStore) open(r *driver.Result) error {
 	if r == nil {
 		return nil
 	}
@@ -63,12 +64,12 @@ func (s *sealingStore) open(r *store.Result) error {
 	}
 	r.Data = data
 	if s.rebuilds {
-		*r = store.Result{Key: r.Key, Data: data}
+		*r = driver.Result{Key: r.Key, Data: data}
 	}
 	return nil
 }
 
-func (s *sealingStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *sealingStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.Memory.Load(ctx, r, queries)
 	for _, h := range found {
 		err = errors.Join(err, s.open(h.Result))
@@ -76,7 +77,7 @@ func (s *sealingStore) Load(ctx context.Context, r store.Ring, queries []store.Q
 	return found, err
 }
 
-func (s *sealingStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+func (s *sealingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
 	found, err := s.Memory.Results(ctx, r, ids)
 	for i := range found {
 		err = errors.Join(err, s.open(&found[i]))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -66,7 +67,7 @@ var (
 // A laggingStore answers each commit 20 ms after it is durable, so later methods run meanwhile.
 type laggingStore struct{ *store.Memory }
 
-func (s laggingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s laggingStore) Commit(ctx context.Context, b driver.Batch) error {
 	defer time.Sleep(20 * time.Millisecond)
 	return s.Memory.Commit(ctx, b)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestSocketsAreListedAndGetTheirPushes(t *testing.T) {
@@ -71,7 +72,7 @@ type slowStore struct {
 	delay atomic.Int64
 }
 
-func (s *slowStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *slowStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(time.Duration(s.delay.Swap(0)))
 	return s.Memory.Commit(ctx, b)
 }

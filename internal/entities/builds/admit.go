@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file applies the rules of refusals.go when a node starts.
@@ -100,15 +101,15 @@ func (r *Recorder) refusals(judge func(*History) ([]Refusal, error), maxAge time
 
 func (r *Recorder) hasData(ctx context.Context, refusal Refusal) (bool, error) {
 	if refusal.Projection == "" {
-		return hasEntities(ctx, r.node.Store(), store.Ring{Cluster: r.node.Name(), Type: refusal.Type})
+		return hasEntities(ctx, r.node.Store(), driver.TypeID{Cluster: r.node.Name(), Type: refusal.Type})
 	}
 	all, err := r.node.Store().ListProjections(ctx, r.node.Name())
-	return slices.ContainsFunc(all, func(p store.ProjectionState) bool {
-		return p.Name == refusal.Projection && p.Mode != store.ProjectionRetired && p.Position > 0
+	return slices.ContainsFunc(all, func(p driver.ProjectionState) bool {
+		return p.Name == refusal.Projection && p.Mode != driver.ProjectionRetired && p.Position > 0
 	}), err
 }
 
-func hasEntities(ctx context.Context, db store.Store, typ store.Ring) (found bool, _ error) {
+func hasEntities(ctx context.Context, db store.Store, typ driver.TypeID) (found bool, _ error) {
 	err := engine.ScanIDs(ctx, db, typ, "", "", func(string, error) bool {
 		found = true
 		return false

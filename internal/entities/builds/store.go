@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 	maxDecoded = 32 << 20
 )
 
-// A Store reads and writes the records of one cluster. They are entries of store.State under a type of
+// A Store reads and writes the records of one cluster. They are entries of driver.State under a type of
 // their own, which releases without records never read.
 type Store struct {
 	DB      store.Store
@@ -25,8 +26,8 @@ type Store struct {
 }
 
 // tenure is shared by all nodes. A build's value never changes, and the catalog is replaced by compare-and-swap.
-func (s Store) tenure() store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: s.Cluster, Type: "troupe.builds", ID: "builds"}, Epoch: store.Epoch{Term: 1}}
+func (s Store) tenure() driver.Ownership {
+	return driver.Ownership{Shard: driver.Shard{Cluster: s.Cluster, Type: "troupe.builds", ID: "builds"}, Epoch: driver.Epoch{Term: 1}}
 }
 
 // A View is the catalog together with the nodes that were registered when it was read.

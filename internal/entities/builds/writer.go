@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -38,7 +39,7 @@ func (w *writer) recordPatiently(ctx context.Context, b *Build) error {
 		err := w.record(ctx, b)
 		switch {
 		case errors.Is(err, store.ErrConflict): // other nodes are starting too
-		case err == nil || store.Refused(err):
+		case err == nil || driver.Refused(err):
 			return err
 		case pause > time.Second: // a brief failure needs no attention
 			w.logFailure(ctx, err)

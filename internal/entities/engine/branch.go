@@ -6,13 +6,14 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Branch runs the calls of transactions on a participant. They form one open change, and the entity handles no
 // message until that has ended. It has a part for each execution that was sealed, and one for the current execution.
 type Branch struct {
 	entity  *Entity
-	write   *store.Write // of all parts; it is the first one's until that is sealed
+	write   *driver.Write // of all parts; it is the first one's until that is sealed
 	first   part
 	current *part
 	chain   chain
@@ -29,8 +30,8 @@ type part struct {
 
 // A Step is the result of one call in a [Branch].
 type Step struct {
-	Write   store.Write // of this call alone
-	Changed bool        // it has had an effect, which may be outside Write
+	Write   driver.Write // of this call alone
+	Changed bool         // it has had an effect, which may be outside Write
 	Data    []byte
 	Err     error
 	Reading *Reading // nil unless the call is an optimistic view that has succeeded
@@ -86,7 +87,7 @@ func (b *Branch) Observe(f func(error)) { b.current.observers = append(b.current
 func (b *Branch) Seal() (_ chan<- HandOver, extensible bool) {
 	e, p := b.entity, b.current
 	if p == &b.first {
-		b.write = new(store.Write)
+		b.write = new(driver.Write)
 		MergeWrite(b.write, p.write)
 	}
 	p.handOver = make(chan HandOver, 1)
@@ -120,7 +121,7 @@ func (b *Branch) Confirm(outcome Outcome, readings []*Reading) {
 
 // Promise returns one that covers a reading, or nil. The branch may have uncommitted changes, since
 // a change that affects the reading has revoked its promise.
-func (b *Branch) Promise(r *Reading) *store.Promise {
+func (b *Branch) Promise(r *Reading) *driver.Promise {
 	g := &b.entity.gate
 	if g.usable() != nil {
 		return nil
@@ -140,9 +141,9 @@ func (b *Branch) Abandon() { b.entity.gate.promises.distrust(b.entity.gate.owner
 func (b *Branch) End(outcome Outcome) {
 	e, g := b.entity, &b.entity.gate
 	committed, lost := make([]*part, 0, 1), make([]*part, 0, 1) // on the stack, unless there is a chain
-	stored := store.Write{After: b.first.write.After}
+	stored := driver.Write{After: b.first.write.After}
 	var err error
-	settle := func(w *store.Write, o Outcome, parts ...*part) {
+	settle := func(w *driver.Write, o Outcome, parts ...*part) {
 		if err == nil {
 			err = g.settle(w.After, o)
 		}
@@ -162,7 +163,7 @@ func (b *Branch) End(outcome Outcome) {
 	for _, p := range committed {
 		e.apply(&p.change)
 		for _, o := range p.outputs { // the next command may join their round, which must follow the last part
-			g.submit(store.Write{After: committed[len(committed)-1].write.Head()}, o)
+			g.submit(driver.Write{After: committed[len(committed)-1].write.Head()}, o)
 		}
 		p.report(nil)
 	}
@@ -184,11 +185,11 @@ func (p *part) report(err error) {
 }
 
 // reminderIn returns the reminder that some mail sets, or the zero Message.
-func reminderIn(mail store.Mail, name string) store.Message {
+func reminderIn(mail driver.Mail, name string) driver.Message {
 	for _, m := range mail.Outbox {
 		if m.Reminder == name {
 			return m
 		}
 	}
-	return store.Message{}
+	return driver.Message{}
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Deleted is the event that stands for an entity's deletion.
@@ -32,7 +32,7 @@ func (tx *Tx) recordChange() {
 }
 
 // decodeChange decodes an event, or a state or deletion that was stored as one.
-func (m *model) decodeChange(r store.Record) (any, error) {
+func (m *model) decodeChange(r driver.Record) (any, error) {
 	if m.Apply != nil && r.Name != tombstone {
 		event, _, err := m.decodeEvent(r)
 		return event, err

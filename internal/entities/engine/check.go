@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The results of [Journal.Check] for an entity that loads.
@@ -56,7 +57,7 @@ func (j *Journal) Check(ctx context.Context, id string) (kept []string, _ error)
 
 // Contents returns the [structure.Schema.Contents] of an entity's stored state, or nil if that has another name.
 func (j *Journal) Contents(ctx context.Context, id string) (map[string]structure.Content, error) {
-	page, err := j.loadOne(ctx, store.Query{Entity: store.EntityKey(id), Limit: 1, Snapshot: true})
+	page, err := j.loadOne(ctx, driver.Query{Entity: store.EntityKey(id), Limit: 1, Snapshot: true})
 	if err != nil || j.model.state == nil || page.Snapshot.Name != j.model.StateName {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ err
 	}
 	m.Unreadable = func(r BadRecord) error { return fmt.Errorf("it would not load: %w", r.Err) }
 	reader := &Journal{model: &m, db: j.db, ring: j.ring}
-	page, err := reader.loadOne(ctx, store.Query{Entity: store.EntityKey(id), Limit: store.MaxPage, Snapshot: true})
+	page, err := reader.loadOne(ctx, driver.Query{Entity: store.EntityKey(id), Limit: driver.MaxPage, Snapshot: true})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ err
 	defer time.AfterFunc(compareWithin, cancel).Stop()
 	empty := emptyAt(origin)
 	empty.Origin = origin
-	replayed, _, err := reader.replayTo(ctx, id, store.History{Snapshot: *empty}, page.Head)
+	replayed, _, err := reader.replayTo(ctx, id, driver.History{Snapshot: *empty}, page.Head)
 	if err != nil {
 		return nil, ErrNotCompared
 	}

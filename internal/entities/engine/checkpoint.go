@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/errtree"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -17,20 +17,20 @@ const (
 // A checkpoint rebuilds an event-sourced state without the store, because Apply cannot be undone. It has all
 // applied changes, and none that may still be undone.
 type checkpoint struct {
-	snapshot *store.Snapshot // nil for the start of the journal
-	events   []store.Record
+	snapshot *driver.Snapshot // nil for the start of the journal
+	events   []driver.Record
 	seq      int64 // of the last record; a load may have read those of a chain before they are applied
 	bytes    int   // of the events since the snapshot, kept or not
 	renewAt  int   // the bytes at which a copy of the state is tried
 	complete bool  // otherwise it has no records, and only counts
 }
 
-func emptyAt(seq int64) *store.Snapshot {
-	return &store.Snapshot{Record: newRecord(seq, tombstone, nil)}
+func emptyAt(seq int64) *driver.Snapshot {
+	return &driver.Snapshot{Record: newRecord(seq, tombstone, nil)}
 }
 
 // add takes the records of a change. c and s may be nil.
-func (c *checkpoint) add(s *store.Snapshot, events []store.Record) {
+func (c *checkpoint) add(s *driver.Snapshot, events []driver.Record) {
 	if c == nil {
 		return
 	}
@@ -62,7 +62,7 @@ func (c *checkpoint) renew(m *model, im *image) {
 }
 
 // exactCopy returns nil unless the state is known to survive its codec.
-func (m *model) exactCopy(im *image) (_ *store.Snapshot, err error) {
+func (m *model) exactCopy(im *image) (_ *driver.Snapshot, err error) {
 	defer errtree.Catch(&err)
 	if m.state == nil || mayAlias(m.State.Type, map[reflect.Type]bool{}) {
 		return nil, nil
@@ -76,7 +76,7 @@ func (m *model) exactCopy(im *image) (_ *store.Snapshot, err error) {
 	if err != nil || !reflect.DeepEqual(decoded, im.state) {
 		return nil, err
 	}
-	return &store.Snapshot{Record: record}, nil
+	return &driver.Snapshot{Record: record}, nil
 }
 
 // mayAlias reports whether a type can have two pointers to one value, which an equal copy would separate.
@@ -99,7 +99,7 @@ func mayAlias(t reflect.Type, seen map[reflect.Type]bool) (may bool) {
 }
 
 // advance applies records that are in memory. s may be nil.
-func (r *recovery) advance(s *store.Snapshot, events []store.Record) (err error) {
+func (r *recovery) advance(s *driver.Snapshot, events []driver.Record) (err error) {
 	if s != nil {
 		r.seq = s.Seq
 		r.state, err = r.model.decodeState(s.Record)

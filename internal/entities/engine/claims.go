@@ -3,28 +3,28 @@ package engine
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Read is a page of an index on which a transaction depends.
 type Read struct {
-	store.IndexRead
+	driver.IndexRead
 	Entities []string // of its rows, unless Large is set
 	Large    bool
 }
 
 // mayChangeWith reports whether a write could give the page other rows.
-func (r *Read) mayChangeWith(w *store.Write) bool {
+func (r *Read) mayChangeWith(w *driver.Write) bool {
 	inRange := func(key string) bool { return r.Range.From <= key && key <= r.Range.To }
-	return w.Tenure.Shard.Type == r.Type && slices.ContainsFunc(w.Entries, func(e store.IndexEntries) bool {
+	return w.Ownership.Shard.Type == r.Type && slices.ContainsFunc(w.Entries, func(e driver.IndexEntries) bool {
 		return e.Index == r.Range.Index && (r.Large || slices.Contains(r.Entities, w.Entity) || slices.ContainsFunc(e.Keys, inRange))
 	})
 }
 
 // indexChanges are the writes with index entries that precede a transaction within one batch.
-type indexChanges []*store.Write
+type indexChanges []*driver.Write
 
-func (all *indexChanges) add(w *store.Write) {
+func (all *indexChanges) add(w *driver.Write) {
 	if len(w.Entries) > 0 {
 		*all = append(*all, w)
 	}
@@ -37,7 +37,7 @@ func (all *indexChanges) mayOutdate(reads []Read) bool {
 // claims has what the commits of a batch use. The store checks them all against the state before the batch, so none may depend
 // on an earlier one. Of two writes that want one key, the second would be refused even if the first then failed.
 type claims struct {
-	entities map[entityName]*store.Write // nil if no commit is a transaction
+	entities map[entityName]*driver.Write // nil if no commit is a transaction
 	keys     map[[3]string]bool
 	indexed  indexChanges // of transactions
 }
@@ -53,7 +53,7 @@ func (all *claims) add(c *commit) (fits bool) {
 			all.indexed.add(w)
 		}
 		for _, key := range w.UniqueKeys() {
-			name := [3]string{w.Tenure.Shard.Type, key.Index, key.Key}
+			name := [3]string{w.Ownership.Shard.Type, key.Index, key.Key}
 			fits = fits && !all.keys[name]
 			all.keys[name] = true
 		}
@@ -62,15 +62,15 @@ func (all *claims) add(c *commit) (fits bool) {
 }
 
 // confirmSame reports whether one of two writes to an entity can stand for both.
-func confirmSame(a, b *store.Write) bool {
-	return onlyConfirms(a) && onlyConfirms(b) && a.Tenure == b.Tenure && a.After == b.After
+func confirmSame(a, b *driver.Write) bool {
+	return onlyConfirms(a) && onlyConfirms(b) && a.Ownership == b.Ownership && a.After == b.After
 }
 
 // compatible returns how many of the first commits can share a batch.
 func compatible(commits []*commit) int {
 	all := claims{keys: map[[3]string]bool{}}
 	if slices.ContainsFunc(commits, (*commit).isTransaction) {
-		all.entities = map[entityName]*store.Write{}
+		all.entities = map[entityName]*driver.Write{}
 	}
 	for i, c := range commits {
 		fits := all.add(c)
@@ -82,13 +82,13 @@ func compatible(commits []*commit) int {
 }
 
 // fill adds the writes and reads of compatible commits to a batch. The holders of a shared lock confirm their entity once.
-func fill(b *store.Batch, commits []*commit) {
+func fill(b *driver.Batch, commits []*commit) {
 	size := len(commits)
 	for _, c := range commits {
 		size += len(c.others)
 	}
-	b.Writes = make([]store.Write, 0, size)
-	confirmed := map[entityName]*store.Write{}
+	b.Writes = make([]driver.Write, 0, size)
+	confirmed := map[entityName]*driver.Write{}
 	for _, c := range commits {
 		for _, r := range c.reads {
 			r.Write = len(b.Writes)

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A commit is a write on its way to the store. An entity has one at a time, which bounds the queues.
 type commit struct {
-	write      store.Write
-	others     []store.Write // of a transaction's participants
+	write      driver.Write
+	others     []driver.Write // of a transaction's participants
 	reads      []Read
 	pruneTo    int64 // deletions that follow the commit
 	bytes      int
@@ -62,7 +62,7 @@ func (c *commit) uncount() int {
 
 // ownWrite returns the entity's write for a batch. A plain commit does not check revocations, so it stores their markers
 // again. They are added to a copy, because the entity reads the results of a write that is in flight.
-func (c *commit) ownWrite() store.Write {
+func (c *commit) ownWrite() driver.Write {
 	w := c.write
 	if !c.isTransaction() && len(w.Revoked) > 0 {
 		w.Results = slices.Concat(w.Results, revocationMarkers(w.Revoked))
@@ -70,7 +70,7 @@ func (c *commit) ownWrite() store.Write {
 	return w
 }
 
-func (c *commit) writes(yield func(*store.Write) bool) {
+func (c *commit) writes(yield func(*driver.Write) bool) {
 	more := yield(&c.write)
 	for i := 0; more && i < len(c.others); i++ {
 		more = yield(&c.others[i])
@@ -80,14 +80,14 @@ func (c *commit) writes(yield func(*store.Write) bool) {
 // An entityName identifies an entity among all types.
 type entityName struct{ typ, key string }
 
-func nameOf(w *store.Write) entityName { return entityName{w.Tenure.Shard.Type, w.Entity} }
+func nameOf(w *driver.Write) entityName { return entityName{w.Ownership.Shard.Type, w.Entity} }
 
 // refusalIn returns the outcome of a commit whose batch was refused, or nil if it must be sent again.
 func (c *commit) refusalIn(refused map[entityName]error) error {
 	if !c.isTransaction() {
 		return c.refusal(refused[nameOf(&c.write)])
 	}
-	own := store.Refusals{}
+	own := driver.Refusals{}
 	for i, w := range slices.Collect(c.writes) {
 		if err := refused[nameOf(w)]; err != nil {
 			own[i] = err

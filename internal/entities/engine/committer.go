@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -139,7 +140,7 @@ func (c *committer) writerFor(one *commit) *writer {
 	case one.cause != nil || one.large:
 		return c.soloOr(c.idlestSlow(), false)
 	}
-	return c.soloOr(c.shared[c.width.writerOf(one.write.Tenure.Shard.ID)], false)
+	return c.soloOr(c.shared[c.width.writerOf(one.write.Ownership.Shard.ID)], false)
 }
 
 // spreadTransactions sends a full batch of transactions beside the one in flight. The caller holds the mutex.
@@ -298,7 +299,7 @@ func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 			continue
 		}
 		if one.orphaned && len(one.write.Events) > 0 { // its entity is gone, and cannot wake the projections
-			go w.journal.watchers.committed(w.journal.optional.FeedLocator, &store.Write{Tenure: one.write.Tenure, Entity: entity})
+			go w.journal.watchers.committed(w.journal.optional.FeedLocator, &driver.Write{Ownership: one.write.Ownership, Entity: entity})
 		}
 		if !one.orphaned {
 			ended = append(ended, one)
@@ -429,10 +430,10 @@ func (c *committer) settled(entity string) error {
 }
 
 // isSuspect reports whether a commit of the entity has failed since its last quick one.
-func (c *committer) isSuspect(tenure store.Tenure, entity string) bool {
+func (c *committer) isSuspect(tenure driver.Ownership, entity string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.suspects[nameOf(&store.Write{Tenure: tenure, Entity: entity})].cause != nil
+	return c.suspects[nameOf(&driver.Write{Ownership: tenure, Entity: entity})].cause != nil
 }
 
 // forgetSuspects drops the entities that have stopped writing.

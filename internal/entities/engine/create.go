@@ -3,7 +3,7 @@ package engine
 import (
 	"sync/atomic"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Hint describes the message for which an entity is started.
@@ -24,7 +24,7 @@ type newEntities struct {
 	loads    atomic.Int64 // still to be made since the last miss
 }
 
-func (n *newEntities) loaded(h *store.History) {
+func (n *newEntities) loaded(h *driver.History) {
 	if h.ChecksNew {
 		n.firstSeq.Store(h.Floor + 1)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A delivery adapts a durable message to [Entity.Handle].
@@ -39,7 +39,7 @@ func (d delivery) countPanic() {
 }
 
 // answer acknowledges the message in w, and adds m to the same trace. No backlog can refuse m.
-func (d delivery) answer(w *store.Write, m store.Message) {
+func (d delivery) answer(w *driver.Write, m driver.Message) {
 	m.Metadata = d.Metadata
 	w.Mail.Outbox = append(w.Mail.Outbox, m)
 	d.Acknowledge(w, nil, nil)
@@ -48,7 +48,7 @@ func (d delivery) answer(w *store.Write, m store.Message) {
 // conclude acknowledges the message in w, or fails it. An ask's error is its reply, unless it is
 // temporary. Nobody would see the error of a send, so that message is kept. If its sender expects
 // refusals, one of those ends the message instead.
-func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate bool) {
+func (d delivery) conclude(w *driver.Write, data []byte, err error, duplicate bool) {
 	retry := err != nil && !duplicate && Temporary(err)
 	if err == nil || d.ReplyTo != "" && !retry {
 		d.Acknowledge(w, data, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An Entity is the durable state of one actor incarnation. Only that actor may call its methods, apart from Sync.
@@ -52,12 +53,12 @@ type Actor interface {
 // A change is what commands have done since a position.
 type change struct {
 	before    position
-	write     store.Write
+	write     driver.Write
 	onSuccess []func()
 }
 
 // Start recovers a zero Entity.
-func (e *Entity) Start(a Actor, j *Journal, owner store.Owner, id string, hint Hint) (err error) {
+func (e *Entity) Start(a Actor, j *Journal, owner driver.Owner, id string, hint Hint) (err error) {
 	if s := owner.Owned().Shard; s != j.ring.Shard(s.ID) {
 		return fmt.Errorf("persist: model %q must have the name of its entity type, %q", j.ring.Type, s.Type)
 	}
@@ -168,7 +169,7 @@ func (e *Entity) Read(read func() ([]byte, error), h Handler) error {
 		o.data, o.err = read()
 	}
 	e.gate.abort(err)
-	return e.gate.hold(h, store.Write{After: e.image.seq}, o, nil)
+	return e.gate.hold(h, driver.Write{After: e.image.seq}, o, nil)
 }
 
 // Handle takes the actor's current message through its [command]. Nothing else repeats a handler.
@@ -205,7 +206,7 @@ func (e *Entity) open() change {
 		}
 		im.checkpoint.renew(g.model, im)
 	}
-	return change{before: im.position, write: store.Write{After: im.seq}}
+	return change{before: im.position, write: driver.Write{After: im.seq}}
 }
 
 // apply ends a change that will not be undone.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/structure"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file keeps code that lacks a stored field, as after a rollback, from erasing that field's data.
@@ -64,14 +64,14 @@ func checkErasure(tx *Tx) error {
 func decodeEmitted(m *model, f Encoding, data []byte) (event any, skipped []structure.SkippedValue, err error) {
 	event, dropped, err := f.Decode(data)
 	if dropped != nil && err == nil {
-		skipped, _, err = m.skippedValues(structure.Event, store.Record{Name: f.Name, Data: data}, f.Fields(), dropped)
+		skipped, _, err = m.skippedValues(structure.Event, driver.Record{Name: f.Name, Data: data}, f.Fields(), dropped)
 	}
 	return event, skipped, err
 }
 
 // skippedValues takes the fields that a record's decoding has dropped, as Type.key. It returns the values of all unknown
 // fields and those names, both without the removed fields.
-func (m *model) skippedValues(role structure.Role, r store.Record, s *structure.Schema, dropped []string) (values []structure.SkippedValue, names []string, _ error) {
+func (m *model) skippedValues(role structure.Role, r driver.Record, s *structure.Schema, dropped []string) (values []structure.SkippedValue, names []string, _ error) {
 	all, err := s.Skipped(r.Data, m.Apply != nil) // see withoutHeldFields
 	for _, v := range all {
 		v.Role, v.Name = role, r.Name

@@ -10,26 +10,27 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Feed reads the committed events of one type. Package projection builds on it.
 type Feed struct {
 	source feedSource
-	decode func(store.Record) (any, error)
+	decode func(driver.Record) (any, error)
 	prunes bool
 	sparse bool // a version without Changes may have left out events
 }
 
 // feedSource hides a *Journal, whose generic fields an application's packages would otherwise compile.
 type feedSource interface {
-	address() store.Ring
-	page(ctx context.Context, q store.Query) (store.History, error)
+	address() driver.TypeID
+	page(ctx context.Context, q driver.Query) (driver.History, error)
 	watch(notify func(shards []string))
 }
 
-func (j *Journal) address() store.Ring { return j.ring }
+func (j *Journal) address() driver.TypeID { return j.ring }
 
-func (j *Journal) page(ctx context.Context, q store.Query) (store.History, error) {
+func (j *Journal) page(ctx context.Context, q driver.Query) (driver.History, error) {
 	return j.pages.start(q)(ctx)
 }
 
@@ -43,7 +44,7 @@ func (j *Journal) Feed() *Feed {
 }
 
 // Ring returns the address of the type in the store.
-func (f *Feed) Ring() store.Ring { return f.source.address() }
+func (f *Feed) Ring() driver.TypeID { return f.source.address() }
 
 // Prunes reports whether the model deletes old events; see [Options].
 func (f *Feed) Prunes() bool { return f.prunes }
@@ -52,19 +53,19 @@ func (f *Feed) Prunes() bool { return f.prunes }
 func (f *Feed) HasStates() bool { return f.sparse }
 
 // Decode verifies, decodes and upcasts a stored event. A panic becomes an error.
-func (f *Feed) Decode(r store.Record) (event any, err error) {
+func (f *Feed) Decode(r driver.Record) (event any, err error) {
 	defer errtree.Catch(&err)
 	return f.decode(r)
 }
 
 // Records returns an entity's stored events after a sequence number.
-func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[store.Record, error] {
-	return func(yield func(store.Record, error) bool) {
-		query := store.Query{Entity: store.EntityKey(id), After: after, Limit: store.MaxPage}
+func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[driver.Record, error] {
+	return func(yield func(driver.Record, error) bool) {
+		query := driver.Query{Entity: store.EntityKey(id), After: after, Limit: driver.MaxPage}
 		if f.sparse && after == 0 {
 			var err error
 			if query.After, err = f.lastGap(ctx, query); err != nil {
-				yield(store.Record{}, err)
+				yield(driver.Record{}, err)
 				return
 			}
 		}
@@ -74,7 +75,7 @@ func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[st
 		for {
 			page, err := f.source.page(ctx, query)
 			if err == nil && query.After > 0 && page.Head == 0 { // the entity may have been purged
-				page, err = f.source.page(ctx, store.Query{Entity: query.Entity, Limit: 1, Snapshot: true})
+				page, err = f.source.page(ctx, driver.Query{Entity: query.Entity, Limit: 1, Snapshot: true})
 				if err == nil && page.Head > 0 {
 					continue
 				}
@@ -83,12 +84,12 @@ func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[st
 				err = gap()
 			}
 			if err != nil {
-				yield(store.Record{}, err)
+				yield(driver.Record{}, err)
 				return
 			}
 			for _, r := range page.Events {
 				if query.After > 0 && r.Seq != query.After+1 {
-					yield(store.Record{}, gap())
+					yield(driver.Record{}, gap())
 					return
 				}
 				query.After = r.Seq
@@ -104,7 +105,7 @@ func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[st
 }
 
 // lastGap returns the highest sequence number that has no event although an earlier one has, or 0.
-func (f *Feed) lastGap(ctx context.Context, query store.Query) (gap int64, _ error) {
+func (f *Feed) lastGap(ctx context.Context, query driver.Query) (gap int64, _ error) {
 	for {
 		page, err := f.source.page(ctx, query)
 		if err != nil {
@@ -124,10 +125,10 @@ func (f *Feed) lastGap(ctx context.Context, query store.Query) (gap int64, _ err
 	}
 }
 
-// loadDistinct is store.Journal.Load that sends equal queries once. Their answers share memory.
-func (j *Journal) loadDistinct(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
-	var distinct []store.Query
-	index := map[store.Query]int{}
+// loadDistinct is driver.Journal.Load that sends equal queries once. Their answers share memory.
+func (j *Journal) loadDistinct(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
+	var distinct []driver.Query
+	index := map[driver.Query]int{}
 	for _, q := range queries {
 		if _, seen := index[q]; !seen {
 			index[q], distinct = len(distinct), append(distinct, q)
@@ -137,7 +138,7 @@ func (j *Journal) loadDistinct(ctx context.Context, r store.Ring, queries []stor
 	if err != nil {
 		return nil, err
 	}
-	all := make([]store.History, len(queries))
+	all := make([]driver.History, len(queries))
 	for i, q := range queries {
 		all[i] = found[index[q]]
 	}
@@ -162,9 +163,9 @@ type watchers struct {
 }
 
 // committed reports a write, unless the store will call published for it. A worker would find nothing before that.
-func (w *watchers) committed(feeds store.FeedLocator, write *store.Write) {
-	if w.deferred == nil || !w.deferred.Holds(write.Ring(), write.Entity) {
-		w.published(feedOf(feeds, write.Ring(), write))
+func (w *watchers) committed(feeds driver.FeedLocator, write *driver.Write) {
+	if w.deferred == nil || !w.deferred.Holds(write.TypeID(), write.Entity) {
+		w.published(feedOf(feeds, write.TypeID(), write))
 	}
 }
 
@@ -177,9 +178,9 @@ func (w *watchers) published(shard string) {
 }
 
 // feedOf returns the shard under which projections find the events of a committed write. feeds may be nil.
-func feedOf(feeds store.FeedLocator, r store.Ring, w *store.Write) string {
+func feedOf(feeds driver.FeedLocator, r driver.TypeID, w *driver.Write) string {
 	if feeds != nil {
-		return cmp.Or(feeds.FeedOf(r, w.Entity), w.Tenure.Shard.ID)
+		return cmp.Or(feeds.FeedOf(r, w.Entity), w.Ownership.Shard.ID)
 	}
-	return w.Tenure.Shard.ID
+	return w.Ownership.Shard.ID
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The limits of an entity's next write. Beyond them its handler waits.
@@ -60,14 +61,14 @@ type output struct {
 	err        error
 }
 
-func (r *round) merge(w store.Write, o output) {
+func (r *round) merge(w driver.Write, o output) {
 	r.bytes += WriteSize(&w) + len(o.data)
 	if old := r.write.Snapshot; old != nil && w.Snapshot != nil {
 		r.bytes -= len(old.Data)
 	}
 	if len(r.outputs) == 0 { // most rounds have one command, which need not be copied
 		r.write.Events, r.write.Results, r.write.Mail = w.Events, w.Results, w.Mail
-		w.Events, w.Results, w.Mail = nil, nil, store.Mail{}
+		w.Events, w.Results, w.Mail = nil, nil, driver.Mail{}
 	}
 	MergeWrite(&r.write, w)
 	r.outputs = append(r.outputs, o)
@@ -75,7 +76,7 @@ func (r *round) merge(w store.Write, o output) {
 
 // hold postpones the acknowledgement of the actor's current message, and submits its command. failure is that of a
 // commit for which the command has waited, or nil.
-func (g *gate) hold(h Handler, w store.Write, o output, failure error) (err error) {
+func (g *gate) hold(h Handler, w driver.Write, o output, failure error) (err error) {
 	o.message, err = h.Defer()
 	if err != nil {
 		g.abort(err)
@@ -102,7 +103,7 @@ func (g *gate) hold(h Handler, w store.Write, o output, failure error) (err erro
 }
 
 // submit queues a command's changes, which may be none, and its output.
-func (g *gate) submit(w store.Write, o output) {
+func (g *gate) submit(w driver.Write, o output) {
 	g.mu.Lock()
 	switch {
 	case g.failure != nil:
@@ -252,7 +253,7 @@ func (g *gate) release(o output) {
 }
 
 // notApplied reports whether a commit that ended with err has certainly failed.
-func notApplied(err error) bool { return store.Refused(err) || errors.Is(err, errWithdrawn) }
+func notApplied(err error) bool { return driver.Refused(err) || errors.Is(err, errWithdrawn) }
 
 // report tells the interceptors and the inbox the outcome of a commit.
 func (g *gate) report(o output, err error) {
@@ -371,7 +372,7 @@ func (g *gate) abort(err error) {
 }
 
 // heldResult returns the result under key if it may not be stored yet.
-func (g *gate) heldResult(key string) (held store.Result) {
+func (g *gate) heldResult(key string) (held driver.Result) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for r := g.flying; r != nil && held.Key == ""; r = r.next {

@@ -3,14 +3,14 @@ package engine
 import (
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestMergedCommandsKeepAllEventsAndTheLastSnapshot(t *testing.T) {
-	command := func(seq, prune int64, state string) store.Write {
-		return store.Write{
-			Events: []store.Record{newRecord(seq, "event", []byte("12"))}, Results: []store.Result{{Key: state}},
-			Snapshot: &store.Snapshot{Record: newRecord(seq, "state", []byte(state))}, Prune: prune,
+	command := func(seq, prune int64, state string) driver.Write {
+		return driver.Write{
+			Events: []driver.Record{newRecord(seq, "event", []byte("12"))}, Results: []driver.Result{{Key: state}},
+			Snapshot: &driver.Snapshot{Record: newRecord(seq, "state", []byte(state))}, Prune: prune,
 		}
 	}
 	var r round

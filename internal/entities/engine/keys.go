@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -45,7 +46,7 @@ var noKeys = &knownKeys{few: []uint32{}}
 // A keyRead is the key that is read with an entity's state.
 type keyRead struct {
 	key    string
-	result *store.Result // nil if the store has not read it
+	result *driver.Result // nil if the store has not read it
 }
 
 // newKeyRead takes the idempotency key of an entity's first command, if it has one. A store lists keys only beside one
@@ -62,21 +63,21 @@ func newKeyRead(j *Journal, idempotencyKey string) *keyRead {
 
 // keysToList returns Query.ListKeys for a store. A wrapper may change keys, and translate them back only in ResultKeys. So any
 // store but Troupe's own is only asked whether an entity has a key at all.
-func keysToList(db store.Journal) int {
+func keysToList(db driver.Journal) int {
 	if isOwnStore(db) {
 		return listedKeys
 	}
 	return 1
 }
 
-func isOwnStore(db store.Journal) bool {
+func isOwnStore(db driver.Journal) bool {
 	driver, own := reflect.Indirect(reflect.ValueOf(db)).Type().PkgPath(), reflect.TypeFor[store.Memory]().PkgPath()
 	return driver == own || driver == own+"/postgres" || driver == own+"/sqlite"
 }
 
 // learn takes what was read with the entity's state.
 func (f *keyFilter) learn(j *Journal, read *keyRead) {
-	var list *store.KeyList
+	var list *driver.KeyList
 	if read.result != nil {
 		list = read.result.List
 	}
@@ -110,9 +111,9 @@ func (f *keyFilter) isComplete() bool {
 }
 
 // takeRead returns the result of the key if that was read with the state, and then records the key.
-func (f *keyFilter) takeRead(seed maphash.Seed, key string) (_ store.Result, ok bool) {
+func (f *keyFilter) takeRead(seed maphash.Seed, key string) (_ driver.Result, ok bool) {
 	if f.known == nil || f.known.read == nil {
-		return store.Result{}, false
+		return driver.Result{}, false
 	}
 	read := f.known.read
 	f.known.read = nil
@@ -120,7 +121,7 @@ func (f *keyFilter) takeRead(seed maphash.Seed, key string) (_ store.Result, ok 
 		f.known = nil
 	}
 	if read.key != key {
-		return store.Result{}, false
+		return driver.Result{}, false
 	}
 	if !f.due() { // otherwise the next lookup reads all keys
 		f.add(seed, key)
@@ -195,11 +196,11 @@ func (f *keyFilter) add(seed maphash.Seed, key string) bool {
 
 // readExpiries is Results for questions about expiry. A wrapper that decodes results may fail or panic on the answers,
 // because it has not written them. They then count as missing, and the keys last for as long as they are stored.
-func (j *Journal) readExpiries(ctx context.Context, r store.Ring, questions []store.CommandID) (answers []store.Result, err error) {
+func (j *Journal) readExpiries(ctx context.Context, r driver.TypeID, questions []driver.CommandID) (answers []driver.Result, err error) {
 	defer func() {
 		isOutage := errors.Is(err, store.ErrUnknown) || ctx.Err() != nil
 		if err != nil && !isOutage {
-			answers, err = make([]store.Result, len(questions)), nil
+			answers, err = make([]driver.Result, len(questions)), nil
 		}
 	}()
 	defer errtree.Catch(&err)

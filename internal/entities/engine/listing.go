@@ -10,7 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // idTTL keeps the exact ID of an entity until that is purged.
@@ -30,7 +32,7 @@ func (j *Journal) IDs(ctx context.Context, prefix, after string) iter.Seq2[strin
 }
 
 // ScanIDs yields the IDs with a prefix whose keys follow cursor. The type need not be open.
-func ScanIDs(ctx context.Context, db store.Store, r store.Ring, prefix, cursor string, yield func(string, error) bool) (err error) {
+func ScanIDs(ctx context.Context, db store.Store, r driver.TypeID, prefix, cursor string, yield func(string, error) bool) (err error) {
 	for _, keys := range keyRanges(prefix) {
 		key, limit := max(cursor, keys.before()), keys.firstPage()
 		for more := keys.continuesAfter(key); more; more = key != "" && keys.continuesAfter(key) {
@@ -47,7 +49,7 @@ func ScanIDs(ctx context.Context, db store.Store, r store.Ring, prefix, cursor s
 					return nil
 				}
 			}
-			limit = min(8*limit, store.MaxPage)
+			limit = min(8*limit, driver.MaxPage)
 		}
 	}
 	return nil
@@ -89,7 +91,7 @@ func (r keyRange) before() string {
 // firstPage is small for a prefix, since most of a full page would lie beyond it.
 func (r keyRange) firstPage() int {
 	if r == "" {
-		return store.MaxPage
+		return driver.MaxPage
 	}
 	return 16
 }
@@ -102,10 +104,10 @@ func (r keyRange) has(id string) bool {
 	return r == "" || strings.HasPrefix(store.EntityKey(id), string(r))
 }
 
-func listIDs(ctx context.Context, db store.Store, r store.Ring, after string, limit int) (ids []string, next string, err error) {
+func listIDs(ctx context.Context, db store.Store, r driver.TypeID, after string, limit int) (ids []string, next string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	return store.ListIDs(ctx, db, r, after, limit)
+	return paging.ListIDs(ctx, db, r, after, limit)
 }
 
 // cursor returns the key of a listed ID. That is the ID itself where the listing knew only the key.
@@ -114,12 +116,12 @@ func (j *Journal) cursor(ctx context.Context, id string) (key string, err error)
 		return "", nil
 	}
 	key = store.EntityKey(id)
-	if !store.Hashed(id) || store.CheckEntities(j.ring, id, 1) != nil {
+	if !paging.Hashed(id) || driver.CheckEntities(j.ring, id, 1) != nil {
 		return key, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	found, err := j.db.Load(ctx, j.ring, []store.Query{{Entity: id, Limit: 1}})
+	found, err := j.db.Load(ctx, j.ring, []driver.Query{{Entity: id, Limit: 1}})
 	if err == nil && found[0].Head > 0 {
 		key = id
 	}
@@ -127,12 +129,12 @@ func (j *Journal) cursor(ctx context.Context, id string) (key string, err error)
 }
 
 // exactID returns the result that lets a listing find the ID of a new entity with a hashed key.
-func (s *stream) exactID(id string) []store.Result {
-	if !store.Hashed(s.entity) || store.EntityKey(id) != s.entity { // RecoverAs may be given another ID
+func (s *stream) exactID(id string) []driver.Result {
+	if !paging.Hashed(s.entity) || store.EntityKey(id) != s.entity { // RecoverAs may be given another ID
 		return nil
 	}
-	if len(id) > store.MaxValue {
+	if len(id) > driver.MaxValue {
 		return nil
 	}
-	return []store.Result{{Key: store.IDResult, Data: []byte(id), TTL: idTTL}}
+	return []driver.Result{{Key: driver.IDResult, Data: []byte(id), TTL: idTTL}}
 }

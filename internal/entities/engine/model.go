@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -244,7 +244,7 @@ func (m *model) reportTo(n Node) {
 var errChecksum = errors.New("checksum mismatch")
 
 // decodeEvent also returns the values of the fields that this version lacks, unless it has removed them.
-func (m *model) decodeEvent(r store.Record) (event any, skipped []structure.SkippedValue, err error) {
+func (m *model) decodeEvent(r driver.Record) (event any, skipped []structure.SkippedValue, err error) {
 	f, ok := m.events[r.Name]
 	if !ok {
 		return nil, nil, fmt.Errorf("unknown event %.80q", r.Name)
@@ -261,7 +261,7 @@ func (m *model) decodeEvent(r store.Record) (event any, skipped []structure.Skip
 	return event, skipped, err
 }
 
-func (m *model) decodeState(r store.Record) (any, error) {
+func (m *model) decodeState(r driver.Record) (any, error) {
 	state, _, err := m.decodeSnapshot(r)
 	return state, err
 }
@@ -269,7 +269,7 @@ func (m *model) decodeState(r store.Record) (any, error) {
 // decodeSnapshot also returns the values of the fields that this version lacks, unless it has removed them. It is strict about
 // an event-sourced state, because replay can rebuild a renamed field. Where events are deleted, it accepts unknown fields
 // that are unset or removed.
-func (m *model) decodeSnapshot(r store.Record) (state any, skipped []structure.SkippedValue, err error) {
+func (m *model) decodeSnapshot(r driver.Record) (state any, skipped []structure.SkippedValue, err error) {
 	defer errtree.Catch(&err)
 	state = m.State.New()
 	switch old, isOld := m.oldStates[r.Name]; {
@@ -315,8 +315,8 @@ func checkSize(what string, size, limit int) error {
 	return nil
 }
 
-func newRecord(seq int64, name string, data []byte) store.Record {
-	r := store.Record{Seq: seq, Name: name, Data: data}
+func newRecord(seq int64, name string, data []byte) driver.Record {
+	r := driver.Record{Seq: seq, Name: name, Data: data}
 	r.Checksum = checksum(r)
 	return r
 }
@@ -324,7 +324,7 @@ func newRecord(seq int64, name string, data []byte) store.Record {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksum is the CRC-32C of the big-endian sequence number, the name and the data. It is stored.
-func checksum(r store.Record) uint32 {
+func checksum(r driver.Record) uint32 {
 	sum := ^uint32(0) // by hand for the first bytes, because a slice that is passed to crc32 is allocated
 	for _, b := range append(binary.BigEndian.AppendUint64(make([]byte, 0, 64), uint64(r.Seq)), r.Name...) {
 		sum = castagnoli[byte(sum)^b] ^ sum>>8

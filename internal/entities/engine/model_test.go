@@ -8,7 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -34,7 +34,7 @@ func compiled(t *testing.T, m Model) *model {
 	return c
 }
 
-func recordOf(t *testing.T, seq int64, name string, value any) store.Record {
+func recordOf(t *testing.T, seq int64, name string, value any) driver.Record {
 	t.Helper()
 	data, err := wire.CBOR.Append(nil, value)
 	if err != nil {
@@ -65,7 +65,7 @@ func TestAStateWithAnUnknownFieldIsTrustedOnlyIfNoReplayCanDoBetter(t *testing.T
 
 func TestAChangeIsAStateOrADeletion(t *testing.T) {
 	m := compiled(t, Model{Options: Options{Formats: []Format{formatOf("old", nil, func(o oldTally) tally { return tally{o.Total} })}}})
-	for want, record := range map[any]store.Record{
+	for want, record := range map[any]driver.Record{
 		tally{5}: recordOf(t, 1, "state", tally{5}), tally{6}: recordOf(t, 1, "old", oldTally{6}), Deleted{}: newRecord(1, tombstone, nil),
 	} {
 		if got, err := m.decodeChange(record); got != want || err != nil {
@@ -90,14 +90,14 @@ func formatOf[Old, New any](name string, c wire.Codec, convert func(Old) New) Fo
 func TestReplayStopsAtTheFirstBadEvent(t *testing.T) {
 	moved := recordOf(t, 3, "added", added{1})
 	moved.Seq = 2
-	for want, second := range map[string]store.Record{
+	for want, second := range map[string]driver.Record{
 		"gap in the journal": recordOf(t, 3, "added", added{1}),
 		"checksum mismatch":  moved,
 		"unknown event":      recordOf(t, 2, "removed", added{1}),
 		"cannot be decoded":  recordOf(t, 2, "added", "text"),
 	} {
 		r := newRecovery(compiled(t, eventSourced(Options{})))
-		err := r.apply([]store.Record{recordOf(t, 1, "added", added{7}), second})
+		err := r.apply([]driver.Record{recordOf(t, 1, "added", added{7}), second})
 		if err == nil || !strings.Contains(err.Error(), want) || r.seq != 1 || r.state.(*tally).Sum != 7 {
 			t.Errorf("got %v at event %d with %v; want %q after the first event alone", err, r.seq, r.state, want)
 		}

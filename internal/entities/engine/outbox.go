@@ -8,7 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An outbox collects a command's messages and reminder changes.
@@ -20,7 +20,7 @@ type outbox struct {
 	key       string         // the command's idempotency key, or empty
 	alias     string         // another spelling of that key, or empty
 	keyExpiry int64          // of that key, in Unix microseconds
-	mail      store.Mail     // a cancelled reminder leaves a zero Message in its Outbox
+	mail      driver.Mail    // a cancelled reminder leaves a zero Message in its Outbox
 	reminders map[string]int // each name in mail.Cancels, with its index in mail.Outbox or -1
 	sent      int            // messages, without reminders
 	bytes     int
@@ -36,7 +36,7 @@ func (o *outbox) limit() int {
 	return maxHeldBytes
 }
 
-func (o *outbox) post(name string, m store.Message) error {
+func (o *outbox) post(name string, m driver.Message) error {
 	if o.service == nil {
 		return inbox.ErrNoInbox
 	}
@@ -53,7 +53,7 @@ func (o *outbox) post(name string, m store.Message) error {
 	return o.service.Intercept(sender, name, m, o.add)
 }
 
-func (o *outbox) add(m store.Message) error {
+func (o *outbox) add(m driver.Message) error {
 	if m.Reminder != "" {
 		o.reminders[m.Reminder] = len(o.mail.Outbox)
 	} else {
@@ -78,13 +78,13 @@ func (o *outbox) cancel(name string) {
 	if at, cancelled := o.reminders[name]; !cancelled {
 		o.mail.Cancels = append(o.mail.Cancels, name)
 	} else if at >= 0 {
-		o.mail.Outbox[at] = store.Message{}
+		o.mail.Outbox[at] = driver.Message{}
 	}
 	o.reminders[name] = -1
 }
 
 // reminder reports whether the command has set or cancelled a reminder, and returns the one it set.
-func (o *outbox) reminder(name string) (m store.Message, changed bool) {
+func (o *outbox) reminder(name string) (m driver.Message, changed bool) {
 	at, changed := o.reminders[name]
 	if changed && at >= 0 {
 		m = o.mail.Outbox[at]
@@ -93,9 +93,9 @@ func (o *outbox) reminder(name string) (m store.Message, changed bool) {
 }
 
 // close returns the mail to commit.
-func (o *outbox) close() store.Mail {
-	if _, all := o.reminders[store.AllReminders]; o.reminders != nil {
-		o.mail.Outbox = slices.DeleteFunc(o.mail.Outbox, func(m store.Message) bool { return m.Type == "" || all && m.Reminder != "" })
+func (o *outbox) close() driver.Mail {
+	if _, all := o.reminders[driver.AllReminders]; o.reminders != nil {
+		o.mail.Outbox = slices.DeleteFunc(o.mail.Outbox, func(m driver.Message) bool { return m.Type == "" || all && m.Reminder != "" })
 	}
 	return o.mail
 }

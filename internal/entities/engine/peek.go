@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Peek reads an entity's committed state, or nil, without taking its ownership.
@@ -16,7 +17,7 @@ func (j *Journal) Peek(ctx context.Context, id string) (state any, seq int64, er
 
 // PeekAt is Peek as of a sequence number, unless that is 0.
 func (j *Journal) PeekAt(ctx context.Context, id string, at int64) (state any, seq int64, err error) {
-	page, err := j.loadOne(ctx, store.Query{Entity: store.EntityKey(id), Limit: store.MaxPage, Snapshot: true})
+	page, err := j.loadOne(ctx, driver.Query{Entity: store.EntityKey(id), Limit: driver.MaxPage, Snapshot: true})
 	if err == nil && at != 0 {
 		err = j.model.checkKept(&page, at)
 	}
@@ -27,7 +28,7 @@ func (j *Journal) PeekAt(ctx context.Context, id string, at int64) (state any, s
 }
 
 // replayTo returns an entity's state at a sequence number, given the first page of its history.
-func (j *Journal) replayTo(ctx context.Context, id string, page store.History, last int64) (state any, seq int64, err error) {
+func (j *Journal) replayTo(ctx context.Context, id string, page driver.History, last int64) (state any, seq int64, err error) {
 	r, snapshot := newRecovery(j.model), page.Snapshot
 	r.from, r.seq = &stream{entity: store.EntityKey(id)}, snapshot.Seq
 	if 0 < r.seq && r.seq <= last {
@@ -41,7 +42,7 @@ func (j *Journal) replayTo(ctx context.Context, id string, page store.History, l
 	}
 	for ; r.seq < last; page.Events = nil {
 		if len(page.Events) == 0 {
-			page, err = j.loadOne(ctx, store.Query{Entity: r.from.entity, After: r.seq, Limit: store.MaxPage})
+			page, err = j.loadOne(ctx, driver.Query{Entity: r.from.entity, After: r.seq, Limit: driver.MaxPage})
 		}
 		follows := len(page.Events) > 0 && page.Events[0].Seq == r.seq+1
 		switch {
@@ -62,16 +63,16 @@ func (j *Journal) replayTo(ctx context.Context, id string, page store.History, l
 	return r.state, r.seq, nil
 }
 
-func (j *Journal) loadOne(ctx context.Context, q store.Query) (store.History, error) {
-	pages, err := j.db.Load(ctx, j.ring, []store.Query{q})
+func (j *Journal) loadOne(ctx context.Context, q driver.Query) (driver.History, error) {
+	pages, err := j.db.Load(ctx, j.ring, []driver.Query{q})
 	if err != nil {
-		return store.History{}, err
+		return driver.History{}, err
 	}
 	return pages[0], nil
 }
 
 // checkKept refuses a sequence number whose state cannot follow from an entity's records.
-func (m *model) checkKept(h *store.History, at int64) error {
+func (m *model) checkKept(h *driver.History, at int64) error {
 	switch {
 	case at > h.Head:
 		return fmt.Errorf("%w: the entity is only at sequence number %d", store.ErrBadArgument, h.Head)

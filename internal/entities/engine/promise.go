@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // MaxReadings is the number of views and arguments that an entity's promise covers. The entity
@@ -36,7 +37,7 @@ func (r *Reading) sameCall(other *Reading) bool {
 func (j *Journal) Promises(id, view string) bool { return j.promises.has(store.EntityKey(id), view) }
 
 // Promise is [Branch.Promise] outside a branch. It leaves a contradiction to that, because it must not wait for the store.
-func (e *Entity) Promise(r *Reading) *store.Promise {
+func (e *Entity) Promise(r *Reading) *driver.Promise {
 	g := &e.gate
 	if g.phase != loaded || g.usable() != nil {
 		return nil
@@ -50,7 +51,7 @@ func (s *stream) promiser() promiser { return promiser{s.entity, s.owner.Owned()
 // keepPromise follows each method, before its write can leave the entity. If a promised result has
 // changed, it returns only when no transaction can commit with the old one. A restore could undo
 // that, so it makes the write depend on the entity's revocations.
-func (s *stream) keepPromise(im *image, w *store.Write) error {
+func (s *stream) keepPromise(im *image, w *driver.Write) error {
 	if !s.promises.used.Load() {
 		return nil
 	}
@@ -73,9 +74,9 @@ func (s *stream) keepPromise(im *image, w *store.Write) error {
 	return nil
 }
 
-func revocationMarkers(names []string) (markers []store.Result) {
+func revocationMarkers(names []string) (markers []driver.Result) {
 	for _, name := range names {
-		markers = append(markers, newMarker(name, nothingApplied, store.WriterTTL))
+		markers = append(markers, newMarker(name, nothingApplied, driver.WriterTTL))
 	}
 	return markers
 }
@@ -87,7 +88,7 @@ func (s *stream) revokePromise() error {
 // revoke ends the promises of some entities, which have the same tenure and generation. Its write
 // belongs to none of them, because each may have a write of its own on the way to the store.
 func revoke(ctx context.Context, j *Journal, entities []promiser) error {
-	w := store.Write{Tenure: entities[0].tenure, Entity: "revocation:" + rand.Text()}
+	w := driver.Write{Ownership: entities[0].tenure, Entity: "revocation:" + rand.Text()}
 	names := make([][]string, len(entities))
 	for i, e := range entities {
 		names[i] = j.promises.beginRevocation(e)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 // A promiser is an incarnation of an entity.
 type promiser struct {
 	entity     string
-	tenure     store.Tenure
+	tenure     driver.Ownership
 	generation uint32 // see rewinds
 }
 
@@ -43,12 +43,12 @@ type promiseTable struct {
 	mu         sync.Mutex
 	entries    map[string]*promiseEntry // by entity
 	bytes      int
-	distrusted map[string]store.Epoch // by shard
+	distrusted map[string]driver.Epoch // by shard
 }
 
 type promiseEntry struct {
-	promise    store.Promise // has no name once it is revoked
-	readings   []*Reading    // empty once its revocation has begun
+	promise    driver.Promise // has no name once it is revoked
+	readings   []*Reading     // empty once its revocation has begun
 	generation uint32
 	recent     bool // it was used since the last sweep
 	// revoked has the latest revocations, oldest first. They are stored again after a rewind.
@@ -79,7 +79,7 @@ func (e *promiseEntry) accepts(r *Reading) bool {
 // entryOf returns nil for an entry of another tenure. The later claim has ended the promises and
 // the writes of the earlier one. The caller holds the mutex.
 func (t *promiseTable) entryOf(p promiser) *promiseEntry {
-	if e := t.entries[p.entity]; e != nil && e.promise.Tenure == p.tenure {
+	if e := t.entries[p.entity]; e != nil && e.promise.Ownership == p.tenure {
 		return e
 	}
 	return nil
@@ -98,11 +98,11 @@ func (t *promiseTable) add(p promiser, seq int64, r *Reading) {
 		t.used.Store(true)
 		t.onFirst()
 	}
-	if old := t.entries[p.entity]; old != nil && old.promise.Tenure.Epoch.Compare(p.tenure.Epoch) < 0 {
+	if old := t.entries[p.entity]; old != nil && old.promise.Ownership.Epoch.Compare(p.tenure.Epoch) < 0 {
 		t.forget(old)
 	}
 	if t.entries[p.entity] == nil {
-		t.entries[p.entity] = &promiseEntry{promise: store.Promise{Tenure: p.tenure, Entity: p.entity}, generation: p.generation}
+		t.entries[p.entity] = &promiseEntry{promise: driver.Promise{Ownership: p.tenure, Entity: p.entity}, generation: p.generation}
 		t.bytes += promiseOverhead
 	}
 	e := t.entryOf(p)
@@ -125,7 +125,7 @@ func (t *promiseTable) has(entity, view string) bool {
 }
 
 // covering returns the promise for a reading, or nil. contradicted means that the entity's promise must be revoked.
-func (t *promiseTable) covering(p promiser, r *Reading) (_ *store.Promise, contradicted bool) {
+func (t *promiseTable) covering(p promiser, r *Reading) (_ *driver.Promise, contradicted bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entryOf(p)
@@ -224,11 +224,11 @@ func (t *promiseTable) noteChange(p promiser, names []string, seq int64) {
 
 // distrust allows no further readings in a tenure. One of its entities has ended without ruling out
 // a late commit, which would change the stored state without the next incarnation noticing.
-func (t *promiseTable) distrust(tenure store.Tenure) {
+func (t *promiseTable) distrust(tenure driver.Ownership) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.distrusted == nil {
-		t.distrusted = map[string]store.Epoch{}
+		t.distrusted = map[string]driver.Epoch{}
 	}
 	if t.distrusted[tenure.Shard.ID].Compare(tenure.Epoch) < 0 {
 		t.distrusted[tenure.Shard.ID] = tenure.Epoch
@@ -237,15 +237,15 @@ func (t *promiseTable) distrust(tenure store.Tenure) {
 
 // sweep forgets old revocations, and returns the entities whose promises should be revoked: idle
 // ones if the table is nearly full, and those whose revocation has not ended.
-func (t *promiseTable) sweep(generation uint32) map[store.Tenure][]promiser {
+func (t *promiseTable) sweep(generation uint32) map[driver.Ownership][]promiser {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	evicted, room := map[store.Tenure][]promiser{}, maxEvictions
+	evicted, room := map[driver.Ownership][]promiser{}, maxEvictions
 	crowded := t.bytes > maxPromiseBytes/8*7
 	for entity, e := range t.entries {
 		e.revoked = slices.DeleteFunc(e.revoked, func(r revocation) bool { return time.Since(r.at) > rememberRevoked })
 		unwanted := crowded && !e.recent || e.revoking()
-		tenure := e.promise.Tenure
+		tenure := e.promise.Ownership
 		switch {
 		case e.promise.Name == "" && len(e.revoked) == 0:
 			t.forget(e)
@@ -259,11 +259,11 @@ func (t *promiseTable) sweep(generation uint32) map[store.Tenure][]promiser {
 }
 
 // forgetTenure takes one that a later claim has ended.
-func (t *promiseTable) forgetTenure(tenure store.Tenure) {
+func (t *promiseTable) forgetTenure(tenure driver.Ownership) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
-		if e.promise.Tenure == tenure {
+		if e.promise.Ownership == tenure {
 			t.forget(e)
 		}
 	}

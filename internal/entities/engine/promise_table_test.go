@@ -6,12 +6,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestPromisesAreBoundedAndRevokedBeforeTheyAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table, tenure := promiseTable{onFirst: func() {}}, store.Tenure{Epoch: store.Epoch{Term: 1}}
+		table, tenure := promiseTable{onFirst: func() {}}, driver.Ownership{Epoch: driver.Epoch{Term: 1}}
 		promised := func(entity string) bool {
 			table.add(promiser{entity: entity, tenure: tenure}, 1, &Reading{Bytes: maxReadingBytes})
 			return table.has(entity, "")
@@ -48,7 +48,7 @@ func TestPromisesAreBoundedAndRevokedBeforeTheyAreForgotten(t *testing.T) {
 // An entity can load a restored state before its node has noticed the restore.
 func TestPromisesOfAnEntityThatHasLoadedAnEarlierState(t *testing.T) {
 	table := promiseTable{onFirst: func() {}}
-	p, lost := promiser{entity: "shop", tenure: store.Tenure{Epoch: store.Epoch{Term: 1}}}, &Reading{View: "tax"}
+	p, lost := promiser{entity: "shop", tenure: driver.Ownership{Epoch: driver.Epoch{Term: 1}}}, &Reading{View: "tax"}
 	table.add(p, 10, lost)
 	table.add(p, 5, &Reading{View: "name"})
 	if promise, _ := table.covering(p, lost); promise.Seq != 10 {

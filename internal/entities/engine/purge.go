@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -17,23 +18,23 @@ const (
 )
 
 // neverPurge is the data of a deletion's snapshot that events follow. It sorts after every
-// store.PurgeTime.
+// driver.PurgeTime.
 var neverPurge = []byte{0xff}
 
 // Deletion returns the write that deletes an entity which is not in memory, and whose highest sequence number is head.
 // Its type must be event-sourced and have Purge, but no index and no Changes.
-func Deletion(t store.Tenure, id string, head int64) store.Write {
-	record := newRecord(head+1, tombstone, store.PurgeTime(time.Now().Add(purgeAfter)))
-	return store.Write{
-		Tenure: t, Entity: store.EntityKey(id), After: head, Prune: record.Seq,
-		Snapshot: &store.Snapshot{Record: record, Origin: record.Seq},
-		Mail:     store.Mail{Cancels: []string{store.AllReminders}},
+func Deletion(t driver.Ownership, id string, head int64) driver.Write {
+	record := newRecord(head+1, tombstone, driver.PurgeTime(time.Now().Add(purgeAfter)))
+	return driver.Write{
+		Ownership: t, Entity: store.EntityKey(id), After: head, Prune: record.Seq,
+		Snapshot: &driver.Snapshot{Record: record, Origin: record.Seq},
+		Mail:     driver.Mail{Cancels: []string{driver.AllReminders}},
 	}
 }
 
 // purge removes the rows of deleted entities until the node ends. The lease only avoids repeated
 // work: concurrent purges are safe.
-func (j *Journal) purge(db store.Journal) {
+func (j *Journal) purge(db driver.Journal) {
 	var at purgeCursor
 	jobs.Job{Name: "purge", Every: expireEvery, Rest: 3, PerType: true}.Run(j.node, func(p *jobs.Pass) {
 		p.Exclusively("troupe.purge/"+j.ring.String(), purgeTurn, func() (pause time.Duration) {
@@ -55,16 +56,16 @@ type purgeCursor struct {
 }
 
 // purgeFrom works until the end of the type or of the turn. It returns the last error.
-func (j *Journal) purgeFrom(p *jobs.Pass, db store.Journal, at *purgeCursor) (failure error) {
+func (j *Journal) purgeFrom(p *jobs.Pass, db driver.Journal, at *purgeCursor) (failure error) {
 	for end := time.Now().Add(purgeTurn); time.Now().Before(end) && j.ctx.Err() == nil; {
 		var next string
 		var purged int
 		err := j.counted(p.Query(func(ctx context.Context) (_ int, err error) {
-			next, purged, err = db.Purge(ctx, j.ring, at.after, store.MaxPage, time.Now())
+			next, purged, err = db.Purge(ctx, j.ring, at.after, driver.MaxPage, time.Now())
 			return purged, err
 		}))
 		switch {
-		case store.Refused(err):
+		case driver.Refused(err):
 			return err
 		case err != nil:
 			failure = err
@@ -73,7 +74,7 @@ func (j *Journal) purgeFrom(p *jobs.Pass, db store.Journal, at *purgeCursor) (fa
 			at.after = ""
 			return failure
 		default:
-			*at = purgeCursor{next, at.kept + store.MaxPage - purged}
+			*at = purgeCursor{next, at.kept + driver.MaxPage - purged}
 		}
 	}
 	return failure

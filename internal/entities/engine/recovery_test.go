@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/overload"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -33,9 +34,9 @@ func (g *generated) Store() store.Store    { return g }
 func (g *generated) Log() *slog.Logger     { return slog.New(slog.DiscardHandler) }
 func (g *generated) Done() <-chan struct{} { return g.done }
 
-func (g *generated) Load(_ context.Context, _ store.Ring, queries []store.Query) (found []store.History, err error) {
+func (g *generated) Load(_ context.Context, _ driver.TypeID, queries []driver.Query) (found []driver.History, err error) {
 	for _, q := range queries {
-		h := store.History{Head: g.length}
+		h := driver.History{Head: g.length}
 		for seq := q.After + 1; seq <= min(g.length, q.After+int64(q.Limit)); seq++ {
 			h.Events = append(h.Events, newRecord(seq, "e", []byte(q.Entity)))
 			g.served.Add(1)
@@ -64,7 +65,7 @@ func TestPER04ReplayIsPagedAndStoppable(t *testing.T) {
 	defer stop()
 	g := &generated{length: 5_000_000}
 	j := g.open(t, func(applied *int64, _ any) {
-		if ahead := g.served.Load() - *applied; ahead > 2*store.MaxPage {
+		if ahead := g.served.Load() - *applied; ahead > 2*driver.MaxPage {
 			t.Fatalf("%d events were read ahead", ahead)
 		}
 		if *applied++; *applied == stopAt {
@@ -72,7 +73,7 @@ func TestPER04ReplayIsPagedAndStoppable(t *testing.T) {
 		}
 	})
 	im, err := load(ctx, &stream{Journal: j, owner: j.Singleton(1), entity: "1"}, nil, nil, nil)
-	if !errors.Is(err, context.Canceled) || *im.state.(*int64) > stopAt+store.MaxPage {
+	if !errors.Is(err, context.Canceled) || *im.state.(*int64) > stopAt+driver.MaxPage {
 		t.Errorf("stopped after %d events: %v", *im.state.(*int64), err)
 	}
 }
@@ -124,7 +125,7 @@ func FuzzResult(f *testing.F) {
 func TestChecksumIsTheStoredFormat(t *testing.T) {
 	for _, name := range []string{"", "added", strings.Repeat("é", 100)} {
 		want := crc32.Checksum([]byte("\x00\x00\x00\x00\x00\x00\x01\x02"+name+"data"), crc32.MakeTable(crc32.Castagnoli))
-		if got := checksum(store.Record{Seq: 258, Name: name, Data: []byte("data")}); got != want {
+		if got := checksum(driver.Record{Seq: 258, Name: name, Data: []byte("data")}); got != want {
 			t.Errorf("with the name %q the checksum is %x, want %x", name, got, want)
 		}
 	}

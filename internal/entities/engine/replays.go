@@ -12,14 +12,14 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/minheap"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
 	// yieldPerEvent is how long a replay lets later, shorter ones go first, for each of its events. So none waits for ever.
 	yieldPerEvent = time.Millisecond
 	// eventWeight is the least that an event counts for in a request, so that a page has about the same weight whatever limits it.
-	eventWeight = 1 << 10 // about store.PageBytes / store.MaxPage
+	eventWeight = 1 << 10 // about driver.PageBytes / driver.MaxPage
 	// replaysShownAfter is the age from which a waiting replay is in /why.
 	replaysShownAfter = 5 * time.Second
 )
@@ -37,7 +37,7 @@ type replayQueue struct {
 
 type pageRead struct {
 	minheap.Position
-	read[store.Query, store.History]
+	read[driver.Query, driver.History]
 	began  time.Time // when its load did
 	turn   time.Time // the earliest goes first
 	weight int
@@ -55,7 +55,7 @@ func newReplayQueue(j *Journal) *replayQueue {
 }
 
 // start queues a read and returns a function that waits for it.
-func (q *replayQueue) start(p *pageRead) func(context.Context) (store.History, error) {
+func (q *replayQueue) start(p *pageRead) func(context.Context) (driver.History, error) {
 	p.done = make(chan struct{})
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -64,12 +64,12 @@ func (q *replayQueue) start(p *pageRead) func(context.Context) (store.History, e
 		q.idle--
 		go q.work()
 	}
-	return func(ctx context.Context) (store.History, error) {
+	return func(ctx context.Context) (driver.History, error) {
 		if err := await(ctx, p.done); err != nil {
 			q.mu.Lock()
 			defer q.mu.Unlock()
 			q.waiting.Remove(p)
-			return store.History{}, err
+			return driver.History{}, err
 		}
 		return p.answer, p.err
 	}
@@ -77,7 +77,7 @@ func (q *replayQueue) start(p *pageRead) func(context.Context) (store.History, e
 
 func (q *replayQueue) work() {
 	for pages := q.take(); len(pages) > 0; pages = q.take() {
-		reads := make([]*read[store.Query, store.History], len(pages))
+		reads := make([]*read[driver.Query, driver.History], len(pages))
 		for i, p := range pages {
 			reads[i] = &p.read
 		}
@@ -119,10 +119,10 @@ func (q *replayQueue) waits() []member.Wait {
 	return nil
 }
 
-// loadFirstPages is store.Journal.Load that divides a few pages among the loads of one request. The length of a history is
+// loadFirstPages is driver.Journal.Load that divides a few pages among the loads of one request. The length of a history is
 // unknown until then, and a long one must not delay the others.
-func (j *Journal) loadFirstPages(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
-	const eventsPerRequest = 8 * store.MaxPage
+func (j *Journal) loadFirstPages(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
+	const eventsPerRequest = 8 * driver.MaxPage
 	for i := range queries {
 		if q := &queries[i]; q.Snapshot && !batch.IsPerEntity(j.db) {
 			q.Limit = min(q.Limit, eventsPerRequest/len(queries))

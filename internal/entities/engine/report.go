@@ -7,7 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -40,10 +40,10 @@ func (c *committer) blocked(typ string) (all []observe.BlockedCommit) {
 }
 
 // watchVacuum follows the database's oldest transaction. One journal of a node runs it.
-func (j *Journal) watchVacuum(db store.Vacuumed) {
-	var last store.OldTransaction
+func (j *Journal) watchVacuum(db driver.Vacuumed) {
+	var last driver.OldTransaction
 	jobs.Job{Name: "old_transactions", Every: vacuumEvery}.Run(j.node, func(p *jobs.Pass) {
-		var oldest store.OldTransaction
+		var oldest driver.OldTransaction
 		err := p.Query(func(ctx context.Context) (_ int, err error) { // an outage is reported by those whom it delays
 			oldest, err = db.OldestTransaction(ctx)
 			return 0, err

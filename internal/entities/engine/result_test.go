@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestAStoredResultAnswersOnlyItsOwnCommand(t *testing.T) {
@@ -74,11 +75,11 @@ func TestKeyFilterCallsAKeyNewOnlyWhileItHasAllKeys(t *testing.T) {
 
 func TestAnUnwrappedStoreListsTheKeysOfAnEntityWithFew(t *testing.T) {
 	j := &Journal{seed: maphash.MakeSeed(), listedKeys: keysToList(store.NewMemory())}
-	list := &store.KeyList{Asked: "key:new"}
+	list := &driver.KeyList{Asked: "key:new"}
 	for n := 1; n <= listedKeys; n++ {
 		list.Keys = append(list.Keys, fmt.Sprint("key:", n))
 		var f keyFilter
-		f.learn(j, &keyRead{"key:new", &store.Result{List: list}})
+		f.learn(j, &keyRead{"key:new", &driver.Result{List: list}})
 		_, wasRead := f.takeRead(j.seed, "key:new")
 		got := [...]bool{wasRead, f.due(), f.add(j.seed, "key:other"), f.add(j.seed, "key:new"), f.add(j.seed, "key:1")}
 		if want := [...]bool{true, n == listedKeys, n < listedKeys, false, false}; got != want {

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const verifyEvery = 3 * time.Second
@@ -28,7 +29,7 @@ type rewinds struct {
 }
 
 type reclaim struct {
-	epoch      store.Epoch
+	epoch      driver.Epoch
 	generation uint32
 }
 
@@ -41,7 +42,7 @@ func (j *Journal) rewound(generation uint32, evidence error) {
 }
 
 // claim claims a shard. After a rewind it does so again, because the claim may be lost.
-func (j *Journal) claim(ctx context.Context, owner store.Owner, generation uint32) error {
+func (j *Journal) claim(ctx context.Context, owner driver.Owner, generation uint32) error {
 	if err := owner.Claim(ctx); err != nil || generation == 0 {
 		return err
 	}
@@ -58,12 +59,12 @@ func (j *Journal) claim(ctx context.Context, owner store.Owner, generation uint3
 
 // remembered reports whether the store must still know a batch, which may be nil.
 func (a *appliedBatch) remembered(generation uint32) bool {
-	return a != nil && a.generation == generation && time.Since(a.at) <= store.WriterTTL/2
+	return a != nil && a.generation == generation && time.Since(a.at) <= driver.WriterTTL/2
 }
 
 // verify notices a rewind while entities are only read. All writers of all types are checked at the same
 // moment, so that the store can answer them with one query.
-func (j *Journal) verify(db store.Witness) {
+func (j *Journal) verify(db driver.Witness) {
 	untilNext := func() time.Duration { return wake.Until(time.Now().Truncate(verifyEvery).Add(verifyEvery)) }
 	jobs.Job{First: untilNext(), ForCalls: true}.Run(j.node, func(p *jobs.Pass) {
 		var checks sync.WaitGroup
@@ -77,7 +78,7 @@ func (j *Journal) verify(db store.Witness) {
 	})
 }
 
-func (j *Journal) verifyBatch(db store.Witness, want *appliedBatch) {
+func (j *Journal) verifyBatch(db driver.Witness, want *appliedBatch) {
 	_ = j.request(func(ctx context.Context) error { // request counts a failure
 		last, err := db.LastBatch(ctx, want.writer)
 		if err == nil && last < want.number {

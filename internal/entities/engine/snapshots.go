@@ -13,19 +13,19 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
-// This file has the snapshots that get a write of their own: those after a long replay, and those above store.MaxValue,
+// This file has the snapshots that get a write of their own: those after a long replay, and those above driver.MaxValue,
 // which a store may refuse. The events suffice without them, so such a write gets one attempt, and fails no command.
 
-// maxSnapshot is the limit that store.Write documents.
-const maxSnapshot = 8 * store.MaxValue
+// maxSnapshot is the limit that driver.Write documents.
+const maxSnapshot = 8 * driver.MaxValue
 
 // snapshotOf returns a write with an event-sourced state and the pruning that it allows. It omits unset fields, because a
 // version that lacks one would not trust the snapshot.
-func snapshotOf(m *model, im *image, limit int) (w store.Write, err error) {
+func snapshotOf(m *model, im *image, limit int) (w driver.Write, err error) {
 	defer errtree.Catch(&err)
 	data, err := m.encodeState(im.state)
 	data = m.state.Fields().Compact(data)
@@ -38,7 +38,7 @@ func snapshotOf(m *model, im *image, limit int) (w store.Write, err error) {
 		}
 		w.Prune = max(0, im.seq-keep)
 	}
-	w.After, w.Snapshot = im.seq, &store.Snapshot{Record: newRecord(im.seq, m.StateName, data), Origin: im.origin}
+	w.After, w.Snapshot = im.seq, &driver.Snapshot{Record: newRecord(im.seq, m.StateName, data), Origin: im.origin}
 	return w, nil
 }
 
@@ -57,7 +57,7 @@ func addDueSnapshot(tx *Tx, s *stream) {
 	switch {
 	case err != nil:
 		s.unsaved.note(s, err)
-	case len(w.Snapshot.Data) <= store.MaxValue:
+	case len(w.Snapshot.Data) <= driver.MaxValue:
 		tx.addSnapshot(w)
 	case tx.branch == nil && tx.transaction == nil: // the gate does not order the writes of transactions; the next load makes up for it
 		saveAfterCommit(tx, w)
@@ -66,7 +66,7 @@ func addDueSnapshot(tx *Tx, s *stream) {
 
 // saveAfterCommit writes a large snapshot as an effect of its command. The gate's round is still in flight then, so the
 // entity has no other write. An entity holds one such snapshot at a time.
-func saveAfterCommit(tx *Tx, w store.Write) {
+func saveAfterCommit(tx *Tx, w driver.Write) {
 	e, g := tx.entity, &tx.entity.gate
 	pending := &weightOf(e).holdsSnapshot
 	if pending.Load() {
@@ -107,7 +107,7 @@ func saveAfterReplay(e *Entity, r *recovery) {
 
 // saveInBackground waits only briefly for a snapshot, so that the entity answers reads even while commits hang. Its next
 // write and its next incarnation wait for the outcome.
-func saveInBackground(s *stream, w store.Write) {
+func saveInBackground(s *stream, w driver.Write) {
 	ended, detached, unpin := make(chan struct{}), *s, s.commits.pin(s.entity)
 	s.hasOrphan = true
 	go func() {
@@ -143,7 +143,7 @@ func runsLatestDeployment(v *member.View) bool {
 }
 
 // saveAlone commits a snapshot. It changes no sequence number, so the state in memory stays valid whatever the outcome.
-func saveAlone(s *stream, w store.Write) {
+func saveAlone(s *stream, w driver.Write) {
 	err := s.commit(s.actor, &commit{write: w, bytes: len(w.Snapshot.Data), large: true, optional: true})
 	s.hasOrphan = s.hasOrphan || errors.Is(err, errOrphaned)
 	s.unsaved.note(s, err)

@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A stream is one entity's data in the store.
 type stream struct {
 	*Journal
 	actor      Actor
-	owner      store.Owner
+	owner      driver.Owner
 	entity     string // see store.EntityKey
 	pruned     int64  // events up to here are known to be deleted
 	generation uint32 // in which the entity was loaded; see rewinds
@@ -52,7 +53,7 @@ func (s *stream) send(c *commit) {
 		go s.sendAfterOrphan(c)
 		return
 	}
-	c.write.Tenure, c.write.Entity, c.generation = s.owner.Owned(), s.entity, s.generation
+	c.write.Ownership, c.write.Entity, c.generation = s.owner.Owned(), s.entity, s.generation
 	c.of, c.followsDeletion = s.Journal, s.purgeable
 	c.bytes += rowCost * int(max(0, c.write.Prune-s.pruned))
 	c.bytes += rowCost * len(c.write.Revoked)
@@ -116,7 +117,7 @@ func (s *stream) conclude(ctx context.Context, c *commit, err error) error {
 //
 // The events of a deleted entity are different: erasing them is the purpose of the command. Its caller must not hear
 // of success until the next incarnation has finished that.
-func (s *stream) cleanUp(ctx context.Context, w *store.Write, target int64) error {
+func (s *stream) cleanUp(ctx context.Context, w *driver.Write, target int64) error {
 	err := s.prune(ctx, w.Head(), w.Snapshot, target)
 	if err == nil {
 		return nil
@@ -131,7 +132,7 @@ func (s *stream) cleanUp(ctx context.Context, w *store.Write, target int64) erro
 }
 
 // needsSteps reports whether w may delete more than one commit should.
-func (s *stream) needsSteps(w *store.Write) bool { return w.Prune > s.pruned+blindPrune }
+func (s *stream) needsSteps(w *driver.Write) bool { return w.Prune > s.pruned+blindPrune }
 
 // commit sends a write and concludes it. It leaves the deletions that do not fit one commit for afterwards.
 func (s *stream) commit(ctx context.Context, c *commit) error {
@@ -144,7 +145,7 @@ func (s *stream) commit(ctx context.Context, c *commit) error {
 }
 
 // resumePrune is prune for events that are probably gone, so it looks at only one first.
-func (s *stream) resumePrune(ctx context.Context, head int64, snapshot *store.Snapshot, target int64) error {
+func (s *stream) resumePrune(ctx context.Context, head int64, snapshot *driver.Snapshot, target int64) error {
 	if _, err := s.nextPiece(ctx, head, s.pruned+1); err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (s *stream) resumePrune(ctx context.Context, head int64, snapshot *store.Sn
 }
 
 // prune deletes the events up to target in steps. snapshot is the stored one.
-func (s *stream) prune(ctx context.Context, head int64, snapshot *store.Snapshot, target int64) error {
+func (s *stream) prune(ctx context.Context, head int64, snapshot *driver.Snapshot, target int64) error {
 	for s.pruned < target {
 		piece := s.nextPieceOrFew(ctx, head, target)
 		if s.pruned >= target {
@@ -161,7 +162,7 @@ func (s *stream) prune(ctx context.Context, head int64, snapshot *store.Snapshot
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		w := store.Write{After: head, Snapshot: snapshot, Prune: piece.end}
+		w := driver.Write{After: head, Snapshot: snapshot, Prune: piece.end}
 		c := &commit{write: w, bytes: len(snapshot.Data) + piece.bytes, large: true}
 		if err := s.conclude(ctx, c, s.await(ctx, c)); err != nil {
 			return err
@@ -185,8 +186,8 @@ func (s *stream) nextPiece(ctx context.Context, head, target int64) (prunePiece,
 	if err := ctx.Err(); err != nil {
 		return prunePiece{}, err
 	}
-	limit := int(min(target-s.pruned, store.MaxPage))
-	oldest, err := s.histories.start(store.Query{Entity: s.entity, After: s.pruned, Limit: limit})(ctx)
+	limit := int(min(target-s.pruned, driver.MaxPage))
+	oldest, err := s.histories.start(driver.Query{Entity: s.entity, After: s.pruned, Limit: limit})(ctx)
 	if err != nil {
 		return prunePiece{}, err
 	}
@@ -205,7 +206,7 @@ type prunePiece struct {
 
 // pieceOf limits a deletion to a page of the oldest stored events. The events after head are those of
 // the write itself, whose size is limited already.
-func pieceOf(page []store.Record, head, target int64) prunePiece {
+func pieceOf(page []driver.Record, head, target int64) prunePiece {
 	piece := prunePiece{end: target}
 	if n := len(page); n > 0 && page[n-1].Seq < min(head, target) {
 		piece.end = page[n-1].Seq

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestPieceOf(t *testing.T) {
-	page := []store.Record{{Seq: 11, Data: []byte("a")}, {Seq: 12, Data: []byte("bb")}, {Seq: 13, Data: []byte("cccc")}}
+	page := []driver.Record{{Seq: 11, Data: []byte("a")}, {Seq: 12, Data: []byte("bb")}, {Seq: 13, Data: []byte("cccc")}}
 	for _, c := range []struct {
-		page         []store.Record
+		page         []driver.Record
 		head, target int64
 		want         prunePiece
 	}{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var errRefusedInTransaction = fmt.Errorf("%w: the store has refused the entity's part of a transaction", errWithdrawn)
@@ -19,11 +20,11 @@ var errRefusedInTransaction = fmt.Errorf("%w: the store has refused the entity's
 type Transaction interface {
 	// Commit sends the initiator's write with those of the participants, and releases them. Without keep, theirs
 	// change nothing and only confirm what was read. After a rejection nothing is stored, and they stay locked.
-	Commit(own store.Write, keep bool, send Sender) (_ Outcome, rejection error)
+	Commit(own driver.Write, keep bool, send Sender) (_ Outcome, rejection error)
 }
 
-// A Sender makes one attempt to commit writes together. The first is the initiator's. Its error may be store.Refusals.
-type Sender = func([]store.Write, []Read) (Outcome, error)
+// A Sender makes one attempt to commit writes together. The first is the initiator's. Its error may be driver.Refusals.
+type Sender = func([]driver.Write, []Read) (Outcome, error)
 
 // An Outcome tells an entity what has become of its write.
 type Outcome struct {
@@ -62,7 +63,7 @@ const (
 var errOnlyRejection = fmt.Errorf("%w: only its rejection is stored", store.ErrAborted)
 
 // AsInitiator makes a write the first of an execution. Without keep, the others change nothing.
-func AsInitiator(w store.Write, execution string, keep bool) store.Write {
+func AsInitiator(w driver.Write, execution string, keep bool) driver.Write {
 	if marker.IsShared(execution) && !keep {
 		return marked(w, execution, rejectionApplied)
 	}
@@ -70,10 +71,10 @@ func AsInitiator(w store.Write, execution string, keep bool) store.Write {
 }
 
 // AsParticipant makes a write a further part of an execution. Without keep, it only confirms the entity's state.
-func AsParticipant(w store.Write, execution string, keep bool) store.Write {
+func AsParticipant(w driver.Write, execution string, keep bool) driver.Write {
 	d := allApplied
 	if !keep {
-		w, d = store.Write{Tenure: w.Tenure, Entity: w.Entity, After: w.After}, nothingApplied
+		w, d = driver.Write{Ownership: w.Ownership, Entity: w.Entity, After: w.After}, nothingApplied
 	}
 	if marker.IsShared(execution) {
 		w.Transaction = execution
@@ -82,13 +83,13 @@ func AsParticipant(w store.Write, execution string, keep bool) store.Write {
 	return marked(w, execution, d)
 }
 
-func marked(w store.Write, execution string, d decision) store.Write {
+func marked(w driver.Write, execution string, d decision) driver.Write {
 	w.Transaction, w.Results = execution, append(slices.Clip(w.Results), newMarker(execution, d, markerTTL))
 	return w
 }
 
 // onlyConfirms reports whether a write is that of a participant that changes nothing.
-func onlyConfirms(w *store.Write) bool {
+func onlyConfirms(w *driver.Write) bool {
 	if marker.IsShared(w.Transaction) {
 		return w.Empty()
 	}
@@ -96,14 +97,14 @@ func onlyConfirms(w *store.Write) bool {
 }
 
 // newMarker returns the result that records the end of an execution or of a promise.
-func newMarker(name string, d decision, ttl time.Duration) store.Result {
-	return store.Result{Key: store.CommitKey(name), Data: []byte{byte(d)}, TTL: ttl}
+func newMarker(name string, d decision, ttl time.Duration) driver.Result {
+	return driver.Result{Key: driver.CommitKey(name), Data: []byte{byte(d)}, TTL: ttl}
 }
 
-func says(r store.Result, d decision) bool { return bytes.Equal(r.Data, []byte{byte(d)}) }
+func says(r driver.Result, d decision) bool { return bytes.Equal(r.Data, []byte{byte(d)}) }
 
 // commitWithOthers commits the write of a transaction's initiator.
-func (s *stream) commitWithOthers(t Transaction, w store.Write, keep bool) (rejection, err error) {
+func (s *stream) commitWithOthers(t Transaction, w driver.Write, keep bool) (rejection, err error) {
 	outcome, rejection := t.Commit(s.forTransaction(w), keep, s.sendAll)
 	if rejection != nil {
 		return rejection, nil
@@ -116,7 +117,7 @@ func (s *stream) commitWithOthers(t Transaction, w store.Write, keep bool) (reje
 }
 
 // sendAll is a [Sender].
-func (s *stream) sendAll(writes []store.Write, reads []Read) (Outcome, error) {
+func (s *stream) sendAll(writes []driver.Write, reads []Read) (Outcome, error) {
 	c, o := &commit{write: writes[0], others: writes[1:], reads: reads}, Outcome{Execution: writes[0].Transaction}
 	for i := range writes {
 		c.bytes += WriteSize(&writes[i])
@@ -131,8 +132,8 @@ func (s *stream) sendAll(writes []store.Write, reads []Read) (Outcome, error) {
 }
 
 // forTransaction addresses a write, and leaves most deletions of old events for afterwards.
-func (s *stream) forTransaction(w store.Write) store.Write {
-	w.Tenure, w.Entity, w.Prune = s.owner.Owned(), s.entity, min(w.Prune, s.pruned+blindPrune)
+func (s *stream) forTransaction(w driver.Write) driver.Write {
+	w.Ownership, w.Entity, w.Prune = s.owner.Owned(), s.entity, min(w.Prune, s.pruned+blindPrune)
 	return w
 }
 
@@ -155,17 +156,17 @@ func (s *stream) settle(after int64, o Outcome) error {
 
 // concludeTransactions takes the entity's committed writes as one. They must include its latest, because the store
 // accepts a cleanup only at the entity's current sequence number.
-func (s *stream) concludeTransactions(w store.Write) error {
+func (s *stream) concludeTransactions(w driver.Write) error {
 	return s.conclude(s.actor, &commit{write: s.forTransaction(w), pruneTo: w.Prune}, nil)
 }
 
 // resolve stores an execution's marker unless its commit has, and returns nil if that has applied the entity's write.
 // No later incarnation loads the entity until the marker is stored.
 func resolve(ctx context.Context, s *stream, o Outcome, after int64) error {
-	abort := newMarker(o.Execution, nothingApplied, store.WriterTTL)
+	abort := newMarker(o.Execution, nothingApplied, driver.WriterTTL)
 	stored, detached, unpin := make(chan error, 1), *s, s.commits.pin(s.entity)
 	go func() {
-		err := detached.commit(detached.ctx, &commit{write: store.Write{After: after, Results: []store.Result{abort}}, bytes: rowCost})
+		err := detached.commit(detached.ctx, &commit{write: driver.Write{After: after, Results: []driver.Result{abort}}, bytes: rowCost})
 		if o.Verdict == InDoubt && !excludesLateCommit(err) {
 			detached.promises.distrust(detached.owner.Owned())
 		}
@@ -178,10 +179,10 @@ func resolve(ctx context.Context, s *stream, o Outcome, after int64) error {
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
-	var found store.Result
+	var found driver.Result
 	var unread error
-	if err == nil || store.Refused(err) {
-		found, unread = s.results.start(store.CommandID{Entity: s.entity, Key: abort.Key})(ctx)
+	if err == nil || driver.Refused(err) {
+		found, unread = s.results.start(driver.CommandID{Entity: s.entity, Key: abort.Key})(ctx)
 	}
 	switch {
 	case says(found, allApplied):
@@ -196,5 +197,5 @@ func resolve(ctx context.Context, s *stream, o Outcome, after int64) error {
 
 // excludesLateCommit takes the error of the write with which an entity has tried to abort a transaction.
 func excludesLateCommit(err error) bool {
-	return err == nil || store.Refused(err) && !errors.Is(err, store.ErrRewound)
+	return err == nil || driver.Refused(err) && !errors.Is(err, store.ErrRewound)
 }

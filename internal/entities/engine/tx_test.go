@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestWhatACommandWrites(t *testing.T) {
@@ -51,9 +51,9 @@ func TestWhatACommandWrites(t *testing.T) {
 }
 
 func TestACancelledReminderIsNotCommitted(t *testing.T) {
-	for cancelled, want := range map[string][]string{"a": {"", "b"}, "other": {"", "a", "b"}, store.AllReminders: {""}} {
+	for cancelled, want := range map[string][]string{"a": {"", "b"}, "other": {"", "a", "b"}, driver.AllReminders: {""}} {
 		o := outbox{service: new(inbox.Service), reminders: map[string]int{"a": 1, "b": 2}}
-		o.mail.Outbox = []store.Message{{Type: "t"}, {Type: "t", Reminder: "a"}, {Type: "t", Reminder: "b"}}
+		o.mail.Outbox = []driver.Message{{Type: "t"}, {Type: "t", Reminder: "a"}, {Type: "t", Reminder: "b"}}
 		o.cancel(cancelled)
 		if m, changed := o.reminder(cancelled); !changed || m.Reminder != "" {
 			t.Errorf("reminder %q after its cancellation: %+v, changed %v", cancelled, m, changed)

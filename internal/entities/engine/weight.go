@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/entities/admission"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A weight is what only some entities need, mostly for admission control. An idle entity with a small state has none,
@@ -61,7 +61,7 @@ func resizeAfter(e *Entity, c *change) {
 
 // stateSize estimates the encoded size of a state after a change, as that of its last snapshot and of the events since.
 // Encoding an event-sourced state only to measure it would cost more than its commands. snapshot may be nil.
-func stateSize(before int, snapshot *store.Snapshot, events []store.Record) int {
+func stateSize(before int, snapshot *driver.Snapshot, events []driver.Record) int {
 	size, after := before, int64(0)
 	if snapshot != nil {
 		size, after = len(snapshot.Data), snapshot.Seq

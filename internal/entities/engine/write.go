@@ -7,11 +7,11 @@ import (
 
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // MergeWrite adds a later write of an entity to an earlier one.
-func MergeWrite(earlier *store.Write, later store.Write) {
+func MergeWrite(earlier *driver.Write, later driver.Write) {
 	earlier.Events = append(earlier.Events, later.Events...)
 	earlier.Results = append(earlier.Results, later.Results...)
 	earlier.Mail.Merge(later.Mail)
@@ -27,7 +27,7 @@ func MergeWrite(earlier *store.Write, later store.Write) {
 
 // SplitOutbox separates the messages of an outbox from its reminders. Any write of a commit can store a message,
 // but only an entity's own write can store its reminder.
-func SplitOutbox(outbox []store.Message) (messages, reminders []store.Message) {
+func SplitOutbox(outbox []driver.Message) (messages, reminders []driver.Message) {
 	for _, m := range outbox {
 		if m.Reminder == "" {
 			messages = append(messages, m)
@@ -39,7 +39,7 @@ func SplitOutbox(outbox []store.Message) (messages, reminders []store.Message) {
 }
 
 // WriteSize returns what a command's write counts for in a batch, without its reply.
-func WriteSize(w *store.Write) int {
+func WriteSize(w *driver.Write) int {
 	bytes := rowCost
 	if w.Snapshot != nil {
 		bytes += len(w.Snapshot.Data)
@@ -54,20 +54,20 @@ func WriteSize(w *store.Write) int {
 }
 
 // resultIn returns the zero Result if w has none with the key.
-func resultIn(w *store.Write, key string) store.Result {
+func resultIn(w *driver.Write, key string) driver.Result {
 	for _, r := range w.Results {
 		r.Key = strings.TrimPrefix(r.Key, marker.RenewPrefix)
 		if r.Key == key {
 			return r
 		}
 	}
-	return store.Result{}
+	return driver.Result{}
 }
 
 // mergeEntries changes the index entries of earlier commands to include those of a later one.
-func mergeEntries(earlier, later []store.IndexEntries) []store.IndexEntries {
+func mergeEntries(earlier, later []driver.IndexEntries) []driver.IndexEntries {
 	for _, e := range later {
-		i := slices.IndexFunc(earlier, func(old store.IndexEntries) bool { return old.Index == e.Index })
+		i := slices.IndexFunc(earlier, func(old driver.IndexEntries) bool { return old.Index == e.Index })
 		switch {
 		case i < 0:
 			earlier = append(earlier, e)
@@ -81,7 +81,7 @@ func mergeEntries(earlier, later []store.IndexEntries) []store.IndexEntries {
 }
 
 // entryBytes returns what index entries count for in a batch.
-func entryBytes(entries []store.IndexEntries) (bytes int) {
+func entryBytes(entries []driver.IndexEntries) (bytes int) {
 	for _, e := range entries {
 		bytes += rowCost + len(e.Value)
 		for _, key := range e.Keys {

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A shared batch that fails is split to find the cause. These limits keep the search for one write
@@ -160,8 +161,8 @@ func (w *writer) send(group []*commit, timeout time.Duration) (failed []*commit,
 }
 
 // refusedIn returns nil unless err has refusals.
-func refusedIn(b store.Batch, err error) (refused map[entityName]error) {
-	refusals, _ := errors.AsType[store.Refusals](err)
+func refusedIn(b driver.Batch, err error) (refused map[entityName]error) {
+	refusals, _ := errors.AsType[driver.Refusals](err)
 	if len(refusals) > 0 {
 		refused = map[entityName]error{}
 	}
@@ -172,7 +173,7 @@ func refusedIn(b store.Batch, err error) (refused map[entityName]error) {
 }
 
 // attempt sends one batch. Its outcome stays unknown only if the node ends.
-func (w *writer) attempt(group []*commit, b store.Batch, timeout time.Duration) error {
+func (w *writer) attempt(group []*commit, b driver.Batch, timeout time.Duration) error {
 	if w.journal.ctx.Err() != nil {
 		if slices.ContainsFunc(group, func(c *commit) bool { return !c.triedAt.IsZero() }) { // a part may be applied
 			return fmt.Errorf("%w: the node stopped during a commit", store.ErrUnknown)
@@ -200,9 +201,9 @@ func (w *writer) attempt(group []*commit, b store.Batch, timeout time.Duration) 
 }
 
 // commitTransactions makes one attempt. After an unknown outcome the writer takes a new name, as the store requires.
-func (w *writer) commitTransactions(b store.Batch) error {
+func (w *writer) commitTransactions(b driver.Batch) error {
 	err := w.request(b, w.journal.db.CommitAll)
-	if err == nil || store.Refused(err) {
+	if err == nil || driver.Refused(err) {
 		return err
 	}
 	w.failing(err)
@@ -211,7 +212,7 @@ func (w *writer) commitTransactions(b store.Batch) error {
 }
 
 // request sends a batch within its timeout.
-func (w *writer) request(b store.Batch, commit func(context.Context, store.Batch) error) error {
+func (w *writer) request(b driver.Batch, commit func(context.Context, driver.Batch) error) error {
 	return w.journal.request(func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, b.Timeout+b.Timeout/4) // the store's own error says more
 		defer cancel()
@@ -220,16 +221,16 @@ func (w *writer) request(b store.Batch, commit func(context.Context, store.Batch
 }
 
 // repeat sends a batch until its outcome is known.
-func (w *writer) repeat(b store.Batch) error {
+func (w *writer) repeat(b driver.Batch) error {
 	return w.journal.retry(func(ctx context.Context) error { return w.journal.db.Commit(ctx, b) }, w.failing)
 }
 
-func (w *writer) nextBatch(group []*commit) store.Batch {
+func (w *writer) nextBatch(group []*commit) driver.Batch {
 	if g := w.journal.rewinds.generation.Load(); g != w.generation {
 		w.generation, w.name = g, fmt.Sprint(w.role, ".", g)
 	}
 	w.number++
-	b := store.Batch{Writer: w.name, Number: w.number}
+	b := driver.Batch{Writer: w.name, Number: w.number}
 	if last := w.applied.Load(); last.remembered(w.generation) && last.writer == w.name {
 		b.Previous = last.number
 	}
@@ -237,11 +238,11 @@ func (w *writer) nextBatch(group []*commit) store.Batch {
 	return b
 }
 
-func (w *writer) commitOrAbandon(b store.Batch) error {
+func (w *writer) commitOrAbandon(b driver.Batch) error {
 	began := time.Now()
 	cause := w.request(b, w.journal.db.Commit)
 	took := time.Since(began)
-	if cause == nil || store.Refused(cause) {
+	if cause == nil || driver.Refused(cause) {
 		if took < minPatience/partOfPatience || w.isShared() { // an isolated write may be slow by itself
 			w.committer.patience.observe(time.Now(), partOfPatience*took)
 		}

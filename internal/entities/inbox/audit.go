@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // WaitStoredWork is documented in package deliver.
@@ -76,7 +77,7 @@ type finding struct {
 	typ, problem string
 	undeclared   *UndeclaredError // nil for another problem
 	count        int
-	first        store.Message // without data
+	first        driver.Message // without data
 }
 
 func (a *audit) request() { a.requested.Store(true) }
@@ -113,7 +114,7 @@ func (a *audit) run() {
 				findings = result.findings
 				a.types.Store(&storedTypes{result.types, time.Now()})
 			}
-			if err == nil || store.Refused(err) && !errors.Is(err, store.ErrConflict) {
+			if err == nil || driver.Refused(err) && !errors.Is(err, store.ErrConflict) {
 				removed = nil
 			} else {
 				a.request()
@@ -165,9 +166,9 @@ type auditResult struct {
 // scan checks up to limit messages, in the order of their due times.
 func (a *audit) scan(p *jobs.Pass, limit int) (r auditResult, _ error) {
 	s, types, tasks := a.service, map[string]bool{}, orphanedTasks{}
-	for after := (store.Position{}); limit > 0 && !r.complete; {
-		page, err := s.page(p, "audit", func(ctx context.Context) ([]store.Message, error) {
-			return s.db.Messages(ctx, s.cluster, after, min(limit, store.MaxPage))
+	for after := (driver.Position{}); limit > 0 && !r.complete; {
+		page, err := s.page(p, "audit", func(ctx context.Context) ([]driver.Message, error) {
+			return s.db.Messages(ctx, s.cluster, after, min(limit, driver.MaxPage))
 		})
 		if err != nil {
 			return r, err
@@ -190,7 +191,7 @@ func (a *audit) scan(p *jobs.Pass, limit int) (r auditResult, _ error) {
 }
 
 // Check reports whether this node lacks a stored message's type, or else why it cannot handle the message.
-func (s *Service) Check(m *store.Message) (lacksType bool, _ error) {
+func (s *Service) Check(m *driver.Message) (lacksType bool, _ error) {
 	q := s.queue(m.Type)
 	if q == nil || m.Due == parked {
 		return q == nil, nil
@@ -198,7 +199,7 @@ func (s *Service) Check(m *store.Message) (lacksType bool, _ error) {
 	return false, q.host.Check(m)
 }
 
-func addFinding(findings []finding, m store.Message, err error) []finding {
+func addFinding(findings []finding, m driver.Message, err error) []finding {
 	if err == nil {
 		return findings
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A message whose handler sends to a full inbox waits for room. The messages in that inbox have deadlines of their
@@ -31,7 +32,7 @@ type fullInboxError struct {
 func (e fullInboxError) Unwrap() error { return e.error }
 
 // refusalOf adds the recipient of a message to the error of a full inbox.
-func refusalOf(m *store.Message, err error) error {
+func refusalOf(m *driver.Message, err error) error {
 	if !errors.Is(err, store.ErrBacklog) {
 		return err
 	}
@@ -63,7 +64,7 @@ func (q *Queue) findDeadlock(d *Delivery) inboxstate.Obstacle {
 }
 
 // firstMessage returns the zero Message if an inbox has no immediate message, or cannot be read.
-func (s *Service) firstMessage(of note.Recipient) (first store.Message) {
+func (s *Service) firstMessage(of note.Recipient) (first driver.Message) {
 	_ = s.request("look for a deadlock", func(ctx context.Context) error { // logged; the next attempt looks again
 		page, _, err := s.Immediate(ctx, of.Type, of.Entity)
 		if len(page) > 0 {

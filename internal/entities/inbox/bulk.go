@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -25,7 +25,7 @@ type Bulk struct {
 	After, Until  int64  // IDs; Until is that of the newest dead letter if it is 0, and -1 selects none
 	Retry, DryRun bool
 
-	Also func(*store.Message) bool // a further filter, or nil
+	Also func(*driver.Message) bool // a further filter, or nil
 }
 
 // A BulkResult says how far a [Bulk] has come. The management API sends it.
@@ -42,7 +42,7 @@ func (r *BulkResult) Add(o BulkResult) {
 	r.Done, r.Cancelled, r.Kept = r.Done+o.Done, r.Cancelled+o.Cancelled, r.Kept+o.Kept
 }
 
-func (b *Bulk) matches(m *store.Message) bool {
+func (b *Bulk) matches(m *driver.Message) bool {
 	recipient := cmp.Or(b.Type, m.Type) == m.Type && cmp.Or(b.Entity, m.Entity) == m.Entity
 	if b.Also != nil && !b.Also(m) {
 		return false
@@ -61,7 +61,7 @@ func (s *Service) RemoveMany(ctx context.Context, b Bulk) (r BulkResult, err err
 	}
 	r.Until, r.Next = b.Until, b.After
 	for began := time.Now(); err == nil && time.Since(began) < bulkTime; {
-		var page []store.Message
+		var page []driver.Message
 		page, err = s.db.DeadLetters(ctx, s.cluster, r.Next, bulkPage)
 		if err != nil || len(page) == 0 || page[0].ID > b.Until {
 			r.Next = 0
@@ -93,7 +93,7 @@ func (s *Service) newestDeadLetter(ctx context.Context) (id int64, _ error) {
 	return cmp.Or(id, -1), nil
 }
 
-func (s *Service) removePage(ctx context.Context, b *Bulk, page []store.Message, total *BulkResult) error {
+func (s *Service) removePage(ctx context.Context, b *Bulk, page []driver.Message, total *BulkResult) error {
 	var results [bulkLanes]BulkResult
 	var errs [bulkLanes]error
 	var lanes sync.WaitGroup
@@ -113,7 +113,7 @@ func (s *Service) removePage(ctx context.Context, b *Bulk, page []store.Message,
 	return cmp.Or(errs[:]...)
 }
 
-func (s *Service) removeCounted(ctx context.Context, b *Bulk, dead store.Message, r *BulkResult) error {
+func (s *Service) removeCounted(ctx context.Context, b *Bulk, dead driver.Message, r *BulkResult) error {
 	l, err := s.examine(ctx, dead)
 	switch {
 	case err != nil:

@@ -12,7 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // lateAfter is the age from which a message may have been delivered by a node that then crashed, even
@@ -92,21 +92,21 @@ func (c *crashLog) observeLosses() int64 {
 
 // hasLate reports whether one of the messages may have been delivered by a node that then crashed.
 // Their age does not suffice, because a failover can take less than lateAfter.
-func (c *crashLog) hasLate(messages []store.Message) bool {
+func (c *crashLog) hasLate(messages []driver.Message) bool {
 	before := max(c.started, c.observeLosses(), now()-lateAfter.Microseconds())
-	return slices.ContainsFunc(messages, func(m store.Message) bool { return max(m.Due, m.Sent) < before })
+	return slices.ContainsFunc(messages, func(m driver.Message) bool { return max(m.Due, m.Sent) < before })
 }
 
 // A LateOutbox posts messages whose content may have crashed a node before they were stored. It makes
 // them late from their first delivery on, so that a crash during it is detected.
 type LateOutbox struct {
 	Outbox interface {
-		Post(name string, m store.Message, err error) error
+		Post(name string, m driver.Message, err error) error
 	}
 }
 
 // Post implements deliver.Outbox.
-func (o LateOutbox) Post(name string, m store.Message, err error) error {
+func (o LateOutbox) Post(name string, m driver.Message, err error) error {
 	m.Sent -= lateAfter.Microseconds() + 1
 	return o.Outbox.Post(name, m, err)
 }
@@ -132,15 +132,15 @@ func (c *crashLog) enter(typ string) int64 {
 func (c *crashLog) leave() { c.rounds.Add(-1) }
 
 // tenure is shared by all nodes. Each writes only its own key.
-func (c *crashLog) tenure() store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: c.service.cluster, Type: "troupe.inbox", ID: "crashes"}, Epoch: store.Epoch{Term: 1}}
+func (c *crashLog) tenure() driver.Ownership {
+	return driver.Ownership{Shard: driver.Shard{Cluster: c.service.cluster, Type: "troupe.inbox", ID: "crashes"}, Epoch: driver.Epoch{Term: 1}}
 }
 
 func markerKey(id troupe.ID) string { return strconv.FormatUint(uint64(id.UID), 16) }
 
 func (c *crashLog) renew(ctx context.Context) error {
 	db, t, view := c.service.node.Store(), c.tenure(), c.service.link.node.View()
-	entries, err := db.List(ctx, t.Shard, "", store.MaxPage)
+	entries, err := db.List(ctx, t.Shard, "", driver.MaxPage)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (c *crashLog) renew(ctx context.Context) error {
 		if err == nil {
 			_, err = db.Put(ctx, t, markerKey(view.Self), e.Revision, own.encode())
 		}
-		if _, raced := errors.AsType[*store.ConflictError](err); !raced { // with a deletion, which changes the revision of missing keys
+		if _, raced := errors.AsType[*driver.ConflictError](err); !raced { // with a deletion, which changes the revision of missing keys
 			return err
 		}
 	}

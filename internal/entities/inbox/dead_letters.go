@@ -10,7 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // parked is the due time of a reminder that has become a dead letter and has no further occurrence. Its row stays, so
@@ -25,14 +25,14 @@ const (
 )
 
 // Failing returns the message for whose retries an entity's others wait, or [ErrNotFailing]. s may be nil.
-func (s *Service) Failing(ctx context.Context, typ, entity string) (store.Message, error) {
+func (s *Service) Failing(ctx context.Context, typ, entity string) (driver.Message, error) {
 	if s == nil {
-		return store.Message{}, ErrNotFailing
+		return driver.Message{}, ErrNotFailing
 	}
-	page, err := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, now())
-	at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.Reminder == "" && m.Attempts > 0 })
+	page, err := receive(ctx, s.db, driver.TypeID{Cluster: s.cluster, Type: typ}, entity, now())
+	at := slices.IndexFunc(page.Messages, func(m driver.Message) bool { return m.Reminder == "" && m.Attempts > 0 })
 	if at < 0 {
-		return store.Message{}, cmp.Or[error](err, ErrNotFailing)
+		return driver.Message{}, cmp.Or[error](err, ErrNotFailing)
 	}
 	return page.Messages[at], nil
 }
@@ -65,11 +65,11 @@ func (s *Service) Remove(ctx context.Context, id int64, retry bool) error {
 
 // A letter is a dead letter, and the stored reminder with its name, if any.
 type letter struct {
-	store.Message
-	reminder store.Message
+	driver.Message
+	reminder driver.Message
 }
 
-func (s *Service) examine(ctx context.Context, dead store.Message) (letter, error) {
+func (s *Service) examine(ctx context.Context, dead driver.Message) (letter, error) {
 	l := letter{Message: dead}
 	if dead.Reminder == "" {
 		return l, nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Three deliveries pass through an entity. A letter says what it does with each: handle it, fail it,
@@ -24,13 +24,13 @@ func TestWhichDeliveriesOfARoundRun(t *testing.T) {
 		"a reminder fails":     {reminders: true, steps: "fhh", want: "[0 1 2]"},
 		"a reminder panics":    {reminders: true, steps: "phh", want: "[0]"},
 		"one is cancelled":     {reminders: true, cancelled: []string{"r1"}, steps: "hhh", want: "[0 2]"},
-		"all are cancelled":    {reminders: true, cancelled: []string{store.AllReminders}, steps: "hhh", want: "[]"},
-		"that spares messages": {cancelled: []string{store.AllReminders}, steps: "hhh", want: "[0 1 2]"},
+		"all are cancelled":    {reminders: true, cancelled: []string{driver.AllReminders}, steps: "hhh", want: "[]"},
+		"that spares messages": {cancelled: []string{driver.AllReminders}, steps: "hhh", want: "[0 1 2]"},
 	} {
 		r, ran := new(round), []int{}
 		r.cancel(c.cancelled)
 		for i, step := range c.steps {
-			d := &Delivery{Message: new(store.Message), round: r, index: i}
+			d := &Delivery{Message: new(driver.Message), round: r, index: i}
 			if c.reminders {
 				d.Reminder = fmt.Sprint("r", i)
 			}
@@ -58,22 +58,22 @@ func TestWhichDeliveriesOfARoundRun(t *testing.T) {
 }
 
 func TestAcknowledge(t *testing.T) {
-	at, other := store.Position{Due: 100, ID: 7}, store.Position{Due: 900, ID: 3}
+	at, other := driver.Position{Due: 100, ID: 7}, driver.Position{Due: 900, ID: 3}
 	for name, c := range map[string]struct {
 		next     int64
 		required bool
-		want     []store.Ack
+		want     []driver.Ack
 	}{
-		"once":           {want: []store.Ack{{Position: at}}},
-		"repeating":      {next: 200, want: []store.Ack{{Position: at, Next: 200}}},
-		"clock set back": {next: 50, want: []store.Ack{{Position: at, Next: 101}}},
-		"with another":   {required: true, want: []store.Ack{{Position: at}, {Position: other}}},
+		"once":           {want: []driver.Ack{{Position: at}}},
+		"repeating":      {next: 200, want: []driver.Ack{{Position: at, Next: 200}}},
+		"clock set back": {next: 50, want: []driver.Ack{{Position: at, Next: 101}}},
+		"with another":   {required: true, want: []driver.Ack{{Position: at}, {Position: other}}},
 	} {
-		d := &Delivery{Message: &store.Message{Position: at}, Next: func(time.Time) int64 { return c.next }}
+		d := &Delivery{Message: &driver.Message{Position: at}, Next: func(time.Time) int64 { return c.next }}
 		if c.required {
 			d.Require(other)
 		}
-		var w store.Write
+		var w driver.Write
 		d.Acknowledge(&w, nil, nil)
 		if fmt.Sprint(w.Mail.Acks) != fmt.Sprint(c.want) {
 			t.Errorf("%s: acknowledges %v, want %v", name, w.Mail.Acks, c.want)

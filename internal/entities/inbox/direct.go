@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An ask from the entity's own node is first delivered without being stored, which saves a commit.
@@ -33,10 +34,10 @@ var (
 // A directAsk is an ask that is not stored yet. Either the entity claims it for a commit, or the
 // caller withdraws it to store it. It is stored after a claim only if that commit was not applied.
 type directAsk struct {
-	message store.Message
-	recall  *store.Recall // part of the commit that handles it; see Service.DeliverHere
-	ended   chan struct{} // closed when the round is done with it
-	stored  chan struct{} // closed when the caller has stored it or given up
+	message driver.Message
+	recall  *driver.Recall // part of the commit that handles it; see Service.DeliverHere
+	ended   chan struct{}  // closed when the round is done with it
+	stored  chan struct{}  // closed when the caller has stored it or given up
 
 	mu    sync.Mutex
 	state directState
@@ -113,11 +114,11 @@ func keepRecalls(asks []*directAsk) (kept []*directAsk) {
 // DeliverHere delivers a message that is not stored to an entity on this node, after those that are. The
 // commit that handles it applies the recall. Unless that has certainly succeeded, DeliverHere calls
 // otherwise, which must store the message; its handler must recognize a repeat.
-func (s *Service) DeliverHere(ctx context.Context, name string, m store.Message, recall store.Recall, otherwise func()) {
+func (s *Service) DeliverHere(ctx context.Context, name string, m driver.Message, recall driver.Recall, otherwise func()) {
 	q, handled, stored := s.queue(m.Type), false, make(chan struct{})
 	defer close(stored)
 	if q != nil && q.hosts(m.Entity) && Size(&m) <= maxDirect {
-		_ = s.Intercept(ctx, name, m, func(m store.Message) error { // otherwise meets an interceptor's error again
+		_ = s.Intercept(ctx, name, m, func(m driver.Message) error { // otherwise meets an interceptor's error again
 			a := &directAsk{message: m, recall: &recall, ended: make(chan struct{}), stored: stored}
 			if q.dispatcher.offer(a) {
 				handled, _ = q.await(ctx, a, recallWithin) // a repeat is safe
@@ -136,7 +137,7 @@ func (q *Queue) hosts(entity string) bool {
 }
 
 // deliverOrStore is [Queue.add] for an ask. It also returns nil if the ask has been committed.
-func (q *Queue) deliverOrStore(ctx context.Context, m store.Message) error {
+func (q *Queue) deliverOrStore(ctx context.Context, m driver.Message) error {
 	deadline, _ := ctx.Deadline()
 	if !q.hosts(m.Entity) || m.Due != 0 || Size(&m) > maxDirect || time.Until(deadline) < 2*directWithin {
 		return q.add(ctx, m)
@@ -222,7 +223,7 @@ func (d *Delivery) adopt(ctx context.Context) (found bool) {
 	_ = q.service.request("receive", func(ctx context.Context) error { // logged; the next round reads the message
 		page, err := receive(ctx, q.service.db, q.ring, d.Entity, 0)
 		q.service.delivered.addPage(&page)
-		at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.ReplyTo == d.ReplyTo && bytes.Equal(m.Data, d.Data) })
+		at := slices.IndexFunc(page.Messages, func(m driver.Message) bool { return m.ReplyTo == d.ReplyTo && bytes.Equal(m.Data, d.Data) })
 		if found = at >= 0; found {
 			d.Position = page.Messages[at].Position
 		}

@@ -4,16 +4,16 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestOnlyAStreamOfSendsDelaysReads(t *testing.T) {
-	repeat := func(n int, messages ...store.Message) []store.MessagePage {
-		return slices.Repeat([]store.MessagePage{{Messages: messages}}, n)
+	repeat := func(n int, messages ...driver.Message) []driver.MessagePage {
+		return slices.Repeat([]driver.MessagePage{{Messages: messages}}, n)
 	}
-	send, ask, timed := store.Message{}, store.Message{ReplyTo: "a"}, store.Message{Position: store.Position{Due: 5}}
+	send, ask, timed := driver.Message{}, driver.Message{ReplyTo: "a"}, driver.Message{Position: driver.Position{Due: 5}}
 	for name, c := range map[string]struct {
-		pages []store.MessagePage
+		pages []driver.MessagePage
 		want  bool
 	}{
 		"stream":           {repeat(lingerFrom, send, send), true},
@@ -21,7 +21,7 @@ func TestOnlyAStreamOfSendsDelaysReads(t *testing.T) {
 		"one message each": {repeat(100, send), false},
 		"reminders":        {repeat(100, timed, timed), false},
 		"an ask":           {append(repeat(100, send, send), repeat(1, ask)...), false},
-		"a long backlog":   {append(repeat(100, send, send), store.MessagePage{Next: 1}), false},
+		"a long backlog":   {append(repeat(100, send, send), driver.MessagePage{Next: 1}), false},
 	} {
 		if got := streaming(c.pages); got != c.want {
 			t.Errorf("%s: streaming = %v, want %v", name, got, c.want)

@@ -12,15 +12,17 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/internal/storage/outage"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A failingReminder is the reminder of a type that has failed last on this node, among those that have been
 // failing for a while. A scan does not count it, because it is not due between its attempts.
-type failingReminder struct{ last atomic.Pointer[store.Message] }
+type failingReminder struct {
+	last atomic.Pointer[driver.Message]
+}
 
 // record takes a reminder, with its new note, that is postponed until due.
-func (f *failingReminder) record(m store.Message, due int64) {
+func (f *failingReminder) record(m driver.Message, due int64) {
 	if now()-inboxstate.DueSince(&m) >= inboxstate.LongestRetry.Microseconds() {
 		m.Due, m.Data = due, nil
 		f.last.Store(&m)
@@ -28,7 +30,7 @@ func (f *failingReminder) record(m store.Message, due int64) {
 }
 
 // forget takes a message that has succeeded or is given up.
-func (f *failingReminder) forget(m *store.Message) {
+func (f *failingReminder) forget(m *driver.Message) {
 	if last := f.last.Load(); last != nil && last.Entity == m.Entity && last.Reminder == m.Reminder {
 		f.last.CompareAndSwap(last, nil)
 	}
@@ -56,7 +58,7 @@ func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all 
 		return nil
 	}
 	// /why reports an outage of the store.
-	page, _ := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, time.Now().Add(2*inboxstate.LongestRetry).UnixMicro())
+	page, _ := receive(ctx, s.db, driver.TypeID{Cluster: s.cluster, Type: typ}, entity, time.Now().Add(2*inboxstate.LongestRetry).UnixMicro())
 	for _, m := range page.Messages {
 		if m.Reminder != "" && m.Attempts > 0 && len(all) < atMost {
 			all = append(all, reminderWait(&m))
@@ -65,7 +67,7 @@ func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all 
 	return all
 }
 
-func reminderWait(m *store.Message) troupe.Wait {
+func reminderWait(m *driver.Message) troupe.Wait {
 	return troupe.Wait{
 		About: member.About{Type: m.Type, ID: m.Entity, Actions: []string{"Cancel"}},
 		What:  outage.WaitInbox, Since: time.UnixMicro(inboxstate.DueSince(m)),

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A commit can report that a message of its outbox is the first in its recipient's inbox. The sender's
@@ -34,7 +34,7 @@ func (d *delivered) of(entity string) *atomic.Int64 {
 }
 
 // add records a message, and reports whether it is certainly new.
-func (d *delivered) add(m *store.Message) bool {
+func (d *delivered) add(m *driver.Message) bool {
 	highest := d.of(m.Entity)
 	for old := highest.Load(); old < m.ID; old = highest.Load() {
 		if highest.CompareAndSwap(old, m.ID) {
@@ -44,14 +44,14 @@ func (d *delivered) add(m *store.Message) bool {
 	return false
 }
 
-func (d *delivered) addPage(page *store.MessagePage) {
+func (d *delivered) addPage(page *driver.MessagePage) {
 	for i := range page.Messages {
 		d.add(&page.Messages[i])
 	}
 }
 
 // committed passes on a message with a receipt.
-func (q *Queue) committed(m store.Message) {
+func (q *Queue) committed(m driver.Message) {
 	id, first := m.Receipt.Stored()
 	forTaker := !m.Receipt.Order
 	m.ID, m.Receipt = id, nil
@@ -65,7 +65,7 @@ func (q *Queue) committed(m store.Message) {
 }
 
 // handOver has the first message of an inbox delivered.
-func (q *Queue) handOver(m store.Message) {
+func (q *Queue) handOver(m driver.Message) {
 	owner, _ := q.host.Locate(m.Entity)
 	if owner.IsZero() || owner == q.service.node.ID() {
 		q.dispatcher.hand(&m, true)
@@ -75,13 +75,13 @@ func (q *Queue) handOver(m store.Message) {
 }
 
 func (q *Queue) receiveFirst(entity string, h *handedMessage) {
-	q.dispatcher.hand(&store.Message{
-		Position: store.Position{ID: h.ID}, Type: q.ring.Type, Entity: entity, Sent: h.Sent, Metadata: h.Metadata, Data: h.Data,
+	q.dispatcher.hand(&driver.Message{
+		Position: driver.Position{ID: h.ID}, Type: q.ring.Type, Entity: entity, Sent: h.Sent, Metadata: h.Metadata, Data: h.Data,
 	}, false)
 }
 
 // hand has a message delivered by its entity's next round, unless that must read the inbox anyway.
-func (d *dispatcher) hand(m *store.Message, forward bool) {
+func (d *dispatcher) hand(m *driver.Message, forward bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	in := d.activateLocked(m.Entity)
@@ -96,7 +96,7 @@ func (d *dispatcher) hand(m *store.Message, forward bool) {
 }
 
 // handLocked keeps at most one copy for an inbox. With two, only a read can tell their order.
-func (d *dispatcher) handLocked(in *activeInbox, m *store.Message) {
+func (d *dispatcher) handLocked(in *activeInbox, m *driver.Message) {
 	if in.handed == nil && d.pages.hasRoom() {
 		in.handed = m
 		d.pages.reserve(int64(Size(m)))
@@ -108,7 +108,7 @@ func (d *dispatcher) handLocked(in *activeInbox, m *store.Message) {
 
 // A Taker does the work of a new entity's first message on the sender's node, if it returns true. It must
 // not block, and must then end the Hold.
-type Taker func(m *store.Message, h *Hold) bool
+type Taker func(m *driver.Message, h *Hold) bool
 
 // Take has f offered this node's immediate messages of a type whose receipt does not ask for their order.
 func (s *Service) Take(typ string, f Taker) { s.queue(typ).taker.Store(&f) }
@@ -119,7 +119,7 @@ func (s *Service) Take(typ string, f Taker) { s.queue(typ).taker.Store(&f) }
 type Hold struct {
 	dispatcher *dispatcher
 	inbox      *activeInbox
-	message    store.Message
+	message    driver.Message
 
 	// The dispatcher's mutex guards these.
 	wanted bool        // this node has stored another message for the entity
@@ -144,7 +144,7 @@ func (h *Hold) wantLocked() {
 	}
 }
 
-func (q *Queue) take(m store.Message) bool {
+func (q *Queue) take(m driver.Message) bool {
 	f := q.taker.Load()
 	if f == nil {
 		return false
@@ -157,7 +157,7 @@ func (q *Queue) take(m store.Message) bool {
 }
 
 // hold returns nil if a round may have read the message. Holds take at most half of the active inboxes.
-func (d *dispatcher) hold(m store.Message) *Hold {
+func (d *dispatcher) hold(m driver.Message) *Hold {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.inboxes[m.Entity] != nil || len(d.inboxes) >= maxReaders/2 || d.queue.service.delivered.of(m.Entity).Load() >= m.ID {
@@ -170,8 +170,8 @@ func (d *dispatcher) hold(m store.Message) *Hold {
 }
 
 // Recall returns what deletes the message.
-func (h *Hold) Recall() store.Recall {
-	return store.Recall{Type: h.message.Type, Entity: h.message.Entity, ID: h.message.ID}
+func (h *Hold) Recall() driver.Recall {
+	return driver.Recall{Type: h.message.Type, Entity: h.message.Entity, ID: h.message.ID}
 }
 
 // Deliver ends the hold, and has the message delivered.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	results "github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // KeyTimes are the times of a call or a message that decide whether its idempotency key makes it a duplicate.
@@ -51,12 +51,12 @@ func (t KeyTimes) Classify(expiry int64) KeyUse {
 }
 
 // StampKeyTimes records the times of a message that is being sent. See [KeyTimes] for sendersExpiry.
-func StampKeyTimes(m *store.Message, sendersExpiry int64) {
+func StampKeyTimes(m *driver.Message, sendersExpiry int64) {
 	m.Metadata = note.WithTimes(m.Metadata, note.Times{Sent: m.Sent, Due: m.Due, SendersExpiry: sendersExpiry})
 }
 
 // KeyTimesOf returns the times with which a message was first sent.
-func KeyTimesOf(m *store.Message) KeyTimes {
+func KeyTimesOf(m *driver.Message) KeyTimes {
 	t, stamped := note.ParseTimes(m.Metadata)
 	switch {
 	case m.Reminder != "": // each occurrence is sent when it is due
@@ -72,7 +72,7 @@ func KeyTimesOf(m *store.Message) KeyTimes {
 
 // WorkBegan returns the extension.BeganKey of a message's method. A durable call is a part of its caller's work, like any
 // other call. Any other message begins new work, or a chain of them could never use a key again.
-func WorkBegan(m *store.Message) int64 {
+func WorkBegan(m *driver.Message) int64 {
 	if m.ReplyTo != "" {
 		return max(KeyTimesOf(m).Sent, m.Due)
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestTheTimesOfAMessageDecideWhetherItsKeyIsNew(t *testing.T) {
@@ -33,7 +33,7 @@ func TestTheTimesOfAMessageDecideWhetherItsKeyIsNew(t *testing.T) {
 func FuzzKeyTimes(f *testing.F) {
 	f.Add("a=b&key;1;x", int64(5), int64(7), int64(6))
 	f.Fuzz(func(t *testing.T, metadata string, sent, due, expiry int64) {
-		m := store.Message{Position: store.Position{Due: due}, Sent: sent, Metadata: metadata}
+		m := driver.Message{Position: driver.Position{Due: due}, Sent: sent, Metadata: metadata}
 		if got := KeyTimesOf(&m); got.Sent > max(sent, 0) {
 			t.Errorf("%+v was first sent at %d", m, got.Sent)
 		}

@@ -13,9 +13,10 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	results "github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-// A store that reports store.History.KeepsKeys does not delete an idempotency key that a stored message has.
+// A store that reports driver.History.KeepsKeys does not delete an idempotency key that a stored message has.
 // Any other store is told to keep keys for twice their TTL, and a message may wait there for one TTL.
 // It may wait longer if the store keeps traces; see marker.TraceKey.
 
@@ -31,7 +32,7 @@ const ErrAmbiguousKey = actor.Error("deliver: the message was sent before its id
 const ErrNestedKeyExpired = actor.Error("deliver: the message has failed and has been due for longer than KeyTTL, so a call that its method makes with a key from Ctx.Key could take effect twice; check whether that call has succeeded, because a retry makes it again")
 
 // Loaded learns from an entity's first page whether the store keeps keys. s may be nil.
-func (s *Service) Loaded(h *store.History) {
+func (s *Service) Loaded(h *driver.History) {
 	if s != nil && h.KeepsKeys {
 		s.keepsKeys.Store(true)
 	}
@@ -81,12 +82,12 @@ func (d *Delivery) CheckKeyAge(ttl time.Duration, traced bool) error {
 
 // sentOnRetry returns the time from which a retried dead letter counts as waiting. If its key can expire, it keeps its
 // age, unless its error has told the operator of the risk.
-func (s *Service) sentOnRetry(ctx context.Context, dead *store.Message) (int64, error) {
+func (s *Service) sentOnRetry(ctx context.Context, dead *driver.Message) (int64, error) {
 	if dead.Key == "" || s.KeepsKeys() || LastError(dead) == ErrOutlivedKey.Error() {
 		return now(), nil
 	}
-	query := store.Query{Entity: store.EntityKey(dead.Entity), Limit: 1, Snapshot: true} // this node may have loaded nothing yet
-	found, err := s.db.Load(ctx, store.Ring{Cluster: s.cluster, Type: dead.Type}, []store.Query{query})
+	query := driver.Query{Entity: store.EntityKey(dead.Entity), Limit: 1, Snapshot: true} // this node may have loaded nothing yet
+	found, err := s.db.Load(ctx, driver.TypeID{Cluster: s.cluster, Type: dead.Type}, []driver.Query{query})
 	if err != nil || !found[0].KeepsKeys {
 		return dead.Sent, err
 	}
@@ -94,7 +95,7 @@ func (s *Service) sentOnRetry(ctx context.Context, dead *store.Message) (int64, 
 	return now(), nil
 }
 
-func hasAmbiguousKey(dead *store.Message) bool { return LastError(dead) == ErrAmbiguousKey.Error() }
+func hasAmbiguousKey(dead *driver.Message) bool { return LastError(dead) == ErrAmbiguousKey.Error() }
 
 // resentPrefix begins the key of a message that [Service.resend] has stored.
 const resentPrefix = "troupe.retry:"
@@ -104,27 +105,27 @@ func (d *Delivery) IsResent() bool { return strings.HasPrefix(d.Key, resentPrefi
 
 // resend stores a dead letter with an ambiguous key as a new message, because an operator has decided that it is no
 // repeat. Its key and its batch are named after the letter, so it applies once even if an interrupted retry is repeated.
-func (s *Service) resend(ctx context.Context, dead *store.Message) error {
+func (s *Service) resend(ctx context.Context, dead *driver.Message) error {
 	name := fmt.Sprintf(resentPrefix+"%d-%d", dead.ID, dead.Sent)
-	m := store.Message{Key: name, Type: dead.Type, Entity: dead.Entity, Sent: now(), Metadata: dead.Metadata, Data: dead.Data}
+	m := driver.Message{Key: name, Type: dead.Type, Entity: dead.Entity, Sent: now(), Metadata: dead.Metadata, Data: dead.Data}
 	StampKeyTimes(&m, 0)
-	return s.db.Enqueue(ctx, store.MessageBatch{
-		Ring: store.Ring{Cluster: s.cluster, Type: m.Type}, Writer: name, Number: 1,
-		Limit: unlimited, Messages: []store.Message{m},
+	return s.db.Enqueue(ctx, driver.MessageBatch{
+		TypeID: driver.TypeID{Cluster: s.cluster, Type: m.Type}, Writer: name, Number: 1,
+		Limit: unlimited, Messages: []driver.Message{m},
 	})
 }
 
 // SavedResult returns the copy of a result that release 0.7.0 has stored in the message, or the zero Result.
-func (d *Delivery) SavedResult(key string) store.Result {
+func (d *Delivery) SavedResult(key string) driver.Result {
 	if d.Error == "" { // decoding allocates
-		return store.Result{}
+		return driver.Result{}
 	}
-	var all []store.Result
+	var all []driver.Result
 	_ = json.Unmarshal([]byte(note.Parse(d.Error).Results), &all) // an unreadable copy counts as none
 	for _, r := range all {
 		if r.Key == key {
 			return r
 		}
 	}
-	return store.Result{}
+	return driver.Result{}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // lateCommit is how long after a dead letter with a higher ID another one may still appear.
@@ -55,7 +55,7 @@ const (
 )
 
 // walk passes the dead letters after the cursor to visit, until that fails.
-func (c *letterCursor) walk(s *Service, p *jobs.Pass, pageSize int, visit func(store.Message) (letterAction, error)) error {
+func (c *letterCursor) walk(s *Service, p *jobs.Pass, pageSize int, visit func(driver.Message) (letterAction, error)) error {
 	if err := c.load(s, p); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (c *letterCursor) walk(s *Service, p *jobs.Pass, pageSize int, visit func(s
 	if c.after.ID >= c.recent.last.ID || moves && c.recent.hasGaps() {
 		c.recent = letterSpan{}
 	}
-	passed, err := c.visitLetters(s, p, pageSize, func(dead store.Message) (letterAction, error) {
+	passed, err := c.visitLetters(s, p, pageSize, func(dead driver.Message) (letterAction, error) {
 		action, err := visit(dead)
 		// Later passes do not trust another node's clock, since they have few dead letters to read again.
 		if c.since.IsZero() && action == letterPassed && err == nil && isSettled(&dead, began) {
@@ -89,7 +89,7 @@ func (c *letterCursor) walk(s *Service, p *jobs.Pass, pageSize int, visit func(s
 }
 
 // isSettled reports whether a dead letter is so old that all those with lower IDs were visible at a time.
-func isSettled(dead *store.Message, at time.Time) bool {
+func isSettled(dead *driver.Message, at time.Time) bool {
 	hasNoTime := dead.Error == ErrWithdrawn.Error() || isRequest(dead)
 	return !hasNoTime && at.Sub(GivenUp(dead)) > lateCommit
 }
@@ -100,7 +100,7 @@ func (c *letterCursor) load(s *Service, p *jobs.Pass) error {
 		return nil
 	}
 	var mark letterMark
-	var page []store.Message
+	var page []driver.Message
 	err := c.checkpoint.Load(p, &mark)
 	if err == nil && mark.ID > 0 {
 		page, err = readLetters(s, p, mark.ID-1, 1)
@@ -113,7 +113,7 @@ func (c *letterCursor) load(s *Service, p *jobs.Pass) error {
 }
 
 // visitLetters returns the last dead letter that visit has passed.
-func (c *letterCursor) visitLetters(s *Service, p *jobs.Pass, pageSize int, visit func(store.Message) (letterAction, error)) (letterMark, error) {
+func (c *letterCursor) visitLetters(s *Service, p *jobs.Pass, pageSize int, visit func(driver.Message) (letterAction, error)) (letterMark, error) {
 	passed, known := c.after, c.recent
 	for after := passed.ID; ; {
 		skips, limit := known.isLong() && after < known.last.ID, pageSize
@@ -142,8 +142,8 @@ func (c *letterCursor) visitLetters(s *Service, p *jobs.Pass, pageSize int, visi
 	}
 }
 
-func readLetters(s *Service, p *jobs.Pass, after int64, limit int) ([]store.Message, error) {
-	return s.page(p, "read dead letters", func(ctx context.Context) ([]store.Message, error) {
+func readLetters(s *Service, p *jobs.Pass, after int64, limit int) ([]driver.Message, error) {
+	return s.page(p, "read dead letters", func(ctx context.Context) ([]driver.Message, error) {
 		return s.db.DeadLetters(ctx, s.cluster, after, limit)
 	})
 }

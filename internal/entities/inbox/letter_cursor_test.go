@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -18,10 +19,10 @@ type listedLetters struct {
 	ids []int64
 }
 
-func (l *listedLetters) DeadLetters(_ context.Context, _ string, after int64, limit int) (page []store.Message, _ error) {
+func (l *listedLetters) DeadLetters(_ context.Context, _ string, after int64, limit int) (page []driver.Message, _ error) {
 	for _, id := range slices.Sorted(slices.Values(l.ids)) {
 		if id > after && len(page) < limit {
-			page = append(page, store.Message{Position: store.Position{ID: id}, Sent: now()})
+			page = append(page, driver.Message{Position: driver.Position{ID: id}, Sent: now()})
 		}
 	}
 	return page, nil
@@ -43,7 +44,7 @@ func TestLateCommitsAmongManyRecentDeadLettersAreFound(t *testing.T) {
 			if pass == 5 {
 				db.ids = append(db.ids, 3, 501, 2000)
 			}
-			err := cursor.walk(Of(n), jobs.Job{}.Begin(t.Context(), n), store.MaxPage, func(dead store.Message) (letterAction, error) {
+			err := cursor.walk(Of(n), jobs.Job{}.Begin(t.Context(), n), driver.MaxPage, func(dead driver.Message) (letterAction, error) {
 				visits[dead.ID]++
 				return letterPassed, nil
 			})

@@ -6,17 +6,17 @@ import (
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Other packages read a stored message through these functions, because a retry changes its field
 // Due, and its field Error holds a whole [note.Note].
 
 // Scheduled returns when a message was first due, or 0 for an immediate one.
-func Scheduled(m *store.Message) int64 { return inboxstate.Scheduled(m) }
+func Scheduled(m *driver.Message) int64 { return inboxstate.Scheduled(m) }
 
 // LastError returns the error of a message's last attempt.
-func LastError(m *store.Message) string {
+func LastError(m *driver.Message) string {
 	if IsParked(m) {
 		return "it is a dead letter, and runs only if that is retried"
 	}
@@ -24,9 +24,9 @@ func LastError(m *store.Message) string {
 }
 
 // GivenUp returns when a message became a dead letter or, if that was not recorded, when it was due.
-func GivenUp(dead *store.Message) time.Time {
+func GivenUp(dead *driver.Message) time.Time {
 	return time.UnixMicro(cmp.Or(note.Parse(dead.Error).GivenUp, inboxstate.DueSince(dead))).UTC()
 }
 
 // IsParked reports whether a reminder runs only if its dead letter is retried.
-func IsParked(m *store.Message) bool { return m.Due == parked }
+func IsParked(m *driver.Message) bool { return m.Due == parked }

@@ -8,7 +8,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // TaskPrefix and a task's name are the entity type of its open tasks. Each of those has a message or a reminder.
@@ -21,7 +21,7 @@ var errNoTask = &UndeclaredError{Name: "claim", Err: errors.New("no member decla
 type orphanedTasks map[string]map[string]bool
 
 // add takes a message of a type that this node lacks.
-func (o orphanedTasks) add(s *Service, m store.Message) {
+func (o orphanedTasks) add(s *Service, m driver.Message) {
 	_, asked := o[m.Type]
 	if !asked && strings.HasPrefix(m.Type, TaskPrefix) && len(o) < maxStoredTypes {
 		o[m.Type] = nil
@@ -29,7 +29,7 @@ func (o orphanedTasks) add(s *Service, m store.Message) {
 			o[m.Type] = map[string]bool{}
 		}
 	}
-	if ids := o[m.Type]; ids != nil && len(ids) < store.MaxPage {
+	if ids := o[m.Type]; ids != nil && len(ids) < driver.MaxPage {
 		ids[m.Entity] = true
 	}
 }
@@ -37,7 +37,7 @@ func (o orphanedTasks) add(s *Service, m store.Message) {
 func (o orphanedTasks) findings() (all []finding) {
 	for _, typ := range sorting.Keys(o) {
 		if ids := sorting.Keys(o[typ]); len(ids) > 0 {
-			all = append(all, finding{typ: typ, undeclared: errNoTask, count: len(ids), first: store.Message{Entity: ids[0]}})
+			all = append(all, finding{typ: typ, undeclared: errNoTask, count: len(ids), first: driver.Message{Entity: ids[0]}})
 		}
 	}
 	return all
@@ -45,7 +45,7 @@ func (o orphanedTasks) findings() (all []finding) {
 
 func (f finding) taskWait() troupe.Wait {
 	count := fmt.Sprint(f.count)
-	if f.count == store.MaxPage {
+	if f.count == driver.MaxPage {
 		count += " or more"
 	}
 	return troupe.Wait{

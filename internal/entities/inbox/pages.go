@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/basics/headroom"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Under a stream of sends, reads keep a distance, so that each read and each commit that follows
@@ -40,7 +40,7 @@ type pageReader struct {
 type pageRead struct {
 	entity string
 	asked  bool // a caller waits for it
-	page   store.MessagePage
+	page   driver.MessagePage
 	bytes  int64
 	err    error
 }
@@ -75,7 +75,7 @@ func (p *pageReader) receive(reads []*pageRead) {
 	for i, r := range reads {
 		entities[i] = r.entity
 	}
-	var pages []store.MessagePage
+	var pages []driver.MessagePage
 	s, err := p.queue.service, errMemory
 	if p.hasRoom() {
 		err = s.request("receive", func(ctx context.Context) (err error) {
@@ -106,22 +106,22 @@ func (p *pageReader) receive(reads []*pageRead) {
 }
 
 // weightOf returns what the next reads should count for in their batch, or 0 if these have found nothing. One call returns
-// at most store.PageBytes. A larger batch would make the store pass over most of its inboxes again and again.
+// at most driver.PageBytes. A larger batch would make the store pass over most of its inboxes again and again.
 func weightOf(reads []*pageRead) int64 {
 	var bytes, found int64
 	for _, r := range reads {
 		bytes += r.bytes
 		found += min(r.bytes, 1)
 	}
-	return bytes / max(found, 1) * int64(batch.MaxBytes/store.PageBytes)
+	return bytes / max(found, 1) * int64(batch.MaxBytes/driver.PageBytes)
 }
 
 // streaming reports whether a read found senders that do not wait for their messages to be handled,
 // and no ask and no long backlog.
-func streaming(pages []store.MessagePage) bool {
+func streaming(pages []driver.MessagePage) bool {
 	busy := 0
 	for _, p := range pages {
-		if p.Next == inboxstate.AtOnce || slices.ContainsFunc(p.Messages, func(m store.Message) bool { return m.ReplyTo != "" }) {
+		if p.Next == inboxstate.AtOnce || slices.ContainsFunc(p.Messages, func(m driver.Message) bool { return m.ReplyTo != "" }) {
 			return false
 		}
 		if len(p.Messages) > 1 && p.Messages[1].Due == 0 {

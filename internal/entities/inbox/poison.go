@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file does the I/O of the search for a poison message, which is one that crashes its process.
 // [inboxstate.History.PlanLate] decides, from the evidence that the [crashLog] keeps.
 
 // runLate delivers a page with messages that a lost node may have been delivering.
-func (r *round) runLate(page store.MessagePage) inboxstate.Outcome {
+func (r *round) runLate(page driver.MessagePage) inboxstate.Outcome {
 	q, s := r.queue, r.queue.service
 	suspectBefore := s.crashes.enter(q.ring.Type)
 	defer s.crashes.leave()
@@ -34,7 +34,7 @@ func (r *round) runLate(page store.MessagePage) inboxstate.Outcome {
 
 // handleSuspect stores a message's note, which has the start of this delivery, and then delivers it.
 // If the process ends in between, that start is what the next host finds.
-func (r *round) handleSuspect(m store.Message) inboxstate.Outcome {
+func (r *round) handleSuspect(m driver.Message) inboxstate.Outcome {
 	s := r.queue.service
 	if err := s.recordFailure(m, false, 0); err != nil {
 		return stalled(err)
@@ -56,7 +56,7 @@ func (r *round) removeStaleStart() error {
 	}
 	err := s.writeFailure("record the end of a delivery", func(ctx context.Context) error {
 		page, err := receive(ctx, s.db, r.queue.ring, r.entity, now()) // another host may have changed the note
-		at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.ID == id })
+		at := slices.IndexFunc(page.Messages, func(m driver.Message) bool { return m.ID == id })
 		if at < 0 {
 			return err
 		}

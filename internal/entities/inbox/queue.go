@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // DefaultRetryFor is how long a message that fails temporarily is retried, unless its type sets another time.
@@ -29,9 +30,9 @@ type Host interface {
 	// receipt. An error counts as a failed attempt.
 	Offer(d *Delivery) (bool, error)
 	// Check returns the error that Offer would, such as an *UndeclaredError.
-	Check(m *store.Message) error
+	Check(m *driver.Message) error
 	// Name returns the method or type of a message, or "" if it cannot be decoded.
-	Name(m *store.Message) string
+	Name(m *driver.Message) string
 	// Declares reports whether this node has the named method or message type.
 	Declares(name string) bool
 }
@@ -52,14 +53,14 @@ const (
 )
 
 // Size returns the bytes that a message counts for in a batch.
-func Size(m *store.Message) int {
+func Size(m *driver.Message) int {
 	return rowCost + len(m.Entity) + len(m.Key) + len(m.Reminder) + len(m.Metadata) + len(m.Data)
 }
 
 // A Queue sends messages to the entities of one type.
 type Queue struct {
 	service    *Service
-	ring       store.Ring
+	ring       driver.TypeID
 	host       Host
 	backlog    int // the most immediate messages of one entity
 	limits     inboxstate.Limits
@@ -73,19 +74,19 @@ type Queue struct {
 }
 
 type send struct {
-	message store.Message
+	message driver.Message
 	err     error
 }
 
 // A poll looks for a stored reply.
 type poll struct {
-	id    store.CommandID
-	found store.Result
+	id    driver.CommandID
+	found driver.Result
 }
 
 func newQueue(s *Service, typ string, host Host, l Limits) *Queue {
 	q := &Queue{
-		service: s, ring: store.Ring{Cluster: s.cluster, Type: typ}, host: host,
+		service: s, ring: driver.TypeID{Cluster: s.cluster, Type: typ}, host: host,
 		backlog: cmp.Or(l.Backlog, defaultBacklog), limits: inboxstate.NewLimits(l.Attempts, l.RollOut, l.RetryFor),
 	}
 	q.sends.Run, q.polls.Run = q.store, q.readReplies
@@ -96,14 +97,14 @@ func newQueue(s *Service, typ string, host Host, l Limits) *Queue {
 }
 
 // Send returns once m is stored. After an error it is not, unless that is a store.ErrUnknown.
-func (q *Queue) Send(ctx context.Context, name string, m store.Message) error {
+func (q *Queue) Send(ctx context.Context, name string, m driver.Message) error {
 	return q.sendBy(ctx, name, m, q.add)
 }
 
 // sendBy passes m to add, within the interceptors and after validating it.
-func (q *Queue) sendBy(ctx context.Context, name string, m store.Message, add func(context.Context, store.Message) error) error {
+func (q *Queue) sendBy(ctx context.Context, name string, m driver.Message, add func(context.Context, driver.Message) error) error {
 	outcome := actor.NotHandled
-	err := q.service.Intercept(ctx, name, m, func(m store.Message) error {
+	err := q.service.Intercept(ctx, name, m, func(m driver.Message) error {
 		err := q.admit(ctx, &m)
 		if err == nil {
 			err = add(ctx, m)
@@ -119,7 +120,7 @@ func (q *Queue) sendBy(ctx context.Context, name string, m store.Message, add fu
 	return actor.Fated(err, outcome)
 }
 
-func (q *Queue) admit(ctx context.Context, m *store.Message) error {
+func (q *Queue) admit(ctx context.Context, m *driver.Message) error {
 	if err := q.service.Admit(m, false); err != nil {
 		return err
 	}
@@ -130,7 +131,7 @@ func (q *Queue) admit(ctx context.Context, m *store.Message) error {
 }
 
 // add stores m with the next batch.
-func (q *Queue) add(ctx context.Context, m store.Message) error {
+func (q *Queue) add(ctx context.Context, m driver.Message) error {
 	ctx, cancel := wake.WithDefaultTimeout(ctx, defaultTimeout)
 	defer cancel()
 	one := &send{message: m}
@@ -148,7 +149,7 @@ func (q *Queue) add(ctx context.Context, m store.Message) error {
 func (q *Queue) store(sends []*send) {
 	for len(sends) > 0 {
 		err := q.enqueue(sends)
-		refused, _ := errors.AsType[store.Refusals](err)
+		refused, _ := errors.AsType[driver.Refusals](err)
 		var rest []*send
 		for i, one := range sends {
 			switch {
@@ -167,7 +168,7 @@ func (q *Queue) store(sends []*send) {
 }
 
 // unlimited is the limit of a batch that no backlog may refuse.
-var unlimited = store.Backlog{Messages: math.MaxInt32, Bytes: math.MaxInt32}
+var unlimited = driver.Backlog{Messages: math.MaxInt32, Bytes: math.MaxInt32}
 
 // enqueue repeats one batch until its outcome is known or the node ends.
 func (q *Queue) enqueue(sends []*send) error {
@@ -177,16 +178,16 @@ func (q *Queue) enqueue(sends []*send) error {
 	}
 	w := q.writers.take()
 	defer q.writers.put(w)
-	b := store.MessageBatch{
-		Ring: q.ring, Writer: w.name, Number: w.batches, Messages: make([]store.Message, len(sends)),
-		Limit: store.Backlog{Messages: q.backlog, Bytes: maxBacklogBytes},
+	b := driver.MessageBatch{
+		TypeID: q.ring, Writer: w.name, Number: w.batches, Messages: make([]driver.Message, len(sends)),
+		Limit: driver.Backlog{Messages: q.backlog, Bytes: maxBacklogBytes},
 	}
 	for i, one := range sends {
 		b.Messages[i] = one.message
 	}
 	for tries := 1; ; tries++ {
 		err := s.request("enqueue", func(ctx context.Context) error { return s.db.Enqueue(ctx, b) })
-		if err == nil || store.Refused(err) || !s.sleep(timing.Backoff(tries-1, 10*time.Millisecond, time.Second)) {
+		if err == nil || driver.Refused(err) || !s.sleep(timing.Backoff(tries-1, 10*time.Millisecond, time.Second)) {
 			return err
 		}
 		// The failed attempt may still arrive, and find room. A refusal of its repeat would then be untrue.
@@ -214,7 +215,7 @@ func (q *Queue) wake(entity string, due int64, forward bool) {
 
 // Ask sends m and waits for its reply, which normally comes over the link. It also polls the store,
 // in case the owner crashes after its commit.
-func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, error) {
+func (q *Queue) Ask(ctx context.Context, name string, m driver.Message) ([]byte, error) {
 	ctx, cancel := wake.WithDefaultTimeout(ctx, defaultTimeout)
 	defer cancel()
 	address, replies := q.service.link.expect()
@@ -239,7 +240,7 @@ func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, 
 		case <-tick.C:
 			interval = timing.Double(interval, replyPoll)
 			tick.Reset(interval)
-			p := &poll{id: store.CommandID{Entity: store.EntityKey(m.Entity), Key: replyPrefix + address}}
+			p := &poll{id: driver.CommandID{Entity: store.EntityKey(m.Entity), Key: replyPrefix + address}}
 			if q.polls.Do(ctx, p, 0) == nil && p.found.Key != "" {
 				return decodeReply(p.found.Data)
 			}
@@ -252,7 +253,7 @@ func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, 
 }
 
 func (q *Queue) readReplies(polls []*poll) {
-	ids := make([]store.CommandID, len(polls))
+	ids := make([]driver.CommandID, len(polls))
 	for i, p := range polls {
 		ids[i] = p.id
 	}

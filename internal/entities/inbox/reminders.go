@@ -6,7 +6,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A cancellation tells a node that a reminder was deleted outside its entity's commits. Released
@@ -72,23 +72,23 @@ func (r *round) cancel(names []string) {
 }
 
 func (r *round) cancelledLocked(name string) bool {
-	return r.cancelled[name] || r.cancelled[store.AllReminders]
+	return r.cancelled[name] || r.cancelled[driver.AllReminders]
 }
 
 // Reminder returns an entity's stored reminder of that name, or the zero Message.
-func (s *Service) Reminder(ctx context.Context, typ, entity, name string) (store.Message, error) {
+func (s *Service) Reminder(ctx context.Context, typ, entity, name string) (driver.Message, error) {
 	page, err := s.listReminders(ctx, typ, entity, name, 1)
 	if len(page) == 0 || page[0].Reminder != name || page[0].Due == parked {
-		return store.Message{}, err
+		return driver.Message{}, err
 	}
 	return page[0], nil
 }
 
-func (s *Service) listReminders(ctx context.Context, typ, entity, from string, limit int) ([]store.Message, error) {
+func (s *Service) listReminders(ctx context.Context, typ, entity, from string, limit int) ([]driver.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	page, err := s.db.Reminders(ctx, store.Ring{Cluster: s.cluster, Type: typ}, entity, from, limit)
-	if store.Refused(err) {
+	page, err := s.db.Reminders(ctx, driver.TypeID{Cluster: s.cluster, Type: typ}, entity, from, limit)
+	if driver.Refused(err) {
 		return nil, err
 	}
 	if err != nil {
@@ -104,7 +104,7 @@ func (s *Service) Cancellations() uint64 { return s.announced.Load() }
 // StoredReminder returns the name and position of a reminder of d's entity, or the zero Message. It
 // also reads those that follow by name, for the round's other deliveries. Its result may therefore
 // be as old as the round, so follow it with [Delivery.Require].
-func (d *Delivery) StoredReminder(ctx context.Context, name string) (store.Message, error) {
+func (d *Delivery) StoredReminder(ctx context.Context, name string) (driver.Message, error) {
 	r := d.round
 	r.mu.Lock()
 	m, known := r.listed[name]
@@ -116,18 +116,18 @@ func (d *Delivery) StoredReminder(ctx context.Context, name string) (store.Messa
 	page, err := r.queue.service.listReminders(ctx, d.Type, d.Entity, name, r.size-d.index)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.listed == nil || len(r.listed) > store.MaxPage {
-		r.listed = map[string]store.Message{}
+	if r.listed == nil || len(r.listed) > driver.MaxPage {
+		r.listed = map[string]driver.Message{}
 	}
 	delete(r.listed, name)
 	for _, m := range page {
-		r.listed[m.Reminder] = store.Message{Position: m.Position, Reminder: m.Reminder}
+		r.listed[m.Reminder] = driver.Message{Position: m.Position, Reminder: m.Reminder}
 	}
 	return r.listed[name], err
 }
 
 // Require makes the commit that acknowledges d delete another message of its entity. The store
 // refuses that commit if the message is gone, and d is then delivered again.
-func (d *Delivery) Require(p store.Position) {
-	d.required = append(d.required, store.Ack{Position: p})
+func (d *Delivery) Require(p driver.Position) {
+	d.required = append(d.required, driver.Ack{Position: p})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -27,8 +27,8 @@ const (
 // A SendOrder remembers the senders on a node whose messages to one type were stored although they were sent as plain ones.
 // Their later messages must not overtake those.
 type SendOrder struct {
-	db       store.Inbox
-	ring     store.Ring
+	db       driver.Inbox
+	ring     driver.TypeID
 	warnings *drops.Log
 	stopped  <-chan struct{} // the node's
 	seed     maphash.Seed
@@ -39,7 +39,7 @@ type SendOrder struct {
 }
 
 // NewSendOrder returns that of a type.
-func NewSendOrder(db store.Inbox, r store.Ring, warnings *drops.Log, stopped <-chan struct{}) *SendOrder {
+func NewSendOrder(db driver.Inbox, r driver.TypeID, warnings *drops.Log, stopped <-chan struct{}) *SendOrder {
 	return &SendOrder{db: db, ring: r, warnings: warnings, stopped: stopped, seed: maphash.MakeSeed(), current: map[uint64]int64{}}
 }
 
@@ -79,13 +79,13 @@ func (o *SendOrder) forget(sender, id string, sent int64) {
 }
 
 // first returns the entity's oldest immediate message that was sent by then, or the zero Message.
-func (o *SendOrder) first(ctx context.Context, id string, sent int64) (store.Message, error) {
+func (o *SendOrder) first(ctx context.Context, id string, sent int64) (driver.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, stuckAge)
 	defer cancel()
 	page, err := receive(ctx, o.db, o.ring, id, 0)
-	at := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.Due == 0 && m.Sent <= sent })
+	at := slices.IndexFunc(page.Messages, func(m driver.Message) bool { return m.Due == 0 && m.Sent <= sent })
 	if at < 0 {
-		return store.Message{}, err
+		return driver.Message{}, err
 	}
 	return page.Messages[at], nil
 }

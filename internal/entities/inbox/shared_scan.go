@@ -6,7 +6,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A node that has scanned the timed messages sends each younger member those of its entities, and
@@ -76,7 +76,7 @@ func followersOf(view *troupe.View) []troupe.ID {
 }
 
 // add takes a message of the scan. isHosted is false if no member has its type.
-func (s *sharedScan) add(m store.Message, isHosted bool) {
+func (s *sharedScan) add(m driver.Message, isHosted bool) {
 	if m.Due == 0 || len(s.members) == 0 {
 		return
 	}
@@ -99,7 +99,7 @@ func (s *sharedScan) add(m store.Message, isHosted bool) {
 	}
 }
 
-func (s *scanSummary) add(m store.Message) {
+func (s *scanSummary) add(m driver.Message) {
 	if m.Due > s.At {
 		return
 	}

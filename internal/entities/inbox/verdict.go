@@ -8,7 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Verdict says why a request was given up. The request's dead letter stores it, and its answer wraps
@@ -29,7 +29,7 @@ var verdictErrors = map[Verdict]actor.Error{
 }
 
 // CauseOf returns the error with which a request has become a dead letter. It carries the verdict.
-func CauseOf(dead *store.Message) error {
+func CauseOf(dead *driver.Message) error {
 	if dead.Error == ErrWithdrawn.Error() {
 		return ErrWithdrawn
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ErrWithdrawn is the error of a message that its sender has taken back. Its dead letter has that text.
@@ -28,16 +28,16 @@ func (s *Service) Declared(ctx context.Context, typ, name string) bool {
 
 // Immediate returns the first page of an entity's messages that have no due time, and whether more
 // may follow.
-func (s *Service) Immediate(ctx context.Context, typ, entity string) (_ []store.Message, more bool, err error) {
+func (s *Service) Immediate(ctx context.Context, typ, entity string) (_ []driver.Message, more bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	page, err := receive(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, entity, 1)
+	page, err := receive(ctx, s.db, driver.TypeID{Cluster: s.cluster, Type: typ}, entity, 1)
 	return page.Messages, page.Next == inboxstate.AtOnce, err
 }
 
 // Withdraw makes dead letters of an entity's immediate messages that match, unless they are handled
 // first. A request among them is then answered with [ErrDeadLetter] and [ErrWithdrawn].
-func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*store.Message) bool) error {
+func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*driver.Message) bool) error {
 	page, more, err := s.Immediate(ctx, typ, entity)
 	for err == nil && len(page) > 0 {
 		for _, m := range page {
@@ -60,12 +60,12 @@ func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*
 }
 
 // immediateAfter returns a page of all entities' immediate messages.
-func (s *Service) immediateAfter(after store.Position) (page []store.Message, err error) {
+func (s *Service) immediateAfter(after driver.Position) (page []driver.Message, err error) {
 	err = s.request("list messages", func(ctx context.Context) (err error) {
-		page, err = s.db.Messages(ctx, s.cluster, after, store.MaxPage)
+		page, err = s.db.Messages(ctx, s.cluster, after, driver.MaxPage)
 		return err
 	})
-	return slices.DeleteFunc(page, func(m store.Message) bool { return m.Due != 0 }), err
+	return slices.DeleteFunc(page, func(m driver.Message) bool { return m.Due != 0 }), err
 }
 
 // AwaitDelivery waits until an entity has handled the messages that were committed before the call, ctx

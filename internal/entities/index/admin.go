@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Errors of an operator's request.
@@ -53,7 +54,7 @@ type Dropped struct {
 }
 
 func catalogOf(n *troupe.Node, typ string) catalog {
-	return newCatalog(n.Store(), store.Ring{Cluster: n.Name(), Type: typ})
+	return newCatalog(n.Store(), driver.TypeID{Cluster: n.Name(), Type: typ})
 }
 
 // List returns the stored indexes of the types that a node has joined.
@@ -147,7 +148,7 @@ func dropPart(ctx context.Context, n *troupe.Node, typ, name string) (done bool,
 		s.progress = progress{Phase: phaseDropping, Since: time.Now()}
 		return false, records.put(ctx, s)
 	}
-	done, err = n.Store().DropIndex(ctx, store.Ring{Cluster: n.Name(), Type: typ}, name, store.MaxPage)
+	done, err = n.Store().DropIndex(ctx, driver.TypeID{Cluster: n.Name(), Type: typ}, name, driver.MaxPage)
 	if err != nil || !done {
 		return false, err
 	}

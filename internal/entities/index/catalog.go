@@ -6,20 +6,22 @@ import (
 	"errors"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const storeTimeout = 10 * time.Second // of one request
 
 // A catalog stores the records of one type's indexes. All nodes share its tenure, and write on a revision.
 type catalog struct {
-	db     store.State
-	tenure store.Tenure
+	db     driver.State
+	tenure driver.Ownership
 }
 
-func newCatalog(db store.State, r store.Ring) catalog {
-	shard := store.Shard{Cluster: r.Cluster, Type: "troupe.indexes", ID: r.Type}
-	return catalog{db, store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1}}}
+func newCatalog(db driver.State, r driver.TypeID) catalog {
+	shard := driver.Shard{Cluster: r.Cluster, Type: "troupe.indexes", ID: r.Type}
+	return catalog{db, driver.Ownership{Shard: shard, Epoch: driver.Epoch{Term: 1}}}
 }
 
 // A stored is a record as it was read. That of an unknown index is at the start of a build.
@@ -31,7 +33,7 @@ type stored struct {
 	data     []byte // as it was read
 }
 
-func parse(e store.Entry) stored {
+func parse(e driver.Entry) stored {
 	return stored{decodeRecord(e.Value, time.Now()), e.Key, e.Revision, e.Exists(), e.Value}
 }
 
@@ -43,7 +45,7 @@ func (c catalog) get(ctx context.Context, name string) (stored, error) {
 }
 
 func (c catalog) list(ctx context.Context) (all []stored, err error) {
-	for e, err := range store.Entries(ctx, c.db, c.tenure.Shard) {
+	for e, err := range paging.Entries(ctx, c.db, c.tenure.Shard) {
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -34,7 +35,7 @@ type Claim struct {
 }
 
 // Admit returns nil once the commit can decide about the unique keys among a command's changes, which it may modify.
-func (c *Commands) Admit(a engine.Actor, claim Claim, changes []store.IndexEntries) (err error) {
+func (c *Commands) Admit(a engine.Actor, claim Claim, changes []driver.IndexEntries) (err error) {
 	for i := 0; i < len(changes) && err == nil; i++ {
 		e := &changes[i]
 		at := slices.Index(c.declared, find(c.declared, e.Index))
@@ -51,7 +52,7 @@ func (c *Commands) Admit(a engine.Actor, claim Claim, changes []store.IndexEntri
 
 // await blocks the entity, so that its method runs once and its messages stay in order. It cannot answer a build
 // meanwhile, so it stores its earlier entries unasked, and the build finds them.
-func (c *Commands) await(a engine.Actor, r *Reader, claim Claim, e store.IndexEntries) error {
+func (c *Commands) await(a engine.Actor, r *Reader, claim Claim, e driver.IndexEntries) error {
 	for attempt, began := 0, time.Now(); ; attempt++ {
 		seen := r.builder.latest.Load()
 		decided, err := c.check(a, r, seen, claim, e)
@@ -88,7 +89,7 @@ func (c Claim) patience(began time.Time) time.Duration {
 }
 
 // check does not wait for a build while a host lacks the index: that host accepts any key, and may stay for days.
-func (c *Commands) check(ctx context.Context, r *Reader, seen *observation, claim Claim, e store.IndexEntries) (decided bool, err error) {
+func (c *Commands) check(ctx context.Context, r *Reader, seen *observation, claim Claim, e driver.IndexEntries) (decided bool, err error) {
 	if seen.ready && seen.isSound() {
 		likely := !claim.InTransaction && time.Since(time.Unix(0, c.clashed.Load())) < readKeysFor
 		if likely && c.otherOwner(ctx, claim.ID, e) != "" {
@@ -115,7 +116,7 @@ func (c *Commands) check(ctx context.Context, r *Reader, seen *observation, clai
 }
 
 // obstacle returns another entity's row with one of the keys, or nil. Unlike the commit, it sees both sides of a conflict.
-func (c *Commands) obstacle(ctx context.Context, r *Reader, id string, e store.IndexEntries, ignoreOwners bool) (_ *store.IndexRow, err error) {
+func (c *Commands) obstacle(ctx context.Context, r *Reader, id string, e driver.IndexEntries, ignoreOwners bool) (_ *driver.IndexRow, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	ignored := make([]string, len(e.Keys))
@@ -123,8 +124,8 @@ func (c *Commands) obstacle(ctx context.Context, r *Reader, id string, e store.I
 		ignored, err = c.owners.get(ctx, uniqueKeys(e)...)
 	}
 	for i := 0; i < len(e.Keys) && err == nil; i++ {
-		var rows []store.IndexRow
-		rows, err = r.db.IndexRows(ctx, c.ring, store.IndexRange{Index: e.Index, From: e.Keys[i], To: e.Keys[i] + "\x00", Limit: 3})
+		var rows []driver.IndexRow
+		rows, err = r.db.IndexRows(ctx, c.ring, driver.IndexRange{Index: e.Index, From: e.Keys[i], To: e.Keys[i] + "\x00", Limit: 3})
 		for _, row := range rows {
 			if row.Entity != store.EntityKey(id) && row.Entity != ignored[i] {
 				return &row, err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Commands finds the entries that the commands of one type must write. Its methods take a pointer to
@@ -15,16 +16,16 @@ type Commands struct {
 	readers  []*Reader // for each of declared
 	entities Entities
 	store    store.Store
-	ring     store.Ring
-	owners   lookups[store.UniqueKey, string]
-	stored   lookups[string, []store.IndexEntries] // by entity
-	clashed  atomic.Int64                          // when a command last wanted another entity's key, in Unix nanoseconds
+	ring     driver.TypeID
+	owners   lookups[driver.UniqueKey, string]
+	stored   lookups[string, []driver.IndexEntries] // by entity
+	clashed  atomic.Int64                           // when a command last wanted another entity's key, in Unix nanoseconds
 }
 
 // A Baseline has an entity's entries before a command. Those that are zero are unknown, and are all written.
 type Baseline []computed
 
-func newCommands(db store.Store, r store.Ring, declared []*Definition) *Commands {
+func newCommands(db store.Store, r driver.TypeID, declared []*Definition) *Commands {
 	c := &Commands{declared: declared, store: db, ring: r}
 	c.owners.open(db, r, db.KeyOwners)
 	c.stored.open(db, r, db.EntriesOf)
@@ -42,7 +43,7 @@ func (c *Commands) Baseline(id string, state any) Baseline {
 
 // Changes returns the entries that a command has changed. A fault that the entity had before is no error. If the
 // command stores a state or an event with the application's codec, they include all values: it may have a new key.
-func (c *Commands) Changes(id string, before Baseline, state any, stores func() bool) (changes []store.IndexEntries, err error) {
+func (c *Commands) Changes(id string, before Baseline, state any, stores func() bool) (changes []driver.IndexEntries, err error) {
 	reencode := c.declared[0].Random && stores()
 	for i, d := range c.declared {
 		now := entriesOf(d, id, state)
@@ -58,7 +59,7 @@ func (c *Commands) Changes(id string, before Baseline, state any, stores func() 
 
 // Current returns an entity's entries in one index, by the entity's key. The result is empty if this node does not
 // declare the index.
-func (c *Commands) Current(index, id string, state any) (map[string]store.IndexEntries, error) {
+func (c *Commands) Current(index, id string, state any) (map[string]driver.IndexEntries, error) {
 	d := find(c.declared, index)
 	if d == nil {
 		return nil, nil

@@ -13,7 +13,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Definition is an entity.Index of any types. An application's packages compile the types in its methods'
@@ -40,7 +42,7 @@ func (d *Definition) String() string { return fmt.Sprintf("index %q of %s", d.Na
 
 // computed has the rows that an entity's state gives in one index.
 type computed struct {
-	store.IndexEntries
+	driver.IndexEntries
 	fault    error    // why some or all keys are left out
 	excluded []string // those keys in ascending order, or one of the marks below
 }
@@ -53,7 +55,7 @@ const (
 
 // entriesOf returns the rows of an entity. A nil state is that of an entity that does not exist.
 func entriesOf(d *Definition, id string, state any) computed {
-	e := computed{IndexEntries: store.IndexEntries{Index: d.storedName(), Unique: d.Unique}}
+	e := computed{IndexEntries: driver.IndexEntries{Index: d.storedName(), Unique: d.Unique}}
 	if state != nil {
 		compute(d, &e, id, state)
 	}
@@ -80,8 +82,8 @@ func compute(d *Definition, e *computed, id string, state any) {
 		return
 	}
 	e.Value, err = d.Codec.Append(valueHeader(id), value)
-	if err == nil && len(e.Value) > store.MaxIndexValue {
-		err = fmt.Errorf("%w: a value of %d bytes, limit %d", engine.ErrTooLarge, len(e.Value), store.MaxIndexValue)
+	if err == nil && len(e.Value) > driver.MaxIndexValue {
+		err = fmt.Errorf("%w: a value of %d bytes, limit %d", engine.ErrTooLarge, len(e.Value), driver.MaxIndexValue)
 	}
 	switch {
 	case codecwait.Is(err):
@@ -98,17 +100,17 @@ func (e *computed) leaveOut(fault error, excluded ...string) {
 }
 
 func (e *computed) setKeys(keys []string) {
-	if len(keys) > store.MaxIndexKeys {
-		e.leaveOut(fmt.Errorf("%w: %d keys, limit %d", engine.ErrTooLarge, len(keys), store.MaxIndexKeys), keys...)
+	if len(keys) > driver.MaxIndexKeys {
+		e.leaveOut(fmt.Errorf("%w: %d keys, limit %d", engine.ErrTooLarge, len(keys), driver.MaxIndexKeys), keys...)
 		return
 	}
 	for _, key := range keys {
-		if len(key) <= store.MaxIndexKey {
+		if len(key) <= driver.MaxIndexKey {
 			e.Keys = append(e.Keys, key)
 			continue
 		}
 		e.excluded = append(e.excluded, key)
-		e.fault = fmt.Errorf("%w: a key of %d bytes, limit %d", engine.ErrTooLarge, len(key), store.MaxIndexKey)
+		e.fault = fmt.Errorf("%w: a key of %d bytes, limit %d", engine.ErrTooLarge, len(key), driver.MaxIndexKey)
 	}
 }
 
@@ -138,7 +140,7 @@ func encodeKeys(d *Definition, keys [][]any) ([]string, error) {
 
 // change returns what must be written to get from one entity's old entries to its new ones. With reencode, that
 // includes a value that is the same.
-func change(d *Definition, old, now store.IndexEntries, reencode bool) (_ store.IndexEntries, changed bool) {
+func change(d *Definition, old, now driver.IndexEntries, reencode bool) (_ driver.IndexEntries, changed bool) {
 	if old.Index == "" || !slices.Equal(old.Keys, now.Keys) {
 		return now, true
 	}
@@ -147,7 +149,7 @@ func change(d *Definition, old, now store.IndexEntries, reencode bool) (_ store.
 }
 
 // matches reports whether an entity's stored entries, of all indexes, include exactly these.
-func matches(d *Definition, stored []store.IndexEntries, e store.IndexEntries) bool {
+func matches(d *Definition, stored []driver.IndexEntries, e driver.IndexEntries) bool {
 	s := entriesIn(stored, e.Index)
 	if len(s.Keys)+len(e.Keys) == 0 {
 		return true
@@ -155,7 +157,7 @@ func matches(d *Definition, stored []store.IndexEntries, e store.IndexEntries) b
 	return s.Unique == e.Unique && slices.Equal(s.Keys, e.Keys) && sameValue(d, s.Value, e.Value)
 }
 
-func entriesIn(all []store.IndexEntries, index string) (none store.IndexEntries) {
+func entriesIn(all []driver.IndexEntries, index string) (none driver.IndexEntries) {
 	for _, e := range all {
 		if e.Index == index {
 			return e
@@ -172,7 +174,7 @@ func sameValue(d *Definition, a, b []byte) bool {
 
 // valueHeader starts a stored value: a length, and the ID if the entity's key does not tell it.
 func valueHeader(id string) []byte {
-	if !store.Hashed(store.EntityKey(id)) {
+	if !paging.Hashed(store.EntityKey(id)) {
 		id = ""
 	}
 	return append(binary.AppendUvarint(make([]byte, 0, 64), uint64(len(id))), id...)
@@ -188,7 +190,7 @@ func splitValue(stored []byte) (id, value []byte) {
 }
 
 // idOf returns the ID of a row's entity.
-func idOf(row store.IndexRow) string {
+func idOf(row driver.IndexRow) string {
 	if id, _ := splitValue(row.Value); len(id) > 0 {
 		return string(id)
 	}

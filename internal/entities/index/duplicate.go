@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ErrDuplicate is entity.ErrDuplicate.
@@ -20,7 +21,7 @@ const ErrDuplicate = actor.Error("entity: duplicate key")
 
 // Duplicate returns the error of a command that could not get all of these keys. It names no key and no
 // entity, because it may reach another user.
-func Duplicate(keys []store.UniqueKey) error {
+func Duplicate(keys []driver.UniqueKey) error {
 	var names []string
 	for _, k := range keys {
 		name, _, _ := strings.Cut(k.Index, suffixMark)
@@ -40,24 +41,24 @@ func NameIn(err error) string {
 }
 
 // Refused returns the error for one of a commit's writes, after store.ErrKeyTaken. It reads the store to name the index.
-func Refused(db store.Store, writes []store.Write, refused int) error {
+func Refused(db store.Store, writes []driver.Write, refused int) error {
 	w := &writes[refused]
-	return rejection(db, w.Ring(), w.UniqueKeys(), func(k store.UniqueKey, owner string) bool {
-		replaces := func(e store.IndexEntries) bool { return e.Index == k.Index && !e.ValueOnly }
-		return slices.ContainsFunc(writes, func(other store.Write) bool {
-			return other.Entity == owner && other.Ring() == w.Ring() && slices.ContainsFunc(other.Entries, replaces)
+	return rejection(db, w.TypeID(), w.UniqueKeys(), func(k driver.UniqueKey, owner string) bool {
+		replaces := func(e driver.IndexEntries) bool { return e.Index == k.Index && !e.ValueOnly }
+		return slices.ContainsFunc(writes, func(other driver.Write) bool {
+			return other.Entity == owner && other.TypeID() == w.TypeID() && slices.ContainsFunc(other.Entries, replaces)
 		})
 	})
 }
 
 // Refused is the function [Refused] for the write of one command.
-func (c *Commands) Refused(id string, keys []store.UniqueKey) error {
+func (c *Commands) Refused(id string, keys []driver.UniqueKey) error {
 	c.clashed.Store(time.Now().UnixNano())
-	return rejection(c.store, c.ring, keys, func(_ store.UniqueKey, owner string) bool { return owner == store.EntityKey(id) })
+	return rejection(c.store, c.ring, keys, func(_ driver.UniqueKey, owner string) bool { return owner == store.EntityKey(id) })
 }
 
 // rejection is temporary if a rollback may have outdated the owner's row. replaced tells the rows that were not in the way.
-func rejection(db store.Store, r store.Ring, keys []store.UniqueKey, replaced func(k store.UniqueKey, owner string) bool) error {
+func rejection(db store.Store, r driver.TypeID, keys []driver.UniqueKey, replaced func(k driver.UniqueKey, owner string) bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), compareTimeout)
 	defer cancel()
 	if keys[0].Index != keys[len(keys)-1].Index {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Guard keeps a host from changing entities while an index that it lacks counts as ready. One check is
@@ -12,12 +12,12 @@ import (
 type Guard struct {
 	catalog  catalog
 	declared []*Definition
-	turn     chan struct{}                        // a semaphore
-	removals atomic.Pointer[[]store.IndexEntries] // nil until the check has succeeded
+	turn     chan struct{}                         // a semaphore
+	removals atomic.Pointer[[]driver.IndexEntries] // nil until the check has succeeded
 }
 
 // Before returns an owner whose claim follows the check.
-func (g *Guard) Before(owner store.Owner) store.Owner {
+func (g *Guard) Before(owner driver.Owner) driver.Owner {
 	if g.removals.Load() != nil {
 		return owner
 	}
@@ -26,10 +26,10 @@ func (g *Guard) Before(owner store.Owner) store.Owner {
 
 // Removals returns the entries of a deletion. They cover the indexes that this host lacks too, so that no
 // data of a deleted entity stays there. The caller must not modify them.
-func (g *Guard) Removals() []store.IndexEntries { return *g.removals.Load() }
+func (g *Guard) Removals() []driver.IndexEntries { return *g.removals.Load() }
 
 type guardedOwner struct {
-	store.Owner
+	driver.Owner
 	guard *Guard
 }
 
@@ -59,15 +59,15 @@ func (g *Guard) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var removals []store.IndexEntries
+	var removals []driver.IndexEntries
 	for _, d := range g.declared {
-		removals = append(removals, store.IndexEntries{Index: d.storedName()})
+		removals = append(removals, driver.IndexEntries{Index: d.storedName()})
 	}
 	for _, s := range all {
 		change := (*record).reset
 		switch d := find(g.declared, s.name); {
 		case d == nil:
-			removals = append(removals, store.IndexEntries{Index: s.name})
+			removals = append(removals, driver.IndexEntries{Index: s.name})
 		case d.Unique == s.Unique || s.becomesUnique(d):
 			continue
 		case s.built:

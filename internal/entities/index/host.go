@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/shard"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Host has the indexes of one durable type on one node. The type may declare none.
@@ -27,7 +27,7 @@ type Host struct {
 
 // NewHost does not use the store.
 func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
-	ring := store.Ring{Cluster: n.Name(), Type: typ}
+	ring := driver.TypeID{Cluster: n.Name(), Type: typ}
 	records := newCatalog(n.Store(), ring)
 	h := &Host{node: n, Guard: &Guard{catalog: records, declared: declared, turn: make(chan struct{}, 1)}}
 	db := n.Store()
@@ -35,7 +35,7 @@ func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 		return h, nil
 	}
 	h.Commands = newCommands(db, ring, declared)
-	cursors := &Cursors{catalog: newCatalog(n.Store(), store.Ring{Cluster: n.Name(), Type: "troupe.cursors"})}
+	cursors := &Cursors{catalog: newCatalog(n.Store(), driver.TypeID{Cluster: n.Name(), Type: "troupe.cursors"})}
 	for _, d := range declared {
 		if err := errors.Join(checkSecret(d), checkClearKeys(d)); err != nil {
 			return nil, err

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestKeysSortAsTheirParts(t *testing.T) {
@@ -64,7 +64,7 @@ func FuzzCursorStaysInItsPrefix(f *testing.F) {
 	f.Add("ann", "\x06ann\x00\x01\x02", "e", true)
 	f.Add("ann", "\x06bob\x00\x01", `"e"`, false)
 	f.Fuzz(func(t *testing.T, part, key, entity string, reverse bool) {
-		d, row := &Definition{Name: "i"}, store.IndexRow{Key: key, Entity: entity, Value: []byte(key)}
+		d, row := &Definition{Name: "i"}, driver.IndexRow{Key: key, Entity: entity, Value: []byte(key)}
 		decodeKey(key)
 		idOf(row)
 		prefix, _ := encodeKey(part)

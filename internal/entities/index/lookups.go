@@ -5,6 +5,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // lookups combines the concurrent reads of one kind. Until it is opened, they are unsupported.
@@ -16,7 +17,7 @@ type lookup[K, V any] struct {
 	err    error
 }
 
-func (q *lookups[K, V]) open(db store.Store, r store.Ring, read func(context.Context, store.Ring, []K) ([]V, error)) {
+func (q *lookups[K, V]) open(db store.Store, r driver.TypeID, read func(context.Context, driver.TypeID, []K) ([]V, error)) {
 	q.queue.Overlap = batch.OverlapFor(db)
 	q.queue.Run = func(all []*lookup[K, V]) {
 		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
@@ -37,7 +38,7 @@ func (q *lookups[K, V]) open(db store.Store, r store.Ring, read func(context.Con
 
 func (q *lookups[K, V]) get(ctx context.Context, keys ...K) ([]V, error) {
 	l := &lookup[K, V]{keys: keys}
-	if err := q.queue.Do(ctx, l, len(keys)*store.MaxIndexValue); err != nil {
+	if err := q.queue.Do(ctx, l, len(keys)*driver.MaxIndexValue); err != nil {
 		return nil, err
 	}
 	return l.values, l.err

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // compareTimeout limits how long a comparison with the store delays an entity.
@@ -20,10 +21,10 @@ const compareTimeout = 2 * time.Second
 var errOutdated = errors.New("its stored entries are outdated")
 
 // A Committer stores entries for an entity's committed state, and waits for the outcome.
-type Committer = func([]store.IndexEntries) error
+type Committer = func([]driver.IndexEntries) error
 
 // Rewrite returns all entries of an entity in one index, for a build, and the reason of a failure or "".
-func (c *Commands) Rewrite(ctx context.Context, index, id string, state any) (e store.IndexEntries, reason string, err error) {
+func (c *Commands) Rewrite(ctx context.Context, index, id string, state any) (e driver.IndexEntries, reason string, err error) {
 	d := find(c.declared, index)
 	if d == nil {
 		return e, "", fmt.Errorf("its node does not declare index %.80q", index)
@@ -33,12 +34,12 @@ func (c *Commands) Rewrite(ctx context.Context, index, id string, state any) (e 
 
 // storable returns the rows for keys that an entity already has. If another entity owns one, they are not unique, so
 // that both are found. If the owners cannot be read, the commit decides.
-func (c *Commands) storable(ctx context.Context, id string, e computed) (_ store.IndexEntries, reason string, err error) {
+func (c *Commands) storable(ctx context.Context, id string, e computed) (_ driver.IndexEntries, reason string, err error) {
 	if codecwait.Is(e.fault) {
 		return e.IndexEntries, "", e.fault
 	}
 	if owner := c.otherOwner(ctx, id, e.IndexEntries); owner != "" {
-		e.Unique, reason = false, conflictReason+printable.ID(idOf(store.IndexRow{Entity: owner}))
+		e.Unique, reason = false, conflictReason+printable.ID(idOf(driver.IndexRow{Entity: owner}))
 	}
 	if e.fault != nil {
 		reason = e.fault.Error()
@@ -47,7 +48,7 @@ func (c *Commands) storable(ctx context.Context, id string, e computed) (_ store
 }
 
 // otherOwner returns another entity that is known to own one of the keys, or "".
-func (c *Commands) otherOwner(ctx context.Context, id string, e store.IndexEntries) string {
+func (c *Commands) otherOwner(ctx context.Context, id string, e driver.IndexEntries) string {
 	if !e.Unique || len(e.Keys) == 0 {
 		return ""
 	}
@@ -55,8 +56,8 @@ func (c *Commands) otherOwner(ctx context.Context, id string, e store.IndexEntri
 	return cmp.Or(slices.DeleteFunc(owners, func(owner string) bool { return owner == store.EntityKey(id) })...)
 }
 
-func uniqueKeys(entries ...store.IndexEntries) []store.UniqueKey {
-	return (&store.Write{Entries: entries}).UniqueKeys()
+func uniqueKeys(entries ...driver.IndexEntries) []driver.UniqueKey {
+	return (&driver.Write{Entries: entries}).UniqueKeys()
 }
 
 // Mend compares the entries of an entity's committed state with the stored ones, and replaces those that differ.
@@ -75,7 +76,7 @@ func (c *Commands) Mend(ctx context.Context, id string, current Baseline, commit
 			continue
 		}
 		if !matches(r.Definition, stored[0], e) {
-			err := commit([]store.IndexEntries{e})
+			err := commit([]driver.IndexEntries{e})
 			if errors.Is(err, store.ErrKeyTaken) {
 				reason = errOutdated.Error()
 			} else if err != nil {

@@ -11,28 +11,29 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An Overlay is an index as one Find of a transaction sees it: the stored rows, with the transaction's changes. It
 // records the stored pages, so that the commit can check them.
 type Overlay struct {
-	store.Indexer
+	driver.Indexer
 	of      *Definition
-	changes map[string]store.IndexEntries // by entity
-	built   *atomic.Pointer[progress]     // the index's record, once a Find of the same method has found it ready
-	page    []store.IndexRow              // of the last read
+	changes map[string]driver.IndexEntries // by entity
+	built   *atomic.Pointer[progress]      // the index's record, once a Find of the same method has found it ready
+	page    []driver.IndexRow              // of the last read
 
 	mu    sync.Mutex // the loop may outlive its method
 	reads []engine.Read
 }
 
-// StoredName returns the Index of its store.IndexEntries.
+// StoredName returns the Index of its driver.IndexEntries.
 func StoredName(d *Definition) string { return d.storedName() }
 
 // NewOverlay keeps changes, which may be nil. earlier has the overlays of the method's other calls of Find.
-func NewOverlay(d *Definition, changes map[string]store.IndexEntries, earlier []*Overlay) *Overlay {
+func NewOverlay(d *Definition, changes map[string]driver.IndexEntries, earlier []*Overlay) *Overlay {
 	if changes == nil {
-		changes = map[string]store.IndexEntries{}
+		changes = map[string]driver.IndexEntries{}
 	}
 	o := &Overlay{of: d, changes: changes, built: new(atomic.Pointer[progress])}
 	if at := slices.IndexFunc(earlier, func(other *Overlay) bool { return other.of == d }); at >= 0 {
@@ -82,8 +83,8 @@ func (o *Overlay) Over(r *Reader) *Reader {
 	return &overlaid
 }
 
-// IndexRows implements store.Indexer.
-func (o *Overlay) IndexRows(ctx context.Context, ring store.Ring, q store.IndexRange) (rows []store.IndexRow, err error) {
+// IndexRows implements driver.Indexer.
+func (o *Overlay) IndexRows(ctx context.Context, ring driver.TypeID, q driver.IndexRange) (rows []driver.IndexRow, err error) {
 	for stored := q; ; stored = resume(stored, o.page[len(o.page)-1]) {
 		o.page, err = o.Indexer.IndexRows(ctx, ring, stored)
 		if err != nil {
@@ -105,7 +106,7 @@ func (o *Overlay) IndexRows(ctx context.Context, ring store.Ring, q store.IndexR
 	return rows[:min(len(rows), q.Limit)], nil
 }
 
-func (o *Overlay) remaining(stored []store.IndexRow) (rows []store.IndexRow) {
+func (o *Overlay) remaining(stored []driver.IndexRow) (rows []driver.IndexRow) {
 	for _, row := range stored {
 		e, changed := o.changes[row.Entity]
 		if e.ValueOnly {
@@ -118,14 +119,14 @@ func (o *Overlay) remaining(stored []store.IndexRow) (rows []store.IndexRow) {
 	return rows
 }
 
-func (o *Overlay) added(q store.IndexRange) (rows []store.IndexRow) {
-	lower, upper := store.IndexRow{Key: q.From, Entity: q.After}, store.IndexRow{Key: q.To}
+func (o *Overlay) added(q driver.IndexRange) (rows []driver.IndexRow) {
+	lower, upper := driver.IndexRow{Key: q.From, Entity: q.After}, driver.IndexRow{Key: q.To}
 	if q.Reverse {
 		lower.Entity, upper.Entity = "", q.After
 	}
 	for entity, e := range o.changes {
 		for _, key := range e.Keys {
-			if row := (store.IndexRow{Key: key, Entity: entity, Value: e.Value}); compareRows(lower, row) < 0 && compareRows(row, upper) < 0 {
+			if row := (driver.IndexRow{Key: key, Entity: entity, Value: e.Value}); compareRows(lower, row) < 0 && compareRows(row, upper) < 0 {
 				rows = append(rows, row)
 			}
 		}
@@ -133,7 +134,7 @@ func (o *Overlay) added(q store.IndexRange) (rows []store.IndexRow) {
 	return rows
 }
 
-func compareRows(a, b store.IndexRow) int {
+func compareRows(a, b driver.IndexRow) int {
 	return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Entity, b.Entity))
 }
 
@@ -142,7 +143,7 @@ func (o *Overlay) StopAt(e Entry) {
 	if o == nil {
 		return
 	}
-	seen := 1 + slices.IndexFunc(o.page, func(row store.IndexRow) bool { return row.Key == e.key && idOf(row) == e.ID })
+	seen := 1 + slices.IndexFunc(o.page, func(row driver.IndexRow) bool { return row.Key == e.key && idOf(row) == e.ID })
 	if seen == 0 {
 		return
 	}
@@ -160,9 +161,9 @@ func (o *Overlay) Reads() []engine.Read {
 	return slices.Clone(o.reads)
 }
 
-func newRead(typ string, q store.IndexRange, rows []store.IndexRow) engine.Read {
+func newRead(typ string, q driver.IndexRange, rows []driver.IndexRow) engine.Read {
 	q.With = nil
-	r := engine.Read{IndexRead: store.IndexRead{Type: typ, Range: q, Digest: store.DigestRows(rows)}, Large: len(rows) > FirstPage}
+	r := engine.Read{IndexRead: driver.IndexRead{Type: typ, Range: q, Digest: driver.DigestRows(rows)}, Large: len(rows) > FirstPage}
 	for i := 0; i < len(rows) && !r.Large; i++ {
 		r.Entities = append(r.Entities, rows[i].Entity)
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -36,7 +38,7 @@ type Entities struct {
 // A pass does the work of a build, one page at a time.
 type pass struct {
 	db       store.Store
-	ring     store.Ring
+	ring     driver.TypeID
 	of       *Definition
 	commands *Commands
 }
@@ -65,7 +67,7 @@ func (p pass) next(ctx context.Context, from progress) (next page, err error) {
 	case phaseRows:
 		return p.orphans(ctx, from)
 	case phaseEntities:
-		next.ids, next.entity, err = store.ListIDs(ctx, p.db, p.ring, from.Entity, store.MaxPage)
+		next.ids, next.entity, err = paging.ListIDs(ctx, p.db, p.ring, from.Entity, driver.MaxPage)
 	case phaseFailures, phaseReady:
 		next.ids = idsOf(from.Failures)
 	default:
@@ -77,7 +79,7 @@ func (p pass) next(ctx context.Context, from progress) (next page, err error) {
 // orphans returns the entities that have one of the next rows and do not exist. Each of the others is listed in
 // the next phase, or removes its rows when it is deleted.
 func (p pass) orphans(ctx context.Context, from progress) (next page, err error) {
-	selected := store.IndexRange{Index: p.of.storedName(), From: string(from.Key), To: beyondParts, After: from.Entity, Limit: rowsAtOnce}
+	selected := driver.IndexRange{Index: p.of.storedName(), From: string(from.Key), To: beyondParts, After: from.Entity, Limit: rowsAtOnce}
 	rows, err := p.db.IndexRows(ctx, p.ring, selected)
 	if err != nil {
 		return next, err
@@ -86,9 +88,9 @@ func (p pass) orphans(ctx context.Context, from progress) (next page, err error)
 		next.key, next.entity = rows[len(rows)-1].Key, rows[len(rows)-1].Entity
 	}
 	for some := range slices.Chunk(rows, loadsAtOnce) {
-		queries := make([]store.Query, len(some))
+		queries := make([]driver.Query, len(some))
 		for i, row := range some {
-			queries[i] = store.Query{Entity: row.Entity, Limit: 1, Snapshot: true}
+			queries[i] = driver.Query{Entity: row.Entity, Limit: 1, Snapshot: true}
 		}
 		found, err := p.db.Load(ctx, p.ring, queries)
 		if err != nil {

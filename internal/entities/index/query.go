@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Query is an entity.IndexQuery.
@@ -43,7 +44,7 @@ var ErrUnordered = fmt.Errorf("%w: hashed keys have no order, so a query cannot 
 var errCursor = fmt.Errorf("%w: the cursor is not from this index and prefix", store.ErrBadArgument)
 
 // rangeOf returns the rows that a query selects. The caller sets the limit.
-func rangeOf(d *Definition, q Query) (r store.IndexRange, err error) {
+func rangeOf(d *Definition, q Query) (r driver.IndexRange, err error) {
 	prefix, err := d.encodeKey(q.Prefix...)
 	from, to := "", beyondParts
 	if err == nil && q.From != nil {
@@ -55,7 +56,7 @@ func rangeOf(d *Definition, q Query) (r store.IndexRange, err error) {
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", store.ErrBadArgument, err)
 	}
-	r = store.IndexRange{Index: d.storedName(), From: clip(prefix + from), To: clip(prefix + to), Reverse: q.Reverse}
+	r = driver.IndexRange{Index: d.storedName(), From: clip(prefix + from), To: clip(prefix + to), Reverse: q.Reverse}
 	if q.After == "" {
 		return r, nil
 	}
@@ -67,10 +68,10 @@ func rangeOf(d *Definition, q Query) (r store.IndexRange, err error) {
 }
 
 // clip shortens a bound without changing how it compares with any stored key.
-func clip(bound string) string { return bound[:min(len(bound), store.MaxIndexKey+1)] }
+func clip(bound string) string { return bound[:min(len(bound), driver.MaxIndexKey+1)] }
 
 // resume returns the part of a range that follows a row.
-func resume(r store.IndexRange, last store.IndexRow) store.IndexRange {
+func resume(r driver.IndexRange, last driver.IndexRow) driver.IndexRange {
 	inReverseRange := last.Key < r.To || last.Key == r.To && r.After != ""
 	switch {
 	case r.Reverse && inReverseRange:
@@ -82,13 +83,13 @@ func resume(r store.IndexRange, last store.IndexRow) store.IndexRange {
 }
 
 // cursorOf encodes a row's entity, a zero byte, its key and a checksum. A sweep stores it.
-func cursorOf(d *Definition, row store.IndexRow) string {
+func cursorOf(d *Definition, row driver.IndexRow) string {
 	position := row.Entity + "\x00" + row.Key
 	sum := crc32.ChecksumIEEE([]byte(d.Type + "\x00" + d.storedName() + "\x00" + position))
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32([]byte(position), sum))
 }
 
-func parseCursor(d *Definition, cursor string) (row store.IndexRow, ok bool) {
+func parseCursor(d *Definition, cursor string) (row driver.IndexRow, ok bool) {
 	const longest = 2 << 10
 	if len(cursor) > longest {
 		return row, false

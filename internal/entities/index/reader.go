@@ -13,7 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // FirstPage is a first page for a reader that may stop early. Later pages are larger.
@@ -25,8 +25,8 @@ const ErrIncomplete = actor.Error("entity: the index is incomplete")
 // A Reader answers the queries of one index on one node.
 type Reader struct {
 	*Definition
-	db      store.Indexer
-	ring    store.Ring
+	db      driver.Indexer
+	ring    driver.TypeID
 	builder *builder
 	Cursors *Cursors
 }
@@ -86,13 +86,13 @@ func (r *Reader) Page(ctx context.Context, q Query, limit int, patience time.Dur
 
 // A beginning is the first page of a query.
 type beginning struct {
-	selected store.IndexRange
-	rows     []store.IndexRow
+	selected driver.IndexRange
+	rows     []driver.IndexRow
 	missing  int64
 }
 
 func (r *Reader) search(ctx context.Context, q Query, firstPage int, patience time.Duration, yield func(Entry) bool) (missing int64, err error) {
-	began, limit := time.Now(), min(firstPage, store.MaxPage)
+	began, limit := time.Now(), min(firstPage, driver.MaxPage)
 	first, valid := r.guessFirstPage(ctx, q, limit, patience/2)
 	if !valid {
 		first, err = r.awaitFirstPage(ctx, q, limit, patience-time.Since(began))
@@ -115,7 +115,7 @@ func (r *Reader) guessFirstPage(ctx context.Context, q Query, limit int, patienc
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(patience, storeTimeout))
 	defer cancel()
-	record := store.KeyRead{Shard: r.builder.catalog.tenure.Shard, Key: known.name}
+	record := driver.KeyRead{Shard: r.builder.catalog.tenure.Shard, Key: known.name}
 	first, err := r.prepare(ctx, q, limit, func() (progress, error) { return known.progress, nil })
 	if err == nil {
 		withRecord := first.selected
@@ -211,7 +211,7 @@ func (r *Reader) resolveBound(ctx context.Context, prefix []any, part any, sampl
 }
 
 func (r *Reader) lastKey(ctx context.Context, prefix string) (string, error) {
-	rows, err := r.rows(ctx, store.IndexRange{Index: r.storedName(), From: clip(prefix), To: clip(prefix + beyondParts), Reverse: true, Limit: 1})
+	rows, err := r.rows(ctx, driver.IndexRange{Index: r.storedName(), From: clip(prefix), To: clip(prefix + beyondParts), Reverse: true, Limit: 1})
 	if len(rows) == 0 {
 		return "", err
 	}
@@ -219,7 +219,7 @@ func (r *Reader) lastKey(ctx context.Context, prefix string) (string, error) {
 }
 
 // scan yields the rows of a first page, and those of the pages that follow it.
-func (r *Reader) scan(ctx context.Context, selected store.IndexRange, rows []store.IndexRow, yield func(Entry) bool) (err error) {
+func (r *Reader) scan(ctx context.Context, selected driver.IndexRange, rows []driver.IndexRow, yield func(Entry) bool) (err error) {
 	for err == nil {
 		for _, row := range rows {
 			e, err := r.decode(row)
@@ -231,19 +231,19 @@ func (r *Reader) scan(ctx context.Context, selected store.IndexRange, rows []sto
 			return nil
 		}
 		selected = resume(selected, rows[len(rows)-1])
-		selected.Limit = min(4*selected.Limit, store.MaxPage)
+		selected.Limit = min(4*selected.Limit, driver.MaxPage)
 		rows, err = r.rows(ctx, selected)
 	}
 	return err
 }
 
-func (r *Reader) rows(ctx context.Context, selected store.IndexRange) ([]store.IndexRow, error) {
+func (r *Reader) rows(ctx context.Context, selected driver.IndexRange) ([]driver.IndexRow, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	return r.db.IndexRows(ctx, r.ring, selected)
 }
 
-func (r *Reader) decode(row store.IndexRow) (Entry, error) {
+func (r *Reader) decode(row driver.IndexRow) (Entry, error) {
 	e := Entry{ID: idOf(row), Cursor: cursorOf(r.Definition, row), Value: r.Value.New(), key: row.Key}
 	_, data := splitValue(row.Value)
 	_, e.Err = r.Codec.Decode(data, e.Value)

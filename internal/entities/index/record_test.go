@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // releasedRecord has the fields of release 0.5.0.
@@ -69,7 +70,7 @@ func TestEndOfAFirstBuild(t *testing.T) {
 func FuzzSealedCursor(f *testing.F) {
 	f.Add("YW5u")
 	f.Add(strings.Repeat("A", 60))
-	shared := newCatalog(store.NewMemory(), store.Ring{Cluster: "c", Type: "t"})
+	shared := newCatalog(store.NewMemory(), driver.TypeID{Cluster: "c", Type: "t"})
 	one, other := &Cursors{catalog: shared}, &Cursors{catalog: shared}
 	f.Fuzz(func(t *testing.T, text string) {
 		sealed, _ := one.Seal(t.Context(), text)

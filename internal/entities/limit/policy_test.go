@@ -11,7 +11,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A rig has an arbiter and one client, whose reports arrive at once.
@@ -297,7 +297,7 @@ func TestTheLargestOverridesFitOneValue(t *testing.T) {
 		o.Keys[^i] = Override{make([]byte, maxKeyBytes/maxOverrides), Numbers{PerKey: new(math.MaxInt), KeyRate: &Rate{math.MaxInt, longestRate}}, math.MaxInt64}
 	}
 	data, err := cbor.Marshal(o)
-	if err != nil || len(data) > store.MaxValue*9/10 {
+	if err != nil || len(data) > driver.MaxValue*9/10 {
 		t.Errorf("they take %d bytes: %v", len(data), err)
 	}
 	_, another := o.With(Change{Pause: true}, 0, 1)

@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func newConn(budget *Budget) *Conn {
@@ -232,7 +232,7 @@ func TestSilentNodeIsDropped(t *testing.T) {
 		lists := make(chan int, 10)
 		tables = NewTables(Host{
 			Meter: new(observe.Meter), Renewal: 45 * time.Second, Gone: func(member.ID) bool { return false },
-			HostedSince: func(string) store.Epoch { return store.Epoch{} },
+			HostedSince: func(string) driver.Epoch { return driver.Epoch{} },
 			Present: func(id string) (bool, error) {
 				if !tables.Changed(id) {
 					return false, nil

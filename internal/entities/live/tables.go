@@ -14,7 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // awaitNodes is how long an owner that finds a marker and no table waits for the nodes to report their connections.
@@ -35,7 +35,7 @@ type Host struct {
 	// returns after the commit, or reports that another node owns the entity.
 	Present func(id string) (elsewhere bool, err error)
 	// HostedSince returns the epoch at which this node began to host the entity's shard, or zero.
-	HostedSince func(id string) store.Epoch
+	HostedSince func(id string) driver.Epoch
 }
 
 // Tables has a table for each of a type's entities on this node that has connections. A table outlives its
@@ -55,14 +55,14 @@ type entry struct {
 	table
 	removed    bool
 	timer      *time.Timer
-	tenure     store.Epoch // see Suspend; otherwise zero
-	hosted     store.Epoch // the latest result of Host.HostedSince
-	presentAt  time.Time   // zero unless the presence function waits; see Adopt
-	presenting bool        // a goroutine runs present
-	failure    failure     // of that
-	reached    bool        // the entity has called Changed since the last Host.Present returned
-	progress   bool        // since then, so the next need not wait
-	current    *step       // nil once it has failed
+	tenure     driver.Epoch // see Suspend; otherwise zero
+	hosted     driver.Epoch // the latest result of Host.HostedSince
+	presentAt  time.Time    // zero unless the presence function waits; see Adopt
+	presenting bool         // a goroutine runs present
+	failure    failure      // of that
+	reached    bool         // the entity has called Changed since the last Host.Present returned
+	progress   bool         // since then, so the next need not wait
+	current    *step        // nil once it has failed
 	batch      batch
 }
 
@@ -77,11 +77,11 @@ func (e *entry) awaitNextBatch(done <-chan struct{}) {
 
 // follow empties a table if another node may have owned its entity meanwhile, because connections
 // may have closed there. Consecutive epochs rule that out. The nodes report the open ones again.
-func (e *entry) follow(hosted store.Epoch, now time.Time) {
-	if hosted == (store.Epoch{}) || hosted == e.hosted {
+func (e *entry) follow(hosted driver.Epoch, now time.Time) {
+	if hosted == (driver.Epoch{}) || hosted == e.hosted {
 		return
 	}
-	consecutive := hosted == store.Epoch{Term: e.hosted.Term, N: e.hosted.N + 1}
+	consecutive := hosted == driver.Epoch{Term: e.hosted.Term, N: e.hosted.N + 1}
 	e.hosted = hosted
 	if !consecutive && e.connections() > 0 {
 		e.empty()
@@ -256,14 +256,14 @@ func (t *Tables) Push(id string, m Message) {
 
 // Restart follows the start of an entity. The presence function runs again. The connections get a
 // reset and are admitted again, unless the entity was suspended under the same tenure.
-func (t *Tables) Restart(id string, tenure store.Epoch) {
+func (t *Tables) Restart(id string, tenure driver.Epoch) {
 	t.updateAsOwner(id, func(e *entry, _ time.Time) {
 		e.repeatList()
-		if tenure == (store.Epoch{}) || tenure != e.tenure {
+		if tenure == (driver.Epoch{}) || tenure != e.tenure {
 			e.relist()
 			e.push(Message{}, maxQueued)
 		}
-		e.tenure = store.Epoch{}
+		e.tenure = driver.Epoch{}
 	})
 }
 
@@ -282,7 +282,7 @@ func (t *Tables) Wake(id string) {
 }
 
 // Suspend records that a durable entity has left memory after all its pushes.
-func (t *Tables) Suspend(id string, tenure store.Epoch) {
+func (t *Tables) Suspend(id string, tenure driver.Epoch) {
 	t.update(t.find(id), func(e *entry, _ time.Time) { e.tenure = tenure })
 }
 

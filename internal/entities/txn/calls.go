@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A method is a node in the tree of an execution's calls. The root is the initiator's method.
@@ -47,7 +47,7 @@ type nestedMessages struct {
 
 type sentMessage struct {
 	sender Key
-	store.Message
+	driver.Message
 }
 
 // begin adds a call that m makes.
@@ -103,7 +103,7 @@ func (m *method) innermost() *method {
 }
 
 // messages merges the method's own messages with those of its calls, in the order of sending.
-func (m *method) messages(own []store.Message) (all []sentMessage) {
+func (m *method) messages(own []driver.Message) (all []sentMessage) {
 	calls := m.nested
 	for i, message := range own {
 		for ; len(calls) > 0 && calls[0].after <= i; calls = calls[1:] {

@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func (m *market) delayLinks() {
@@ -42,7 +42,7 @@ func staggered(n int, f func(i int) (int, error)) ([]int, error) {
 
 type slowLoads struct{ *countingStore }
 
-func (s slowLoads) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
+func (s slowLoads) Load(ctx context.Context, r driver.TypeID, q []driver.Query) ([]driver.History, error) {
 	time.Sleep(time.Millisecond)
 	return s.countingStore.Load(ctx, r, q)
 }

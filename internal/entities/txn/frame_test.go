@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A field that a frame lost would be missing from a commit without any error.
@@ -42,7 +42,7 @@ func TestAWriteSurvivesItsFrame(t *testing.T) {
 	}
 	var sent, received frame
 	fill(reflect.ValueOf(&sent).Elem())
-	sent.Reply.Write.Events = append(sent.Reply.Write.Events, make([]store.Record, maxBytes/100)...)
+	sent.Reply.Write.Events = append(sent.Reply.Write.Events, make([]driver.Record, maxBytes/100)...)
 	data, err := frameEncoder.Marshal(sent)
 	if err == nil {
 		err = frameDecoder.Unmarshal(data, &received)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A node keeps this many idle goroutines for loans, and for this long.
@@ -23,7 +23,7 @@ type Loan interface {
 	// GiveBack ends the loan. A failure restarts the entity.
 	GiveBack(failure error)
 	// Read runs an optimistic view, and ends the loan. Without a promise, its result is void.
-	Read(*Call) ([]byte, *store.Promise)
+	Read(*Call) ([]byte, *driver.Promise)
 }
 
 // readOnLoan answers a guest of an idle entity without a session, or returns nil.

@@ -59,7 +59,7 @@ type Entity interface {
 type Manager struct {
 	link       *link
 	sealed     sealedLocks
-	arbitrates bool // see store.Arbiter
+	arbitrates bool // see driver.Arbiter
 	ordering   *ordering
 	contention contention
 	workers    workers

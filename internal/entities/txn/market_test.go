@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -26,7 +27,7 @@ type countingStore struct {
 	stuck                      atomic.Bool  // plain commits fail
 }
 
-func (s *countingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *countingStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(2 * time.Millisecond)
 	if s.stuck.Load() {
 		return store.ErrUnknown
@@ -34,7 +35,7 @@ func (s *countingStore) Commit(ctx context.Context, b store.Batch) error {
 	for _, w := range b.Writes {
 		s.repeated.Add(int64(len(w.Revoked)))
 		for _, r := range w.Results {
-			if r.TTL == store.WriterTTL {
+			if r.TTL == driver.WriterTTL {
 				s.markers.Add(1)
 			}
 		}
@@ -42,7 +43,7 @@ func (s *countingStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
-func (s *countingStore) CommitAll(ctx context.Context, b store.Batch) error {
+func (s *countingStore) CommitAll(ctx context.Context, b driver.Batch) error {
 	time.Sleep(2 * time.Millisecond)
 	s.batches.Add(1)
 	for _, w := range b.Writes {

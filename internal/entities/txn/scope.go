@@ -9,7 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -122,7 +122,7 @@ type Caller struct {
 }
 
 // An EntriesFunc returns the entries that an entity's current state has in an index, by the entity's key.
-type EntriesFunc func(index string) (map[string]store.IndexEntries, error)
+type EntriesFunc func(index string) (map[string]driver.IndexEntries, error)
 
 // Call runs a method or a view of a participant.
 func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call, from Caller) ([]byte, error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/sessionstate"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // maxChain is how long a session takes successors. The timers and callbacks of its executions wait for its end.
@@ -175,7 +175,7 @@ func (s *Session) serveGuests() {
 	for ; len(guests) > 0; guests = guests[1:] {
 		l := guests[0]
 		r := l.perform(l.step.Call, s)
-		var promise *store.Promise
+		var promise *driver.Promise
 		if len(l.readings) > 0 {
 			promise = s.branch.Promise(l.readings[0])
 		}

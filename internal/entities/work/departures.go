@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -19,8 +20,8 @@ const (
 // the last node of a cluster does. It tells those runs from ones that ended with a crash. The record
 // is a JSON list of the latest UIDs.
 type departures struct {
-	db     store.State
-	tenure store.Tenure // shared by all nodes
+	db     driver.State
+	tenure driver.Ownership // shared by all nodes
 
 	// lock guards known, and is held during a read so that callers share it. It is a channel because
 	// a wait for a mutex would stop the virtual time of an application's test.
@@ -29,9 +30,9 @@ type departures struct {
 }
 
 func newDepartures(n Node, typ string) *departures {
-	shard := store.Shard{Cluster: n.Name(), Type: "troupe.work", ID: typ}
+	shard := driver.Shard{Cluster: n.Name(), Type: "troupe.work", ID: typ}
 	return &departures{
-		db: n.Store(), tenure: store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1}},
+		db: n.Store(), tenure: driver.Ownership{Shard: shard, Epoch: driver.Epoch{Term: 1}},
 		lock: make(chan struct{}, 1), known: map[int64]bool{},
 	}
 }

@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type slowState struct {
-	store.State
+	driver.State
 	reads atomic.Int64
 }
 
-func (s *slowState) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
+func (s *slowState) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
 	s.reads.Add(1)
 	time.Sleep(time.Millisecond)
 	return s.State.Get(ctx, shard, key)

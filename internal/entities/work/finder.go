@@ -15,7 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Never is the due time of a reminder that only stores a fact, and is not delivered.
@@ -40,7 +40,7 @@ const (
 // A finder reads a type's markers and reports those of the entities on this node.
 type finder struct {
 	Config
-	db        store.Inbox
+	db        driver.Inbox
 	found     func(id string) (more bool)
 	members   func() []int64       // the UIDs of the live ones
 	scanning  func()               // is called before each scan
@@ -176,12 +176,12 @@ func (f *finder) scan(ctx context.Context) (complete bool) {
 	}
 	f.listed, f.visited = time.Now(), 0
 	err := f.markers.List(jobs.Job{Name: "unfinished_work"}.Begin(ctx, f.Node), jobs.Listing{
-		After: store.Position{Due: due}, MaxAge: rescanEvery,
-		Page: func(ctx context.Context, after store.Position, limit int) ([]store.Message, error) {
+		After: driver.Position{Due: due}, MaxAge: rescanEvery,
+		Page: func(ctx context.Context, after driver.Position, limit int) ([]driver.Message, error) {
 			return f.db.Pending(ctx, f.Node.Name(), after, due, limit)
 		},
-		IsDormant: func(m store.Message) bool { return m.Type != f.Type || f.isDormant(m.Entity, members) },
-		Visit:     func(m store.Message) (more bool) { return m.Type != f.Type || f.visit(m.Entity, members) },
+		IsDormant: func(m driver.Message) bool { return m.Type != f.Type || f.isDormant(m.Entity, members) },
+		Visit:     func(m driver.Message) (more bool) { return m.Type != f.Type || f.visit(m.Entity, members) },
 	})
 	if err != nil {
 		f.listed = time.Time{}

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-type oneMarker struct{ store.Inbox }
+type oneMarker struct{ driver.Inbox }
 
-func (oneMarker) Pending(context.Context, string, store.Position, int64, int) ([]store.Message, error) {
-	return []store.Message{{Type: "job", Entity: "a"}}, nil
+func (oneMarker) Pending(context.Context, string, driver.Position, int64, int) ([]driver.Message, error) {
+	return []driver.Message{{Type: "job", Entity: "a"}}, nil
 }
 
 func TestScanIsRepeatedWhileAnOwnerIsNotAMember(t *testing.T) {

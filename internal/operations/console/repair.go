@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ErrMovedOn refuses a repair of an entity that is not at the expected sequence number.
@@ -27,12 +27,12 @@ const NoSeq = -2
 type Repairer interface {
 	// PeekAt, RecordOf and StateOf are those of engine.Journal.
 	PeekAt(ctx context.Context, id string, at int64) (state any, seq int64, err error)
-	RecordOf(state any) (store.Record, error)
-	StateOf(store.Record) (any, error)
+	RecordOf(state any) (driver.Record, error)
+	StateOf(driver.Record) (any, error)
 	// NewState returns nil if the type is event-sourced.
 	NewState() any
 	// Replace has the entity's owner commit a state, or a deletion if that is nil.
-	Replace(ctx context.Context, id string, expect int64, with *store.Record) error
+	Replace(ctx context.Context, id string, expect int64, with *driver.Record) error
 	// Repair is Replace for any kind of request.
 	Repair(ctx context.Context, id string, r Repair) error
 	// OrphanedTasks implements inventory.Orphans.
@@ -45,8 +45,8 @@ type Repairer interface {
 
 // A Repair is a request to an entity's owner. Without a record or a patch, it erases the entity.
 type Repair struct {
-	Expect int64         `cbor:"1,keyasint"` // a sequence number, AnySeq, or NoSeq for a patch
-	With   *store.Record `cbor:"2,keyasint,omitempty"`
+	Expect int64          `cbor:"1,keyasint"` // a sequence number, AnySeq, or NoSeq for a patch
+	With   *driver.Record `cbor:"2,keyasint,omitempty"`
 
 	Patch  *statepatch.Edit `cbor:"3,keyasint,omitempty"`
 	Set    []Reminder       `cbor:"4,keyasint,omitempty"`
@@ -84,15 +84,15 @@ type State struct {
 	Seq    *int64          `json:"seq"`
 	State  json.RawMessage `json:"state,omitempty"`  // absent if the entity does not exist, or with an Error
 	Error  string          `json:"error,omitempty"`  // why the state cannot be shown; ignored in a request
-	Record *store.Record   `json:"record,omitempty"` // in a request, a snapshot from a backup in place of State
+	Record *driver.Record  `json:"record,omitempty"` // in a request, a snapshot from a backup in place of State
 	DryRun bool            `json:"dryRun,omitempty"`
 
 	// Base makes a request a patch; see statepatch.Edit. Seq is then ignored.
 	Base json.RawMessage `json:"base,omitempty"`
 
 	// Reminders are those in the backup of Record. A dry run compares them with the entity's.
-	Reminders        []store.Message `json:"reminders,omitempty"`
-	RestoreReminders bool            `json:"restoreReminders,omitempty"`
+	Reminders        []driver.Message `json:"reminders,omitempty"`
+	RestoreReminders bool             `json:"restoreReminders,omitempty"`
 
 	// These describe the effect of a dry run.
 	Changes []statepatch.Change `json:"changes,omitempty"`

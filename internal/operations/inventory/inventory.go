@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // OpenPrefix begins the name of the reminder that keeps a task or a request open. It is stored.
@@ -26,11 +26,11 @@ type Inventory struct {
 
 // A List has the first items of one kind.
 type List struct {
-	Items []store.Message
+	Items []driver.Message
 	More  bool // there may be further items
 }
 
-func (l *List) add(m store.Message, limit int) {
+func (l *List) add(m driver.Message, limit int) {
 	if len(l.Items) < limit {
 		l.Items = append(l.Items, m)
 	} else {
@@ -45,7 +45,7 @@ func (v Inventory) Empty() bool {
 }
 
 // TaskOf returns the ID and the kind of an item of Inventory.Tasks. A request has no kind.
-func TaskOf(reminder store.Message) (id, kind string) {
+func TaskOf(reminder driver.Message) (id, kind string) {
 	id = strings.TrimPrefix(reminder.Reminder, OpenPrefix)
 	kind, _, _ = strings.Cut(id, ":")
 	return id, kind
@@ -55,7 +55,7 @@ func TaskOf(reminder store.Message) (id, kind string) {
 // taken as empty.
 type Entity struct {
 	DB      any
-	Ring    store.Ring
+	Ring    driver.TypeID
 	ID      string
 	Orphans Orphans // optional
 }
@@ -71,7 +71,7 @@ const orphanSearch = 500 * time.Millisecond
 
 // Read returns up to limit items of each kind. It does not activate the entity.
 func (e Entity) Read(ctx context.Context, limit int) (v Inventory, _ error) {
-	if e.ID == "" || len(e.ID) > store.MaxKey { // no message can have that recipient
+	if e.ID == "" || len(e.ID) > driver.MaxKey { // no message can have that recipient
 		return v, nil
 	}
 	var errs [4]error
@@ -106,7 +106,7 @@ func (e Entity) AllTasks(ctx context.Context, limit int, within time.Duration) (
 	for _, id := range ids {
 		if !listed[OpenPrefix+id] {
 			listed[OpenPrefix+id] = true
-			l.add(store.Message{Type: e.Ring.Type, Entity: e.ID, Reminder: OpenPrefix + id}, limit)
+			l.add(driver.Message{Type: e.Ring.Type, Entity: e.ID, Reminder: OpenPrefix + id}, limit)
 		}
 	}
 	return l, err
@@ -121,10 +121,10 @@ func (e Entity) Tasks(ctx context.Context, limit int) (l List, _ error) {
 // addReminders adds the reminders whose names are at least from, and less than to.
 func (e Entity) addReminders(ctx context.Context, l *List, from, to string, limit int) error {
 	db, ok := e.DB.(interface {
-		Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error)
+		Reminders(ctx context.Context, r driver.TypeID, entity, from string, limit int) ([]driver.Message, error)
 	})
 	for ok && !l.More {
-		page, err := db.Reminders(ctx, e.Ring, e.ID, from, min(limit+1, store.MaxPage))
+		page, err := db.Reminders(ctx, e.Ring, e.ID, from, min(limit+1, driver.MaxPage))
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -142,7 +142,7 @@ func (e Entity) addReminders(ctx context.Context, l *List, from, to string, limi
 // Messages returns only Inventory.Messages.
 func (e Entity) Messages(ctx context.Context, limit int) (l List, _ error) {
 	db, ok := e.DB.(interface {
-		Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error)
+		Receive(ctx context.Context, r driver.TypeID, entities []string, now int64) ([]driver.MessagePage, error)
 	})
 	if !ok {
 		return l, nil
@@ -165,7 +165,7 @@ func (e Entity) Messages(ctx context.Context, limit int) (l List, _ error) {
 const letterSearch = time.Second
 
 func (e Entity) deadLetters(ctx context.Context, limit int) (l List, _ error) {
-	db, ok := e.DB.(store.Inbox)
+	db, ok := e.DB.(driver.Inbox)
 	if !ok {
 		return l, nil
 	}
@@ -173,7 +173,7 @@ func (e Entity) deadLetters(ctx context.Context, limit int) (l List, _ error) {
 	if err != nil || counts[e.Ring.Type] == 0 {
 		return l, err
 	}
-	next, err := ScanLetters(ctx, db, e.Ring.Cluster, 0, func(m store.Message) bool {
+	next, err := ScanLetters(ctx, db, e.Ring.Cluster, 0, func(m driver.Message) bool {
 		if m.Type == e.Ring.Type && m.Entity == e.ID {
 			l.add(m, limit)
 		}
@@ -185,8 +185,8 @@ func (e Entity) deadLetters(ctx context.Context, limit int) (l List, _ error) {
 
 // ScanLetters visits the dead letters after an ID, for about a second or until visit returns false.
 // It returns the ID of the last one that it has visited, or 0 if it has reached the end.
-func ScanLetters(ctx context.Context, db store.Inbox, cluster string, after int64, visit func(store.Message) bool) (next int64, _ error) {
-	for began, size := time.Now(), 100; time.Since(began) < letterSearch; size = min(2*size, store.MaxPage) {
+func ScanLetters(ctx context.Context, db driver.Inbox, cluster string, after int64, visit func(driver.Message) bool) (next int64, _ error) {
+	for began, size := time.Now(), 100; time.Since(began) < letterSearch; size = min(2*size, driver.MaxPage) {
 		page, err := db.DeadLetters(ctx, cluster, after, size)
 		if err != nil || len(page) == 0 {
 			return 0, err

@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // MaxRestored is the most reminders of one entity that a restore compares.
@@ -25,7 +25,7 @@ type ReminderPlan struct {
 
 // PlanReminders compares the application's reminders. Troupe's own, such as that of an expiry,
 // follow from the state.
-func PlanReminders(current, backup []store.Message) (p ReminderPlan) {
+func PlanReminders(current, backup []driver.Message) (p ReminderPlan) {
 	now, then := byName(current), byName(backup)
 	all := maps.Clone(now)
 	maps.Copy(all, then)
@@ -47,8 +47,8 @@ func PlanReminders(current, backup []store.Message) (p ReminderPlan) {
 	return p
 }
 
-func byName(reminders []store.Message) map[string]store.Message {
-	named := map[string]store.Message{}
+func byName(reminders []driver.Message) map[string]driver.Message {
+	named := map[string]driver.Message{}
 	for _, m := range reminders {
 		if m.Reminder != "" && !strings.HasPrefix(m.Reminder, "troupe.") && !inbox.IsParked(&m) {
 			named[m.Reminder] = m
@@ -57,7 +57,7 @@ func byName(reminders []store.Message) map[string]store.Message {
 	return named
 }
 
-func scheduleOf(m store.Message) string {
+func scheduleOf(m driver.Message) string {
 	if m.Reminder == "" {
 		return "(none)"
 	}

@@ -10,13 +10,14 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Codec converts between the states of one type, which are pointers, and their records.
 type Codec interface {
 	NewState() any
-	RecordOf(state any) (store.Record, error)
-	StateOf(store.Record) (any, error)
+	RecordOf(state any) (driver.Record, error)
+	StateOf(driver.Record) (any, error)
 }
 
 // An Edit is a new state as JSON. With a Base it is a patch: only the values in which the two differ
@@ -32,7 +33,7 @@ func refusal(format string, args ...any) error {
 
 // Apply returns the record of the edited state. It does not change current, which is nil if the
 // entity does not exist or is unreadable.
-func (e Edit) Apply(c Codec, current any) (_ store.Record, err error) {
+func (e Edit) Apply(c Codec, current any) (_ driver.Record, err error) {
 	var shown []byte
 	if current != nil {
 		current, err = asStored(c, current)
@@ -43,14 +44,14 @@ func (e Edit) Apply(c Codec, current any) (_ store.Record, err error) {
 		text, err = merge("state", shown, e.Base, e.State)
 	}
 	if err != nil {
-		return store.Record{}, err
+		return driver.Record{}, err
 	}
 	edited, err := decode(c, text)
 	if err == nil {
 		err = keepUnedited(c, edited, current, shown)
 	}
 	if err != nil {
-		return store.Record{}, err
+		return driver.Record{}, err
 	}
 	return c.RecordOf(edited)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -32,12 +33,12 @@ type accounts struct{}
 
 func (accounts) NewState() any { return new(account) }
 
-func (accounts) RecordOf(state any) (store.Record, error) {
+func (accounts) RecordOf(state any) (driver.Record, error) {
 	data, err := wire.CBOR.Append(nil, state)
-	return store.Record{Data: data}, err
+	return driver.Record{Data: data}, err
 }
 
-func (accounts) StateOf(r store.Record) (any, error) {
+func (accounts) StateOf(r driver.Record) (any, error) {
 	state := new(account)
 	return state, wire.CBOR.Decode(r.Data, state)
 }
@@ -100,11 +101,11 @@ type orders struct{}
 
 func (orders) NewState() any { return new(order) }
 
-func (orders) RecordOf(state any) (store.Record, error) {
-	return store.Record{Data: wire.CBOR.(structure.ExactAppender).AppendExact(nil, state)}, nil
+func (orders) RecordOf(state any) (driver.Record, error) {
+	return driver.Record{Data: wire.CBOR.(structure.ExactAppender).AppendExact(nil, state)}, nil
 }
 
-func (orders) StateOf(r store.Record) (any, error) {
+func (orders) StateOf(r driver.Record) (any, error) {
 	state := new(order)
 	return state, wire.CBOR.Decode(r.Data, state)
 }

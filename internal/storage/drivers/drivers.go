@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Store opens databases of one kind by URL. Its errors show no password.
@@ -40,7 +41,7 @@ type Store struct {
 	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
 	// FeedsToRestore returns the types whose stored events "troupe migrate" would copy to their feeds. It is nil except
 	// for Cassandra.
-	FeedsToRestore func(ctx context.Context, db store.Store) ([]store.Ring, error)
+	FeedsToRestore func(ctx context.Context, db store.Store) ([]driver.TypeID, error)
 	// MigrationSQL returns the SQL that migrates the store, and creates the tables of the other statements. It does
 	// not connect, and url may be empty. It is nil except for PostgreSQL.
 	MigrationSQL func(url, schema string, others ...string) (string, error)
@@ -51,7 +52,7 @@ type Store struct {
 // A Backup is a database from which single entities are restored. It may also have the methods that
 // package inventory looks for.
 type Backup interface {
-	Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error)
+	Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error)
 	Close() error
 }
 

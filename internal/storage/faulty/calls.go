@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // calls is the store of a connection. It adds the remaining methods of a memory store.
@@ -12,11 +13,11 @@ type calls struct {
 	conn *Conn
 }
 
-func (l calls) Commit(ctx context.Context, b store.Batch) error {
+func (l calls) Commit(ctx context.Context, b driver.Batch) error {
 	return l.conn.send(ctx, Commit, b, l.conn.db.Commit)
 }
 
-func (l calls) CommitAll(ctx context.Context, b store.Batch) error {
+func (l calls) CommitAll(ctx context.Context, b driver.Batch) error {
 	return l.conn.send(ctx, Transaction, b, l.conn.db.CommitAll)
 }
 
@@ -26,8 +27,8 @@ func (l calls) LastBatch(ctx context.Context, writer string) (int64, error) {
 	return get(ctx, l.Store, Read, func(ctx context.Context, _ store.Store) (int64, error) { return l.conn.db.LastBatch(ctx, writer) })
 }
 
-func (l calls) EventTimes(ctx context.Context, r store.Ring, at []store.Offset) ([]store.EventTime, error) {
-	return get(ctx, l.Store, Read, func(ctx context.Context, _ store.Store) ([]store.EventTime, error) {
+func (l calls) EventTimes(ctx context.Context, r driver.TypeID, at []driver.Offset) ([]driver.EventTime, error) {
+	return get(ctx, l.Store, Read, func(ctx context.Context, _ store.Store) ([]driver.EventTime, error) {
 		return l.conn.db.EventTimes(ctx, r, at)
 	})
 }

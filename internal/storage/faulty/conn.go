@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Conn is one process's connection to the database.
@@ -139,8 +140,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 }
 
 // send copies a batch, as a driver does when it writes it to the network. The receipts come with the answer.
-func (c *Conn) send(ctx context.Context, a Access, b store.Batch, call func(context.Context, store.Batch) error) error {
-	receipts := map[*store.Receipt]*store.Receipt{}
+func (c *Conn) send(ctx context.Context, a Access, b driver.Batch, call func(context.Context, driver.Batch) error) error {
+	receipts := map[*driver.Receipt]*driver.Receipt{}
 	b.Writes = slices.Clone(b.Writes)
 	for i := range b.Writes {
 		w := &b.Writes[i]
@@ -153,7 +154,7 @@ func (c *Conn) send(ctx context.Context, a Access, b store.Batch, call func(cont
 		}
 		for j := range w.Mail.Outbox {
 			if m := &w.Mail.Outbox[j]; m.Receipt != nil {
-				receipts[m.Receipt] = &store.Receipt{Order: m.Receipt.Order}
+				receipts[m.Receipt] = &driver.Receipt{Order: m.Receipt.Order}
 				m.Receipt = receipts[m.Receipt]
 			}
 		}

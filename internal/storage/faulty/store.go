@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Request is one call of the underlying store. Unless it is awaited, its results are discarded, so it may run
@@ -62,15 +63,15 @@ func pairOf[A, B any](a A, b B, err error) (pair[A, B], error) { return pair[A, 
 func (s Store) Close() error { return s.db.Close() }
 
 // Acquire implements [store.Leases].
-func (s Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.Holding, error) {
+func (s Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
+	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.LeaseState, error) {
 		return db.Acquire(ctx, name, owner, ttl)
 	})
 }
 
 // Renew implements [store.Leases].
-func (s Store) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.Holding, error) {
+func (s Store) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.LeaseState, error) {
+	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.LeaseState, error) {
 		return db.Renew(ctx, name, owner, token, ttl)
 	})
 }
@@ -81,341 +82,343 @@ func (s Store) Release(ctx context.Context, name, owner string, token store.Toke
 }
 
 // Holder implements [store.Leases].
-func (s Store) Holder(ctx context.Context, name string) (store.Holding, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) (store.Holding, error) { return db.Holder(ctx, name) })
+func (s Store) Holder(ctx context.Context, name string) (store.LeaseState, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) (store.LeaseState, error) { return db.Holder(ctx, name) })
 }
 
-// Found implements [store.Founding].
-func (s Store) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
+// Bootstrap implements [driver.Bootstrapper].
+func (s Store) Bootstrap(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (string, error) {
-		return db.Found(ctx, cluster, proposal, ttl)
+		return db.Bootstrap(ctx, cluster, proposal, ttl)
 	})
 }
 
-// Register implements [store.Runners].
-func (s Store) Register(ctx context.Context, r store.Runner, ttl time.Duration) (store.Generation, error) {
-	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.Generation, error) { return db.Register(ctx, r, ttl) })
+// Register implements [driver.Runners].
+func (s Store) Register(ctx context.Context, r driver.Runner, ttl time.Duration) (driver.Generation, error) {
+	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (driver.Generation, error) { return db.Register(ctx, r, ttl) })
 }
 
-// Refresh implements [store.Runners].
-func (s Store) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
+// Refresh implements [driver.Runners].
+func (s Store) Refresh(ctx context.Context, r driver.Runner, g driver.Generation, ttl time.Duration) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.Refresh(ctx, r, g, ttl) })
 }
 
-// Remove implements [store.Runners].
-func (s Store) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
+// Remove implements [driver.Runners].
+func (s Store) Remove(ctx context.Context, r driver.Runner, g driver.Generation) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.Remove(ctx, r, g) })
 }
 
-// Live implements [store.Runners].
-func (s Store) Live(ctx context.Context, cluster string) ([]store.LiveRunner, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.LiveRunner, error) { return db.Live(ctx, cluster) })
+// Live implements [driver.Runners].
+func (s Store) Live(ctx context.Context, cluster string) ([]driver.LiveRunner, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.LiveRunner, error) { return db.Live(ctx, cluster) })
 }
 
-// Lapsed implements [store.Runners].
-func (s Store) Lapsed(ctx context.Context, cluster string) ([]store.Runner, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Runner, error) { return db.Lapsed(ctx, cluster) })
+// Lapsed implements [driver.Runners].
+func (s Store) Lapsed(ctx context.Context, cluster string) ([]driver.Runner, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Runner, error) { return db.Lapsed(ctx, cluster) })
 }
 
-// Claim implements [store.State].
-func (s Store) Claim(ctx context.Context, t store.Tenure) error {
+// Claim implements [driver.State].
+func (s Store) Claim(ctx context.Context, t driver.Ownership) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.Claim(ctx, t) })
 }
 
-// Get implements [store.State].
-func (s Store) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) (store.Entry, error) { return db.Get(ctx, shard, key) })
+// Get implements [driver.State].
+func (s Store) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) (driver.Entry, error) { return db.Get(ctx, shard, key) })
 }
 
-// Put implements [store.State].
-func (s Store) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+// Put implements [driver.State].
+func (s Store) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
 	value = slices.Clone(value)
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.Revision, error) {
 		return db.Put(ctx, t, key, at, value)
 	})
 }
 
-// Delete implements [store.State].
-func (s Store) Delete(ctx context.Context, t store.Tenure, key string, at store.Revision) (store.Revision, error) {
+// Delete implements [driver.State].
+func (s Store) Delete(ctx context.Context, t driver.Ownership, key string, at store.Revision) (store.Revision, error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.Revision, error) { return db.Delete(ctx, t, key, at) })
 }
 
-// List implements [store.State].
-func (s Store) List(ctx context.Context, shard store.Shard, after string, limit int) ([]store.Entry, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Entry, error) {
+// List implements [driver.State].
+func (s Store) List(ctx context.Context, shard driver.Shard, after string, limit int) ([]driver.Entry, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Entry, error) {
 		return db.List(ctx, shard, after, limit)
 	})
 }
 
-// Sit implements [store.Locks].
-func (s Store) Sit(ctx context.Context, r store.Ring, seat store.Seat, ttl time.Duration) (store.Token, error) {
-	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.Token, error) { return db.Sit(ctx, r, seat, ttl) })
-}
-
-// Keep implements [store.Locks].
-func (s Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token store.Token, ttl time.Duration) error {
-	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.Keep(ctx, r, seat, token, ttl) })
-}
-
-// Rise implements [store.Locks].
-func (s Store) Rise(ctx context.Context, r store.Ring, runner string, token store.Token) error {
-	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.Rise(ctx, r, runner, token) })
-}
-
-// Take implements [store.Locks].
-func (s Store) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
-	shards = slices.Clone(shards)
-	return get(ctx, s, Write, func(ctx context.Context, db store.Store) ([]store.Lock, error) {
-		return db.Take(ctx, r, runner, token, shards)
+// AcquireRingLease implements [driver.Locks].
+func (s Store) AcquireRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, ttl time.Duration) (store.Token, error) {
+	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (store.Token, error) {
+		return db.AcquireRingLease(ctx, r, seat, ttl)
 	})
 }
 
-// Give implements [store.Locks].
-func (s Store) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
-	locks = slices.Clone(locks)
-	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.Give(ctx, r, runner, token, locks) })
+// RenewRingLease implements [driver.Locks].
+func (s Store) RenewRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, token store.Token, ttl time.Duration) error {
+	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.RenewRingLease(ctx, r, seat, token, ttl) })
 }
 
-// Table implements [store.Locks].
-func (s Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
-	p, err := get(ctx, s, Read, func(ctx context.Context, db store.Store) (pair[[]store.TakenSeat, []store.Lock], error) {
+// ReleaseRingLease implements [driver.Locks].
+func (s Store) ReleaseRingLease(ctx context.Context, r driver.TypeID, runner string, token store.Token) error {
+	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.ReleaseRingLease(ctx, r, runner, token) })
+}
+
+// LockShards implements [driver.Locks].
+func (s Store) LockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, shards []string) ([]driver.Lock, error) {
+	shards = slices.Clone(shards)
+	return get(ctx, s, Write, func(ctx context.Context, db store.Store) ([]driver.Lock, error) {
+		return db.LockShards(ctx, r, runner, token, shards)
+	})
+}
+
+// UnlockShards implements [driver.Locks].
+func (s Store) UnlockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, locks []driver.Lock) error {
+	locks = slices.Clone(locks)
+	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.UnlockShards(ctx, r, runner, token, locks) })
+}
+
+// Table implements [driver.Locks].
+func (s Store) Table(ctx context.Context, r driver.TypeID) ([]driver.LiveRingLease, []driver.Lock, error) {
+	p, err := get(ctx, s, Read, func(ctx context.Context, db store.Store) (pair[[]driver.LiveRingLease, []driver.Lock], error) {
 		return pairOf(db.Table(ctx, r))
 	})
 	return p.first, p.second, err
 }
 
-// RaiseTerm implements [store.Locks].
-func (s Store) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (uint64, error) {
+// RaiseTerm implements [driver.Locks].
+func (s Store) RaiseTerm(ctx context.Context, r driver.TypeID, atLeast uint64) (uint64, error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (uint64, error) { return db.RaiseTerm(ctx, r, atLeast) })
 }
 
-// SampleKeys implements [store.State].
-func (s Store) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.ShardKey, error) {
+// SampleKeys implements [driver.State].
+func (s Store) SampleKeys(ctx context.Context, r driver.TypeID, after string) ([]driver.ShardKey, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.ShardKey, error) {
 		return db.SampleKeys(ctx, r, after)
 	})
 }
 
-// Enqueue implements [store.Inbox].
-func (s Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
+// Enqueue implements [driver.Inbox].
+func (s Store) Enqueue(ctx context.Context, b driver.MessageBatch) error {
 	b.Messages = slices.Clone(b.Messages)
 	return do(ctx, s, Commit, func(ctx context.Context, db store.Store) error { return db.Enqueue(ctx, b) })
 }
 
-// Receive implements [store.Inbox].
-func (s Store) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.MessagePage, error) {
+// Receive implements [driver.Inbox].
+func (s Store) Receive(ctx context.Context, r driver.TypeID, entities []string, now int64) ([]driver.MessagePage, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.MessagePage, error) {
 		return db.Receive(ctx, r, entities, now)
 	})
 }
 
-// Pending implements [store.Inbox].
-func (s Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Message, error) {
+// Pending implements [driver.Inbox].
+func (s Store) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Message, error) {
 		return db.Pending(ctx, cluster, after, until, limit)
 	})
 }
 
-// RecordFailure implements [store.Inbox].
-func (s Store) RecordFailure(ctx context.Context, cluster string, m store.Message, dead bool, next int64) error {
+// RecordFailure implements [driver.Inbox].
+func (s Store) RecordFailure(ctx context.Context, cluster string, m driver.Message, dead bool, next int64) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.RecordFailure(ctx, cluster, m, dead, next) })
 }
 
-// DeadLetters implements [store.Inbox].
-func (s Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Message, error) {
+// DeadLetters implements [driver.Inbox].
+func (s Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]driver.Message, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Message, error) {
 		return db.DeadLetters(ctx, cluster, after, limit)
 	})
 }
 
-// CountDeadLetters implements [store.Inbox].
+// CountDeadLetters implements [driver.Inbox].
 func (s Store) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
 	return get(ctx, s, Read, func(ctx context.Context, db store.Store) (map[string]int, error) {
 		return db.CountDeadLetters(ctx, cluster)
 	})
 }
 
-// RemoveDeadLetter implements [store.Inbox].
+// RemoveDeadLetter implements [driver.Inbox].
 func (s Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (bool, error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (bool, error) {
 		return db.RemoveDeadLetter(ctx, cluster, id, retry, now)
 	})
 }
 
-// EraseDeadLetters implements [store.Inbox].
-func (s Store) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
+// EraseDeadLetters implements [driver.Inbox].
+func (s Store) EraseDeadLetters(ctx context.Context, r driver.TypeID, entity string) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.EraseDeadLetters(ctx, r, entity) })
 }
 
-// RetryReminder implements [store.Inbox].
-func (s Store) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
+// RetryReminder implements [driver.Inbox].
+func (s Store) RetryReminder(ctx context.Context, cluster string, letter int64, m driver.Message, due int64) (found bool, err error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (bool, error) {
 		return db.RetryReminder(ctx, cluster, letter, m, due)
 	})
 }
 
-// IndexRows implements [store.Indexer].
-func (s Store) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange) ([]store.IndexRow, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.IndexRow, error) { return db.IndexRows(ctx, r, q) })
+// IndexRows implements [driver.Indexer].
+func (s Store) IndexRows(ctx context.Context, r driver.TypeID, q driver.IndexRange) ([]driver.IndexRow, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.IndexRow, error) { return db.IndexRows(ctx, r, q) })
 }
 
-// KeyOwners implements [store.Indexer].
-func (s Store) KeyOwners(ctx context.Context, r store.Ring, keys []store.UniqueKey) ([]string, error) {
+// KeyOwners implements [driver.Indexer].
+func (s Store) KeyOwners(ctx context.Context, r driver.TypeID, keys []driver.UniqueKey) ([]string, error) {
 	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]string, error) { return db.KeyOwners(ctx, r, keys) })
 }
 
-// DropIndex implements [store.Indexer].
-func (s Store) DropIndex(ctx context.Context, r store.Ring, index string, limit int) (done bool, err error) {
+// DropIndex implements [driver.Indexer].
+func (s Store) DropIndex(ctx context.Context, r driver.TypeID, index string, limit int) (done bool, err error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (bool, error) { return db.DropIndex(ctx, r, index, limit) })
 }
 
-// EntriesOf implements [store.Indexer].
-func (s Store) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([][]store.IndexEntries, error) {
+// EntriesOf implements [driver.Indexer].
+func (s Store) EntriesOf(ctx context.Context, r driver.TypeID, entities []string) ([][]driver.IndexEntries, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([][]driver.IndexEntries, error) {
 		return db.EntriesOf(ctx, r, entities)
 	})
 }
 
-// Commit implements [store.Journal].
-func (s Store) Commit(ctx context.Context, b store.Batch) error {
+// Commit implements [driver.Journal].
+func (s Store) Commit(ctx context.Context, b driver.Batch) error {
 	return do(ctx, s, Commit, func(ctx context.Context, db store.Store) error { return db.Commit(ctx, b) })
 }
 
-// Abandon implements [store.Journal].
-func (s Store) Abandon(ctx context.Context, b store.Batch) (applied bool, err error) {
+// Abandon implements [driver.Journal].
+func (s Store) Abandon(ctx context.Context, b driver.Batch) (applied bool, err error) {
 	b.Writes = slices.Clone(b.Writes)
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (bool, error) { return db.Abandon(ctx, b) })
 }
 
-// Load implements [store.Journal].
-func (s Store) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.History, error) { return db.Load(ctx, r, queries) })
+// Load implements [driver.Journal].
+func (s Store) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.History, error) { return db.Load(ctx, r, queries) })
 }
 
-// Results implements [store.Journal].
-func (s Store) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Result, error) {
+// Results implements [driver.Journal].
+func (s Store) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Result, error) {
 		return db.Results(ctx, r, commands)
 	})
 }
 
-// ResultKeys implements [store.Journal].
-func (s Store) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) ([]string, error) {
+// ResultKeys implements [driver.Journal].
+func (s Store) ResultKeys(ctx context.Context, r driver.TypeID, entity, after string, limit int) ([]string, error) {
 	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]string, error) {
 		return db.ResultKeys(ctx, r, entity, after, limit)
 	})
 }
 
-// ExpireResults implements [store.Journal].
+// ExpireResults implements [driver.Journal].
 func (s Store) ExpireResults(ctx context.Context, limit int) (int, error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (int, error) { return db.ExpireResults(ctx, limit) })
 }
 
-// ShardEvents implements [store.Journal].
-func (s Store) ShardEvents(ctx context.Context, shard store.Shard, after int64, limit int) ([]store.ShardEvent, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.ShardEvent, error) {
+// ShardEvents implements [driver.Journal].
+func (s Store) ShardEvents(ctx context.Context, shard driver.Shard, after int64, limit int) ([]driver.ShardEvent, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.ShardEvent, error) {
 		return db.ShardEvents(ctx, shard, after, limit)
 	})
 }
 
-// CommitAll implements [store.Journal].
-func (s Store) CommitAll(ctx context.Context, b store.Batch) error {
+// CommitAll implements [driver.Journal].
+func (s Store) CommitAll(ctx context.Context, b driver.Batch) error {
 	return do(ctx, s, Transaction, func(ctx context.Context, db store.Store) error { return db.CommitAll(ctx, b) })
 }
 
-// Isolates implements [store.Isolator].
+// Isolates implements [driver.Isolator].
 func (s Store) Isolates() bool {
-	db, ok := s.db.(store.Isolator)
+	db, ok := s.db.(driver.Isolator)
 	return ok && db.Isolates()
 }
 
-// Arbitrates implements [store.Arbiter].
+// Arbitrates implements [driver.Arbiter].
 func (s Store) Arbitrates() bool {
-	db, ok := s.db.(store.Arbiter)
+	db, ok := s.db.(driver.Arbiter)
 	return ok && db.Arbitrates()
 }
 
-// Entities implements [store.Journal].
-func (s Store) Entities(ctx context.Context, r store.Ring, after string, limit int) ([]store.Listed, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Listed, error) {
+// Entities implements [driver.Journal].
+func (s Store) Entities(ctx context.Context, r driver.TypeID, after string, limit int) ([]driver.Listed, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Listed, error) {
 		return db.Entities(ctx, r, after, limit)
 	})
 }
 
-// Purge implements [store.Journal].
-func (s Store) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
+// Purge implements [driver.Journal].
+func (s Store) Purge(ctx context.Context, r driver.TypeID, after string, limit int, now time.Time) (next string, purged int, err error) {
 	p, err := get(ctx, s, Read, func(ctx context.Context, db store.Store) (pair[string, int], error) {
 		return pairOf(db.Purge(ctx, r, after, limit, now))
 	})
 	return p.first, p.second, err
 }
 
-// RegisterProjection implements [store.Projections].
-func (s Store) RegisterProjection(ctx context.Context, p store.Projection) error {
+// RegisterProjection implements [driver.Projections].
+func (s Store) RegisterProjection(ctx context.Context, p driver.Projection) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.RegisterProjection(ctx, p) })
 }
 
-// SetProjectionMode implements [store.Projections].
-func (s Store) SetProjectionMode(ctx context.Context, id store.ProjectionID, mode store.ProjectionMode) error {
+// SetProjectionMode implements [driver.Projections].
+func (s Store) SetProjectionMode(ctx context.Context, id driver.ProjectionID, mode driver.ProjectionMode) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.SetProjectionMode(ctx, id, mode) })
 }
 
-// RewindProjection implements [store.Projections].
-func (s Store) RewindProjection(ctx context.Context, id store.ProjectionID) error {
+// RewindProjection implements [driver.Projections].
+func (s Store) RewindProjection(ctx context.Context, id driver.ProjectionID) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.RewindProjection(ctx, id) })
 }
 
-// SaveOffsets implements [store.Projections].
-func (s Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
+// SaveOffsets implements [driver.Projections].
+func (s Store) SaveOffsets(ctx context.Context, c driver.Checkpoint) error {
 	c.Offsets = slices.Clone(c.Offsets)
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.SaveOffsets(ctx, c) })
 }
 
-// ListProjections implements [store.Projections].
-func (s Store) ListProjections(ctx context.Context, cluster string) ([]store.ProjectionState, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.ProjectionState, error) {
+// ListProjections implements [driver.Projections].
+func (s Store) ListProjections(ctx context.Context, cluster string) ([]driver.ProjectionState, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.ProjectionState, error) {
 		return db.ListProjections(ctx, cluster)
 	})
 }
 
-// Offsets implements [store.Projections].
-func (s Store) Offsets(ctx context.Context, id store.ProjectionID) ([]store.Offset, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Offset, error) { return db.Offsets(ctx, id) })
+// Offsets implements [driver.Projections].
+func (s Store) Offsets(ctx context.Context, id driver.ProjectionID) ([]driver.Offset, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Offset, error) { return db.Offsets(ctx, id) })
 }
 
-// ReadEvents implements [store.Projections].
-func (s Store) ReadEvents(ctx context.Context, r store.Ring, after []store.Offset, limit int) ([][]store.ShardEvent, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([][]store.ShardEvent, error) {
+// ReadEvents implements [driver.Projections].
+func (s Store) ReadEvents(ctx context.Context, r driver.TypeID, after []driver.Offset, limit int) ([][]driver.ShardEvent, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([][]driver.ShardEvent, error) {
 		return db.ReadEvents(ctx, r, after, limit)
 	})
 }
 
-// ReleaseEvents implements [store.Projections].
-func (s Store) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (int, error) {
+// ReleaseEvents implements [driver.Projections].
+func (s Store) ReleaseEvents(ctx context.Context, r driver.TypeID, limit int) (int, error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (int, error) { return db.ReleaseEvents(ctx, r, limit) })
 }
 
-// Messages implements [store.Inbox].
-func (s Store) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Message, error) {
+// Messages implements [driver.Inbox].
+func (s Store) Messages(ctx context.Context, cluster string, after driver.Position, limit int) ([]driver.Message, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Message, error) {
 		return db.Messages(ctx, cluster, after, limit)
 	})
 }
 
-// Reminders implements [store.Inbox].
-func (s Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
-	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]store.Message, error) {
+// Reminders implements [driver.Inbox].
+func (s Store) Reminders(ctx context.Context, r driver.TypeID, entity, from string, limit int) ([]driver.Message, error) {
+	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Message, error) {
 		return db.Reminders(ctx, r, entity, from, limit)
 	})
 }
 
-// PostponeReminder implements [store.Inbox].
-func (s Store) PostponeReminder(ctx context.Context, cluster string, m store.Message, due int64) error {
+// PostponeReminder implements [driver.Inbox].
+func (s Store) PostponeReminder(ctx context.Context, cluster string, m driver.Message, due int64) error {
 	return do(ctx, s, Write, func(ctx context.Context, db store.Store) error { return db.PostponeReminder(ctx, cluster, m, due) })
 }
 
-// DeleteReminder implements [store.Inbox].
-func (s Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name string) (bool, error) {
+// DeleteReminder implements [driver.Inbox].
+func (s Store) DeleteReminder(ctx context.Context, r driver.TypeID, entity, name string) (bool, error) {
 	return get(ctx, s, Write, func(ctx context.Context, db store.Store) (bool, error) {
 		return db.DeleteReminder(ctx, r, entity, name)
 	})

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Checkpoint is a JSON value that all nodes of a cluster share, and that outlasts them. Losing one
@@ -14,8 +15,8 @@ type Checkpoint struct {
 	revision store.Revision
 }
 
-func checkpointsOf(n Node) store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: n.Name(), Type: "troupe.jobs", ID: "checkpoints"}, Epoch: store.Epoch{Term: 1}}
+func checkpointsOf(n Node) driver.Ownership {
+	return driver.Ownership{Shard: driver.Shard{Cluster: n.Name(), Type: "troupe.jobs", ID: "checkpoints"}, Epoch: driver.Epoch{Term: 1}}
 }
 
 // Load decodes the stored value into v. It leaves v alone if there is none, or if that is not JSON.

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -122,10 +123,10 @@ func (p *Pass) Query(request func(context.Context) (rows int, err error)) error 
 // time turn. work may return a longer pause. The lease only saves effort: work must be safe to overlap.
 func (p *Pass) Exclusively(lease string, turn time.Duration, work func() (pause time.Duration)) {
 	db, owner := p.node.Store(), rand.Text()
-	var held store.Holding
+	var held store.LeaseState
 	err := p.Query(func(ctx context.Context) (_ int, err error) {
 		held, err = db.Acquire(ctx, lease, owner, turn)
-		if store.Refused(err) {
+		if driver.Refused(err) {
 			return 0, nil
 		}
 		return 0, err

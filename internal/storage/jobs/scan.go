@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -26,26 +26,26 @@ type Scan struct {
 	since  time.Time
 }
 
-// A row is what store.Inbox.Pending returns of a message.
+// A row is what driver.Inbox.Pending returns of a message.
 type row struct {
-	store.Position
+	driver.Position
 	typ, entity string
 	sent        int64
 }
 
-func (r row) message() store.Message {
-	return store.Message{Position: r.Position, Type: r.typ, Entity: r.entity, Sent: r.sent}
+func (r row) message() driver.Message {
+	return driver.Message{Position: r.Position, Type: r.typ, Entity: r.entity, Sent: r.sent}
 }
 
 // A Listing says what one pass of a [Scan] reads.
 type Listing struct {
-	After  store.Position
+	After  driver.Position
 	MaxAge time.Duration // after which all messages are read again
-	// Page is store.Inbox.Pending.
-	Page      func(ctx context.Context, after store.Position, limit int) ([]store.Message, error)
-	IsDormant func(store.Message) bool
+	// Page is driver.Inbox.Pending.
+	Page      func(ctx context.Context, after driver.Position, limit int) ([]driver.Message, error)
+	IsDormant func(driver.Message) bool
 	// Visit gets each message in order. A remembered one may have been deleted.
-	Visit func(store.Message) (more bool)
+	Visit func(driver.Message) (more bool)
 }
 
 // Forget makes the next pass read all messages.
@@ -63,7 +63,7 @@ func (s *Scan) List(p *Pass, l Listing) error {
 		if len(ahead) == 0 {
 			limit = fullPage
 		}
-		var page []store.Message
+		var page []driver.Message
 		err := p.Query(func(ctx context.Context) (_ int, err error) {
 			page, err = l.Page(ctx, after, limit)
 			return len(page), err
@@ -94,7 +94,7 @@ func (s *Scan) List(p *Pass, l Listing) error {
 
 // upTo returns the rows of a page. If the page reaches the first of the ranges, it ends with that range instead.
 // The range is left out if its first message is gone, because the others may be gone too.
-func upTo(page []store.Message, ranges [][]row) (rows []row, reached bool) {
+func upTo(page []driver.Message, ranges [][]row) (rows []row, reached bool) {
 	for _, m := range page {
 		switch {
 		case len(ranges) == 0 || m.Compare(ranges[0][0].Position) < 0:
@@ -108,7 +108,7 @@ func upTo(page []store.Message, ranges [][]row) (rows []row, reached bool) {
 	return rows, false
 }
 
-func stillDormant(ranges [][]row, isDormant func(store.Message) bool) [][]row {
+func stillDormant(ranges [][]row, isDormant func(driver.Message) bool) [][]row {
 	var b rangeBuilder
 	for _, rows := range ranges {
 		for _, r := range rows {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Messages are added, deleted and woken at random, among long ranges of dormant ones.
@@ -18,15 +18,15 @@ func TestScanVisitsEveryStoredMessageAndNoDeletedOneThatIsAwake(t *testing.T) {
 	awake := map[int64]bool{}
 	listing := Listing{
 		MaxAge: time.Hour,
-		Page: func(_ context.Context, after store.Position, limit int) (page []store.Message, _ error) {
+		Page: func(_ context.Context, after driver.Position, limit int) (page []driver.Message, _ error) {
 			from, _ := slices.BinarySearch(stored, after.ID+1)
 			for _, id := range stored[from:min(from+limit, len(stored))] {
-				page = append(page, store.Message{Position: store.Position{ID: id}})
+				page = append(page, driver.Message{Position: driver.Position{ID: id}})
 			}
 			return page, nil
 		},
-		IsDormant: func(m store.Message) bool { return !awake[m.ID] },
-		Visit: func(m store.Message) bool {
+		IsDormant: func(m driver.Message) bool { return !awake[m.ID] },
+		Visit: func(m driver.Message) bool {
 			visited = append(visited, m.ID)
 			return true
 		},

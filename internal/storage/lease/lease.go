@@ -26,7 +26,7 @@ type Config struct {
 	Renew  time.Duration
 	Try    time.Duration
 	Margin time.Duration
-	Origin time.Time // as in store.SeatingConfig
+	Origin time.Time // as in renewer.RingLeaseConfig
 
 	// Adapts lets the time limit of a request grow beyond Try while the store is slow.
 	Adapts bool

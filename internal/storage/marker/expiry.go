@@ -13,7 +13,7 @@ const (
 	// KeyPrefix begins the key of a result that belongs to an idempotency key.
 	KeyPrefix = "key:"
 	// NoKey is the key of a load that only lists keys. No result has it, because store.EntityKey closes its quotes. It has
-	// several kinds of character, so that a wrapper that encodes or escapes keys changes it too; see store.KeyList.
+	// several kinds of character, so that a wrapper that encodes or escapes keys changes it too; see driver.KeyList.
 	NoKey = KeyPrefix + `"No key/0`
 	// ExpiryPrefix, before the key of a result, asks Results when that result's TTL has ended or will end. The answer's
 	// data is an [Expiry], with the current time if the result is gone. A store that keeps traces gets the question

@@ -1,4 +1,4 @@
-// Package marker recognizes the shared markers of a store.Arbiter: results that belong to a whole
+// Package marker recognizes the shared markers of a driver.Arbiter: results that belong to a whole
 // cluster, whichever entity stores or reads them. It also defines the traces of expired results.
 package marker
 

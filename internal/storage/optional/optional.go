@@ -1,7 +1,10 @@
 // Package optional resolves the optional interfaces of a node's store once, when the node starts.
 package optional
 
-import "github.com/troupe-go/troupe/store"
+import (
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
+)
 
 // Interfaces has a store as each of its optional interfaces. A field is nil if the store does not implement
 // it. All others hold the same value as Store, so no call bypasses a wrapper. The fields never change.
@@ -9,13 +12,13 @@ type Interfaces struct {
 	node  Node
 	Store store.Store
 
-	Arbiter        store.Arbiter
-	BacklogCounter store.BacklogCounter
-	Confirmer      store.Confirmer
-	FeedLocator    store.FeedLocator
-	Isolator       store.Isolator
-	Vacuumed       store.Vacuumed
-	Witness        store.Witness
+	Arbiter        driver.Arbiter
+	BacklogCounter driver.BacklogCounter
+	Confirmer      driver.Confirmer
+	FeedLocator    driver.FeedLocator
+	Isolator       driver.Isolator
+	Vacuumed       driver.Vacuumed
+	Witness        driver.Witness
 
 	DeferredFeeds DeferredFeeds // a part of the store, unlike the others
 }
@@ -49,13 +52,13 @@ func Of(n Node) *Interfaces {
 func resolve(n Node) *Interfaces {
 	db := n.Store()
 	all := &Interfaces{node: n, Store: db}
-	all.Arbiter, _ = db.(store.Arbiter)
-	all.BacklogCounter, _ = db.(store.BacklogCounter)
-	all.Confirmer, _ = db.(store.Confirmer)
-	all.FeedLocator, _ = db.(store.FeedLocator)
-	all.Isolator, _ = db.(store.Isolator)
-	all.Vacuumed, _ = db.(store.Vacuumed)
-	all.Witness, _ = db.(store.Witness)
+	all.Arbiter, _ = db.(driver.Arbiter)
+	all.BacklogCounter, _ = db.(driver.BacklogCounter)
+	all.Confirmer, _ = db.(driver.Confirmer)
+	all.FeedLocator, _ = db.(driver.FeedLocator)
+	all.Isolator, _ = db.(driver.Isolator)
+	all.Vacuumed, _ = db.(driver.Vacuumed)
+	all.Witness, _ = db.(driver.Witness)
 	if d, ok := db.(interface{ deferredFeeds() DeferredFeeds }); ok {
 		all.DeferredFeeds = d.deferredFeeds()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Kinds of waits.
@@ -30,7 +31,7 @@ func Is(why string) bool { return strings.HasPrefix(why, unavailable) }
 
 // Diagnosis returns the outage that a store reports about itself, and its other problems.
 func Diagnosis(s store.Store) (outages, others []member.Wait) {
-	db, ok := s.(store.Diagnoser)
+	db, ok := s.(driver.Diagnoser)
 	if !ok {
 		return nil, nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -39,7 +39,7 @@ type Observer interface {
 
 // Config configures a [Network].
 type Config struct {
-	Store    store.Relay
+	Store    driver.Relay
 	Self     member.ID
 	Timeout  time.Duration // after which a stream with a silent peer breaks
 	Observer Observer      // or nil

@@ -12,12 +12,13 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Change gives one type a new shard count, and lets it take a new shard function.
 type Change struct {
 	Store  store.Store
-	Ring   store.Ring
+	Ring   driver.TypeID
 	Shards int
 	// Clusters lists up to limit clusters of the database, for the error about an unknown type. It is optional.
 	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
@@ -181,7 +182,7 @@ func (c Change) complete(ctx context.Context, old shardlayout.Record, at store.R
 }
 
 func (c Change) cut(ctx context.Context, old shardlayout.Record) error {
-	db, ok := c.Store.(store.Cutter)
+	db, ok := c.Store.(driver.Cutter)
 	if !ok { // Cassandra, where an entity keeps its feed
 		return nil
 	}

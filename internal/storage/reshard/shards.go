@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/placement"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 var errShardState = errors.New("the type has data of shard.StateOf or Remember, which is stored by shard and cannot be moved; it keeps its count")
 
 func (c Change) checkNoShardState(ctx context.Context, shards int) error {
-	return c.eachShard(ctx, "checked", shards, func(ctx context.Context, s store.Shard) error {
+	return c.eachShard(ctx, "checked", shards, func(ctx context.Context, s driver.Shard) error {
 		entries, err := c.Store.List(ctx, s, "", 1)
 		if len(entries) > 0 {
 			return fmt.Errorf("%w: shard %s has the key %.80q", errShardState, s.ID, entries[0].Key)
@@ -31,14 +32,14 @@ func (c Change) checkNoShardState(ctx context.Context, shards int) error {
 
 // fence claims the shards in a new term, which refuses all writes under the old layout. A node checks
 // the layout before it claims in that term or a later one.
-func (c Change) fence(ctx context.Context, shards int) (store.Epoch, error) {
+func (c Change) fence(ctx context.Context, shards int) (driver.Epoch, error) {
 	term, err := c.raiseTerm(ctx)
 	if err != nil {
-		return store.Epoch{}, err
+		return driver.Epoch{}, err
 	}
-	epoch := store.Epoch{Term: term}
-	return epoch, c.eachShard(ctx, "fenced", shards, func(ctx context.Context, s store.Shard) error {
-		return c.Store.Claim(ctx, store.Tenure{Shard: s, Epoch: epoch})
+	epoch := driver.Epoch{Term: term}
+	return epoch, c.eachShard(ctx, "fenced", shards, func(ctx context.Context, s driver.Shard) error {
+		return c.Store.Claim(ctx, driver.Ownership{Shard: s, Epoch: epoch})
 	})
 }
 
@@ -53,14 +54,14 @@ func (c Change) raiseTerm(ctx context.Context) (uint64, error) {
 }
 
 // deletePins deletes the pinned homes, whose shards now have other entities.
-func (c Change) deletePins(ctx context.Context, epoch store.Epoch) error {
+func (c Change) deletePins(ctx context.Context, epoch driver.Epoch) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	owner := store.Tenure{Shard: c.Ring.Shard(shardlayout.PinsShard), Epoch: epoch}
+	owner := driver.Ownership{Shard: c.Ring.Shard(shardlayout.PinsShard), Epoch: epoch}
 	if err := c.Store.Claim(ctx, owner); err != nil {
 		return err
 	}
-	for e, err := range store.Entries(ctx, c.Store, owner.Shard) {
+	for e, err := range paging.Entries(ctx, c.Store, owner.Shard) {
 		if err == nil {
 			_, err = c.Store.Delete(ctx, owner, e.Key, e.Revision)
 		}
@@ -78,14 +79,14 @@ func (c Change) releaseRingLeases(ctx context.Context) error {
 	defer cancel()
 	leases, _, err := c.Store.Table(ctx, c.Ring)
 	for i := 0; i < len(leases) && err == nil; i++ {
-		err = c.Store.Rise(ctx, c.Ring, leases[i].Runner, leases[i].Token)
+		err = c.Store.ReleaseRingLease(ctx, c.Ring, leases[i].Runner, leases[i].Token)
 	}
 	return err
 }
 
 // eachShard makes a request for each shard, and stops at the first error. A shard function may return
 // negative numbers.
-func (c Change) eachShard(ctx context.Context, step string, shards int, request func(context.Context, store.Shard) error) error {
+func (c Change) eachShard(ctx context.Context, step string, shards int, request func(context.Context, driver.Shard) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var workers sync.WaitGroup

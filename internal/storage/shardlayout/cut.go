@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Cut has the last event position of each shard at one change of the layout. An entity's events up
@@ -19,12 +20,12 @@ type Cut map[string]int64
 const (
 	cutsShard = "cuts"
 	cutKey    = "%06d/%03d" // the generation that the cut begins, and the page
-	cutPage   = 1 << 14     // shards, which keeps a page below store.MaxValue
+	cutPage   = 1 << 14     // shards, which keeps a page below driver.MaxValue
 )
 
 // WriteCut stores the cut that ends a layout. It keeps the pages that exist, and their number depends
 // only on the layout, so a late call cannot add the events of the next one.
-func WriteCut(ctx context.Context, db store.State, ring store.Ring, old Record, last []store.Offset) error {
+func WriteCut(ctx context.Context, db driver.State, ring driver.TypeID, old Record, last []driver.Offset) error {
 	pages := make([]Cut, (2*old.Shards+cutPage-1)/cutPage)
 	for i := range pages {
 		pages[i] = Cut{}
@@ -34,7 +35,7 @@ func WriteCut(ctx context.Context, db store.State, ring store.Ring, old Record, 
 			pages[(n+old.Shards)/cutPage][o.Shard] = o.Head
 		}
 	}
-	owner := store.Tenure{Shard: ring.Shard(cutsShard), Epoch: store.Epoch{Term: 1}}
+	owner := driver.Ownership{Shard: ring.Shard(cutsShard), Epoch: driver.Epoch{Term: 1}}
 	for i, page := range pages {
 		value, _ := json.Marshal(page) // it has only strings and numbers
 		_, err := db.Put(ctx, owner, fmt.Sprintf(cutKey, old.Generation+1, i), 0, value)
@@ -54,9 +55,9 @@ type Cuts struct {
 }
 
 // Update reads the pages that were stored since the last call.
-func (c *Cuts) Update(ctx context.Context, db store.State, ring store.Ring) error {
+func (c *Cuts) Update(ctx context.Context, db driver.State, ring driver.TypeID) error {
 	for {
-		entries, err := db.List(ctx, ring.Shard(cutsShard), c.lastKey, store.MaxPage)
+		entries, err := db.List(ctx, ring.Shard(cutsShard), c.lastKey, driver.MaxPage)
 		if err != nil || len(entries) == 0 {
 			return err
 		}
@@ -68,7 +69,7 @@ func (c *Cuts) Update(ctx context.Context, db store.State, ring store.Ring) erro
 	}
 }
 
-func (c *Cuts) add(e store.Entry) error {
+func (c *Cuts) add(e driver.Entry) error {
 	var generation, page int
 	if _, err := fmt.Sscanf(e.Key, cutKey, &generation, &page); err != nil {
 		return err

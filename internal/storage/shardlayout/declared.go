@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Declaration is a type's layout as the code states it, before a default count has yielded to a stored one.
@@ -12,7 +12,7 @@ type Declaration struct {
 	Shards     int
 	IsExplicit bool // Shards is not a default
 	// Check returns the [ErrLayout] with which a node would refuse the type in a store. It only reads.
-	Check func(context.Context, store.State) error
+	Check func(context.Context, driver.State) error
 }
 
 type declaredKey struct{}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Key names the shard and the key under which a type's record is stored.
@@ -69,7 +70,7 @@ func Parse(text string) (Record, error) {
 }
 
 // Read returns a type's record, or the zero Record if it has none, and the revision to replace it at.
-func Read(ctx context.Context, db store.State, ring store.Ring) (Record, store.Revision, error) {
+func Read(ctx context.Context, db driver.State, ring driver.TypeID) (Record, store.Revision, error) {
 	e, err := db.Get(ctx, ring.Shard(Key), Key)
 	if err != nil || !e.Exists() {
 		return Record{}, e.Revision, err
@@ -79,11 +80,11 @@ func Read(ctx context.Context, db store.State, ring store.Ring) (Record, store.R
 }
 
 // Write replaces a type's record, if that is still at a revision.
-func Write(ctx context.Context, db store.State, ring store.Ring, at store.Revision, r Record) (store.Revision, error) {
+func Write(ctx context.Context, db driver.State, ring driver.TypeID, at store.Revision, r Record) (store.Revision, error) {
 	return db.Put(ctx, Metadata(ring), Key, at, []byte(r.String()))
 }
 
 // Metadata is the tenure for facts about a whole type. Any node may write under it.
-func Metadata(r store.Ring) store.Tenure {
-	return store.Tenure{Shard: r.Shard(Key), Epoch: store.Epoch{Term: 1}}
+func Metadata(r driver.TypeID) driver.Ownership {
+	return driver.Ownership{Shard: r.Shard(Key), Epoch: driver.Epoch{Term: 1}}
 }

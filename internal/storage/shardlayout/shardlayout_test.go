@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestRead(t *testing.T) {
-	ring := store.Ring{Cluster: "c", Type: "t"}
+	ring := driver.TypeID{Cluster: "c", Type: "t"}
 	for _, c := range []struct {
 		stored string
 		want   Record
@@ -26,7 +27,7 @@ func TestRead(t *testing.T) {
 	} {
 		db := store.NewMemory()
 		if c.stored != "" {
-			tenure := store.Tenure{Shard: ring.Shard("declaration"), Epoch: store.Epoch{Term: 1}}
+			tenure := driver.Ownership{Shard: ring.Shard("declaration"), Epoch: driver.Epoch{Term: 1}}
 			if _, err := db.Put(t.Context(), tenure, "declaration", 0, []byte(c.stored)); err != nil {
 				t.Fatal(err)
 			}
@@ -59,17 +60,17 @@ func FuzzParse(f *testing.F) {
 }
 
 func TestCutOfTheMostShardsIsWrittenOnce(t *testing.T) {
-	db, ring, old := store.NewMemory(), store.Ring{Cluster: "c", Type: "t"}, Record{Shards: MaxShards}
-	last := []store.Offset{{Shard: "singleton", Head: 1}, {Shard: fmt.Sprint(MaxShards - 1), Head: 1}}
+	db, ring, old := store.NewMemory(), driver.TypeID{Cluster: "c", Type: "t"}, Record{Shards: MaxShards}
+	last := []driver.Offset{{Shard: "singleton", Head: 1}, {Shard: fmt.Sprint(MaxShards - 1), Head: 1}}
 	for n := -MaxShards; n < cutPage-MaxShards; n++ { // the longest page
-		last = append(last, store.Offset{Shard: fmt.Sprint(n), Head: 1 << 62})
+		last = append(last, driver.Offset{Shard: fmt.Sprint(n), Head: 1 << 62})
 	}
 	var cuts Cuts
 	err := errors.Join(
 		WriteCut(t.Context(), db, ring, old, last),
 		cuts.Update(t.Context(), db, ring),
-		WriteCut(t.Context(), db, ring, old, []store.Offset{{Shard: "0", Head: 5}}), // of a late command
-		WriteCut(t.Context(), db, ring, Record{Shards: 2, Generation: 1}, []store.Offset{{Shard: "1", Head: 7}, {Shard: "5", Head: 1}}),
+		WriteCut(t.Context(), db, ring, old, []driver.Offset{{Shard: "0", Head: 5}}), // of a late command
+		WriteCut(t.Context(), db, ring, Record{Shards: 2, Generation: 1}, []driver.Offset{{Shard: "1", Head: 7}, {Shard: "5", Head: 1}}),
 		cuts.Update(t.Context(), db, ring),
 	)
 	if err != nil || len(cuts.All) != 2 {
@@ -86,7 +87,7 @@ func FuzzCutPage(f *testing.F) {
 	f.Add("000001/000", []byte(`null`))
 	f.Fuzz(func(t *testing.T, key string, value []byte) {
 		var cuts Cuts
-		if err := cuts.add(store.Entry{Key: key, Value: value}); err == nil && (len(cuts.All) != 1 || cuts.All[0] == nil) {
+		if err := cuts.add(driver.Entry{Key: key, Value: value}); err == nil && (len(cuts.All) != 1 || cuts.All[0] == nil) {
 			t.Errorf("page %q, %q gives %v", key, value, cuts.All)
 		}
 	})

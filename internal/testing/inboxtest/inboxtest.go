@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An expiringStore lets the keys of the entity "ann" expire in a second, and can make messages three days older.
@@ -23,7 +24,7 @@ type expiringStore struct {
 	agedUntil atomic.Int64 // applies to the keyed messages that were sent before this time
 }
 
-func (s *expiringStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *expiringStore) Commit(ctx context.Context, b driver.Batch) error {
 	for _, w := range b.Writes {
 		for i, r := range w.Results {
 			if w.Entity == "ann" && r.TTL > time.Hour {
@@ -34,7 +35,7 @@ func (s *expiringStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Store.Commit(ctx, b)
 }
 
-func (s *expiringStore) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+func (s *expiringStore) Receive(ctx context.Context, r driver.TypeID, ids []string, now int64) ([]driver.MessagePage, error) {
 	pages, err := s.Store.Receive(ctx, r, ids, now)
 	for _, page := range pages {
 		for i, m := range page.Messages {
@@ -87,13 +88,13 @@ func RunOutage(t *testing.T, database store.Store) {
 	is(err, nil)
 	_, err = pay(keyed, client, "ann", 100)
 	is(err, nil)
-	is(upload.SendDurable(ctx, client, "ann", make([]byte, store.ReceiveBytes)), nil)
+	is(upload.SendDurable(ctx, client, "ann", make([]byte, driver.ReceiveBytes)), nil)
 	is(pay.SendDurable(keyed, client, "ann", 100), nil)
 	is(pay.SendDurable(entity.WithKey(ctx, "new"), client, "ann", 1000), nil)
 	is(upload.SendDurable(ctx, client, "bob", nil), nil)
 	is(client.Erase(keyed, "bob"), deliver.ErrPending)
 	time.Sleep(3 * time.Second)
-	_, err = db.ExpireResults(ctx, store.MaxPage)
+	_, err = db.ExpireResults(ctx, driver.MaxPage)
 	is(err, nil)
 	outageEnd := time.Now().UnixMicro()
 	retryAll()

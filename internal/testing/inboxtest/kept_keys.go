@@ -9,13 +9,14 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A keyHolder is one entity of a store that keeps keys.
 type keyHolder struct {
 	t      *testing.T
 	db     store.Store
-	tenure store.Tenure
+	tenure driver.Ownership
 	entity string
 }
 
@@ -26,15 +27,15 @@ func (h keyHolder) check(err error) {
 	}
 }
 
-func (h keyHolder) commit(mail store.Mail, results ...store.Result) {
+func (h keyHolder) commit(mail driver.Mail, results ...driver.Result) {
 	h.t.Helper()
-	w := store.Write{Tenure: h.tenure, Entity: h.entity, Results: results, Mail: mail}
-	h.check(h.db.Commit(h.t.Context(), store.Batch{Writer: rand.Text(), Number: 1, Writes: []store.Write{w}}))
+	w := driver.Write{Ownership: h.tenure, Entity: h.entity, Results: results, Mail: mail}
+	h.check(h.db.Commit(h.t.Context(), driver.Batch{Writer: rand.Text(), Number: 1, Writes: []driver.Write{w}}))
 }
 
-func (h keyHolder) read(key string) store.Result {
+func (h keyHolder) read(key string) driver.Result {
 	h.t.Helper()
-	found, err := h.db.Results(h.t.Context(), store.Ring{Cluster: "c", Type: "t"}, []store.CommandID{{Entity: h.entity, Key: key}})
+	found, err := h.db.Results(h.t.Context(), driver.TypeID{Cluster: "c", Type: "t"}, []driver.CommandID{{Entity: h.entity, Key: key}})
 	h.check(err)
 	return found[0]
 }
@@ -58,7 +59,7 @@ func (h keyHolder) expect(key, data string, from time.Time, ttl time.Duration) {
 // RunKeptKeys checks, for keys in many scripts, that a waiting message keeps its key's result and no other, that the
 // result's original expiry stays known, and that it can be replaced. The store must be empty.
 func RunKeptKeys(t *testing.T, db store.Store) {
-	h := keyHolder{t: t, db: db, tenure: store.Tenure{Shard: store.Shard{Cluster: "c", Type: "t", ID: "0"}, Epoch: store.Epoch{Term: 1, N: 1}}}
+	h := keyHolder{t: t, db: db, tenure: driver.Ownership{Shard: driver.Shard{Cluster: "c", Type: "t", ID: "0"}, Epoch: driver.Epoch{Term: 1, N: 1}}}
 	h.check(db.Claim(t.Context(), h.tenure))
 	keys := []string{
 		"k", "even", "loyer-février", "invoice-Álvarez", "請求書-😀", `"é"`, `{"ü":"a\b"}`, "é\x1f", "k\xff", "a\x00b", "run 1/é",
@@ -67,20 +68,20 @@ func RunKeptKeys(t *testing.T, db store.Store) {
 	for i, key := range keys {
 		h.entity = strconv.Itoa(i)
 		began, plain, scoped := time.Now(), "key:"+store.EntityKey(key), "key:"+store.EntityKey("run 7/"+key)
-		first := func(key string) store.Result {
-			return store.Result{Key: key, Data: []byte("first"), TTL: time.Millisecond}
+		first := func(key string) driver.Result {
+			return driver.Result{Key: key, Data: []byte("first"), TTL: time.Millisecond}
 		}
-		waiting := store.Message{Type: "t", Entity: h.entity, Key: key, Sent: began.UnixMicro()}
-		h.commit(store.Mail{Outbox: []store.Message{waiting}}, first(plain), first(scoped), first("key:Á other"))
+		waiting := driver.Message{Type: "t", Entity: h.entity, Key: key, Sent: began.UnixMicro()}
+		h.commit(driver.Mail{Outbox: []driver.Message{waiting}}, first(plain), first(scoped), first("key:Á other"))
 		time.Sleep(5 * time.Millisecond)
-		_, err := db.ExpireResults(t.Context(), store.MaxPage)
+		_, err := db.ExpireResults(t.Context(), driver.MaxPage)
 		h.check(err)
 		h.expect(plain, "first", began, time.Millisecond)
 		h.expect(scoped, "first", began, time.Millisecond)
 		h.expect("key:Á other", "", began, 0)
 
 		for _, renewed := range []string{plain, "key:Á other"} {
-			h.commit(store.Mail{}, store.Result{Key: marker.RenewPrefix + renewed, Data: []byte("second"), TTL: time.Hour})
+			h.commit(driver.Mail{}, driver.Result{Key: marker.RenewPrefix + renewed, Data: []byte("second"), TTL: time.Hour})
 			h.expect(renewed, "second", began, time.Hour)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -94,10 +95,10 @@ func (p population) fill() {
 	p.overwriteDamaged(damaged)
 }
 
-var populationRing = store.Ring{Cluster: "bad-records", Type: "stored"}
+var populationRing = driver.TypeID{Cluster: "bad-records", Type: "stored"}
 
-func (p population) snapshot(id string) store.Snapshot {
-	found, err := p.db.Load(p.t.Context(), populationRing, []store.Query{{Entity: id, Limit: 1, Snapshot: true}})
+func (p population) snapshot(id string) driver.Snapshot {
+	found, err := p.db.Load(p.t.Context(), populationRing, []driver.Query{{Entity: id, Limit: 1, Snapshot: true}})
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -105,15 +106,15 @@ func (p population) snapshot(id string) store.Snapshot {
 }
 
 // overwriteDamaged writes no entries, so the index must notice the change by itself.
-func (p population) overwriteDamaged(s store.Snapshot) {
-	w := store.Write{Entity: "damaged", After: s.Seq - 1, Snapshot: &s}
-	w.Tenure.Shard = populationRing.Shard(p.cluster.App(0)[stored].client.Region().ShardOf(w.Entity))
-	w.Tenure.Epoch.Term = 1
-	err := p.db.Claim(p.t.Context(), w.Tenure)
-	if stale, ok := errors.AsType[*store.StaleEpochError](err); ok {
-		w.Tenure.Epoch = stale.Highest
+func (p population) overwriteDamaged(s driver.Snapshot) {
+	w := driver.Write{Entity: "damaged", After: s.Seq - 1, Snapshot: &s}
+	w.Ownership.Shard = populationRing.Shard(p.cluster.App(0)[stored].client.Region().ShardOf(w.Entity))
+	w.Ownership.Epoch.Term = 1
+	err := p.db.Claim(p.t.Context(), w.Ownership)
+	if stale, ok := errors.AsType[*driver.StaleEpochError](err); ok {
+		w.Ownership.Epoch = stale.Highest
 	}
-	p.check(p.db.Commit(p.t.Context(), store.Batch{Writer: "operator", Number: s.Seq, Writes: []store.Write{w}}))
+	p.check(p.db.Commit(p.t.Context(), driver.Batch{Writer: "operator", Number: s.Seq, Writes: []driver.Write{w}}))
 }
 
 func (p population) edit(ctx context.Context, id func(n int) string) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Store is a store.Memory that records requests, and takes a millisecond for each.
@@ -35,16 +36,16 @@ func (s *Store) Requests() string {
 	return all
 }
 
-func (s *Store) record(request string, r store.Ring) {
+func (s *Store) record(request string, r driver.TypeID) {
 	s.mu.Lock()
 	s.requests = append(s.requests, request+" "+r.Type)
 	s.mu.Unlock()
 	time.Sleep(time.Millisecond)
 }
 
-// Commit implements store.Journal.
-func (s *Store) Commit(ctx context.Context, b store.Batch) error {
-	s.record("commit", b.Ring())
+// Commit implements driver.Journal.
+func (s *Store) Commit(ctx context.Context, b driver.Batch) error {
+	s.record("commit", b.TypeID())
 	if s.Plain {
 		b.Writes = slices.Clone(b.Writes)
 		for i := range b.Writes {
@@ -58,8 +59,8 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
-// Load implements store.Journal.
-func (s *Store) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+// Load implements driver.Journal.
+func (s *Store) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	s.record("load", r)
 	found, err := s.Memory.Load(ctx, r, queries)
 	for i := 0; s.Plain && i < len(found); i++ {
@@ -68,21 +69,21 @@ func (s *Store) Load(ctx context.Context, r store.Ring, queries []store.Query) (
 	return found, err
 }
 
-// Results implements store.Journal.
-func (s *Store) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+// Results implements driver.Journal.
+func (s *Store) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
 	s.record("results", r)
 	return s.Memory.Results(ctx, r, commands)
 }
 
-// Receive implements store.Inbox.
-func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
+// Receive implements driver.Inbox.
+func (s *Store) Receive(ctx context.Context, r driver.TypeID, entities []string, now int64) ([]driver.MessagePage, error) {
 	s.record("receive", r)
 	return s.Memory.Receive(ctx, r, entities, now)
 }
 
-// Pending implements store.Inbox.
-func (s *Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
-	if after == (store.Position{}) {
+// Pending implements driver.Inbox.
+func (s *Store) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
+	if after == (driver.Position{}) {
 		s.scans.Add(1)
 	}
 	return s.Memory.Pending(ctx, cluster, after, until, limit)
@@ -91,8 +92,8 @@ func (s *Store) Pending(ctx context.Context, cluster string, after store.Positio
 // Scans returns how often nodes have looked for due messages. That may cause further requests.
 func (s *Store) Scans() int64 { return s.scans.Load() }
 
-// Reminders implements store.Inbox.
-func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
+// Reminders implements driver.Inbox.
+func (s *Store) Reminders(ctx context.Context, r driver.TypeID, entity, from string, limit int) ([]driver.Message, error) {
 	s.record("reminders", r)
 	return s.Memory.Reminders(ctx, r, entity, from, limit)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/verdict"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -73,7 +74,7 @@ func (c *cluster) configure(i int, cfg *troupe.Config) {
 		cfg.Store = leases.(store.Store)
 	}
 	if c.setup == Relay {
-		cfg.Transport = transport.Relay{Store: lossyRelay{leases.(store.Relay), &c.isolated[i]}}
+		cfg.Transport = transport.Relay{Store: lossyRelay{leases.(driver.Relay), &c.isolated[i]}}
 	}
 }
 
@@ -119,7 +120,7 @@ func (c *cluster) readLog() (position int, named map[troupe.ID]bool) {
 	c.t.Helper()
 	named = map[troupe.ID]bool{}
 	for ; ; position++ {
-		var h store.Holding
+		var h store.LeaseState
 		c.await("the test has read a slot", func() bool { // A read may time out while it competes with a write.
 			var err error
 			h, err = c.log.Holder(c.t.Context(), fmt.Sprintf("%s/verdicts/%s/%d", c.name, c.id, position+1))

@@ -48,7 +48,7 @@ func Run(t *testing.T, open func(*testing.T) store.Leases, setups ...Setup) {
 // testSlots checks that a free slot has token 0, and that the largest entry is written once and read back whole.
 func testSlots(t *testing.T, writer, reader store.Leases) {
 	const name = "slots/verdicts/00000000000000ab/1"
-	if h, err := reader.Holder(t.Context(), name); err != nil || h != (store.Holding{}) {
+	if h, err := reader.Holder(t.Context(), name); err != nil || h != (store.LeaseState{}) {
 		t.Fatalf("Holder of a free slot = %+v, %v; want no owner and token 0", h, err)
 	}
 	var text strings.Builder

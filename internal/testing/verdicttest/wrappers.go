@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // slotReads records which slots of the verdict log a node reads.
@@ -19,7 +20,7 @@ type slotReads struct {
 	firstSlot, highestSlot int // zero before the first read
 }
 
-func (r *slotReads) Holder(ctx context.Context, name string) (store.Holding, error) {
+func (r *slotReads) Holder(ctx context.Context, name string) (store.LeaseState, error) {
 	if slot, err := strconv.Atoi(path.Base(name)); err == nil && strings.Contains(name, "/verdicts/") {
 		r.mu.Lock()
 		if r.firstSlot == 0 {
@@ -45,7 +46,7 @@ func (r *slotReads) highest() int {
 
 // A lossyRelay drops all chunks from and to an isolated node, whose exchanges still succeed.
 type lossyRelay struct {
-	store.Relay
+	driver.Relay
 	isolated *atomic.Bool
 }
 

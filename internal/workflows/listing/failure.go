@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -126,7 +126,7 @@ func (l Listing) addFailures(ctx context.Context, entries []Entry) error {
 	if len(entries) == 0 || entries[0].Status != runlog.StatusFailed || l.only != nil {
 		return nil
 	}
-	after := store.Position{Due: Marker(l.typ, runlog.StatusFailed).UnixMicro(), ID: entries[len(entries)-1].Cursor - 1}
+	after := driver.Position{Due: Marker(l.typ, runlog.StatusFailed).UnixMicro(), ID: entries[len(entries)-1].Cursor - 1}
 	found, err := db.Messages(ctx, l.node.Name(), after, len(entries))
 	for _, m := range found {
 		if i := slices.IndexFunc(entries, func(e Entry) bool { return e.Cursor == m.ID && e.ID == m.Entity }); i >= 0 && m.Due == after.Due {
@@ -177,7 +177,7 @@ func RestartRecord(id string, h *runlog.History, seq int64) (name, metadata stri
 // Restarts returns up to limit restarts of the runs with an ID, the latest first.
 func (l Listing) Restarts(ctx context.Context, id string, limit int) (all []Restart, _ error) {
 	db := l.node.Store()
-	found, err := db.Reminders(ctx, store.Ring{Cluster: l.node.Name(), Type: l.typ}, id, RestartMarker, limit)
+	found, err := db.Reminders(ctx, driver.TypeID{Cluster: l.node.Name(), Type: l.typ}, id, RestartMarker, limit)
 	for _, m := range found {
 		if strings.HasPrefix(m.Reminder, RestartMarker) {
 			v, _ := url.ParseQuery(m.Metadata) // a damaged record still has its time

@@ -29,6 +29,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An Entry is a run in a list.
@@ -67,10 +68,10 @@ func Marker(typ string, s runlog.Status) time.Time {
 
 // Page returns the cursor of the next page, or -1.
 func (l Listing) Page(ctx context.Context, status runlog.Status, after int64) (entries []Entry, next int64, err error) {
-	return l.PageOf(ctx, status, after, store.MaxPage)
+	return l.PageOf(ctx, status, after, driver.MaxPage)
 }
 
-func entryOf(marker store.Message, status runlog.Status) Entry {
+func entryOf(marker driver.Message, status runlog.Status) Entry {
 	e := Entry{ID: marker.Entity, Since: runlog.TimeOf(marker.Sent), Cursor: marker.ID, Status: status}
 	if marker.Metadata != "" {
 		e.Failure = decodeFailure(marker.Metadata)
@@ -87,7 +88,7 @@ func (l Listing) PageOf(ctx context.Context, status runlog.Status, after int64, 
 		return slices.DeleteFunc(slices.Clone(l.only[status]), func(e Entry) bool { return e.Cursor <= after }), -1, nil
 	}
 	due := Marker(l.typ, status).UnixMicro()
-	found, err := l.node.Store().Pending(ctx, l.node.Name(), store.Position{Due: due, ID: after}, due, limit)
+	found, err := l.node.Store().Pending(ctx, l.node.Name(), driver.Position{Due: due, ID: after}, due, limit)
 	next = -1
 	if len(found) == limit {
 		next = found[len(found)-1].ID
@@ -104,19 +105,19 @@ func (l Listing) PageOf(ctx context.Context, status runlog.Status, after int64, 
 }
 
 // CountUnfinished counts the running, waiting and stalled runs, whose markers are adjacent, up to
-// store.MaxPage. It also returns the ID of one.
+// driver.MaxPage. It also returns the ID of one.
 func (l Listing) CountUnfinished(ctx context.Context) (count int, first string, _ error) {
-	after, until := store.Position{Due: Marker(l.typ, runlog.StatusRunning).UnixMicro()}, Marker(l.typ, runlog.StatusStalled).UnixMicro()
+	after, until := driver.Position{Due: Marker(l.typ, runlog.StatusRunning).UnixMicro()}, Marker(l.typ, runlog.StatusStalled).UnixMicro()
 	for {
-		page, err := l.node.Store().Pending(ctx, l.node.Name(), after, until, store.MaxPage)
+		page, err := l.node.Store().Pending(ctx, l.node.Name(), after, until, driver.MaxPage)
 		for _, m := range page {
 			after = m.Position
 			if m.Type == l.typ {
 				count, first = count+1, cmp.Or(first, m.Entity)
 			}
 		}
-		if err != nil || len(page) < store.MaxPage || count >= store.MaxPage {
-			return min(count, store.MaxPage), first, err
+		if err != nil || len(page) < driver.MaxPage || count >= driver.MaxPage {
+			return min(count, driver.MaxPage), first, err
 		}
 	}
 }
@@ -223,11 +224,11 @@ func (l Listing) WithStarts(ctx context.Context, entries []Entry) ([]Entry, erro
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	queries := make([]store.Query, len(entries))
+	queries := make([]driver.Query, len(entries))
 	for i, e := range entries {
-		queries[i] = store.Query{Entity: store.EntityKey(e.ID), Limit: 1, Snapshot: true}
+		queries[i] = driver.Query{Entity: store.EntityKey(e.ID), Limit: 1, Snapshot: true}
 	}
-	found, err := l.node.Store().Load(ctx, store.Ring{Cluster: l.node.Name(), Type: l.typ}, queries)
+	found, err := l.node.Store().Load(ctx, driver.TypeID{Cluster: l.node.Name(), Type: l.typ}, queries)
 	for i := 0; err == nil && i < len(entries); i++ {
 		if events := found[i].Events; len(events) > 0 { // otherwise it was deleted meanwhile
 			var first runlog.StoredEvent
@@ -327,7 +328,7 @@ func (w *undeclaredWatch) check(p *jobs.Pass, typ string) (done bool) {
 	}
 	wait := troupe.Wait{
 		What: WaitUndeclared, Since: time.Now(), About: member.About{Type: typ, Held: runs, Actions: []string{"Terminate"}},
-		Why: fmt.Sprintf("no member declares workflow %q, which has %s; the first is %s", name, CountRuns(runs, store.MaxPage, "unfinished "), printable.Quote(first)),
+		Why: fmt.Sprintf("no member declares workflow %q, which has %s; the first is %s", name, CountRuns(runs, driver.MaxPage, "unfinished "), printable.Quote(first)),
 		Act: "declare it again under that name, or terminate its runs; to see them, run: troupe workflows list " + printable.Text(name),
 	}
 	if old, reported := w.found.Load(typ); reported {

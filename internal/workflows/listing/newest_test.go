@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // markers is a store whose runs have all failed, one each second. Their cursors are gap apart.
@@ -18,19 +19,19 @@ type markers struct {
 	queries           int
 }
 
-func (m *markers) Pending(_ context.Context, _ string, after store.Position, _ int64, limit int) (page []store.Message, _ error) {
+func (m *markers) Pending(_ context.Context, _ string, after driver.Position, _ int64, limit int) (page []driver.Message, _ error) {
 	m.queries++
 	from := int64(0)
 	if after.ID >= m.first {
 		from = (after.ID-m.first)/m.gap + 1
 	}
 	for i := from; i < m.count && len(page) < limit; i++ {
-		page = append(page, store.Message{Position: store.Position{ID: m.first + i*m.gap}, Type: "workflow.pay", Entity: fmt.Sprint(i), Sent: (i + 1) * 1e6})
+		page = append(page, driver.Message{Position: driver.Position{ID: m.first + i*m.gap}, Type: "workflow.pay", Entity: fmt.Sprint(i), Sent: (i + 1) * 1e6})
 	}
 	return page, nil
 }
 
-func (m *markers) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+func (m *markers) Messages(ctx context.Context, cluster string, after driver.Position, limit int) ([]driver.Message, error) {
 	return m.Pending(ctx, cluster, after, 0, limit)
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // The names of a run's markers. They are stored.
@@ -26,7 +26,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 	if prefix == "" {
 		return nil, nil
 	}
-	ring := store.Ring{Cluster: l.node.Name(), Type: l.typ}
+	ring := driver.TypeID{Cluster: l.node.Name(), Type: l.typ}
 	var ids []string
 	err := engine.ScanIDs(ctx, l.node.Store(), ring, prefix, "", func(id string, _ error) bool {
 		ids = append(ids, id)
@@ -37,7 +37,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 	} else if err != nil {
 		return nil, err
 	}
-	var markers []store.Message
+	var markers []driver.Message
 	for _, id := range ids {
 		found, err := markersOf(ctx, db, ring, id)
 		if err != nil {
@@ -45,7 +45,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 		}
 		markers = append(markers, found...)
 	}
-	sorting.Func(markers, func(a, b store.Message) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.Func(markers, func(a, b driver.Message) int { return cmp.Compare(a.ID, b.ID) })
 	byStatus := map[runlog.Status][]Entry{}
 	for _, m := range markers {
 		if i := m.Due - Marker(l.typ, runlog.Markers[0]).UnixMicro(); i >= 0 && i < int64(len(runlog.Markers)) {
@@ -57,7 +57,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 }
 
 // markersOf returns a run's markers, and perhaps another of its reminders. Postponed signals sort between the markers.
-func markersOf(ctx context.Context, db store.Inbox, ring store.Ring, id string) ([]store.Message, error) {
+func markersOf(ctx context.Context, db driver.Inbox, ring driver.TypeID, id string) ([]driver.Message, error) {
 	first, err := db.Reminders(ctx, ring, id, FailingMarker, 1)
 	if err != nil || len(first) == 0 || first[0].Reminder >= StatusMarker {
 		return first, err

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file starts the runs of a schedule. One entity of the workflow's type holds a reminder for
@@ -52,7 +53,7 @@ func onEnsureSchedule(c command, proposed definition.Occurrence) (definition.Occ
 }
 
 // occurrenceOf decodes the result of reading the schedule's reminder. It returns the zero value if there is none.
-func (host *Host) occurrenceOf(reminder store.Message, err error) (definition.Occurrence, error) {
+func (host *Host) occurrenceOf(reminder driver.Message, err error) (definition.Occurrence, error) {
 	if err != nil || reminder.Reminder == "" {
 		return definition.Occurrence{}, err
 	}

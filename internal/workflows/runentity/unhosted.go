@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -31,7 +32,7 @@ const (
 // ExpireRemoved has a node delete the overdue runs of workflows that its service no longer declares.
 func ExpireRemoved(n *troupe.Node) {
 	listing.WatchRemoved(n, func(p *jobs.Pass, typ string) error {
-		u := unhostedRuns{node: n, pass: p, db: n.Store(), ring: store.Ring{Cluster: n.Name(), Type: typ}, writer: rand.Text()}
+		u := unhostedRuns{node: n, pass: p, db: n.Store(), ring: driver.TypeID{Cluster: n.Name(), Type: typ}, writer: rand.Text()}
 		return u.expire()
 	})
 }
@@ -45,7 +46,7 @@ type unhostedRuns struct {
 	node    *troupe.Node
 	pass    *jobs.Pass
 	db      store.Store
-	ring    store.Ring
+	ring    driver.TypeID
 	writer  string
 	batches int64
 }
@@ -80,11 +81,11 @@ func (u *unhostedRuns) expire() (unreadable error) {
 
 // overdue returns the IDs that have a due reminder.
 func (u *unhostedRuns) overdue() (ids []string, _ error) {
-	after, now := store.Position{Due: 1}, runlog.Now()
+	after, now := driver.Position{Due: 1}, runlog.Now()
 	for len(ids) < maxExpiries {
-		var page []store.Message
+		var page []driver.Message
 		err := u.pass.Query(func(ctx context.Context) (_ int, err error) {
-			page, err = u.db.Pending(ctx, u.ring.Cluster, after, now, store.MaxPage)
+			page, err = u.db.Pending(ctx, u.ring.Cluster, after, now, driver.MaxPage)
 			return len(page), err
 		})
 		if err != nil || len(page) == 0 {
@@ -101,7 +102,7 @@ func (u *unhostedRuns) overdue() (ids []string, _ error) {
 }
 
 // lastTenures returns the latest claim of each run's shard.
-func (u *unhostedRuns) lastTenures(ids []string) (tenures []store.Tenure, _ error) {
+func (u *unhostedRuns) lastTenures(ids []string) (tenures []driver.Ownership, _ error) {
 	var layout shardlayout.Record
 	err := u.pass.Query(func(ctx context.Context) (_ int, err error) {
 		layout, _, err = shardlayout.Read(ctx, u.node.Store(), u.ring)
@@ -113,7 +114,7 @@ func (u *unhostedRuns) lastTenures(ids []string) (tenures []store.Tenure, _ erro
 	if layout.Shards == 0 || layout.Next != 0 {
 		return nil, errors.New("its shard count is not stored, or is being changed")
 	}
-	epochs := map[store.Shard]store.Epoch{}
+	epochs := map[driver.Shard]driver.Epoch{}
 	for _, id := range ids {
 		shard := u.ring.Shard(strconv.Itoa(placement.JavaHash(id, layout.Shards)))
 		if _, known := epochs[shard]; !known {
@@ -122,17 +123,17 @@ func (u *unhostedRuns) lastTenures(ids []string) (tenures []store.Tenure, _ erro
 				return nil, err
 			}
 		}
-		tenures = append(tenures, store.Tenure{Shard: shard, Epoch: epochs[shard]})
+		tenures = append(tenures, driver.Ownership{Shard: shard, Epoch: epochs[shard]})
 	}
 	return tenures, nil
 }
 
 // lastEpoch claims the lowest epoch, which displaces no owner. The refusal names the stored one.
-func (u *unhostedRuns) lastEpoch(shard store.Shard) (store.Epoch, error) {
-	epoch := store.Epoch{N: 1}
+func (u *unhostedRuns) lastEpoch(shard driver.Shard) (driver.Epoch, error) {
+	epoch := driver.Epoch{N: 1}
 	err := u.pass.Query(func(ctx context.Context) (int, error) {
-		err := u.node.Store().Claim(ctx, store.Tenure{Shard: shard, Epoch: epoch})
-		if stale, ok := errors.AsType[*store.StaleEpochError](err); ok {
+		err := u.node.Store().Claim(ctx, driver.Ownership{Shard: shard, Epoch: epoch})
+		if stale, ok := errors.AsType[*driver.StaleEpochError](err); ok {
 			epoch = stale.Highest
 			return 0, nil
 		}
@@ -142,7 +143,7 @@ func (u *unhostedRuns) lastEpoch(shard store.Shard) (store.Epoch, error) {
 }
 
 // erase commits what [eraseRun] would, if the run has finished and its timer is its only due message.
-func (u *unhostedRuns) erase(ctx context.Context, id string, tenure store.Tenure) error {
+func (u *unhostedRuns) erase(ctx context.Context, id string, tenure driver.Ownership) error {
 	pages, err := u.db.Receive(ctx, u.ring, []string{id}, runlog.Now())
 	if err != nil {
 		return err
@@ -156,16 +157,16 @@ func (u *unhostedRuns) erase(ctx context.Context, id string, tenure store.Tenure
 		return err
 	}
 	w := engine.Deletion(tenure, id, head)
-	w.Mail.Acks = []store.Ack{{Position: due[0].Position}}
+	w.Mail.Acks = []driver.Ack{{Position: due[0].Position}}
 	for _, name := range h.Streams.Of("") {
 		data, _, err := entityCalls.Append(nil, entity.Message{Method: stream.ControlMethod, Arg: stream.Control{Delete: true}.Encode()})
 		if err != nil {
 			return err
 		}
-		w.Mail.Outbox = append(w.Mail.Outbox, store.Message{Type: stream.TypePrefix + name, Entity: stream.ID(u.ring.Type, id), Sent: runlog.Now(), Data: data})
+		w.Mail.Outbox = append(w.Mail.Outbox, driver.Message{Type: stream.TypePrefix + name, Entity: stream.ID(u.ring.Type, id), Sent: runlog.Now(), Data: data})
 	}
 	u.batches++
-	return u.db.Commit(ctx, store.Batch{Writer: u.writer, Number: u.batches, Writes: []store.Write{w}})
+	return u.db.Commit(ctx, driver.Batch{Writer: u.writer, Number: u.batches, Writes: []driver.Write{w}})
 }
 
 // entityCalls is the stored form of package entity's messages.
@@ -173,11 +174,11 @@ var entityCalls = wire.MustProtocol[entity.Message](wire.Request("call", entity.
 
 var errUnreadableRun = errors.New("unreadable run")
 
-func (u *unhostedRuns) load(ctx context.Context, id string, epoch store.Epoch) (h *runlog.History, head int64, err error) {
+func (u *unhostedRuns) load(ctx context.Context, id string, epoch driver.Epoch) (h *runlog.History, head int64, err error) {
 	h = new(runlog.History)
-	query := store.Query{Entity: store.EntityKey(id), Limit: store.MaxPage, Snapshot: true, Epoch: epoch}
+	query := driver.Query{Entity: store.EntityKey(id), Limit: driver.MaxPage, Snapshot: true, Epoch: epoch}
 	for {
-		pages, err := u.db.Load(ctx, u.ring, []store.Query{query})
+		pages, err := u.db.Load(ctx, u.ring, []driver.Query{query})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -195,7 +196,7 @@ func (u *unhostedRuns) load(ctx context.Context, id string, epoch store.Epoch) (
 }
 
 // replay applies a stored event. A damaged log must not end the process.
-func replay(h *runlog.History, r store.Record) (err error) {
+func replay(h *runlog.History, r driver.Record) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)

@@ -22,7 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file reports on a workflow in metrics and in /why. Nothing here affects a run. Problems are
@@ -132,7 +132,7 @@ func (host *Host) stalledWaits() []troupe.Wait {
 	if found == nil || found.Count == 0 {
 		return nil
 	}
-	count := listing.CountRuns(found.Count, store.MaxPage, "stalled ")
+	count := listing.CountRuns(found.Count, driver.MaxPage, "stalled ")
 	return []troupe.Wait{{
 		About: member.About{Type: host.Type.TypeName, Status: string(runlog.StatusStalled), Held: found.Count, Group: "all", Actions: []string{"Retry"}},
 		What:  listing.WaitStalled, Since: found.first.Since, Act: "deploy a fix, and then run: troupe workflows retry " + host.Type.Name + " ID",

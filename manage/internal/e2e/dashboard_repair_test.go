@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -65,9 +66,9 @@ func TestRepairsInChromium(t *testing.T) {
 	p.Confirm("Erase", "erased")
 	p.Await(`text("#state").includes("was deleted")`)
 
-	owner := store.Tenure{Shard: store.Shard{Cluster: c.Node(0).Name(), Type: "workflow.pay", ID: "damage"}, Epoch: store.Epoch{Term: 1}}
-	damage := store.Write{Tenure: owner, Entity: "order", Events: []store.Record{{Seq: 1, Name: "unknown"}}}
-	succeed(t, db.Claim(t.Context(), owner), db.Commit(t.Context(), store.Batch{Writer: "damage", Number: 1, Writes: []store.Write{damage}}))
+	owner := driver.Ownership{Shard: driver.Shard{Cluster: c.Node(0).Name(), Type: "workflow.pay", ID: "damage"}, Epoch: driver.Epoch{Term: 1}}
+	damage := driver.Write{Ownership: owner, Entity: "order", Events: []driver.Record{{Seq: 1, Name: "unknown"}}}
+	succeed(t, db.Claim(t.Context(), owner), db.Commit(t.Context(), driver.Batch{Writer: "damage", Number: 1, Writes: []driver.Write{damage}}))
 	p.Offline.Store(true) // the run's page gets an error
 	p.Await(`location.hash = "workflow=pay&id=order"`)
 	p.Click(".heading", "Delete")

@@ -23,6 +23,7 @@ import (
 	"github.com/troupe-go/troupe/gateway"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -59,10 +60,10 @@ var (
 // A constrainedStore refuses to commit a locker with fireworks.
 type constrainedStore struct{ *store.Memory }
 
-func (s constrainedStore) Commit(ctx context.Context, b store.Batch) error {
+func (s constrainedStore) Commit(ctx context.Context, b driver.Batch) error {
 	for i, w := range b.Writes {
 		if w.Snapshot != nil && bytes.Contains(w.Snapshot.Data, []byte("fireworks")) {
-			return store.Refusals{i: fmt.Errorf("%w: check constraint", store.ErrBadArgument)}
+			return driver.Refusals{i: fmt.Errorf("%w: check constraint", store.ErrBadArgument)}
 		}
 	}
 	return s.Memory.Commit(ctx, b)

@@ -28,6 +28,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -52,12 +53,12 @@ type countingStore struct {
 	old          atomic.Bool // markers have no cause, as those of release 0.7.0
 }
 
-func (s *countingStore) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
+func (s *countingStore) Load(ctx context.Context, r driver.TypeID, q []driver.Query) ([]driver.History, error) {
 	s.loads.Add(int64(len(q)))
 	return s.Memory.Load(ctx, r, q)
 }
 
-func (s *countingStore) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+func (s *countingStore) Messages(ctx context.Context, cluster string, after driver.Position, limit int) ([]driver.Message, error) {
 	s.lists.Add(1)
 	page, err := s.Memory.Messages(ctx, cluster, after, limit)
 	for i := 0; s.old.Load() && i < len(page); i++ {

@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -30,7 +31,7 @@ const maxRows = 10
 // A narrowStore refuses a write with too many events, as Cassandra does.
 type narrowStore struct{ *store.Memory }
 
-func commitIfNarrow(ctx context.Context, b store.Batch, commit func(context.Context, store.Batch) error) error {
+func commitIfNarrow(ctx context.Context, b driver.Batch, commit func(context.Context, driver.Batch) error) error {
 	select {
 	case <-time.After(time.Millisecond):
 	case <-ctx.Done(): // virtual time stops with the test, so a commit of a killed node must end with its context
@@ -38,17 +39,17 @@ func commitIfNarrow(ctx context.Context, b store.Batch, commit func(context.Cont
 	}
 	for i, w := range b.Writes {
 		if len(w.Events) > maxRows {
-			return store.Refusals{i: fmt.Errorf("%w: too many rows", store.ErrBadArgument)}
+			return driver.Refusals{i: fmt.Errorf("%w: too many rows", store.ErrBadArgument)}
 		}
 	}
 	return commit(ctx, b)
 }
 
-func (s narrowStore) Commit(ctx context.Context, b store.Batch) error {
+func (s narrowStore) Commit(ctx context.Context, b driver.Batch) error {
 	return commitIfNarrow(ctx, b, s.Memory.Commit)
 }
 
-func (s narrowStore) CommitAll(ctx context.Context, b store.Batch) error {
+func (s narrowStore) CommitAll(ctx context.Context, b driver.Batch) error {
 	return commitIfNarrow(ctx, b, s.Memory.CommitAll)
 }
 
@@ -147,12 +148,12 @@ type pickyStore struct {
 	tolerant atomic.Bool
 }
 
-func (s *pickyStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *pickyStore) Commit(ctx context.Context, b driver.Batch) error {
 	time.Sleep(time.Millisecond)
-	isBad := func(r store.Record) bool { return !s.tolerant.Load() && bytes.Contains(r.Data, []byte(forbidden)) }
+	isBad := func(r driver.Record) bool { return !s.tolerant.Load() && bytes.Contains(r.Data, []byte(forbidden)) }
 	for i, w := range b.Writes {
 		if slices.ContainsFunc(w.Events, isBad) || w.Snapshot != nil && isBad(w.Snapshot.Record) {
-			return store.Refusals{i: fmt.Errorf("%w: a bad word", store.ErrBadArgument)}
+			return driver.Refusals{i: fmt.Errorf("%w: a bad word", store.ErrBadArgument)}
 		}
 	}
 	return s.Memory.Commit(ctx, b)

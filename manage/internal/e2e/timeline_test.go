@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -27,7 +28,7 @@ type absentStore struct {
 	away atomic.Bool
 }
 
-func (s *absentStore) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+func (s *absentStore) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	if s.away.Load() {
 		return nil, store.ErrUnknown
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A meteredStore counts polls and reads apart.
@@ -25,12 +26,12 @@ type meteredStore struct {
 	polls, reads atomic.Int64
 }
 
-func (s *meteredStore) ListProjections(ctx context.Context, cluster string) ([]store.ProjectionState, error) {
+func (s *meteredStore) ListProjections(ctx context.Context, cluster string) ([]driver.ProjectionState, error) {
 	s.polls.Add(1)
 	return s.Memory.ListProjections(ctx, cluster)
 }
 
-func (s *meteredStore) ReadEvents(ctx context.Context, r store.Ring, after []store.Offset, limit int) ([][]store.ShardEvent, error) {
+func (s *meteredStore) ReadEvents(ctx context.Context, r driver.TypeID, after []driver.Offset, limit int) ([][]driver.ShardEvent, error) {
 	s.reads.Add(1)
 	return s.Memory.ReadEvents(ctx, r, after, limit)
 }
@@ -138,11 +139,11 @@ func TestAReadModelKeepsTheOffsetsOfShardsWithAnyName(t *testing.T) {
 		c := start(t, 1, journal, projection.Config{Handler: projection.ExactlyOnce(db, addSales, nil)})
 		c.App(0).sellIn(t, 1, 1)
 		ring := c.App(0).client.Feed().Ring()
-		sale := must(journal.Load(t.Context(), ring, []store.Query{{Entity: "0", Limit: 1}}))[0].Events
+		sale := must(journal.Load(t.Context(), ring, []driver.Query{{Entity: "0", Limit: 1}}))[0].Events
 		for _, name := range []string{`a"b`, `a\`, "tab\tand space", "zürich"} {
-			w := store.Write{Tenure: store.Tenure{Shard: ring.Shard(name), Epoch: store.Epoch{Term: 1}}, Entity: name, Events: sale}
-			check(journal.Claim(t.Context(), w.Tenure))
-			check(journal.Commit(t.Context(), store.Batch{Writer: name, Number: 1, Writes: []store.Write{w}}))
+			w := driver.Write{Ownership: driver.Ownership{Shard: ring.Shard(name), Epoch: driver.Epoch{Term: 1}}, Entity: name, Events: sale}
+			check(journal.Claim(t.Context(), w.Ownership))
+			check(journal.Commit(t.Context(), driver.Batch{Writer: name, Number: 1, Writes: []driver.Write{w}}))
 		}
 		c.App(0).catchUp(t)
 		check(c.Restart(0))

@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
@@ -133,22 +134,22 @@ type countingStore struct {
 	queries atomic.Int64
 }
 
-func (s *countingStore) ListProjections(ctx context.Context, cluster string) ([]store.ProjectionState, error) {
+func (s *countingStore) ListProjections(ctx context.Context, cluster string) ([]driver.ProjectionState, error) {
 	s.queries.Add(1)
 	return s.Memory.ListProjections(ctx, cluster)
 }
 
-func (s *countingStore) Offsets(ctx context.Context, id store.ProjectionID) ([]store.Offset, error) {
+func (s *countingStore) Offsets(ctx context.Context, id driver.ProjectionID) ([]driver.Offset, error) {
 	s.queries.Add(1)
 	return s.Memory.Offsets(ctx, id)
 }
 
-func (s *countingStore) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
+func (s *countingStore) SaveOffsets(ctx context.Context, c driver.Checkpoint) error {
 	s.queries.Add(1)
 	return s.Memory.SaveOffsets(ctx, c)
 }
 
-func (s *countingStore) ReadEvents(ctx context.Context, r store.Ring, after []store.Offset, limit int) ([][]store.ShardEvent, error) {
+func (s *countingStore) ReadEvents(ctx context.Context, r driver.TypeID, after []driver.Offset, limit int) ([][]driver.ShardEvent, error) {
 	s.queries.Add(1)
 	return s.Memory.ReadEvents(ctx, r, after, limit)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -133,7 +134,7 @@ func TestTimeoutsDoNotShrinkBatchesWhoseSizeCostsNoTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m, requests := newTally(t), 0
-				startBacklog(t, 1, 2000, m.inGroups(store.MaxPage, func() time.Duration { requests++; return c.delay(requests) }))
+				startBacklog(t, 1, 2000, m.inGroups(driver.MaxPage, func() time.Duration { requests++; return c.delay(requests) }))
 				m.await(8000, c.limit)
 			})
 		})
@@ -159,7 +160,7 @@ func TestAQuickSingleEventDoesNotKeepBatchesSmallAfterAnOutage(t *testing.T) {
 					} else if isSlow(events) {
 						delay = 20 * time.Second
 					}
-					return m.inGroups(store.MaxPage, always(delay))(ctx, events)
+					return m.inGroups(driver.MaxPage, always(delay))(ctx, events)
 				})
 				m.await(8000, 10*time.Minute)
 			})
@@ -188,7 +189,7 @@ func TestAHangingEventLeavesFullBatchesToABurst(t *testing.T) {
 	for _, after := range []time.Duration{0, 45 * time.Second, 10 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newTally(t)
-			handle := m.inGroups(store.MaxPage, always(200*time.Millisecond))
+			handle := m.inGroups(driver.MaxPage, always(200*time.Millisecond))
 			a := startBacklog(t, 1, 1, func(ctx context.Context, events []projection.Event) error {
 				if slices.ContainsFunc(events, func(e projection.Event) bool { return e.Entity == "0" }) {
 					<-ctx.Done()
@@ -345,12 +346,12 @@ func TestAHandlerReturnsToFullBatchesAfterRequestsHaveHung(t *testing.T) {
 					if sizes = append(sizes, len(events)); slices.Contains(c.hung, len(sizes)) {
 						<-ctx.Done()
 					}
-					return m.inGroups(store.MaxPage, always(c.fixed+time.Duration(len(events))*c.each))(ctx, events)
+					return m.inGroups(driver.MaxPage, always(c.fixed+time.Duration(len(events))*c.each))(ctx, events)
 				})
 				a.sellIn(t, 100, 220)
 				m.await(30_000, time.Hour)
 				check(a.Pause(t.Context()))
-				if last := sizes[len(sizes)-11 : len(sizes)-1]; slices.Min(last) < store.MaxPage {
+				if last := sizes[len(sizes)-11 : len(sizes)-1]; slices.Min(last) < driver.MaxPage {
 					t.Errorf("the batches had %v events, want ten full ones before the last", sizes)
 				}
 			})
@@ -380,7 +381,7 @@ func TestAHandlerOfLargeEventsReturnsToFullBatches(t *testing.T) {
 			if sizes = append(sizes, len(events)); len(sizes) <= 2 {
 				<-ctx.Done()
 			}
-			return m.inGroups(store.MaxPage, always(12*time.Second+time.Duration(len(events))*55*time.Millisecond))(ctx, events)
+			return m.inGroups(driver.MaxPage, always(12*time.Second+time.Duration(len(events))*55*time.Millisecond))(ctx, events)
 		}, nil)})
 		m.await(5000, time.Hour)
 		check(a.Pause(t.Context()))
@@ -397,7 +398,7 @@ func TestAFullBatchThatKeepsTimingOutIsRarelyTried(t *testing.T) {
 		var timeouts atomic.Int64
 		a := startBacklog(t, 1, 100, func(ctx context.Context, events []projection.Event) error {
 			delay := 12*time.Second + time.Duration(len(events))*16*time.Millisecond + time.Duration(max(len(events)-600, 0))*time.Second
-			err := m.inGroups(store.MaxPage, always(delay))(ctx, events)
+			err := m.inGroups(driver.MaxPage, always(delay))(ctx, events)
 			if err != nil {
 				timeouts.Add(1)
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/sqlite"
@@ -155,7 +156,7 @@ func TestPER09(t *testing.T) {
 	ctx, m := t.Context(), newTally(t)
 	a := start(t, 1, s, projection.Config{Handler: m.handler()}).App(0)
 	a.sellIn(t, 1, 1)
-	check(s.Claim(ctx, store.Tenure{Shard: a.client.Feed().Ring().Shard("late"), Epoch: store.Epoch{Term: 1}}))
+	check(s.Claim(ctx, driver.Ownership{Shard: a.client.Feed().Ring().Shard("late"), Epoch: driver.Epoch{Term: 1}}))
 	unrelated, late := must(db.BeginTx(ctx, nil)), must(db.BeginTx(ctx, nil))
 	must(unrelated.ExecContext(ctx, `INSERT INTO sales VALUES ('open', 1)`))
 	must(late.ExecContext(ctx, `WITH s AS (SELECT id FROM troupe.shards WHERE shard = 'late' FOR UPDATE)

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -107,7 +108,7 @@ type lostRegistration struct {
 	lost atomic.Bool
 }
 
-func (s *lostRegistration) RegisterProjection(ctx context.Context, p store.Projection) error {
+func (s *lostRegistration) RegisterProjection(ctx context.Context, p driver.Projection) error {
 	err := s.Memory.RegisterProjection(ctx, p)
 	if again := s.lost.Swap(true); again {
 		return err
@@ -288,7 +289,7 @@ type countedLoads struct {
 	loads atomic.Int64
 }
 
-func (s *countedLoads) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s *countedLoads) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	s.loads.Add(1)
 	return s.Memory.Load(ctx, r, queries)
 }
@@ -317,7 +318,7 @@ func TestANewProjectionLooksForPrunedEventsInFewRequests(t *testing.T) {
 				}
 				for floor := int64(0); purges && floor == 0; {
 					time.Sleep(time.Hour)
-					floor = must(db.Load(t.Context(), client.Feed().Ring(), []store.Query{{Entity: "none", Limit: 1, Snapshot: true}}))[0].Floor
+					floor = must(db.Load(t.Context(), client.Feed().Ring(), []driver.Query{{Entity: "none", Limit: 1, Snapshot: true}}))[0].Floor
 				}
 				for i := range entities {
 					must(add(t.Context(), client, fmt.Sprint(i), 1))

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/replicated"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // An Authority is this node's part in placing a type's shards. Only the control loop calls it.
@@ -74,8 +75,8 @@ const (
 // Config is what both kinds of authority need.
 type Config struct {
 	Self     troupe.ID
-	Store    store.Store // may be nil for a coordinator
-	Ring     store.Ring  // names the cluster and the type
+	Store    store.Store   // may be nil for a coordinator
+	Ring     driver.TypeID // names the cluster and the type
 	Log      *slog.Logger
 	Warnings *drops.Log
 

@@ -7,21 +7,23 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A coordinatorStore keeps the coordinator's term and the pinned homes. They are entries of a
 // reserved shard, whose fence keeps out a former coordinator.
 type coordinatorStore struct {
 	store    store.Store
-	ring     store.Ring
+	ring     driver.TypeID
 	warnings *drops.Log
 }
 
-func (n coordinatorStore) homes() store.Shard { return n.ring.Shard(shardlayout.PinsShard) }
+func (n coordinatorStore) homes() driver.Shard { return n.ring.Shard(shardlayout.PinsShard) }
 
 // raise obtains a term and reads the pins. It returns zero if either fails, and the core retries.
 func (n coordinatorStore) raise(ctx context.Context, atLeast uint64) coordinator.TermReserved {
@@ -38,7 +40,7 @@ func (n coordinatorStore) raise(ctx context.Context, atLeast uint64) coordinator
 }
 
 func (n coordinatorStore) wishes(ctx context.Context) (wishes []protocol.Pin, err error) {
-	for e, err := range store.Entries(ctx, n.store, n.homes()) {
+	for e, err := range paging.Entries(ctx, n.store, n.homes()) {
 		if err != nil {
 			return nil, err
 		}
@@ -69,14 +71,14 @@ func (n coordinatorStore) put(ctx context.Context, w protocol.Pin) error {
 	if err != nil {
 		return err
 	}
-	if store.Epoch(w.At).Compare(old.Epoch) <= 0 {
+	if driver.Epoch(w.At).Compare(old.Epoch) <= 0 {
 		return nil
 	}
 	value := []byte(nil)
 	if w.To.Host != "" {
 		value = []byte(w.To.String())
 	}
-	_, err = n.store.Put(ctx, store.Tenure{Shard: n.homes(), Epoch: store.Epoch(w.At)}, w.Shard, old.Revision, value)
+	_, err = n.store.Put(ctx, driver.Ownership{Shard: n.homes(), Epoch: driver.Epoch(w.At)}, w.Shard, old.Revision, value)
 	return err
 }
 

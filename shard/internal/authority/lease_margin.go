@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // marginLocks delays the release of a ring lease that has expired on this node.
@@ -16,14 +17,14 @@ import (
 // current messages within that margin. A release frees all the lease's shards. If the store answers
 // again within the margin, a prompt release would let other nodes start those entities too early.
 type marginLocks struct {
-	store.Locks
+	driver.Locks
 	margin  time.Duration
 	trusted atomic.Pointer[time.Time] // until when entities may run under the latest lease; nil before the first
 }
 
-// Rise releases a lease, but not within the margin after its local expiry. A lease that has not
+// ReleaseRingLease releases a lease, but not within the margin after its local expiry. A lease that has not
 // expired is released at once, because a node gives that up only when it hosts nothing.
-func (l *marginLocks) Rise(ctx context.Context, ring store.Ring, runner string, token store.Token) error {
+func (l *marginLocks) ReleaseRingLease(ctx context.Context, ring driver.TypeID, runner string, token store.Token) error {
 	trusted := l.trusted.Load()
 	expired := trusted != nil && !time.Now().Before(*trusted)
 	if expired {
@@ -32,5 +33,5 @@ func (l *marginLocks) Rise(ctx context.Context, ring store.Ring, runner string, 
 			return fmt.Errorf("%w: %w", store.ErrUnknown, ctx.Err())
 		}
 	}
-	return l.Locks.Rise(ctx, ring, runner, token)
+	return l.Locks.ReleaseRingLease(ctx, ring, runner, token)
 }

@@ -8,13 +8,15 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
+	"github.com/troupe-go/troupe/internal/storage/renewer"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A leaseRenewer acquires, renews and releases this node's ring lease on its own goroutine.
 type leaseRenewer struct {
-	handle *store.Seating
+	handle *renewer.RingLeaseRenewer
 	locks  *marginLocks
 	lease  time.Duration
 	report func(ring.Input)
@@ -39,8 +41,8 @@ func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tel
 	s := &leaseRenewer{lease: lease, report: tell, changed: make(chan struct{}, 1), lost: make(chan string, 1), renewed: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.locks = &marginLocks{Locks: locks.store, margin: lease / 8}
 	var err error
-	s.handle, err = store.NewSeating(s.locks, store.SeatingConfig{
-		Ring: locks.ring, Runner: locks.runner, TTL: lease, Renew: lease / tries, Try: lease / tries, Margin: s.locks.margin, Origin: origin,
+	s.handle, err = renewer.NewRingLeaseRenewer(s.locks, renewer.RingLeaseConfig{
+		TypeID: locks.ring, Runner: locks.runner, TTL: lease, Renew: lease / tries, Try: lease / tries, Margin: s.locks.margin, Origin: origin,
 		Lost: func(err error) {
 			wake.Offer(s.lost, err.Error())
 		},
@@ -58,7 +60,7 @@ func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tel
 func (s *leaseRenewer) setDesired(w ring.DesiredLease) {
 	if !bytes.Equal(w.Metadata, s.note) {
 		s.note = w.Metadata
-		_ = s.handle.Tell(w.Metadata) // too long only if Join has let pass what it must refuse
+		_ = s.handle.SetMetadata(w.Metadata) // too long only if Join has let pass what it must refuse
 	}
 	spent := s.spent.Swap(w.Spent) != w.Spent
 	if s.desired.Swap(w.Wanted) != w.Wanted || spent {
@@ -93,8 +95,8 @@ func (s *leaseRenewer) acquire() (store.Token, error) {
 	wake.Clear(s.lost) // of the lease before
 	ctx, cancel := context.WithTimeout(s.ctx, s.lease)
 	defer cancel()
-	token, err := s.handle.Sit(ctx)
-	if store.Refused(err) { // at once, and it would be again
+	token, err := s.handle.Acquire(ctx)
+	if driver.Refused(err) { // at once, and it would be again
 		<-ctx.Done()
 	}
 	return token, err
@@ -138,7 +140,7 @@ func (s *leaseRenewer) trust(token uint64, until time.Time) {
 func (s *leaseRenewer) release() {
 	ctx, cancel := context.WithTimeout(s.ctx, s.lease)
 	defer cancel()
-	_ = s.handle.Rise(ctx) // else it runs out
+	_ = s.handle.Release(ctx) // else it runs out
 	s.report(ring.LeaseLost{Cause: "given up"})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // ringAuthority connects the ring core to the store without blocking either.
@@ -157,7 +158,7 @@ func (a *ringAuthority) End(busy bool) {
 // ringLocks are the locks of one ring, as this node sees them.
 type ringLocks struct {
 	store  store.Store
-	ring   store.Ring
+	ring   driver.TypeID
 	runner string // this node
 }
 
@@ -184,10 +185,10 @@ func (l ringLocks) carryOut(ctx context.Context, r ring.Request, view *troupe.Vi
 				return nil, err
 			}
 		}
-		locks, err := l.store.Take(ctx, l.ring, l.runner, store.Token(r.Token), r.Shards)
+		locks, err := l.store.LockShards(ctx, l.ring, l.runner, store.Token(r.Token), r.Shards)
 		return ring.LocksAcquired{Locks: locksOf(locks)}, err
 	case ring.ReleaseLocks:
-		return ring.LocksReleased{}, l.store.Give(ctx, l.ring, l.runner, store.Token(r.Token), locksFor(r.Locks))
+		return ring.LocksReleased{}, l.store.UnlockShards(ctx, l.ring, l.runner, store.Token(r.Token), locksFor(r.Locks))
 	default:
 		return nil, fmt.Errorf("ask the store for %T: there is no such request", r)
 	}
@@ -195,9 +196,9 @@ func (l ringLocks) carryOut(ctx context.Context, r ring.Request, view *troupe.Vi
 
 // releaseCrashed releases the ring leases of nodes whose crash a restart of the cluster has proved,
 // and reports whether there were any. After an error a lease expires as usual.
-func (l ringLocks) releaseCrashed(ctx context.Context, seats []store.TakenSeat, view *troupe.View) (released bool) {
+func (l ringLocks) releaseCrashed(ctx context.Context, seats []driver.LiveRingLease, view *troupe.View) (released bool) {
 	for _, s := range seats {
-		note, err := ring.ParseMetadata(s.Note)
+		note, err := ring.ParseMetadata(s.Metadata)
 		if err != nil || view == nil {
 			continue
 		}
@@ -205,16 +206,16 @@ func (l ringLocks) releaseCrashed(ctx context.Context, seats []store.TakenSeat, 
 			continue
 		}
 		if crashed, _ := bootstrap.Crashed(ctx, l.store, l.ring.Cluster, s.Runner); crashed {
-			released = l.store.Rise(ctx, l.ring, s.Runner, s.Token) == nil || released
+			released = l.store.ReleaseRingLease(ctx, l.ring, s.Runner, s.Token) == nil || released
 		}
 	}
 	return released
 }
 
-func seatsOf(seats []store.TakenSeat) []ring.Lease {
+func seatsOf(seats []driver.LiveRingLease) []ring.Lease {
 	out := make([]ring.Lease, len(seats))
 	for i, s := range seats {
-		out[i] = ring.Lease{Runner: s.Runner, Token: uint64(s.Token), Metadata: s.Note}
+		out[i] = ring.Lease{Runner: s.Runner, Token: uint64(s.Token), Metadata: s.Metadata}
 	}
 	return out
 }
@@ -227,7 +228,7 @@ func runnersOf(seats []ring.Lease) []string {
 	return out
 }
 
-func locksOf(locks []store.Lock) []ring.Lock {
+func locksOf(locks []driver.Lock) []ring.Lock {
 	out := make([]ring.Lock, len(locks))
 	for i, l := range locks {
 		out[i] = ring.Lock{Shard: l.Shard, Runner: l.Runner, Token: uint64(l.Token), Epoch: protocol.Epoch(l.Epoch)}
@@ -235,10 +236,10 @@ func locksOf(locks []store.Lock) []ring.Lock {
 	return out
 }
 
-func locksFor(locks []ring.Lock) []store.Lock {
-	out := make([]store.Lock, len(locks))
+func locksFor(locks []ring.Lock) []driver.Lock {
+	out := make([]driver.Lock, len(locks))
 	for i, l := range locks {
-		out[i] = store.Lock{Shard: l.Shard, Runner: l.Runner, Token: store.Token(l.Token), Epoch: store.Epoch(l.Epoch)}
+		out[i] = driver.Lock{Shard: l.Shard, Runner: l.Runner, Token: store.Token(l.Token), Epoch: driver.Epoch(l.Epoch)}
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -127,20 +128,20 @@ type slowLocks struct {
 	giveTakes, renewalTakes atomic.Int64
 }
 
-func (s *slowLocks) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
+func (s *slowLocks) UnlockShards(ctx context.Context, r driver.TypeID, runner string, token store.Token, locks []driver.Lock) error {
 	defer time.Sleep(time.Duration(s.giveTakes.Load()))
-	return s.Memory.Give(ctx, r, runner, token, locks)
+	return s.Memory.UnlockShards(ctx, r, runner, token, locks)
 }
 
-func (s *slowLocks) Keep(ctx context.Context, r store.Ring, seat store.Seat, token store.Token, ttl time.Duration) error {
+func (s *slowLocks) RenewRingLease(ctx context.Context, r driver.TypeID, seat driver.RingLease, token store.Token, ttl time.Duration) error {
 	time.Sleep(time.Duration(s.renewalTakes.Load()))
-	return s.Memory.Keep(ctx, r, seat, token, ttl)
+	return s.Memory.RenewRingLease(ctx, r, seat, token, ttl)
 }
 
 // A slowPuts is a store that takes 20 ms to write an entry, such as a pin.
 type slowPuts struct{ *store.Memory }
 
-func (s slowPuts) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+func (s slowPuts) Put(ctx context.Context, t driver.Ownership, key string, at store.Revision, value []byte) (store.Revision, error) {
 	time.Sleep(20 * time.Millisecond)
 	return s.Memory.Put(ctx, t, key, at, value)
 }

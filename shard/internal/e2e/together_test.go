@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -261,7 +262,7 @@ func TestReshardingGivesGroupsToStoredData(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, typ := range []string{"buyer", "shop"} {
 			must(t, reshard.Change{
-				Store: db, Ring: store.Ring{Cluster: "troupe", Type: typ}, Shards: 100, Timeout: time.Second,
+				Store: db, Ring: driver.TypeID{Cluster: "troupe", Type: typ}, Shards: 100, Timeout: time.Second,
 				Confirm: func(int) error { return nil }, Progress: func(string, int, int) {},
 			}.Run(t.Context()))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -31,7 +32,7 @@ func TestShardsRecoverFromAClaimUnderAnUnconfirmedTerm(t *testing.T) {
 					}, func(_ int, c *troupe.Config) { c.Store = db })
 					addToBuyers(t, cluster, 1)
 					for _, id := range []string{"0", "1"} {
-						claimInSameTerm(t, db, store.Ring{Cluster: cluster.Node(0).Name(), Type: "buyer"}.Shard(id))
+						claimInSameTerm(t, db, driver.TypeID{Cluster: cluster.Node(0).Name(), Type: "buyer"}.Shard(id))
 					}
 					addToBuyers(t, cluster, 2)
 				})
@@ -41,13 +42,13 @@ func TestShardsRecoverFromAClaimUnderAnUnconfirmedTerm(t *testing.T) {
 }
 
 // claimInSameTerm claims a shard as a coordinator does that has chosen the term of the shard's owner for itself.
-func claimInSameTerm(t *testing.T, db store.Store, s store.Shard) {
-	err := db.Claim(t.Context(), store.Tenure{Shard: s, Epoch: store.Epoch{N: 1}})
-	stale, ok := errors.AsType[*store.StaleEpochError](err)
+func claimInSameTerm(t *testing.T, db store.Store, s driver.Shard) {
+	err := db.Claim(t.Context(), driver.Ownership{Shard: s, Epoch: driver.Epoch{N: 1}})
+	stale, ok := errors.AsType[*driver.StaleEpochError](err)
 	if !ok {
 		t.Fatalf("the lowest claim of %v: %v; want a stale epoch", s, err)
 	}
-	must(t, db.Claim(t.Context(), store.Tenure{Shard: s, Epoch: store.Epoch{Term: stale.Highest.Term, N: 12345<<32 + 1}}))
+	must(t, db.Claim(t.Context(), driver.Ownership{Shard: s, Epoch: driver.Epoch{Term: stale.Highest.Term, N: 12345<<32 + 1}}))
 }
 
 // addToBuyers adds 1 to several buyers, and checks their sums.

@@ -11,24 +11,25 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A tenure is this node's ownership of one shard as the store knows it. It is
 // claimed before anything is read in its name, once, and is over for good as soon
 // as the store has refused it. Any goroutine may use it.
 type Fence struct {
-	store.Tenure
-	Store  store.State
+	driver.Ownership
+	Store  driver.State
 	layout *Layout
-	denied func(highest store.Epoch) // is called once
+	denied func(highest driver.Epoch) // is called once
 
 	claiming chan struct{} // has one place, for who asks the store
 	claimed  atomic.Bool
 	over     atomic.Pointer[error] // how the store refused it
 }
 
-// Owned implements [store.Owner].
-func (t *Fence) Owned() store.Tenure { return t.Tenure }
+// Owned implements [driver.Owner].
+func (t *Fence) Owned() driver.Ownership { return t.Ownership }
 
 // Claim makes the tenure the newest in the store, unless that was done before.
 func (t *Fence) Claim(ctx context.Context) error {
@@ -59,7 +60,7 @@ func (t *Fence) claim(ctx context.Context) error {
 	if err := t.layout.Record(ctx, t.Epoch.Term); err != nil {
 		return err
 	}
-	if err := t.Check(t.Store.Claim(ctx, t.Tenure)); err != nil {
+	if err := t.Check(t.Store.Claim(ctx, t.Ownership)); err != nil {
 		return fmt.Errorf("claim: %w", err)
 	}
 	t.claimed.Store(true)
@@ -72,7 +73,7 @@ func (t *Fence) Check(err error) error {
 		return err
 	}
 	highest := t.Epoch
-	if stale, ok := errors.AsType[*store.StaleEpochError](err); ok {
+	if stale, ok := errors.AsType[*driver.StaleEpochError](err); ok {
 		highest = stale.Highest
 	}
 	t.denied(highest)
@@ -83,9 +84,9 @@ func (t *Fence) Check(err error) error {
 const StoreTimeout = 5 * time.Second
 
 // New returns an unclaimed fence. denied is called once, if the store knows a newer owner.
-func New(l *Layout, shard string, epoch store.Epoch, denied func(highest store.Epoch)) *Fence {
+func New(l *Layout, shard string, epoch driver.Epoch, denied func(highest driver.Epoch)) *Fence {
 	return &Fence{
-		Tenure: store.Tenure{Shard: l.ring.Shard(shard), Epoch: epoch},
-		Store:  l.in, layout: l, denied: denied, claiming: make(chan struct{}, 1),
+		Ownership: driver.Ownership{Shard: l.ring.Shard(shard), Epoch: epoch},
+		Store:     l.in, layout: l, denied: denied, claiming: make(chan struct{}, 1),
 	}
 }

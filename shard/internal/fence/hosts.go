@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // hostsKey is the key, beside a type's layout, of the nodes that access its state.
@@ -42,14 +43,14 @@ func (h host) excludes(other host) bool {
 }
 
 // mayRun needs both sources: a view can lack a new node, and the registration of a running one can expire.
-func (h host) mayRun(view *member.View, live []store.LiveRunner) bool {
+func (h host) mayRun(view *member.View, live []driver.LiveRunner) bool {
 	isMember := func(m member.Member) bool { return m.ID.UID == h.Incarnation && m.ID.Address.String() == h.Address }
-	isRunner := func(r store.LiveRunner) bool { return r.Incarnation == h.Incarnation && r.Address == h.Address }
+	isRunner := func(r driver.LiveRunner) bool { return r.Incarnation == h.Incarnation && r.Address == h.Address }
 	return slices.ContainsFunc(view.Members, isMember) || slices.ContainsFunc(live, isRunner)
 }
 
 // admit returns the hosts that may still run, with self, or an error if one of them excludes self.
-func admit(self host, hosts []host, view *member.View, live []store.LiveRunner) ([]host, error) {
+func admit(self host, hosts []host, view *member.View, live []driver.LiveRunner) ([]host, error) {
 	hosts = slices.DeleteFunc(hosts, func(h host) bool { return !h.mayRun(view, live) })
 	if i := slices.IndexFunc(hosts, self.excludes); i >= 0 {
 		return nil, fmt.Errorf("%w: the type's state is in use by %s in data center %q, and this node is in %q: "+
@@ -79,7 +80,7 @@ func (h *Hosts) checkCluster(ctx context.Context, name string) error {
 }
 
 // enter records this node as a host, unless a host in another data center may still run.
-func (h *Hosts) enter(ctx context.Context, r store.Ring) error {
+func (h *Hosts) enter(ctx context.Context, r driver.TypeID) error {
 	for attempt := 0; ; attempt++ {
 		err := h.tryEnter(ctx, r)
 		if !errors.Is(err, store.ErrConflict) {
@@ -89,7 +90,7 @@ func (h *Hosts) enter(ctx context.Context, r store.Ring) error {
 	}
 }
 
-func (h *Hosts) tryEnter(ctx context.Context, r store.Ring) error {
+func (h *Hosts) tryEnter(ctx context.Context, r driver.TypeID) error {
 	hosts, at, err := h.read(ctx, r)
 	view := h.View()
 	self := host{view.Self.Address.String(), view.Self.UID, view.DataCenter, h.Ring}
@@ -109,7 +110,7 @@ func (h *Hosts) tryEnter(ctx context.Context, r store.Ring) error {
 	return err
 }
 
-func (h *Hosts) read(ctx context.Context, r store.Ring) (hosts []host, at store.Revision, err error) {
+func (h *Hosts) read(ctx context.Context, r driver.TypeID) (hosts []host, at store.Revision, err error) {
 	e, err := h.Store.Get(ctx, r.Shard(shardlayout.Key), hostsKey)
 	if err != nil || !e.Exists() {
 		return nil, e.Revision, err

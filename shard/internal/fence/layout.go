@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Layout is a type's shard count and function, checked against the store. It is recorded
@@ -20,8 +21,8 @@ type Layout struct {
 	// Hosts must be set before the first claim, except in an [Unchecked] layout.
 	Hosts *Hosts
 
-	in       store.State
-	ring     store.Ring
+	in       driver.State
+	ring     driver.TypeID
 	shardOf  placement.ShardFunc
 	shards   int
 	explicit bool // the count was declared
@@ -189,7 +190,7 @@ const ErrLayout = shardlayout.ErrLayout
 
 // OpenLayout checks a declared layout against the store, and adopts the stored count unless shards
 // is explicit. After an error other than ErrLayout, the result repeats the check in Record.
-func OpenLayout(ctx context.Context, in store.State, r store.Ring, f placement.ShardFunc, shards int, explicit bool, log *slog.Logger) (*Layout, error) {
+func OpenLayout(ctx context.Context, in driver.State, r driver.TypeID, f placement.ShardFunc, shards int, explicit bool, log *slog.Logger) (*Layout, error) {
 	l := &Layout{in: in, ring: r, shardOf: f, shards: shards, explicit: explicit, log: log, busy: make(chan struct{}, 1), generation: -1}
 	stored, err := l.read(ctx)
 	if err != nil {
@@ -210,6 +211,6 @@ func OpenLayout(ctx context.Context, in store.State, r store.Ring, f placement.S
 func (l *Layout) Shards() int { return l.shards }
 
 // Unchecked returns the Layout for state whose keys include the layout, and so cannot conflict.
-func Unchecked(in store.State, r store.Ring) *Layout {
+func Unchecked(in driver.State, r driver.TypeID) *Layout {
 	return &Layout{in: in, ring: r, busy: make(chan struct{}, 1), recorded: true, term: math.MaxUint64}
 }

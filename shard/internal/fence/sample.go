@@ -8,7 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // escapeID keeps an id apart from the key behind it.
@@ -61,7 +61,7 @@ func (s sample) count(f placement.ShardFunc, preferred int) (int, bool) {
 }
 
 // sampleState reads some of a type's state keys from each shard.
-func sampleState(ctx context.Context, in store.State, r store.Ring) (found sample, err error) {
+func sampleState(ctx context.Context, in driver.State, r driver.TypeID) (found sample, err error) {
 	keys, err := in.SampleKeys(ctx, r, StatePrefix)
 	for _, k := range keys {
 		id, ok := entityOfKey(k.Key)

@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func (a *Request) run(ctx context.Context, t *fence.Fence) (err error) {
@@ -26,11 +28,11 @@ func (a *Request) run(ctx context.Context, t *fence.Fence) (err error) {
 	}
 	at := store.Revision(a.Write.Revision)
 	key := fmt.Sprintf(Prefix+"%02d", a.Write.Page)
-	a.Revision, err = t.Store.Put(ctx, t.Tenure, key, at, a.Write.Value)
+	a.Revision, err = t.Store.Put(ctx, t.Ownership, key, at, a.Write.Value)
 	if errors.Is(err, store.ErrConflict) { // not written by an owner: overwrite it
-		var e store.Entry
+		var e driver.Entry
 		if e, err = t.Store.Get(ctx, t.Shard, key); err == nil {
-			a.Revision, err = t.Store.Put(ctx, t.Tenure, key, e.Revision, a.Write.Value)
+			a.Revision, err = t.Store.Put(ctx, t.Ownership, key, e.Revision, a.Write.Value)
 		}
 	}
 	return t.Check(err)
@@ -65,17 +67,17 @@ func readIDs(ctx context.Context, t *fence.Fence) (b life.Book, err error) {
 const negativePrefix = "negative/"
 
 // listIfNegative adds a shard to that list if its number is negative. It is idempotent.
-func listIfNegative(ctx context.Context, in store.State, s store.Shard) error {
+func listIfNegative(ctx context.Context, in driver.State, s driver.Shard) error {
 	if !strings.HasPrefix(s.ID, "-") {
 		return nil
 	}
-	_, err := in.Put(ctx, shardlayout.Metadata(store.Ring{Cluster: s.Cluster, Type: s.Type}), negativePrefix+s.ID, 0, nil)
+	_, err := in.Put(ctx, shardlayout.Metadata(driver.TypeID{Cluster: s.Cluster, Type: s.Type}), negativePrefix+s.ID, 0, nil)
 	return err
 }
 
 // negativeShards reads the list from a type's metadata shard.
-func negativeShards(ctx context.Context, in store.State, meta store.Shard, shards int) (numbers []int, err error) {
-	for e, err := range store.Entries(ctx, in, meta) {
+func negativeShards(ctx context.Context, in driver.State, meta driver.Shard, shards int) (numbers []int, err error) {
+	for e, err := range paging.Entries(ctx, in, meta) {
 		if err != nil {
 			return numbers, err
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/shard/internal/fence"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -104,7 +104,7 @@ func (w *Workers) serve(s Shard) {
 }
 
 // Negative calls found, in the background, for each negative shard number that is in use.
-func (w *Workers) Negative(in store.State, r store.Ring, shards int, found func(number int)) {
+func (w *Workers) Negative(in driver.State, r driver.TypeID, shards int, found func(number int)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if in == nil || w.ctx.Err() != nil || w.listing.Swap(true) {

@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/crdt"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Only built-in types are used, so that nodes without the entity type hold copies too.
@@ -91,7 +91,7 @@ type allocations struct{ key *replica.Key[cells] }
 // Open registers this node as one that records allocations. Nodes share data only if they have the
 // same data center, type name and layout.
 func Open(n *troupe.Node, typeName, layout string) (Allocations, *State, error) {
-	prefix := store.Key(fmt.Sprintf("troupe.shard/%q/%q/%s/", typeName, n.View().DataCenter, layout), replica.MaxKey/2)
+	prefix := driver.Key(fmt.Sprintf("troupe.shard/%q/%q/%s/", typeName, n.View().DataCenter, layout), replica.MaxKey/2)
 	key, err := replica.Open[cells](n, prefix+"allocations", ownKey)
 	if err != nil {
 		return nil, nil, err

@@ -7,6 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -16,8 +17,10 @@ func TestPreviousOwnerIsFenced(t *testing.T) {
 			_, s, err := Open(n, "type", "layout")
 			return s, err
 		})
-		ctx, shard := t.Context(), store.Shard{ID: "1"}
-		at := func(term uint64) store.Tenure { return store.Tenure{Shard: shard, Epoch: store.Epoch{Term: term}} }
+		ctx, shard := t.Context(), driver.Shard{ID: "1"}
+		at := func(term uint64) driver.Ownership {
+			return driver.Ownership{Shard: shard, Epoch: driver.Epoch{Term: term}}
+		}
 		revision, err := c.App(0).Put(ctx, at(1), "page", 0, []byte("confirmed"))
 		if err = errors.Join(err, c.App(1).Claim(ctx, at(2))); err != nil {
 			t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A mutant breaks one rule of the protocol, from outside of the cores: by what
@@ -36,8 +36,8 @@ const (
 )
 
 // latched is a lock as the store keeps it, after the one before.
-func (m mutant) latched(before, l store.Latch) store.Latch {
-	if m == epochNotRaised && before.Epoch != (store.Epoch{}) {
+func (m mutant) latched(before, l driver.LockRecord) driver.LockRecord {
+	if m == epochNotRaised && before.Epoch != (driver.Epoch{}) {
 		l.Epoch = before.Epoch
 	}
 	return l
@@ -104,7 +104,7 @@ func (m mutant) received(n *node, from member.ID, msg protocol.Message) (member.
 	}
 	if released, ok := msg.(protocol.ShardsOffered); ok && m == believesReleased {
 		for _, t := range released.Shards {
-			n.w.db.latches[t.Shard] = store.Latch{Epoch: n.w.db.latches[t.Shard].Epoch}
+			n.w.db.latches[t.Shard] = driver.LockRecord{Epoch: n.w.db.latches[t.Shard].Epoch}
 		}
 	}
 	return from, msg

@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // seatTTL is how long a seat lasts in storms.
@@ -23,12 +24,12 @@ type database struct {
 	term    uint64
 	token   uint64
 	seats   map[string]*sitting
-	latches map[string]store.Latch
-	fences  map[string]store.Fence
+	latches map[string]driver.LockRecord
+	fences  map[string]driver.Fence
 	away    time.Time // it answers nobody until then
 
 	pins     map[string]protocol.Pin
-	pinFence store.Fence                // all pins share one fence
+	pinFence driver.Fence               // all pins share one fence
 	owners   map[protocol.Tenure]string // the runner to which each lock was granted
 }
 
@@ -39,7 +40,7 @@ type sitting struct {
 
 func newDatabase(w *world) *database {
 	return &database{
-		w: w, ttl: seatTTL, seats: map[string]*sitting{}, latches: map[string]store.Latch{}, fences: map[string]store.Fence{},
+		w: w, ttl: seatTTL, seats: map[string]*sitting{}, latches: map[string]driver.LockRecord{}, fences: map[string]driver.Fence{},
 		pins: map[string]protocol.Pin{}, owners: map[protocol.Tenure]string{},
 	}
 }
@@ -59,7 +60,7 @@ func (d *database) savePin(pin protocol.Pin) coordinator.PinSaved {
 	if !d.pins[pin.Shard].At.Less(pin.At) {
 		return coordinator.PinSaved{Kept: true}
 	}
-	fence, err := d.pinFence.Admit(store.Tenure{Epoch: store.Epoch(pin.At)})
+	fence, err := d.pinFence.Admit(driver.Ownership{Epoch: driver.Epoch(pin.At)})
 	if err == nil {
 		d.pinFence, d.pins[pin.Shard] = fence, pin
 	}
@@ -146,12 +147,12 @@ func (d *database) take(runner string, r ring.AcquireLocks) ring.Input {
 	var taken ring.LocksAcquired
 	for _, shard := range r.Shards {
 		before := d.latches[shard]
-		l, anew := before.Take(store.Token(r.Token), lasts[before.Seat], d.term, d.fences[shard].Epoch)
+		l, anew := before.Lock(store.Token(r.Token), lasts[before.Holder], d.term, d.fences[shard].Epoch)
 		if anew {
 			d.latches[shard] = d.w.mutant.latched(before, l)
 			d.owners[protocol.Tenure{Shard: shard, Epoch: protocol.Epoch(l.Epoch)}] = runner
 		}
-		if l.Seat == store.Token(r.Token) {
+		if l.Holder == store.Token(r.Token) {
 			taken.Locks = append(taken.Locks, ring.Lock{Shard: shard, Runner: runner, Token: r.Token, Epoch: protocol.Epoch(d.latches[shard].Epoch)})
 		}
 	}
@@ -160,31 +161,31 @@ func (d *database) take(runner string, r ring.AcquireLocks) ring.Input {
 
 func (d *database) give(runner string, r ring.ReleaseLocks) {
 	for _, l := range r.Locks {
-		had := store.Latch{Seat: store.Token(r.Token), Epoch: store.Epoch(l.Epoch)}
+		had := driver.LockRecord{Holder: store.Token(r.Token), Epoch: driver.Epoch(l.Epoch)}
 		if d.sits(runner, r.Token) && d.latches[l.Shard] == had || d.w.mutant == givesByName {
-			d.latches[l.Shard] = store.Latch{Epoch: d.latches[l.Shard].Epoch}
+			d.latches[l.Shard] = driver.LockRecord{Epoch: d.latches[l.Shard].Epoch}
 		}
 	}
 }
 
 func (d *database) table() ring.Table {
 	d.expire()
-	var seats []store.TakenSeat
+	var seats []driver.LiveRingLease
 	notes := map[string][]byte{}
 	for _, s := range d.seats {
 		notes[s.seat.Runner] = s.seat.Metadata
-		seats = append(seats, store.TakenSeat{
-			Seat: store.Seat{Runner: s.seat.Runner, Note: s.seat.Metadata}, Token: store.Token(s.seat.Token), Left: s.until.Sub(d.w.now),
+		seats = append(seats, driver.LiveRingLease{
+			RingLease: driver.RingLease{Runner: s.seat.Runner, Metadata: s.seat.Metadata}, Token: store.Token(s.seat.Token), Left: s.until.Sub(d.w.now),
 		})
 	}
-	var locks []store.Lock
+	var locks []driver.Lock
 	for shard, l := range d.latches {
-		locks = append(locks, store.Lock{Shard: shard, Token: l.Seat, Epoch: l.Epoch})
+		locks = append(locks, driver.Lock{Shard: shard, Token: l.Holder, Epoch: l.Epoch})
 	}
 	var t ring.Table
-	seats, locks = store.Seated(seats, locks)
+	seats, locks = driver.LiveTable(seats, locks)
 	for _, s := range seats {
-		t.Leases = append(t.Leases, ring.Lease{Runner: s.Runner, Token: uint64(s.Token), Metadata: s.Note})
+		t.Leases = append(t.Leases, ring.Lease{Runner: s.Runner, Token: uint64(s.Token), Metadata: s.Metadata})
 	}
 	for _, l := range locks {
 		t.Locks = append(t.Locks, ring.Lock{Shard: l.Shard, Runner: l.Runner, Token: uint64(l.Token), Epoch: protocol.Epoch(l.Epoch)})
@@ -195,7 +196,7 @@ func (d *database) table() ring.Table {
 // write is what an entity stores with what it has handled; the fence refuses it to
 // all but the newest owner.
 func (d *database) write(shard string, epoch protocol.Epoch) (highest protocol.Epoch, ok bool) {
-	f, err := d.fences[shard].Admit(store.Tenure{Epoch: store.Epoch(epoch)})
+	f, err := d.fences[shard].Admit(driver.Ownership{Epoch: driver.Epoch(epoch)})
 	d.fences[shard] = f
 	return protocol.Epoch(f.Epoch), err == nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/sqlstep/internal/steps"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -94,7 +95,7 @@ func TestOpenStepBehindTheHorizonAsksTheStore(t *testing.T) {
 // A lateStore also answers a paused attempt, whose context has ended.
 type lateStore struct{ *store.Memory }
 
-func (s lateStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s lateStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	return s.Memory.Load(context.WithoutCancel(ctx), r, queries)
 }
 

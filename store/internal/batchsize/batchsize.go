@@ -1,10 +1,10 @@
 // Package batchsize measures the batches that a store combines.
 package batchsize
 
-import "github.com/troupe-go/troupe/store"
+import "github.com/troupe-go/troupe/store/driver"
 
 // Of returns the bytes of the data in some writes.
-func Of(writes []store.Write) (size int) {
+func Of(writes []driver.Write) (size int) {
 	for i := range writes {
 		w := &writes[i]
 		for _, e := range w.Events {

@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/shard"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -60,7 +60,7 @@ func BenchmarkRingUnderWrites(b *testing.B) {
 		}
 		wg.Wait()
 	}
-	seats, _, err := db.Table(ctx, store.Ring{Cluster: "troupe", Type: "w"})
+	seats, _, err := db.Table(ctx, driver.TypeID{Cluster: "troupe", Type: "w"})
 	if err != nil || len(seats) != 1 {
 		b.Fatalf("seats = %v, %v; want one", seats, err)
 	}

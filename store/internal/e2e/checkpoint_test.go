@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
@@ -60,40 +61,40 @@ func TestCheckpointRequiresItsEventTimes(t *testing.T) {
 
 type witnessedJournal interface {
 	store.Store
-	store.Witness
+	driver.Witness
 }
 
 func checkEventTimes(t *testing.T, db witnessedJournal) {
-	ctx, ring := t.Context(), store.Ring{Cluster: "c", Type: "t"}
-	id := store.ProjectionID{Cluster: "c", Name: "p"}
-	owner := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 1, N: 1}}
+	ctx, ring := t.Context(), driver.TypeID{Cluster: "c", Type: "t"}
+	id := driver.ProjectionID{Cluster: "c", Name: "p"}
+	owner := driver.Ownership{Shard: ring.Shard("1"), Epoch: driver.Epoch{Term: 1, N: 1}}
 	must(t, db.Claim(ctx, owner))
-	record := func(seq int64) store.Record { return store.Record{Seq: seq, Name: "e", Data: []byte{1}} }
-	write := store.Write{Tenure: owner, Entity: "a", Events: []store.Record{record(1), record(2)}}
-	must(t, db.Commit(ctx, store.Batch{Writer: "w", Number: 1, Writes: []store.Write{write}}))
-	write.After, write.Events = 2, []store.Record{record(3)}
-	write.Snapshot, write.Prune = &store.Snapshot{Record: record(3)}, 1
-	must(t, db.Commit(ctx, store.Batch{Writer: "w", Number: 2, Writes: []store.Write{write}}))
+	record := func(seq int64) driver.Record { return driver.Record{Seq: seq, Name: "e", Data: []byte{1}} }
+	write := driver.Write{Ownership: owner, Entity: "a", Events: []driver.Record{record(1), record(2)}}
+	must(t, db.Commit(ctx, driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{write}}))
+	write.After, write.Events = 2, []driver.Record{record(3)}
+	write.Snapshot, write.Prune = &driver.Snapshot{Record: record(3)}, 1
+	must(t, db.Commit(ctx, driver.Batch{Writer: "w", Number: 2, Writes: []driver.Write{write}}))
 	_, err := db.ReleaseEvents(ctx, ring, 10)
 	must(t, err)
-	must(t, db.RegisterProjection(ctx, store.Projection{ProjectionID: id, Type: "t", Workers: 1}))
-	times, err := db.EventTimes(ctx, ring, []store.Offset{{Shard: "1", Position: 2}})
+	must(t, db.RegisterProjection(ctx, driver.Projection{ProjectionID: id, Type: "t", Workers: 1}))
+	times, err := db.EventTimes(ctx, ring, []driver.Offset{{Shard: "1", Position: 2}})
 	must(t, err)
 	for _, c := range []struct {
 		name             string
 		position, stored int64
-		time             store.EventTime
+		time             driver.EventTime
 		want             error
 	}{
 		{"another event", 2, 0, times[0] - 1, store.ErrConflict},
-		{"an event in the place of a deleted one", 2, 0, store.EventDeleted, store.ErrConflict},
+		{"an event in the place of a deleted one", 2, 0, driver.EventDeleted, store.ErrConflict},
 		{"no event yet", 4, 0, times[0], store.ErrConflict},
 		{"a deleted event", 1, 1, times[0] - 1, nil},
 		{"the same event", 2, 2, times[0], nil},
 	} {
-		got := db.SaveOffsets(ctx, store.Checkpoint{
+		got := db.SaveOffsets(ctx, driver.Checkpoint{
 			ProjectionID: id, Generation: 1, Worker: owner,
-			Offsets: []store.Offset{{Shard: "1", Position: c.position}}, Times: map[string]store.EventTime{"1": c.time},
+			Offsets: []driver.Offset{{Shard: "1", Position: c.position}}, Times: map[string]driver.EventTime{"1": c.time},
 		})
 		offsets, err := db.Offsets(ctx, id)
 		must(t, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver/flow"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestDEL02(t *testing.T) {
@@ -61,7 +62,7 @@ func TestDEL02(t *testing.T) {
 		}
 		consume()
 		must(t, next.Flush(ctx))
-		left, err := db.Load(ctx, store.Ring{Cluster: n.Name(), Type: "troupe.flow"}, []store.Query{{Entity: s.Name, Limit: 9}})
+		left, err := db.Load(ctx, driver.TypeID{Cluster: n.Name(), Type: "troupe.flow"}, []driver.Query{{Entity: s.Name, Limit: 9}})
 		must(t, err)
 		mu.Lock()
 		defer mu.Unlock()

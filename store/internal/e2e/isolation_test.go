@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
@@ -40,10 +41,10 @@ type gatedOffsets struct {
 	*postgres.Store
 	gate    sync.RWMutex
 	waiting atomic.Int32
-	latest  atomic.Pointer[store.Checkpoint]
+	latest  atomic.Pointer[driver.Checkpoint]
 }
 
-func (g *gatedOffsets) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
+func (g *gatedOffsets) SaveOffsets(ctx context.Context, c driver.Checkpoint) error {
 	g.latest.Store(&c)
 	g.waiting.Add(1)
 	g.gate.RLock()

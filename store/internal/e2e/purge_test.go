@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A lives is a type whose entities are deleted and created again while they are purged.
@@ -19,7 +20,7 @@ type lives struct {
 	add    entity.Op[int, int, [2]int64] // returns the sum and Seq before it; -1 deletes
 }
 
-func joinLives(t *testing.T, db store.Store, name string, sourced bool) (l lives, r store.Ring) {
+func joinLives(t *testing.T, db store.Store, name string, sourced bool) (l lives, r driver.TypeID) {
 	typ := entity.Stored[int](name, entity.Purge(), entity.Changes())
 	if sourced {
 		typ = entity.EventSourced(name, func(sum *int, e any) { *sum += e.(int) }, entity.Event[int]("added"), entity.Purge())

@@ -23,6 +23,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/troupetest"
@@ -138,7 +139,7 @@ func expectFirstLeases(t *testing.T, db store.Store, cluster string, from, to, w
 	var all sync.WaitGroup
 	for i := from; i < to; i++ {
 		all.Go(func() {
-			ring := store.Ring{Cluster: cluster, Type: "w" + strconv.Itoa(i)}
+			ring := driver.TypeID{Cluster: cluster, Type: "w" + strconv.Itoa(i)}
 			_, locks, err := db.Table(t.Context(), ring)
 			if err != nil || len(locks) != want || want > 0 && locks[0].Token != 1 {
 				t.Errorf("%v has the locks %v, %v; want %d with token 1", ring, locks, err, want)
@@ -174,10 +175,10 @@ func TestOneRingsFaultDoesNotStopTheOthers(t *testing.T) {
 	} {
 		t.Run(tt.driver+" "+tt.name, func(t *testing.T) {
 			db, session := openWithSession(t, tt.driver, url, "fault"+strconv.Itoa(i))
-			var rings []store.Ring
+			var rings []driver.TypeID
 			for _, name := range []string{"bad1", "bad2", "a", "b", "c", "d", "e", "f"} {
-				rings = append(rings, store.Ring{Cluster: "c", Type: name})
-				_, err := db.Sit(t.Context(), rings[len(rings)-1], store.Seat{Runner: "r"}, time.Hour)
+				rings = append(rings, driver.TypeID{Cluster: "c", Type: name})
+				_, err := db.AcquireRingLease(t.Context(), rings[len(rings)-1], driver.RingLease{Runner: "r"}, time.Hour)
 				must(t, err)
 			}
 			_, err := session.ExecContext(t.Context(), tt.fault)
@@ -209,16 +210,16 @@ func TestOneRingsFaultDoesNotStopTheOthers(t *testing.T) {
 }
 
 // useRing renews the first lease with a note, locks the shard of that name, and reads both back.
-func useRing(ctx context.Context, db store.Store, r store.Ring, name string) error {
+func useRing(ctx context.Context, db store.Store, r driver.TypeID, name string) error {
 	note := r.Type + name
-	if err := db.Keep(ctx, r, store.Seat{Runner: "r", Note: []byte(note)}, 1, time.Hour); err != nil {
+	if err := db.RenewRingLease(ctx, r, driver.RingLease{Runner: "r", Metadata: []byte(note)}, 1, time.Hour); err != nil {
 		return err
 	}
-	if _, err := db.Take(ctx, r, "r", 1, []string{name}); err != nil {
+	if _, err := db.LockShards(ctx, r, "r", 1, []string{name}); err != nil {
 		return err
 	}
 	leases, locks, err := db.Table(ctx, r)
-	if err == nil && (len(locks) == 0 || string(leases[0].Note) != note || locks[len(locks)-1].Shard != name) {
+	if err == nil && (len(locks) == 0 || string(leases[0].Metadata) != note || locks[len(locks)-1].Shard != name) {
 		err = errors.New("the table lacks the note or the lock " + name)
 	}
 	return err

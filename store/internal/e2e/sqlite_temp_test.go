@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/storage/startup"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -21,18 +21,18 @@ func TestSQLiteErasesEventsWithoutATemporaryFolder(t *testing.T) {
 	db, err := sqlite.Open(ctx, sqlite.Config{Path: filepath.Join(dir, "db")})
 	must(t, err)
 	defer db.Close()
-	owner := store.Tenure{Shard: store.Shard{Cluster: "c", Type: "t", ID: "0"}, Epoch: store.Epoch{Term: 1}}
+	owner := driver.Ownership{Shard: driver.Shard{Cluster: "c", Type: "t", ID: "0"}, Epoch: driver.Epoch{Term: 1}}
 	must(t, db.Claim(ctx, owner))
 	for seq := range int64(50) { // another entity's events spread these over many pages
-		b := store.Batch{Writer: "w", Number: seq + 1}
+		b := driver.Batch{Writer: "w", Number: seq + 1}
 		for _, id := range []string{"a", "b"} {
-			b.Writes = append(b.Writes, store.Write{Tenure: owner, Entity: id, After: seq, Events: []store.Record{{Seq: seq + 1, Name: "e", Data: make([]byte, 1800)}}})
+			b.Writes = append(b.Writes, driver.Write{Ownership: owner, Entity: id, After: seq, Events: []driver.Record{{Seq: seq + 1, Name: "e", Data: make([]byte, 1800)}}})
 		}
 		must(t, db.Commit(ctx, b))
 	}
-	erasure := store.Write{Tenure: owner, Entity: "a", After: 50, Prune: 51, Snapshot: &store.Snapshot{Record: store.Record{Seq: 51, Name: "s"}, Origin: 51}}
-	must(t, db.Commit(ctx, store.Batch{Writer: "w", Number: 51, Writes: []store.Write{erasure}}))
-	found, err := db.Load(ctx, erasure.Ring(), []store.Query{{Entity: "a", Limit: 100}})
+	erasure := driver.Write{Ownership: owner, Entity: "a", After: 50, Prune: 51, Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 51, Name: "s"}, Origin: 51}}
+	must(t, db.Commit(ctx, driver.Batch{Writer: "w", Number: 51, Writes: []driver.Write{erasure}}))
+	found, err := db.Load(ctx, erasure.TypeID(), []driver.Query{{Entity: "a", Limit: 100}})
 	must(t, err)
 	if left := len(found[0].Events); left > 0 {
 		t.Errorf("%d events are left", left)

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -54,9 +55,9 @@ func TestStoredShardCountIsAdoptedOrRefused(t *testing.T) {
 // storeUnrecorded writes balances of 1 as 0.1.0 does.
 func storeUnrecorded(t *testing.T, db store.Store, typ string, shards int, ids []string) {
 	for _, id := range ids {
-		s := store.Shard{Cluster: "troupe", Type: typ, ID: strconv.Itoa(placement.JavaHash(id, shards))}
+		s := driver.Shard{Cluster: "troupe", Type: typ, ID: strconv.Itoa(placement.JavaHash(id, shards))}
 		key := "state/" + strings.NewReplacer("%", "%25", "/", "%2F").Replace(id) + "/balance"
-		_, err := db.Put(t.Context(), store.Tenure{Shard: s, Epoch: store.Epoch{Term: 1, N: 1}}, key, 0, []byte("1"))
+		_, err := db.Put(t.Context(), driver.Ownership{Shard: s, Epoch: driver.Epoch{Term: 1, N: 1}}, key, 0, []byte("1"))
 		must(t, err)
 	}
 }
@@ -65,7 +66,7 @@ func TestShardCountIsInferredFromExistingKeys(t *testing.T) {
 	tier.Need(t, tier.Full)
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		n := startNode(t, db)
-		ids := append(accounts(20), "a", "a/b%2F", "polygenelubricants", strings.Repeat("x", store.MaxKey-len("state//balance")))
+		ids := append(accounts(20), "a", "a/b%2F", "polygenelubricants", strings.Repeat("x", driver.MaxKey-len("state//balance")))
 		for _, shards := range []int{1, 64, 300, 1000} {
 			name := strconv.Itoa(shards)
 			storeUnrecorded(t, db, name, shards, ids)
@@ -95,7 +96,7 @@ func TestShardCountIsCheckedAfterAJoinDuringAnOutage(t *testing.T) {
 var (
 	oddIDs = []string{
 		"a\x00b", "a%00b", "\xff", "\xfe", "\ufffd", "polygenelubricants", "GydZG_", `'; --\`,
-		strings.Repeat("/", 1000), strings.Repeat("x", 2040), strings.Repeat("\x00", store.MaxKey),
+		strings.Repeat("/", 1000), strings.Repeat("x", 2040), strings.Repeat("\x00", driver.MaxKey),
 	}
 	// Tell refuses these with Remember. Both are in one shard.
 	longIDs = []string{strings.Repeat("x", 10_000) + "Aa", strings.Repeat("x", 10_000) + "BB"}

@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
@@ -92,17 +93,17 @@ type countingStore struct {
 	listings, requests, rows atomic.Int64
 }
 
-func (s *countingStore) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+func (s *countingStore) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) ([]driver.Message, error) {
 	s.listings.Add(1)
 	return s.Faulty.Pending(ctx, cluster, after, until, limit)
 }
 
-func (s *countingStore) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+func (s *countingStore) Messages(ctx context.Context, cluster string, after driver.Position, limit int) ([]driver.Message, error) {
 	s.listings.Add(1)
 	return s.Faulty.Messages(ctx, cluster, after, limit)
 }
 
-func (s *countingStore) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+func (s *countingStore) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]driver.Message, error) {
 	page, err := s.Faulty.DeadLetters(ctx, cluster, after, limit)
 	s.requests.Add(1)
 	s.rows.Add(int64(len(page)))
@@ -118,7 +119,7 @@ func (s *countingStore) CountDeadLetters(ctx context.Context, cluster string) (m
 	return counts, err
 }
 
-func (s *countingStore) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
+func (s *countingStore) EraseDeadLetters(ctx context.Context, r driver.TypeID, entity string) error {
 	s.requests.Add(1)
 	return s.Faulty.EraseDeadLetters(ctx, r, entity)
 }
@@ -155,10 +156,10 @@ func TestSearchForUndeclaredWorkflowsIsQuiet(t *testing.T) {
 }
 
 // bury stores a dead letter for each of the entities.
-func bury(t *testing.T, db store.Inbox, ring store.Ring, ids []string) {
-	b := store.MessageBatch{Ring: ring, Writer: ring.Type + ids[0], Number: 1, Limit: store.Backlog{Messages: 9, Bytes: 9}}
+func bury(t *testing.T, db driver.Inbox, ring driver.TypeID, ids []string) {
+	b := driver.MessageBatch{TypeID: ring, Writer: ring.Type + ids[0], Number: 1, Limit: driver.Backlog{Messages: 9, Bytes: 9}}
 	for _, id := range ids {
-		b.Messages = append(b.Messages, store.Message{Type: ring.Type, Entity: id, Position: store.Position{Due: 1 << 56}})
+		b.Messages = append(b.Messages, driver.Message{Type: ring.Type, Entity: id, Position: driver.Position{Due: 1 << 56}})
 	}
 	must(t, db.Enqueue(t.Context(), b))
 	pages, err := db.Receive(t.Context(), ring, ids, 1<<56)
@@ -187,8 +188,8 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 		ids[i] = fmt.Sprint(i)
 		must(t, runs.Start(t.Context(), ids[i], false))
 	}
-	bury(t, db, store.Ring{Cluster: n.Name(), Type: "workflow.flow"}, ids)
-	bury(t, db, store.Ring{Cluster: n.Name(), Type: "other"}, ids)
+	bury(t, db, driver.TypeID{Cluster: n.Name(), Type: "workflow.flow"}, ids)
+	bury(t, db, driver.TypeID{Cluster: n.Name(), Type: "other"}, ids)
 
 	db.requests.Store(0)
 	db.rows.Store(0)
@@ -215,7 +216,7 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 	if err != nil || counts["workflow.flow"] != kept || counts["other"] != len(ids) {
 		t.Errorf("dead letters that remain: %v, %v; want %d of the workflow and %d others", counts, err, kept, len(ids))
 	}
-	left, err := db.Messages(t.Context(), n.Name(), store.Position{}, store.MaxPage)
+	left, err := db.Messages(t.Context(), n.Name(), driver.Position{}, driver.MaxPage)
 	must(t, err)
 	for _, m := range left {
 		if slices.Contains(ids[:deleted], m.Entity) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -36,7 +37,7 @@ func TestARunsLogIsRewritten(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		stored := func(cluster string) int {
-			found, err := db.Load(ctx, store.Ring{Cluster: cluster, Type: "workflow.flow"}, []store.Query{{Entity: "a", Limit: store.MaxPage}})
+			found, err := db.Load(ctx, driver.TypeID{Cluster: cluster, Type: "workflow.flow"}, []driver.Query{{Entity: "a", Limit: driver.MaxPage}})
 			must(t, err)
 			return len(found[0].Events)
 		}
@@ -58,7 +59,7 @@ func TestARunsLogIsRewritten(t *testing.T) {
 				t.Errorf("result: %d, %v", result, err)
 			}
 			if first {
-				_, _, err = db.Purge(ctx, store.Ring{Cluster: n.Name(), Type: "workflow.flow"}, "", store.MaxPage, time.Now().Add(48*time.Hour))
+				_, _, err = db.Purge(ctx, driver.TypeID{Cluster: n.Name(), Type: "workflow.flow"}, "", driver.MaxPage, time.Now().Add(48*time.Hour))
 				must(t, err)
 				n.Kill()
 				continue

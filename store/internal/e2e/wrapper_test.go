@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -22,7 +23,7 @@ type escapingStore struct {
 
 var escape, unescape = strings.NewReplacer("@", "%40").Replace, strings.NewReplacer("%40", "@").Replace
 
-func (s escapingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s escapingStore) Commit(ctx context.Context, b driver.Batch) error {
 	b.Writes = slices.Clone(b.Writes)
 	for i := range b.Writes {
 		w := &b.Writes[i]
@@ -34,21 +35,21 @@ func (s escapingStore) Commit(ctx context.Context, b store.Batch) error {
 	return s.Store.Commit(ctx, b)
 }
 
-func (s escapingStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+func (s escapingStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	for i := 0; s.escapesQueries && i < len(queries); i++ {
 		queries[i].Key = escape(queries[i].Key)
 	}
 	return s.Store.Load(ctx, r, queries)
 }
 
-func (s escapingStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+func (s escapingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
 	for i := range ids {
 		ids[i].Key = escape(ids[i].Key)
 	}
 	return s.Store.Results(ctx, r, ids)
 }
 
-func (s escapingStore) ResultKeys(ctx context.Context, r store.Ring, id, after string, limit int) ([]string, error) {
+func (s escapingStore) ResultKeys(ctx context.Context, r driver.TypeID, id, after string, limit int) ([]string, error) {
 	keys, err := s.Store.ResultKeys(ctx, r, id, after, limit)
 	for i := range keys {
 		keys[i] = unescape(keys[i])

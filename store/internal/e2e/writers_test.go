@@ -18,7 +18,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 )
 
@@ -28,7 +28,7 @@ type laggingStore struct {
 	ofEighth atomic.Int64
 }
 
-func (s *laggingStore) Commit(ctx context.Context, b store.Batch) error {
+func (s *laggingStore) Commit(ctx context.Context, b driver.Batch) error {
 	if strings.HasSuffix(b.Writer, "/7") {
 		s.ofEighth.Add(1)
 	}

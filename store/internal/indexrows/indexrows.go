@@ -4,11 +4,11 @@ package indexrows
 import (
 	"bytes"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // Add adds a row of an entity to its entries. The rows come ordered by index and key, and row has no Keys.
-func Add(all []store.IndexEntries, row store.IndexEntries, key string) []store.IndexEntries {
+func Add(all []driver.IndexEntries, row driver.IndexEntries, key string) []driver.IndexEntries {
 	if len(all) == 0 || all[len(all)-1].Index != row.Index {
 		all = append(all, row)
 	}

@@ -1,4 +1,4 @@
-// Package puts lets concurrent calls of store.State.Put share a transaction.
+// Package puts lets concurrent calls of driver.State.Put share a transaction.
 package puts
 
 import (
@@ -10,11 +10,12 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A Put is one call.
 type Put struct {
-	Tenure store.Tenure
+	Tenure driver.Ownership
 	Key    string
 	At     store.Revision
 	Value  []byte
@@ -32,7 +33,7 @@ type Group struct {
 // New returns a Group. write receives puts with distinct keys, and may leave any of them undone.
 func New(timeout time.Duration, write func(context.Context, []*Put) error) *Group {
 	type address struct {
-		shard store.Shard
+		shard driver.Shard
 		key   string
 	}
 	g := new(Group)

@@ -1,4 +1,4 @@
-// Package ringcalls lets concurrent calls of store.Locks on different rings share a request.
+// Package ringcalls lets concurrent calls of driver.Locks on different rings share a request.
 package ringcalls
 
 import (
@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // gather is how long a call waits for those of other rings. A node's timers fire together, but
@@ -30,7 +30,7 @@ type Queue[T any] struct {
 	mu      sync.Mutex
 	waiting []*call[T]
 	running bool
-	last    store.Ring    // of the latest call
+	last    driver.TypeID // of the latest call
 	delay   time.Duration // gather, once there have been calls on two rings
 }
 
@@ -43,7 +43,7 @@ type call[T any] struct {
 
 // Do adds a call and waits until Run has returned for it. After an error, which is that of ctx, Run
 // may still be using the item.
-func (q *Queue[T]) Do(ctx context.Context, r store.Ring, item T, weight int) error {
+func (q *Queue[T]) Do(ctx context.Context, r driver.TypeID, item T, weight int) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -56,10 +56,10 @@ func (q *Queue[T]) Do(ctx context.Context, r store.Ring, item T, weight int) err
 	return ctx.Err()
 }
 
-func (q *Queue[T]) add(r store.Ring, c *call[T]) {
+func (q *Queue[T]) add(r driver.TypeID, c *call[T]) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.last != r && q.last != (store.Ring{}) {
+	if q.last != r && q.last != (driver.TypeID{}) {
 		q.delay = gather
 	}
 	q.last, q.waiting = r, append(q.waiting, c)

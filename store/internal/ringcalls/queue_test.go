@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // slowQueue takes a second for each batch, and records it with the error of its context.
@@ -45,7 +45,7 @@ func TestCallersOfABatchAreIndependent(t *testing.T) {
 					callers.Go(func() {
 						ctx, cancel := context.WithTimeout(t.Context(), timeout)
 						defer cancel()
-						err := q.Do(ctx, store.Ring{Type: strconv.Itoa(i)}, i, 2)
+						err := q.Do(ctx, driver.TypeID{Type: strconv.Itoa(i)}, i, 2)
 						if timeout == long && err != nil || timeout != long && !errors.Is(err, context.DeadlineExceeded) {
 							t.Errorf("call %d with a timeout of %v = %v", i, timeout, err)
 						}

@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-// A Table is one call of store.Locks.Table. The driver appends the ring's rows in any order.
+// A Table is one call of driver.Locks.Table. The driver appends the ring's rows in any order.
 type Table struct {
-	Ring   store.Ring
-	Leases []store.TakenSeat
-	Locks  []store.Lock
+	Ring   driver.TypeID
+	Leases []driver.LiveRingLease
+	Locks  []driver.Lock
 
 	err error
 }
@@ -37,7 +37,7 @@ func NewTables(read func(context.Context, []*Table) error) *Tables {
 }
 
 // Read returns a ring's live leases and their locks, from a request that begins after the call.
-func (ts *Tables) Read(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
+func (ts *Tables) Read(ctx context.Context, r driver.TypeID) ([]driver.LiveRingLease, []driver.Lock, error) {
 	t := &Table{Ring: r}
 	last, _ := ts.rows.Load(r)
 	rows, _ := last.(int)
@@ -48,6 +48,6 @@ func (ts *Tables) Read(ctx context.Context, r store.Ring) ([]store.TakenSeat, []
 		return nil, nil, t.err
 	}
 	ts.rows.Store(r, len(t.Leases)+len(t.Locks))
-	leases, locks := store.Seated(t.Leases, t.Locks)
+	leases, locks := driver.LiveTable(t.Leases, t.Locks)
 	return leases, locks, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/deliver/cron"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
@@ -109,7 +110,7 @@ func TestScheduleFollowsDeployments(t *testing.T) {
 		deploy(1)
 		wantAt("06", "01 02 04")
 		equal(t, len(ok(db.DeadLetters(t.Context(), c.Node(0).Name(), 0, 10))), 0)
-		for _, m := range ok(db.Messages(t.Context(), c.Node(0).Name(), store.Position{}, 100)) {
+		for _, m := range ok(db.Messages(t.Context(), c.Node(0).Name(), driver.Position{}, 100)) {
 			equal(t, m.Entity == "troupe.schedule", false)
 		}
 	})

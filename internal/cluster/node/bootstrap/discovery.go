@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -62,7 +63,7 @@ type Discovery struct {
 	aliases aliases
 
 	contacts  []member.Address // that were found last; owned by the goroutine, as is said
-	lastRead  []store.LiveRunner
+	lastRead  []driver.LiveRunner
 	lastError string // the last trouble in the log
 }
 
@@ -159,7 +160,7 @@ func (n *Discovery) addresses(ctx context.Context) (found []member.Address, err 
 }
 
 // live reads the rows that have not expired. It refuses this node if they show that it cannot link to the members.
-func (n *Discovery) live(ctx context.Context) ([]store.LiveRunner, error) {
+func (n *Discovery) live(ctx context.Context) ([]driver.LiveRunner, error) {
 	live, err := n.cfg.Store.Live(ctx, n.cfg.Name)
 	if why := modeConflict(n.Self.Address, n.lastRead, live); why != "" {
 		wake.Offer(n.refusal, why)

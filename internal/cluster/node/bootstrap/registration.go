@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const (
@@ -43,16 +44,16 @@ type registration struct {
 	n     *Discovery
 	store store.Store
 
-	row        store.Runner
-	own        member.ClusterID // that this node proposes
-	generation store.Generation // zero: not in the table
-	registered time.Time        // when the last answer to that was asked for
-	vacant     time.Time        // since when the store has worked and the cluster may have had no member; zero if not
-	looked     time.Time        // for members that are missing
-	began      time.Time        // of the quick search
-	cautious   bool             // another node was registered or configured, or the store has failed
-	wasMember  bool             // this node has joined, and has not started over since
-	slow       bool             // this node was let found the cluster, and did not register in time
+	row        driver.Runner
+	own        member.ClusterID  // that this node proposes
+	generation driver.Generation // zero: not in the table
+	registered time.Time         // when the last answer to that was asked for
+	vacant     time.Time         // since when the store has worked and the cluster may have had no member; zero if not
+	looked     time.Time         // for members that are missing
+	began      time.Time         // of the quick search
+	cautious   bool              // another node was registered or configured, or the store has failed
+	wasMember  bool              // this node has joined, and has not started over since
+	slow       bool              // this node was let found the cluster, and did not register in time
 
 	silentSince time.Time // since when members are registered, and none answers
 
@@ -66,7 +67,7 @@ func newRegistration(n *Discovery) *registration {
 	own := newClusterID()
 	return &registration{
 		n: n, store: n.cfg.Store, own: own, began: time.Now(), silentSince: time.Now(),
-		row: store.Runner{Cluster: n.cfg.Name, ClusterID: own.String(), Address: n.Self.Address.String(), Incarnation: n.Self.UID},
+		row: driver.Runner{Cluster: n.cfg.Name, ClusterID: own.String(), Address: n.Self.Address.String(), Incarnation: n.Self.UID},
 	}
 }
 
@@ -167,7 +168,7 @@ func (e *registration) enter(ctx context.Context) error {
 	read := time.Now()
 	t, err := e.read(ctx)
 	// Members that pause before their rows expire need no time after that, except to return from an outage.
-	hasOtherMode := slices.ContainsFunc(t.runners(), func(r store.Runner) bool { return !relay.IsAddress(idOf(r).Address) })
+	hasOtherMode := slices.ContainsFunc(t.runners(), func(r driver.Runner) bool { return !relay.IsAddress(idOf(r).Address) })
 	mayBeVacant := len(t.live) == 0 || e.n.rowTTL() == relayedTTL && !hasOtherMode
 	if err == nil && mayBeVacant {
 		e.askLapsed(t.lapsed)
@@ -203,7 +204,7 @@ func (e *registration) enter(ctx context.Context) error {
 }
 
 // memberAnswers reports whether a cluster answers that the live rows do not rule out.
-func (e *registration) memberAnswers(live []store.LiveRunner) bool {
+func (e *registration) memberAnswers(live []driver.LiveRunner) bool {
 	id := e.n.cfg.Answering()
 	return id != 0 && (len(live) == 0 || live[0].ClusterID == id.String())
 }
@@ -226,7 +227,7 @@ func (e *registration) read(ctx context.Context) (t table, err error) {
 // may have lost nothing but the store. The membership joins whoever says so. The
 // question is for that very incarnation and makes no contact of its address, so
 // that a stranger who has it by now neither lets this node in nor turns it away.
-func (e *registration) askLapsed(lapsed []store.Runner) {
+func (e *registration) askLapsed(lapsed []driver.Runner) {
 	question := gossip.InitJoin{Cluster: e.row.Cluster, Settings: e.n.cfg.Agreed}
 	for _, r := range lapsed {
 		if a, bad := member.ParseAddress(r.Address); bad == nil && a != e.n.Self.Address {
@@ -257,7 +258,7 @@ func (e *registration) tryWriting(ctx context.Context) error {
 
 // find tells the membership who is in the table. Members that say they are of
 // another cluster than the table says are not joined.
-func (e *registration) find(ctx context.Context) ([]store.LiveRunner, error) {
+func (e *registration) find(ctx context.Context) ([]driver.LiveRunner, error) {
 	in := gossip.JoinContacts{Contacts: slices.Clone(e.n.listed(ctx))} // the membership may still read the last one
 	other := func(a member.Address) bool { return a != e.n.Self.Address }
 	e.cautious = e.cautious || e.n.lastError != "" || slices.ContainsFunc(in.Contacts, other)
@@ -335,7 +336,7 @@ func (e *registration) stay(ctx context.Context, id member.ClusterID) error {
 func (e *registration) propose(ctx context.Context, ttl time.Duration) error {
 	try, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	id, err := e.store.Found(try, e.row.Cluster, e.row.ClusterID, ttl)
+	id, err := e.store.Bootstrap(try, e.row.Cluster, e.row.ClusterID, ttl)
 	if err == nil && id != e.row.ClusterID {
 		err = fmt.Errorf("%w: it is %s", store.ErrOtherCluster, id)
 	}

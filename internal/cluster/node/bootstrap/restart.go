@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -48,7 +49,7 @@ func Crashed(ctx context.Context, leases store.Leases, cluster, incarnation stri
 }
 
 // Registered returns the nodes that have a row, whether or not it has expired.
-func Registered(ctx context.Context, db store.Runners, cluster string) (ids []member.ID, _ error) {
+func Registered(ctx context.Context, db driver.Runners, cluster string) (ids []member.ID, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	live, liveErr := db.Live(ctx, cluster)
@@ -61,34 +62,34 @@ func Registered(ctx context.Context, db store.Runners, cluster string) (ids []me
 
 // A table is the rows of a cluster's name.
 type table struct {
-	live   []store.LiveRunner
-	lapsed []store.Runner
+	live   []driver.LiveRunner
+	lapsed []driver.Runner
 }
 
-func (t table) runners() []store.Runner {
+func (t table) runners() []driver.Runner {
 	all := slices.Clone(t.lapsed)
 	for _, r := range t.live {
 		all = append(all, r.Runner)
 	}
-	sorting.Func(all, func(a, b store.Runner) int { return idOf(a).Compare(idOf(b)) })
+	sorting.Func(all, func(a, b driver.Runner) int { return idOf(a).Compare(idOf(b)) })
 	return slices.Compact(all)
 }
 
 // refreshedWithin reports whether a row was written in the last d, by the store's clock.
 func (t table) refreshedWithin(d time.Duration) bool {
-	return slices.ContainsFunc(t.live, func(r store.LiveRunner) bool { return r.Left > registrationTTL-d })
+	return slices.ContainsFunc(t.live, func(r driver.LiveRunner) bool { return r.Left > registrationTTL-d })
 }
 
 // idOf returns an ID without an address if the row's is invalid.
-func idOf(r store.Runner) member.ID {
+func idOf(r driver.Runner) member.ID {
 	a, _ := member.ParseAddress(r.Address)
 	return member.ID{Address: a, UID: r.Incarnation}
 }
 
 // A challenge is an attempt to prove that the registered nodes have crashed. The zero value is none.
 type challenge struct {
-	runners []store.Runner // all of them have refused every probe since it began
-	token   store.Token    // of the challenge lease; another one means that it had expired
+	runners []driver.Runner // all of them have refused every probe since it began
+	token   store.Token     // of the challenge lease; another one means that it had expired
 	began   time.Time
 	ends    time.Time
 }
@@ -98,7 +99,7 @@ type challenge struct {
 func (e *registration) proveCrash(ctx context.Context, t table, read time.Time) (bool, error) {
 	before, runners := e.challenge, t.runners()
 	e.challenge = challenge{}
-	if e.n.cfg.NoCrashDetection || len(runners) == 0 || slices.ContainsFunc(runners, func(r store.Runner) bool { return !e.refuses(ctx, r) }) {
+	if e.n.cfg.NoCrashDetection || len(runners) == 0 || slices.ContainsFunc(runners, func(r driver.Runner) bool { return !e.refuses(ctx, r) }) {
 		return false, nil
 	}
 	if e.refusedByLiving {
@@ -131,7 +132,7 @@ func (e *registration) proveCrash(ctx context.Context, t table, read time.Time) 
 	return !e.refusedByLiving, nil
 }
 
-func (e *registration) beginChallenge(ctx context.Context, runners []store.Runner, token store.Token) error {
+func (e *registration) beginChallenge(ctx context.Context, runners []driver.Runner, token store.Token) error {
 	began := time.Now()
 	watched, err := e.store.Holder(ctx, watchedLease(e.row.Cluster, runners[0].ClusterID))
 	if err != nil {
@@ -146,7 +147,7 @@ func (e *registration) beginChallenge(ctx context.Context, runners []store.Runne
 }
 
 // refuses reports whether a row's address has no listener, or another incarnation.
-func (e *registration) refuses(ctx context.Context, r store.Runner) bool {
+func (e *registration) refuses(ctx context.Context, r driver.Runner) bool {
 	ctx, cancel := context.WithTimeout(ctx, e.n.cfg.Isolation)
 	defer cancel()
 	id := idOf(r)
@@ -157,7 +158,7 @@ func (e *registration) refuses(ctx context.Context, r store.Runner) bool {
 }
 
 // explainRefusal reports members that run although their addresses refuse this node.
-func (e *registration) explainRefusal(runners []store.Runner) {
+func (e *registration) explainRefusal(runners []driver.Runner) {
 	if e.n.refused.Load() != nil {
 		return
 	}

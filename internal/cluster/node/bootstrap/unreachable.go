@@ -7,14 +7,14 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/relay"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // reportSilenceAfter is how long registered members may leave a joining node without an answer.
 const reportSilenceAfter = 5 * time.Second
 
 // explainSilence reports registered members of which none answers. It logs that once.
-func (e *registration) explainSilence(live []store.LiveRunner) {
+func (e *registration) explainSilence(live []driver.LiveRunner) {
 	if len(live) == 0 || e.memberAnswers(live) {
 		e.silentSince = time.Now()
 		e.n.unreachable.Store(nil)

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -59,8 +60,8 @@ func TestSendsThatCommitWhileAllMembersLeaveSucceed(t *testing.T) {
 // A refusingStore finds every write too large.
 type refusingStore struct{ *store.Memory }
 
-func (refusingStore) Commit(_ context.Context, b store.Batch) error {
-	refusals := store.Refusals{}
+func (refusingStore) Commit(_ context.Context, b driver.Batch) error {
+	refusals := driver.Refusals{}
 	for i := range b.Writes {
 		refusals[i] = fmt.Errorf("%w: the write is too large", store.ErrBadArgument)
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	"github.com/troupe-go/troupe/store"
+	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // A Failure describes a delivery that has ended with an error.
@@ -95,7 +95,7 @@ const (
 //
 // The decision's note never has an unfinished start, because the process has survived the delivery.
 // If the start was stored, the decision is always written, or the next host would suspect a crash.
-func Decide(m *store.Message, f Failure, l Limits, now time.Time, jitter float64) Decision {
+func Decide(m *storedriver.Message, f Failure, l Limits, now time.Time, jitter float64) Decision {
 	age := now.Sub(time.UnixMicro(DueSince(m)))
 	var d Decision
 	if f.Obstacle.allowsWaiting(l, age) {
@@ -113,7 +113,7 @@ func Decide(m *store.Message, f Failure, l Limits, now time.Time, jitter float64
 	return d
 }
 
-func (f Failure) postpones(m *store.Message) bool { return m.Reminder != "" && f.CanPostpone }
+func (f Failure) postpones(m *storedriver.Message) bool { return m.Reminder != "" && f.CanPostpone }
 
 // allowsWaiting reports whether a message of this age waits for the obstacle to pass.
 func (o Obstacle) allowsWaiting(l Limits, age time.Duration) bool {
@@ -135,7 +135,7 @@ func (o Obstacle) allowsWaiting(l Limits, age time.Duration) bool {
 func (o Obstacle) AbortsTransaction() bool { return o == Conflict || o == OutdatedParticipant }
 
 // wait decides on a failure that uses no attempt. No count rises, so its delay grows with the age.
-func wait(m *store.Message, f Failure, age time.Duration, jitter float64) Decision {
+func wait(m *storedriver.Message, f Failure, age time.Duration, jitter float64) Decision {
 	d := Decision{Action: Wait, Attempts: m.Attempts, Note: note.Parse(m.Error)}
 	d.Write = age >= storeWaitAfter && f.Awaits != d.Note.Awaits
 
@@ -161,7 +161,7 @@ func ConflictDelay(age time.Duration, jitter float64) time.Duration {
 func fraction(d time.Duration, f float64) time.Duration { return time.Duration(float64(d) * f) }
 
 // useAttempt decides on a failure that counts.
-func useAttempt(m *store.Message, f Failure, l Limits, age time.Duration, jitter float64) Decision {
+func useAttempt(m *storedriver.Message, f Failure, l Limits, age time.Duration, jitter float64) Decision {
 	d := Decision{Action: Retry, Attempts: m.Attempts + f.unwritten + 1, Note: note.Parse(m.Error), Write: true}
 	temporary := f.isTemporary(m)
 	exempt := l.retryPeriod(temporary) > 0
@@ -184,7 +184,7 @@ func useAttempt(m *store.Message, f Failure, l Limits, age time.Duration, jitter
 }
 
 // isTemporary reports whether a failure that counts is retried for as long as an outage.
-func (f Failure) isTemporary(m *store.Message) bool {
+func (f Failure) isTemporary(m *storedriver.Message) bool {
 	switch f.Obstacle {
 	case OutdatedHost, UnknownMethod:
 		// After a rollback, the method returns with the next deployment. A repeating reminder need
@@ -198,7 +198,7 @@ func (f Failure) isTemporary(m *store.Message) bool {
 }
 
 // verdict returns why a message is given up after this failure.
-func (f Failure) verdict(m *store.Message, l Limits) note.Verdict {
+func (f Failure) verdict(m *storedriver.Message, l Limits) note.Verdict {
 	switch {
 	case f.Kind == Permanent || f.InvalidID:
 		return note.Refused

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	"github.com/troupe-go/troupe/store"
+	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 var (
@@ -52,7 +52,7 @@ func TestDecide(t *testing.T) {
 		"a possible deadlock":    {f: Failure{Obstacle: PossibleDeadlock}, age: day, want: result{Retry, 1, 100 * ms, true, 0}},
 		"a deadlock":             {f: Failure{Kind: Temporary, Obstacle: Deadlock}, attempts: 9, want: result{DeadLetter, 10, 0, true, note.Unresolved}},
 	} {
-		m := store.Message{Attempts: c.attempts, Reminder: c.reminder, Repeat: c.repeat, Error: note.Note{Exempt: c.exempt, Starts: 1}.String()}
+		m := storedriver.Message{Attempts: c.attempts, Reminder: c.reminder, Repeat: c.repeat, Error: note.Note{Exempt: c.exempt, Starts: 1}.String()}
 		d := Decide(&m, c.f, NewLimits(c.limit, 0, 0), epoch.Add(c.age), 0.5)
 		if got := (result{d.Action, d.Attempts, d.Delay, d.Write, d.Verdict}); got != c.want || d.Note.Starts != 0 {
 			t.Errorf("%s: got %+v with %d starts, want %+v with none", name, got, d.Note.Starts, c.want)
@@ -83,8 +83,8 @@ func TestAnOutageCountsEveryAttemptAndWritesFew(t *testing.T) {
 func TestOverdueRemindersDoNotBringARetryForward(t *testing.T) {
 	h := History{blocked: blockedTime{inOutage: true}}
 	h.YieldToReminders(Outcome{Result: Blocked, Delay: time.Minute}, epoch)
-	var page store.MessagePage
-	overdue := []store.Message{reminderAt(2, 1)}
+	var page storedriver.MessagePage
+	overdue := []storedriver.Message{reminderAt(2, 1)}
 	if p := h.Plan(page, overdue, epoch); p.Step != DeliverOverdue {
 		t.Errorf("with a reminder: %+v", p)
 	}

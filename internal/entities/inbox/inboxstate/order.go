@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // A timed message runs after the immediate messages that were sent before it was due. For example,
@@ -26,17 +26,17 @@ const (
 // A Plan is a [Step] with its parameters.
 type Plan struct {
 	Step    Step
-	Page    store.MessagePage // what to deliver
-	Outcome Outcome           // of the round, with ResumeDelay
+	Page    storedriver.MessagePage // what to deliver
+	Outcome Outcome                 // of the round, with ResumeDelay
 }
 
 // Plan decides what a round delivers, given its page and the inbox's overdue reminders.
-func (h *History) Plan(page store.MessagePage, overdue []store.Message, now time.Time) Plan {
+func (h *History) Plan(page storedriver.MessagePage, overdue []storedriver.Message, now time.Time) Plan {
 	retryIsDue := !h.retryAt.After(now)
 	outageMayBeOver := h.blocked.inOutage && retryIsDue // one more attempt may save the normal order
 	switch {
 	case len(overdue) > 0 && !outageMayBeOver:
-		return Plan{Step: DeliverOverdue, Page: store.MessagePage{Messages: overdue, Next: AtOnce}}
+		return Plan{Step: DeliverOverdue, Page: storedriver.MessagePage{Messages: overdue, Next: AtOnce}}
 	case !retryIsDue:
 		return Plan{Step: ResumeDelay, Outcome: Outcome{Result: Blocked, Delay: h.retryAt.Sub(now), Problem: h.retryCause}}
 	}
@@ -54,7 +54,7 @@ func (h *History) YieldToReminders(blocked Outcome, now time.Time) Outcome {
 func (h *History) MayHaveOverdue(l Limits) bool { return h.blocked.exceeds(0, l.reminderDelay()) }
 
 // Overdue returns the overdue reminders among messages.
-func (h *History) Overdue(messages []store.Message, l Limits, now int64) (reminders []store.Message) {
+func (h *History) Overdue(messages []storedriver.Message, l Limits, now int64) (reminders []storedriver.Message) {
 	limit := l.reminderDelay()
 	for _, m := range messages {
 		if m.Reminder != "" && m.Due <= now && h.blocked.exceeds(DueSince(&m), limit) {
@@ -66,25 +66,27 @@ func (h *History) Overdue(messages []store.Message, l Limits, now int64) (remind
 
 // MayHideReminders reports whether delayed messages may have kept due reminders out of a page. The
 // two kinds share the page's room for timed messages.
-func MayHideReminders(page store.MessagePage, now int64) bool {
-	isDelayed := func(m store.Message) bool { return m.Due != 0 && m.Reminder == "" }
+func MayHideReminders(page storedriver.MessagePage, now int64) bool {
+	isDelayed := func(m storedriver.Message) bool { return m.Due != 0 && m.Reminder == "" }
 	return !IsComplete(page, now) && slices.ContainsFunc(page.Messages, isDelayed)
 }
 
 // IsComplete reports whether a page has all of its inbox's due messages.
-func IsComplete(page store.MessagePage, now int64) bool { return page.Next == Never || page.Next > now }
+func IsComplete(page storedriver.MessagePage, now int64) bool {
+	return page.Next == Never || page.Next > now
+}
 
 // inOrder returns a page without the timed messages that might overtake an immediate one.
 //
 // A page lists its immediate messages first. If some did not fit, those were sent after the last
 // one that did. So only the timed messages that were due before that one was sent are safe.
-func inOrder(page store.MessagePage) store.MessagePage {
-	firstTimed := slices.IndexFunc(page.Messages, func(m store.Message) bool { return m.Due != 0 })
+func inOrder(page storedriver.MessagePage) storedriver.MessagePage {
+	firstTimed := slices.IndexFunc(page.Messages, func(m storedriver.Message) bool { return m.Due != 0 })
 	if page.Next != AtOnce || firstTimed <= 0 {
 		return page
 	}
 	lastSent := page.Messages[firstTimed-1].Sent
-	safe := slices.IndexFunc(page.Messages[firstTimed:], func(m store.Message) bool { return lastSent <= DueSince(&m) })
+	safe := slices.IndexFunc(page.Messages[firstTimed:], func(m storedriver.Message) bool { return lastSent <= DueSince(&m) })
 	if safe >= 0 {
 		page.Messages = page.Messages[:firstTimed+safe]
 	}

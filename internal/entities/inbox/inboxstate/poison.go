@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	"github.com/troupe-go/troupe/store"
+	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // A poison message ends the process that handles it, for example by exhausting its memory. No failure
@@ -47,13 +47,13 @@ const (
 // A LatePlan is a [LateStep] with its parameters.
 type LatePlan struct {
 	Step    LateStep
-	Suspect store.Message // with the attempts and the note to store
-	Cause   string        // the error of the dead letter, with GiveUpSuspect
+	Suspect storedriver.Message // with the attempts and the note to store
+	Cause   string              // the error of the dead letter, with GiveUpSuspect
 }
 
 // PlanLate decides how to deliver a page that has late messages. Those that were due before
 // suspectBefore have outlived two nodes. self is the UID of this node.
-func (h *History) PlanLate(page []store.Message, suspectBefore int64, self uint64, l Limits) LatePlan {
+func (h *History) PlanLate(page []storedriver.Message, suspectBefore int64, self uint64, l Limits) LatePlan {
 	suspect := h.nextSuspect(page, suspectBefore)
 	if suspect == nil {
 		return LatePlan{Step: DeliverPage}
@@ -80,8 +80,8 @@ func (h *History) PlanLate(page []store.Message, suspectBefore int64, self uint6
 }
 
 // nextSuspect advances the search, and returns the first suspect in a page, or nil.
-func (h *History) nextSuspect(page []store.Message, suspectBefore int64) *store.Message {
-	raisesSuspicion := func(m store.Message) bool {
+func (h *History) nextSuspect(page []storedriver.Message, suspectBefore int64) *storedriver.Message {
+	raisesSuspicion := func(m storedriver.Message) bool {
 		return note.Parse(m.Error).Starts > 0 || h.search == unsuspected && DueSince(&m) < suspectBefore
 	}
 	if h.search != isolating {
@@ -93,7 +93,7 @@ func (h *History) nextSuspect(page []store.Message, suspectBefore int64) *store.
 			h.suspects = append(h.suspects, m.ID)
 		}
 	}
-	at := slices.IndexFunc(page, func(m store.Message) bool { return slices.Contains(h.suspects, m.ID) })
+	at := slices.IndexFunc(page, func(m storedriver.Message) bool { return slices.Contains(h.suspects, m.ID) })
 	if at < 0 {
 		h.search, h.suspects = cleared, nil
 		return nil
@@ -118,7 +118,7 @@ func (h *History) StaleStart() int64 { return h.staleStart }
 func (h *History) StartRemoved() { h.staleStart = 0 }
 
 // WithoutStarts returns m with a note that has no unfinished starts, and reports whether it had any.
-func WithoutStarts(m store.Message) (_ store.Message, changed bool) {
+func WithoutStarts(m storedriver.Message) (_ storedriver.Message, changed bool) {
 	n := note.Parse(m.Error)
 	changed = n.Starts > 0
 	n.Starts, n.Node = 0, 0

@@ -1,7 +1,7 @@
 // Package note encodes the delivery state that the inbox keeps inside a stored message.
 //
 // A store has no columns for that state, so it shares two text fields. A [Note] is the value of
-// store.Message.Error, and [Times] follow the interceptors' values in store.Message.Metadata. Every
+// driver.Message.Error, and [Times] follow the interceptors' values in driver.Message.Metadata. Every
 // store therefore supports them without a migration.
 //
 // Both formats are stored, and nodes of two releases read each other's, so their bytes must not

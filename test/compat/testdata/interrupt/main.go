@@ -15,8 +15,8 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 const steps = 5
@@ -42,7 +42,7 @@ func main() {
 		must(db.Index(ctx))
 	}
 	for n := 1; n <= steps; n++ {
-		ring := store.Ring{Cluster: fmt.Sprint("transaction", n), Type: "t"}
+		ring := driver.TypeID{Cluster: fmt.Sprint("transaction", n), Type: "t"}
 		if *heads {
 			printHeads(ctx, db, ring)
 		} else {
@@ -61,16 +61,16 @@ func loseLaterSteps(request []byte) servertest.Fault {
 	return servertest.Deliver
 }
 
-func interrupt(ctx context.Context, db *cassandra.Store, ring store.Ring, after int) {
+func interrupt(ctx context.Context, db *cassandra.Store, ring driver.TypeID, after int) {
 	stepsLeft.Store(int64(after))
-	owner := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 1}}
+	owner := driver.Ownership{Shard: ring.Shard("1"), Epoch: driver.Epoch{Term: 1}}
 	check(db.Claim(ctx, owner))
-	b := store.Batch{Writer: ring.Cluster, Number: 1}
+	b := driver.Batch{Writer: ring.Cluster, Number: 1}
 	for _, id := range entities {
-		must(db.Load(ctx, ring, []store.Query{{Entity: id, Limit: 1, Epoch: owner.Epoch}}))
-		b.Writes = append(b.Writes, store.Write{
-			Tenure: owner, Entity: id, Transaction: "x", Events: []store.Record{{Seq: 1, Name: "e"}},
-			Results: []store.Result{{Key: store.CommitKey("x"), TTL: time.Hour}},
+		must(db.Load(ctx, ring, []driver.Query{{Entity: id, Limit: 1, Epoch: owner.Epoch}}))
+		b.Writes = append(b.Writes, driver.Write{
+			Ownership: owner, Entity: id, Transaction: "x", Events: []driver.Record{{Seq: 1, Name: "e"}},
+			Results: []driver.Result{{Key: driver.CommitKey("x"), TTL: time.Hour}},
 		})
 	}
 	if err := db.CommitAll(ctx, b); (err == nil) != (after == steps) {
@@ -79,14 +79,14 @@ func interrupt(ctx context.Context, db *cassandra.Store, ring store.Ring, after 
 }
 
 // printHeads scans a cluster for messages, and then loads and writes each entity.
-func printHeads(ctx context.Context, db *cassandra.Store, ring store.Ring) {
-	owner := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 2}}
+func printHeads(ctx context.Context, db *cassandra.Store, ring driver.TypeID) {
+	owner := driver.Ownership{Shard: ring.Shard("1"), Epoch: driver.Epoch{Term: 2}}
 	check(db.Claim(ctx, owner))
-	must(db.Pending(ctx, ring.Cluster, store.Position{}, math.MaxInt64, 10))
+	must(db.Pending(ctx, ring.Cluster, driver.Position{}, math.MaxInt64, 10))
 	for _, id := range entities {
-		head := must(db.Load(ctx, ring, []store.Query{{Entity: id, Limit: 1, Epoch: owner.Epoch}}))[0].Head
-		w := store.Write{Tenure: owner, Entity: id, After: head, Results: []store.Result{{Key: "k"}}}
-		check(db.Commit(ctx, store.Batch{Writer: ring.Cluster + id, Number: 1, Writes: []store.Write{w}}))
+		head := must(db.Load(ctx, ring, []driver.Query{{Entity: id, Limit: 1, Epoch: owner.Epoch}}))[0].Head
+		w := driver.Write{Ownership: owner, Entity: id, After: head, Results: []driver.Result{{Key: "k"}}}
+		check(db.Commit(ctx, driver.Batch{Writer: ring.Cluster + id, Number: 1, Writes: []driver.Write{w}}))
 		fmt.Print(head)
 	}
 	fmt.Print(" ")

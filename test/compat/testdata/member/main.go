@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/transport"
@@ -57,7 +58,7 @@ func configure(ctx context.Context) troupe.Config {
 		c.Store = db
 	}
 	if *relayed {
-		c.Transport = transport.Relay{Store: c.Store.(store.Relay)}
+		c.Transport = transport.Relay{Store: c.Store.(driver.Relay)}
 	}
 	return c
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -203,7 +203,7 @@ type reports struct{ node *troupe.Node }
 
 func (r reports) leave(ctx context.Context) {
 	await(ctx, "the schedule is stored", true, func() any {
-		pending := must(r.node.Store().(store.Inbox).Pending(ctx, r.node.Name(), store.Position{}, time.Now().Add(2*day).UnixMicro(), 1000))
+		pending := must(r.node.Store().(driver.Inbox).Pending(ctx, r.node.Name(), driver.Position{}, time.Now().Add(2*day).UnixMicro(), 1000))
 		for _, m := range pending {
 			if m.Type == workflow.TypePrefix+"report" && m.Due > 0 {
 				return true

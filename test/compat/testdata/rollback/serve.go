@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -95,7 +95,7 @@ func (s server) wear(ctx context.Context, _ string) any {
 
 // list reads only the indexes, and activates nothing.
 func (s server) list(ctx context.Context, _ string) any {
-	page, err := s.node.Store().(store.Inbox).Pending(ctx, s.node.Name(), store.Position{}, time.Now().Add(decades+time.Hour).UnixMicro(), 5000)
+	page, err := s.node.Store().(driver.Inbox).Pending(ctx, s.node.Name(), driver.Position{}, time.Now().Add(decades+time.Hour).UnixMicro(), 5000)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (s server) list(ctx context.Context, _ string) any {
 			byKind[m.Due == 0]++
 		}
 	}
-	dead, err := s.node.Store().(store.Inbox).DeadLetters(ctx, s.node.Name(), 0, 1000)
+	dead, err := s.node.Store().(driver.Inbox).DeadLetters(ctx, s.node.Name(), 0, 1000)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	_ "github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -177,8 +177,8 @@ func (n node) perform(r *http.Request) (any, error) {
 // left lists messages, dead letters, open runs and the reminders of open tasks. It activates no entity.
 func (n node) left(r *http.Request) (any, error) {
 	var left []string
-	for after := (store.Position{}); ; {
-		page, err := n.Store().(store.Inbox).Messages(r.Context(), n.Name(), after, 1000)
+	for after := (driver.Position{}); ; {
+		page, err := n.Store().(driver.Inbox).Messages(r.Context(), n.Name(), after, 1000)
 		if err != nil {
 			return nil, err
 		}

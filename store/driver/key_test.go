@@ -1,24 +1,24 @@
-package store_test
+package driver_test
 
 import (
 	"strings"
 	"testing"
 	"unicode/utf8"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 func TestKey(t *testing.T) {
 	const limit = 80
 	long := strings.Repeat("ä", 100)
 	for _, name := range []string{"", "short", strings.Repeat("x", limit-1), strings.Repeat("ä", (limit-1)/2)} {
-		if got := store.Key(name, limit); got != name {
+		if got := driver.Key(name, limit); got != name {
 			t.Errorf("Key(%q) = %q; want it unchanged", name, got)
 		}
 	}
 	seen := map[string]string{}
-	for _, name := range []string{long, long + "1", long + "2", "x" + long, strings.Repeat("x", limit), store.Key(long, limit)} {
-		key := store.Key(name, limit)
+	for _, name := range []string{long, long + "1", long + "2", "x" + long, strings.Repeat("x", limit), driver.Key(long, limit)} {
+		key := driver.Key(name, limit)
 		if len(key) != limit || !utf8.ValidString(key) {
 			t.Errorf("Key(%q) = %q of %d bytes; want %d bytes of UTF-8", name, key, len(key), limit)
 		}
@@ -27,8 +27,8 @@ func TestKey(t *testing.T) {
 		}
 		seen[key] = name
 	}
-	if want := strings.Repeat("ä", 5); !strings.HasPrefix(store.Key(long, limit), want) {
-		t.Errorf("Key(%q) = %q; want it to begin as the name does", long, store.Key(long, limit))
+	if want := strings.Repeat("ä", 5); !strings.HasPrefix(driver.Key(long, limit), want) {
+		t.Errorf("Key(%q) = %q; want it to begin as the name does", long, driver.Key(long, limit))
 	}
 }
 
@@ -37,7 +37,7 @@ func FuzzKey(f *testing.F) {
 	f.Add("short", "\xff")
 	f.Fuzz(func(t *testing.T, a, b string) {
 		const limit = 65
-		ka, kb := store.Key(a, limit), store.Key(b, limit)
+		ka, kb := driver.Key(a, limit), driver.Key(b, limit)
 		if len(ka) > limit || utf8.ValidString(a) && !utf8.ValidString(ka) {
 			t.Errorf("Key(%q) = %q", a, ka)
 		}

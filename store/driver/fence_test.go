@@ -1,4 +1,4 @@
-package store_test
+package driver_test
 
 import (
 	"fmt"
@@ -6,30 +6,31 @@ import (
 
 	"github.com/troupe-go/troupe/internal/testing/seeded"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
-func tenure(term, n uint64) store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: "dadbot", Type: "Dad", ID: "320"}, Epoch: store.Epoch{Term: term, N: n}}
+func tenure(term, n uint64) driver.Ownership {
+	return driver.Ownership{Shard: driver.Shard{Cluster: "dadbot", Type: "Dad", ID: "320"}, Epoch: driver.Epoch{Term: term, N: n}}
 }
 
 func TestFenceAdmits(t *testing.T) {
 	for _, tt := range []struct {
-		fence, epoch store.Epoch
+		fence, epoch driver.Epoch
 		refusal      string
 	}{
-		{store.Epoch{}, store.Epoch{N: 1}, ""},
-		{store.Epoch{Term: 3, N: 17}, store.Epoch{Term: 3, N: 17}, ""},
-		{store.Epoch{Term: 3, N: 17}, store.Epoch{Term: 3, N: 18}, ""},
-		{store.Epoch{Term: 3, N: 17}, store.Epoch{Term: 4}, ""},
-		{store.Epoch{Term: 3, N: 17}, store.Epoch{Term: 3, N: 16}, "store: stale epoch: shard dadbot/Dad/320 is owned under epoch 3.17 now, not 3.16: the owner of then must stop"},
-		{store.Epoch{Term: 3, N: 17}, store.Epoch{Term: 2, N: 99}, "store: stale epoch: shard dadbot/Dad/320 is owned under epoch 3.17 now, not 2.99: the owner of then must stop"},
+		{driver.Epoch{}, driver.Epoch{N: 1}, ""},
+		{driver.Epoch{Term: 3, N: 17}, driver.Epoch{Term: 3, N: 17}, ""},
+		{driver.Epoch{Term: 3, N: 17}, driver.Epoch{Term: 3, N: 18}, ""},
+		{driver.Epoch{Term: 3, N: 17}, driver.Epoch{Term: 4}, ""},
+		{driver.Epoch{Term: 3, N: 17}, driver.Epoch{Term: 3, N: 16}, "store: stale epoch: shard dadbot/Dad/320 is owned under epoch 3.17 now, not 3.16: the owner of then must stop"},
+		{driver.Epoch{Term: 3, N: 17}, driver.Epoch{Term: 2, N: 99}, "store: stale epoch: shard dadbot/Dad/320 is owned under epoch 3.17 now, not 2.99: the owner of then must stop"},
 	} {
-		before := store.Fence{Epoch: tt.fence, Deleted: 5}
+		before := driver.Fence{Epoch: tt.fence, Deleted: 5}
 		after, err := before.Admit(tenure(tt.epoch.Term, tt.epoch.N))
 		if got := text(err); got != tt.refusal {
 			t.Errorf("epoch %v at %v: %q; want %q", tt.epoch, tt.fence, got, tt.refusal)
 		}
-		if want := (store.Fence{Epoch: tt.epoch, Deleted: 5}); err == nil && after != want || err != nil && after != before {
+		if want := (driver.Fence{Epoch: tt.epoch, Deleted: 5}); err == nil && after != want || err != nil && after != before {
 			t.Errorf("epoch %v leaves %v as %v", tt.epoch, before, after)
 		}
 	}
@@ -43,12 +44,12 @@ func text(err error) string {
 }
 
 func TestFencePuts(t *testing.T) {
-	fence := store.Fence{Epoch: store.Epoch{Term: 2}, Deleted: 5}
-	old := store.Entry{Key: "k", Value: []byte("a"), Revision: 7, Epoch: store.Epoch{Term: 1}}
-	own := store.Entry{Key: "k", Value: []byte("a"), Revision: 7, Epoch: store.Epoch{Term: 2}}
+	fence := driver.Fence{Epoch: driver.Epoch{Term: 2}, Deleted: 5}
+	old := driver.Entry{Key: "k", Value: []byte("a"), Revision: 7, Epoch: driver.Epoch{Term: 1}}
+	own := driver.Entry{Key: "k", Value: []byte("a"), Revision: 7, Epoch: driver.Epoch{Term: 2}}
 	for _, tt := range []struct {
 		what  string
-		found store.Entry
+		found driver.Entry
 		at    store.Revision
 		value string
 		want  string // revision and value, or the refusal
@@ -74,13 +75,13 @@ func TestFencePuts(t *testing.T) {
 }
 
 func TestFenceDeletes(t *testing.T) {
-	fence := store.Fence{Epoch: store.Epoch{Term: 2}, Deleted: 5}
-	entry := func(r store.Revision) store.Entry {
-		return store.Entry{Key: "k", Revision: r, Epoch: store.Epoch{Term: 1}}
+	fence := driver.Fence{Epoch: driver.Epoch{Term: 2}, Deleted: 5}
+	entry := func(r store.Revision) driver.Entry {
+		return driver.Entry{Key: "k", Revision: r, Epoch: driver.Epoch{Term: 1}}
 	}
 	for _, tt := range []struct {
 		what  string
-		found store.Entry
+		found driver.Entry
 		at    store.Revision
 		want  store.Revision // of keys that are not there; 0 for a refusal
 	}{
@@ -100,10 +101,10 @@ func TestFenceDeletes(t *testing.T) {
 // one state only, and each is above those before.
 func TestRevisionsNeverReturn(t *testing.T) {
 	seeded.Check(t, func(draw seeded.Source) {
-		fence := store.Fence{Epoch: store.Epoch{Term: 1}}
+		fence := driver.Fence{Epoch: driver.Epoch{Term: 1}}
 		keys := []string{"a", "b", "c"}
-		entries, highest, as := map[string]store.Entry{}, map[string]store.Revision{}, tenure(1, 0)
-		find := func(key string) store.Entry {
+		entries, highest, as := map[string]driver.Entry{}, map[string]store.Revision{}, tenure(1, 0)
+		find := func(key string) driver.Entry {
 			if e, ok := entries[key]; ok {
 				return e
 			}

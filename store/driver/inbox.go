@@ -1,4 +1,4 @@
-package store
+package driver
 
 import (
 	"cmp"
@@ -8,22 +8,22 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
 
-// Inbox is the part of a [Store] that holds durable messages, reminders and dead letters.
+// Inbox is the part of a store.Store that holds durable messages, reminders and dead letters.
 // [Journal.Commit] applies [Write.Mail] in the same transaction as the rest of a write.
 //
-// Its methods take entity IDs, not their [EntityKey]. Times are microseconds since 1970, on the
+// Its methods take entity IDs, not their store.EntityKey. Times are microseconds since 1970, on the
 // nodes' clocks.
 type Inbox interface {
 	// Enqueue stores all messages of a batch or none. Refusals and repeats are as for Commit. In a
-	// store without transactions across entities, a batch that ends in [ErrUnknown] may be stored in part
+	// store without transactions across entities, a batch that ends in store.ErrUnknown may be stored in part
 	// until it is repeated.
 	Enqueue(ctx context.Context, b MessageBatch) error
 	// Receive returns a page for each distinct entity: its immediate messages by ID, and then those
 	// that are due at now. See [MessagePage] for the limits.
-	Receive(ctx context.Context, r Ring, entities []string, now int64) ([]MessagePage, error)
+	Receive(ctx context.Context, r TypeID, entities []string, now int64) ([]MessagePage, error)
 	// Pending lists up to limit messages that follow after and are due at until, ordered by Due and
 	// ID. Only Type, Entity, Position and Sent are set.
 	Pending(ctx context.Context, cluster string, after Position, until int64, limit int) ([]Message, error)
@@ -41,46 +41,37 @@ type Inbox interface {
 
 	// EraseDeadLetters deletes an entity's dead letters without reading those of others. After an
 	// error some may remain, and it can be repeated.
-	EraseDeadLetters(ctx context.Context, r Ring, entity string) error
+	EraseDeadLetters(ctx context.Context, r TypeID, entity string) error
 
 	// Messages returns a page of the cluster's messages that follow after, ordered by Due and ID.
 	// Its pages, and those of Reminders, are limited as in [State.List].
 	Messages(ctx context.Context, cluster string, after Position, limit int) ([]Message, error)
 	// Reminders returns a page of an entity's reminders, ordered by name, starting at from.
-	Reminders(ctx context.Context, r Ring, entity, from string, limit int) ([]Message, error)
+	Reminders(ctx context.Context, r TypeID, entity, from string, limit int) ([]Message, error)
 	// PostponeReminder stores the Attempts and Error of a reminder, if it still exists, and makes it
 	// due at a later time.
 	PostponeReminder(ctx context.Context, cluster string, m Message, due int64) error
 	// DeleteReminder deletes the named reminder and reports whether it existed.
-	DeleteReminder(ctx context.Context, r Ring, entity, name string) (bool, error)
+	DeleteReminder(ctx context.Context, r TypeID, entity, name string) (bool, error)
 	// RetryReminder deletes a dead letter, and gives a reminder of the same entity its Error, no Attempts and a due
 	// time that may be earlier than before. Its ID may change. If due is 0, the reminder is deleted instead.
 	// RetryReminder changes nothing and returns false unless both exist.
 	RetryReminder(ctx context.Context, cluster string, letter int64, reminder Message, due int64) (bool, error)
 }
 
-// A Confirmer is a [Store] whose Pending may also list messages that are not stored. That is harmless for
+// A Confirmer is a store.Store whose Pending may also list messages that are not stored. That is harmless for
 // waking their entities, but a caller that shows the list confirms it first.
 type Confirmer interface {
 	// Confirm returns those messages of a page of Pending that are stored, in the same order.
 	Confirm(ctx context.Context, cluster string, page []Message) ([]Message, error)
 }
 
-// A BacklogCounter is a [Store] that knows the exact backlog of an entity, although its Pending may list too
+// A BacklogCounter is a store.Store that knows the exact backlog of an entity, although its Pending may list too
 // many messages. A node asks it before it refuses sends because of a scan.
 type BacklogCounter interface {
 	// Backlogs returns the immediate messages that are stored for each entity.
-	Backlogs(ctx context.Context, r Ring, entities []string) ([]Backlog, error)
+	Backlogs(ctx context.Context, r TypeID, entities []string) ([]Backlog, error)
 }
-
-// Refusals of an [Inbox].
-const (
-	// ErrBacklog means that too many messages are waiting for the recipient.
-	ErrBacklog = actor.Error("store: backlog of durable messages is full")
-	// ErrNoMessage refuses a write that acknowledges a message which was already acknowledged or
-	// cancelled.
-	ErrNoMessage = actor.Error("store: the acknowledged message is no longer pending")
-)
 
 // A Position identifies one occurrence of a message.
 type Position struct {
@@ -122,7 +113,7 @@ type Receipt struct {
 }
 
 // Fill records the message's ID once the commit has succeeded. first means that the recipient had no
-// other immediate message with a lower ID, at some time during the commit. It is driver API.
+// other immediate message with a lower ID, at some time during the commit.
 func (r *Receipt) Fill(id int64, first bool) {
 	r.first.Store(first)
 	r.id.Store(id)
@@ -190,8 +181,8 @@ func (m *Mail) Cancelled(name string) bool {
 	return name != "" && (slices.Contains(m.Cancels, name) || slices.Contains(m.Cancels, AllReminders))
 }
 
-// cancelled returns Cancelled in a form that takes constant time for each message.
-func (m *Mail) cancelled() func(Message) bool {
+// CancelledFunc returns Cancelled in a form that takes constant time for each message.
+func (m *Mail) CancelledFunc() func(Message) bool {
 	if len(m.Cancels) <= 8 {
 		return func(o Message) bool { return m.Cancelled(o.Reminder) }
 	}
@@ -205,7 +196,7 @@ func (m *Mail) cancelled() func(Message) bool {
 // Merge adds the changes of a later command.
 func (m *Mail) Merge(later Mail) {
 	if len(later.Cancels) > 0 {
-		m.Outbox = slices.DeleteFunc(m.Outbox, later.cancelled())
+		m.Outbox = slices.DeleteFunc(m.Outbox, later.CancelledFunc())
 		m.Cancels = slices.Compact(append(m.Cancels, later.Cancels...))
 	}
 	m.Acks, m.Outbox = append(m.Acks, later.Acks...), append(m.Outbox, later.Outbox...)
@@ -229,7 +220,7 @@ type Backlog struct{ Messages, Bytes int }
 
 // A MessageBatch is one transaction of new messages for entities of one type.
 type MessageBatch struct {
-	Ring     Ring
+	TypeID   TypeID
 	Writer   string // see Batch
 	Number   int64
 	Limit    Backlog // the batches of several senders may together exceed it
@@ -238,7 +229,7 @@ type MessageBatch struct {
 
 // Check validates a batch. Drivers call it first.
 func (b *MessageBatch) Check() error {
-	return cmp.Or(CheckRing(b.Ring), checkName("writer", b.Writer, maxJournalKey),
+	return cmp.Or(CheckTypeID(b.TypeID), checkName("writer", b.Writer, maxJournalKey),
 		checkRange("batch number", b.Number, 1, math.MaxInt64), (&Mail{Outbox: b.Messages}).check())
 }
 
@@ -255,7 +246,7 @@ func (b *MessageBatch) Admit(stored func(entity string) Backlog) error {
 			has = stored(m.Entity)
 		}
 		if has.Messages >= b.Limit.Messages || has.Bytes+len(m.Data) > b.Limit.Bytes {
-			refused[i] = fmt.Errorf("%w: %s %.80q has %d messages of %d bytes in total", ErrBacklog, m.Type, m.Entity, has.Messages, has.Bytes)
+			refused[i] = fmt.Errorf("%w: %s %.80q has %d messages of %d bytes in total", storebase.ErrBacklog, m.Type, m.Entity, has.Messages, has.Bytes)
 		} else {
 			has = Backlog{has.Messages + 1, has.Bytes + len(m.Data)}
 		}

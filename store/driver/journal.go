@@ -1,35 +1,35 @@
-package store
+package driver
 
 import (
 	"cmp"
 	"context"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
 
-// Journal is the part of a [Store] that holds the events, snapshots and command results of durable
-// entities. A [Ring] names an entity type, and entities are addressed by [EntityKey], independently
+// Journal is the part of a store.Store that holds the events, snapshots and command results of durable
+// entities. A [TypeID] names an entity type, and entities are addressed by store.EntityKey, independently
 // of their shard.
 type Journal interface {
 	// Commit applies all writes of a batch or none. If it refuses some, the error is [Refusals]
-	// and the others can be sent in a new batch. After [ErrUnknown], repeat the same batch: if it
+	// and the others can be sent in a new batch. After store.ErrUnknown, repeat the same batch: if it
 	// was applied, Commit returns nil and changes nothing, even if the shards have new owners.
 	//
 	// A store without transactions across entities may apply the others despite a refusal. It then
 	// accepts them again from the same writer without effect.
 	//
-	// A [Witness] returns [ErrRewound] if it has lost the writer's previous batch.
+	// A [Witness] returns store.ErrRewound if it has lost the writer's previous batch.
 	Commit(ctx context.Context, b Batch) error
 	// Load returns one History for each query.
-	Load(ctx context.Context, r Ring, queries []Query) ([]History, error)
+	Load(ctx context.Context, r TypeID, queries []Query) ([]History, error)
 	// Results returns the stored result of each command, or the zero Result.
-	Results(ctx context.Context, r Ring, commands []CommandID) ([]Result, error)
+	Results(ctx context.Context, r TypeID, commands []CommandID) ([]Result, error)
 	// ResultKeys returns up to limit keys, greater than after, of an entity's results.
-	ResultKeys(ctx context.Context, r Ring, entity, after string, limit int) ([]string, error)
+	ResultKeys(ctx context.Context, r TypeID, entity, after string, limit int) ([]string, error)
 	// ExpireResults deletes up to limit results whose TTL has passed, and returns their number. It may
 	// count those that it keeps for a message; see [History.KeepsKeys].
 	ExpireResults(ctx context.Context, limit int) (int, error)
@@ -51,8 +51,8 @@ type Journal interface {
 	// if it changes nothing. A unique key may pass from one to another. After [Refusals], the transactions without
 	// a refused write can be sent in a new batch.
 	//
-	// Each write has the result [CommitKey] of its transaction, and is refused with [ErrAborted] if that exists.
-	// A batch is never repeated, and after [ErrUnknown] its writer is not used again. Instead, the owner of any of
+	// Each write has the result [CommitKey] of its transaction, and is refused with store.ErrAborted if that exists.
+	// A batch is never repeated, and after store.ErrUnknown its writer is not used again. Instead, the owner of any of
 	// the entities can Commit that result with other data. Once that call has succeeded or was refused, the
 	// transaction is either applied or never will be, and Results and Load show which.
 	//
@@ -61,7 +61,7 @@ type Journal interface {
 
 	// Entities returns the first limit entities whose keys sort after the given one, by bytes. It
 	// includes deleted ones, so that a call's cost is bounded. It omits those whose Head is 0.
-	Entities(ctx context.Context, r Ring, after string, limit int) ([]Listed, error)
+	Entities(ctx context.Context, r TypeID, after string, limit int) ([]Listed, error)
 	// Purge examines up to limit entities whose keys sort after the given one. It removes each
 	// deleted one whose snapshot's data is at most PurgeTime(now), by bytes, and that has no result
 	// but [IDResult] and at most [MaxPurgedEvents] events. The same transaction raises the type's
@@ -69,7 +69,7 @@ type Journal interface {
 	// A store may leave an entity whose events have more than 16 MiB.
 	//
 	// next is the key to continue after, or empty at the end.
-	Purge(ctx context.Context, r Ring, after string, limit int, now time.Time) (next string, purged int, err error)
+	Purge(ctx context.Context, r TypeID, after string, limit int, now time.Time) (next string, purged int, err error)
 }
 
 // A Batch is one transaction on entities of one type, with at most one write for each.
@@ -80,7 +80,7 @@ type Batch struct {
 	Number int64
 	Writes []Write
 	// Timeout, if positive, asks the store to give up after this time, and sooner if it waits for
-	// a lock. The error is then [ErrUnknown].
+	// a lock. The error is then store.ErrUnknown.
 	Timeout time.Duration
 	// Previous is the number of the writer's last batch that Commit has acknowledged, or 0. A
 	// [Witness] refuses this batch if it has lost that one.
@@ -95,29 +95,29 @@ const WriterTTL = 30 * 24 * time.Hour
 const maxSnapshot = 8 * MaxValue
 
 // A Write is a change to one entity. Its snapshot may have 8 MiB. One above [MaxValue] comes without events, results or
-// messages, and a store that cannot hold it may refuse it with [ErrBadArgument].
+// messages, and a store that cannot hold it may refuse it with store.ErrBadArgument.
 type Write struct {
-	Tenure   Tenure // must be the shard's latest claim
-	Entity   string
-	After    int64     // must be the entity's highest sequence number
-	Events   []Record  // in ascending order, above After
-	Snapshot *Snapshot // replaces the stored one, which must not be newer
-	Prune    int64     // events up to this number are deleted; at most that of Snapshot
-	Results  []Result  // one whose key exists is ignored
-	Mail     Mail
+	Ownership Ownership // must be the shard's latest claim
+	Entity    string
+	After     int64     // must be the entity's highest sequence number
+	Events    []Record  // in ascending order, above After
+	Snapshot  *Snapshot // replaces the stored one, which must not be newer
+	Prune     int64     // events up to this number are deleted; at most that of Snapshot
+	Results   []Result  // one whose key exists is ignored
+	Mail      Mail
 	// NewAt, if not 0, means that the writer has not loaded the entity, and numbers its changes from
-	// here. Unless that is above [History.Floor], the write is refused with [ErrConflict]. It is set only
+	// here. Unless that is above [History.Floor], the write is refused with store.ErrConflict. It is set only
 	// for a store that reports [History.ChecksNew], and for an entity that has no reminders while it is new.
 	NewAt int64
 	// Entries has at most one element for each index.
 	Entries []IndexEntries
 	// Transaction is a unique name. It is set only for [Journal.CommitAll].
 	Transaction string
-	// Promises must all be valid, or the write is refused with [ErrAborted]. It is empty unless the
+	// Promises must all be valid, or the write is refused with store.ErrAborted. It is empty unless the
 	// store is an [Arbiter], and is set only for CommitAll.
 	Promises []Promise `cbor:",omitempty"`
 	// Revoked names promises whose shared markers must exist, or CommitAll refuses the write with
-	// [ErrAborted]. Commit ignores it. It is empty unless the store is an [Arbiter].
+	// store.ErrAborted. Commit ignores it. It is empty unless the store is an [Arbiter].
 	Revoked []string `cbor:",omitempty"`
 }
 
@@ -209,7 +209,7 @@ type History struct {
 	// KeepsKeys means that the result of an idempotency key does not expire while a message or a dead letter
 	// of its entity has that key. A store that ensures this sets it whenever the snapshot is requested.
 	//
-	// Such a result's Key is "key:" or "fpr:", followed by the [EntityKey] of [Message.Key]. Before that is applied,
+	// Such a result's Key is "key:" or "fpr:", followed by the store.EntityKey of [Message.Key]. Before that is applied,
 	// the message's key may lose its HTTP quoting, and may get a prefix such as "run 7/". A store may keep more,
 	// for example all results of an entity that has any message or dead letter with a key.
 	//
@@ -249,17 +249,17 @@ func (r Refusals) Unwrap() (errs []error) {
 }
 
 // Admit checks w against the stored epoch and sequence number. It returns a [StaleEpochError], an
-// [ErrConflict], or [ErrBadArgument] for a tenure that was never claimed. If the store is behind
-// the writer, the error is also [ErrRewound].
+// store.ErrConflict, or store.ErrBadArgument for an ownership that was never claimed. If the store is behind
+// the writer, the error is also store.ErrRewound.
 func (w *Write) Admit(claimed Epoch, head int64) error {
-	switch t := w.Tenure; {
+	switch t := w.Ownership; {
 	case t.Epoch.Compare(claimed) < 0:
 		return &StaleEpochError{Shard: t.Shard, Epoch: t.Epoch, Highest: claimed}
 	case t.Epoch != claimed:
-		return rewound{fmt.Errorf("%w: epoch %v of shard %v was not claimed", ErrBadArgument, t.Epoch, t.Shard)}
+		return rewound{fmt.Errorf("%w: epoch %v of shard %v was not claimed", storebase.ErrBadArgument, t.Epoch, t.Shard)}
 	case w.After != head:
 		err := fmt.Errorf("%w: %s %.80q is at sequence number %d, not %d, under epoch %v",
-			ErrConflict, t.Shard.Type, w.Entity, head, w.After, claimed)
+			storebase.ErrConflict, t.Shard.Type, w.Entity, head, w.After, claimed)
 		if w.After > head {
 			return rewound{err}
 		}
@@ -268,16 +268,16 @@ func (w *Write) Admit(claimed Epoch, head int64) error {
 	return nil
 }
 
-// Ring returns the entity type of a batch that has passed Check.
-func (b Batch) Ring() Ring { return ringOf(b.Writes[0].Tenure.Shard) }
+// TypeID returns the entity type of a batch that has passed Check.
+func (b Batch) TypeID() TypeID { return typeOf(b.Writes[0].Ownership.Shard) }
 
-func ringOf(s Shard) Ring { return Ring{Cluster: s.Cluster, Type: s.Type} }
+func typeOf(s Shard) TypeID { return TypeID{Cluster: s.Cluster, Type: s.Type} }
 
 // Check validates a batch. Drivers call it first.
 func (b Batch) Check() error {
 	return b.check(func(w *Write) error {
-		if w.Ring() != b.Ring() {
-			return fmt.Errorf("%w: entity %.80q is of another type", ErrBadArgument, w.Entity)
+		if w.TypeID() != b.TypeID() {
+			return fmt.Errorf("%w: entity %.80q is of another type", storebase.ErrBadArgument, w.Entity)
 		}
 		return nil
 	})
@@ -285,16 +285,16 @@ func (b Batch) Check() error {
 
 func (b Batch) check(fits func(*Write) error) error {
 	if b.Number < 1 || len(b.Writes) == 0 {
-		return fmt.Errorf("%w: batch %d has %d writes", ErrBadArgument, b.Number, len(b.Writes))
+		return fmt.Errorf("%w: batch %d has %d writes", storebase.ErrBadArgument, b.Number, len(b.Writes))
 	}
 	refused, seen := Refusals{}, make(map[[2]string]bool, len(b.Writes))
 	for i := range b.Writes {
 		w := &b.Writes[i]
-		name := [2]string{w.Tenure.Shard.Type, w.Entity}
+		name := [2]string{w.Ownership.Shard.Type, w.Entity}
 		if err := cmp.Or(w.check(), fits(w)); err != nil {
 			refused[i] = err
 		} else if seen[name] {
-			refused[i] = fmt.Errorf("%w: entity %.80q is repeated", ErrBadArgument, w.Entity)
+			refused[i] = fmt.Errorf("%w: entity %.80q is repeated", storebase.ErrBadArgument, w.Entity)
 		}
 		seen[name] = true
 	}
@@ -306,7 +306,7 @@ func (b Batch) check(fits func(*Write) error) error {
 }
 
 func (w *Write) check() error {
-	err := cmp.Or(CheckClaim(w.Tenure), checkName("entity", w.Entity, maxJournalKey))
+	err := cmp.Or(CheckClaim(w.Ownership), checkName("entity", w.Entity, maxJournalKey))
 	last, covered := w.After, int64(0)
 	for _, e := range w.Events {
 		err, last = cmp.Or(err, e.check(last+1, MaxValue)), e.Seq
@@ -328,14 +328,14 @@ func (r Record) check(lowest, maxSize int64) error {
 
 func checkRange(what string, n, lo, hi int64) error {
 	if n < lo || n > hi {
-		return fmt.Errorf("%w: %s %d is outside %d to %d", ErrBadArgument, what, n, lo, hi)
+		return fmt.Errorf("%w: %s %d is outside %d to %d", storebase.ErrBadArgument, what, n, lo, hi)
 	}
 	return nil
 }
 
 // CheckLoad validates the arguments of [Journal.Load].
-func CheckLoad(r Ring, queries []Query) error {
-	err := CheckRing(r)
+func CheckLoad(r TypeID, queries []Query) error {
+	err := CheckTypeID(r)
 	for _, q := range queries {
 		err = cmp.Or(err, checkName("entity", q.Entity, maxJournalKey), checkRange("limit", int64(q.Limit), 1, MaxPage))
 	}
@@ -344,14 +344,3 @@ func CheckLoad(r Ring, queries []Query) error {
 
 // maxJournalKey keeps an entity, a result key, a type and a cluster within one index entry.
 const maxJournalKey = 640
-
-// EntityKey returns the journal's key for any ID. Ordinary text is unchanged. An ID that is empty,
-// starts with a quote or is not valid text is quoted as in Go; from 512 bytes it ends in a hash.
-func EntityKey(id string) string {
-	if checkName("entity", id, math.MaxInt) != nil || id[0] == '"' {
-		id = strconv.QuoteToASCII(id)
-	}
-	return Key(id, entityKeySize)
-}
-
-const entityKeySize = 512

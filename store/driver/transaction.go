@@ -1,23 +1,19 @@
-package store
+package driver
 
 import (
 	"cmp"
 	"fmt"
 	"slices"
 
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/storage/marker"
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
-
-// ErrAborted refuses a write whose entity already has the result [CommitKey] of its transaction, or whose [IndexRead] or [Promise] is outdated.
-// It also refuses one that depends on a lost revocation; see [Write.Revoked].
-const ErrAborted = actor.Error("store: the transaction was aborted")
 
 // CommitKey returns the key of the [Result] that marks the end of a transaction in each of its entities.
 func CommitKey(transaction string) string { return "commit:" + transaction }
 
-// Ring returns the entity type of w.
-func (w *Write) Ring() Ring { return ringOf(w.Tenure.Shard) }
+// TypeID returns the entity type of w.
+func (w *Write) TypeID() TypeID { return typeOf(w.Ownership.Shard) }
 
 // CheckAll is [Batch.Check] for [Journal.CommitAll].
 func (b Batch) CheckAll() error {
@@ -25,7 +21,7 @@ func (b Batch) CheckAll() error {
 		if err := checkRange("write of a read", int64(r.Write), 0, int64(len(b.Writes)-1)); err != nil {
 			return err
 		}
-		if err := r.Range.Check(Ring{Cluster: b.Ring().Cluster, Type: r.Type}); err != nil {
+		if err := r.Range.Check(TypeID{Cluster: b.TypeID().Cluster, Type: r.Type}); err != nil {
 			return Refusals{r.Write: err}
 		}
 	}
@@ -37,8 +33,8 @@ func (b Batch) CheckAll() error {
 	}
 	return b.check(func(w *Write) error {
 		marked := sharedMarkers[w.Transaction] || w.hasMarker()
-		if !marked || w.Tenure.Shard.Cluster != b.Ring().Cluster || w.NewAt != 0 {
-			return fmt.Errorf("%w: entity %.80q lacks its commit key, has NewAt or is of another cluster", ErrBadArgument, w.Entity)
+		if !marked || w.Ownership.Shard.Cluster != b.TypeID().Cluster || w.NewAt != 0 {
+			return fmt.Errorf("%w: entity %.80q lacks its commit key, has NewAt or is of another cluster", storebase.ErrBadArgument, w.Entity)
 		}
 		return w.checkPromises()
 	})
@@ -50,14 +46,14 @@ func (w *Write) hasMarker() bool {
 
 func (w *Write) checkPromises() (err error) {
 	for _, p := range w.Promises {
-		if !marker.IsShared(p.Name) || p.Tenure.Shard.Cluster != w.Tenure.Shard.Cluster {
-			return fmt.Errorf("%w: promise %.80q does not begin with %q, or is of another cluster", ErrBadArgument, p.Name, marker.Prefix)
+		if !marker.IsShared(p.Name) || p.Ownership.Shard.Cluster != w.Ownership.Shard.Cluster {
+			return fmt.Errorf("%w: promise %.80q does not begin with %q, or is of another cluster", storebase.ErrBadArgument, p.Name, marker.Prefix)
 		}
-		err = cmp.Or(err, CheckClaim(p.Tenure), checkName("promise", p.Name, maxJournalKey), checkName("entity", p.Entity, maxJournalKey))
+		err = cmp.Or(err, CheckClaim(p.Ownership), checkName("promise", p.Name, maxJournalKey), checkName("entity", p.Entity, maxJournalKey))
 	}
 	for _, name := range w.Revoked {
 		if !marker.IsShared(name) {
-			return fmt.Errorf("%w: promise %.80q does not begin with %q", ErrBadArgument, name, marker.Prefix)
+			return fmt.Errorf("%w: promise %.80q does not begin with %q", storebase.ErrBadArgument, name, marker.Prefix)
 		}
 		err = cmp.Or(err, checkName("promise", name, maxJournalKey))
 	}

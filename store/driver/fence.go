@@ -1,17 +1,21 @@
-package store
+package driver
 
-import "bytes"
+import (
+	"bytes"
 
-// A Fence is a shard's fencing record. It is driver API: in one transaction a driver locks the
+	"github.com/troupe-go/troupe/internal/storage/storebase"
+)
+
+// A Fence is a shard's fencing record. In one transaction a driver locks the
 // record, calls its methods and stores the result.
 type Fence struct {
-	Epoch   Epoch    // the highest that was claimed
-	Deleted Revision // of the keys that are not there
+	Epoch   Epoch              // the highest that was claimed
+	Deleted storebase.Revision // of the keys that are not there
 }
 
-// Admit returns the fence as the tenure leaves it, or refuses the tenure with a *[StaleEpochError].
+// Admit returns the fence as the ownership leaves it, or refuses the ownership with a *[StaleEpochError].
 // Everything that is written is admitted first.
-func (f Fence) Admit(t Tenure) (Fence, error) {
+func (f Fence) Admit(t Ownership) (Fence, error) {
 	if t.Epoch.Compare(f.Epoch) < 0 {
 		return f, &StaleEpochError{Shard: t.Shard, Epoch: t.Epoch, Highest: f.Epoch}
 	}
@@ -24,7 +28,7 @@ func (f Fence) Absent(key string) Entry { return Entry{Key: key, Revision: f.Del
 
 // Put returns the entry to store in place of the one that was found, or a *[ConflictError]. That of
 // a repetition is the one that was found.
-func (f Fence) Put(t Tenure, found Entry, at Revision, value []byte) (Entry, error) {
+func (f Fence) Put(t Ownership, found Entry, at storebase.Revision, value []byte) (Entry, error) {
 	switch {
 	case found.Revision == at:
 		return Entry{Key: found.Key, Value: value, Revision: at + 1, Epoch: t.Epoch}, nil
@@ -40,7 +44,7 @@ func (f Fence) Put(t Tenure, found Entry, at Revision, value []byte) (Entry, err
 //
 // The revision of keys that are not there rises above that of the one deleted, so that a write to
 // it which is still on its way can never come to be.
-func (f Fence) Delete(t Tenure, found Entry, at Revision) (Fence, error) {
+func (f Fence) Delete(t Ownership, found Entry, at storebase.Revision) (Fence, error) {
 	if !found.Exists() {
 		return f, nil
 	}
@@ -51,6 +55,6 @@ func (f Fence) Delete(t Tenure, found Entry, at Revision) (Fence, error) {
 	return f, nil
 }
 
-func conflict(t Tenure, found Entry, at Revision) error {
+func conflict(t Ownership, found Entry, at storebase.Revision) error {
 	return &ConflictError{Shard: t.Shard, Key: found.Key, At: at, Found: found.Revision, Exists: found.Exists()}
 }

@@ -1,8 +1,8 @@
-package store
+package driver
 
 import "time"
 
-// A Diagnoser is a [Store] that can tell what is wrong with its database. A node shows that in /why.
+// A Diagnoser is a store.Store that can tell what is wrong with its database. A node shows that in /why.
 type Diagnoser interface {
 	// Problems returns the current problems. It must not block.
 	Problems() []Problem

@@ -1,4 +1,4 @@
-package store
+package driver
 
 import (
 	"crypto/sha256"
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
 
 // MaxTTL is the longest time for which a lease or a row may be asked.
@@ -44,18 +46,17 @@ func Key(name string, limit int) string {
 	return name[:end] + strings.Repeat("~", limit-len(hash)-end) + hash
 }
 
-// CheckLease validates the arguments of [Leases] and returns nil or an [ErrBadArgument]. It is
-// driver API.
+// CheckLease validates the arguments of store.Leases and returns nil or an store.ErrBadArgument.
 func CheckLease(name, owner string, ttl time.Duration) error {
 	return errors.Join(checkName("lease", name, maxName), checkName("owner", owner, maxName), checkTTL(ttl))
 }
 
-// CheckFounding validates the arguments of [Founding]. It is driver API.
-func CheckFounding(cluster, proposal string, ttl time.Duration) error {
+// CheckBootstrap validates the arguments of [Bootstrapper].
+func CheckBootstrap(cluster, proposal string, ttl time.Duration) error {
 	return errors.Join(checkName("cluster", cluster, maxKey), checkName("proposal", proposal, maxKey), checkTTL(ttl))
 }
 
-// CheckRunner validates the arguments of [Runners]. It is driver API.
+// CheckRunner validates the arguments of [Runners].
 func CheckRunner(r Runner, ttl time.Duration) error {
 	return errors.Join(
 		checkName("cluster", r.Cluster, maxKey),
@@ -65,65 +66,65 @@ func CheckRunner(r Runner, ttl time.Duration) error {
 	)
 }
 
-// CheckClaim validates the arguments of [State]. It is driver API.
-func CheckClaim(t Tenure) error {
+// CheckClaim validates the arguments of [State].
+func CheckClaim(t Ownership) error {
 	return errors.Join(checkShard(t.Shard), checkEpoch(t.Epoch))
 }
 
 // CheckWrite is to [State.Put], and without a value to [State.Delete], what
-// [CheckLease] is to [Leases].
-func CheckWrite(t Tenure, key string, value []byte) error {
+// [CheckLease] is to store.Leases.
+func CheckWrite(t Ownership, key string, value []byte) error {
 	err := errors.Join(CheckClaim(t), checkName("key", key, MaxKey))
 	if len(value) > MaxValue {
-		err = errors.Join(err, fmt.Errorf("%w: the value of %.40q has %d bytes, at most %d are allowed", ErrBadArgument, key, len(value), MaxValue))
+		err = errors.Join(err, fmt.Errorf("%w: the value of %.40q has %d bytes, at most %d are allowed", storebase.ErrBadArgument, key, len(value), MaxValue))
 	}
 	return err
 }
 
-// CheckRead validates the arguments of [State.Get]. It is driver API.
+// CheckRead validates the arguments of [State.Get].
 func CheckRead(s Shard, key string) error {
 	return errors.Join(checkShard(s), checkName("key", key, MaxKey))
 }
 
-// CheckList validates the arguments of [State.List]. It is driver API.
+// CheckList validates the arguments of [State.List].
 func CheckList(s Shard, after string, limit int) error {
 	err := checkShard(s)
 	if after != "" {
 		err = errors.Join(err, checkName("key", after, MaxKey))
 	}
 	if limit < 1 || limit > MaxPage {
-		err = errors.Join(err, fmt.Errorf("%w: a page of %d entries: choose from 1 to %d", ErrBadArgument, limit, MaxPage))
+		err = errors.Join(err, fmt.Errorf("%w: a page of %d entries: choose from 1 to %d", storebase.ErrBadArgument, limit, MaxPage))
 	}
 	return err
 }
 
-// CheckRing validates the arguments of [Locks.Table]. It is driver API.
-func CheckRing(r Ring) error {
+// CheckTypeID validates the arguments of [Locks.Table].
+func CheckTypeID(r TypeID) error {
 	return errors.Join(checkName("cluster", r.Cluster, maxKey), checkName("type", r.Type, maxKey))
 }
 
-// CheckSeat validates the arguments of [Locks.Sit] and [Locks.Keep]. It is driver API.
-func CheckSeat(r Ring, s Seat, ttl time.Duration) error {
-	err := errors.Join(CheckRise(r, s.Runner), checkTTL(ttl))
-	if len(s.Note) > MaxNote {
-		err = errors.Join(err, fmt.Errorf("%w: the note of %.40q has %d bytes, at most %d are allowed", ErrBadArgument, s.Runner, len(s.Note), MaxNote))
+// CheckRingLease validates the arguments of [Locks.AcquireRingLease] and [Locks.RenewRingLease].
+func CheckRingLease(r TypeID, s RingLease, ttl time.Duration) error {
+	err := errors.Join(CheckReleaseRingLease(r, s.Runner), checkTTL(ttl))
+	if len(s.Metadata) > MaxMetadata {
+		err = errors.Join(err, fmt.Errorf("%w: the note of %.40q has %d bytes, at most %d are allowed", storebase.ErrBadArgument, s.Runner, len(s.Metadata), MaxMetadata))
 	}
 	return err
 }
 
-// CheckRise validates the arguments of [Locks.Rise]. It is driver API.
-func CheckRise(r Ring, runner string) error {
-	return errors.Join(CheckRing(r), checkName("runner", runner, maxKey))
+// CheckReleaseRingLease validates the arguments of [Locks.ReleaseRingLease].
+func CheckReleaseRingLease(r TypeID, runner string) error {
+	return errors.Join(CheckTypeID(r), checkName("runner", runner, maxKey))
 }
 
-// CheckTake validates the arguments of [Locks.Take]. It is driver API.
-func CheckTake(r Ring, runner string, shards []string) error {
-	return errors.Join(CheckRise(r, runner), checkLocks(len(shards), slices.Values(shards)))
+// CheckLockShards validates the arguments of [Locks.LockShards].
+func CheckLockShards(r TypeID, runner string, shards []string) error {
+	return errors.Join(CheckReleaseRingLease(r, runner), checkLocks(len(shards), slices.Values(shards)))
 }
 
-// CheckGive validates the arguments of [Locks.Give]. It is driver API.
-func CheckGive(r Ring, runner string, locks []Lock) error {
-	return errors.Join(CheckRise(r, runner), checkLocks(len(locks), func(yield func(string) bool) {
+// CheckUnlockShards validates the arguments of [Locks.UnlockShards].
+func CheckUnlockShards(r TypeID, runner string, locks []Lock) error {
+	return errors.Join(CheckReleaseRingLease(r, runner), checkLocks(len(locks), func(yield func(string) bool) {
 		for _, l := range locks {
 			if !yield(l.Shard) {
 				return
@@ -132,11 +133,11 @@ func CheckGive(r Ring, runner string, locks []Lock) error {
 	}))
 }
 
-// CheckTerm validates the arguments of [Locks.RaiseTerm]. It is driver API.
-func CheckTerm(r Ring, atLeast uint64) error {
-	err := CheckRing(r)
+// CheckTerm validates the arguments of [Locks.RaiseTerm].
+func CheckTerm(r TypeID, atLeast uint64) error {
+	err := CheckTypeID(r)
 	if atLeast > maxTerm {
-		err = errors.Join(err, fmt.Errorf("%w: a term of at least %d: it must be below 2^62", ErrBadArgument, atLeast))
+		err = errors.Join(err, fmt.Errorf("%w: a term of at least %d: it must be below 2^62", storebase.ErrBadArgument, atLeast))
 	}
 	return err
 }
@@ -144,7 +145,7 @@ func CheckTerm(r Ring, atLeast uint64) error {
 // checkLocks refuses too many, and the first name that no shard can have.
 func checkLocks(n int, shards iter.Seq[string]) error {
 	if n > MaxLocks {
-		return fmt.Errorf("%w: %d shards in one call, at most %d are allowed", ErrBadArgument, n, MaxLocks)
+		return fmt.Errorf("%w: %d shards in one call, at most %d are allowed", storebase.ErrBadArgument, n, MaxLocks)
 	}
 	for id := range shards {
 		if err := checkName("shard", id, maxKey); err != nil {
@@ -166,7 +167,7 @@ func checkShard(s Shard) error {
 // checkEpoch refuses none at all, and what leaves no room to count on.
 func checkEpoch(e Epoch) error {
 	if e == (Epoch{}) || e.Term > maxTerm || e.N > math.MaxInt64 {
-		return fmt.Errorf("%w: epoch %v: an owner's is above 0.0, its term below 2^62 and its count below 2^63", ErrBadArgument, e)
+		return fmt.Errorf("%w: epoch %v: an owner's is above 0.0, its term below 2^62 and its count below 2^63", storebase.ErrBadArgument, e)
 	}
 	return nil
 }
@@ -175,11 +176,11 @@ func checkEpoch(e Epoch) error {
 func checkName(what, name string, limit int) error {
 	switch {
 	case name == "":
-		return fmt.Errorf("%w: the %s is empty", ErrBadArgument, what)
+		return fmt.Errorf("%w: the %s is empty", storebase.ErrBadArgument, what)
 	case len(name) > limit:
-		return fmt.Errorf("%w: the %s has %d bytes, at most %d are allowed: %.40q…", ErrBadArgument, what, len(name), limit, name)
+		return fmt.Errorf("%w: the %s has %d bytes, at most %d are allowed: %.40q…", storebase.ErrBadArgument, what, len(name), limit, name)
 	case !utf8.ValidString(name) || strings.ContainsRune(name, 0):
-		return fmt.Errorf("%w: the %s is not UTF-8 without zero bytes: %.40q", ErrBadArgument, what, name)
+		return fmt.Errorf("%w: the %s is not UTF-8 without zero bytes: %.40q", storebase.ErrBadArgument, what, name)
 	default:
 		return nil
 	}
@@ -187,7 +188,7 @@ func checkName(what, name string, limit int) error {
 
 func checkTTL(ttl time.Duration) error {
 	if ttl < time.Millisecond || ttl > MaxTTL {
-		return fmt.Errorf("%w: a time to live of %v: choose one from 1ms to %v", ErrBadArgument, ttl, MaxTTL)
+		return fmt.Errorf("%w: a time to live of %v: choose one from 1ms to %v", storebase.ErrBadArgument, ttl, MaxTTL)
 	}
 	return nil
 }

@@ -1,10 +1,11 @@
-package store
+package driver
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"iter"
+
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
 
 // An Epoch is the fencing token of a shard's owner: the authority's term and a count within it.
@@ -21,7 +22,7 @@ func (e Epoch) String() string { return fmt.Sprintf("%d.%d", e.Term, e.N) }
 
 // A Shard is what has one owner at a time, and is fenced as a whole.
 type Shard struct {
-	Cluster string // the name that the nodes have in common; an id would end with its founding
+	Cluster string // the name that the nodes have in common; an id would end with its bootstrap
 	Type    string // of the entities
 	ID      string
 }
@@ -29,21 +30,17 @@ type Shard struct {
 // String returns cluster/type/id.
 func (s Shard) String() string { return s.Cluster + "/" + s.Type + "/" + s.ID }
 
-// A Tenure is one ownership of a shard: the shard and its fencing epoch.
-type Tenure struct {
+// An Ownership is a shard and the fencing epoch of one of its owners.
+type Ownership struct {
 	Shard Shard
 	Epoch Epoch
 }
-
-// A Revision is the version of a key. Every write and deletion increases it. All missing keys of a
-// shard share one, which is 0 until a key is deleted.
-type Revision uint64
 
 // An Entry is what is stored under a key.
 type Entry struct {
 	Key      string
 	Value    []byte // no other's; nil and empty are the same
-	Revision Revision
+	Revision storebase.Revision
 	Epoch    Epoch // under which it was written
 }
 
@@ -70,7 +67,7 @@ const (
 )
 
 // State is bytes under keys, which only the owner of their shard can change. A
-// write names its tenure, and is refused by the database when a higher epoch of
+// write names its ownership, and is refused by the database when a higher epoch of
 // the shard was ever claimed, or written under: see [StaleEpochError]. A process
 // that lost its shard while it was paused, cut off or slow can thus do no harm,
 // however late it writes. This holds as long as the database loses no commit: a failover needs
@@ -78,26 +75,26 @@ const (
 //
 // Keys may have up to [MaxKey] bytes, and are ordered by them.
 type State interface {
-	// Claim makes the tenure's epoch the shard's: whatever is written under an older one is refused
+	// Claim makes the ownership's epoch the shard's: whatever is written under an older one is refused
 	// from now on, also when it was sent before. An owner claims before it reads, so that what it
-	// reads is final but for its own writes. It returns [ErrStaleEpoch] if the shard has a higher
+	// reads is final but for its own writes. It returns store.ErrStaleEpoch if the shard has a higher
 	// epoch.
-	Claim(ctx context.Context, t Tenure) error
+	Claim(ctx context.Context, t Ownership) error
 
 	// Get reads an entry, never from a lagging replica. One that does not exist has the key, and
 	// the revision to put it at.
 	Get(ctx context.Context, s Shard, key string) (Entry, error)
 
 	// Put writes the value if the key is at the given revision, and returns the new one. It returns
-	// [ErrConflict] otherwise, or [ErrStaleEpoch] if the shard has a higher epoch. It also claims
+	// store.ErrConflict otherwise, or store.ErrStaleEpoch if the shard has a higher epoch. It also claims
 	// the shard. Two writes of the same value at the same epoch and revision count as one, so
 	// concurrent writers must make their values differ.
-	Put(ctx context.Context, t Tenure, key string, at Revision, value []byte) (Revision, error)
+	Put(ctx context.Context, t Ownership, key string, at storebase.Revision, value []byte) (storebase.Revision, error)
 
 	// Delete deletes the entry, if it is still at that revision, and returns the one that the key
 	// has now; errors are as for Put. If there is no such key, there is nothing to do, and that is
 	// no error.
-	Delete(ctx context.Context, t Tenure, key string, at Revision) (Revision, error)
+	Delete(ctx context.Context, t Ownership, key string, at storebase.Revision) (storebase.Revision, error)
 
 	// List returns a shard's entries after a key, in byte order: at most limit (up to [MaxPage]),
 	// stopping once the values reach [PageBytes]. An empty page is the end. Pages are consistent
@@ -107,28 +104,5 @@ type State interface {
 	// SampleKeys returns the first [SamplePerShard] keys greater than after from each shard of an
 	// entity type, up to [MaxSample] in all, in no particular order. Package shard uses it to infer
 	// the shard count of state that was stored without one.
-	SampleKeys(ctx context.Context, r Ring, after string) ([]ShardKey, error)
-}
-
-// Entries reads all entries of a shard in order of their keys, page by page. It
-// ends with the first error.
-func Entries(ctx context.Context, from State, s Shard) iter.Seq2[Entry, error] {
-	return func(yield func(Entry, error) bool) {
-		for after := ""; ; {
-			page, err := from.List(ctx, s, after, MaxPage)
-			if err != nil {
-				yield(Entry{}, err)
-				return
-			}
-			if len(page) == 0 {
-				return
-			}
-			for _, e := range page {
-				if !yield(e, nil) {
-					return
-				}
-			}
-			after = page[len(page)-1].Key
-		}
-	}
+	SampleKeys(ctx context.Context, r TypeID, after string) ([]ShardKey, error)
 }

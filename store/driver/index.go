@@ -1,4 +1,4 @@
-package store
+package driver
 
 import (
 	"cmp"
@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
-
-// ErrKeyTaken refuses a write with a unique key that another entity's committed write has taken.
-const ErrKeyTaken = actor.Error("store: another entity has the unique key")
 
 // The limits of [IndexEntries].
 const (
@@ -20,19 +17,19 @@ const (
 	maxIndexName  = 100
 )
 
-// Indexer is the part of a [Store] that holds indexes. [Journal.Commit] applies [Write.Entries] with
+// Indexer is the part of a store.Store that holds indexes. [Journal.Commit] applies [Write.Entries] with
 // the rest of each write, and reads show every acknowledged commit. No two writes of a batch have the
 // same unique key.
 type Indexer interface {
 	// IndexRows returns the first rows of a range, ordered by the bytes of their keys and then of their
 	// entities. Fewer than its Limit mean that there are no more.
-	IndexRows(ctx context.Context, r Ring, q IndexRange) ([]IndexRow, error)
+	IndexRows(ctx context.Context, r TypeID, q IndexRange) ([]IndexRow, error)
 	// KeyOwners returns the entity that has each unique key, or "".
-	KeyOwners(ctx context.Context, r Ring, keys []UniqueKey) ([]string, error)
+	KeyOwners(ctx context.Context, r TypeID, keys []UniqueKey) ([]string, error)
 	// DropIndex deletes about limit rows of an index, and reports whether none is left.
-	DropIndex(ctx context.Context, r Ring, index string, limit int) (done bool, err error)
+	DropIndex(ctx context.Context, r TypeID, index string, limit int) (done bool, err error)
 	// EntriesOf returns the entries of each entity, in the order of the indexes' names. All have keys.
-	EntriesOf(ctx context.Context, r Ring, entities []string) ([][]IndexEntries, error)
+	EntriesOf(ctx context.Context, r TypeID, entities []string) ([][]IndexEntries, error)
 }
 
 // IndexEntries replace all rows that an entity has in one index.
@@ -40,7 +37,7 @@ type IndexEntries struct {
 	Index  string
 	Keys   []string // any bytes, in ascending order, without repeats; none removes the entity from the index
 	Value  []byte   // of each row
-	Unique bool     // the write is refused with [ErrKeyTaken] if another entity has a unique row with one of Keys
+	Unique bool     // the write is refused with store.ErrKeyTaken if another entity has a unique row with one of Keys
 	// ValueOnly sets the value of the rows that the entity has, and keeps their keys. Keys is empty.
 	ValueOnly bool
 }
@@ -75,11 +72,11 @@ type KeyRead struct {
 }
 
 // Check validates a range. Drivers call it first.
-func (q IndexRange) Check(r Ring) error {
+func (q IndexRange) Check(r TypeID) error {
 	return cmp.Or(CheckEntities(r, q.After, q.Limit), checkName("index", q.Index, maxIndexName))
 }
 
-// UniqueKeys returns the keys for which w can be refused with [ErrKeyTaken].
+// UniqueKeys returns the keys for which w can be refused with store.ErrKeyTaken.
 func (w *Write) UniqueKeys() (keys []UniqueKey) {
 	for _, e := range w.Entries {
 		if !e.Unique {
@@ -95,7 +92,7 @@ func (w *Write) UniqueKeys() (keys []UniqueKey) {
 func checkEntries(all []IndexEntries) error {
 	for i, e := range all {
 		if slices.ContainsFunc(all[:i], func(earlier IndexEntries) bool { return earlier.Index == e.Index }) {
-			return fmt.Errorf("%w: index %.80q is repeated", ErrBadArgument, e.Index)
+			return fmt.Errorf("%w: index %.80q is repeated", storebase.ErrBadArgument, e.Index)
 		}
 		if err := e.check(); err != nil {
 			return err
@@ -108,7 +105,7 @@ func (e IndexEntries) check() error {
 	previous := ""
 	for _, key := range e.Keys {
 		if key <= previous || len(key) > MaxIndexKey || e.ValueOnly {
-			return fmt.Errorf("%w: a key of index %.80q is empty, too long, out of order or unexpected", ErrBadArgument, e.Index)
+			return fmt.Errorf("%w: a key of index %.80q is empty, too long, out of order or unexpected", storebase.ErrBadArgument, e.Index)
 		}
 		previous = key
 	}
@@ -122,9 +119,9 @@ func refuseRepeatedKeys(writes []Write, refused Refusals) {
 	seen := map[[3]string]bool{}
 	for i := range writes {
 		for _, key := range writes[i].UniqueKeys() {
-			name := [3]string{writes[i].Tenure.Shard.Type, key.Index, key.Key}
+			name := [3]string{writes[i].Ownership.Shard.Type, key.Index, key.Key}
 			if seen[name] {
-				refused[i] = fmt.Errorf("%w: a key of index %.80q is repeated in the batch", ErrBadArgument, key.Index)
+				refused[i] = fmt.Errorf("%w: a key of index %.80q is repeated in the batch", storebase.ErrBadArgument, key.Index)
 			}
 			seen[name] = true
 		}

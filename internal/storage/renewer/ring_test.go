@@ -1,4 +1,4 @@
-package store_test
+package renewer_test
 
 import (
 	"context"
@@ -7,21 +7,23 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/renewer"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
-var dads = store.Ring{Cluster: "dadbot", Type: "Dad"}
+var dads = driver.TypeID{Cluster: "dadbot", Type: "Dad"}
 
 // seated makes a handle that sits by a way to the store, with a ttl of 10 s.
-func seated(t *testing.T, s store.Store, runner string, lost func(error)) *store.Seating {
+func seated(t *testing.T, s store.Store, runner string, lost func(error)) *renewer.RingLeaseRenewer {
 	t.Helper()
-	h, err := store.NewSeating(s, store.SeatingConfig{Ring: dads, Runner: runner, Note: []byte("new"), Lost: lost})
+	h, err := renewer.NewRingLeaseRenewer(s, renewer.RingLeaseConfig{TypeID: dads, Runner: runner, Metadata: []byte("new"), Lost: lost})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = h.Close(t.Context()) }) // whose context has ended
-	if _, err := h.Sit(t.Context()); err != nil {
+	if _, err := h.Acquire(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -36,7 +38,7 @@ func seats(t *testing.T, s store.Store) map[string]string {
 	}
 	notes := map[string]string{}
 	for _, s := range taken {
-		notes[s.Runner] = string(s.Note)
+		notes[s.Runner] = string(s.Metadata)
 	}
 	return notes
 }
@@ -45,28 +47,28 @@ func TestSeatingKeepsASeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory()
 		h := seated(t, m, "a:1#1", nil)
-		if _, err := m.Take(t.Context(), dads, "a:1#1", 1, []string{"7"}); err != nil {
+		if _, err := m.LockShards(t.Context(), dads, "a:1#1", 1, []string{"7"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Hour)
 		if token, held := h.Held(); token != 1 || !held || !h.Valid(time.Now()) || time.Until(h.Until()) < 6*time.Second {
 			t.Errorf("after an hour: token %d, held %t until %v; want token 1", token, held, h.Until())
 		}
-		if err := h.Tell([]byte("leaving")); err != nil {
+		if err := h.SetMetadata([]byte("leaving")); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		if got := seats(t, m)["a:1#1"]; got != "leaving" {
 			t.Errorf("the note is %q; want what was told, at once", got)
 		}
-		if err := h.Rise(t.Context()); err != nil || len(seats(t, m)) > 0 {
-			t.Errorf("Rise = %v, and there sit %v; want nobody", err, seats(t, m))
+		if err := h.Release(t.Context()); err != nil || len(seats(t, m)) > 0 {
+			t.Errorf("Release = %v, and there sit %v; want nobody", err, seats(t, m))
 		}
 		if _, held := h.Held(); held || !h.Until().IsZero() {
-			t.Error("held after Rise")
+			t.Error("held after Release")
 		}
-		if token, err := h.Sit(t.Context()); token != 2 || err != nil {
-			t.Errorf("Sit again = %d, %v; want token 2", token, err)
+		if token, err := h.Acquire(t.Context()); token != 2 || err != nil {
+			t.Errorf("Acquire again = %d, %v; want token 2", token, err)
 		}
 	})
 }
@@ -81,7 +83,7 @@ func TestDWN06SeatWhenTheStoreHangs(t *testing.T) {
 		lost := make(chan error, 1)
 		start := time.Now()
 		h := seated(t, way, "a:1#1", func(err error) { lost <- err })
-		if _, err := m.Take(t.Context(), dads, "a:1#1", 1, []string{"7"}); err != nil {
+		if _, err := m.LockShards(t.Context(), dads, "a:1#1", 1, []string{"7"}); err != nil {
 			t.Fatal(err)
 		}
 		way.Set(storetest.Hang)
@@ -92,9 +94,9 @@ func TestDWN06SeatWhenTheStoreHangs(t *testing.T) {
 			t.Errorf("held: %t, lost after %v; want it before the store lets go", held, time.Since(start))
 		}
 		way.Set(storetest.None)
-		token, err := h.Sit(t.Context())
+		token, err := h.Acquire(t.Context())
 		if err != nil || token != 2 {
-			t.Errorf("Sit = %d, %v; want a new token, though the old seat has not run out", token, err)
+			t.Errorf("Acquire = %d, %v; want a new token, though the old seat has not run out", token, err)
 		}
 		if _, locks, err := m.Table(t.Context(), dads); err != nil || len(locks) > 0 {
 			t.Errorf("the locks are %+v, %v; want none", locks, err)
@@ -108,14 +110,14 @@ func TestDWN02SeatGrantedTooLate(t *testing.T) {
 		m := store.NewMemory()
 		way := storetest.NewFaulty(m)
 		way.Set(storetest.LoseAnswer)
-		h, err := store.NewSeating(way, store.SeatingConfig{Ring: dads, Runner: "a:1#1"})
+		h, err := renewer.NewRingLeaseRenewer(way, renewer.RingLeaseConfig{TypeID: dads, Runner: "a:1#1"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if token, err := h.Sit(ctx); !errors.Is(err, store.ErrUnknown) {
-			t.Errorf("Sit without an answer = %d, %v; want %v", token, err, store.ErrUnknown)
+		if token, err := h.Acquire(ctx); !errors.Is(err, store.ErrUnknown) {
+			t.Errorf("Acquire without an answer = %d, %v; want %v", token, err, store.ErrUnknown)
 		}
 		if len(seats(t, m)) != 1 {
 			t.Error("the store has granted nothing: the test is none")
@@ -128,21 +130,21 @@ func TestDWN02SeatGrantedTooLate(t *testing.T) {
 }
 
 func TestSeatingRefuses(t *testing.T) {
-	for what, c := range map[string]store.SeatingConfig{
+	for what, c := range map[string]renewer.RingLeaseConfig{
 		"no ring":         {Runner: "a"},
-		"no runner":       {Ring: dads},
-		"a note too long": {Ring: dads, Runner: "a", Note: make([]byte, store.MaxNote+1)},
-		"no second try":   {Ring: dads, Runner: "a", Try: 6 * time.Second},
+		"no runner":       {TypeID: dads},
+		"a note too long": {TypeID: dads, Runner: "a", Metadata: make([]byte, driver.MaxMetadata+1)},
+		"no second try":   {TypeID: dads, Runner: "a", Try: 6 * time.Second},
 	} {
-		if _, err := store.NewSeating(store.NewMemory(), c); !errors.Is(err, store.ErrBadArgument) {
+		if _, err := renewer.NewRingLeaseRenewer(store.NewMemory(), c); !errors.Is(err, store.ErrBadArgument) {
 			t.Errorf("NewSeating with %s = %v; want %v", what, err, store.ErrBadArgument)
 		}
 	}
-	h, err := store.NewSeating(store.NewMemory(), store.SeatingConfig{Ring: dads, Runner: "a"})
+	h, err := renewer.NewRingLeaseRenewer(store.NewMemory(), renewer.RingLeaseConfig{TypeID: dads, Runner: "a"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := h.Tell(make([]byte, store.MaxNote+1)); !errors.Is(err, store.ErrBadArgument) {
+	if err := h.SetMetadata(make([]byte, driver.MaxMetadata+1)); !errors.Is(err, store.ErrBadArgument) {
 		t.Errorf("Tell of too much = %v; want %v", err, store.ErrBadArgument)
 	}
 	if err := h.Close(t.Context()); err != nil {

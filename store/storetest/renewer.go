@@ -12,38 +12,39 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/internal/storage/renewer"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // A sitter is a runner that keeps a seat by a way to the store that can be bad, and
 // serves shards as one has to: under locks of the seat that it has, which it does
 // not take again before it is sure that it gave them.
 type sitter struct {
-	*store.Seating
+	*renewer.RingLeaseRenewer
 	name   string
 	way    *Faulty
-	serves map[string]store.Lock
-	owes   []store.Lock // to give, without a clear answer yet
+	serves map[string]driver.Lock
+	owes   []driver.Lock // to give, without a clear answer yet
 }
 
 func (w *world) sitter(name string) *sitter {
 	w.t.Helper()
 	way := NewFaulty(w.open())
-	h, err := store.NewSeating(way, store.SeatingConfig{Ring: dads, Runner: name, TTL: ttl})
+	h, err := renewer.NewRingLeaseRenewer(way, renewer.RingLeaseConfig{TypeID: dads, Runner: name, TTL: ttl})
 	succeeded(w.t, "NewSeating", err)
 	w.t.Cleanup(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		_ = h.Close(ctx)
 	})
-	return &sitter{Seating: h, name: name, way: way, serves: map[string]store.Lock{}}
+	return &sitter{RingLeaseRenewer: h, name: name, way: way, serves: map[string]driver.Lock{}}
 }
 
 // look forgets what hangs on a seat that is over.
 func (s *sitter) look() {
 	token, _ := s.Held()
-	maps.DeleteFunc(s.serves, func(_ string, l store.Lock) bool { return l.Token != token })
-	s.owes = slices.DeleteFunc(s.owes, func(l store.Lock) bool { return l.Token != token })
+	maps.DeleteFunc(s.serves, func(_ string, l driver.Lock) bool { return l.Token != token })
+	s.owes = slices.DeleteFunc(s.owes, func(l driver.Lock) bool { return l.Token != token })
 }
 
 // briefly bounds a call by so little that a database's clock that the test sets
@@ -59,7 +60,7 @@ func (s *sitter) take(t *testing.T, ids []string) {
 	if !held || len(s.owes) > 0 {
 		return
 	}
-	locks, err := s.way.Take(ctx, dads, s.name, token, ids)
+	locks, err := s.way.LockShards(ctx, dads, s.name, token, ids)
 	if err != nil {
 		return
 	}
@@ -79,7 +80,7 @@ func (s *sitter) give(t *testing.T, ids []string) {
 			s.owes = append(s.owes, l)
 		}
 	}
-	if s.way.Give(ctx, dads, s.name, token, s.owes) == nil {
+	if s.way.UnlockShards(ctx, dads, s.name, token, s.owes) == nil {
 		s.owes = nil
 	}
 }
@@ -94,7 +95,7 @@ func testSeatsInAStorm(t *testing.T, w *world) {
 	faults := []Fault{None, None, None, LoseRequest, LoseAnswer, Hang, Delay}
 	ids := shardsOf(6)
 	var calls sync.WaitGroup
-	last := map[string]store.Lock{}
+	last := map[string]driver.Lock{}
 	served := 0
 	for step := range steps {
 		s := sitters[r.IntN(len(sitters))]
@@ -103,10 +104,10 @@ func testSeatsInAStorm(t *testing.T, w *world) {
 		t.Cleanup(cancel)
 		switch n := r.IntN(100); {
 		case n < 30:
-			calls.Go(func() { _, _ = s.Sit(ctx) })
+			calls.Go(func() { _, _ = s.Acquire(ctx) })
 		case n < 33:
 			clear(s.serves)
-			calls.Go(func() { _ = s.Rise(ctx) })
+			calls.Go(func() { _ = s.Release(ctx) })
 		case n < 40:
 			s.way.Set(faults[r.IntN(len(faults))])
 		case n < 45:
@@ -136,19 +137,19 @@ func calm(t *testing.T, w *world, sitters []*sitter, ids []string) {
 	t.Helper()
 	for _, s := range sitters {
 		s.way.Set(None)
-		succeeded(t, "Rise in calm", s.Rise(wait(t)))
+		succeeded(t, "ReleaseRingLease in calm", s.Release(wait(t)))
 	}
 	w.pass(2 * ttl) // for requests that were delivered late
-	token, err := sitters[0].Sit(wait(t))
-	succeeded(t, "Sit in calm", err)
-	locks, err := sitters[0].way.Take(wait(t), dads, "a", token, ids)
+	token, err := sitters[0].Acquire(wait(t))
+	succeeded(t, "AcquireRingLease in calm", err)
+	locks, err := sitters[0].way.LockShards(wait(t), dads, "a", token, ids)
 	if err != nil || len(locks) != len(ids) {
-		t.Errorf("Take of %d shards in calm = %v, %v", len(ids), locks, err)
+		t.Errorf("LockShards of %d shards in calm = %v, %v", len(ids), locks, err)
 	}
 }
 
 // exclusive tells how many shards are served, and what is wrong about that.
-func exclusive(sitters []*sitter, last map[string]store.Lock) (served int, err error) {
+func exclusive(sitters []*sitter, last map[string]driver.Lock) (served int, err error) {
 	by := map[string]string{}
 	for _, s := range sitters {
 		s.look()

@@ -1,40 +1,36 @@
-package store
+package driver
 
 import (
 	"context"
 	"fmt"
 	"time"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
-
-// ErrRewound means that the database lacks something that it has acknowledged, as after a restore
-// or a failover to an asynchronous standby. The refused call had no effect.
-const ErrRewound = actor.Error("store: the database has returned to an earlier state")
 
 // rewound makes a refusal also match ErrRewound.
 type rewound struct{ error }
 
-func (e rewound) Unwrap() []error { return []error{e.error, ErrRewound} }
+func (e rewound) Unwrap() []error { return []error{e.error, storebase.ErrRewound} }
 
-// A Witness is a [Store] that lets nodes notice that it has returned to an earlier state.
+// A Witness is a store.Store that lets nodes notice that it has returned to an earlier state.
 //
 // If it has lost a batch that it acknowledged, it refuses the writer's next Commit or
-// [Journal.Abandon] with [ErrRewound], and applies no write. Otherwise that call would raise
+// [Journal.Abandon] with store.ErrRewound, and applies no write. Otherwise that call would raise
 // LastBatch and hide the loss. The writer then goes on under a new name. A driver checks with
 // [Batch.Follows] in the batch's transaction, or remembers the numbers that it has acknowledged.
 type Witness interface {
 	// LastBatch returns at least the number of the writer's last applied batch, or 0.
 	LastBatch(ctx context.Context, writer string) (int64, error)
 	// EventTimes returns the time of the event at each position, as [Projections.ReadEvents] would.
-	EventTimes(ctx context.Context, r Ring, at []Offset) ([]EventTime, error)
+	EventTimes(ctx context.Context, r TypeID, at []Offset) ([]EventTime, error)
 }
 
-// Follows checks b against the stored number of its writer's last batch. It returns [ErrRewound]
+// Follows checks b against the stored number of its writer's last batch. It returns store.ErrRewound
 // if the store has lost the previous one.
 func (b Batch) Follows(last int64) error {
 	if last < b.Previous {
-		return fmt.Errorf("%w: a writer's last batch is %d, not %d", ErrRewound, last, b.Previous)
+		return fmt.Errorf("%w: a writer's last batch is %d, not %d", storebase.ErrRewound, last, b.Previous)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package store
+package driver
 
 // An Arbiter is an [Isolator] that has shared markers, and checks [Write.Promises] and [Write.Revoked]. With one, a
 // transaction stores one marker instead of one for each entity, and an optimistic view needs no lock.
@@ -13,14 +13,14 @@ type Arbiter interface {
 }
 
 // A Promise is an owner's assurance that some views of an entity still have the same results. The
-// owner revokes it by committing the shared marker with its name, in any write under its tenure.
+// owner revokes it by committing the shared marker with its name, in any write under its ownership.
 //
-// A promise is valid if that marker is absent, Tenure is the shard's latest claim, and the entity's
+// A promise is valid if that marker is absent, Ownership is the shard's latest claim, and the entity's
 // sequence number is at least Seq. No revocation or claim may succeed between that check and the
 // end of the commit that depends on it.
 type Promise struct {
-	Name   string
-	Tenure Tenure
-	Entity string
-	Seq    int64
+	Name      string
+	Ownership Ownership
+	Entity    string
+	Seq       int64
 }

@@ -1,37 +1,39 @@
-package store
+package driver
 
 import (
 	"cmp"
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/storebase"
 )
 
-// Projections is the part of a [Store] that tracks the readers of events. A pruned event stays
+// Projections is the part of a store.Store that tracks the readers of events. A pruned event stays
 // available to ReadEvents until every projection of its type that is not retired has saved an offset
 // at or beyond it.
 type Projections interface {
-	// RegisterProjection adds a projection, or resumes a retired one. It returns [ErrConflict] if
+	// RegisterProjection adds a projection, or resumes a retired one. It returns store.ErrConflict if
 	// the name is registered with another type or number of workers.
 	RegisterProjection(ctx context.Context, p Projection) error
-	// SetProjectionMode changes the mode. It returns [ErrConflict] for an unknown projection.
+	// SetProjectionMode changes the mode. It returns store.ErrConflict for an unknown projection.
 	SetProjectionMode(ctx context.Context, id ProjectionID, mode ProjectionMode) error
 	// RewindProjection deletes the offsets and starts a new generation, which is Resetting until
-	// its first checkpoint. It returns [ErrConflict] for an unknown projection.
+	// its first checkpoint. It returns store.ErrConflict for an unknown projection.
 	RewindProjection(ctx context.Context, id ProjectionID) error
 	// ListProjections returns the projections of a cluster by name.
 	ListProjections(ctx context.Context, cluster string) ([]ProjectionState, error)
 	// Offsets returns one Offset, in any order, for each shard that has ever had an event.
 	Offsets(ctx context.Context, id ProjectionID) ([]Offset, error)
-	// SaveOffsets stores a checkpoint. It returns [ErrConflict] and changes nothing if its
-	// generation or tenure is not the latest.
+	// SaveOffsets stores a checkpoint. It returns store.ErrConflict and changes nothing if its
+	// generation or ownership is not the latest.
 	SaveOffsets(ctx context.Context, c Checkpoint) error
 	// ReadEvents returns, for each offset in turn, the events after it in commit order. It stops
 	// once it has limit events, or [PageBytes] of data, in total.
-	ReadEvents(ctx context.Context, r Ring, after []Offset, limit int) ([][]ShardEvent, error)
+	ReadEvents(ctx context.Context, r TypeID, after []Offset, limit int) ([][]ShardEvent, error)
 	// ReleaseEvents deletes up to limit pruned events that no projection needs any more, and
 	// returns their number. A store may keep every pruned event for ReadEvents until then.
-	ReleaseEvents(ctx context.Context, r Ring, limit int) (int, error)
+	ReleaseEvents(ctx context.Context, r TypeID, limit int) (int, error)
 }
 
 // A ProjectionID names a projection.
@@ -81,10 +83,10 @@ type Offset struct {
 type Checkpoint struct {
 	ProjectionID
 	Generation int64
-	Worker     Tenure
+	Worker     Ownership
 	Offsets    []Offset
 	// Times has, by shard, the time of the event that the worker has handled at the offset's position.
-	// A [Witness] should refuse the checkpoint with [ErrConflict] if that position is unwritten or has an
+	// A [Witness] should refuse the checkpoint with store.ErrConflict if that position is unwritten or has an
 	// event with another time, as after a restore. A shard whose time is missing or zero is not checked.
 	Times map[string]EventTime
 }
@@ -94,7 +96,7 @@ func (id ProjectionID) Check() error {
 	return cmp.Or(checkName("cluster", id.Cluster, maxJournalKey), checkName("projection", id.Name, maxJournalKey))
 }
 
-// Conflict returns the [ErrConflict] of a call that matched no stored projection.
+// Conflict returns the store.ErrConflict of a call that matched no stored projection.
 func (id ProjectionID) Conflict() error {
-	return fmt.Errorf("%w: projection %q does not match the stored one", ErrConflict, id.Name)
+	return fmt.Errorf("%w: projection %q does not match the stored one", storebase.ErrConflict, id.Name)
 }
