@@ -48,6 +48,9 @@ func entries[K, V any](m lattice.Map, value func(lattice.State) (V, bool)) iter.
 // before every replica has seen the removal, the old value may merge into the new one. Replicas
 // still converge, but whether it does depends on the order of merges. To reset a value, change it:
 // clear the set, or subtract the count.
+//
+// The old value never hides an addition to a counter or a set that follows the removal. A node's new
+// count replaces its own old one, so only the old counts of other nodes can return.
 type ORMap[K comparable, V Value[V]] struct{ keyed[ORMap[K, V], K] }
 
 func (ORMap[K, V]) describe() (lattice.Type, error) {
@@ -72,12 +75,15 @@ func nested[V any](s lattice.State) (v V, ok bool) {
 
 // Update replaces the value of k with the result of f, which gets the zero V for a new key.
 func (m ORMap[K, V]) Update(w *Writer, k K, f func(V) V) ORMap[K, V] {
-	v, _ := m.Get(k)
-	return m.store(w, k, must(must(bind[V]()).Unwrap(f(v))).State)
+	w.Now++ // a register's write must win against one that this writer has just removed
+	return m.then(m.state().Update(w.raw(), identify(k), func(s lattice.State) lattice.State {
+		v, _ := nested[V](s)
+		return must(must(bind[V]()).Unwrap(f(v))).State
+	}))
 }
 
 // Put sets the value of k. Replicas merge v with the value that they have, so prefer Update for an
-// existing key. It returns [ErrReplaceSet] if k holds an ORSet.
+// existing key, and for an application's type that has counters. It returns [ErrReplaceSet] if k holds an ORSet.
 func (m ORMap[K, V]) Put(w *Writer, k K, v V) (ORMap[K, V], error) {
 	inner, err := must(bind[V]()).Unwrap(v)
 	if err != nil {
@@ -126,7 +132,9 @@ func (m PNCounterMap[K]) Get(k K) int64 { return count(m.at(k)) }
 
 // Add adds n, which may be negative, to the count of k.
 func (m PNCounterMap[K]) Add(w *Writer, k K, n int64) PNCounterMap[K] {
-	return m.store(w, k, as[lattice.PNCounter](m.at(k)).Add(w.raw(), n).State)
+	return m.then(m.state().Update(w.raw(), identify(k), func(s lattice.State) lattice.State {
+		return as[lattice.PNCounter](s).Add(w.raw(), n).State
+	}))
 }
 
 // All returns the entries.

@@ -29,6 +29,34 @@ func (s *stalledStore) Put(ctx context.Context, t driver.Ownership, key string, 
 	return s.Store.Put(ctx, t, key, at, value)
 }
 
+// The other nodes and the store still have the old count when the new increments arrive.
+func TestIncrementsAfterTheRemovalOfAKeyAreKept(t *testing.T) {
+	type counts = crdt.PNCounterMap[string]
+	for _, level := range []replica.Level{replica.Local, replica.Majority} {
+		db := store.NewMemory()
+		inCluster(t, 3, func(t *testing.T, c cluster) {
+			on := func(i int) *replica.Key[counts] { return open[counts](t, c.Node(i), "stock", replica.Durable()) }
+			add := func(n int64) func(*crdt.Writer, counts) counts {
+				return func(w *crdt.Writer, m counts) counts { return m.Add(w, "pen", n) }
+			}
+			check(t, on(0).Update(t.Context(), level, add(10)))
+			time.Sleep(10 * time.Second)
+			check(t, on(0).Update(t.Context(), level, func(w *crdt.Writer, m counts) counts { return m.Remove(w, "pen") }))
+			for range 3 {
+				check(t, on(0).Update(t.Context(), level, add(1)))
+			}
+			time.Sleep(10 * time.Second)
+			check(t, c.Leave(2))
+			check(t, c.Restart(2))
+			for i := range 3 {
+				if got := get(t, on(i), replica.Local).Get("pen"); got != 3 {
+					t.Errorf("with %v, node %d reads %d, want 3", level, i, got)
+				}
+			}
+		}, func(_ int, c *troupe.Config) { c.Store = db })
+	}
+}
+
 func TestDurableWriteWhileTheStoreStalls(t *testing.T) {
 	db := &stalledStore{Store: store.NewMemory()}
 	inCluster(t, 1, func(t *testing.T, c cluster) {

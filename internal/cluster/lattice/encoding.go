@@ -77,11 +77,20 @@ func appendTree[V any](b []byte, t *tree[V], value func(V, []byte) []byte) []byt
 	return b
 }
 
-// Append implements State.
-func (c Counter) Append(b []byte) []byte { return Vector(c).append(b) }
+// Append implements State. A zero precedes each version, so that release 0.12.0 refuses the counter instead of adding that to its sum.
+func (c Counter) Append(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(c)))
+	for _, d := range c {
+		if b = binary.BigEndian.AppendUint64(b, uint64(d.Node)); isVersion(d) {
+			b = append(b, 0)
+		}
+		b = binary.AppendUvarint(b, d.N)
+	}
+	return b
+}
 
-// Append implements State.
-func (c PNCounter) Append(b []byte) []byte { return c.Down.Append(c.Up.Append(b)) }
+// Append implements State. Release 0.12.0 reads the right sum, because the versions in the two vectors cancel out.
+func (c PNCounter) Append(b []byte) []byte { return Vector(c.Down).append(Vector(c.Up).append(b)) }
 
 // Append implements State.
 func (s GSet) Append(b []byte) []byte {

@@ -15,6 +15,10 @@ type Map struct {
 	SetDeltas bool
 }
 
+// removalMark is an entry in the version vector of a map's keys. It says that a value which can hold counts has been removed. It
+// travels with the removal, so a replica without it has lost no count, and its counts need no versions; see [Counter].
+const removalMark Node = 1
+
 // ErrReplaceSet is documented in package crdt.
 var ErrReplaceSet = errors.New("crdt: Put cannot replace an ORSet, because its removals would be lost; use Update")
 
@@ -63,10 +67,42 @@ func (m Map) Put(w *Writer, k string, v State) (Value, error) {
 	if _, isSet := v.(Set); isSet && m.values.has(k) {
 		return Value{State: m}, ErrReplaceSet
 	}
+	defer m.versionCounts(w)()
+	if _, isCustom := v.(Custom); w.countVersion > 0 && canCount(v) && !isCustom {
+		v = versioned(v, w)
+		if old := m.Get(k); old != nil { // the version must not let a smaller count replace the current one
+			v = v.Merge(versioned(old, w))
+		}
+	}
 	return m.Store(w, k, v), nil
 }
 
-// Store sets the value of k.
+// Update sets the value of k to the result of f, which gets the current one or nil.
+func (m Map) Update(w *Writer, k string, f func(State) State) Value {
+	defer m.versionCounts(w)()
+	return m.Store(w, k, f(m.Get(k)))
+}
+
+// versionCounts makes the writer give a new version to the counts that it changes, until done is called. It does so only if m
+// or an enclosing map has had a removal. The version is not issued again, because Store issues that or a later one.
+func (m Map) versionCounts(w *Writer) (done func()) {
+	outer := w.countVersion
+	if outer > 0 || m.keys.Seen.At(removalMark) > 0 {
+		w.countVersion = max(w.Version, m.keys.Seen.At(w.Node)) + 1
+	}
+	return func() { w.countVersion = outer }
+}
+
+// canCount reports whether states of the type of s may hold counts.
+func canCount(s State) bool {
+	switch s.(type) {
+	case Counter, PNCounter, Map, Custom:
+		return true
+	}
+	return false
+}
+
+// Store sets the value of k. For a value that can hold counts, use Update or Put.
 func (m Map) Store(w *Writer, k string, v State) Value {
 	added := m.keys.Add(w, k)
 	o := added.Delta.ops[0]
@@ -84,6 +120,9 @@ func (m Map) Remove(w *Writer, k string) Value {
 }
 
 func (m Map) removeKey(w *Writer, k string) Value {
+	if canCount(m.Get(k)) {
+		m.keys.Seen = m.keys.Seen.Merge(Vector{{removalMark, 1}})
+	}
 	removed := m.keys.Remove(w, k)
 	m.keys = removed.State.(Set)
 	if !m.SetDeltas {

@@ -57,7 +57,9 @@ func Nodes(s State) (nodes []Node) {
 			}
 		}
 		for _, d := range v {
-			nodes = insert(nodes, d.Node)
+			if d.Node != removalMark {
+				nodes = insert(nodes, d.Node&^1) // the version of a count belongs to its node
+			}
 		}
 	})
 	return nodes
@@ -67,11 +69,11 @@ func Nodes(s State) (nodes []Node) {
 func Prune(v Value, from Node, into *Writer) Value {
 	switch s := v.State.(type) {
 	case Counter:
-		if n := Vector(s).At(from); n > 0 {
+		if n := Vector(s).At(from); n > 0 || Vector(s).At(versionOf(from)) > 0 {
 			return Forget(s, from).(Counter).Add(into, n)
 		}
 	case PNCounter:
-		moved := PNCounter{s.Up.raised(into.Node, Vector(s.Up).At(from)), s.Down.raised(into.Node, Vector(s.Down).At(from))}
+		moved := s.raised(into, Vector(s.Up).At(from), Vector(s.Down).At(from))
 		return grow(Forget(s, from), moved)
 	case Set:
 		v.State = Set{s.elements, s.Seen.without(from).Merge(into.next(s.Seen))}
@@ -81,6 +83,7 @@ func Prune(v Value, from Node, into *Writer) Value {
 			}
 		}
 	case Map:
+		defer s.versionCounts(into)()
 		s.keys = Prune(Value{State: s.keys}, from, into).State.(Set)
 		s.values = s.values.rewrite(func(_ string, inner State) (State, bool) {
 			if slices.Contains(Nodes(inner), from) {
@@ -102,7 +105,7 @@ func Forget(s State, n Node) State {
 	return rewriteParts(s, func(part State) State {
 		switch p := part.(type) {
 		case Counter:
-			return Counter(Vector(p).without(n))
+			return Counter(Vector(p).without(n).without(versionOf(n)))
 		case Set:
 			return Set{p.elements.rewrite(func(_ string, dots Vector) (Vector, bool) { return dots.without(n), true }), p.Seen.without(n)}
 		case Custom:

@@ -23,10 +23,17 @@ func (r *Reader) ID() member.ID {
 	return member.ID{Address: member.Address{Host: string(r.Bytes()), Port: int(r.Int())}, UID: r.Int()}
 }
 
-func (r *Reader) vector() Vector {
+func (r *Reader) vector() Vector { return r.dots(false) }
+
+// dots reads a vector. With marksVersions, it reads the form of [Counter.Append].
+func (r *Reader) dots(marksVersions bool) Vector {
 	v := make(Vector, r.Count(9))
 	for i := range v {
-		v[i] = Dot{Node(r.Fixed(8)), r.Uint()}
+		v[i].Node = Node(r.Fixed(8))
+		if marksVersions && isVersion(v[i]) {
+			r.Require(r.Uint() == 0, "invalid version of a count")
+		}
+		v[i].N = r.Uint()
 		if !r.Require(v[i].N > 0 && (i == 0 || v[i-1].Node < v[i].Node), "invalid version vector") {
 			return nil
 		}
@@ -59,7 +66,7 @@ func (r *Reader) set() Set {
 func (r *Reader) State(t Type) State {
 	switch t.Shape[0] {
 	case 'c':
-		return Counter(r.vector())
+		return Counter(r.dots(true))
 	case 'p':
 		return PNCounter{Counter(r.vector()), Counter(r.vector())}
 	case 'g':

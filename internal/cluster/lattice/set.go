@@ -59,7 +59,8 @@ func (s Set) Add(w *Writer, e string) Value {
 // Remove undoes the additions of e that s has seen.
 func (s Set) Remove(w *Writer, e string) Value {
 	own := s.Seen.only(w.Node)
-	return Value{Set{s.elements.delete(e), s.Seen}, Delta{ops: []*op{{kind: opRemove, keys: Set{leaf(e, own), s.Seen}}}, needs: own}}
+	adopted := own.Merge(s.Seen.only(removalMark)) // see applyRemove
+	return Value{Set{s.elements.delete(e), s.Seen}, Delta{ops: []*op{{kind: opRemove, keys: Set{leaf(e, adopted), s.Seen}}}, needs: own}}
 }
 
 // Clear removes all elements.
@@ -82,8 +83,8 @@ func (s Set) applyAdd(added Set) Set {
 	return s
 }
 
-// applyRemove adopts only the remover's own version: its whole vector would also remove additions
-// of other nodes that have not arrived yet.
+// applyRemove adopts only the remover's own version and removalMark: its whole vector would also
+// remove additions of other nodes that have not arrived yet.
 func (s Set) applyRemove(removed Set) Set {
 	for e, own := range removed.elements.all {
 		if removed.Seen.Covers(s.Dots(e)) {

@@ -9,8 +9,6 @@ package lattice
 import (
 	"cmp"
 	"iter"
-	"math"
-	"math/big"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
@@ -21,60 +19,6 @@ type State interface {
 	Merge(State) State
 	// Append appends the canonical encoding: equal states have equal bytes.
 	Append([]byte) []byte
-}
-
-// A Counter holds the count of each node.
-type Counter Vector
-
-// Merge implements State.
-func (c Counter) Merge(o State) State { return c.merge(o.(Counter)) }
-
-func (c Counter) merge(o Counter) Counter { return Counter(Vector(c).Merge(Vector(o))) }
-
-// Sum returns the total.
-func (c Counter) Sum() *big.Int {
-	var sum, n big.Int
-	for _, d := range c {
-		sum.Add(&sum, n.SetUint64(d.N))
-	}
-	return &sum
-}
-
-// raised returns only the count of node, increased by n. It saturates.
-func (c Counter) raised(node Node, n uint64) Counter {
-	if n == 0 {
-		return nil
-	}
-	old := Vector(c).At(node)
-	return Counter{{node, old + min(n, math.MaxUint64-old)}}
-}
-
-// Add increases the writer's count.
-func (c Counter) Add(w *Writer, n uint64) Value {
-	if n == 0 {
-		return Value{State: c}
-	}
-	return grow(c, c.raised(w.Node, n))
-}
-
-// A PNCounter counts increments and decrements separately.
-type PNCounter struct{ Up, Down Counter }
-
-// Merge implements State.
-func (c PNCounter) Merge(o State) State {
-	p := o.(PNCounter)
-	return PNCounter{c.Up.merge(p.Up), c.Down.merge(p.Down)}
-}
-
-// Sum returns the total.
-func (c PNCounter) Sum() *big.Int { return new(big.Int).Sub(c.Up.Sum(), c.Down.Sum()) }
-
-// Add adds n, which may be negative.
-func (c PNCounter) Add(w *Writer, n int64) Value {
-	if n < 0 {
-		return grow(c, PNCounter{Down: c.Down.raised(w.Node, -uint64(n))})
-	}
-	return grow(c, PNCounter{Up: c.Up.raised(w.Node, uint64(n))})
 }
 
 // A GSet is a grow-only set.

@@ -10,7 +10,7 @@ import (
 )
 
 // A Node identifies a writer within a state: a 63-bit hash of its ID. The low bit is reserved for
-// [Remnant].
+// [Remnant], the versions in a [Counter], and removalMark.
 type Node uint64
 
 // NodeOf returns the Node of one incarnation.
@@ -29,6 +29,8 @@ type Writer struct {
 	Node    Node
 	Version uint64 // the last one issued
 	Now     int64  // Unix nanoseconds, for registers
+
+	countVersion uint64 // of the counts that it changes, or zero; see Map.versionCounts
 }
 
 // NewWriter returns a writer that has issued nothing.

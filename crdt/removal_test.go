@@ -1,0 +1,184 @@
+package crdt_test
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/crdt"
+	"github.com/troupe-go/troupe/internal/basics/member"
+)
+
+// A page has a counter within an application's type.
+type page struct{ Views crdt.PNCounter }
+
+func (p page) Merge(o page) page { return page{p.Views.Merge(o.Views)} }
+
+type countingMap[T any] interface {
+	crdt.Value[T]
+	Remove(writer, string) T
+	Delta() (crdt.Delta[T], bool)
+	ResetDelta() T
+	MergeDelta(crdt.Delta[T]) (T, bool)
+}
+
+// A counting is a way to keep a count under the key "k".
+type counting[T countingMap[T]] struct {
+	add func(T, writer, int64) T
+	get func(T) int64
+}
+
+func inORMap[V crdt.Value[V]](add func(V, writer, int64) V, get func(V) int64) counting[crdt.ORMap[string, V]] {
+	return counting[crdt.ORMap[string, V]]{
+		func(m crdt.ORMap[string, V], w writer, n int64) crdt.ORMap[string, V] {
+			return m.Update(w, "k", func(v V) V { return add(v, w, n) })
+		},
+		func(m crdt.ORMap[string, V]) int64 { v, _ := m.Get("k"); return get(v) },
+	}
+}
+
+func TestNoIncrementAfterARemovalIsLost(t *testing.T) {
+	type counts = crdt.PNCounterMap[string]
+	direct := counting[counts]{
+		func(m counts, w writer, n int64) counts { return m.Add(w, "k", n) },
+		func(m counts) int64 { return m.Get("k") },
+	}
+	growing := inORMap(func(c crdt.GCounter, w writer, n int64) crdt.GCounter { return c.Add(w, uint64(n)) }, func(c crdt.GCounter) int64 { return int64(c.Value()) })
+	put := inORMap(crdt.PNCounter.Add, crdt.PNCounter.Value)
+	put.add = func(m crdt.ORMap[string, crdt.PNCounter], w writer, n int64) crdt.ORMap[string, crdt.PNCounter] {
+		c, _ := m.Get("k")
+		m, _ = m.Put(w, "k", c.Add(w, n)) // it fails only for sets
+		return m
+	}
+	t.Run("PNCounterMap", direct.test)
+	t.Run("ORMap of GCounter", growing.test)
+	t.Run("ORMap of PNCounter", inORMap(crdt.PNCounter.Add, crdt.PNCounter.Value).test)
+	t.Run("Put", put.test)
+	t.Run("ORMap of PNCounterMap", inORMap(direct.add, direct.get).test)
+	t.Run("ORMap of ORMap", inORMap(growing.add, growing.get).test)
+	t.Run("ORMap of a struct", inORMap(func(p page, w writer, n int64) page { return page{p.Views.Add(w, n)} }, func(p page) int64 { return p.Views.Value() }).test)
+}
+
+func writerOf(uid int64) writer { return crdt.NewWriter(member.ID{UID: uid}) }
+
+// reencoded returns v as another node receives it.
+func reencoded[T crdt.Value[T]](t *testing.T, v T) (T, []byte) {
+	t.Helper()
+	data, err := crdt.Marshal(v)
+	if err == nil {
+		v, err = crdt.Unmarshal[T](data)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v, data
+}
+
+func (c counting[T]) test(t *testing.T) {
+	var empty T
+	a, b := writerOf(1), writerOf(2)
+	old := c.add(empty, a, 10).ResetDelta()
+	thrice := func(m T) T { return c.add(c.add(c.add(m, a, 1), a, 1), a, 1) }
+	own := thrice(old.Remove(a, "k"))
+	delta, _ := own.Delta()
+	byDelta, _ := old.MergeDelta(delta)
+	removal, _ := old.Remove(b, "k").Delta()
+	removedByDelta, _ := old.MergeDelta(removal)
+	for name, s := range map[string]struct {
+		got  T
+		want int64
+	}{
+		"its own removal":       {old.Merge(own), 3},
+		"as a delta":            {byDelta, 3},
+		"another's removal":     {thrice(old.Merge(old.Remove(b, "k"))).Merge(old), 3},
+		"a removal in a delta":  {thrice(removedByDelta).Merge(old), 3},
+		"a concurrent addition": {own.Merge(c.add(old, b, 100)), 103},
+	} {
+		if got, _ := reencoded(t, s.got); c.get(got) != s.want {
+			t.Errorf("%s: got %d, want %d", name, c.get(got), s.want)
+		}
+	}
+	for seed := range uint64(300) {
+		c.testHistory(t, seed)
+	}
+}
+
+// testHistory gives each addition its own bit of the count. One that no removal has seen must be in the final count.
+func (c counting[T]) testHistory(t *testing.T, seed uint64) {
+	r, writers := rand.New(rand.NewPCG(seed, 1)), [3]writer{writerOf(1), writerOf(2), writerOf(3)}
+	type sent struct {
+		delta crdt.Delta[T]
+		seen  int64
+	}
+	var (
+		values      [3]T
+		seen        [3]int64
+		all, undone int64
+		flights     []sent
+	)
+	for step := range 40 {
+		i, j := r.IntN(3), r.IntN(3)
+		switch op := r.IntN(10); {
+		case op < 4:
+			bit := int64(1) << (40 - step) // a later count is the smaller one
+			values[i], seen[i], all = c.add(values[i], writers[i], bit), seen[i]|bit, all|bit
+		case op < 5:
+			values[i], undone = values[i].Remove(writers[i], "k"), undone|seen[i]
+		case op < 7 && len(flights) > 0:
+			f, ok := flights[r.IntN(len(flights))], false
+			if values[i], ok = values[i].MergeDelta(f.delta); ok {
+				seen[i] |= f.seen
+			}
+		default:
+			received, _ := reencoded(t, values[j])
+			values[i], seen[i] = values[i].Merge(received), seen[i]|seen[j]
+		}
+		if d, ok := values[i].Delta(); ok {
+			values[i], flights = values[i].ResetDelta(), append(flights, sent{d, seen[i]})
+		}
+	}
+	for i := range 9 {
+		values[(i+1)%3] = values[(i+1)%3].Merge(values[i%3])
+	}
+	_, first := reencoded(t, values[0])
+	for _, v := range values {
+		_, data := reencoded(t, v)
+		if got := c.get(v); all&^undone&^got != 0 || got&^all != 0 || !bytes.Equal(data, first) {
+			t.Fatalf("seed %d: the count is %b, want equal replicas with all bits of %b and only those of %b", seed, got, all&^undone, all)
+		}
+	}
+}
+
+func TestADecrementBeforeARemovalIsNotSubtractedAgain(t *testing.T) {
+	w := writerOf(1)
+	old := crdt.PNCounterMap[string]{}.Add(w, "k", 10).Add(w, "k", -4)
+	for _, n := range []int64{3, -3} {
+		if got := old.Remove(w, "k").Add(w, "k", n).Merge(old).Get("k"); got != n {
+			t.Errorf("got %d, want %d", got, n)
+		}
+	}
+}
+
+func TestPruningKeepsTheCountsAfterARemoval(t *testing.T) {
+	a, b := writerOf(1), writerOf(2)
+	old := crdt.PNCounterMap[string]{}.Add(a, "k", 10).Add(b, "k", 20)
+	m := old.Remove(a, "k").Add(a, "k", 3).Add(b, "k", -1)
+	pruned := m.Prune(a.Node, b).Merge(m.Forget(a.Node)).Merge(old.Forget(a.Node))
+	if got, nodes := pruned.Get("k"), pruned.Nodes(); got != 2 || len(nodes) != 1 || nodes[0] != b.Node {
+		t.Errorf("got %d from the nodes %v, want 2 from %v", got, nodes, b.Node)
+	}
+}
+
+func TestARegisterThatIsSetAfterARemovalWins(t *testing.T) {
+	type register = crdt.LWWRegister[string]
+	w := writerOf(1)
+	w.SetTime(time.Unix(1, 0))
+	set := func(m crdt.ORMap[string, register], v string) crdt.ORMap[string, register] {
+		return m.Update(w, "k", func(r register) register { return r.Set(w, v) })
+	}
+	old := set(set(crdt.ORMap[string, register]{}, "first"), "second")
+	if got, _ := set(old.Remove(w, "k"), "new").Merge(old).Get("k"); got.Value() != "new" {
+		t.Errorf("got %q, want new", got.Value())
+	}
+}

@@ -1,0 +1,109 @@
+package lattice
+
+import (
+	"math"
+	"math/big"
+	"slices"
+)
+
+// A Counter holds the count of each node. The greater count of a node is normally the later one. That fails in a Map: after
+// the removal of its key, the count starts again at zero, and a replica that still has the old one would swallow the new
+// increments. So in a map that has had a removal, each count has a version, and the later version wins.
+//
+// A version is a further entry, under the Node with its low bit set.
+type Counter Vector
+
+// versionOf returns the Node under which a Counter has the version of n's count.
+func versionOf(n Node) Node { return n | 1 }
+
+func isVersion(d Dot) bool { return d.Node&1 != 0 }
+
+func (c Counter) hasVersions() bool { return slices.ContainsFunc(c, isVersion) }
+
+// Merge implements State.
+func (c Counter) Merge(o State) State { return c.merge(o.(Counter)) }
+
+func (c Counter) merge(o Counter) Counter { return Counter(c.current(o).Merge(o.current(c))) }
+
+// current returns c without the counts of which o has a later version.
+func (c Counter) current(o Counter) Vector {
+	if !o.hasVersions() {
+		return Vector(c)
+	}
+	return Vector(c).drop(func(d Dot) bool { return Vector(c).At(versionOf(d.Node)) < Vector(o).At(versionOf(d.Node)) })
+}
+
+// Sum returns the total.
+func (c Counter) Sum() *big.Int {
+	var sum, n big.Int
+	for _, d := range c {
+		if !isVersion(d) {
+			sum.Add(&sum, n.SetUint64(d.N))
+		}
+	}
+	return &sum
+}
+
+// raised returns only the count of the writer, increased by n, and its version. It saturates. It returns nil if n is zero and
+// the count has no version.
+func (c Counter) raised(w *Writer, n uint64) Counter {
+	old, version := Vector(c).At(w.Node), max(w.countVersion, Vector(c).At(versionOf(w.Node)))
+	count := Dot{w.Node, old + min(n, math.MaxUint64-old)}
+	switch {
+	case version == 0 && n == 0:
+		return nil
+	case version == 0:
+		return Counter{count}
+	case count.N == 0:
+		return Counter{{versionOf(w.Node), version}}
+	}
+	return Counter{count, {versionOf(w.Node), version}}
+}
+
+// Add increases the writer's count.
+func (c Counter) Add(w *Writer, n uint64) Value {
+	if n == 0 {
+		return Value{State: c}
+	}
+	return grow(c, c.raised(w, n))
+}
+
+// A PNCounter counts increments and decrements separately. Both counts of a node have the same version, so they are replaced together.
+type PNCounter struct{ Up, Down Counter }
+
+// Merge implements State.
+func (c PNCounter) Merge(o State) State {
+	p := o.(PNCounter)
+	return PNCounter{c.Up.merge(p.Up), c.Down.merge(p.Down)}
+}
+
+// Sum returns the total.
+func (c PNCounter) Sum() *big.Int { return new(big.Int).Sub(c.Up.Sum(), c.Down.Sum()) }
+
+func (c PNCounter) raised(w *Writer, up, down uint64) PNCounter {
+	return PNCounter{c.Up.raised(w, up), c.Down.raised(w, down)}
+}
+
+// Add adds n, which may be negative.
+func (c PNCounter) Add(w *Writer, n int64) Value {
+	if n < 0 {
+		return grow(c, c.raised(w, 0, -uint64(n)))
+	}
+	return grow(c, c.raised(w, uint64(n), 0))
+}
+
+// versioned returns s with the writer's current version on each of its counts. It cannot reach those in a Custom.
+func versioned(s State, w *Writer) State {
+	switch s := s.(type) {
+	case Counter:
+		if Vector(s).At(w.Node) > 0 {
+			return s.merge(s.raised(w, 0))
+		}
+	case PNCounter:
+		return s.Merge(s.raised(w, 0, 0))
+	case Map:
+		s.values = s.values.rewrite(func(_ string, v State) (State, bool) { return versioned(v, w), true })
+		return s
+	}
+	return s
+}
