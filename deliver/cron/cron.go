@@ -21,6 +21,9 @@ func init() { schedule.ParseCron = parse }
 // Schedule is due at the times of a five-field cron expression, such as "30 9 * * MON-FRI", or of a
 // descriptor such as "@daily". zone is an IANA name such as "Europe/Berlin", or empty for UTC.
 // A zone that the system lacks is read from the database that this package embeds.
+//
+// The dialect is that of github.com/netresearch/go-cron, without its extensions. The days of the week
+// are 0 to 7, so "0 9 * * 1/2" also runs on Sundays, unlike in robfig/cron. Write "1-6/2" to stop at Saturday.
 func Schedule(expression, zone string) deliver.Schedule {
 	return deliver.Schedule(schedule.Repeating("cron " + cmp.Or(zone, "UTC") + " " + expression))
 }

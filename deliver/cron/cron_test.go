@@ -3,8 +3,10 @@ package cron_test
 import (
 	"archive/zip"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -36,9 +38,29 @@ func TestKnownTimes(t *testing.T) {
 		}
 	}
 	// The calendar has no rules for the extensions that the parser can be told to accept.
-	for _, expression := range []string{"0 0 30 2 *", "0 0 L * *", "0 0 15W * *", "0 0 * * FRI#2", "0 0 * * FRI#L", "@triggered"} {
+	for _, expression := range []string{"0 0 30 2 *", "*/60 * * * *", "H * * * *", "0 0 9 * * *", "0 0 L * *", "0 0 15W * *", "0 0 * * FRI#2", "0 0 * * FRI#L", "@triggered"} {
 		if got, err := cron.Schedule(expression, "Pacific/Chatham").Next(time.Now()); err == nil {
 			t.Errorf("%q: got %v, want an error", expression, got)
+		}
+	}
+}
+
+// Each row of the manual's table of the dialect names exactly the days of the week on which its expression runs.
+func TestTheManualDescribesTheDialect(t *testing.T) {
+	manual, err := os.ReadFile("../../docs/reference/messages-and-reminders.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile("(?m)^\\| `(0 9 .*?)` \\|(.*?)\\|").FindAllStringSubmatch(string(manual), -1)
+	if len(rows) == 0 || rows[0][1] != "0 9 * * 1/2" {
+		t.Fatalf("the manual has the rows %q, want 0 9 * * 1/2 first", rows)
+	}
+	for _, row := range rows {
+		for day := time.Date(2027, 1, 4, 9, 0, 0, 0, time.UTC); day.Day() < 11; day = day.AddDate(0, 0, 1) {
+			next, err := cron.Schedule(row[1], "").Next(day.Add(-time.Hour))
+			if want := strings.Contains(row[2], day.Weekday().String()); err != nil || next.Equal(day) != want {
+				t.Errorf("%q on %v: the next time is %v, %v; the manual says%s", row[1], day.Weekday(), next, err, row[2])
+			}
 		}
 	}
 }
