@@ -25,6 +25,7 @@ import (
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/manage/prometheus"
+	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -330,6 +331,63 @@ func TestAnAlertFiresWhileAllNodesAreDown(t *testing.T) {
 	})
 }
 
+// The processes go on serving metrics, as they do if a node is a part of a larger program.
+func TestAnAlertFiresIfAllNodesHaveEndedAndStillServeMetrics(t *testing.T) {
+	isolate := func(c *troupetest.Cluster[node]) { c.Partition(2) }
+	var tests []object
+	for name, drill := range map[string]struct {
+		strategy sbr.Strategy
+		fault    func(*troupetest.Cluster[node])
+		running  int
+	}{
+		"all have downed themselves": {sbr.DownAll{}, isolate, 0},
+		"the majority has crashed":   {sbr.KeepMajority{}, func(c *troupetest.Cluster[node]) { c.Kill(0); c.Kill(1) }, 0},
+		"all were killed":            {sbr.KeepMajority{}, func(c *troupetest.Cluster[node]) { c.Kill(0); c.Kill(1); c.Kill(2) }, 0},
+		"all have left":              {sbr.KeepMajority{}, func(c *troupetest.Cluster[node]) { _, _, _ = c.Leave(0), c.Leave(1), c.Leave(2) }, 0},
+		"the majority goes on":       {sbr.KeepMajority{}, isolate, 2},
+	} {
+		values := map[string][]string{}
+		synctest.Test(t, func(t *testing.T) {
+			c := troupetest.New(t, 3, func(n *troupe.Node) (node, error) { return node{metrics: prometheus.Handler(n)}, nil },
+				func(_ int, c *troupe.Config) { c.Downing.Strategy = drill.strategy })
+			scraped := map[string]node{"a": c.App(0), "b": c.App(1), "c": c.App(2)}
+			for step := range 24 {
+				if step == 2 {
+					drill.fault(c)
+				}
+				recordMembers(t, values, scraped)
+				time.Sleep(15 * time.Second)
+			}
+			if running := len(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return !c.Running(i) })); running != drill.running {
+				t.Fatalf("%s: %d nodes run, want %d", name, running, drill.running)
+			}
+		})
+		var series []object
+		for name, v := range values {
+			series = append(series, object{"series": name, "values": strings.Join(v, " ")})
+		}
+		want := map[bool][]object{true: {{"labels": "{}", "value": 1}}}[drill.running == 0]
+		tests = append(tests, object{"name": name, "interval": "15s", "input_series": series, "promql_expr_test": []object{
+			{"expr": `group(ALERTS{alertname="TroupeClusterDown",alertstate="firing"})`, "eval_time": "5m30s", "exp_samples": want},
+		}})
+	}
+	testRules(t, tests)
+}
+
+// recordMembers scrapes some instances, and appends the samples that TroupeClusterDown reads to their series.
+func recordMembers(t *testing.T, values map[string][]string, scraped map[string]node) {
+	for instance, n := range scraped {
+		for line := range strings.Lines(n.scrape(t)) {
+			name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+			labelled := map[string]string{`troupe_members{status="Up"}`: `troupe_members{status="Up",`, "troupe_members_unreachable": name + "{"}[name]
+			if labelled != "" {
+				labelled += fmt.Sprintf(`job="shop",instance=%q}`, instance)
+				values[labelled] = append(values[labelled], value)
+			}
+		}
+	}
+}
+
 func TestACallOnlyNodeDoesNotHideThatAllMembersAreDown(t *testing.T) {
 	values := map[string][]string{}
 	synctest.Test(t, func(t *testing.T) {
@@ -346,16 +404,7 @@ func TestACallOnlyNodeDoesNotHideThatAllMembersAreDown(t *testing.T) {
 				delete(scraped, "member")
 			}
 			time.Sleep(15 * time.Second)
-			for instance, n := range scraped {
-				for line := range strings.Lines(n.scrape(t)) {
-					name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-					labelled := map[string]string{`troupe_members{status="Up"}`: `troupe_members{status="Up",`, "troupe_members_unreachable": name + "{"}[name]
-					if labelled != "" {
-						labelled += fmt.Sprintf(`job="shop",instance=%q}`, instance)
-						values[labelled] = append(values[labelled], value)
-					}
-				}
-			}
+			recordMembers(t, values, scraped)
 		}
 	})
 	var all, callers []object
