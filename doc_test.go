@@ -34,8 +34,6 @@ func TestAliasCommentsListEveryField(t *testing.T) {
 		troupe.MemberChanged{},
 		troupe.UnreachableMember{},
 		troupe.ReachableMember{},
-		troupe.UnreachableDataCenter{},
-		troupe.ReachableDataCenter{},
 		troupe.LeaderChanged{},
 		troupe.RoleLeaderChanged{},
 		troupe.SeenChanged{},

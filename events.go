@@ -28,15 +28,6 @@ type (
 	//
 	//	Member  Member
 	ReachableMember = gossip.ReachableMember
-	// UnreachableDataCenter is never delivered, because members monitor only their own data center.
-	// To detect the loss of a whole data center, monitor it from outside the cluster.
-	//
-	//	Name  string
-	UnreachableDataCenter = gossip.UnreachableDataCenter
-	// ReachableDataCenter is never delivered either.
-	//
-	//	Name  string
-	ReachableDataCenter = gossip.ReachableDataCenter
 	// LeaderChanged names the leader of this data center; zero when there is none.
 	//
 	//	Leader  ID

@@ -1,5 +1,5 @@
 // Package client calls a service built on package gateway, from a program that is not a member of
-// its cluster. It links only the standard library.
+// its cluster. It links only the standard library and a WebSocket library.
 //
 //	c := client.New("https://bank.example", client.Bearer(token))
 //	wallet, err := client.Post[Wallet](ctx, c, client.Path("wallets", id, "deposit"), Amount{250})

@@ -139,7 +139,8 @@ func (d *dialer) connect(ctx context.Context, interrupt context.CancelCauseFunc)
 	silence := time.AfterFunc(limit, func() { cancel(errSilent) })
 	defer silence.Stop()
 	stopWatching := d.watchHandshake(ctx, interrupt)
-	conn, f := s.handshake.upgrade(ctx, session)
+	l, handshake := newLink(cancel), upgrade{call: &s.handshake, timed: timedReader{timer: silence, limit: limit}}
+	f := handshake.dial(ctx, session, l)
 	stopWatching()
 	if f != nil {
 		f.temporary = f.temporary || errors.Is(context.Cause(ctx), errSilent) // Prepare may have hung
@@ -148,10 +149,9 @@ func (d *dialer) connect(ctx context.Context, interrupt context.CancelCauseFunc)
 		}
 		return *f
 	}
-	l := newLink(cancel)
 	var writer sync.WaitGroup
-	writer.Go(func() { l.write(ctx, conn) })
-	l.read(ctx, timedReader{conn, silence, limit}, s)
+	writer.Go(func() { l.write(ctx) })
+	l.read(ctx, s)
 	s.calls.setLink(nil)
 	close(l.ended)
 	cancel(nil)

@@ -36,8 +36,8 @@ func (g *silentGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 		_, _ = io.WriteString(far, "\x81\x0e"+`{"reset":true}`)
 		_, _ = io.Copy(io.Discard, far)
 	}()
-	accept := sha1.Sum([]byte(r.Header.Get("Sec-WebSocket-Key") + acceptSuffix))
-	header := http.Header{"Sec-Websocket-Accept": {base64.StdEncoding.EncodeToString(accept[:])}}
+	accept := sha1.Sum([]byte(r.Header.Get("Sec-WebSocket-Key") + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))
+	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Accept": {base64.StdEncoding.EncodeToString(accept[:])}}
 	return &http.Response{StatusCode: http.StatusSwitchingProtocols, Header: header, Body: near}, nil
 }
 

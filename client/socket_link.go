@@ -1,16 +1,16 @@
 package client
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/coder/websocket"
 )
 
 // closeWithin is how long the close frame may take.
@@ -47,10 +47,13 @@ func failureIn(document []byte) *failure {
 
 // A link is one connection of a socket.
 type link struct {
-	drop         context.CancelCauseFunc
-	calls, pongs chan []byte // for the writer
-	ended        chan struct{}
-	chains       bool // the gateway accepts chained calls; set before the link is open
+	drop      context.CancelCauseFunc
+	conn      *websocket.Conn
+	transport *socketTransport // beneath conn
+	calls     chan []byte      // for the writer
+	writing   atomic.Bool
+	ended     chan struct{}
+	chains    bool // the gateway accepts chained calls; set before the link is open
 
 	// These belong to the reader until ended is closed.
 	opened time.Time
@@ -63,43 +66,38 @@ type link struct {
 }
 
 func newLink(drop context.CancelCauseFunc) *link {
-	return &link{drop: drop, calls: make(chan []byte), pongs: make(chan []byte, 1), ended: make(chan struct{}), answers: map[uint64]chan frame{}}
+	return &link{drop: drop, calls: make(chan []byte), ended: make(chan struct{}), answers: map[uint64]chan frame{}}
 }
 
 // write sends frames until ctx ends, and then closes the connection. The reader notices a broken one.
-func (l *link) write(ctx context.Context, conn io.WriteCloser) {
-	closeNow := func() { _ = conn.Close() }
-	defer closeNow()
-	context.AfterFunc(ctx, func() { time.AfterFunc(closeWithin, closeNow) })
+func (l *link) write(ctx context.Context) {
+	context.AfterFunc(ctx, func() { time.AfterFunc(closeWithin, func() { _ = l.transport.Close() }) })
 	for {
 		select {
 		case text := <-l.calls:
 			l.mu.Lock()
 			l.largest = max(l.largest, len(text))
 			l.mu.Unlock()
-			_, _ = conn.Write(maskedFrame(opText, text))
-		case payload := <-l.pongs:
-			_, _ = conn.Write(maskedFrame(opPong, payload))
+			l.writing.Store(true)
+			_ = l.conn.Write(context.Background(), websocket.MessageText, text)
+			l.writing.Store(false)
 		case <-ctx.Done():
-			_, _ = conn.Write(maskedFrame(opClose, binary.BigEndian.AppendUint16(nil, normalClosure)))
+			l.transport.closing.Store(true)
+			_ = l.conn.Close(websocket.StatusNormalClosure, "")
 			return
 		}
 	}
 }
 
-func (l *link) pong(payload []byte) {
-	select {
-	case <-l.pongs: // only the latest ping needs an answer
-	default:
-	}
-	l.pongs <- payload
-}
+// needsPong reports whether to answer a ping. A call shows the gateway just as well that the client is alive, and
+// a pong that waited behind it would stop the reader.
+func (l *link) needsPong(context.Context, []byte) bool { return !l.writing.Load() }
 
 // read returns when it has set the cause of the connection's end.
-func (l *link) read(ctx context.Context, conn io.Reader, s *Socket) {
-	for r := bufio.NewReader(conn); ; {
+func (l *link) read(ctx context.Context, s *Socket) {
+	for {
 		var f frame
-		text, err := readMessage(r, l.pong)
+		_, text, err := l.conn.Read(context.Background()) // write ends it
 		if err == nil {
 			err = json.Unmarshal(text, &f)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 )
 
 // A cachedApp has a view of the entity "a" that counts its runs, and can be slow or fail.
@@ -52,7 +53,7 @@ func (a *cachedApp) cached(node int) *entity.Client[counter] {
 
 func (a *cachedApp) read(node int) int { return ok(a.sum(a.t.Context(), a.cached(node), "a", "")) }
 
-func (a *cachedApp) owner() int { return a.Index(ok(a.App(0).Locate("a"))) }
+func (a *cachedApp) owner() int { return a.Index(ok(entityhook.Locate(a.App(0), "a"))) }
 
 func TestCachedViewBoundsTheOwnersReads(t *testing.T) {
 	withCache(t, 3, func(t *testing.T, a *cachedApp) {

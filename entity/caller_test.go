@@ -135,7 +135,7 @@ func (d *office) cluster(t *testing.T) *troupetest.Cluster[*entity.Client[int]] 
 }
 
 func (d *office) sandbox(t *testing.T) (*entity.Sandbox, *entity.Client[int]) {
-	s := entity.NewSandbox()
+	s := entity.NewStrictSandbox()
 	t.Cleanup(s.Close)
 	offices, err := d.typ.In(s)
 	err = errors.Join(err, d.task.In(s, d.work(offices)))
@@ -238,7 +238,7 @@ func TestEachCallerHasItsOwnKeys(t *testing.T) {
 		relay := entity.Method(typ, "relay", func(_ *int, c entity.Ctx, _ int) (int, error) {
 			return next(entity.WithKey(c, "k"), typ.On(c), "t", 0)
 		})
-		s := entity.NewSandbox()
+		s := entity.NewStrictSandbox()
 		defer s.Close()
 		tickets, err := typ.In(s)
 		if err != nil {

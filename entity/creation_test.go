@@ -61,7 +61,7 @@ func TestOnlyACreatingMethodRunsOnAMissingEntity(t *testing.T) {
 
 func TestCreatesWithMessagesWatchesAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, sandbox, a := t.Context(), entity.NewSandbox(), newApp(t, false, entity.Expire(time.Minute))
+		ctx, sandbox, a := t.Context(), entity.NewStrictSandbox(), newApp(t, false, entity.Expire(time.Minute))
 		defer sandbox.Close()
 		register := entity.Method(a.typ, "register", a.change).Creates()
 		show := entity.View(a.typ, "show", func(c *counter, _ int) (int, error) { return c.Sum, nil })
@@ -107,7 +107,7 @@ func TestLifecycleFunctionsWaitForCreation(t *testing.T) {
 
 func TestJoinOfSeveralDeclarations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, sandbox, db := newApp(t, false), entity.NewSandbox(), store.NewMemory()
+		a, sandbox, db := newApp(t, false), entity.NewStrictSandbox(), store.NewMemory()
 		defer sandbox.Close()
 		limit, chunks := entity.NewLimit("limit"), entity.NewStream[int]("chunks")
 		flow := workflow.New("flow", func(w workflow.Ctx, n int) (int, error) {

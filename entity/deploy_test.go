@@ -368,7 +368,7 @@ func TestRemovingAFieldFromASnapshot(t *testing.T) {
 
 func TestSandboxReportsAFailedRecovery(t *testing.T) {
 	bubble(t, "", func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		numbers, texts := entity.Stored[int]("t"), entity.Stored[string]("t")
 		add := entity.Method(numbers, "do", func(n *int, _ entity.Ctx, _ entity.None) (int, error) { *n++; return *n, nil })
@@ -451,7 +451,7 @@ func TestChangingStateWithoutEmit(t *testing.T) {
 		}
 	}
 	onSite(t, "Roundtrip", func(t *testing.T, s *site) { check(t, deploy(s, typ)) })
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	check(t, ok(typ.In(sandbox)))
 }

@@ -40,7 +40,7 @@ func TestKeysReturnTheOriginalResult(t *testing.T) {
 
 func TestKeysExpire(t *testing.T) {
 	bothKinds(t, func(t *testing.T, a *app) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		client, _ := a.typ.In(sandbox)
 		for _, want := range []int{1, 1, 2} {
@@ -217,7 +217,7 @@ func TestDeleteErasesALongHistory(t *testing.T) {
 func TestUpcasting(t *testing.T) {
 	type wide struct{ Tenths int64 }
 	bothKinds(t, func(t *testing.T, a *app) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		old, _ := a.typ.In(sandbox)
 		equal(t, fmt.Sprint(a.add(t.Context(), old, "a", 3)), "3 <nil>")

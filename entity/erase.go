@@ -48,7 +48,7 @@ func KeepDeadLetters(d time.Duration) Option { return func(o *settings) { o.keep
 
 func erase(ctx context.Context, c *client, id string) error {
 	r, err := repairerOf(c)
-	if err == nil && InMethod(ctx) {
+	if err == nil && inMethod(ctx) {
 		err = errors.New("entity: a method cannot call Erase; use a task or a workflow's step")
 	}
 	if err != nil {

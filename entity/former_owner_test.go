@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -55,7 +56,9 @@ func newTakeover(t *testing.T, roles ...string) *takeover {
 	return a
 }
 
-func (a *takeover) ownerSeenBy(node int) int { return a.Index(ok(a.App(node).vaults.Locate("a"))) }
+func (a *takeover) ownerSeenBy(node int) int {
+	return a.Index(ok(entityhook.Locate(a.App(node).vaults, "a")))
+}
 
 // missAnnouncement ends the lease of the vault's owner. Node 2 loses the next owner's announcement.
 func (a *takeover) missAnnouncement(t *testing.T) (next int) {

@@ -346,7 +346,7 @@ func TestIndexKeyNeedsNoRead(t *testing.T) {
 }
 
 func TestIndexIsNamedByATransaction(t *testing.T) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	typ := entity.Stored[profile]("profile")
 	set := entity.Method(typ, "set", func(s *profile, _ entity.Ctx, to profile) (int, error) { *s = to; return 0, nil })

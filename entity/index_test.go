@@ -266,7 +266,7 @@ func TestIndexFunctionFailsOnlyItsCall(t *testing.T) {
 }
 
 func TestIndexDeclarationsAreChecked(t *testing.T) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	none := func(*int) ([]entity.IndexKey, int) { return nil, 0 }
 	memory, stored := entity.InMemory[int]("memory"), entity.Stored[int]("stored")
@@ -286,7 +286,7 @@ func TestIndexDeclarationsAreChecked(t *testing.T) {
 }
 
 func TestIndexesWithTheSameKeysAreIndependent(t *testing.T) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	typ := entity.Stored[[2]int]("link")
 	set := entity.Method(typ, "set", func(s *[2]int, _ entity.Ctx, to [2]int) (int, error) { *s = to; return 0, nil })

@@ -1,12 +1,16 @@
 package entity
 
 import (
+	"context"
+	"errors"
 	"slices"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // internals has the operations for Troupe's other packages, which reach it through the bridge in [Sandbox].
@@ -17,7 +21,7 @@ type bridge = extension.Bridge[internals]
 // ActAs replaces the caller of a running method, for the messages that it sends from now on.
 func (internals) ActAs(c Ctx, caller []byte) { c.call.message.Caller = caller }
 
-// Post adds a message to the commit of a durable method. Unlike [SendEncoded], it returns the error that has failed the commit.
+// Post adds a message to the commit of a durable method. Unlike Send, it returns the error that has failed the commit.
 func (internals) Post(c Ctx, typ, id string, m Message) error {
 	posted, err := c.call.post(func(tx transaction) error { return messagesOf(typ).Post(tx, id, m) })
 	if !posted {
@@ -52,3 +56,28 @@ func (gatewayAccess) MetersOf(in any) (*observe.Statuses, *outcomes.Record) {
 
 // Joinable returns what a declaration of another package embeds to be accepted by [Join].
 func (internals) Joinable(join func(Host, Sharding) error) Joinable { return new(joinFunc(join)) }
+
+// InMethod reports whether ctx belongs to a running method.
+func (internals) InMethod(ctx context.Context) bool { return inMethod(ctx) }
+
+func inMethod(ctx context.Context) bool {
+	c, ok := ctx.Value(callKey{}).(*call)
+	return ok && c.running()
+}
+
+// Locate returns the node that hosts an entity, or the zero ID if that is not known yet.
+func (internals) Locate(in *Client[None], id string) (owner troupe.ID, err error) {
+	return in.locate(id)
+}
+
+// NodeOf returns what stands for a node in a Sandbox.
+func (internals) NodeOf(s *Sandbox) work.Node { return s.node }
+
+// PolicyOf returns the retry policy that the options of a step set.
+func (internals) PolicyOf(options []Option) (work.Policy, error) {
+	s := apply(options)
+	if s.parallel != 0 || !s.forTask() || s.Codec != nil {
+		return work.Policy{}, errors.New("the options of a step are Attempts, RetryFor, Backoff, Timeout and Interruptible, a limit and Priority")
+	}
+	return s.policy()
+}

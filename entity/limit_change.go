@@ -57,7 +57,7 @@ func (l *Limit) change(ctx context.Context, on Host, c limit.Change) error {
 
 // Change implements work.Limit.
 func (h *limitHost) Change(ctx context.Context, c limit.Change) error {
-	if InMethod(ctx) {
+	if inMethod(ctx) {
 		return withOutcome(errors.New("a method cannot change a limit, because its failure would not undo that; use a task"), Rejected)
 	}
 	ctx = WithKey(ctx, "") // one request may make several changes

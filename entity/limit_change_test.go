@@ -275,7 +275,7 @@ func TestRatesAndPausesInUse(t *testing.T) {
 }
 
 func TestBadChangesOfALimitAreRefused(t *testing.T) {
-	ctx, sandbox, api := t.Context(), entity.NewSandbox(), entity.NewLimit("api")
+	ctx, sandbox, api := t.Context(), entity.NewStrictSandbox(), entity.NewLimit("api")
 	defer sandbox.Close()
 	equal(t, errors.Is(api.PauseAll(ctx, sandbox), entity.ErrNotJoined), true)
 	equal(t, api.In(sandbox), nil)

@@ -225,7 +225,7 @@ func TestWaitingForAPermitCostsNothing(t *testing.T) {
 }
 
 func TestMisplacedLimitsAreReported(t *testing.T) {
-	sandbox, a, b := entity.NewSandbox(), entity.NewLimit("a"), entity.NewLimit("b")
+	sandbox, a, b := entity.NewStrictSandbox(), entity.NewLimit("a"), entity.NewLimit("b")
 	defer sandbox.Close()
 	work := func(context.Context, int) (int, error) { return 0, nil }
 	typ, task := entity.Stored[int]("caller"), entity.NewTask[int, int]("job")

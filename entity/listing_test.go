@@ -34,7 +34,7 @@ type tally struct {
 }
 
 func newTally(t *testing.T, sourced bool, options ...entity.Option) *tally {
-	y := &tally{t: t, sandbox: entity.NewSandbox(), sourced: sourced}
+	y := &tally{t: t, sandbox: entity.NewStrictSandbox(), sourced: sourced}
 	t.Cleanup(y.sandbox.Close)
 	y.deploy(options...)
 	return y

@@ -12,7 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
@@ -134,18 +134,13 @@ func (a *chat) moveTo(node int) {
 	moveRoom(a.t, a.App(node), a.Node(node))
 }
 
-type locator interface {
-	Region() shard.Region
-	Locate(id string) (troupe.ID, error)
-}
-
 // moveRoom starts no entity.
-func moveRoom(t *testing.T, client locator, to *troupe.Node) {
+func moveRoom[S any](t *testing.T, client *entity.Client[S], to *troupe.Node) {
 	t.Helper()
 	region := client.Region()
 	var err error
 	for range 600 {
-		if owner, _ := client.Locate("a"); owner == to.ID() {
+		if owner, _ := entityhook.Locate(client, "a"); owner == to.ID() {
 			return
 		}
 		err = region.Move(t.Context(), region.ShardOf("a"), to.ID().Address)

@@ -50,7 +50,7 @@ func TestPushesAndPresence(t *testing.T) {
 		contains(t, a.App(0).Region().Why(t.Context(), "a").String(), "this entity's connections: 2 (1 through")
 	})
 	keptAndStored(t, func(t *testing.T, a *chat) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		client, err := a.typ.In(sandbox)
 		equal(t, err, nil)
@@ -284,7 +284,7 @@ func TestFailingActivationRunsNoMethod(t *testing.T) {
 }
 
 func TestInvalidLiveDeclarations(t *testing.T) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	_, err := entity.Stored[room]("stored", entity.KeepOnMove()).In(sandbox)
 	contains(t, fmt.Sprint(err), "KeepOnMove is for InMemory")

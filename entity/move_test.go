@@ -152,7 +152,11 @@ func TestMovedStateIsUpcast(t *testing.T) {
 		upgraded, err := next.Join(cluster.Node(1), sharding)
 		equal(t, err, nil)
 		for i, want := range []int{5, 10, 5} {
-			moveRoom(t, []locator{client, upgraded}[i%2], cluster.Node(i%2))
+			if i%2 == 0 {
+				moveRoom(t, client, cluster.Node(0))
+			} else {
+				moveRoom(t, upgraded, cluster.Node(1))
+			}
 			got, err := add(t.Context(), client, "a", 5)
 			equal(t, fmt.Sprint(got, err), fmt.Sprint(want, nil))
 		}

@@ -186,7 +186,7 @@ func TestDeleteEndsTimers(t *testing.T) {
 }
 
 func TestErrorsAreClassifiedByTheirWholeTree(t *testing.T) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	typ := entity.InMemory[int]("tree")
 	refuse := entity.Method(typ, "refuse", func(*int, entity.Ctx, int) (int, error) { return 0, errors.New("no") })

@@ -16,6 +16,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/testing/requestlog"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
@@ -116,7 +117,7 @@ func (d *depot) start(id string, count int) entity.TaskID {
 }
 
 func (d *depot) owner(id string) troupe.ID {
-	owner, _ := d.client().Locate(id)
+	owner, _ := entityhook.Locate(d.client(), id)
 	return owner
 }
 

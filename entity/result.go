@@ -116,7 +116,7 @@ func (c *resultCodec) decode(data []byte, into any) (unknownFields bool, err err
 		}
 		return false, nil
 	}
-	if raw, ok := value.(*Raw); ok {
+	if raw, ok := value.(*work.RawResult); ok {
 		*raw = e.Value
 		return false, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -62,7 +63,7 @@ func TestConfirmedRoutesCauseNoTraffic(t *testing.T) {
 		}, tap.install)
 		time.Sleep(10 * time.Second)
 		for i := range 30_000 {
-			ok(c.App(i % 3)[i%10].Locate(fmt.Sprint(i)))
+			ok(entityhook.Locate(c.App(i % 3)[i%10], fmt.Sprint(i)))
 		}
 		time.Sleep(time.Minute)
 		t.Logf("the confirmations took %d frames with %d bytes", tap.frames.Load(), tap.bytes.Load())

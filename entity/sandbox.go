@@ -25,14 +25,12 @@ import (
 type Sandbox struct {
 	bridge //lint:ignore U1000 extension.Open uses it
 
-	node   *sandboxNode
-	strict bool
+	node *sandboxNode
 
 	mu      sync.Mutex
 	system  *actor.System
 	doors   map[string]any               // the *sandboxDoor of each type's latest declaration
 	cells   map[[2]string]*sandboxEntity // by type and ID
-	warned  map[string]bool              // by the text of a difference from a node
 	dropped []DeadLetter                 // the first maxDropped
 }
 
@@ -78,21 +76,11 @@ func (n *sandboxNode) Component(key any, create func() any) any {
 //
 // It also compares each entity's state in memory with the stored one, at the latest in Close, and logs a warning that names a field that differs.
 func NewStrictSandbox() *Sandbox {
-	s := NewSandbox()
-	s.strict = true
-	return s
-}
-
-// NewSandbox returns a Sandbox that never passivates an entity, and accepts IDs and type names that a node would refuse.
-// It logs a warning where a node would differ.
-//
-// Deprecated: Use [NewStrictSandbox], which behaves as a node does.
-func NewSandbox() *Sandbox {
 	n := &sandboxNode{db: store.NewMemory(), done: make(chan struct{}), components: map[any]any{}}
 	optional.Attach(n)
 	return &Sandbox{
 		node:   n,
-		system: actor.NewSystem(actor.Config{}), warned: map[string]bool{}, doors: map[string]any{}, cells: map[[2]string]*sandboxEntity{},
+		system: actor.NewSystem(actor.Config{}), doors: map[string]any{}, cells: map[[2]string]*sandboxEntity{},
 	}
 }
 
@@ -105,26 +93,9 @@ func (t *Type[S]) In(s *Sandbox) (*Client[S], error) {
 	return (*Client[S])(c), err
 }
 
-// differs takes what a node would do to a type. It returns that in a strict Sandbox, and otherwise warns once.
-func (s *Sandbox) differs(typ string, onNode error) error {
-	if s.strict {
-		return onNode
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if text := typ + onNode.Error(); !s.warned[text] {
-		s.warned[text] = true
-		s.node.Log().Warn("a node would behave differently", slog.String("type", typ), slog.Any("node", onNode), slog.String("advice", "use entity.NewStrictSandbox"))
-	}
-	return nil
-}
-
 func (s *Sandbox) join(t *definition, idle time.Duration) (*client, error) {
 	if !typeName.MatchString(t.name) {
-		err := s.differs(t.name, fmt.Errorf("type name %q: use 1 to 128 letters, digits, - _ and dots, a letter or digit first", t.name))
-		if err != nil {
-			return nil, err
-		}
+		return nil, fmt.Errorf("type name %q: use 1 to 128 letters, digits, - _ and dots, a letter or digit first", t.name)
 	}
 	if ownType.MatchString(t.name) { // no application can tell
 		idle = -1
@@ -135,7 +106,7 @@ func (s *Sandbox) join(t *definition, idle time.Duration) (*client, error) {
 	}
 	defer close(h.joined)
 	h.dropped = s.addDropped
-	if s.strict && !ownType.MatchString(t.name) {
+	if !ownType.MatchString(t.name) {
 		h.drift = new(driftCheck)
 	}
 	tenure := driver.Ownership{Shard: driver.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: driver.Epoch{Term: 1}}

@@ -39,15 +39,7 @@ type sandboxEntity struct {
 
 func (d *sandboxDoor) Describe(id string) string { return d.host.name + "/" + printable.ID(id) }
 
-func (d *sandboxDoor) Locate(id string) (troupe.ID, error) { return d.in.node.ID(), d.checkID(id) }
-
-func (d *sandboxDoor) checkID(id string) error {
-	err := shard.CheckID(id)
-	if errors.Is(err, shard.ErrNoID) {
-		return d.in.differs(d.host.name, err)
-	}
-	return err
-}
+func (d *sandboxDoor) Locate(id string) (troupe.ID, error) { return d.in.node.ID(), shard.CheckID(id) }
 
 // Deliver starts an entity again that was passivated, or that has failed to start before the message came.
 func (d *sandboxDoor) Deliver(ctx context.Context, id string, m Message) error {
@@ -80,7 +72,7 @@ func (d *sandboxDoor) Offer(id string, m Message, receipt shard.LocalReceipt) bo
 }
 
 func (d *sandboxDoor) entity(id string) (*sandboxEntity, error) {
-	if err := d.checkID(id); err != nil {
+	if err := shard.CheckID(id); err != nil {
 		return nil, err
 	}
 	s := d.in
@@ -130,22 +122,16 @@ func (d *sandboxDoor) start(id string) (e *sandboxEntity, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.idle > 0 && (s.strict || d.host.of.activate != nil || volatileOf(d.host.of) != nil) {
+	if d.idle > 0 {
 		e.idle = time.AfterFunc(d.idle, func() { d.passivate(id, e) })
 	}
 	s.cells[key] = e
 	return e, nil
 }
 
-var errPassivated = errors.New("an idle entity is passivated, which ends its timers and its OnActivate, and clears what is not stored")
-
 // passivate spares an entity with watches or connections, whose renewals would keep it active on a node.
 func (d *sandboxDoor) passivate(id string, e *sandboxEntity) {
 	idle := time.Since(e.cell.IdleSince()) > d.idle && !d.host.waiters.has(id) && !d.host.live.tables.Has(id)
-	if idle && !d.in.strict {
-		_ = d.in.differs(d.host.name, errPassivated) // only a warning
-		return
-	}
 	d.in.mu.Lock()
 	defer d.in.mu.Unlock()
 	if idle {

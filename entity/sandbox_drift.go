@@ -9,7 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 )
 
-// A driftCheck warns if the state of an entity in a strict Sandbox differs from what it has stored. A nil check does nothing.
+// A driftCheck warns if the state of an entity in a Sandbox differs from what it has stored. A nil check does nothing.
 type driftCheck struct {
 	idle syncmap.Map // the *incarnation by ID, unless it is handling a message or has failed in one
 }

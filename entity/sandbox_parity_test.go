@@ -79,28 +79,28 @@ func (l *lamps) after(d time.Duration, f func(entity.Ctx)) any {
 func (l *lamps) touchNow(c entity.Ctx) { l.touch.After(c, "now", 0, 1) }
 
 func TestASandboxBehavesAsANode(t *testing.T) {
-	const minute, timerWarning, difference = time.Minute, "use a reminder", "a node would behave differently"
+	const minute, timerWarning = time.Minute, "use a reminder"
 	nothing := func(entity.Ctx) error { return nil }
 	for name, c := range map[string]struct {
-		node, lenient any
-		warnsOfTimer  bool
-		try           func(*lamps) any
+		want         any
+		warnsOfTimer bool
+		try          func(*lamps) any
 	}{
-		"a long timer": {0, 11, true, func(l *lamps) any {
+		"a long timer": {0, true, func(l *lamps) any {
 			return l.after(6*minute, func(c entity.Ctx) { l.touch.After(c, "t", 4*minute, 1); l.touch.After(c, "t", 5*minute, 1) })
 		}},
-		"a slow ticker": {0, 11, true, func(l *lamps) any {
+		"a slow ticker": {0, true, func(l *lamps) any {
 			return l.after(11*minute, func(c entity.Ctx) { l.touch.Every(c, "t", 10*minute, 1) })
 		}},
-		"a quick ticker": {44, 44, false, func(l *lamps) any {
+		"a quick ticker": {44, false, func(l *lamps) any {
 			return l.after(7*minute, func(c entity.Ctx) { l.touch.Every(c, "t", 100*time.Second, 1) })
 		}},
-		"a short pause":     {11, 11, false, func(l *lamps) any { return l.after(110*time.Second, l.touchNow) }},
-		"an unstored field": {10, 11, false, func(l *lamps) any { return l.after(3*minute+time.Second, l.touchNow) }},
-		"a longer Idle":     {11, 11, false, func(l *lamps) any { l.sharding.Idle = time.Hour; return l.after(5*minute, l.touchNow) }},
-		"Remember":          {11, 11, false, func(l *lamps) any { l.sharding.Remember = true; return l.after(5*minute, l.touchNow) }},
-		"in memory":         {0, 11, false, func(l *lamps) any { l.declare(entity.InMemory[lamp]("lamp")); return l.after(5*minute, l.touchNow) }},
-		"a watched entity": {11, 11, false, func(l *lamps) any {
+		"a short pause":     {11, false, func(l *lamps) any { return l.after(110*time.Second, l.touchNow) }},
+		"an unstored field": {10, false, func(l *lamps) any { return l.after(3*minute+time.Second, l.touchNow) }},
+		"a longer Idle":     {11, false, func(l *lamps) any { l.sharding.Idle = time.Hour; return l.after(5*minute, l.touchNow) }},
+		"Remember":          {11, false, func(l *lamps) any { l.sharding.Remember = true; return l.after(5*minute, l.touchNow) }},
+		"in memory":         {0, false, func(l *lamps) any { l.declare(entity.InMemory[lamp]("lamp")); return l.after(5*minute, l.touchNow) }},
+		"a watched entity": {11, false, func(l *lamps) any {
 			view := entity.View(l.typ, "view", func(s *lamp, _ int) (int, error) { return s.Stored, nil })
 			ctx, cancel := context.WithCancel(context.Background())
 			defer cancel()
@@ -109,16 +109,16 @@ func TestASandboxBehavesAsANode(t *testing.T) {
 				go view.Watch(ctx, l.client, "a", 0, 0)(func(entity.Update[int], error) bool { return true })
 			})
 		}},
-		"a subscription": {int64(1), int64(0), false, func(l *lamps) any {
+		"a subscription": {int64(1), false, func(l *lamps) any {
 			var closed atomic.Int64
 			entity.OnActivate(l.typ, func(*lamp, entity.Ctx) (func(), error) { return func() { closed.Add(1) }, nil })
 			l.after(5*minute, l.touchNow)
 			return closed.Load()
 		}},
-		"an empty ID":         {false, true, false, func(l *lamps) any { return l.run("", nothing) == nil }},
-		"a name with a space": {false, true, false, func(l *lamps) any { l.declare(entity.Stored[lamp]("a b")); return l.run("a", nothing) == nil }},
-		"a name with a slash": {false, true, false, func(l *lamps) any { l.declare(entity.InMemory[lamp]("a/b")); return l.run("a", nothing) == nil }},
-		"a cycle in OnActivate": {true, true, false, func(l *lamps) any {
+		"an empty ID":         {false, false, func(l *lamps) any { return l.run("", nothing) == nil }},
+		"a name with a space": {false, false, func(l *lamps) any { l.declare(entity.Stored[lamp]("a b")); return l.run("a", nothing) == nil }},
+		"a name with a slash": {false, false, func(l *lamps) any { l.declare(entity.InMemory[lamp]("a/b")); return l.run("a", nothing) == nil }},
+		"a cycle in OnActivate": {true, false, func(l *lamps) any {
 			var cycle atomic.Bool
 			entity.OnActivate(l.typ, func(_ *lamp, c entity.Ctx) (func(), error) {
 				if c.ID() == "b" {
@@ -131,12 +131,11 @@ func TestASandboxBehavesAsANode(t *testing.T) {
 			return cycle.Load()
 		}},
 	} {
-		for _, host := range []string{"node", "strict", "lenient"} {
+		for _, host := range []string{"node", "sandbox"} {
 			bubble(t, name+", "+host, func(t *testing.T) {
 				l, log := newLamps(t, host)
-				equal(t, c.try(l), map[bool]any{false: c.node, true: c.lenient}[host == "lenient"])
+				equal(t, c.try(l), c.want)
 				equal(t, log.count(timerWarning), map[bool]int{true: 1}[c.warnsOfTimer])
-				equal(t, log.count(difference), map[bool]int{true: 1}[host == "lenient" && c.node != c.lenient])
 			})
 		}
 	}
@@ -151,7 +150,7 @@ func newLamps(t *testing.T, host string) (*lamps, *sharedText) {
 		l.host = troupetest.New[int](t, 1, nil, func(_ int, c *troupe.Config) { c.Store, c.Log = store.NewMemory(), slog.Default() }).Node(0)
 		return l, log
 	}
-	sandbox := map[string]func() *entity.Sandbox{"strict": entity.NewStrictSandbox, "lenient": entity.NewSandbox}[host]()
+	sandbox := entity.NewStrictSandbox()
 	t.Cleanup(sandbox.Close)
 	l.host = sandbox
 	return l, log

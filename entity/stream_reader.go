@@ -13,7 +13,6 @@ import (
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/driver"
 )
 
 var (
@@ -42,9 +41,9 @@ func (r *streamReader) open(ctx context.Context, id string) (err error) {
 	switch {
 	case r.joinedStream == nil:
 		return ErrNotJoined
-	case r.cursor < Oldest || id == "" || len(id) > driver.MaxKey:
-		return fmt.Errorf("%w: the ID must have 1 to %d bytes, and the cursor must not be below Oldest", store.ErrBadArgument, driver.MaxKey)
-	case InMethod(ctx):
+	case r.cursor < Oldest || id == "" || len(id) > store.MaxKey:
+		return fmt.Errorf("%w: the ID must have 1 to %d bytes, and the cursor must not be below Oldest", store.ErrBadArgument, store.MaxKey)
+	case inMethod(ctx):
 		return errors.New("a method cannot read a stream, because it would block its own entity")
 	}
 	r.id, r.seq = stream.ID(r.owner.Type, id), max(r.cursor>>stream.IndexBits-1, 0)
@@ -134,7 +133,7 @@ func (r *streamReader) readTo(ctx context.Context, head int64) (outage bool, _ e
 			break
 		}
 		if err != nil {
-			return !driver.Refused(err), err
+			return !store.Refused(err), err
 		}
 		if err := r.yieldEvent(ctx, record); err != nil {
 			return false, err
@@ -147,7 +146,7 @@ func (r *streamReader) readTo(ctx context.Context, head int64) (outage bool, _ e
 	return false, errChunksDropped
 }
 
-func (r *streamReader) yieldEvent(ctx context.Context, record driver.Record) error {
+func (r *streamReader) yieldEvent(ctx context.Context, record store.Record) error {
 	event, err := r.client.feed.Decode(record)
 	if err != nil {
 		return err

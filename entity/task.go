@@ -78,9 +78,7 @@ func eraseTask[A, R any](f func(context.Context, A) (R, error)) taskFunc {
 	}
 }
 
-// Declaration describes the stored argument and result.
-//
-// Deprecated: It serves Troupe's own packages. Pass the task to entitytest.CheckSchema.
+// Declaration implements entitytest.Declared. The form of its result may change in any release.
 func (t *Task[A, R]) Declaration() (structure.Declaration, error) { return t.kind.declaration() }
 
 // Start starts a task once the current method has committed, and later calls done on the current

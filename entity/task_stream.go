@@ -52,8 +52,8 @@ func (t taskStreams) end() {
 }
 
 func (t taskStreams) send(name string, c stream.Control) {
-	call := Encoded{stream.TypePrefix + name, stream.ControlMethod, c.Encode()}
-	SendEncoded[taskState](t.Ctx, call, stream.ID(t.kind.typ.name, t.ID()), nil)
+	call := work.EncodedCall{Type: stream.TypePrefix + name, Method: stream.ControlMethod, Arg: c.Encode()}
+	sendEncoded(t.Ctx, call, stream.ID(t.kind.typ.name, t.ID()))
 }
 
 // streamSettled reports whether a task has opened a stream, or has ended.

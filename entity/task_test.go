@@ -485,7 +485,7 @@ func TestTaskRunsOnlyOnItsRole(t *testing.T) {
 }
 
 func TestTaskMisuseIsRefused(t *testing.T) {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	work := func(context.Context, string) (string, error) { return "", nil }
 	for want, task := range map[string]*entity.Task[string, string]{
@@ -595,7 +595,7 @@ func TestRequestReturnsEveryResult(t *testing.T) {
 
 func TestATasksErrorChoosesItsRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		s, began := newShop(t), time.Now()
 		attempts := make(chan time.Duration, 10)

@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -67,7 +68,7 @@ func (p *checkoutProgram) idOn(t *testing.T, node int) string {
 		p.lastID++
 		id := fmt.Sprint("e", p.lastID)
 		p.coins(t, id)
-		if ok(p.App(0).Locate(id)) == p.Node(node).ID() {
+		if ok(entityhook.Locate(p.App(0), id)) == p.Node(node).ID() {
 			return id
 		}
 	}

@@ -131,9 +131,7 @@ func (t *Type[S]) From(ctx context.Context) *Client[S] {
 // test on incompatible changes only, use entitytest.CheckSchema.
 func (t *Type[S]) Schema() (text string, err error) { return (*definition)(t).schema() }
 
-// Declaration is [Type.Schema] as a structure.
-//
-// Deprecated: It serves Troupe's own packages. Use [Type.Schema], or pass the type to entitytest.CheckSchema.
+// Declaration implements entitytest.Declared. The form of its result may change in any release.
 func (t *Type[S]) Declaration() (d structure.Declaration, err error) {
 	return (*definition)(t).declaration()
 }

@@ -285,7 +285,7 @@ func TestFaultyViewsChangeNothing(t *testing.T) {
 				c.Sum += 10 / n
 				return c.Sum, nil
 			})
-			sandbox := entity.NewSandbox()
+			sandbox := entity.NewStrictSandbox()
 			defer sandbox.Close()
 			client, err := typ.In(sandbox)
 			equal(t, err, nil)
@@ -318,7 +318,7 @@ func TestDependenciesBelongToTheirNode(t *testing.T) {
 			return fmt.Sprint(entity.Get[fmt.Stringer](c), " ", *calls), nil
 		})
 		for _, value := range []time.Duration{time.Second, time.Minute} {
-			sandbox := entity.NewSandbox()
+			sandbox := entity.NewStrictSandbox()
 			defer sandbox.Close()
 			client, _ := typ.In(sandbox)
 			ctx := entity.WithKey(t.Context(), "k")
@@ -341,7 +341,7 @@ func TestSandboxReturnsItsDeadLetters(t *testing.T) {
 			a.add.After(c, "t", time.Second, n)
 			return 0, nil
 		})
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		client, _ := a.typ.In(sandbox)
 		equal(t, a.add.SendDurable(t.Context(), client, "a", -1), nil)

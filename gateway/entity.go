@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/operations/accept"
@@ -54,8 +55,7 @@ type invoker func(ctx context.Context, id string, arg any) (result any, err erro
 
 func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
 	o := operation{client: to, argument: reflect.TypeFor[A](), result: reflect.TypeFor[R]()}
-	//lint:ignore SA1019 it is deprecated only for applications
-	o.call.Type, o.call.Method, o.durable = op.Describe()
+	o.call.Type, o.call.Method, o.durable = entityhook.Describe(op)
 	o.invoke = func(ctx context.Context, id string, arg any) (any, error) {
 		result, err := op(ctx, to, id, *arg.(*A))
 		return &result, err

@@ -14,7 +14,6 @@ type DomainEvent struct {
 	PreviousStatus string       `json:"previousStatus,omitempty"` // of a MemberRemoved
 	Role           string       `json:"role,omitempty"`           // of a RoleLeaderChanged
 	Address        string       `json:"address,omitempty"`        // of a new leader; absent: nobody leads
-	DataCenter     string       `json:"dataCenter,omitempty"`     // of one that is (un)reachable
 	Type           string       `json:"type"`
 }
 
@@ -37,7 +36,6 @@ const (
 	anyEvent           = "ClusterDomainEvent"
 	memberEvent        = "MemberEvent"
 	reachabilityEvent  = "ReachabilityEvent"
-	centerEvent        = "DataCenterReachabilityEvent"
 	clusterShutsDown   = "ClusterShuttingDown"
 	memberRemovedEvent = "MemberRemoved"
 )
@@ -48,7 +46,6 @@ var kinds = map[string]string{
 	"MemberExited": memberEvent, "MemberDowned": memberEvent, memberRemovedEvent: memberEvent,
 	"MemberPreparingForShutdown": memberEvent, "MemberReadyForShutdown": memberEvent,
 	"UnreachableMember": reachabilityEvent, "ReachableMember": reachabilityEvent,
-	"UnreachableDataCenter": centerEvent, "ReachableDataCenter": centerEvent,
 	"LeaderChanged": anyEvent, "RoleLeaderChanged": anyEvent, clusterShutsDown: anyEvent,
 }
 
@@ -96,10 +93,6 @@ func eventOf(n Namer, e troupe.Event) (doc DomainEvent, ok bool) {
 		return about("UnreachableMember", e.Member)
 	case troupe.ReachableMember:
 		return about("ReachableMember", e.Member)
-	case troupe.UnreachableDataCenter:
-		return DomainEvent{Type: "UnreachableDataCenter", DataCenter: e.Name}, true
-	case troupe.ReachableDataCenter:
-		return DomainEvent{Type: "ReachableDataCenter", DataCenter: e.Name}, true
 	case troupe.LeaderChanged:
 		return leader("LeaderChanged", "", e.Leader)
 	case troupe.RoleLeaderChanged:

@@ -153,18 +153,17 @@ func TestEventsByTypeAndClass(t *testing.T) {
 	for s := range changed {
 		events = append(events, troupe.MemberChanged{Member: member.Member{ID: idA, Status: s}})
 	}
-	events = append(events, troupe.UnreachableMember{}, troupe.ReachableMember{}, troupe.UnreachableDataCenter{Name: "west"},
-		troupe.ReachableDataCenter{Name: "west"}, troupe.LeaderChanged{}, troupe.RoleLeaderChanged{Role: "web", Leader: idB},
+	events = append(events, troupe.UnreachableMember{}, troupe.ReachableMember{},
+		troupe.LeaderChanged{}, troupe.RoleLeaderChanged{Role: "web", Leader: idB},
 		troupe.SeenChanged{}, troupe.ReachabilityChanged{}, troupe.Stalled{}, troupe.AnotherCluster{}, troupe.Ignored{})
 	for _, tt := range []struct {
 		want   filter
 		passed int
 	}{
-		{nil, 15},
-		{filter{"ClusterDomainEvent"}, 15},
+		{nil, 13},
+		{filter{"ClusterDomainEvent"}, 13},
 		{filter{"MemberEvent"}, 9},
 		{filter{"ReachabilityEvent"}, 2},
-		{filter{"DataCenterReachabilityEvent"}, 2},
 		{filter{"MemberRemoved"}, 1},
 		{filter{"MemberUp", "MemberDowned", "LeaderChanged"}, 3},
 		{filter{"MemberEvent", "MemberUp"}, 9},
@@ -191,14 +190,12 @@ func TestEventsWithMoreThanAMember(t *testing.T) {
 			troupe.MemberRemoved{Member: member.Member{ID: idB, Status: member.Removed, DataCenter: "default"}, Previous: member.Down},
 			troupe.LeaderChanged{},
 			troupe.RoleLeaderChanged{Role: "web", Leader: idB},
-			troupe.UnreachableDataCenter{Name: "west"},
 		}
 		r := read(t, h, "")
 		r.want("at first", "event:MemberRemoved\ndata:"+
 			`{"member":{"uniqueAddress":{"address":"troupe://Sys@10.0.0.2:25520","longUid":42},"status":"Removed","roles":["dc-default"],"dataCenter":"default"},"previousStatus":"Down","type":"MemberRemoved"}`+"\n\n"+
 			"event:LeaderChanged\ndata:"+`{"type":"LeaderChanged"}`+"\n\n"+
-			"event:RoleLeaderChanged\ndata:"+`{"role":"web","address":"troupe://Sys@10.0.0.2:25520","type":"RoleLeaderChanged"}`+"\n\n"+
-			"event:UnreachableDataCenter\ndata:"+`{"dataCenter":"west","type":"UnreachableDataCenter"}`+"\n\n")
+			"event:RoleLeaderChanged\ndata:"+`{"role":"web","address":"troupe://Sys@10.0.0.2:25520","type":"RoleLeaderChanged"}`+"\n\n")
 		r.cancel()
 		<-r.done
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -21,8 +22,7 @@ func TestPagesOfARarePrefixAreBoundedAndComplete(t *testing.T) {
 			err = runs.Start(t.Context(), fmt.Sprint(i%9, "/", i), 0)
 			time.Sleep(time.Second)
 		}
-		//lint:ignore SA1019 it is deprecated only for applications
-		scan, pages := runScan{lister: listing.Of(sandbox.Node(), "import"), prefix: "8/"}, []string{}
+		scan, pages := runScan{lister: listing.Of(entityhook.NodeOf(sandbox), "import"), prefix: "8/"}, []string{}
 		for after := int64(0); err == nil && (after > 0 || len(pages) == 0); {
 			var entries []listing.Entry
 			entries, after, err = scan.page(t.Context(), workflow.Succeeded, after, 100, 5)

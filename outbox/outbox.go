@@ -22,6 +22,8 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -35,8 +37,7 @@ type Tx interface {
 // Send is entity.Op.SendDurable as part of tx. The message has the caller of ctx, but not its idempotency
 // key. An invalid message is refused before tx is used.
 func Send[S, A, R any](ctx context.Context, tx Tx, method entity.Op[S, A, R], id string, arg A) error {
-	//lint:ignore SA1019 it is deprecated only for applications
-	call, _, err := method.Encode(arg)
+	call, _, err := entityhook.Encode(method, arg)
 	return write(ctx, tx, call, id, err)
 }
 
@@ -48,7 +49,7 @@ func Start[I, R any](ctx context.Context, tx Tx, w *workflow.Workflow[I, R], id 
 }
 
 // write inserts an encoded call, or returns the error of its encoding.
-func write(ctx context.Context, tx Tx, call entity.Encoded, id string, invalid error) error {
+func write(ctx context.Context, tx Tx, call work.EncodedCall, id string, invalid error) error {
 	m := message{call: call, entity: id, caller: extension.CallerOf(ctx), size: len(call.Arg)}
 	switch {
 	case tx == nil || tx == Tx((*sql.Tx)(nil)):

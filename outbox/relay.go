@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
@@ -91,8 +92,7 @@ func (r *Relay) joinEntity(host entity.Host, n work.Node, sharding []entity.Shar
 		if callonly.Is(n) {
 			return false
 		}
-		//lint:ignore SA1019 it is deprecated only for applications
-		owner, _ := client.Locate(relayID)             // fails only for an invalid ID
+		owner, _ := entityhook.Locate(client, relayID) // fails only for an invalid ID
 		return owner == n.ID() || owner == troupe.ID{} // without an owner, the call's error explains the wait
 	}
 	return err

@@ -33,7 +33,7 @@ const (
 // A message is a row of the table.
 type message struct {
 	token    string // unlike an ID, it is never used again, even by a new table
-	call     entity.Encoded
+	call     work.EncodedCall
 	entity   string
 	caller   []byte
 	size     int // of the argument, which is not read if it is too large

@@ -106,7 +106,5 @@ func (m Model[S]) erase() engine.Model {
 // Schema validates the model and describes its stored formats.
 func (m Model[S]) Schema() (text string, err error) { return m.erase().Schema() }
 
-// Declaration validates the model and returns the structure of its stored formats.
-//
-// Deprecated: It serves Troupe's own packages. Use [Model.Schema], or pass the model to entitytest.CheckSchema.
+// Declaration implements entitytest.Declared. The form of its result may change in any release.
 func (m Model[S]) Declaration() (structure.Declaration, error) { return m.erase().Declaration() }

@@ -2,9 +2,7 @@ package placement
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
@@ -39,19 +37,4 @@ type GroupShard struct {
 // String returns GROUP:N, with N counted from 1 as in Effect Cluster.
 func (s GroupShard) String() string {
 	return cmp.Or(s.Group, DefaultGroup) + ":" + strconv.Itoa(s.Number+1)
-}
-
-// ParseGroupShard reads what [GroupShard.String] writes. The number stands
-// behind the last colon: the name of a group may have colons of its own.
-func ParseGroupShard(text string) (GroupShard, error) {
-	i := strings.LastIndexByte(text, ':')
-	if i < 1 {
-		return GroupShard{}, fmt.Errorf("shard %q: %w", text, ErrGroupShard)
-	}
-	n, err := strconv.ParseUint(text[i+1:], 10, 31)
-	s := GroupShard{Group: text[:i], Number: int(n) - 1}
-	if err != nil || n == 0 || s.String() != text {
-		return GroupShard{}, fmt.Errorf("shard %q: %w", text, ErrGroupShard)
-	}
-	return s, nil
 }

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -22,29 +21,11 @@ func TestDWN07ShardKeysAreUniqueAcrossGroups(t *testing.T) {
 				t.Errorf("%#v and %#v have the same key %q", s, other, key)
 			}
 			keys[key] = s
-			if got, err := ParseGroupShard(key); err != nil || got != s {
-				t.Errorf("ParseGroupShard(%q) = %#v, %v, want %#v", key, got, err, s)
-			}
 		}
 	}
 	if len(keys) != len(groups)*300 {
 		t.Errorf("%d keys, want %d", len(keys), len(groups)*300)
 	}
-}
-
-func FuzzParseGroupShard(f *testing.F) {
-	for _, s := range []string{"default:1", "a:1:300", ":1", "a:0", "a:01", "a:-1", "a", "a:99999999999", "::7"} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		s, err := ParseGroupShard(text)
-		switch {
-		case err != nil && !errors.Is(err, ErrGroupShard):
-			t.Errorf("ParseGroupShard(%q): %v, want ErrGroupShard", text, err)
-		case err == nil && (s.String() != text || s.Number < 0 || s.Group == ""):
-			t.Errorf("ParseGroupShard(%q) = %#v, which is written %q", text, s, s)
-		}
-	})
 }
 
 func TestRunnerCheck(t *testing.T) {

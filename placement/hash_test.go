@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/troupe-go/troupe/placement/internal/pekkoid"
 )
 
 func TestJavaHashKnown(t *testing.T) {
@@ -36,7 +38,7 @@ func FuzzStringHash(f *testing.F) {
 		if got := StringHash(s); got != want {
 			t.Errorf("StringHash(%q) = %d, want %d", s, got, want)
 		}
-		if n := Slice(s); n < 0 || n >= Slices {
+		if n := pekkoid.Slice(StringHash(s)); n < 0 || n >= pekkoid.Slices {
 			t.Errorf("Slice(%q) = %d", s, n)
 		}
 	})
@@ -47,8 +49,8 @@ func FuzzParse(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		if d, err := ParseDaemonID(s, 8); err == nil {
-			if again, err := ParseDaemonID(d.String(), d.Total); err != nil || again != d {
+		if d, err := pekkoid.ParseDaemonID(s, 8); err == nil {
+			if again, err := pekkoid.ParseDaemonID(d.String(), d.Total); err != nil || again != d {
 				t.Errorf("daemon id %q: %+v came back as %+v, %v", s, d, again, err)
 			}
 		}

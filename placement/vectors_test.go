@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/vectortest"
+	"github.com/troupe-go/troupe/placement/internal/pekkoid"
 )
 
 func TestVectorsShardID(t *testing.T) {
@@ -48,7 +49,7 @@ func checkSlice(t *testing.T, in sliceInput, want struct {
 	Slice int `json:"slice"`
 },
 ) {
-	if got := Slice(in.PersistenceID); got != want.Slice {
+	if got := pekkoid.Slice(StringHash(in.PersistenceID)); got != want.Slice {
 		t.Errorf("Slice(%q) = %d, want %d", in.PersistenceID, got, want.Slice)
 	}
 }
@@ -60,8 +61,8 @@ func checkSliceRanges(t *testing.T, in struct {
 	Error  string   `json:"error"`
 },
 ) {
-	ranges, err := SliceRanges(in.Ranges)
-	if (want.Error == "not_a_divisor") != errors.Is(err, ErrNotADivisor) {
+	ranges, err := pekkoid.SliceRanges(in.Ranges)
+	if (want.Error == "not_a_divisor") != errors.Is(err, pekkoid.ErrNotADivisor) {
 		t.Errorf("SliceRanges(%d): error %v, want %q", in.Ranges, err, want.Error)
 	}
 	var got [][2]int
@@ -105,8 +106,8 @@ func checkDaemonDecode(t *testing.T, in struct {
 	SuppliedProcesses int    `json:"supplied_processes"`
 }, want daemon,
 ) {
-	got, err := ParseDaemonID(in.EntityID, in.SuppliedProcesses)
-	if err != nil || got != DaemonID(want) {
+	got, err := pekkoid.ParseDaemonID(in.EntityID, in.SuppliedProcesses)
+	if err != nil || got != pekkoid.DaemonID(want) {
 		t.Errorf("ParseDaemonID(%q, %d) = %+v, %v, want %+v", in.EntityID, in.SuppliedProcesses, got, err, want)
 	}
 }
@@ -116,7 +117,7 @@ func checkDaemonEncode(t *testing.T, in daemon, want struct {
 	ShardID  string `json:"shard_id"`
 },
 ) {
-	id := DaemonID(in)
+	id := pekkoid.DaemonID(in)
 	if id.String() != want.EntityID || id.Shard() != want.ShardID {
 		t.Errorf("%+v: id %q, shard %q, want %q, %q", in, id.String(), id.Shard(), want.EntityID, want.ShardID)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -21,8 +22,7 @@ import (
 // a test fails instead of hanging. [Projection.Status] waits for a running handler, and has no Lag
 // or MissedPruned.
 func In(s *entity.Sandbox, source Source, c Config) (*Projection, error) {
-	//lint:ignore SA1019 it is deprecated only for applications
-	n := s.Node()
+	n := entityhook.NodeOf(s)
 	c = c.withDefaults()
 	feed, err := feedOf(source)
 	if err := cmp.Or(err, c.check()); err != nil {

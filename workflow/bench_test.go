@@ -14,8 +14,7 @@ import (
 func BenchmarkSignals(b *testing.B) {
 	for _, count := range []int{250, 1000, 4000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
-			//lint:ignore SA1019 the checks of a strict Sandbox would be measured too
-			sandbox := entity.NewSandbox()
+			sandbox := entity.NewStrictSandbox()
 			defer sandbox.Close()
 			runs := ok(declare(func(w workflow.Ctx) (string, error) {
 				for i := range count {

@@ -31,8 +31,7 @@ func BenchmarkWaitingBranches(b *testing.B) {
 		"three runs": {entity.Total(1), 3, false}, "deadlines": {entity.Total(2), 1, true},
 	} {
 		b.Run(name, func(b *testing.B) {
-			//lint:ignore SA1019 the checks of a strict Sandbox would be measured too
-			sandbox, limit := entity.NewSandbox(), entity.NewLimit("api", c.option)
+			sandbox, limit := entity.NewStrictSandbox(), entity.NewLimit("api", c.option)
 			defer sandbox.Close()
 			check(limit.In(sandbox))
 			runs := ok(workflow.New("test", func(w workflow.Ctx, branches int) (int, error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/control"
@@ -150,13 +151,14 @@ func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options
 // It fails only if the callee rejects it, if an outage uses up the callee's entity.Attempts, or if an operator
 // sets it aside. If the callee gives up for another reason, such as a panic, the run stalls.
 func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string, arg A) (r R, err error) {
-	var decode func(entity.Raw) (R, error)
-	err = function.Ctx(w).Call(name, id, &r, func(result *entity.Raw) (call entity.Encoded, err error) {
+	var decode func([]byte, any) error
+	err = function.Ctx(w).Call(name, id, &r, func(result *work.RawResult) (call work.EncodedCall, err error) {
 		if result == nil {
-			//lint:ignore SA1019 it is deprecated only for applications
-			call, decode, err = method.Encode(arg)
+			call, decode, err = entityhook.Encode(method, arg)
 		} else {
-			r, err = decode(*result)
+			var decoded R
+			err = decode(*result, &decoded)
+			r = decoded
 		}
 		return call, err
 	})
@@ -370,22 +372,16 @@ func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, i
 func Request[S, I, R, X any](c entity.Ctx, workflow *Workflow[I, R], id string, input I, done entity.Op[S, entity.Result[R], X]) (entity.TaskID, error) {
 	var receiver string
 	if done != nil {
-		//lint:ignore SA1019 it is deprecated only for applications
-		receiver, _, _ = done.Describe()
+		receiver, _, _ = entityhook.Describe(done)
 	}
 	call, err := encodeRequest(c, definition.Of(workflow.source), workflow.runs.on(c), id, &input, receiver)
 	if err != nil {
 		return "", err
 	}
-	// SendEncoded calls this function only to learn the method's name.
-	//lint:ignore SA1019 it is deprecated only for applications
-	return entity.SendEncoded(c, call, id, func(ctx context.Context, to *entity.Client[S], id string, r entity.Result[entity.Raw]) (entity.None, error) {
-		_, err := done(ctx, to, id, entity.Result[R]{Err: r.Err})
-		return entity.None{}, err
-	}), nil
+	return entityhook.Request(c, call, id, done), nil
 }
 
-func encodeRequest(c entity.Ctx, def *definition.Definition, m *Manager, id string, input any, receiver string) (call entity.Encoded, _ error) {
+func encodeRequest(c entity.Ctx, def *definition.Definition, m *Manager, id string, input any, receiver string) (call work.EncodedCall, _ error) {
 	to, codec := console.Find(c.Value(work.ComponentsKey{}).(work.Components), receiver), def.CodecName()
 	switch {
 	case m == nil:

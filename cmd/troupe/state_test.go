@@ -25,6 +25,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
@@ -299,8 +300,7 @@ func TestACrashBeforeTheReplyRepairsOnce(t *testing.T) {
 		k := newCustomers(false)
 		d.deploy(3, k.Type)
 		d.want("call customer ann deposit 5", 0)
-		//lint:ignore SA1019 it is deprecated only for applications
-		home, err := k.From(d.ctx).Locate("ann")
+		home, err := entityhook.Locate(k.From(d.ctx), "ann")
 		d.check(err)
 		owner := d.nodes.Index(home)
 		d.memory.committed.Store(new(func() {

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-func TestTheClientLinksOnlyTheStandardLibrary(t *testing.T) {
-	want := []string{module + "/client"}
-	if got := goList(t, `{{if not .Standard}}{{.ImportPath}}{{end}}`, want...); !slices.Equal(got, want) {
+func TestTheClientLinksOnlyAWebSocketLibrary(t *testing.T) {
+	want := []string{"github.com/coder/websocket", module}
+	if got := goList(t, `{{if not .Standard}}{{.Module.Path}}{{end}}`, module+"/client"); !slices.Equal(slices.Compact(got), want) {
 		t.Errorf("package client links %v", got)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 )
@@ -233,8 +234,7 @@ func TestSlowMethodLetsNoStaleViewFollow(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		check(add(ctx, clients[0], "a", 1))
-		//lint:ignore SA1019 it is deprecated only for applications
-		owner, _ := clients[0].Locate("a")
+		owner, _ := entityhook.Locate(clients[0], "a")
 		old := slices.IndexFunc(f.nodes, func(n *troupe.Node) bool { return n.ID() == owner })
 		go func() { _, _ = wait(ctx, clients[old], "a", entity.None{}) }()
 		time.Sleep(time.Second)

@@ -266,8 +266,7 @@ func BenchmarkSetReminders(b *testing.B) {
 	})
 	for _, n := range []int{1200, 12000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			//lint:ignore SA1019 the checks of a strict Sandbox would be measured too
-			sandbox := entity.NewSandbox()
+			sandbox := entity.NewStrictSandbox()
 			defer sandbox.Close()
 			client, err := typ.In(sandbox)
 			for err == nil && b.Loop() {

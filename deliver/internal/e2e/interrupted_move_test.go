@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -117,8 +118,7 @@ func TestStoredWorkOutlastsADisagreementAboutItsType(t *testing.T) {
 		a.Cluster = troupetest.New(a.t, 2, func(n *troupe.Node) (*entity.Client[notes], error) {
 			c, err := a.typ.Join(n, a.sharding)
 			if err == nil {
-				//lint:ignore SA1019 it is deprecated only for applications
-				_, err = c.Locate("a") // as a scan of the inbox does
+				_, err = entityhook.Locate(c, "a") // as a scan of the inbox does
 			}
 			return c, err
 		}, func(_ int, c *troupe.Config) { c.Store = a.db })

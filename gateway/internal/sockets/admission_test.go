@@ -12,6 +12,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -75,8 +76,7 @@ func (s laggingStore) Commit(ctx context.Context, b driver.Batch) error {
 // inEach runs a test on three nodes, of which the first hosts no room.
 func inEach(t *testing.T, games []*game, test func(t *testing.T, c *cluster, first *server)) {
 	for _, g := range games {
-		//lint:ignore SA1019 it is deprecated only for applications
-		name, _, _ := g.say.Describe()
+		name, _, _ := entityhook.Describe(g.say)
 		t.Run(fmt.Sprint(name, " admits=", g.admits), func(t *testing.T) {
 			onCluster(t, 3, setup{game: g, firstHost: 1, store: laggingStore{store.NewMemory()}}, func(t *testing.T, c *cluster) {
 				c.App(0).room()
@@ -88,8 +88,7 @@ func inEach(t *testing.T, games []*game, test func(t *testing.T, c *cluster, fir
 
 func (s *server) ban(name string) int { return must(s.game.ban(s.t.Context(), s.rooms, "a", name)) }
 
-//lint:ignore SA1019 it is deprecated only for applications
-func hostOf(c *cluster) int { return c.Index(must(c.App(0).rooms.Locate("a"))) }
+func hostOf(c *cluster) int { return c.Index(must(entityhook.Locate(c.App(0).rooms, "a"))) }
 
 // Also colyseus/colyseus#678 and #726.
 func TestOnlyFourOfTwelveAreLetIn(t *testing.T) {
@@ -205,8 +204,7 @@ func TestCallsWaitUntilTheirSocketIsListedAgain(t *testing.T) {
 		}
 		time.Sleep(8 * time.Second)
 		match(t, only("id", ann.take()), slices.Repeat([]string{"result"}, 20)...)
-		//lint:ignore SA1019 it is deprecated only for applications
-		if _, _, durable := s.game.move.Describe(); durable {
+		if _, _, durable := entityhook.Describe(s.game.move); durable {
 			equal(t, "moves", s.room().X, 20)
 		}
 		ann.send(`{"id":1,"call":"say","arg":"crash"}`, `{"id":2,"call":"move","arg":{"x":1}}`)

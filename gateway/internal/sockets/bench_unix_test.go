@@ -28,6 +28,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/testing/requestlog"
 	"github.com/troupe-go/troupe/store"
 )
@@ -279,8 +280,7 @@ func timeLeave(b *testing.B, want int, options ...entity.Option) time.Duration {
 	for i := 0; len(ids) < 10_000; i++ {
 		id := strconv.Itoa(i)
 		must(h.say(b.Context(), here, id, strings.Repeat("x", 1024)))
-		//lint:ignore SA1019 it is deprecated only for applications
-		if must(here.Locate(id)) == leaving.ID() {
+		if must(entityhook.Locate(here, id)) == leaving.ID() {
 			ids = append(ids, id)
 		} else if i > 100_000 {
 			b.Fatal("the second node has too few shards")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 )
 
 func TestTheSocketsOfAKilledNodeLeaveTheList(t *testing.T) {
@@ -40,8 +42,7 @@ func TestSocketsOutliveTheCrashOfTheirEntity(t *testing.T) {
 		s := c.App(0)
 		s.say("before")
 		ann, bob := s.join("/a/chat?as=ann"), s.join("/a/board?as=bob", boardAt(1))
-		//lint:ignore SA1019 it is deprecated only for applications
-		c.Kill(c.Index(must(s.rooms.Locate("a"))))
+		c.Kill(c.Index(must(entityhook.Locate(s.rooms, "a"))))
 		time.Sleep(6 * time.Second) // The eviction takes up to 4 s.
 		ann.has(reset)
 		frames := bob.take()
@@ -62,8 +63,7 @@ func TestASocketMissesNothingWhileItsEntityMoves(t *testing.T) {
 		ann := s.join("/a/chat?as=ann")
 		var pushes []string
 		for range moves {
-			//lint:ignore SA1019 it is deprecated only for applications
-			host := c.Index(must(s.rooms.Locate("a")))
+			host := c.Index(must(entityhook.Locate(s.rooms, "a")))
 			left := make(chan error)
 			go func() { left <- c.Leave(host) }()
 			for i := range 250 {

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/admission"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 )
@@ -24,8 +25,7 @@ const (
 // sendStart is [Send] for a call that may start a run. The run's owner may refuse it, unless a method, a step or a task
 // makes it. For a patient caller, it repeats a refused call until the deadline is near.
 func sendStart[A, R any](ctx context.Context, host *runentity.Host, method runentity.Op[A, R], id string, arg A) (R, error) {
-	//lint:ignore SA1019 it is deprecated only for applications
-	if entity.InMethod(ctx) || work.AttemptOf(ctx).Number > 0 {
+	if entityhook.InMethod(ctx) || work.AttemptOf(ctx).Number > 0 {
 		return Send(ctx, host, method, id, arg)
 	}
 	ctx = context.WithValue(ctx, admission.StartKey{}, true)

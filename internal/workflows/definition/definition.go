@@ -25,6 +25,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -66,11 +67,11 @@ type Definition struct {
 	Sealer          *seal.Sealer
 	Inputs, Results *erased.Codec
 	Err             error
-	StartCall       func(runlog.StartRequest) (entity.Encoded, error) // set when that type is declared
-	Recurrence      *Recurrence                                       // nil without Schedule
-	policy          work.Policy                                       // of a step without options
-	steps           atomic.Value                                      // a map[reflect.Type]*erased.Codec, by the type of the result; replaced to add one
-	inputKeys       atomic.Value                                      // a string
+	StartCall       func(runlog.StartRequest) (work.EncodedCall, error) // set when that type is declared
+	Recurrence      *Recurrence                                         // nil without Schedule
+	policy          work.Policy                                         // of a step without options
+	steps           atomic.Value                                        // a map[reflect.Type]*erased.Codec, by the type of the result; replaced to add one
+	inputKeys       atomic.Value                                        // a string
 }
 
 // New fills in the defaults and creates the codecs. An invalid declaration is kept in Err, for Join
@@ -84,8 +85,7 @@ func New(name string, input, result erased.Type, hasFunction bool, s Settings) *
 	d.Results, resultErr = result.NewCodec(name+"/result", d.Codec)
 	d.Recurrence, scheduleErr = newRecurrence(d.Settings, input.Type)
 	d.Err = errors.Join(inputErr, resultErr, scheduleErr)
-	//lint:ignore SA1019 it is deprecated only for applications
-	policy, err := entity.PolicyOf(d.StepOptions(nil))
+	policy, err := entityhook.PolicyOf(d.StepOptions(nil))
 	d.policy = policy
 	if err != nil {
 		d.Err = errors.Join(d.Err, fmt.Errorf("StepDefaults: %w", err))
@@ -129,8 +129,7 @@ func (d *Definition) StepPolicy(options []entity.Option) (work.Policy, error) {
 	if len(options) == 0 {
 		return d.policy, nil
 	}
-	//lint:ignore SA1019 it is deprecated only for applications
-	return entity.PolicyOf(d.StepOptions(options))
+	return entityhook.PolicyOf(d.StepOptions(options))
 }
 
 // EncodeInput encodes an input, or returns the error of an invalid declaration.
@@ -179,10 +178,10 @@ func (d *Definition) InputKeys() string {
 }
 
 // EncodeStart returns that request as a call, for a sender that stores it. input is a pointer.
-func (d *Definition) EncodeStart(input any) (entity.Encoded, error) {
+func (d *Definition) EncodeStart(input any) (work.EncodedCall, error) {
 	r, err := d.StartRequest(input)
 	if err != nil {
-		return entity.Encoded{}, err
+		return work.EncodedCall{}, err
 	}
 	return d.StartCall(r)
 }

@@ -1,8 +1,8 @@
 package function
 
 import (
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/seal"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -33,7 +33,7 @@ func mayDigest(def *Code, codec string) bool {
 	return builtIn && def.Sealer == nil
 }
 
-func argumentDigest(f *Function, call entity.Encoded) string {
+func argumentDigest(f *Function, call work.EncodedCall) string {
 	callee := console.Find(f.Node.Component, call.Type)
 	if callee == nil || !mayDigest(f.Def, callee.Codec) {
 		return ""

@@ -3,9 +3,9 @@ package function
 import (
 	"fmt"
 
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
@@ -48,7 +48,7 @@ func (w Ctx) checkFields(s *runlog.Step, schema *structure.Schema, data []byte) 
 
 // checkCallResult looks at the fields of a call's stored result. It can do so only if the node has
 // joined the called type.
-func (w Ctx) checkCallResult(s *runlog.Step, call entity.Encoded) {
+func (w Ctx) checkCallResult(s *runlog.Step, call work.EncodedCall) {
 	called := console.Find(w.f.Node.Component, call.Type)
 	if called == nil {
 		return

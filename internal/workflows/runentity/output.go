@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/restart"
@@ -78,9 +79,8 @@ func controlStreams(c command, change stream.Control) {
 }
 
 func controlStream(c command, name string, change stream.Control) {
-	call := entity.Encoded{Type: stream.TypePrefix + name, Method: stream.ControlMethod, Arg: change.Encode()}
-	//lint:ignore SA1019 it is deprecated only for applications
-	entity.SendEncoded[State](c.ctx, call, stream.ID(c.host.Streams.Type, c.ctx.ID()), nil)
+	call := work.EncodedCall{Type: stream.TypePrefix + name, Method: stream.ControlMethod, Arg: change.Encode()}
+	entityhook.Send(c.ctx, call, stream.ID(c.host.Streams.Type, c.ctx.ID()))
 }
 
 // streamSettled reports whether a run has opened a stream, or has ended.

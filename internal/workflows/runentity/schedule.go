@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
@@ -165,8 +166,7 @@ func (host *Host) keepSchedule(def *definition.Definition) {
 			proposed = def.Recurrence.Following(known, time.Now())
 			proposed.Previous = known.Previous
 		}
-		//lint:ignore SA1019 it is deprecated only for applications
-		owner, _ := host.Entities.Locate(scheduleID) // the call reports an error
+		owner, _ := entityhook.Locate(host.Entities, scheduleID) // the call reports an error
 		sameHost := owner == ensuredOn && !owner.IsZero()
 		if sameHost && !known.IsDue(time.Now()) {
 			continue

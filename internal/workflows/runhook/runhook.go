@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/function"
@@ -60,10 +61,8 @@ func Describe(w function.Ctx, name string, result erased.Type, options []entity.
 	f, stored := w.Resolve(name)
 	def, h := f.Def, f.History
 	codec, err := def.StepCodec(result)
-	//lint:ignore SA1019 it is deprecated only for applications
-	policy, invalid := entity.PolicyOf(def.StepOptions(options))
-	//lint:ignore SA1019 it is deprecated only for applications
-	if own, _ := entity.PolicyOf(def.StepOptions(append([]entity.Option{entity.Uninterruptible()}, options...))); own.Interruptible {
+	policy, invalid := entityhook.PolicyOf(def.StepOptions(options))
+	if own, _ := entityhook.PolicyOf(def.StepOptions(append([]entity.Option{entity.Uninterruptible()}, options...))); own.Interruptible {
 		invalid = errors.New("a transaction cannot be Interruptible, because its outcome would be unknown")
 	}
 	if err != nil || invalid != nil {

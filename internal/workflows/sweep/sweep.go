@@ -26,6 +26,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
@@ -142,8 +143,7 @@ func (s *Sweep) configure(def *definition.Definition, options []entity.Option, h
 	defaults := []entity.Option{entity.Timeout(pageTime), entity.Interruptible()}
 	var unencodable, invalid error
 	s.codec, unencodable = def.StepCodec(s.Item)
-	//lint:ignore SA1019 it is deprecated only for applications
-	s.policy, invalid = entity.PolicyOf(slices.Concat(defaults, def.StepOptions(options)))
+	s.policy, invalid = entityhook.PolicyOf(slices.Concat(defaults, def.StepOptions(options)))
 	return cmp.Or(unencodable, invalid)
 }
 

@@ -1,4 +1,4 @@
-package placement
+package pekkoid
 
 import (
 	"cmp"
@@ -49,4 +49,4 @@ func (d DaemonID) String() string {
 }
 
 // Shard is the shard id of the process: each has a shard of its own.
-func (d DaemonID) Shard() string { return ShardText(d.Number) }
+func (d DaemonID) Shard() string { return strconv.Itoa(d.Number) }

@@ -1,15 +1,25 @@
-package placement
+// Package pekkoid has the forms that Pekko gives to slices and to the IDs of daemons. The test vectors define them, and
+// no part of Troupe's runtime uses them.
+package pekkoid
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
+
+// The reasons for which an input is refused.
+var (
+	ErrNotADivisor = errors.New("the number of slice ranges must divide 1024")
+	ErrDaemonID    = errors.New("a daemon id is NUMBER or REVISION|TOTAL|NUMBER")
+)
 
 // Slices is the fixed number of slices that persistence ids are spread over:
 // the unit by which projections share the events of one entity type.
 const Slices = 1024
 
-// Slice returns the slice of a persistence id, from 0 to Slices-1. Unlike [JavaHash] it takes the
-// remainder first, so it is never negative.
-func Slice(persistenceID string) int {
-	n := int(StringHash(persistenceID)) % Slices
+// Slice returns the slice of a persistence id with this string hash, from 0 to Slices-1.
+func Slice(hash int32) int {
+	n := int(hash) % Slices
 	return max(n, -n)
 }
 
