@@ -319,7 +319,7 @@ run: ## run the DadBot demo: three nodes, a move and a crash
 	$(GO) run ./examples/dadbot
 
 sbr-graphs: #soak# check each split brain strategy on all link failures among five nodes
-	$(GO) test ./sbr -run TestAtMostOneSideSurvives -nodes 5 -timeout 60m -v
+	$(GO) test ./internal/cluster/downing -run TestAtMostOneSideSurvives -nodes 5 -timeout 60m -v
 
 scale: #bench# simulate clusters of up to 1,000 nodes; writes bin/scale.csv
 	@mkdir -p bin

@@ -19,9 +19,11 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/problems"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/membership"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
@@ -328,12 +330,15 @@ func (c Config) checkRoles(found *problems.List) {
 	}
 }
 
+// resolver returns the settings of the split brain resolver.
+func (c Config) resolver() downing.Settings { return extension.Open(c.Downing).ForResolver(c.Downing) }
+
 // checkDowning checks what decides that a member is dead.
 func (c Config) checkDowning(found *problems.List) {
-	if membership.UsesLog(c.Downing.Strategy) && c.Leases == nil {
+	if membership.UsesLog(c.resolver().Strategy) && c.Leases == nil {
 		found.Addf("Downing.Strategy is %s, which needs a database that all sides can reach: set Store, or use sbr.KeepMajority or sbr.StaticQuorum, or set Leases", c.Downing.Strategy.Name())
 	}
-	found.Wrap("Downing", c.Downing.Validate())
+	found.Wrap("Downing", c.resolver().Validate())
 	found.Check(!c.NoCrashDetection || c.Times.Isolation == 0,
 		"Times.Isolation is %v, and NoCrashDetection disables it: leave one of them out", c.Times.Isolation)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 var (
@@ -41,8 +42,8 @@ func (r *streamReader) open(ctx context.Context, id string) (err error) {
 	switch {
 	case r.joinedStream == nil:
 		return ErrNotJoined
-	case r.cursor < Oldest || id == "" || len(id) > store.MaxKey:
-		return fmt.Errorf("%w: the ID must have 1 to %d bytes, and the cursor must not be below Oldest", store.ErrBadArgument, store.MaxKey)
+	case r.cursor < Oldest || id == "" || len(id) > driver.MaxKey:
+		return fmt.Errorf("%w: the ID must have 1 to %d bytes, and the cursor must not be below Oldest", store.ErrBadArgument, driver.MaxKey)
 	case inMethod(ctx):
 		return errors.New("a method cannot read a stream, because it would block its own entity")
 	}
@@ -133,7 +134,7 @@ func (r *streamReader) readTo(ctx context.Context, head int64) (outage bool, _ e
 			break
 		}
 		if err != nil {
-			return !store.Refused(err), err
+			return !driver.Refused(err), err
 		}
 		if err := r.yieldEvent(ctx, record); err != nil {
 			return false, err
@@ -146,7 +147,7 @@ func (r *streamReader) readTo(ctx context.Context, head int64) (outage bool, _ e
 	return false, errChunksDropped
 }
 
-func (r *streamReader) yieldEvent(ctx context.Context, record store.Record) error {
+func (r *streamReader) yieldEvent(ctx context.Context, record driver.Record) error {
 	event, err := r.client.feed.Decode(record)
 	if err != nil {
 		return err

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 )
 
 // Parse reads a strategy as flags and files write it: keep-majority,
@@ -22,8 +24,8 @@ func Parse(text string) (Strategy, error) {
 		return StaticQuorum{Size: n}, nil
 	case name == LeaseMajority{}.Name() && more:
 		d, err := time.ParseDuration(rest)
-		if err != nil || d < 0 || d > maxAcquireDelay {
-			return nil, fmt.Errorf("%q: write for how long the smaller side waits, up to %v, such as lease-majority:2s", text, maxAcquireDelay)
+		if err != nil || d < 0 || d > downing.MaxAcquireDelay {
+			return nil, fmt.Errorf("%q: write for how long the smaller side waits, up to %v, such as lease-majority:2s", text, downing.MaxAcquireDelay)
 		}
 		return LeaseMajority{AcquireDelay: d}, nil
 	case text == LeaseMajority{}.Name():

@@ -1,6 +1,6 @@
-// Package sbr (low-level) is the split brain resolver. It decides which members survive a partition.
+// Package sbr configures the split brain resolver, which decides which members survive a partition.
 //
-// Applications choose a [Strategy] in [Settings], and can preview it with [WhatIf] or a dry run.
+// Applications choose a [Strategy] in [Settings], and can preview it with troupe.Node.WhatIf or a dry run.
 //
 // # Guarantees
 //
@@ -12,100 +12,51 @@
 //
 // Sides with otherwise different memberships may disagree. The stability period makes that
 // unlikely, and a lease prevents it.
-//
-// # Extension API
-//
-// [Decide], [Resolver], [Input] and [Output] are the pure state machine that a node runs. A
-// Resolver is not safe for concurrent use.
 package sbr
 
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 )
 
-// A Strategy is a rule of survival. The package's own are the only ones:
-// [KeepMajority], [StaticQuorum], [KeepOldest], [DownAll] and [LeaseMajority].
-type Strategy interface {
-	// Name is what configurations and logs call the strategy, such as
-	// "keep-majority". All nodes of a cluster must use the same one.
-	Name() string
-	// choose applies the rule to two sides and says which part of it decided.
-	choose(s *sides) verdict
+// Settings configures the resolver. All fields except DryRun must be equal on all nodes.
+type Settings struct {
+	bridge //lint:ignore U1000 extension.Open uses it
+
+	// Strategy decides. Default KeepMajority{}.
+	Strategy Strategy
+	// StableAfter is how long nothing may have changed before a decision: long
+	// enough for an observation to reach everybody on a side, short enough for
+	// the other side to have stopped before its work is done again here. Zero
+	// follows the size of the cluster, see [StableAfter]; negative decides at
+	// once.
+	StableAfter time.Duration
+	// DownAllWhenUnstable is how much longer than StableAfter reachability may
+	// keep changing before everybody is downed: the sides of a network that
+	// flaps never agree. Zero is 3/4 of StableAfter, at least 4 s; negative
+	// never does it.
+	DownAllWhenUnstable time.Duration
+	// DryRun reports decisions without applying them, so failed members must be downed manually.
+	// Nodes may differ; the deciding node's setting applies.
+	DryRun bool
 }
 
-// Situation is what one node knows when a decision is due.
-type Situation struct {
-	Self         member.ID
-	Members      []member.Member      // of the own data center, in the order of member.ID.Compare
-	Unreachable  []member.ID          // those of them that this side marked unreachable
-	Observations []member.Observation // unreachability observations; pairs with others than Members are ignored
-	SeenBy       []member.ID          // who has seen the current membership
-	// Wary assumes that a joining member may be Up on the other side and win a tie there. Without
-	// it both sides can survive. A Resolver always sets it.
-	Wary bool
-}
+// StableAfter returns the time that suits a cluster of so many members: 7 s up to 5, 10 s up to 10,
+// 13 s up to 20, 17 s up to 50, 20 s up to 100, and 30 s beyond.
+func StableAfter(members int) time.Duration { return downing.StableAfter(members) }
 
-// An Action is what a decision does.
-type Action uint8
+// internals has the operations for Troupe's other packages, which reach it through the bridge in [Settings].
+type internals struct{}
 
-// The actions. A lease-majority decision becomes final with the answer to its
-// lease: [Decision.Denied] is what happens when the lease is refused.
-const (
-	DownUnreachable                         Action = iota + 1 // this side survives
-	DownReachable                                             // this side is downed
-	DownEverybody                                             // both sides go
-	DownIndirectlyConnected                                   // the indirectly connected members go, perhaps a side too
-	AcquireLeaseThenDownUnreachable                           // the side with the lease survives
-	AcquireLeaseThenDownIndirectlyConnected                   // as above, without the indirectly connected members
-	ReverseDownIndirectlyConnected                            // the indirectly connected members and this side go
-	DownSelf                                                  // this node alone goes
-)
+type bridge = extension.Bridge[internals]
 
-var actionNames = [...]string{
-	DownUnreachable:                         "down_unreachable",
-	DownReachable:                           "down_reachable",
-	DownEverybody:                           "down_all",
-	DownIndirectlyConnected:                 "down_indirectly_connected",
-	AcquireLeaseThenDownUnreachable:         "acquire_lease_then_down_unreachable",
-	AcquireLeaseThenDownIndirectlyConnected: "acquire_lease_then_down_indirectly_connected",
-	ReverseDownIndirectlyConnected:          "reverse_down_indirectly_connected",
-	DownSelf:                                "down_self_quarantined",
-}
-
-// String returns the action's name in lower case with underscores.
-func (a Action) String() string {
-	if int(a) < len(actionNames) && a != 0 {
-		return actionNames[a]
+// ForResolver converts settings to the form that the resolver takes.
+func (internals) ForResolver(s Settings) downing.Settings {
+	converted := downing.Settings{StableAfter: s.StableAfter, DownAllWhenUnstable: s.DownAllWhenUnstable, DryRun: s.DryRun}
+	if s.Strategy != nil {
+		converted.Strategy = s.Strategy.rule()
 	}
-	return "unknown"
+	return converted
 }
-
-// Decision is the result of applying a strategy. It is an [Event].
-type Decision struct {
-	Strategy            string
-	Action              Action
-	Down                []member.ID // who is to be downed, in order; nobody of status Down or Exiting
-	IndirectlyConnected []member.ID // in order
-	FellBack            bool        // no connected rest could be found, so everybody goes
-	Reason              string      // the part of the rule that decided, in words
-	Lease               LeaseState
-	AcquireDelay        time.Duration // how long this side waits before it asks for the lease
-	Situation           Situation
-
-	// What a [Resolver] adds.
-	Waited time.Duration // since the first of the unreachable was noticed; 0 when none was
-	DryRun bool          // nobody is downed, and no lease is asked for
-}
-
-// LeaseState says where a decision stands with its lease.
-type LeaseState uint8
-
-// The states of a decision's lease.
-const (
-	LeaseNone    LeaseState = iota // the decision needs none
-	LeaseAsked                     // Down is what follows if it is granted
-	LeaseGranted                   // final
-	LeaseDenied                    // final: [Decision.Denied]
-)

@@ -35,10 +35,10 @@ var rules = []rule{
 	{at: "internal/cluster/phi", pure: true, may: "internal/basics/member"},
 	{at: "internal/cluster/verdict", pure: true, may: "internal/basics/timing internal/basics/member"},
 	{at: "internal/cluster/gossip", pure: true, may: "internal/basics/problems internal/basics/printable internal/basics/timing internal/basics/member internal/cluster/phi internal/cluster/verdict"},
-	{at: "sbr", pure: true, may: "internal/basics/problems internal/basics/printable internal/basics/timing internal/basics/member"},
+	{at: "internal/cluster/downing", pure: true, may: "internal/basics/problems internal/basics/printable internal/basics/timing internal/basics/member"},
 	{at: "placement/internal/pekkoid", pure: true},
 	{at: "placement", pure: true, may: "internal/basics/member"},
-	{at: "internal/cluster/membership", pure: true, may: "internal/basics/timing internal/basics/member internal/cluster/phi internal/cluster/gossip internal/cluster/verdict sbr"},
+	{at: "internal/cluster/membership", pure: true, may: "internal/basics/timing internal/basics/member internal/cluster/phi internal/cluster/gossip internal/cluster/verdict internal/cluster/downing"},
 
 	{at: "internal/cluster/failover", pure: true, may: "internal/cluster/gossip internal/cluster/verdict internal/basics/timing internal/basics/member"},
 	{at: "internal/cluster/margin", pure: true, may: "internal/basics/member"},
@@ -50,6 +50,7 @@ var rules = []rule{
 	{at: "internal/basics/batch", may: "internal/basics/stack internal/basics/wake"},
 	{at: "internal/basics/errtree"},
 	{at: "internal/basics/extension"},
+	{at: "sbr", may: "internal/basics/extension internal/cluster/downing"},
 	{at: "internal/basics/overload", pure: true, may: "internal/basics/minheap"},
 	{at: "internal/basics/headroom", may: "internal/basics/overload"},
 	{at: "internal/basics/textfile"},
@@ -111,10 +112,10 @@ var rules = []rule{
 	{at: "internal/cluster/node/bootstrap", may: "internal/basics/sorting internal/storage/startup internal/storage/relay discover internal/basics/wake internal/cluster/gossip internal/basics/member internal/cluster/node store transport internal/cluster/node/callonly"},
 	{at: "internal/cluster/node/admission", may: "internal/cluster/release internal/storage/lease internal/storage/storeuse internal/basics/drops internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/bootstrap internal/cluster/node/mux internal/basics/wake store transport"},
 	{at: "internal/cluster/node/probe", may: "internal/basics/member internal/cluster/node internal/basics/wake transport"},
-	{at: "internal/cluster/node/sbrlease", may: "internal/cluster/verdict internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/basics/wake sbr store"},
+	{at: "internal/cluster/node/sbrlease", may: "internal/cluster/verdict internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/basics/wake internal/cluster/downing store"},
 	{at: "internal/cluster/node/evict", may: "internal/cluster/verdict internal/cluster/failover internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake store transport"},
 	{at: "internal/cluster/node/shutdown", may: "internal/basics/member"},
-	{at: "", may: "internal/basics/problems internal/basics/timing internal/storage/relay internal/cluster/node/callonly internal/storage/startup internal/storage/storeuse internal/cluster/release internal/storage/outage intercept internal/basics/observe actor discover internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/cluster/node/admission internal/cluster/node/bootstrap internal/cluster/node/evict internal/cluster/node/mux internal/cluster/node/pause internal/cluster/node/probe internal/cluster/node/remote internal/cluster/node/sbrlease internal/cluster/node/shutdown internal/basics/seldom internal/basics/wake placement sbr store transport wire"},
+	{at: "", may: "internal/cluster/downing internal/basics/extension internal/basics/problems internal/basics/timing internal/storage/relay internal/cluster/node/callonly internal/storage/startup internal/storage/storeuse internal/cluster/release internal/storage/outage intercept internal/basics/observe actor discover internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/cluster/node/admission internal/cluster/node/bootstrap internal/cluster/node/evict internal/cluster/node/mux internal/cluster/node/pause internal/cluster/node/probe internal/cluster/node/remote internal/cluster/node/sbrlease internal/cluster/node/shutdown internal/basics/seldom internal/basics/wake placement sbr store transport wire"},
 
 	{at: "troupetest", may: "internal/basics/timing internal/basics/wake transport . intercept store internal/basics/extension internal/basics/observe internal/basics/printable internal/storage/faulty"},
 
@@ -232,7 +233,7 @@ var rules = []rule{
 	{at: "internal/testing/indextest", may: ". entity internal/entities/index store troupetest"},
 	{at: "internal/testing/requestlog", may: "store"},
 	{at: "internal/testing/servertest", may: "transport/certtest", libs: "github.com/apache/cassandra-gocql-driver/v2"},
-	{at: "internal/testing/sim", may: "internal/cluster/verdict internal/basics/timing internal/cluster/failover internal/basics/member internal/cluster/margin internal/cluster/phi internal/cluster/gossip internal/cluster/membership sbr"},
+	{at: "internal/testing/sim", may: "internal/cluster/verdict internal/basics/timing internal/cluster/failover internal/basics/member internal/cluster/margin internal/cluster/phi internal/cluster/gossip internal/cluster/membership internal/cluster/downing"},
 	{at: "shard/internal/shardsim", may: "internal/basics/member placement " +
 		"internal/storage/lease store shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring"},
 	{at: "test/deploytest"},

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/transport"
@@ -119,9 +120,9 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 
 // countDecision counts the final decisions of the split brain resolvers, which show that faults last long enough.
 func (sim *simulation) countDecision(e troupe.Event) {
-	downing, _ := e.(troupe.Downing)
-	d, isDecision := downing.News.(sbr.Decision)
-	if !isDecision || d.Lease == sbr.LeaseAsked {
+	news, _ := e.(troupe.Downing)
+	d, isDecision := news.News.(sbr.Decision)
+	if !isDecision || d.Lease == downing.LeaseAsked {
 		return
 	}
 	sim.count("downing decisions")

@@ -6,7 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/timing"
-	"github.com/troupe-go/troupe/sbr"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 )
 
 // A decision is what the resolver wants the log to name. The zero value is none.
@@ -31,12 +31,12 @@ const (
 
 // newDecision plans how long to try. A member that is not established cannot apply a verdict, and must
 // hope that another one on its side does. It tries that only on the larger side.
-func newDecision(down []member.ID, a sbr.Acquire, established bool) decision {
+func newDecision(down []member.ID, a downing.Acquire, established bool) decision {
 	switch {
 	case a.Patient:
 		return decision{down: down, turn: awaited}
 	case established:
-		return decision{down: down, turn: awaited, giveUpAt: a.At.Add(sbr.AskWithin)}
+		return decision{down: down, turn: awaited, giveUpAt: a.At.Add(downing.AskWithin)}
 	default:
 		return decision{down: down, turn: refused}
 	}

@@ -6,9 +6,9 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/verdict"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 const (
@@ -187,7 +187,7 @@ func (r *removals) settle(now time.Time, v *member.View, established bool, apply
 	case established && isLogged:
 		won = true
 	case isLogged && d.giveUpAt.IsZero():
-		d.giveUpAt = now.Add(applyAfter + sbr.AskWithin)
+		d.giveUpAt = now.Add(applyAfter + downing.AskWithin)
 		return false, false
 	case !timing.Due(d.giveUpAt, now), r.log.Open(): // If this node stopped now, its write could still remove the others.
 		return false, false

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // told puts what waits mean to people into one line each.
@@ -100,7 +100,7 @@ func TestWhyStrangersAreStates(t *testing.T) {
 }
 
 func TestWhyNothingConverges(t *testing.T) {
-	w := newWorld(3, sbr.Settings{})
+	w := newWorld(3, downing.Settings{})
 	start := w.now
 	if got := w.cores[0].Why(w.now); len(got) > 0 {
 		t.Errorf("at rest a node waits for %q", told(start, got))
@@ -130,7 +130,7 @@ func TestWhyNothingConverges(t *testing.T) {
 }
 
 func TestWhyALeaveAndAShutdownWait(t *testing.T) {
-	w := newWorld(2, sbr.Settings{})
+	w := newWorld(2, downing.Settings{})
 	start := w.now
 	w.step(0, gossip.Leave{Address: w.ids[1].Address})
 	got := w.cores[0].Why(w.now)
@@ -138,7 +138,7 @@ func TestWhyALeaveAndAShutdownWait(t *testing.T) {
 		t.Errorf("while a member leaves a node says %q", told(start, got))
 	}
 
-	w = newWorld(2, sbr.Settings{})
+	w = newWorld(2, downing.Settings{})
 	start = w.now
 	w.step(0, gossip.PrepareShutdown{})
 	w.run(5 * time.Second)
@@ -150,7 +150,7 @@ func TestWhyALeaveAndAShutdownWait(t *testing.T) {
 // While the whole cluster shuts down a member that is gone is downed by nobody,
 // and those that are left do not down themselves, however few they are.
 func TestNobodyIsDownedWhileAllShutDown(t *testing.T) {
-	w := newWorld(5, sbr.Settings{})
+	w := newWorld(5, downing.Settings{})
 	w.step(0, gossip.PrepareShutdown{})
 	w.run(5 * time.Second)
 	for i := 1; i < 5; i++ {

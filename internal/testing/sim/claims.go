@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // What nodes say of others is held against what is.
@@ -90,7 +90,7 @@ func counted(c gossip.Clock, by member.ID) uint64 {
 }
 
 // checkDecision: whom a decision leaves, on the side that made it, reach each other.
-func (w *World) checkDecision(n *node, d *sbr.Decision) {
+func (w *World) checkDecision(n *node, d *downing.Decision) {
 	left := func(id member.ID) bool {
 		i := slices.IndexFunc(d.Situation.Members, func(m member.Member) bool { return m.ID == id })
 		return i >= 0 && !slices.Contains(d.Down, id) && rank[d.Situation.Members[i].Status] < rank[member.Exiting]

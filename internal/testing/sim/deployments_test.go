@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // wantPaths fails if a run of the usual size has never taken one of the paths.
@@ -31,7 +31,7 @@ func stormAndHeal(w *World, size int) {
 
 // useStore selects the defaults of a cluster with a database.
 func useStore(w *World) {
-	w.Downing = settings(sbr.Settings{Strategy: sbr.LeaseMajority{AcquireDelay: 2 * time.Second}})
+	w.Downing = settings(downing.Settings{Strategy: downing.LeaseMajority{AcquireDelay: 2 * time.Second}})
 	w.storeDiscovery, w.fastFailover = true, func(int) bool { return true }
 	w.badRates = w.chance(0.2) && !w.without("clocks")
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // Every way to cut links of a small cluster, each direction by itself: at most
@@ -22,8 +22,8 @@ func TestEveryReachabilityGraph(t *testing.T) {
 	if *seedFlag > 0 {
 		return
 	}
-	for _, strategy := range []sbr.Strategy{
-		sbr.KeepMajority{}, sbr.StaticQuorum{Size: 3}, sbr.KeepOldest{DownIfAlone: true}, sbr.DownAll{}, sbr.LeaseMajority{AcquireDelay: 2 * time.Second},
+	for _, strategy := range []downing.Strategy{
+		downing.KeepMajority{}, downing.StaticQuorum{Size: 3}, downing.KeepOldest{DownIfAlone: true}, downing.DownAll{}, downing.LeaseMajority{AcquireDelay: 2 * time.Second},
 	} {
 		t.Run(strategy.Name(), func(t *testing.T) {
 			graphs := func(size, step int) {
@@ -32,7 +32,7 @@ func TestEveryReachabilityGraph(t *testing.T) {
 					all = append(all, uint64(graph)+1)
 				}
 				Run(t, all, func(w *World) {
-					w.Downing = settings(sbr.Settings{Strategy: strategy})
+					w.Downing = settings(downing.Settings{Strategy: strategy})
 					w.graph(size, w.seed-1)
 				})
 				t.Logf("%d graphs of %d nodes", len(all), size)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // remembered is how many of the last happenings a failure tells.
@@ -75,15 +75,15 @@ func (w *World) noteEvent(n *node, e gossip.Event) {
 }
 
 // noteDecision tells what a resolver decided.
-func (w *World) noteDecision(n *node, d *sbr.Decision) {
+func (w *World) noteDecision(n *node, d *downing.Decision) {
 	w.notef("%s decides: %s", n.id, d.Describe())
 	w.checkDecision(n, d)
 	switch {
-	case d.Action == sbr.DownEverybody && d.Strategy != (sbr.DownAll{}).Name():
+	case d.Action == downing.DownEverybody && d.Strategy != (downing.DownAll{}).Name():
 		w.sometimes("all is downed because nothing is stable")
 	case len(d.IndirectlyConnected) > 0:
 		w.sometimes("indirectly connected members are downed")
-	case d.Action == sbr.DownReachable:
+	case d.Action == downing.DownReachable:
 		w.sometimes("the smaller side downs itself")
 	}
 	if slices.Contains(d.Down, n.id) {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // state changes the gossip state in a message that carries one.
@@ -68,16 +68,16 @@ var mutants = []struct {
 	}, "has seen a version with"},
 
 	{"two strategies", func(w *World) {
-		w.Downing = func(place int) sbr.Settings {
+		w.Downing = func(place int) downing.Settings {
 			if place%2 == 0 {
-				return sbr.Settings{Strategy: sbr.KeepOldest{}}
+				return downing.Settings{Strategy: downing.KeepOldest{}}
 			}
-			return sbr.Settings{Strategy: sbr.KeepMajority{}}
+			return downing.Settings{Strategy: downing.KeepMajority{}}
 		}
 	}, "which has taken over from it"},
 
 	{"nobody waits until it is stable", func(w *World) {
-		w.Downing = settings(sbr.Settings{StableAfter: -1})
+		w.Downing = settings(downing.Settings{StableAfter: -1})
 	}, "each has given the other up"},
 
 	{"states get lost after the storm", func(w *World) {

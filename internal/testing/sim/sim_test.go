@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 var (
@@ -53,25 +53,25 @@ func storms(t *testing.T, seeds []uint64, script func(*World)) Stats {
 	return sum
 }
 
-func settings(s sbr.Settings) func(int) sbr.Settings {
-	return func(int) sbr.Settings { return s }
+func settings(s downing.Settings) func(int) downing.Settings {
+	return func(int) downing.Settings { return s }
 }
 
 // strategies are what storms draw from; the default more often than the others.
-var strategies = []sbr.Strategy{
-	sbr.KeepMajority{},
-	sbr.KeepMajority{},
-	sbr.KeepMajority{},
-	sbr.StaticQuorum{Size: 4},
-	sbr.KeepOldest{DownIfAlone: true},
-	sbr.DownAll{},
-	sbr.LeaseMajority{AcquireDelay: 2 * time.Second},
+var strategies = []downing.Strategy{
+	downing.KeepMajority{},
+	downing.KeepMajority{},
+	downing.KeepMajority{},
+	downing.StaticQuorum{Size: 4},
+	downing.KeepOldest{DownIfAlone: true},
+	downing.DownAll{},
+	downing.LeaseMajority{AcquireDelay: 2 * time.Second},
 }
 
 // choose draws how the resolvers decide and how the clocks run.
 func choose(w *World) {
 	strategy := strategies[w.rand.IntN(len(strategies))]
-	w.Downing = settings(sbr.Settings{Strategy: strategy})
+	w.Downing = settings(downing.Settings{Strategy: strategy})
 	w.faultf("resolvers use %s", strategy.Name())
 	w.badRates = w.chance(0.2) && !w.without("clocks")
 }
@@ -177,23 +177,23 @@ func (w *World) members() []int {
 func TestPartitionLeavesOneSide(t *testing.T) {
 	tier.Need(t, tier.Full)
 	tests := []struct {
-		strategy sbr.Strategy
+		strategy downing.Strategy
 		sides    [][]int
 		want     []int // who is left
 	}{
-		{sbr.KeepMajority{}, [][]int{{0, 1}, {2, 3, 4}}, []int{2, 3, 4}},
-		{sbr.KeepMajority{}, [][]int{{1, 2}, {0, 3}}, []int{0, 3}},
-		{sbr.KeepMajority{}, [][]int{{0, 1}, {2, 3}, {4}}, nil},
-		{sbr.StaticQuorum{Size: 3}, [][]int{{0, 1}, {2, 3, 4}}, []int{2, 3, 4}},
-		{sbr.StaticQuorum{Size: 3}, [][]int{{0, 1}, {2, 3}}, nil},
-		{sbr.KeepOldest{}, [][]int{{0, 1}, {2, 3, 4}}, []int{0, 1}},
-		{sbr.KeepOldest{DownIfAlone: true}, [][]int{{0}, {1, 2}}, []int{1, 2}},
-		{sbr.DownAll{}, [][]int{{0}, {1, 2}}, nil},
+		{downing.KeepMajority{}, [][]int{{0, 1}, {2, 3, 4}}, []int{2, 3, 4}},
+		{downing.KeepMajority{}, [][]int{{1, 2}, {0, 3}}, []int{0, 3}},
+		{downing.KeepMajority{}, [][]int{{0, 1}, {2, 3}, {4}}, nil},
+		{downing.StaticQuorum{Size: 3}, [][]int{{0, 1}, {2, 3, 4}}, []int{2, 3, 4}},
+		{downing.StaticQuorum{Size: 3}, [][]int{{0, 1}, {2, 3}}, nil},
+		{downing.KeepOldest{}, [][]int{{0, 1}, {2, 3, 4}}, []int{0, 1}},
+		{downing.KeepOldest{DownIfAlone: true}, [][]int{{0}, {1, 2}}, []int{1, 2}},
+		{downing.DownAll{}, [][]int{{0}, {1, 2}}, nil},
 	}
 	for _, tt := range tests {
 		t.Run(fmt.Sprintf("%s %v", tt.strategy.Name(), tt.sides), func(t *testing.T) {
 			storms(t, Seeds(5), func(w *World) {
-				w.Downing = settings(sbr.Settings{Strategy: tt.strategy})
+				w.Downing = settings(downing.Settings{Strategy: tt.strategy})
 				w.Start(len(slices.Concat(tt.sides...)))
 				w.Eventually(time.Minute, Converged)
 				w.Partition(time.Hour, tt.sides...)

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // A cluster with the verdict log never splits, even in the faults that are most likely to split it.
@@ -42,7 +42,7 @@ func splitScript(w *World, combined []fault) {
 // chooseDeployment draws the settings of a cluster with the verdict log.
 func chooseDeployment(w *World) {
 	delay := []time.Duration{0, 2 * time.Second, 2 * time.Second}[w.rand.IntN(3)]
-	w.Downing = settings(sbr.Settings{Strategy: sbr.LeaseMajority{AcquireDelay: delay}})
+	w.Downing = settings(downing.Settings{Strategy: downing.LeaseMajority{AcquireDelay: delay}})
 	w.storeDiscovery = w.chance(0.3)
 	w.badRates = w.chance(0.2) && !w.without("clocks")
 	fast := []uint64{0, ^uint64(0), ^uint64(0), w.rand.Uint64()}[w.rand.IntN(4)] // one bit for each place

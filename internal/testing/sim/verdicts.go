@@ -5,26 +5,26 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/internal/cluster/verdict"
-	"github.com/troupe-go/troupe/sbr"
 )
 
 // This file does for a simulated node what package sbrlease does for a real one. It has no priority
 // lease, which only advises the smaller side to wait longer.
 
 // askForTurn gives a side its turn. The smaller one waits from when the store works, and gives up
-// after sbr.AskWithin.
-func (w *World) askForTurn(n *node, a sbr.Acquire) {
+// after downing.AskWithin.
+func (w *World) askForTurn(n *node, a downing.Acquire) {
 	n.turns++
 	turn, delay := n.turns, max(0, n.global(a.At).Sub(w.now))
 	outage := max(0, w.storeBackAt(n).Sub(w.now)) + w.store.latency
-	hasTurn := delay == 0 || a.Patient || outage < sbr.AskWithin
+	hasTurn := delay == 0 || a.Patient || outage < downing.AskWithin
 	switch {
 	case delay == 0:
 	case hasTurn:
 		delay += outage
 	default:
-		delay += sbr.AskWithin
+		delay += downing.AskWithin
 	}
 	w.afterOn(n, delay, func() {
 		if turn == n.turns {

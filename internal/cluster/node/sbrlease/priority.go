@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/sbr"
+	"github.com/troupe-go/troupe/internal/cluster/downing"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -25,7 +25,7 @@ type priority struct {
 }
 
 // update acquires, renews or releases the lease to match v.
-func (p *priority) update(ctx context.Context, strategy sbr.Strategy, v *member.View) {
+func (p *priority) update(ctx context.Context, strategy downing.Strategy, v *member.View) {
 	ctx, cancel := context.WithTimeout(ctx, leaseTry)
 	defer cancel()
 	owner := v.Self.String()
@@ -49,12 +49,12 @@ func (p *priority) heldByOtherSide(ctx context.Context, v *member.View) bool {
 }
 
 // leadsLargerSide reports whether the viewer would write its verdict without a delay.
-func leadsLargerSide(strategy sbr.Strategy, v *member.View) bool {
+func leadsLargerSide(strategy downing.Strategy, v *member.View) bool {
 	if v.Leader != v.Self || len(v.Unreachable) == 0 {
 		return false
 	}
 	local := slices.DeleteFunc(slices.Clone(v.Members), func(m member.Member) bool { return m.DataCenter != v.DataCenter })
-	d := sbr.Decide(strategy, sbr.Situation{
+	d := downing.Decide(strategy, downing.Situation{
 		Self: v.Self, Members: local, Unreachable: v.Unreachable, Observations: v.Observations, SeenBy: v.SeenBy, Wary: true,
 	})
 	return len(d.Down) > 0 && d.AcquireDelay == 0

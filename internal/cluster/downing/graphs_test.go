@@ -1,4 +1,4 @@
-package sbr
+package downing
 
 import (
 	"cmp"
@@ -316,7 +316,7 @@ func (v verdicts) row(s Strategy) string {
 
 func documented(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/reference/downing.md")
+	text, err := os.ReadFile("../../../docs/reference/downing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

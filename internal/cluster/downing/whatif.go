@@ -1,4 +1,4 @@
-package sbr
+package downing
 
 import (
 	"slices"
@@ -139,7 +139,7 @@ type split struct {
 }
 
 func newSplitter(strategy Strategy, members []member.Member) *splitter {
-	w := &splitter{strategy: byValue(strategy), role: roleOf(strategy)}
+	w := &splitter{strategy: strategy, role: roleOf(strategy)}
 	first, staying, all := electorate{role: w.role}, electorate{role: w.role, staying: true}, electorate{role: w.role, joining: true}
 	for _, m := range members {
 		switch {
@@ -261,7 +261,7 @@ func (s split) fate() Fate {
 
 // roleOf is the role that a strategy counts.
 func roleOf(s Strategy) string {
-	switch s := byValue(s).(type) {
+	switch s := s.(type) {
 	case KeepMajority:
 		return s.Role
 	case StaticQuorum:

@@ -1,4 +1,4 @@
-package sbr
+package downing
 
 import (
 	"fmt"
@@ -6,10 +6,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
-// KeepMajority keeps the side with more than half of the members. The lowest address breaks a tie.
-// It is the default without a store. If a majority crashes, the rest go down too.
+// KeepMajority implements sbr.KeepMajority, which documents it.
 type KeepMajority struct {
-	// Role, if set, counts only the members that have it.
 	Role string
 }
 

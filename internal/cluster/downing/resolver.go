@@ -1,4 +1,4 @@
-package sbr
+package downing
 
 import (
 	"fmt"

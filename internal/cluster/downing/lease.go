@@ -1,23 +1,17 @@
-package sbr
+package downing
 
 import (
 	"fmt"
 	"time"
 )
 
-// maxAcquireDelay bounds LeaseMajority.AcquireDelay: for longer nobody wants to
+// MaxAcquireDelay bounds LeaseMajority.AcquireDelay: for longer nobody wants to
 // wait for an answer from either side.
-const maxAcquireDelay = time.Minute
+const MaxAcquireDelay = time.Minute
 
-// LeaseMajority lets a log of write-once leases decide which members are removed. It needs a store
-// that both sides can reach, and is then safe whatever the sides count. The smaller side writes later,
-// so that the larger one usually survives. If the store does not answer, the smaller side stops and
-// the larger one pauses until it does.
+// LeaseMajority implements sbr.LeaseMajority, which documents it.
 type LeaseMajority struct {
-	// Role, if set, counts only the members that have it.
-	Role string
-	// AcquireDelay is how long the smaller side waits before it asks. Zero
-	// gives both the same chance; 2 s is usual.
+	Role         string
 	AcquireDelay time.Duration
 }
 

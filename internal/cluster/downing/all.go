@@ -1,6 +1,6 @@
-package sbr
+package downing
 
-// DownAll downs every member when any is unreachable.
+// DownAll implements sbr.DownAll, which documents it.
 type DownAll struct{}
 
 // Name is "down-all".

@@ -1,4 +1,4 @@
-package sbr
+package downing
 
 import (
 	"fmt"
@@ -7,14 +7,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
-// KeepOldest keeps the side of the oldest member, where singletons run: they
-// need not move. A crash of just the oldest would take all others with it
-// unless DownIfAlone is set.
+// KeepOldest implements sbr.KeepOldest, which documents it.
 type KeepOldest struct {
-	// Role, if set, counts only the members that have it.
-	Role string
-	// DownIfAlone returns the oldest up when it is alone and the other side has at least two
-	// members.
+	Role        string
 	DownIfAlone bool
 }
 

@@ -1,4 +1,4 @@
-package sbr
+package downing
 
 import (
 	"slices"
@@ -284,13 +284,13 @@ func (e resolverEvent) input(t *testing.T, n nodes) Input {
 	return nil
 }
 
-type downing struct {
+type downingStep struct {
 	AtMS  int      `json:"at_ms"`
 	Nodes []string `json:"nodes"`
 }
 
 func checkResolver(t *testing.T, in resolverInput, want struct {
-	Downs []downing `json:"downs"`
+	Downs []downingStep `json:"downs"`
 },
 ) {
 	settings := Settings{
@@ -300,14 +300,14 @@ func checkResolver(t *testing.T, in resolverInput, want struct {
 	}
 	r := NewResolver(in.Nodes.id(t, in.Self), in.SelfDC, settings)
 	start := time.Unix(0, 0)
-	var got []downing
+	var got []downingStep
 	for _, e := range in.Events {
 		out := r.Step(start.Add(milliseconds(e.AtMS)), e.input(t, in.Nodes))
 		if len(out.Down) > 0 {
-			got = append(got, downing{e.AtMS, in.Nodes.names(out.Down)})
+			got = append(got, downingStep{e.AtMS, in.Nodes.names(out.Down)})
 		}
 	}
-	equal := func(a, b downing) bool { return a.AtMS == b.AtMS && slices.Equal(a.Nodes, b.Nodes) }
+	equal := func(a, b downingStep) bool { return a.AtMS == b.AtMS && slices.Equal(a.Nodes, b.Nodes) }
 	if !slices.EqualFunc(got, want.Downs, equal) {
 		t.Errorf("downs %v, want %v", got, want.Downs)
 	}

@@ -1,4 +1,4 @@
-package sbr
+package downing
 
 import (
 	"math/rand/v2"

@@ -1,33 +1,20 @@
-package sbr
+package downing
 
 import (
 	"cmp"
 	"errors"
-	"reflect"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/problems"
 )
 
-// Settings configures a [Resolver]. All fields except DryRun must be equal on all nodes.
+// Settings configures a [Resolver]. sbr.Settings documents its fields.
 type Settings struct {
-	// Strategy decides. Default KeepMajority{}.
-	Strategy Strategy
-	// StableAfter is how long nothing may have changed before a decision: long
-	// enough for an observation to reach everybody on a side, short enough for
-	// the other side to have stopped before its work is done again here. Zero
-	// follows the size of the cluster, see [StableAfter]; negative decides at
-	// once.
-	StableAfter time.Duration
-	// DownAllWhenUnstable is how much longer than StableAfter reachability may
-	// keep changing before everybody is downed: the sides of a network that
-	// flaps never agree. Zero is 3/4 of StableAfter, at least 4 s; negative
-	// never does it.
+	Strategy            Strategy
+	StableAfter         time.Duration
 	DownAllWhenUnstable time.Duration
-	// DryRun reports decisions without applying them, so failed members must be downed manually.
-	// Nodes may differ; the deciding node's setting applies.
-	DryRun bool
+	DryRun              bool
 }
 
 // maxWait is where a wait for stability is no wait any more: members that are
@@ -45,8 +32,8 @@ func (s Settings) Validate() error {
 	case StaticQuorum:
 		found.Check(q.Size >= 1, "StaticQuorum.Size is %d: use more than half of the nodes that the cluster has when it is whole", q.Size)
 	case LeaseMajority:
-		found.Check(q.AcquireDelay >= 0 && q.AcquireDelay <= maxAcquireDelay,
-			"LeaseMajority.AcquireDelay is %v: use 0 to %v; 2s is usual", q.AcquireDelay, maxAcquireDelay)
+		found.Check(q.AcquireDelay >= 0 && q.AcquireDelay <= MaxAcquireDelay,
+			"LeaseMajority.AcquireDelay is %v: use 0 to %v; 2s is usual", q.AcquireDelay, MaxAcquireDelay)
 		found.Check(s.DownAllWhenUnstable >= 0,
 			"DownAllWhenUnstable is off and the strategy is %s: an unstable side would never pause or stop; leave it at zero", q.Name())
 	}
@@ -66,7 +53,7 @@ func (s Settings) Margin(members int) time.Duration { return s.stableAfter(membe
 
 // asking is how long it may take to be denied the lease; 0 without one.
 func (s Settings) asking() time.Duration {
-	if l, ok := byValue(s.Strategy).(LeaseMajority); ok {
+	if l, ok := s.Strategy.(LeaseMajority); ok {
 		return l.AcquireDelay + AskWithin
 	}
 	return 0
@@ -92,17 +79,7 @@ func StableAfter(members int) time.Duration {
 }
 
 func (s Settings) withDefaults() Settings {
-	s.Strategy = byValue(cmp.Or[Strategy](s.Strategy, KeepMajority{}))
-	return s
-}
-
-// byValue returns the strategy that s points to, or else s. A pointer has the strategy's methods, but would match no test of its type.
-func byValue(s Strategy) Strategy {
-	if v := reflect.Indirect(reflect.ValueOf(s)); v.IsValid() {
-		if value, ok := reflect.TypeAssert[Strategy](v); ok {
-			return value
-		}
-	}
+	s.Strategy = cmp.Or[Strategy](s.Strategy, KeepMajority{})
 	return s
 }
 

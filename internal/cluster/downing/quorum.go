@@ -1,15 +1,10 @@
-package sbr
+package downing
 
 import "fmt"
 
-// StaticQuorum keeps a side that has at least Size members. It suits clusters
-// of a fixed size N, with Size = N/2 + 1: then crashes may happen one after the
-// other down to Size members. With more than 2*Size-1 members two sides could
-// both have a quorum, so that everything is downed; do not let it grow so far.
+// StaticQuorum implements sbr.StaticQuorum, which documents it.
 type StaticQuorum struct {
-	// Role, if set, counts only the members that have it.
 	Role string
-	// Size is the number of members that a side needs.
 	Size int
 }
 
