@@ -213,7 +213,9 @@ func TestExactPlansOmitMarshalersAsTheLibraryDoes(t *testing.T) {
 		Label   label      `json:",omitzero"`
 	}
 	for _, v := range []line{
-		{}, {Label: label{"-"}}, {Label: label{"a"}, Day: day{time.Time{}.Local()}},
+		{},
+		{Label: label{"-"}},
+		{Label: label{"a"}, Day: day{time.Time{}.Local()}},
 		{*big.NewInt(1), day{time.Unix(1e9, 0).UTC()}, netip.IPv6Loopback(), price{7}, label{"b"}, label{"a"}},
 	} {
 		got := CBOR.(structure.ExactAppender).AppendExact(nil, &v)
@@ -231,7 +233,8 @@ func TestPlansOfWideStructsMatchTheLibrary(t *testing.T) {
 	}
 	v := reflect.New(reflect.StructOf(fields)).Elem()
 	for i := range fields {
-		if v.Field(i).SetInt(1); !comparePlan(t, v, nil) {
+		v.Field(i).SetInt(1)
+		if !comparePlan(t, v, nil) {
 			t.Fatalf("with %d fields set, the plan was not used", i+1)
 		}
 	}

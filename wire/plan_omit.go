@@ -82,7 +82,8 @@ func (f *planField) decideByMethod(v reflect.Value) (result verdict) {
 	result = undecided // after a panic, which the library then reports
 	defer func() { _ = recover() }()
 	receiver := s.whole.Value
-	if receiver.Set(v); v.Kind() != reflect.Pointer {
+	receiver.Set(v)
+	if v.Kind() != reflect.Pointer {
 		receiver = receiver.Addr()
 	}
 	isZero := receiver.Interface().(zeroer).IsZero()

@@ -81,7 +81,8 @@ func appendTree[V any](b []byte, t *tree[V], value func(V, []byte) []byte) []byt
 func (c Counter) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(c)))
 	for _, d := range c {
-		if b = binary.BigEndian.AppendUint64(b, uint64(d.Node)); isVersion(d) {
+		b = binary.BigEndian.AppendUint64(b, uint64(d.Node))
+		if isVersion(d) {
 			b = append(b, 0)
 		}
 		b = binary.AppendUvarint(b, d.N)
