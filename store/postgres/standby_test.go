@@ -90,21 +90,21 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 		batch   = driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{{Ownership: owner, Entity: "a", Events: []driver.Record{{Seq: 1, Name: "e"}}}}}
 	)
 	return map[string]func() error{
-		"Acquire":  func() error { return errOf(s.Acquire(ctx, "l", "a", time.Hour)) },
-		"Renew":    func() error { return errOf(s.Renew(ctx, "l", "a", 1, time.Hour)) },
-		"Release":  func() error { return s.Release(ctx, "other", "a", 1) },
-		"Holder":   func() error { return errOf(s.Holder(ctx, "l")) },
-		"Found":    func() error { return errOf(s.Bootstrap(ctx, "c", "id", time.Hour)) },
-		"Register": func() error { return errOf(s.Register(ctx, runner, time.Hour)) },
-		"Refresh":  func() error { return s.Refresh(ctx, runner, 1, time.Hour) },
-		"Remove":   func() error { return s.Remove(ctx, runner, 9) },
-		"Live":     func() error { return errOf(s.Live(ctx, "c")) },
-		"Lapsed":   func() error { return errOf(s.Lapsed(ctx, "c")) },
-		"Sit":      func() error { return errOf(s.AcquireRingLease(ctx, wallets, seat, time.Hour)) },
-		"Keep":     func() error { return s.RenewRingLease(ctx, wallets, seat, 1, time.Hour) },
-		"Rise":     func() error { return s.ReleaseRingLease(ctx, wallets, "b", 9) },
-		"Take":     func() error { return errOf(s.LockShards(ctx, wallets, "a", 1, []string{"1"})) },
-		"Give": func() error {
+		"Acquire":          func() error { return errOf(s.Acquire(ctx, "l", "a", time.Hour)) },
+		"Renew":            func() error { return errOf(s.Renew(ctx, "l", "a", 1, time.Hour)) },
+		"Release":          func() error { return s.Release(ctx, "other", "a", 1) },
+		"Holder":           func() error { return errOf(s.Holder(ctx, "l")) },
+		"Bootstrap":        func() error { return errOf(s.Bootstrap(ctx, "c", "id", time.Hour)) },
+		"Register":         func() error { return errOf(s.Register(ctx, runner, time.Hour)) },
+		"Refresh":          func() error { return s.Refresh(ctx, runner, 1, time.Hour) },
+		"Remove":           func() error { return s.Remove(ctx, runner, 9) },
+		"Live":             func() error { return errOf(s.Live(ctx, "c")) },
+		"Lapsed":           func() error { return errOf(s.Lapsed(ctx, "c")) },
+		"AcquireRingLease": func() error { return errOf(s.AcquireRingLease(ctx, wallets, seat, time.Hour)) },
+		"RenewRingLease":   func() error { return s.RenewRingLease(ctx, wallets, seat, 1, time.Hour) },
+		"ReleaseRingLease": func() error { return s.ReleaseRingLease(ctx, wallets, "b", 9) },
+		"LockShards":       func() error { return errOf(s.LockShards(ctx, wallets, "a", 1, []string{"1"})) },
+		"UnlockShards": func() error {
 			return s.UnlockShards(ctx, wallets, "a", 1, []driver.Lock{{Shard: "2", Epoch: owner.Epoch}})
 		},
 		"Table":     func() error { _, _, err := s.Table(ctx, wallets); return err },
