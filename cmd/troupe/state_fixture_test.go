@@ -73,7 +73,7 @@ func newCustomers(indexed bool, options ...entity.Option) *customers {
 				return nil, 0
 			}
 			return []entity.IndexKey{{s.Email}}, s.Balance
-		}).Unique()
+		}).PlainKeys().Unique()
 	}
 	return k
 }
