@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/appversion"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/problems"
@@ -28,7 +29,6 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/membership"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
 	"github.com/troupe-go/troupe/internal/cluster/release"
-	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -88,7 +88,7 @@ type Config struct {
 	// DataCenter this node is in. Default "default".
 	DataCenter string
 	// AppVersion of the program, for roll-outs: up to three dotted numbers and
-	// perhaps a rest, as 1.2.3-rc1; see [placement.ParseVersion].
+	// perhaps a rest, as 1.2.3-rc1.
 	AppVersion string
 	// JoinAnyway admits this node although its cluster-wide settings, such as Downing, differ. Use
 	// it while rolling out a change. By default the node stops and reports both values.
@@ -293,7 +293,7 @@ func checkDialable(field string, addresses []string, found *problems.List) {
 // than v1.9: a roll-out would give new shards to the nodes that are about to go.
 func (c Config) checkVersion(found *problems.List) {
 	ordered := func(text string) bool {
-		_, err := placement.ParseVersion(text)
+		_, err := appversion.Parse(text)
 		return err == nil && strings.IndexFunc(text, unicode.IsDigit) == 0
 	}
 	switch bare := strings.TrimPrefix(c.AppVersion, "v"); {

@@ -27,7 +27,7 @@ func TestAliasCommentsListEveryField(t *testing.T) {
 		troupe.View{},
 		troupe.Times{},
 		troupe.Wait{},
-		troupe.Holdup{},
+		troupe.Blocker{},
 		troupe.OtherCluster{},
 		troupe.Downing{},
 		troupe.MemberRemoved{},

@@ -6,8 +6,8 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// ErrNobody: no actor is served under that name at the node asked.
-const ErrNobody = remote.ErrNobody
+// ErrNotServed: no actor is served under that name at the node asked.
+const ErrNotServed = remote.ErrNotServed
 
 // Serve makes a local actor reachable from other nodes under a name; [Remote]
 // refers to it there. The protocol decides which messages may come in. It lasts

@@ -20,7 +20,7 @@ type (
 	//	Why    string     what is missing, in plain words
 	//	Since  time.Time  zero if that is unknown
 	//	Until  time.Time  when it ends by itself at the latest; zero if it has no such time
-	//	On     []Holdup   the nodes that it waits for, if any
+	//	On     []Blocker   the nodes that it waits for, if any
 	//	Act    string     who must do what; empty if it ends by itself
 	//	About  About      the work that it concerns, for tools: Type, ID, QueryID, Status, Held, Group and Actions
 	//
@@ -29,11 +29,11 @@ type (
 	//	Text(at time.Time) string  describes it in several lines, for a reader at that time
 	//	String() string
 	Wait = member.Wait
-	// A Holdup is a node for which something waits, and why.
+	// A Blocker is a node for which something waits, and why.
 	//
 	//	Node  ID      its UID is zero if only the address is known
 	//	Why   string
-	Holdup = member.Holdup
+	Blocker = member.Blocker
 	// A WaitKind names what is waited for.
 	WaitKind = member.WaitKind
 )

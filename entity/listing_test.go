@@ -67,7 +67,9 @@ func (y *tally) declare(options ...entity.Option) *entity.Type[int] {
 }
 
 func (y *tally) deploy(options ...entity.Option) {
-	y.client = ok(y.declare(options...).In(y.sandbox))
+	typ := y.declare(options...)
+	ctx := ok(entity.Join(y.t.Context(), y.sandbox, entity.Sharding{Idle: 24 * time.Hour}, typ)) // the entities stay resident
+	y.client = typ.From(ctx)
 	y.sandbox.Restart()
 }
 

@@ -103,7 +103,7 @@ var errorStatuses = []struct {
 	}},
 	{http.StatusConflict, []error{
 		workflow.ErrFinished, workflow.ErrNotStalled, workflow.ErrNotDiverged, workflow.ErrCannotRestart, workflow.ErrFull, errJoinInProgram, runentity.ErrNoRetry,
-		entity.ErrKeyReused, index.ErrDeclared, projection.ErrNoRebuild, shard.ErrUnfit, shard.ErrUnsettled, shard.ErrComputed, troupe.ErrNobody,
+		entity.ErrKeyReused, index.ErrDeclared, projection.ErrNoRebuild, shard.ErrUnfit, shard.ErrUnsettled, shard.ErrComputed, troupe.ErrNotServed,
 	}},
 	{http.StatusBadRequest, []error{store.ErrBadArgument}},
 }

@@ -159,7 +159,7 @@ const fewTroubles = 5
 
 // degraded tells of what waits for too long although traffic may come: a shard that
 // moves slowly, or has no home, is no reason to send what is for the others away.
-func degraded(troubles []shard.Trouble) (lines []string) {
+func degraded(troubles []shard.OverdueWait) (lines []string) {
 	told := map[string]int{}
 	for _, t := range troubles {
 		if told[t.Type]++; told[t.Type] <= fewTroubles {

@@ -73,7 +73,7 @@ type fakeRegion struct {
 	name       string
 	hosted     []shard.ShardStat
 	registered bool
-	troubles   []shard.Trouble
+	troubles   []shard.OverdueWait
 	stats      shard.ClusterStats
 	why        shard.Why
 	slow       []shard.Slow
@@ -81,7 +81,7 @@ type fakeRegion struct {
 	refuses    error
 }
 
-func (r *fakeRegion) Troubles() []shard.Trouble                       { return r.troubles }
+func (r *fakeRegion) OverdueWaits() []shard.OverdueWait               { return r.troubles }
 func (r *fakeRegion) ClusterStats(context.Context) shard.ClusterStats { return r.stats }
 func (r *fakeRegion) Why(_ context.Context, id string) shard.Why      { r.why.ID = id; return r.why }
 

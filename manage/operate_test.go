@@ -99,7 +99,7 @@ func TestWhyOfAnEntity(t *testing.T) {
 		Accounts: []shard.Account{
 			{Node: idA, Part: "asked", State: "shard 320: home unknown or moving"},
 			{Node: idB, Part: "decides", State: "shard 320: hosted here", Waits: []member.Wait{{
-				What: shard.WaitHandOver, Why: "its host stops its entities", Since: since, On: []member.Holdup{{Node: idB, Why: "has not confirmed that they stopped"}},
+				What: shard.WaitHandOver, Why: "its host stops its entities", Since: since, On: []member.Blocker{{Node: idB, Why: "has not confirmed that they stopped"}},
 			}}},
 			{Node: idC, Part: "hosts", Err: errors.New("no answer")},
 		},
@@ -125,7 +125,7 @@ func TestWhyOfAnEntity(t *testing.T) {
 func TestHealthTellsOfOverdueWaits(t *testing.T) {
 	p := probe(0)
 	p.region.registered = true
-	p.region.troubles = []shard.Trouble{{Type: "Dad", Shard: "5", Wait: member.Wait{What: shard.WaitHome, Why: "no node takes it"}}}
+	p.region.troubles = []shard.OverdueWait{{Type: "Dad", Shard: "5", Wait: member.Wait{What: shard.WaitHome, Why: "no node takes it"}}}
 	p.wantReady(t, "with a shard without a home", 200, "OK\ndegraded: entity type Dad, shard 5: home: no node takes it")
 	if w := do(p, http.MethodGet, "/why"); !strings.Contains(w.Body.String(), "entity type Dad, shard 5: no node takes it") {
 		t.Errorf("why says %s", w.Body)

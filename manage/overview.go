@@ -261,7 +261,7 @@ func (o *Overview) add(view *troupe.View, m troupe.Member, r report) {
 	excused := errors.Is(r.err, errNoReporter) || errors.Is(r.err, errPaused) || m.Status == troupe.Exiting
 	if r.err != nil && !excused {
 		o.addProblem(o.Self, Wait{
-			What: "member", Why: n.Address + " does not answer: " + n.Error, On: []Holdup{}, Act: "check its process and the network",
+			What: "member", Why: n.Address + " does not answer: " + n.Error, On: []Blocker{}, Act: "check its process and the network",
 		})
 	}
 	for _, w := range r.Waits {

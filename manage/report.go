@@ -98,7 +98,7 @@ func askReport(ctx context.Context, n *troupe.Node, at troupe.ID, q reportReques
 	switch {
 	case err == nil:
 		err = json.Unmarshal(data, &r)
-	case errors.Is(err, troupe.ErrNobody):
+	case errors.Is(err, troupe.ErrNotServed):
 		err = errNoReporter
 	case errors.Is(err, troupe.ErrPeerRemoved):
 		err = errors.New("it was removed from the cluster")
@@ -177,7 +177,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 		if counts[w.What]++; counts[w.What] <= maxWaits {
 			r.Waits = append(r.Waits, w)
 		} else if counts[w.What] == maxWaits+1 {
-			r.Waits = append(r.Waits, Wait{What: w.What, Why: "there are more of this kind", On: []Holdup{}, Act: "read /why on the node"})
+			r.Waits = append(r.Waits, Wait{What: w.What, Why: "there are more of this kind", On: []Blocker{}, Act: "read /why on the node"})
 		}
 	}
 	undeclared := undeclaredProjectionsOf(n)

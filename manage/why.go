@@ -29,18 +29,18 @@ type Why struct {
 
 // Wait is one thing; what is not known is absent.
 type Wait struct {
-	What  string   `json:"what"` // such as "convergence"
-	Why   string   `json:"why"`
-	Since string   `json:"since,omitempty"` // RFC 3339
-	Until string   `json:"until,omitempty"` // when it ends by itself at the latest
-	On    []Holdup `json:"on"`
-	Act   string   `json:"act,omitempty"` // who must do what; absent: nobody
+	What  string    `json:"what"` // such as "convergence"
+	Why   string    `json:"why"`
+	Since string    `json:"since,omitempty"` // RFC 3339
+	Until string    `json:"until,omitempty"` // when it ends by itself at the latest
+	On    []Blocker `json:"on"`
+	Act   string    `json:"act,omitempty"` // who must do what; absent: nobody
 	// About has the subject, the amount of work that it holds up, and the operations that apply.
 	About member.About `json:"about,omitzero"`
 }
 
-// Holdup is a node that something waits for.
-type Holdup struct {
+// Blocker is a node that something waits for.
+type Blocker struct {
 	Node string `json:"node"`
 	Why  string `json:"why"`
 }
@@ -60,10 +60,10 @@ func waitsOf(n Namer, waits []troupe.Wait) []Wait {
 	uri := uriOf(n)
 	docs := make([]Wait, 0, len(waits))
 	for _, x := range waits {
-		wait := Wait{What: string(x.What), Why: x.Why, Since: stamp(x.Since), Until: stamp(x.Until), On: make([]Holdup, 0, len(x.On)), Act: x.Act, About: x.About}
+		wait := Wait{What: string(x.What), Why: x.Why, Since: stamp(x.Since), Until: stamp(x.Until), On: make([]Blocker, 0, len(x.On)), Act: x.Act, About: x.About}
 		wait.About.QueryID = url.QueryEscape(x.About.ID)
 		for _, on := range x.On {
-			wait.On = append(wait.On, Holdup{Node: uri(on.Node.Address), Why: on.Why})
+			wait.On = append(wait.On, Blocker{Node: uri(on.Node.Address), Why: on.Why})
 		}
 		docs = append(docs, wait)
 	}

@@ -13,7 +13,7 @@ func TestWhy(t *testing.T) {
 	since := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	n.waits = []member.Wait{{
 		What: member.WaitConvergence, Why: "not all agree", Since: since, Until: since.Add(17 * time.Second),
-		On: []member.Holdup{{Node: idB, Why: "is unreachable"}}, Act: "bring it back",
+		On: []member.Blocker{{Node: idB, Why: "is unreachable"}}, Act: "bring it back",
 	}, {What: member.WaitPause, Why: "it was not running"}}
 	const doc = `{"selfNode":"troupe://Sys@10.0.0.1:25520","status":"Up","at":"2026-11-30T12:00:10Z","waits":[` +
 		`{"what":"convergence","why":"not all agree","since":"2026-11-30T12:00:00Z","until":"2026-11-30T12:00:17Z",` +

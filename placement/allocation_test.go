@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/basics/appversion"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/testing/vectortest"
 )
@@ -239,10 +240,10 @@ func checkVersions(t *testing.T, in struct {
 	Error string `json:"error"`
 },
 ) {
-	left, err := ParseVersion(in.Left)
-	right, rightErr := ParseVersion(in.Right)
+	left, err := appversion.Parse(in.Left)
+	right, rightErr := appversion.Parse(in.Right)
 	err = errors.Join(err, rightErr)
-	wantErr := map[string]error{"not_a_number": ErrVersionNotANumber, "unsupported": ErrVersionUnsupported}[want.Error]
+	wantErr := map[string]error{"not_a_number": appversion.ErrNotANumber, "unsupported": appversion.ErrUnsupported}[want.Error]
 	if !errors.Is(err, wantErr) {
 		t.Fatalf("versions %q, %q: error %v, want %q", in.Left, in.Right, err, want.Error)
 	}

@@ -3,7 +3,7 @@ package placement
 import "unicode/utf8"
 
 // EffectHash is the [ShardFunc] of Effect Cluster. It counts shards from 0;
-// the name of one, see [GroupShard], counts from 1 as there. The hash is weak,
+// the name of one, GROUP:N, counts from 1 as there. The hash is weak,
 // so ids that differ in few characters tend to share shards: use it to agree
 // with such a cluster. It does not allocate.
 func EffectHash(id string, shards int) int {

@@ -26,7 +26,7 @@ func checkEffectShard(t *testing.T, in struct {
 		t.Errorf("hash of %q = %d, want %d", in.EntityID, got, want.Hash)
 	}
 	n := EffectHash(in.EntityID, in.ShardsPerGroup)
-	if text := (GroupShard{Number: n}).String(); n+1 != want.Shard || text != want.ShardID {
+	if text := (groupShard{Number: n}).String(); n+1 != want.Shard || text != want.ShardID {
 		t.Errorf("shard of %q = %d, %q, want %d, %q", in.EntityID, n+1, text, want.Shard, want.ShardID)
 	}
 }

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -114,7 +115,7 @@ func TestExternalSettlesWithEverythingPinnedToOne(t *testing.T) {
 	fill(t, LeastShards{}, &s, 90)
 	s.Homes = map[string]member.Address{}
 	for shard := range 60 {
-		s.Homes[ShardText(shard)] = s.Regions[0].ID.Address
+		s.Homes[strconv.Itoa(shard)] = s.Regions[0].ID.Address
 	}
 	for shard, n := range settle(t, External{}, &s) {
 		if n > 1 {
@@ -122,7 +123,7 @@ func TestExternalSettlesWithEverythingPinnedToOne(t *testing.T) {
 		}
 	}
 	for shard := range 60 {
-		if !slices.Contains(s.Regions[0].Shards, ShardText(shard)) {
+		if !slices.Contains(s.Regions[0].Shards, strconv.Itoa(shard)) {
 			t.Errorf("shard %d is not at its home: %v", shard, s.Regions)
 		}
 	}

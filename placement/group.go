@@ -26,15 +26,15 @@ func (g Group) name() string { return cmp.Or(g.Name, DefaultGroup) }
 // homeless are the shards without a home each.
 func (g Group) homeless() []member.Address { return make([]member.Address, max(0, g.Shards)) }
 
-// A GroupShard is one shard of a group. Its text is the key under which the
+// A groupShard is one shard of a group. Its text is the key under which the
 // shard is locked: it depends on nothing but the two fields, so nodes that serve
 // different groups agree on it, and no two shards have the same one.
-type GroupShard struct {
+type groupShard struct {
 	Group  string // default [DefaultGroup]
 	Number int    // from 0
 }
 
 // String returns GROUP:N, with N counted from 1 as in Effect Cluster.
-func (s GroupShard) String() string {
+func (s groupShard) String() string {
 	return cmp.Or(s.Group, DefaultGroup) + ":" + strconv.Itoa(s.Number+1)
 }

@@ -12,10 +12,10 @@ import (
 // names of groups look like keys.
 func TestDWN07ShardKeysAreUniqueAcrossGroups(t *testing.T) {
 	groups := []string{"a", "b", "c", "a:1", "a:", ":", "1", "1:1", DefaultGroup, "ä"}
-	keys := map[string]GroupShard{}
+	keys := map[string]groupShard{}
 	for _, group := range groups {
 		for n := range 300 {
-			s := GroupShard{Group: group, Number: n}
+			s := groupShard{Group: group, Number: n}
 			key := s.String()
 			if other, ok := keys[key]; ok {
 				t.Errorf("%#v and %#v have the same key %q", s, other, key)

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"strconv"
 	"unicode/utf8"
 )
 
@@ -10,26 +9,22 @@ import (
 // and all its future versions have to agree on it.
 type ShardFunc func(id string, shards int) int
 
-// ShardText is the shard id that travels and is shown for a shard's number.
-// Others treat it as opaque text.
-func ShardText(shard int) string { return strconv.Itoa(shard) }
-
 // JavaHash is the [ShardFunc] of the JVM's cluster sharding: the absolute value
-// of [StringHash], then the remainder. As there, an id whose hash is the
+// of String.hashCode, then the remainder. As there, an id whose hash is the
 // smallest 32-bit number, which has no absolute value, lands in a shard with a
 // negative number of its own.
 func JavaHash(id string, shards int) int {
-	h := StringHash(id)
+	h := stringHash(id)
 	if h < 0 {
 		h = -h // wraps for the smallest number
 	}
 	return int(h) % shards
 }
 
-// StringHash is the JVM's String.hashCode: h = 31*h + u over the UTF-16 code
+// stringHash is the JVM's String.hashCode: h = 31*h + u over the UTF-16 code
 // units of s, with wrap-around. Bytes that are not UTF-8 count as U+FFFD. It
 // does not allocate.
-func StringHash(s string) int32 {
+func stringHash(s string) int32 {
 	const (
 		p1 = 31
 		p2 = p1 * p1

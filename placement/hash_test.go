@@ -5,6 +5,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/troupe-go/troupe/internal/basics/appversion"
 	"github.com/troupe-go/troupe/placement/internal/pekkoid"
 )
 
@@ -35,10 +36,10 @@ func FuzzStringHash(f *testing.F) {
 		for _, unit := range utf16.Encode([]rune(s)) {
 			want = 31*want + int32(unit)
 		}
-		if got := StringHash(s); got != want {
-			t.Errorf("StringHash(%q) = %d, want %d", s, got, want)
+		if got := stringHash(s); got != want {
+			t.Errorf("stringHash(%q) = %d, want %d", s, got, want)
 		}
-		if n := pekkoid.Slice(StringHash(s)); n < 0 || n >= pekkoid.Slices {
+		if n := pekkoid.Slice(stringHash(s)); n < 0 || n >= pekkoid.Slices {
 			t.Errorf("Slice(%q) = %d", s, n)
 		}
 	})
@@ -54,7 +55,7 @@ func FuzzParse(f *testing.F) {
 				t.Errorf("daemon id %q: %+v came back as %+v, %v", s, d, again, err)
 			}
 		}
-		if v, err := ParseVersion(s); err == nil && (v.Compare(v) != 0 || v.String() != s) {
+		if v, err := appversion.Parse(s); err == nil && (v.Compare(v) != 0 || v.String() != s) {
 			t.Errorf("version %q differs from itself", s)
 		}
 	})

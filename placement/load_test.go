@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -17,8 +18,8 @@ func measured(n int, loads ...float64) State {
 	s.Loads = map[string]Load{}
 	for shard, load := range loads {
 		r := &s.Regions[shard%n]
-		r.Shards = append(r.Shards, ShardText(shard))
-		s.Loads[ShardText(shard)] = Load{Messages: load, Over: time.Hour}
+		r.Shards = append(r.Shards, strconv.Itoa(shard))
+		s.Loads[strconv.Itoa(shard)] = Load{Messages: load, Over: time.Hour}
 	}
 	return s
 }
@@ -58,7 +59,7 @@ func TestLeastLoadRebalance(t *testing.T) {
 			name: "impossible measurements count as idle", loads: []float64{0, 0, 0, 0, 0, 0},
 			change: func(s *State) {
 				for i, m := range []float64{math.NaN(), math.Inf(1), -5} {
-					s.Loads[ShardText(i)] = Load{Messages: m, Bytes: m, Over: time.Hour}
+					s.Loads[strconv.Itoa(i)] = Load{Messages: m, Bytes: m, Over: time.Hour}
 				}
 			},
 		},
@@ -114,9 +115,9 @@ func TestLeastLoadSettlesFromAnywhere(t *testing.T) {
 		shards := draw.Int(0, 150)
 		for shard := range shards {
 			i := draw.Int(0, len(s.Regions)-1)
-			s.Regions[i].Shards = append(s.Regions[i].Shards, ShardText(shard))
+			s.Regions[i].Shards = append(s.Regions[i].Shards, strconv.Itoa(shard))
 			load := math.Exp(draw.Float(0, 8))
-			s.Loads[ShardText(shard)] = Load{Messages: load, Over: time.Hour}
+			s.Loads[strconv.Itoa(shard)] = Load{Messages: load, Over: time.Hour}
 		}
 		limit := draw.Int(1, 20)
 		strategy := LeastLoad{Limit: limit}
@@ -164,7 +165,7 @@ func BenchmarkLeastLoad(b *testing.B) {
 	fill(b, LeastShards{}, &s, 10_000)
 	s.Loads = map[string]Load{}
 	for shard := range 10_000 {
-		s.Loads[ShardText(shard)] = Load{Messages: float64(shard * 7919 % 1000), Over: time.Hour}
+		s.Loads[strconv.Itoa(shard)] = Load{Messages: float64(shard * 7919 % 1000), Over: time.Hour}
 	}
 	b.Run("allocate", func(b *testing.B) {
 		b.ReportAllocs()

@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ func three() (s State, fourth member.Member) {
 	s.Members, s.Regions = s.Members[:3], s.Regions[:3]
 	for shard := range 300 {
 		r := &s.Regions[shard%3]
-		r.Shards = append(r.Shards, ShardText(shard))
+		r.Shards = append(r.Shards, strconv.Itoa(shard))
 	}
 	return s, fourth
 }
@@ -139,7 +140,7 @@ func TestPlanWarns(t *testing.T) {
 		{"restless", restless{}, func(*State, *Change) {}, []string{"still move after 1000 rounds"}},
 		{"very slow", LeastShardsLegacy{}, func(s *State, _ *Change) {
 			for shard := 300; shard < 2000; shard++ {
-				s.Regions[0].Shards = append(s.Regions[0].Shards, ShardText(shard))
+				s.Regions[0].Shards = append(s.Regions[0].Shards, strconv.Itoa(shard))
 			}
 		}, []string{"1000 shards move in more than 1000 rounds"}},
 	}

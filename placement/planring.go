@@ -18,7 +18,7 @@ func PlanRing(a Assigner, g Group, holders []member.Address, before, after []Run
 		if holder.IsZero() || holder == homes[shard] || homes[shard].IsZero() {
 			continue
 		}
-		text := GroupShard{Group: g.name(), Number: shard}.String()
+		text := groupShard{Group: g.name(), Number: shard}.String()
 		p.Moves = append(p.Moves, Move{Shard: text, From: holder, To: homes[shard], Round: 1})
 		if stays(holder) && stays(homes[shard]) {
 			needless++

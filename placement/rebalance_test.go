@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -26,12 +27,12 @@ func cluster(n int) State {
 func fill(t testing.TB, strategy Strategy, s *State, n int) {
 	t.Helper()
 	for shard := range n {
-		region, ok := strategy.Allocate(*s, ShardText(shard))
+		region, ok := strategy.Allocate(*s, strconv.Itoa(shard))
 		if !ok {
 			t.Fatalf("no region for %d\n%s", shard, s.Describe())
 		}
 		i := slices.IndexFunc(s.Regions, func(r Region) bool { return r.ID == region })
-		s.Regions[i].Shards = append(s.Regions[i].Shards, ShardText(shard))
+		s.Regions[i].Shards = append(s.Regions[i].Shards, strconv.Itoa(shard))
 	}
 }
 
@@ -97,7 +98,7 @@ func TestLeastShardsSettlesFromAnywhere(t *testing.T) {
 		total := r.IntN(400)
 		for shard := range total {
 			i := min(r.IntN(len(s.Regions)), r.IntN(len(s.Regions)))
-			s.Regions[i].Shards = append(s.Regions[i].Shards, ShardText(shard))
+			s.Regions[i].Shards = append(s.Regions[i].Shards, strconv.Itoa(shard))
 		}
 		before := counts(s)
 		minimum := 0

@@ -3,6 +3,7 @@ package placement
 import (
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/appversion"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
@@ -11,7 +12,7 @@ func newest(servers []server) []server {
 	if !slices.ContainsFunc(servers, func(s server) bool { return s.version != servers[0].version }) {
 		return servers
 	}
-	compare := func(a, b server) int { return versionOf(a.version).Compare(versionOf(b.version)) }
+	compare := func(a, b server) int { return appversion.Of(a.version).Compare(appversion.Of(b.version)) }
 	top := slices.MaxFunc(servers, compare)
 	return slices.DeleteFunc(slices.Clone(servers), func(s server) bool { return compare(s, top) < 0 })
 }

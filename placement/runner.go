@@ -35,7 +35,7 @@ type Runner struct {
 	Weight float64
 	// Groups are the shard groups that it serves; none for [DefaultGroup].
 	Groups []string
-	// Version is that of its program, as [ParseVersion] reads it. It is empty for
+	// Version is that of its program, as in troupe.Config.AppVersion. It is empty for
 	// all when a roll-out has taken too long to be waited for.
 	Version string
 }

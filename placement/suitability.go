@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/basics/appversion"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
@@ -15,20 +16,20 @@ import (
 type candidate struct {
 	Region
 	status  member.Status
-	version Version
+	version appversion.Version
 }
 
 // candidates are the regions on known members, in the order of s.Regions.
 func (s State) candidates() iter.Seq[candidate] {
 	return func(yield func(candidate) bool) {
-		var version Version // of the one before: most have the same
+		var version appversion.Version // of the one before: most have the same
 		for _, r := range s.Regions {
 			m, ok := member.Find(s.Members, r.ID)
 			if !ok {
 				continue
 			}
-			if m.AppVersion != version.text {
-				version = versionOf(m.AppVersion)
+			if m.AppVersion != version.String() {
+				version = appversion.Of(m.AppVersion)
 			}
 			if !yield(candidate{Region: r, status: m.Status, version: version}) {
 				return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/appversion"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
@@ -63,7 +64,7 @@ func (t Together) hosts(s State) []candidate {
 	}
 	// A newer node gets nothing until the present host has gone. Otherwise a canary would get the shards
 	// that are first used after its start, and would split the types.
-	inUse := map[Version]int{} // 1 for a version that has unpinned shards
+	inUse := map[appversion.Version]int{} // 1 for a version that has unpinned shards
 	for _, c := range staying {
 		if slices.ContainsFunc(c.Shards, func(shard string) bool { return s.Homes[shard] != c.ID.Address }) {
 			inUse[c.version] = 1

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -26,7 +27,7 @@ func Traps(strategy Strategy, shards int, pace Pace) []string {
 	s.Members, s.Regions = s.Members[:nodes], s.Regions[:nodes]
 	for shard := range min(shards, playedShards) {
 		r := &s.Regions[shard%nodes]
-		r.Shards = append(r.Shards, ShardText(shard))
+		r.Shards = append(r.Shards, strconv.Itoa(shard))
 	}
 	change := Change{Join: []member.Member{fourth}}
 	p := PlanChange(strategy, s, change, pace)

@@ -31,11 +31,11 @@ type hashWant struct {
 }
 
 func checkJavaHash(t *testing.T, in entityInput, want hashWant) {
-	if got := StringHash(in.EntityID); got != want.HashCode {
-		t.Errorf("StringHash(%q) = %d, want %d", in.EntityID, got, want.HashCode)
+	if got := stringHash(in.EntityID); got != want.HashCode {
+		t.Errorf("stringHash(%q) = %d, want %d", in.EntityID, got, want.HashCode)
 	}
 	for n, shard := range want.Shards {
-		if got := ShardText(JavaHash(in.EntityID, atoi(t, n))); got != shard {
+		if got := strconv.Itoa(JavaHash(in.EntityID, atoi(t, n))); got != shard {
 			t.Errorf("JavaHash(%q, %s) = %s, want %s", in.EntityID, n, got, shard)
 		}
 	}
@@ -49,7 +49,7 @@ func checkSlice(t *testing.T, in sliceInput, want struct {
 	Slice int `json:"slice"`
 },
 ) {
-	if got := pekkoid.Slice(StringHash(in.PersistenceID)); got != want.Slice {
+	if got := pekkoid.Slice(stringHash(in.PersistenceID)); got != want.Slice {
 		t.Errorf("Slice(%q) = %d, want %d", in.PersistenceID, got, want.Slice)
 	}
 }
@@ -89,7 +89,7 @@ func checkMurmur2(t *testing.T, in struct {
 		t.Errorf("asked for %v, answers for %v", in.NumbersOfShards, want.Shards)
 	}
 	for _, n := range in.NumbersOfShards {
-		if got, want := ShardText(Murmur2(in.Text, n)), want.Shards[strconv.Itoa(n)]; got != want {
+		if got, want := strconv.Itoa(Murmur2(in.Text, n)), want.Shards[strconv.Itoa(n)]; got != want {
 			t.Errorf("Murmur2(%q, %d) = %s, want %s", in.Text, n, got, want)
 		}
 	}

@@ -21,7 +21,7 @@ const errNoAdmin = actor.Error("shard: this node asks no other")
 
 // absent reports whether err means that a node has not joined the type.
 func absent(err error) bool {
-	return errors.Is(err, ErrNotJoined) || errors.Is(err, troupe.ErrNobody)
+	return errors.Is(err, ErrNotJoined) || errors.Is(err, troupe.ErrNotServed)
 }
 
 // Move implements [Region].

@@ -27,7 +27,7 @@ func TestFullInboxHoldsUpNoHeartbeat(t *testing.T) {
 			e.r.receiver.Receive(other.id, 0, frame)
 		}
 		e.r.receiver.NoPort(other.id)
-		if got := e.Region().Drops()[DropBusy]; got != 11 {
+		if got := e.Region().Drops()[control.DropBusy]; got != 11 {
 			t.Errorf("%d control messages dropped, want 11", got)
 		}
 		for range control.InboxSize {

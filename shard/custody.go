@@ -8,6 +8,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/budget"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
@@ -90,7 +91,7 @@ func (c *custody) poll(owner *destination, quietSince time.Time) {
 			delete(c.senders, sender)
 		case len(d.held) > 0 && owner != nil:
 			q := window.Question{First: d.held[0].number, Last: d.held[len(d.held)-1].number}
-			c.link.sendOrCount(owner.home, window.AppendQuestion(c.link.header(envelope.ProxyQuestion, owner.epoch, sender), q), DropQuestion)
+			c.link.sendOrCount(owner.home, window.AppendQuestion(c.link.header(envelope.ProxyQuestion, owner.epoch, sender), q), control.DropQuestion)
 		}
 	}
 }

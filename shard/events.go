@@ -6,7 +6,7 @@ import (
 
 // An Event reports a change to an entity or shard on this node. An entity's events are delivered on
 // that entity: its start before its first message, its stop after its last cleanup. Homes are
-// reported in the order learned, and TenureDenied on the goroutine whose write was refused.
+// reported in the order learned, and Fenced on the goroutine whose write was refused.
 type Event struct {
 	Kind  EventKind
 	Type  string
@@ -24,6 +24,6 @@ const (
 	EntityStarted EventKind = iota + 1 // an incarnation has started here
 	EntityStopped                      // it has ended, or is about to be restarted
 	HomeLearned                        // the shard lives on Node; repeated when this node hosts it again
-	TenureDenied                       // fenced: the store knows a newer owner, so the shard stops on Node
-	Overdue                            // a wait of the shard, or of the type, is overdue; see [Trouble]
+	Fenced                             // the store knows a newer owner, so the shard stops on Node
+	Overdue                            // a wait of the shard, or of the type, is overdue; see [OverdueWait]
 )

@@ -173,7 +173,7 @@ func (x *executor) Housekeep(now time.Time) {
 }
 
 // overdue tells the observer of a wait that lasts for longer than it may.
-func (x *executor) overdue(t control.Trouble) {
+func (x *executor) overdue(t control.OverdueWait) {
 	x.r.emit(Event{Kind: Overdue, Shard: t.Shard, Wait: &t.Wait})
 }
 

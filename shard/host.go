@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/fence"
@@ -310,7 +311,7 @@ func (h *host) finish() {
 			s.route.backlog.push(p)
 		} else { // its sender finds the next home by itself
 			s.r.refund(&p)
-			s.r.drops.Add(DropBack)
+			s.r.drops.Add(control.DropBack)
 		}
 	}
 	if !h.graceful {
@@ -388,7 +389,7 @@ func (h *host) takeBacklog(heirs []window.Heir) {
 		case missing[a.sender] == 0, heirs == nil && r.removed(a.sender):
 			h.inherit(&p, a)
 		default:
-			r.drops.Add(DropBack)
+			r.drops.Add(control.DropBack)
 		}
 	}
 }
@@ -401,13 +402,13 @@ func (h *host) take(p *message, a arrival) (ok bool) {
 	from.forgetAnswers(a.after+1, a.number) // the sender keeps nothing between the two
 	switch verdict {
 	case window.Repeat:
-		h.s.r.drops.Add(DropRepeat)
+		h.s.r.drops.Add(control.DropRepeat)
 		from.answerAgain(a.number, a.number)
 		if from.in.Done(a.number) {
 			h.s.r.acks.add(from.newReceipt(a, nil))
 		}
 	case window.Gap:
-		h.s.r.drops.Add(DropBack)
+		h.s.r.drops.Add(control.DropBack)
 		again, tell := from.in.Missing()
 		switch {
 		case a.sender == h.s.r.self:
@@ -423,7 +424,7 @@ func (h *host) take(p *message, a arrival) (ok bool) {
 			if charged := h.s.r.overdraw(p.id, p.size); !charged {
 				from.forgetAnswers(a.number, a.number+1)
 				from.in.Refuse(a.number)
-				h.s.r.drops.Add(DropBack)
+				h.s.r.drops.Add(control.DropBack)
 				return false
 			}
 			q.push(*p)
@@ -437,7 +438,7 @@ func (h *host) take(p *message, a arrival) (ok bool) {
 func (h *host) inherit(p *message, a arrival) {
 	from := h.s.in.inboundLocked(a.sender)
 	if !from.in.Carried(a.number) {
-		h.s.r.drops.Add(DropRepeat)
+		h.s.r.drops.Add(control.DropRepeat)
 		return
 	}
 	p.receipt = from.newReceipt(a, p.ask)

@@ -3,11 +3,11 @@ package shard
 import (
 	"fmt"
 	"log/slog"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/placement"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/remember"
 )
@@ -254,7 +254,7 @@ func newAlways(t config) always {
 func (in always) shards() []string {
 	var names []string
 	for _, n := range sorting.Keys(in) {
-		names = append(names, placement.ShardText(n))
+		names = append(names, strconv.Itoa(n))
 	}
 	return names
 }

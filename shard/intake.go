@@ -6,6 +6,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -82,7 +83,7 @@ func (in *intake) arriveKept(from troupe.ID, e envelope.Header, p *message) {
 	}
 	switch {
 	case h.waited && a.carried && !in.s.r.removed(a.sender):
-		in.s.r.drops.Add(DropBack) // the start of the backlog may be lost, so its sender redelivers all
+		in.s.r.drops.Add(control.DropBack) // the start of the backlog may be lost, so its sender redelivers all
 		return
 	case h.await.IsZero() && a.carried:
 		h.inherit(p, a)
@@ -93,7 +94,7 @@ func (in *intake) arriveKept(from troupe.ID, e envelope.Header, p *message) {
 	case a.carried || from == h.await:
 		in.s.r.budget.Force(p.id, p.size)
 	case !in.s.r.overdraw(p.id, p.size):
-		in.s.r.drops.Add(DropBack) // its sender asks for it
+		in.s.r.drops.Add(control.DropBack) // its sender asks for it
 		return
 	}
 	p.arrival = new(a)
@@ -111,7 +112,7 @@ func (in *intake) forgetStaleLocked(hostedElsewhere bool) {
 	in.cached = nil
 	for _, p := range in.s.route.backlog.takeOut(func(p *message) bool { return p.receipt != nil && in.senders[p.receipt.from.sender] == nil }) {
 		in.s.r.refund(&p)
-		in.s.r.drops.Add(DropBack)
+		in.s.r.drops.Add(control.DropBack)
 	}
 	in.s.route.markBacklogAsRepeated()
 }
@@ -122,7 +123,7 @@ func (in *intake) hostOfLocked(from troupe.ID, e protocol.Epoch) *host {
 		return h
 	}
 	in.s.r.control.Note(region.StaleRoute{From: from, Shard: in.s.shard, Epoch: e})
-	in.s.r.drops.Add(DropBack)
+	in.s.r.drops.Add(control.DropBack)
 	return nil
 }
 
@@ -168,7 +169,7 @@ func (in *intake) answerQuestion(from troupe.ID, e envelope.Header, payload []by
 		of.keepFor(in.s.r.typ.DeliverWithin)
 		c.Done, c.Again = of.in.Asked(q.First, q.Last)
 		c.Epoch, e.Kind = h.epoch, envelope.ProxyAnswer
-		in.s.sendOrCount(from, window.AppendConfirmations(e.Append(nil), []window.Confirmation{c}), DropConfirm)
+		in.s.sendOrCount(from, window.AppendConfirmations(e.Append(nil), []window.Confirmation{c}), control.DropConfirm)
 	default:
 		of := in.inboundLocked(from)
 		of.forgetAnswers(0, q.First)
@@ -211,7 +212,7 @@ func (in *intake) receiveStatus(from troupe.ID, kind byte, payload []byte) error
 	case kind == envelope.Cancel:
 		for _, n := range numbers {
 			if recorded := in.s.r.asks.cancel(askKey{from, in.s.number, n}, in.s.r.typ.Buffer); !recorded {
-				in.s.r.drops.Add(DropBusy)
+				in.s.r.drops.Add(control.DropBusy)
 			}
 		}
 	default:

@@ -8,6 +8,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/transport"
@@ -54,7 +55,7 @@ const maxNumbers = 4096
 // less precise, or lets a cancelled ask run.
 func (l *link) sendStatus(to troupe.ID, kind byte, numbers ...uint64) {
 	for part := range slices.Chunk(numbers, maxNumbers) {
-		l.sendOrCount(to, window.AppendNumbers(l.header(kind, protocol.Epoch{}, troupe.ID{}), part), DropConfirm)
+		l.sendOrCount(to, window.AppendNumbers(l.header(kind, protocol.Epoch{}, troupe.ID{}), part), control.DropConfirm)
 	}
 }
 
@@ -62,7 +63,7 @@ func (l *link) sendStatus(to troupe.ID, kind byte, numbers ...uint64) {
 // node is removed, and no longer if this one is.
 func (l *link) redirect(o origin, home troupe.ID) {
 	e := envelope.Header{Kind: envelope.Redirect, Shard: int32(l.number), Correlation: o.correlation, Node: home}
-	l.sendOrCount(o.asker, e.Append(nil), DropRedirect)
+	l.sendOrCount(o.asker, e.Append(nil), control.DropRedirect)
 }
 
 // retryable reports whether a message should stay queued after a failed send: the lane is full, or

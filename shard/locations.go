@@ -3,11 +3,11 @@ package shard
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -50,7 +50,7 @@ func (r *router) locations(ctx context.Context, shards []int) locations {
 	}
 	if len(shards) > 0 {
 		r.control.Query(func(now time.Time) {
-			answer.Moving = slices.DeleteFunc(shards, func(shard int) bool { return !r.control.Moving(placement.ShardText(shard), now) })
+			answer.Moving = slices.DeleteFunc(shards, func(shard int) bool { return !r.control.Moving(strconv.Itoa(shard), now) })
 		})
 	}
 	return answer

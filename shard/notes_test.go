@@ -32,12 +32,12 @@ func TestCoordinatorGoesOnWithoutItsStore(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				l.complete([]string{"#1"}, []string{"x"}, 1)
 				time.Sleep(3 * time.Second)
-				if troubles := e.Region().Troubles(); len(troubles) != 1 || troubles[0].Wait.Act == "" {
+				if troubles := e.Region().OverdueWaits(); len(troubles) != 1 || troubles[0].Wait.Act == "" {
 					t.Errorf("troubles while the store is away: %+v", troubles)
 				}
 				n.way.Set(storetest.None)
 				time.Sleep(5 * time.Second)
-				if troubles := e.Region().Troubles(); len(troubles) > 0 {
+				if troubles := e.Region().OverdueWaits(); len(troubles) > 0 {
 					t.Errorf("troubles when it is back: %+v", troubles)
 				}
 				tell(t, e, "#1", say{From: "x", N: 2})

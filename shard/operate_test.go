@@ -279,7 +279,7 @@ func TestWatchTellsOnceOfWhatWaitsForTooLong(t *testing.T) {
 			t.Errorf("troubles of the host after 12 s: %+v", troubles)
 		}
 		time.Sleep(time.Minute)
-		if !slices.ContainsFunc(shard.Health(shard.Regions(nodes[host])), func(t shard.Trouble) bool { return t.Fatal }) {
+		if !slices.ContainsFunc(shard.Health(shard.Regions(nodes[host])), func(t shard.OverdueWait) bool { return t.Fatal }) {
 			t.Error("entities that do not end even by force are not fatal for their host")
 		}
 		for _, x := range shard.Health(shard.Regions(nodes[other])) {

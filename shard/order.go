@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/control"
 )
 
 // orders are what waits on a shard's owner to be put in order, by entity. The
@@ -25,7 +26,7 @@ func (h *host) inOrder(p *message) (held bool) {
 	case !ok:
 		return false
 	case !h.makeRoom(p):
-		r.drops.Add(DropLate)
+		r.drops.Add(control.DropLate)
 		return false
 	}
 	ordered := *p
@@ -38,7 +39,7 @@ func (h *host) inOrder(p *message) (held bool) {
 	until := time.Now().Add(r.typ.OrderWithin)
 	if !o.Add(key, until, ordered) {
 		r.refund(p)
-		r.drops.Add(DropLate)
+		r.drops.Add(control.DropLate)
 		return false
 	}
 	if o.Len() > maxHeld {
@@ -87,7 +88,7 @@ func (h *host) unordered() (all []message) {
 func (r *router) keyOf(p *message) (key int64, ok bool) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			r.drops.Add(DropLate)
+			r.drops.Add(control.DropLate)
 			r.warnings.Warn("Type.Order panics; the message is handled at once", "order panics",
 				slog.String("to", r.Describe(p.id)), slog.Any("panic", cause))
 		}

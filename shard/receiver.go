@@ -8,6 +8,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/transport"
@@ -39,7 +40,7 @@ func (rx *receiver) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 	}
 	if len(frame) > 0 && frame[0] == envelope.Confirm {
 		if all, err := window.DecodeConfirmations(frame[1:]); err != nil {
-			rx.r.discard(from, DropControl, err)
+			rx.r.discard(from, control.DropControl, err)
 		} else {
 			rx.r.acks.receive(from, all)
 		}
@@ -50,7 +51,7 @@ func (rx *receiver) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 		err = rx.dispatch(from, e, payload, frame)
 	}
 	if err != nil {
-		rx.r.discard(from, DropEnvelope, err)
+		rx.r.discard(from, control.DropEnvelope, err)
 	}
 }
 

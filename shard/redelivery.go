@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/budget"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/transfer"
@@ -278,7 +279,7 @@ func (r *redelivery) sweep(now time.Time, view *troupe.View, grace time.Duration
 		}
 		// It takes two beats in a row, because a claim and an acknowledgement use different lanes.
 		if ask.suspected && !former.IsZero() {
-			r.link.drops.Add(DropReplyLost)
+			r.link.drops.Add(control.DropReplyLost)
 			ask.pending.Reject(fmt.Errorf("the reply of former owner %s did not arrive: %w", former, troupe.ErrPeerRemoved))
 			lost = append(lost, k.Number)
 			continue

@@ -355,7 +355,7 @@ func TestSHD18BothSidesOfAPartitionRemember(t *testing.T) {
 				n := w.start()
 				typ := l[i].remembering(n)
 				typ.Observe = func(e Event) {
-					if e.Kind == TenureDenied {
+					if e.Kind == Fenced {
 						told.Add(1)
 					}
 				}

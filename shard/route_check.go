@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/transport"
@@ -169,7 +170,7 @@ func (c *routeChecker) send(to troupe.ID, check envelope.RouteCheck) {
 func (c *routeChecker) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 	check, err := envelope.ParseRouteCheck(frame)
 	if err != nil {
-		c.warnings.Warn("control message dropped", string(DropControl), slog.Any("from", from), slog.Any("error", err))
+		c.warnings.Warn("control message dropped", string(control.DropControl), slog.Any("from", from), slog.Any("error", err))
 		return
 	}
 	if _, isMember := c.node.View().Member(from); !isMember {

@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/testing/tier"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -382,15 +383,15 @@ func TestReceiveRefuses(t *testing.T) {
 			frame []byte
 			want  Drop
 		}{
-			{nil, DropEnvelope},
-			{[]byte{envelope.Message, 1, 2}, DropEnvelope},
-			{append(make([]byte, envelope.FixedSize), 0), DropEnvelope},
+			{nil, control.DropEnvelope},
+			{[]byte{envelope.Message, 1, 2}, control.DropEnvelope},
+			{append(make([]byte, envelope.FixedSize), 0), control.DropEnvelope},
 			{good.Append(nil), DropMessage},
 			{append(good.Append(nil), "\x07unknown"...), DropMessage},
 			{wrong.Append(nil), DropDisagree},
 			{far.Append(nil), DropDisagree},
-			{[]byte{envelope.Control}, DropControl},
-			{[]byte{envelope.Control, 255, 1}, DropControl},
+			{[]byte{envelope.Control}, control.DropControl},
+			{[]byte{envelope.Control, 255, 1}, control.DropControl},
 		} {
 			before := e.Region().Drops()[tt.want]
 			e.r.receiver.Receive(n.id, s.lane, tt.frame)

@@ -46,15 +46,15 @@ func (h *silentHosts) record(shard int, host troupe.ID, answers bool, now time.T
 }
 
 // list returns each host once, in order.
-func (h *silentHosts) list(hasAnswered func(troupe.ID) bool, now time.Time) (hosts []member.Holdup) {
+func (h *silentHosts) list(hasAnswered func(troupe.ID) bool, now time.Time) (hosts []member.Blocker) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.byShard, func(_ int, s silence) bool { return now.Sub(s.last) > reportSilenceFor || hasAnswered(s.host) })
 	for _, s := range h.byShard {
 		if s.last.Sub(s.first) >= reportSilenceAfter {
-			hosts = append(hosts, member.Holdup{Node: s.host, Why: "hosts a shard that this node has called, and does not answer it"})
+			hosts = append(hosts, member.Blocker{Node: s.host, Why: "hosts a shard that this node has called, and does not answer it"})
 		}
 	}
-	sorting.Func(hosts, func(a, b member.Holdup) int { return a.Node.Compare(b.Node) })
-	return slices.CompactFunc(hosts, func(a, b member.Holdup) bool { return a.Node == b.Node })
+	sorting.Func(hosts, func(a, b member.Blocker) int { return a.Node.Compare(b.Node) })
+	return slices.CompactFunc(hosts, func(a, b member.Blocker) bool { return a.Node == b.Node })
 }

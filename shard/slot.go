@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/cluster/window"
-	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -47,7 +48,7 @@ type slot struct {
 }
 
 func newSlot(r *router, number int) *slot {
-	s := &slot{r: r, shard: placement.ShardText(number)}
+	s := &slot{r: r, shard: strconv.Itoa(number)}
 	s.link = link{port: r.port, tags: r.tags, drops: &r.drops, number: number, lane: r.port.Lane(fields.Hash(s.shard))}
 	s.out = redelivery{link: &s.link, route: &s.route, budget: r.budget, env: r}
 	s.custody = custody{link: &s.link, budget: r.budget, env: r}
@@ -253,7 +254,7 @@ func (s *slot) beatLocked(now time.Time) bool {
 	if to := s.route.direct.Load(); (quiet || unreported) && to != nil && !to.local() && !to.forwards {
 		err := s.out.question(to, now)
 		if err != nil {
-			s.drops.Add(DropQuestion) // a later beat repeats it
+			s.drops.Add(control.DropQuestion) // a later beat repeats it
 		}
 		if remote.PeerGone(err) {
 			s.pauseLocked()

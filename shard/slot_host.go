@@ -70,5 +70,5 @@ func (s *slot) disown(epoch, highest protocol.Epoch) {
 	for _, c := range cells {
 		c.Stop()
 	}
-	s.r.emit(Event{Kind: TenureDenied, Shard: s.shard})
+	s.r.emit(Event{Kind: Fenced, Shard: s.shard})
 }

@@ -113,7 +113,7 @@ func TestOwnerWhomTheStoreDeniesStops(t *testing.T) {
 		typ := Type[msg]{
 			Name: "tally", Start: newTally, Protocol: wire.MustProtocol[msg](wire.Request("add", add{})), Shards: 1, RebalanceEvery: -1, Ring: w.ring,
 			Observe: func(e Event) {
-				if e.Kind == TenureDenied || e.Kind == EntityStopped {
+				if e.Kind == Fenced || e.Kind == EntityStopped {
 					denied = append(denied, e)
 				}
 			},
@@ -135,7 +135,7 @@ func TestOwnerWhomTheStoreDeniesStops(t *testing.T) {
 		if got, err := addTo(e, "x", 1); err != nil || got != 2 {
 			t.Errorf("add at the next tenure: %d, %v; want 2", got, err)
 		}
-		if len(denied) != 2 || denied[0].Kind != TenureDenied || denied[0].Shard != "0" || denied[1].Kind != EntityStopped {
+		if len(denied) != 2 || denied[0].Kind != Fenced || denied[0].Shard != "0" || denied[1].Kind != EntityStopped {
 			t.Errorf("events %+v, want that the tenure of shard 0 was denied, and the entity stopped", denied)
 		}
 	})

@@ -139,7 +139,7 @@ type Type[M any] struct {
 	// same thing. Default 2 s.
 	Retry time.Duration
 	// Overdue is when a wait without its own timeout, such as for a home or a blocked handler, is
-	// logged, counted and reported as a [Trouble]. Default 30 s.
+	// logged, counted and reported as an [OverdueWait]. Default 30 s.
 	Overdue time.Duration
 	// RollOut is the longest time for which rebalancing is suspended during a rolling update: while
 	// versions differ, or nodes join, leave or drain. A Ring considers versions only. Default 15

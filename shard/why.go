@@ -189,12 +189,12 @@ func indent(text string) string {
 }
 
 // Health returns the overdue waits of all regions. It is empty for a healthy node.
-func Health(regions []Region) []Trouble {
-	var troubles []Trouble
+func Health(regions []Region) []OverdueWait {
+	var overdue []OverdueWait
 	for _, r := range regions {
-		troubles = append(troubles, r.Troubles()...)
+		overdue = append(overdue, r.OverdueWaits()...)
 	}
-	return troubles
+	return overdue
 }
 
 // The kinds of wait of a shard or type.
@@ -207,8 +207,8 @@ const (
 	WaitDrain    = protocol.WaitDrain    // a node that takes the shards of this drained one
 )
 
-// A Trouble is an overdue wait.
-type Trouble struct {
+// An OverdueWait is a wait that has lasted longer than it may.
+type OverdueWait struct {
 	Type  string
 	Shard string // empty: the type as a whole
 	Wait  troupe.Wait

@@ -29,9 +29,9 @@ func misfit(err error) bool {
 	}
 }
 
-// metMisfit tells whether an attempt has certainly met somebody, who cannot talk to
+// metMismatch tells whether an attempt has certainly met somebody, who cannot talk to
 // this node.
-func metMisfit(err error) bool {
+func metMismatch(err error) bool {
 	return refusal(err) == RefusedVersion || misfit(err) && !hungUp(err) && !timedOut(err)
 }
 

@@ -408,7 +408,7 @@ func (l *link) stats() LinkStats {
 		s.Advice = "see whether that node runs, has CPU and reaches the database"
 	}
 	if l.state == linkDialing && l.failures > 0 {
-		s.Misfit, s.HungUp = metMisfit(l.lastErr), hungUp(l.lastErr)
+		s.Mismatch, s.HungUp = metMismatch(l.lastErr), hungUp(l.lastErr)
 	}
 	l.mu.Unlock()
 	if wake.IsClosed(l.finishing) {

@@ -45,7 +45,7 @@ type LinkStats struct {
 	Failures  int       // attempts that failed since the link was last up for good
 	LastError string    // of the last attempt or break, empty if none
 	Advice    string    // a suggested fix, if one is known
-	Misfit    bool      // the last attempt met a node with another secret, authority or protocol version
+	Mismatch  bool      // the last attempt met a node with another secret, authority or protocol version
 	HungUp    bool      // the last attempt was closed silently: only one side uses TLS, or a proxy has no backend
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -134,7 +135,7 @@ func storeEntities(b *testing.B, url string, entities int) {
 	noError(b, err)
 	defer db.Close()
 	owner := func(shard int) driver.Ownership {
-		return driver.Ownership{Shard: benchmarkRing.Shard(placement.ShardText(shard)), Epoch: driver.Epoch{Term: 1}}
+		return driver.Ownership{Shard: benchmarkRing.Shard(strconv.Itoa(shard)), Epoch: driver.Epoch{Term: 1}}
 	}
 	for shard := range benchmarkShards {
 		noError(b, db.Claim(b.Context(), owner(shard)))

@@ -34,7 +34,7 @@ func (p *port) waits() (waits []troupe.Wait) {
 		w := troupe.Wait{What: observe.WaitRunning, Since: u.since, About: member.About{Group: observe.FlowGroup}}
 		w.Why = fmt.Sprintf("the flow stream %q waits for the acknowledgement of message %d", u.stream, u.seq)
 		if u.consumer != (troupe.ID{}) {
-			w.On = []troupe.Holdup{{Node: u.consumer, Why: "runs the consumer"}}
+			w.On = []troupe.Blocker{{Node: u.consumer, Why: "runs the consumer"}}
 		}
 		waits = append(waits, w)
 	}

@@ -154,7 +154,7 @@ func (x indexer) shardOf(ctx context.Context, p partition, counts *cache[driver.
 	if unquoted, err := strconv.Unquote(id); err == nil && id[0] == '"' {
 		id = unquoted
 	}
-	return placement.ShardText(placement.JavaHash(id, shards)), nil
+	return strconv.Itoa(placement.JavaHash(id, shards)), nil
 }
 
 // restoreHints replaces those hints of an entity that a scan would not find.

@@ -25,6 +25,7 @@ var rules = []rule{
 	{at: "internal/basics/sorting"},
 	{at: "internal/basics/syncmap"},
 	{at: "internal/basics/member", pure: true},
+	{at: "internal/basics/appversion", pure: true},
 	{at: "internal/basics/timing", pure: true},
 	{at: "internal/basics/wake"},
 	{at: "internal/basics/stack"},
@@ -37,7 +38,7 @@ var rules = []rule{
 	{at: "internal/cluster/gossip", pure: true, may: "internal/basics/problems internal/basics/printable internal/basics/timing internal/basics/member internal/cluster/phi internal/cluster/verdict"},
 	{at: "internal/cluster/downing", pure: true, may: "internal/basics/problems internal/basics/printable internal/basics/timing internal/basics/member"},
 	{at: "placement/internal/pekkoid", pure: true},
-	{at: "placement", pure: true, may: "internal/basics/member"},
+	{at: "placement", pure: true, may: "internal/basics/appversion internal/basics/member"},
 	{at: "internal/cluster/membership", pure: true, may: "internal/basics/timing internal/basics/member internal/cluster/phi internal/cluster/gossip internal/cluster/verdict internal/cluster/downing"},
 
 	{at: "internal/cluster/failover", pure: true, may: "internal/cluster/gossip internal/cluster/verdict internal/basics/timing internal/basics/member"},
@@ -115,7 +116,7 @@ var rules = []rule{
 	{at: "internal/cluster/node/sbrlease", may: "internal/cluster/verdict internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/basics/wake internal/cluster/downing store"},
 	{at: "internal/cluster/node/evict", may: "internal/cluster/verdict internal/cluster/failover internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake store transport"},
 	{at: "internal/cluster/node/shutdown", may: "internal/basics/member"},
-	{at: "", may: "internal/cluster/downing internal/basics/extension internal/basics/problems internal/basics/timing internal/storage/relay internal/cluster/node/callonly internal/storage/startup internal/storage/storeuse internal/cluster/release internal/storage/outage intercept internal/basics/observe actor discover internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/cluster/node/admission internal/cluster/node/bootstrap internal/cluster/node/evict internal/cluster/node/mux internal/cluster/node/pause internal/cluster/node/probe internal/cluster/node/remote internal/cluster/node/sbrlease internal/cluster/node/shutdown internal/basics/seldom internal/basics/wake placement sbr store transport wire"},
+	{at: "", may: "internal/basics/appversion internal/cluster/downing internal/basics/extension internal/basics/problems internal/basics/timing internal/storage/relay internal/cluster/node/callonly internal/storage/startup internal/storage/storeuse internal/cluster/release internal/storage/outage intercept internal/basics/observe actor discover internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/cluster/node/admission internal/cluster/node/bootstrap internal/cluster/node/evict internal/cluster/node/mux internal/cluster/node/pause internal/cluster/node/probe internal/cluster/node/remote internal/cluster/node/sbrlease internal/cluster/node/shutdown internal/basics/seldom internal/basics/wake placement sbr store transport wire"},
 
 	{at: "troupetest", may: "internal/basics/timing internal/basics/wake transport . intercept store internal/basics/extension internal/basics/observe internal/basics/printable internal/storage/faulty"},
 
@@ -131,7 +132,7 @@ var rules = []rule{
 	{at: "singleton", may: "internal/basics/problems internal/basics/fields internal/basics/observe internal/basics/timing internal/cluster/node/callonly . actor internal/basics/drops internal/basics/layout internal/cluster/node/remote internal/basics/wake singleton/internal/owner store transport wire"},
 
 	{at: "shard/internal/protocol", pure: true, may: "internal/basics/fields internal/basics/member placement"},
-	{at: "shard/internal/versions", pure: true, may: "internal/basics/member placement"},
+	{at: "shard/internal/versions", pure: true, may: "internal/basics/appversion internal/basics/member placement"},
 	{at: "shard/internal/handoff", pure: true, may: "internal/basics/member shard/internal/protocol"},
 	{at: "shard/internal/coordinator", pure: true, may: "shard/internal/handoff internal/basics/timing internal/basics/member internal/cluster/margin placement shard/internal/protocol shard/internal/versions"},
 	{at: "shard/internal/region", pure: true, may: "internal/basics/timing internal/basics/member placement shard/internal/protocol"},

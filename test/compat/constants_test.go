@@ -15,7 +15,6 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
@@ -97,27 +96,14 @@ var exported = []struct {
 	{actor.ErrStashFull, "actor: stash full"},
 	{actor.ErrStopped, "actor: stopped"},
 	{actor.ErrUnhandled, "actor: message not handled"},
-	{placement.ErrVersionNotANumber, "placement: a segment of the version is not a number"},
-	{placement.ErrVersionUnsupported, "placement: a version has at most three segments"},
-	{shard.DropBack, "not taken, and sent again later"},
-	{shard.DropBusy, "control message not taken, since too many wait"},
-	{shard.DropConfirm, "confirmation not sent"},
-	{shard.DropControl, "control message not understood"},
 	{shard.DropDisagree, "nodes disagree on the shard"},
 	{shard.DropEnded, "node ended"},
-	{shard.DropEnvelope, "envelope not understood"},
 	{shard.DropExpired, "ask expired while it waited"},
 	{shard.DropFull, "buffer full"},
 	{shard.DropHomeless, "no home known in time"},
 	{shard.DropHops, "passed on too often"},
-	{shard.DropLane, "control message not sent"},
-	{shard.DropLate, "not put in order, but handled at once"},
 	{shard.DropMessage, "message not understood"},
 	{shard.DropPoison, "not confirmed by any of too many owners"},
-	{shard.DropQuestion, "question about messages not sent"},
-	{shard.DropRedirect, "redirection of an ask not sent"},
-	{shard.DropRepeat, "repeat suppressed"},
-	{shard.DropStaleNote, "stale route not reported"},
 	{shard.DropStart, "entity did not start"},
 	{shard.DropUnconfirmed, "not confirmed by its owner"},
 	{shard.DropUnsent, "could not be sent"},
@@ -182,7 +168,7 @@ var exported = []struct {
 	{troupe.ErrEnding, "troupe: the node is ending"},
 	{troupe.ErrKilled, "troupe: this node was killed"},
 	{troupe.ErrLeft, "troupe: this node has left"},
-	{troupe.ErrNobody, "troupe: no actor is served under this name"},
+	{troupe.ErrNotServed, "troupe: no actor is served under this name"},
 	{troupe.ErrPeerRemoved, "troupe: the node asked was removed from the cluster"},
 	{troupe.ErrPortTaken, "troupe: port taken"},
 	{troupe.ErrRefused, "troupe: the cluster refused this node"},

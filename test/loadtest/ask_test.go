@@ -58,7 +58,7 @@ func TestAskEndsWhenItsReplyIsLostWithAFormerOwner(t *testing.T) {
 			switch err := wait(time.Minute); {
 			case errors.Is(err, troupe.ErrPeerRemoved) && actor.FateOf(err) == actor.Unknown:
 				lost[a.Node(from).Store() != nil]++
-				if n := a.App(from).Region().Drops()[shard.DropReplyLost]; n != 1 {
+				if n := a.App(from).Region().Drops()["reply lost with a former owner"]; n != 1 {
 					t.Errorf("%d lost replies were counted, want 1", n)
 				}
 			case err != nil: // nil: the handoff was interrupted, and the request was redelivered

@@ -281,11 +281,11 @@ func TestOnlyBlockedHandlersAreReported(t *testing.T) {
 		a.tell(host, busy, 0, 1, job{Takes: time.Minute})
 		a.tell(host, neighbour, 0, 100, job{Takes: 2 * time.Second})
 		time.Sleep(50 * time.Second)
-		if got := a.App(host).Region().Troubles(); len(got) != 1 || !strings.Contains(got[0].Wait.Why, busy) {
+		if got := a.App(host).Region().OverdueWaits(); len(got) != 1 || !strings.Contains(got[0].Wait.Why, busy) {
 			t.Errorf("troubles: %v", got)
 		}
 		time.Sleep(20 * time.Second)
-		if got := a.App(host).Region().Troubles(); len(got) != 0 {
+		if got := a.App(host).Region().OverdueWaits(); len(got) != 0 {
 			t.Errorf("troubles after the handler returned: %v", got)
 		}
 	})

@@ -197,7 +197,7 @@ func (r *run) check() {
 		r.t.Errorf("%d messages are still buffered", n)
 		for i := range r.Size() * shards {
 			if region := r.App(i / shards).Region(); region.Waiting() > 0 {
-				r.t.Log(region.Why(r.t.Context(), entityIn(i%shards, 0)).Accounts[0].State, region.Troubles())
+				r.t.Log(region.Why(r.t.Context(), entityIn(i%shards, 0)).Accounts[0].State, region.OverdueWaits())
 			}
 		}
 	}

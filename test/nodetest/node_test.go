@@ -304,8 +304,8 @@ func TestRemoteActorAnswers(t *testing.T) {
 			}
 		}
 		nobody := troupe.Remote(nodes[1], nodes[0].ID(), "nobody", greetings)
-		if _, err := actor.Ask(t.Context(), nobody, greet{Name: "Bob"}); !errors.Is(err, troupe.ErrNobody) {
-			t.Errorf("ask of a name that is not served: %v, want ErrNobody", err)
+		if _, err := actor.Ask(t.Context(), nobody, greet{Name: "Bob"}); !errors.Is(err, troupe.ErrNotServed) {
+			t.Errorf("ask of a name that is not served: %v, want ErrNotServed", err)
 		}
 	})
 }

@@ -144,7 +144,7 @@ func TestOutcomeDescribesTheCallersRequest(t *testing.T) {
 			if ask, ok := errors.AsType[*actor.AskError](err); ok && ask.SafeToRetry() || actor.FateOf(err) != tt.want {
 				t.Errorf("%+v: outcome %v in %v", tt, actor.FateOf(err), err)
 			}
-			if !errors.Is(err, errNoFunds) || !errors.Is(err, troupe.ErrNobody) {
+			if !errors.Is(err, errNoFunds) || !errors.Is(err, troupe.ErrNotServed) {
 				t.Errorf("%+v: a cause is missing in %v", tt, err)
 			}
 		}

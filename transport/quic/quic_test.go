@@ -58,7 +58,7 @@ func TestMismatchedSecurityMakesNoLink(t *testing.T) {
 			if err := a.Send(b.Self(), transport.Control, []byte("x")); err != nil {
 				t.Fatal(err)
 			}
-			for began := time.Now(); !a.Stats().Links[0].Misfit; time.Sleep(time.Millisecond) {
+			for began := time.Now(); !a.Stats().Links[0].Mismatch; time.Sleep(time.Millisecond) {
 				if a.Stats().LinksUp > 0 || time.Since(began) > 20*time.Second {
 					t.Fatalf("%d dials %d: %+v, want a security mismatch", i, j, a.Stats().Links)
 				}

@@ -30,7 +30,7 @@ func (a *app) describe(id string) string {
 		if a.Running(i) {
 			region := a.App(i).Region()
 			home, _ := region.Home(region.ShardOf(id))
-			fmt.Fprintf(&text, "\nnode %d routes to %d and hosts %v: %v %v", i, a.Index(home), region.Hosted(), region.Troubles(), deliver.Backlogs(a.Node(i)))
+			fmt.Fprintf(&text, "\nnode %d routes to %d and hosts %v: %v %v", i, a.Index(home), region.Hosted(), region.OverdueWaits(), deliver.Backlogs(a.Node(i)))
 		}
 	}
 	_, locks, err := a.db.Table(a.t.Context(), driver.TypeID{Cluster: "troupe", Type: "notes"})
@@ -142,7 +142,7 @@ func TestWorkWithoutAnOwnerSaysSo(t *testing.T) {
 		a.send("a", "waits")
 		time.Sleep(33 * time.Second)
 		waits := deliver.Waits(a.Node(0))
-		if !strings.Contains(fmt.Sprint(waits), "its shard has no owner") || len(a.App(0).Region().Troubles()) == 0 {
+		if !strings.Contains(fmt.Sprint(waits), "its shard has no owner") || len(a.App(0).Region().OverdueWaits()) == 0 {
 			a.t.Error("the cause is not reported:", waits, a.describe("a"))
 		}
 	})

@@ -14,7 +14,7 @@ type Wait struct {
 	Why   string    // what is missing, in plain words
 	Since time.Time // zero: not known
 	Until time.Time // when it ends by itself at the latest; zero: no such time is set
-	On    []Holdup  // whom it waits for, in order; empty: nobody in particular
+	On    []Blocker // whom it waits for, in order; empty: nobody in particular
 	Act   string    // who must do what; empty: nobody, it ends by itself
 	// About has the subject of the wait as data, for tools. It is zero for a wait that concerns the members or the database.
 	About About `cbor:"-"`
@@ -71,8 +71,8 @@ func moment(t, at time.Time) string {
 	return t.UTC().Format("15:04:05.0Z")
 }
 
-// A Holdup is a node for which something waits, and why.
-type Holdup struct {
+// A Blocker is a node for which something waits, and why.
+type Blocker struct {
 	Node ID     // its UID is zero when only the address is known
 	Why  string // in plain words, without the node's name
 }
@@ -103,11 +103,11 @@ const (
 	WaitShutdown    WaitKind = "shutdown"     // for all members to leave: the whole cluster stops
 )
 
-// Holdups says the same of several nodes.
-func Holdups(ids []ID, why string) []Holdup {
-	on := make([]Holdup, len(ids))
+// Blockers says the same of several nodes.
+func Blockers(ids []ID, why string) []Blocker {
+	on := make([]Blocker, len(ids))
 	for i, id := range ids {
-		on[i] = Holdup{Node: id, Why: why}
+		on[i] = Blocker{Node: id, Why: why}
 	}
 	return on
 }

@@ -119,7 +119,7 @@ func (h *silentHost) wait(id member.ID) member.Wait {
 	return member.Wait{
 		What: WaitHost, Until: h.until, Act: act,
 		Why: "entity types wait for a node that hosts or coordinates their shards: " + typeList(h.types),
-		On:  []member.Holdup{{Node: id, Why: h.state}},
+		On:  []member.Blocker{{Node: id, Why: h.state}},
 	}
 }
 

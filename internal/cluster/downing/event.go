@@ -122,7 +122,7 @@ func (r *Resolver) Waits() []member.Wait {
 	}
 	w := member.Wait{What: member.WaitDecision, Since: r.watch.since}
 	for _, id := range missed {
-		w.On = append(w.On, member.Holdup{Node: id, Why: "is unreachable" + by(id, r.current())})
+		w.On = append(w.On, member.Blocker{Node: id, Why: "is unreachable" + by(id, r.current())})
 	}
 	decider := "nobody leads"
 	if !r.leader.IsZero() {

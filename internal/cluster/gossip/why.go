@@ -24,14 +24,14 @@ func joinWaits(now time.Time, j *joiner) []member.Wait {
 
 // welcomeWait is the wait of a node that has found its cluster.
 func welcomeWait(j *joiner) member.Wait {
-	on := member.Holdup{Node: member.ID{Address: j.target.address}, Why: "has not let this node in yet"}
+	on := member.Blocker{Node: member.ID{Address: j.target.address}, Why: "has not let this node in yet"}
 	w := member.Wait{What: member.WaitJoin, Why: "this node has found a member and asks it to let it in", Until: j.phaseEndAt}
 	if j.target.closing {
 		w.Why, w.Until = "the cluster is shutting down as a whole, and refuses joins", time.Time{}
 		w.Act = "stop this node, and start it with the others once they have ended"
 		on.Why = "says so"
 	}
-	w.On = []member.Holdup{on}
+	w.On = []member.Blocker{on}
 	return w
 }
 
@@ -40,7 +40,7 @@ func offerWait(now time.Time, j *joiner) member.Wait {
 	c := j.contacts
 	w := member.Wait{What: member.WaitJoin, Why: "this node asks its seeds for a cluster", Until: j.giveUpAt}
 	for _, s := range c.seeds {
-		w.On = append(w.On, member.Holdup{Node: member.ID{Address: s.Address}, Why: s.answer()})
+		w.On = append(w.On, member.Blocker{Node: member.ID{Address: s.Address}, Why: s.answer()})
 	}
 	switch {
 	case slices.ContainsFunc(c.seeds, func(s seed) bool { return s.declined != "" }):
@@ -112,10 +112,10 @@ func upWaits(cfg *Config, s Summary) []member.Wait {
 		w.Why = "no leader: no eligible member is reachable"
 	case len(s.blocking) > 0:
 		w.Why = fmt.Sprintf("the leader %v moves them up once all agree: see convergence", s.leader.Address)
-		w.On = []member.Holdup{{Node: s.leader, Why: "leads"}}
+		w.On = []member.Blocker{{Node: s.leader, Why: "leads"}}
 	default:
 		w.Why = fmt.Sprintf("the leader %v moves them up at its next tick", s.leader.Address)
-		w.On = []member.Holdup{{Node: s.leader, Why: "leads"}}
+		w.On = []member.Blocker{{Node: s.leader, Why: "leads"}}
 	}
 	w.Why = printable.List(joining, shown) + ": " + w.Why
 	return []member.Wait{w}

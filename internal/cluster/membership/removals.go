@@ -246,7 +246,7 @@ func (r *removals) waits() []member.Wait {
 	return []member.Wait{{
 		What: member.WaitVerdict, Since: r.proposedSince,
 		Why: "this node proposes to remove members, and waits for the store to record that verdict",
-		On:  member.Holdups(r.proposed, "is not named in the verdict log yet"),
+		On:  member.Blockers(r.proposed, "is not named in the verdict log yet"),
 		Act: "if it lasts, see that the store can be reached from here and takes writes",
 	}}
 }

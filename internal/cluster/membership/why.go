@@ -189,7 +189,7 @@ func (h *history) mistakes(now time.Time) []member.Wait {
 		if m.what == member.WaitCluster {
 			act = "stop all nodes of one of the two clusters, and start them with the seeds of the other"
 		}
-		waits = append(waits, member.Wait{What: m.what, Why: m.text, Since: m.since, On: []member.Holdup{{Node: m.from, Why: "was heard last at " + clock(m.last)}}, Act: act})
+		waits = append(waits, member.Wait{What: m.what, Why: m.text, Since: m.since, On: []member.Blocker{{Node: m.from, Why: "was heard last at " + clock(m.last)}}, Act: act})
 	}
 	sorting.Stable(waits, func(a, b member.Wait) int { return cmp.Or(cmp.Compare(a.What, b.What), a.Since.Compare(b.Since)) })
 	return waits
@@ -201,7 +201,7 @@ func (h *history) convergence(v *member.View, closing bool) []member.Wait {
 	}
 	w := member.Wait{What: member.WaitConvergence, Since: h.unagreed, Why: "not all members have agreed on the newest version of the membership"}
 	for _, id := range v.Blocking {
-		w.On = append(w.On, member.Holdup{Node: id, Why: h.blocks(v, id)})
+		w.On = append(w.On, member.Blocker{Node: id, Why: h.blocks(v, id)})
 		if !v.Reachable(id) {
 			w.Why = "members that cannot be reached cannot agree: nobody comes up or is removed meanwhile"
 			w.Act = "bring them back, wait for the split brain resolver, or down those that are dead by hand"
@@ -244,7 +244,7 @@ func (h *history) departures(v *member.View) []member.Wait {
 			w.Why = who + " hands over what it has, and is Exiting once all have seen that it leaves"
 		case member.Exiting:
 			w.Why = who + " is removed once it has handed over and all have seen that"
-			w.On = []member.Holdup{{Node: m.ID, Why: "must say that it has handed over"}}
+			w.On = []member.Blocker{{Node: m.ID, Why: "must say that it has handed over"}}
 		case member.Down:
 			w.Why = who + " was downed and is removed once the others agree"
 		default:
@@ -253,7 +253,7 @@ func (h *history) departures(v *member.View) []member.Wait {
 		if !v.Converged {
 			w.Why += ": see convergence"
 		} else if !v.Leader.IsZero() && m.Status != member.Exiting {
-			w.On = append(w.On, member.Holdup{Node: v.Leader, Why: "leads, and moves it on at its next tick"})
+			w.On = append(w.On, member.Blocker{Node: v.Leader, Why: "leads, and moves it on at its next tick"})
 		}
 		waits = append(waits, w)
 	}
@@ -264,7 +264,7 @@ func (h *history) departures(v *member.View) []member.Wait {
 func (h *history) shutdown(v *member.View) member.Wait {
 	w := member.Wait{What: member.WaitShutdown, Why: "the whole cluster shuts down: joins, moves and downing are suspended", Act: "stop all nodes"}
 	for _, m := range v.Members {
-		w.On = append(w.On, member.Holdup{Node: m.ID, Why: "is " + m.Status.String()})
+		w.On = append(w.On, member.Blocker{Node: m.ID, Why: "is " + m.Status.String()})
 		if m.Status == member.PreparingForShutdown || m.Status == member.ReadyForShutdown {
 			w.Since = timing.Earliest(w.Since, h.statuses[m.ID].since)
 		}

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 
 	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
-	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -94,7 +94,7 @@ func (c Change) eachShard(ctx context.Context, step string, shards int, request 
 		workers.Go(func() {
 			for n := w - shards; n < shards && ctx.Err() == nil; n += concurrentRequests {
 				one, cancel := context.WithTimeout(ctx, c.Timeout)
-				err := request(one, c.Ring.Shard(placement.ShardText(n)))
+				err := request(one, c.Ring.Shard(strconv.Itoa(n)))
 				cancel()
 				if err != nil {
 					fail(err)

@@ -118,7 +118,7 @@ func largeCluster(assets http.Handler) http.Handler {
 		round := int(requests.Add(1))
 		o := manage.Overview{
 			Cluster: markup, Self: "10.0.0.0:25520", At: began.Add(time.Duration(round) * time.Second), Buckets: []float64{0.1},
-			Problems:    []manage.Problem{{Wait: manage.Wait{What: "handler", Why: markup, Act: markup, On: []manage.Holdup{}}}},
+			Problems:    []manage.Problem{{Wait: manage.Wait{What: "handler", Why: markup, Act: markup, On: []manage.Blocker{}}}},
 			Timeline:    []manage.TimelineEntry{{At: began.Add(time.Hour), Text: markup}},
 			Inbox:       []deliver.Backlog{{DeadLetters: 1}},
 			Projections: []manage.Projection{{Name: "totals", Mode: "running", Failure: markup}},

@@ -256,7 +256,7 @@ func (q *quorums) describe(r *request) member.Wait {
 		case !p.contactable():
 			why = "is unreachable"
 		}
-		w.On = append(w.On, member.Holdup{Node: p.ID, Why: why})
+		w.On = append(w.On, member.Blocker{Node: p.ID, Why: why})
 	}
 	return w
 }

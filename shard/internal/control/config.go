@@ -42,5 +42,5 @@ type Config struct {
 	Authority authority.Authority
 	Warnings  *drops.Log
 	Drop      func(reason string)
-	Observe   func(Trouble)
+	Observe   func(OverdueWait)
 }

@@ -39,8 +39,8 @@ const lookEvery = time.Second
 // drainStartsWithin is how long a drained node may wait for a handoff to begin.
 const drainStartsWithin = 5 * time.Second
 
-// A Trouble is a wait that has lasted for longer than it may.
-type Trouble struct {
+// An OverdueWait is a wait that has lasted for longer than it may.
+type OverdueWait struct {
 	Type  string
 	Shard string // empty: the type as a whole
 	Wait  troupe.Wait
@@ -55,7 +55,7 @@ func newWatch(typ string, bound, grace time.Duration) *watch {
 
 // look compares with what waits now. It returns all that is overdue, and what of it
 // is so for the first time.
-func (w *watch) look(now time.Time, waiting []protocol.Waiting) (overdue, fresh []Trouble) {
+func (w *watch) look(now time.Time, waiting []protocol.Waiting) (overdue, fresh []OverdueWait) {
 	w.due, w.pending = now.Add(lookEvery), len(waiting) > 0
 	seen := make(map[waitKey]*watched, len(waiting))
 	for _, x := range waiting {
@@ -72,7 +72,7 @@ func (w *watch) look(now time.Time, waiting []protocol.Waiting) (overdue, fresh 
 		if late <= 0 {
 			continue
 		}
-		t := Trouble{Type: w.typ, Shard: x.Shard, Wait: x.Wait, Fatal: x.Wait.What == protocol.WaitEnd && late > w.grace}
+		t := OverdueWait{Type: w.typ, Shard: x.Shard, Wait: x.Wait, Fatal: x.Wait.What == protocol.WaitEnd && late > w.grace}
 		overdue = append(overdue, t)
 		if !was.told {
 			was.told = true
@@ -80,7 +80,7 @@ func (w *watch) look(now time.Time, waiting []protocol.Waiting) (overdue, fresh 
 		}
 	}
 	w.waits = seen
-	sorting.Stable(overdue, func(a, b Trouble) int { return cmp.Compare(a.Shard, b.Shard) })
+	sorting.Stable(overdue, func(a, b OverdueWait) int { return cmp.Compare(a.Shard, b.Shard) })
 	return overdue, fresh
 }
 

@@ -156,7 +156,7 @@ func (e *Election) Waits() []protocol.Waiting {
 	return []protocol.Waiting{{Wait: member.Wait{
 		What: protocol.WaitDecider,
 		Why:  "this node has just joined the type, and asks the younger members how they declare it",
-		On:   member.Holdups(e.admission.unanswered, "has not answered"),
+		On:   member.Blockers(e.admission.unanswered, "has not answered"),
 	}}}
 }
 

@@ -112,7 +112,7 @@ func (c *Core) Describe() string {
 // whyUnsettled explains why the regions are not told a home for a shard.
 func whyUnsettled(t *term, s *shard) member.Wait {
 	w := member.Wait{What: protocol.WaitHome, Since: s.since}
-	onHost := func(why string) []member.Holdup { return member.Holdups([]member.ID{s.host}, why) }
+	onHost := func(why string) []member.Blocker { return member.Blockers([]member.ID{s.host}, why) }
 	switch {
 	case s.phase == unallocated && !t.regions.isRecovered && s.epoch.IsZero():
 		return whyRecovering(t)
@@ -132,7 +132,7 @@ func whyUnsettled(t *term, s *shard) member.Wait {
 	case s.handoff.Stage() == handoff.Announcing:
 		w.What, w.Until = protocol.WaitHandOver, s.handoff.Deadline()
 		w.Why = "all nodes must acknowledge that they have stopped sending to it"
-		w.On = member.Holdups(s.handoff.Unacknowledged(), "has not acknowledged")
+		w.On = member.Blockers(s.handoff.Unacknowledged(), "has not acknowledged")
 	default:
 		w.What, w.Until = protocol.WaitHandOver, s.handoff.Deadline()
 		w.Why = "its host stops its entities"
@@ -153,11 +153,11 @@ func whyRecovering(t *term) member.Wait {
 		if !t.members.view.Reachable(id) {
 			why = "cannot be reached, and has to come back or be removed"
 		}
-		w.On = append(w.On, member.Holdup{Node: id, Why: why})
+		w.On = append(w.On, member.Blocker{Node: id, Why: why})
 	}
 	for _, d := range t.members.removed.Gone() {
 		if t.regions.isUnreported(d.Member) {
-			w.On = append(w.On, member.Holdup{Node: d.ID, Why: "was removed and may not know it yet"})
+			w.On = append(w.On, member.Blocker{Node: d.ID, Why: "was removed and may not know it yet"})
 			w.Until = d.Until
 		}
 	}
@@ -176,7 +176,7 @@ func whyUntaken(t *term, s *shard) member.Wait {
 			continue
 		}
 		if why := t.regions.whyUnfit(m.ID); why != "" {
-			w.On = append(w.On, member.Holdup{Node: m.ID, Why: why})
+			w.On = append(w.On, member.Blocker{Node: m.ID, Why: why})
 		} else {
 			w.Why = "the strategy " + t.set.Strategy.Name() + " has chosen no node yet"
 		}

@@ -108,7 +108,7 @@ func TestAnAbandonedReleaseLeavesNoWait(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		f.Network().Delay(f.Address(2), f.Address(0), 0)
 		time.Sleep(time.Minute)
-		if troubles := f.App(0).Region().Troubles(); len(troubles) > 0 {
+		if troubles := f.App(0).Region().OverdueWaits(); len(troubles) > 0 {
 			t.Errorf("the node still waits: %v", troubles)
 		}
 		stop()

@@ -157,7 +157,7 @@ func (h *hosting) why() (waits []member.Wait) {
 		waits = append(waits, member.Wait{
 			What: protocol.WaitHandOver, Since: h.since, Until: h.backlogDeadline,
 			Why: "it opens here when the previous host has sent its backlog",
-			On:  member.Holdups([]member.ID{h.previousHost}, "has not finished sending its backlog"),
+			On:  member.Blockers([]member.ID{h.previousHost}, "has not finished sending its backlog"),
 		})
 	}
 	switch h.stage {
@@ -166,7 +166,7 @@ func (h *hosting) why() (waits []member.Wait) {
 		waits = append(waits, member.Wait{
 			What: protocol.WaitHandOver, Since: h.since, Until: h.deadline,
 			Why: "it is handed over, and its entities stop when the last messages of all nodes have come",
-			On:  member.Holdups(h.missing, "has not marked its last message"),
+			On:  member.Blockers(h.missing, "has not marked its last message"),
 		})
 	case draining:
 		waits = append(waits, member.Wait{

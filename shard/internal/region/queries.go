@@ -132,23 +132,23 @@ func whyHeld(n *node, r *route) member.Wait {
 	case !r.home.IsZero():
 		w.What = protocol.WaitHandOver
 		w.Why = "buffered messages are being sent to its home"
-		w.On = member.Holdups([]member.ID{r.home}, "takes it slowly")
+		w.On = member.Blockers([]member.ID{r.home}, "takes it slowly")
 	case reg.expected.IsZero():
 		w.Why = "there is no member that is Up and can coordinate"
 		w.Act = "start a node that may host the type"
 		w = protocol.NameRole(w, n.set.Role)
 	case !reg.arrival.isComplete():
 		w.Why = "this node has just joined the type, and asks which coordinators there have been"
-		w.On = member.Holdups(reg.arrival.unanswered, "has not answered")
+		w.On = member.Blockers(reg.arrival.unanswered, "has not answered")
 	case !reg.isRegistered():
 		w = whyUnregistered(n, w)
 	case r.hasBacklog:
 		w.What = protocol.WaitHandOver
 		w.Why = "its handoff backlog waits here for the next home"
-		w.On = member.Holdups([]member.ID{reg.obeyed}, "coordinates, and has not assigned a home")
+		w.On = member.Blockers([]member.ID{reg.obeyed}, "coordinates, and has not assigned a home")
 	default:
 		w.Why = "messages wait here for a home"
-		w.On = member.Holdups([]member.ID{reg.obeyed}, "coordinates, and has not assigned a home")
+		w.On = member.Blockers([]member.ID{reg.obeyed}, "coordinates, and has not assigned a home")
 	}
 	return w
 }
@@ -161,6 +161,6 @@ func whyUnregistered(n *node, w member.Wait) member.Wait {
 		w.Act = "start a node that hosts the type"
 	}
 	w.Why = "this node is not registered with the coordinator"
-	w.On = member.Holdups([]member.ID{n.registration.expected}, state)
+	w.On = member.Blockers([]member.ID{n.registration.expected}, state)
 	return w
 }

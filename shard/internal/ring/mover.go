@@ -189,7 +189,7 @@ func (m *mover) why(since time.Time) member.Wait {
 	w := member.Wait{What: protocol.WaitHandOver, Since: since, Until: m.handoff.Deadline()}
 	if m.handoff.Stage() == handoff.Announcing {
 		w.Why = "it is being handed off, and all nodes must buffer its messages"
-		w.On = member.Holdups(m.handoff.Unacknowledged(), "has not acknowledged")
+		w.On = member.Blockers(m.handoff.Unacknowledged(), "has not acknowledged")
 		return w
 	}
 	w.Why = fmt.Sprintf("it is given to %s when its entities have ended here", m.successor)

@@ -101,7 +101,7 @@ func whyNoHome(n *node, s *shard) member.Wait {
 	switch {
 	case !n.agreement.holds():
 		w.Why = fmt.Sprintf("this node declares the type differently: %q, not %q", n.set.Agree, n.agreement.mismatch.theirs)
-		w.On = member.Holdups([]member.ID{n.agreement.mismatch.node}, "has the oldest ring lease in use, so its settings apply")
+		w.On = member.Blockers([]member.ID{n.agreement.mismatch.node}, "has the oldest ring lease in use, so its settings apply")
 		w.Act = "give all nodes the same settings"
 	case s.own.lock == lockReleasing:
 		w.Why = "its entities have ended here, and the store is asked to free its lock"
@@ -123,10 +123,10 @@ func whyNoHome(n *node, s *shard) member.Wait {
 		w.Why = "it is assigned to this node, which has no ring lease at present"
 	case !n.members.lives(host):
 		w.Why = "the ring lease of its last owner has not expired"
-		w.On = member.Holdups([]member.ID{host}, "is not a member of this cluster now")
+		w.On = member.Blockers([]member.ID{host}, "is not a member of this cluster now")
 	default:
 		w.Why = "it is assigned to another node"
-		w.On = member.Holdups([]member.ID{host}, "has not acknowledged the assignment")
+		w.On = member.Blockers([]member.ID{host}, "has not acknowledged the assignment")
 	}
 	return w
 }

@@ -46,7 +46,7 @@ func Probes(yield func(id string) bool) {
 // of so many shards, or of a negative number that a ShardFunc may give.
 func Parse(text string, shards int) (number int, ok bool) {
 	number, err := strconv.Atoi(text)
-	return number, err == nil && placement.ShardText(number) == text && -shards <= number && number < shards
+	return number, err == nil && strconv.Itoa(number) == text && -shards <= number && number < shards
 }
 
 // Shard counts.

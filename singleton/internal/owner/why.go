@@ -23,7 +23,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 		w.Why = name + "has no owner: this node is no member yet"
 	case t != nil && t.stage == closing:
 		w.Why, w.Since, w.Until = name+"is handed over by this node: the others say that they have stopped sending to it", t.since, t.until
-		w.On = member.Holdups(t.unmarked, "has not said so")
+		w.On = member.Blockers(t.unmarked, "has not said so")
 	case t != nil && t.stage == stopping:
 		w.Why, w.Since = name+"is handed over by this node: its instance ends", t.since
 	case t != nil && !t.lives:
@@ -36,7 +36,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	case c.owner.IsZero():
 		w.Why = name + "has no owner that this node knows of"
 		if right, ok := c.right(); ok {
-			w.On = member.Holdups([]member.ID{right}, "should own it")
+			w.On = member.Blockers([]member.ID{right}, "should own it")
 		} else {
 			w.Why += ": no member that is Up may own it"
 			w.Act = fmt.Sprintf("start a node with the role %q, if it needs one", c.set.Role)
@@ -69,6 +69,6 @@ func (c *Core) whyClaim(now time.Time, w *member.Wait, name string) {
 		case !c.view.Reachable(id):
 			text = "cannot be reached, and has to come back or be removed"
 		}
-		w.On = append(w.On, member.Holdup{Node: id, Why: text})
+		w.On = append(w.On, member.Blocker{Node: id, Why: text})
 	}
 }

@@ -152,7 +152,7 @@ func (g *Gate) reportUnproven(peer member.ID, cause error) {
 	g.locked(func() {
 		g.unproven = member.Wait{
 			What: member.WaitJoin, Why: "this node joins once a member has confirmed that both use the same database",
-			On:  []member.Holdup{{Node: peer, Why: "has not confirmed it: " + cause.Error()}},
+			On:  []member.Blocker{{Node: peer, Why: "has not confirmed it: " + cause.Error()}},
 			Act: "let both reach the database; if no member ever will, as after a change of its password or address, stop all members",
 		}
 	})

@@ -37,7 +37,7 @@ func (n *Discovery) watchSeeds(ctx context.Context) time.Duration {
 		return 0
 	}
 	for _, l := range n.Endpoint.Stats().Links {
-		if l.Misfit || l.HungUp && !n.cfg.NoCrashDetection {
+		if l.Mismatch || l.HungUp && !n.cfg.NoCrashDetection {
 			_ = n.Submit(ctx, gossip.SeedLocked{Address: l.Peer.Address}) // fails only at the end
 		}
 	}

@@ -27,7 +27,7 @@ func (e *registration) explainSilence(live []driver.LiveRunner) {
 	w := &member.Wait{
 		What: member.WaitMember, Since: e.silentSince,
 		Why: fmt.Sprintf("cannot reach a registered member on port %d", peer.Port),
-		On:  []member.Holdup{{Node: peer, Why: e.n.describeLink(peer.Address)}},
+		On:  []member.Blocker{{Node: peer, Why: e.n.describeLink(peer.Address)}},
 		Act: fmt.Sprintf("open that port between the nodes, and let them reach this node at %v, or set Advertise; %s", e.n.Self.Address, relay.Advice),
 	}
 	if relay.IsAddress(peer.Address) || relay.IsAddress(e.n.Self.Address) {

@@ -290,7 +290,7 @@ func (c *Contacts) Waits() []member.Wait {
 		w.Act += "; " + relay.Advice
 	}
 	for _, a := range c.listed {
-		w.On = append(w.On, member.Holdup{Node: member.ID{Address: a}, Why: "has not answered as a member"})
+		w.On = append(w.On, member.Blocker{Node: member.ID{Address: a}, Why: "has not answered as a member"})
 	}
 	return []member.Wait{w}
 }

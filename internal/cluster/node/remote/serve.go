@@ -18,8 +18,8 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// ErrNobody is documented in package troupe.
-const ErrNobody = actor.Error("troupe: no actor is served under this name")
+// ErrNotServed is documented in package troupe.
+const ErrNotServed = actor.Error("troupe: no actor is served under this name")
 
 // Serve implements troupe.Serve.
 func Serve[M any](n *Service, name string, ref actor.Ref[M], p *wire.Protocol[M]) error {
@@ -176,7 +176,7 @@ func (s *served) Receive(from member.ID, _ transport.Lane, payload []byte) {
 	}
 	deliver, ok := s.find(name)
 	if !ok {
-		s.refuse(r, node.DropNoActor, fmt.Errorf("%q at %s: %w", name, s.service.Self, ErrNobody))
+		s.refuse(r, node.DropNoActor, fmt.Errorf("%q at %s: %w", name, s.service.Self, ErrNotServed))
 		return
 	}
 	if err := deliver.tell(body, r); err != nil {

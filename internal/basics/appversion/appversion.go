@@ -1,11 +1,19 @@
-package placement
+// Package appversion orders the versions of an application.
+package appversion
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+)
+
+// The reasons for which a version is refused.
+var (
+	ErrNotANumber  = errors.New("a segment of the version is not a number")
+	ErrUnsupported = errors.New("a version has at most three segments")
 )
 
 // A Version is an application version, ordered so that a newer release is
@@ -19,11 +27,11 @@ type Version struct {
 // String returns the version as it was written.
 func (v Version) String() string { return v.text }
 
-// ParseVersion reads up to three numbers with dots between them, missing ones
+// Parse reads up to three numbers with dots between them, missing ones
 // being 0, and a rest behind the first '-' or '+' of the last: 1.2, 1.2.3-M1,
 // 1.0.10+3-1234abcd (three commits after 1.0.10). A text without dots that is
 // no number, such as a date, is all rest.
-func ParseVersion(s string) (Version, error) {
+func Parse(s string) (Version, error) {
 	segments := strings.SplitN(s, ".", 4)
 	if len(segments) == 1 {
 		if n, ok := number(s); ok {
@@ -40,12 +48,12 @@ func ParseVersion(s string) (Version, error) {
 		v.setRest(tail[i+1:])
 	}
 	if len(segments) > 3 {
-		return Version{}, fmt.Errorf("version %q: %w", s, ErrVersionUnsupported)
+		return Version{}, fmt.Errorf("version %q: %w", s, ErrUnsupported)
 	}
 	for i, segment := range segments {
 		n, ok := number(segment)
 		if !ok {
-			return Version{}, fmt.Errorf("version %q, segment %q: %w", s, segment, ErrVersionNotANumber)
+			return Version{}, fmt.Errorf("version %q, segment %q: %w", s, segment, ErrNotANumber)
 		}
 		v.numbers[i] = n
 	}
@@ -84,10 +92,10 @@ func (v Version) Compare(o Version) int {
 	return cmp.Compare(v.rest, o.rest)
 }
 
-// versionOf reads a member's version; one that is not well-formed is all rest,
+// Of reads a member's version; one that is not well-formed is all rest,
 // older than any number, so that a typing error does not stop placement.
-func versionOf(s string) Version {
-	v, err := ParseVersion(s)
+func Of(s string) Version {
+	v, err := Parse(s)
 	if err != nil {
 		return Version{text: s, rest: s}
 	}
