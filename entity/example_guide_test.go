@@ -11,6 +11,9 @@ import (
 	"github.com/troupe-go/troupe/entity"
 )
 
+// Settled reads the balance in a method. Called durably, it runs after the messages that are already stored.
+var Settled = entity.Method(Wallets, "settled", func(w *Wallet, _ entity.Ctx, _ entity.None) (int64, error) { return w.Cents, nil })
+
 func ExampleTask_Start() {
 	Users := entity.Stored[string]("user")
 	Welcome := entity.NewTask[string, entity.None]("welcome")
@@ -62,7 +65,7 @@ func ExampleOp_SendDurable() {
 	refund := entity.WithKey(ctx, "refund-17")
 	fmt.Println(Deposit.SendDurable(refund, wallets, "ann", 50))
 	fmt.Println(Deposit.SendDurable(refund, wallets, "ann", 50)) // has no further effect
-	fmt.Println(Balance.CallDurable(ctx, wallets, "ann", entity.None{}))
+	fmt.Println(Settled.CallDurable(ctx, wallets, "ann", entity.None{}))
 	// Output:
 	// <nil> <nil> 300 <nil>
 	// <nil>
@@ -109,7 +112,7 @@ func ExampleCtx_Delete() {
 	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Accounts, Wallets))
 	ok(PayIn(ctx, Accounts.From(ctx), "ann", 70))
 	ok(Close(ctx, Accounts.From(ctx), "ann", entity.None{}))
-	fmt.Println(Balance.CallDurable(ctx, Wallets.From(ctx), "ann", entity.None{}))
+	fmt.Println(Settled.CallDurable(ctx, Wallets.From(ctx), "ann", entity.None{}))
 	// Output:
 	// closed ann
 	// 70 <nil>

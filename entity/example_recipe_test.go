@@ -105,7 +105,7 @@ func Example_broker() {
 			panic(err)
 		}
 	}
-	fmt.Println(Balance.CallDurable(ctx, wallets, "ann", entity.None{}))
+	fmt.Println(Settled.CallDurable(ctx, wallets, "ann", entity.None{}))
 	// Output:
 	// acknowledged 1
 	// acknowledged 2

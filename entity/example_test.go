@@ -27,13 +27,13 @@ func (w *Wallet) Withdraw(_ entity.Ctx, n int64) (int64, error) {
 	return w.Cents, nil
 }
 
-func (w *Wallet) Balance(entity.Ctx, entity.None) (int64, error) { return w.Cents, nil }
+func (w *Wallet) Balance(entity.None) (int64, error) { return w.Cents, nil }
 
 var (
 	Wallets  = entity.Stored[Wallet]("wallet")
 	Deposit  = entity.Method(Wallets, "deposit", (*Wallet).Deposit)
 	Withdraw = entity.Method(Wallets, "withdraw", (*Wallet).Withdraw)
-	Balance  = entity.Method(Wallets, "balance", (*Wallet).Balance)
+	Balance  = entity.View(Wallets, "balance", (*Wallet).Balance)
 )
 
 func Example() {
