@@ -56,7 +56,7 @@ type Config struct {
 	// none; see [transport.TLS].
 	TLS *transport.TLS
 	// Secret authenticates and encrypts links with a shared secret of at least 16 bytes. It can be
-	// combined with TLS. Default: none; see [transport.ReadSecret].
+	// combined with TLS. Default: none.
 	Secret transport.Secret
 	// SecretFile is used instead of Secret so that the secret can be rotated. The file holds one
 	// secret or a list, and is read again every second; see [transport.ReadSecrets]. Two nodes link

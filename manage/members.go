@@ -21,7 +21,7 @@ type Member struct {
 	NodeUID string   `json:"nodeUid"` // its incarnation: a string, because JSON numbers lose 64-bit integers
 	Status  string   `json:"status"`  // such as "Up" or "WeaklyUp"
 	Roles   []string `json:"roles"`   // sorted; "dc-NAME" is the role of its data center
-	// Release is that of Troupe, such as "0.5.0".
+	// Release is that of Troupe, such as "0.13.0".
 	Release string `json:"release,omitempty"`
 }
 

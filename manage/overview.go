@@ -144,7 +144,7 @@ const (
 	CodeStopped = "stopped" // it stopped for another reason
 )
 
-// writeStopped keeps the texts that released versions of the CLI compare.
+// writeStopped answers for a node that has stopped. The CLI cuts the message after its colon to get the reason.
 func writeStopped(w http.ResponseWriter, cause error) {
 	code, reason := CodeLeft, "it left the cluster"
 	if cause != nil {
@@ -297,13 +297,12 @@ func (o *Overview) addProblem(node string, w Wait) {
 	o.Problems = slices.Insert(o.Problems, at, Problem{w, []string{node}})
 }
 
-// saysMore chooses between two nodes' descriptions of one problem. Only the node of a failing worker has its error, and a
-// node of release 0.7.0 sends no subject.
+// saysMore chooses between two nodes' descriptions of one problem. Only the node of a failing worker has its error.
 func saysMore(w, other Wait) bool {
 	if w.What == string(observe.WaitHanging) || w.What == waitCrashes { // it names the oldest attempt, or has seen the most
 		return strings.TrimSuffix(w.Since, "Z") < strings.TrimSuffix(other.Since, "Z")
 	}
-	return len(w.Why) > len(other.Why) || other.About.Type == "" && w.About.Type != ""
+	return len(w.Why) > len(other.Why)
 }
 
 // union appends the elements of more whose keys are not in list.

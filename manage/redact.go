@@ -16,8 +16,8 @@ const (
 	shortKey  = 4  // a shorter key is hidden only where it is a whole word
 )
 
-// reusedKey matches the key that released nodes add to the error, which may be that of an inner
-// call and may be cut short.
+// reusedKey matches the key in the errors that earlier releases have stored. It may be that of an
+// inner call, and may be cut short.
 var reusedKey = regexp.MustCompile(`(` + regexp.QuoteMeta(persist.ErrKeyReused.Error()) + `: )"(?:[^"\\]|\\.?)*"?`)
 
 // withoutKey hides a message's idempotency key in the text of its error: as it is, quoted as in Go

@@ -88,7 +88,7 @@ const (
 
 var (
 	reportProtocol = wire.MustProtocol[reportRequest](wire.Request[reportRequest, []byte]("report", reportRequest{}))
-	errNoReporter  = errors.New("it runs an older version or has no management handler")
+	errNoReporter  = errors.New("it has no management handler")
 )
 
 func askReport(ctx context.Context, n *troupe.Node, at troupe.ID, q reportRequest) (r report) {

@@ -106,7 +106,7 @@ func (x workRoutes) endAttempts(r *http.Request) (any, error) {
 	ended, missed := 0, ""
 	for i, answer := range askMembers(r.Context(), x.node, view, reportRequest{EndHanging: typ}) {
 		if answer.Ended == nil {
-			missed += fmt.Sprintf("; %s has not answered, or runs an older release", view.Members[i].Address)
+			missed += fmt.Sprintf("; %s has not answered", view.Members[i].Address)
 		} else {
 			ended += *answer.Ended
 		}

@@ -122,11 +122,6 @@ func (c runChange) check(ctx context.Context, runs control.Client, id string) (r
 
 // apply returns the response.
 func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manager, id string) (any, error) {
-	if _, isMember := n.View().SelfMember(); !isMember && !c.dryRun { // it does not know the members' releases yet
-		if err := n.WhenUp(ctx); err != nil {
-			return nil, err
-		}
-	}
 	host := runentity.HostOf(n.Component, m.Name())
 	revision, err := c.check(ctx, control.Client{Host: host}, id)
 	if err != nil {

@@ -23,6 +23,6 @@ func ExampleReadSecrets() {
 
 func ExampleSecret() {
 	// Use the same secret as troupe.Config.Secret on every node. It never appears in logs.
-	fmt.Println(transport.Secret("read this with transport.ReadSecret"))
+	fmt.Println(transport.Secret("at least sixteen random bytes"))
 	// Output: [secret]
 }

@@ -8,9 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"strings"
-
-	"github.com/troupe-go/troupe/internal/basics/textfile"
 )
 
 const (
@@ -22,29 +19,6 @@ const (
 // A Secret is a cluster's shared secret: 16 to 4096 bytes, preferably random (openssl rand -hex
 // 32). It is never sent, and prints and logs as "[secret]".
 type Secret string
-
-// ReadSecret reads a secret from a file, without the white space around it. The
-// error names the file and what to do. To rotate secrets, set Config.SecretFile instead.
-//
-// The result keeps the file's encoding and byte order mark. A node
-// decodes its Config.Secret as [ReadSecrets] does, so it also links with those that have the plain text.
-func ReadSecret(file string) (Secret, error) {
-	b, err := readBounded(file, maxSecretFile)
-	if err != nil {
-		return "", fmt.Errorf("transport: secret: %w", err)
-	}
-	if secretList.MatchString(textfile.Decode(b)) {
-		return "", fmt.Errorf("transport: %s is a list of secrets: use it as Config.SecretFile", file)
-	}
-	text, saved := trimSecret(string(b)), Secret(strings.TrimSpace(string(b)))
-	if problem := text.problem(); problem != "" {
-		return "", fmt.Errorf("transport: secret in %s: %s", file, problem)
-	}
-	if saved.problem() != "" {
-		return text, nil
-	}
-	return saved, nil
-}
 
 // readBounded reads a file that has no reason to be long.
 func readBounded(file string, limit int) ([]byte, error) {

@@ -65,7 +65,7 @@ func TestProof(t *testing.T) {
 	}
 }
 
-func TestReadSecret(t *testing.T) {
+func TestReadSecretsNamesABadFile(t *testing.T) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{
 		"good": " " + string(testSecret) + "\n", "short": "password\n", "empty": "", "long": strings.Repeat("x", maxSecret+1),
@@ -74,11 +74,11 @@ func TestReadSecret(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s, err := ReadSecret(filepath.Join(dir, "good")); err != nil || s != testSecret {
-		t.Errorf("good file: %d bytes, %v", len(s), err)
+	if s, err := ReadSecrets(filepath.Join(dir, "good")); err != nil || len(s) != 1 || s[0] != testSecret {
+		t.Errorf("good file: %d secrets, %v", len(s), err)
 	}
 	for _, name := range []string{"short", "empty", "long", "absent"} {
-		if _, err := ReadSecret(filepath.Join(dir, name)); err == nil || !strings.Contains(err.Error(), filepath.Join(dir, name)) {
+		if _, err := ReadSecrets(filepath.Join(dir, name)); err == nil || !strings.Contains(err.Error(), filepath.Join(dir, name)) {
 			t.Errorf("%s file: %v, want an error that names it", name, err)
 		}
 	}

@@ -26,7 +26,7 @@ const (
 // even if it has several lines.
 var secretList = regexp.MustCompile(`(?i)\{\s*"(secrets|base64)"`)
 
-// ReadSecrets reads the file of Config.SecretFile. It holds either one secret, as for [ReadSecret],
+// ReadSecrets reads the file of Config.SecretFile. It holds either one secret,
 // or up to four as JSON:
 //
 //	{"secrets": ["OLD", "NEW"]}

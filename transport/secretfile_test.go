@@ -34,9 +34,6 @@ func TestSecretFileFormats(t *testing.T) {
 		if !slices.Equal(got, want) || (err == nil) != (want != nil) || err != nil && strings.Contains(err.Error(), "abcdef") {
 			t.Errorf("%q: %d secrets, %v; want %d, and no secret in an error", content, len(got), err, len(want))
 		}
-		if one, err := ReadSecret(file); (err == nil) != (len(want) == 1) || err == nil && one != want[0] {
-			t.Errorf("%q: ReadSecret disagrees: %v", content, err)
-		}
 	}
 }
 

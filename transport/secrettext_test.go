@@ -100,11 +100,7 @@ func TestMarkedSecretFilesLinkWithPlainOnes(t *testing.T) {
 	for _, text := range []string{oldSecret, oldSecret + "\n" + newSecret} {
 		for name, content := range savedForms(text) {
 			file := secretFile(t, content)
-			one, err := ReadSecret(file)
-			if err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
-			for _, c := range []Config{{SecretFile: file}, {Secret: one}, {Secret: Secret(strings.TrimSpace(content))}} {
+			for _, c := range []Config{{SecretFile: file}, {Secret: Secret(strings.TrimSpace(content))}} {
 				g := guardOf(t, c)
 				wantSecret(t, g, name+" and a plain file", text)
 			}

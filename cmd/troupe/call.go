@@ -151,7 +151,7 @@ func (c *caller) answer(resp *http.Response) error {
 		return fail(exitUsage, "%s", r.Message)
 	case ours:
 	case status >= 300 && status < 500:
-		r = failedCall(entity.NotHandled, "%s: check that --addr is the management port and base path of a current node", resp.Status)
+		r = failedCall(entity.NotHandled, "%s: check that --addr is the management port and base path of a node", resp.Status)
 	default: // a proxy's error, or a response that was cut off
 		r = failedCall(entity.Unknown, "the response (%s) has no result", resp.Status)
 	}

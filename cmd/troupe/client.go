@@ -69,16 +69,12 @@ func statusOf(err error) int {
 // An errorBody is the response to a failed request.
 type errorBody struct{ Message, Code string }
 
-// stopped returns nil unless the node has stopped. Released nodes send no code, only the text.
+// stopped returns nil unless the node has stopped.
 func (b errorBody) stopped() *stoppedError {
-	reason, hasPrefix := strings.CutPrefix(b.Message, stoppedPrefix)
-	switch {
-	case b.Code == manage.CodeLeft, b.Code == manage.CodeStopped:
-		return &stoppedError{reason, b.Code == manage.CodeLeft}
-	case b.Code == "" && hasPrefix:
-		return &stoppedError{reason, reason == "it left the cluster"}
+	if b.Code != manage.CodeLeft && b.Code != manage.CodeStopped {
+		return nil
 	}
-	return nil
+	return &stoppedError{strings.TrimPrefix(b.Message, stoppedPrefix), b.Code == manage.CodeLeft}
 }
 
 var errUnauthorized = fail(exitDenied, "the token is missing or wrong: set TROUPE_TOKEN or --token-file")
@@ -201,14 +197,9 @@ func (c *client) do(ctx context.Context, method, path, token string, payload, in
 	if denied && method != http.MethodGet && m.Message != "" {
 		return fail(exitDenied, "%s", m.Message)
 	}
-	// A read-only node answers a change in the same way as a node that lacks the route.
-	noRoute := resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusMethodNotAllowed
-	if noRoute && method != http.MethodGet && m.Message == "" {
-		readOnly := c.askReadOnly(ctx)
-		if denied && !readOnly {
-			return fail(exitDenied, "the node is read-only, or too old for this command: set --addr to an upgraded node that has a management token")
-		}
-		denied = readOnly
+	// A read-only node has no routes for changes, so it may answer as if the path were wrong.
+	if resp.StatusCode == http.StatusNotFound && method != http.MethodGet && m.Message == "" {
+		denied = c.askReadOnly(ctx)
 	}
 	if denied {
 		return fail(exitDenied, "the node is read-only: start it with a management token")
@@ -216,12 +207,12 @@ func (c *client) do(ctx context.Context, method, path, token string, payload, in
 	if stopped := m.stopped(); stopped != nil {
 		return stopped
 	}
-	return &statusError{resp.StatusCode, resp.Status, cmp.Or(m.Message, "check that --addr is the management port and base path of a current node, and for a change, that the node has a token")}
+	return &statusError{resp.StatusCode, resp.Status, cmp.Or(m.Message, "check that --addr is the management port and base path of a node, and for a change, that the node has a token")}
 }
 
-// askReadOnly reports whether the node says that it has no token. Nodes before 0.7.0 do not say.
+// askReadOnly reports whether the node says that it has no token.
 func (c *client) askReadOnly(ctx context.Context) bool {
-	access := struct{ HasToken bool }{true}
+	var access struct{ HasToken bool }
 	err := c.do(ctx, http.MethodGet, "/access", "", nil, &access)
 	return err == nil && !access.HasToken
 }

@@ -36,9 +36,7 @@ func TestStoppedNodeIsRecognizedByItsCode(t *testing.T) {
 	}{
 		`{"message":"Goodbye","code":"left"}`:                                       {"has left", 0},
 		`{"message":"This node has stopped: it left the cluster","code":"stopped"}`: {"without a complete handoff", exitFailure},
-		// The answers of a released node.
-		`{"message":"This node has stopped: it left the cluster"}`: {"has left", 0},
-		`{"message":"This node has stopped: downed"}`:              {"without a complete handoff: downed", exitFailure},
+		`{"message":"This node has stopped: downed","code":"stopped"}`:              {"without a complete handoff: downed", exitFailure},
 	} {
 		withCluster(t, 1, func(c *cluster) {
 			node, stopped := c.handlers[0], false

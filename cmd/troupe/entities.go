@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +18,6 @@ func entitiesCommand(a *app) *cobra.Command {
 			var page manage.EntityIDs
 			query := url.Values{"type": {args[0]}, "prefix": {prefix}, "after": {after}, "limit": {"1000"}}
 			err := a.authorized(ctx, http.MethodGet, "/entities?"+query.Encode(), nil, &page)
-			page.IDs = slices.DeleteFunc(page.IDs, func(id string) bool { return !hasPrefix(id, prefix) }) // an older node ignores it
 			for i := 0; err == nil && i < len(page.IDs); i++ {
 				err = a.result(page.IDs[i], page.IDs[i])
 			}
@@ -35,12 +32,4 @@ func entitiesCommand(a *app) *cobra.Command {
 	}, a.typeNames)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only IDs that begin with this `text`")
 	return cmd
-}
-
-// hasPrefix takes an ID of manage.EntityIDs.
-func hasPrefix(listed, prefix string) bool {
-	if strings.HasPrefix(listed, `"`) {
-		listed, _ = strconv.Unquote(listed) // the node has quoted it
-	}
-	return strings.HasPrefix(listed, prefix)
 }

@@ -97,7 +97,7 @@ func membersCommand(a *app) *cobra.Command {
 			if shardsKnown(n) {
 				shards, entities = totals(n.Types...)
 			}
-			return []any{n.Address, n.Status, n.Reachable, shards, entities, strings.Join(n.Roles, ","), releaseOf(o.Overview, n), strings.Join(notes, ", ")}
+			return []any{n.Address, n.Status, n.Reachable, shards, entities, strings.Join(n.Roles, ","), n.Release, strings.Join(notes, ", ")}
 		})
 	})
 }

@@ -22,8 +22,6 @@ func limitsCommand(a *app) *cobra.Command {
 		for _, n := range o.Nodes {
 			if n.Error != "" {
 				a.note("%s is not included: %s", n.Address, n.Error)
-			} else if n.Release == "" {
-				a.note("%s is not included: its release does not report limits", n.Address)
 			}
 		}
 		return table(&a.terminal, o.Limits, "LIMIT HELD WAITING NUMBERS", func(l manage.LimitOverview) []any {

@@ -21,8 +21,8 @@ import (
 const reshardHelp = `Change the shard count of a stored type, with all nodes stopped.
 
 The type keeps its states, events, keys, messages, reminders, tasks and runs. Afterwards it
-may also have another ShardOf; to change only that, give the current count. Release 0.4.0
-cannot join the type again. If the command is interrupted, repeat it.
+may also have another ShardOf; to change only that, give the current count. If the command
+is interrupted, repeat it.
 
 URL is ` + databaseURLs + `.
 TYPE is an entity type, workflow.NAME, task.NAME or stream.NAME.
@@ -69,7 +69,7 @@ func (a *app) reshard(ctx context.Context, driver drivers.Store, db store.Store,
 		Store: db, Ring: ring, Shards: shards, Timeout: a.timeout, Clusters: driver.Clusters,
 		Confirm: func(old int) error {
 			return a.confirm(ctx, fmt.Sprintf("change %s from %d to %d shards", ring.Type, old, shards),
-				"Release 0.4.0 cannot join the type afterwards, so there is no rollback to it.")
+				"Afterwards, only programs that declare the new count can join the type.")
 		},
 		Progress: func(step string, done, total int) {
 			if time.Since(shown) > 2*time.Second {

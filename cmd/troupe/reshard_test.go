@@ -360,7 +360,7 @@ func reshardRefusals(r *resharding) {
 	var out strings.Builder
 	code := run(r.ctx, nil, []string{"reshard", "--cluster", r.name, r.url, "purse", "7"}, strings.NewReader("n\n"), &out, &out)
 	r.equal("the exit code", code, exitFailure)
-	r.contains(out.String(), "no rollback", "from 4 to 7 shards", "nothing was changed")
+	r.contains(out.String(), "declare the new count", "from 4 to 7 shards", "nothing was changed")
 	out.Reset()
 	code = run(r.ctx, nil, []string{"reshard", "--cluster", "typo", r.url, "purse", "7"}, nil, &out, &out)
 	r.equal("the exit code for a wrong cluster", code, exitFailure)

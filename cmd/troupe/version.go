@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/cluster/release"
-	"github.com/troupe-go/troupe/manage"
 )
 
 // versionTimeout is short, because the command is also used without a cluster.
@@ -30,7 +29,7 @@ func versionCommand(a *app) *cobra.Command {
 		}
 		v := versions{CLI: release.Current, Members: map[string]int{}}
 		for _, n := range o.Nodes {
-			v.Members[releaseOf(o, n)]++
+			v.Members[n.Release]++
 		}
 		if a.json {
 			return a.printJSON(v)
@@ -41,14 +40,4 @@ func versionCommand(a *app) *cobra.Command {
 		}
 		return nil
 	})
-}
-
-// releaseOf returns a member's release. A node of 0.4.0 or older reports none, not even those of
-// newer members.
-func releaseOf(o manage.Overview, n manage.NodeOverview) string {
-	reported := slices.ContainsFunc(o.Nodes, func(n manage.NodeOverview) bool { return n.Release != "" })
-	if !reported && n.Address != o.Self {
-		return "unknown"
-	}
-	return release.Label(n.Release)
 }

@@ -33,13 +33,6 @@ func TestReleasesAreShown(t *testing.T) {
 	}, releasetest.NextOn(2))
 }
 
-// An overview without any release is from an old node, whose peers may be newer.
-func TestOldNodeDoesNotKnowItsPeersReleases(t *testing.T) {
-	withCluster(t, 1, func(c *cluster) {
-		c.want("version", 0, "members of <=0.4.0: 1 members of unknown: 2")
-	}, func(_ int, cfg *troupe.Config) { releasetest.Publish(cfg, "") })
-}
-
 func TestMembersShowTheApplicationsVersion(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		c.want("members", 0, "version 7.1.0")

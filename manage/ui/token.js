@@ -10,7 +10,7 @@ const form = byId("login-form", HTMLFormElement);
 // Under a path prefix, the application's own pages may share the origin, and could read a stored token.
 byId("login-remember", HTMLInputElement).defaultChecked = location.pathname.startsWith("/ui/");
 
-/** What the node allows. @type {Resource<{hasToken: boolean, allowRepairs: boolean, readOnly?: boolean}>} */
+/** What the node allows. @type {Resource<{hasToken: boolean, allowRepairs: boolean, readOnly: boolean}>} */
 export const access = new Resource(() => json("access"), 60);
 
 export const isReadOnly = () => access.read()?.hasToken === false;

@@ -18,7 +18,6 @@ import (
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/test/chaos/record"
-	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/quic"
 )
 
@@ -76,11 +75,7 @@ func (o options) config(log *slog.Logger) (c troupe.Config, err error) {
 	if o.quic {
 		c.Transport = quic.Transport{}
 	}
-	if o.secretFile != "" {
-		if c.Secret, err = transport.ReadSecret(o.secretFile); err != nil {
-			return c, err
-		}
-	}
+	c.SecretFile = o.secretFile
 	if c.Downing.Strategy, err = sbr.Parse(o.downing); err != nil {
 		return c, err
 	}
