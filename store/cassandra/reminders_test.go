@@ -14,8 +14,6 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -137,16 +135,3 @@ func (k keyspace) longRead(t *testing.T) {
 	sent := stop()
 	f.equal("timers", f.rows("a", "timer"), 1500+sent)
 }
-
-var (
-	alarms = entity.Stored[int]("alarm")
-	chime  = entity.Method(alarms, "ring", func(n *int, _ entity.Ctx, _ int) (int, error) { *n++; return *n, nil })
-	arm    = entity.Method(alarms, "arm", func(_ *int, c entity.Ctx, name string) (int, error) {
-		chime.Remind(c, name, deliver.After(time.Hour), 0)
-		return 0, nil
-	})
-	disarm = entity.Method(alarms, "disarm", func(_ *int, c entity.Ctx, name string) (int, error) {
-		c.CancelReminder(name)
-		return 0, nil
-	})
-)
