@@ -34,7 +34,6 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 // fingerprint. An argument that cannot be decoded fails it anyway.
 func mayEncrypt(h *host, m *method, arg []byte) bool {
 	form, err := h.sealer.FormFor(m.argument, m.args, arg)
-	h.sealer.WarnIfUnfit(h.log, h.name)
 	return form != seal.Clear || errors.Is(err, wire.ErrUnencodable) || codecwait.Is(err)
 }
 
@@ -47,4 +46,16 @@ func encryptionProbe(t *definition, d *index.Definition) func() (bool, error) {
 	return func() (bool, error) {
 		return sealer.Encrypts(func() ([]byte, error) { return d.Codec.Append(nil, d.Value.New()) })
 	}
+}
+
+// checkEncryption refuses a codec with which a durable type could not recognize a retry.
+func checkEncryption(t *definition) error {
+	if !t.durable || t.settings.Codec == nil {
+		return nil
+	}
+	states, err := t.state.NewCodec("state", t.settings.Codec)
+	if err != nil {
+		return nil //nolint:nilerr // the type's model reports that
+	}
+	return seal.CheckCodec(t.settings.Codec, func() ([]byte, error) { return states.Append(nil, t.state.New()) })
 }

@@ -112,8 +112,8 @@ func TestDeclarationsWithoutEffectAreLogged(t *testing.T) {
 	api := gateway.New(gateway.AllowAll)
 	api.Log = slog.New(slog.NewTextHandler(&log, nil))
 	gateway.Post(api, "/quiet", nil, saveBicycle, gateway.FixedID("a"), gateway.OnError(errLocked, 409), gateway.OnError(errRegistered, 409))
-	gateway.Post(api, "/tenants/{t}", nil, saveUnenforced, gateway.FixedID("a"), gateway.OnError(errors.New("unregistered"), 409))
-	want := []string{"optional[", "colour.Enum", "gateway_test.streets", "unenforced.Remarks", "FixedID", "error=unregistered"}
+	gateway.Post(api, "/tenants/{t}", nil, saveUnenforced, gateway.FixedID("a"))
+	want := []string{"optional[", "colour.Enum", "gateway_test.streets", "unenforced.Remarks", "FixedID"}
 	for _, text := range want {
 		if !strings.Contains(log.String(), text) {
 			t.Errorf("no warning has %s", text)

@@ -331,7 +331,10 @@ func TestMistakesInRoutesPanic(t *testing.T) {
 		"declaration is invalid": func(a *gateway.API) {
 			gateway.Post(a, "/a/{id}", nil, entity.Method[note, int, int](types, "nil", nil))
 		},
-		"the view's argument":      func(a *gateway.API) { gateway.Get(a, "/a/{id}", nil, list) },
+		"the view's argument": func(a *gateway.API) { gateway.Get(a, "/a/{id}", nil, list) },
+		"wire.RegisterError": func(a *gateway.API) {
+			gateway.Post(a, "/a/{id}", nil, write, gateway.OnError(errors.New("plain"), 409))
+		},
 		"202 for Start and Signal": func(a *gateway.API) { gateway.Post(a, "/a/{id}", nil, write, gateway.OnError(errLocked, 202)) },
 	} {
 		func() {

@@ -30,23 +30,16 @@ type Option func(*route)
 // The status is from 400 to 499, or 202 for [Start], [Signal], [SignalOrStart] and [Cancel].
 //
 // err must be an entity.Error constant, or have been given to wire.RegisterError. Any other error loses its
-// identity when it is stored or sent, so adding the route logs a warning.
+// identity when it is stored or sent, so adding the route panics.
 func OnError(err error, status int) Option {
 	return func(r *route) {
 		if err == nil || status/100 != 4 && (status != http.StatusAccepted || r.result != nil) {
 			r.refuse("OnError needs an error and a status from 400 to 499, or 202 for Start and Signal routes and for Cancel")
 		}
-		r.errors = append(r.errors, mapping{err, status, "rejected", err.Error()})
-	}
-}
-
-// warnOfErrors logs the errors of [OnError] that errors.Is cannot find in a stored or remote rejection.
-func (a *API) warnOfErrors(r *route) {
-	for _, m := range r.errors {
-		if !errors.Is(wire.DecodeError(wire.AppendError(nil, m.err)), m.err) {
-			a.Log.Warn("gateway cannot recognize an error of OnError; make it an entity.Error constant, or pass it to wire.RegisterError",
-				slog.String("route", r.pattern), slog.Any("error", m.err))
+		if !errors.Is(wire.DecodeError(wire.AppendError(nil, err)), err) {
+			r.refuse(fmt.Sprintf("OnError could not recognize %q: make it an entity.Error constant, or pass it to wire.RegisterError first", err))
 		}
+		r.errors = append(r.errors, mapping{err, status, "rejected", err.Error()})
 	}
 }
 

@@ -90,7 +90,6 @@ func (a *API) add(verb, text string, r *route, options []Option) {
 	a.checkDocument(r)
 	r.path = a.pathFor(r, verb, text)
 	a.checkID(r)
-	a.warnOfErrors(r)
 	r.path.routes[verb] = r
 	if a.record != nil {
 		r.series = a.record.Series(outcomes.Route, r.call.Type, r.pattern)

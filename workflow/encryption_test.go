@@ -6,11 +6,9 @@ import (
 	"crypto/cipher"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -231,35 +229,33 @@ func TestContinueOutlastsACodecOutage(t *testing.T) {
 	})
 }
 
-func TestACodecThatRefusesBytesKeepsWorking(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		codec := &unreliable{rotating: newRotating()}
-		codec.failures.Store(1 << 30)
-		l.start(func(w workflow.Ctx) (string, error) { return fmt.Sprint(ping.Wait(w, "ping", time.Hour)), nil }, workflow.Codec(codec))
-		check(ping.Send(entity.WithKey(t.Context(), "k"), l, "a", 7))
-		equal(t, ok(l.Result(t.Context(), "a")), "7 <nil>")
-	})
-}
-
-func TestARandomCodecThatRefusesBytesIsReported(t *testing.T) {
-	for refusals, warnings := range map[int32]int{0: 0, 3: 0, 1 << 30: 1} {
-		bubble(t, fmt.Sprint(refusals), func(t *testing.T) {
-			codec, log := &unreliable{rotating: newRotating()}, new(strings.Builder)
-			logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			codec.failures.Store(refusals)
+func TestJoinRefusesARandomCodecThatRefusesBytes(t *testing.T) {
+	for refusals, refused := range map[int32]bool{0: false, 3: false, 1 << 30: true} {
+		inLab(t, func(t *testing.T, l *lab) {
+			codec := &unreliable{rotating: newRotating()}
 			typ := entity.Stored[int]("counter", entity.Codec(codec))
-			read := entity.Method(typ, "read", func(n *int, _ entity.Ctx, _ int) (int, error) { return *n, nil })
-			flow := declare(func(w workflow.Ctx) (string, error) { return "", workflow.Sleep(w, "sleep", time.Hour) }, workflow.Codec(codec))
-			cluster := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n, few) },
-				func(_ int, c *troupe.Config) { c.Store, c.Log = store.NewMemory(), logger })
-			runs := ok(flow.Join(cluster.Node(0), few))
-			for i := range 3 {
-				ok(read(entity.WithKey(t.Context(), fmt.Sprint(i)), cluster.App(0), "a", 0))
-				check(ping.SendOrStart(t.Context(), runs, "a", none, i))
+			entity.Method(typ, "read", func(n *int, _ entity.Ctx, _ int) (int, error) { return *n, nil })
+			flow := declare(func(workflow.Ctx) (string, error) { return "", nil }, workflow.Codec(codec))
+			for _, declaration := range []entity.Joinable{typ, flow} {
+				codec.failures.Store(refusals)
+				_, err := entity.Join(t.Context(), l.sandbox, entity.Sharding{}, declaration)
+				if named := err != nil && strings.Contains(err.Error(), "let Append accept a []byte"); named != refused || !named && err != nil {
+					t.Errorf("Join of %T after %d refusals: %v", declaration, refusals, err)
+				}
 			}
-			synctest.Wait()
-			equal(t, strings.Count(log.String(), "type=counter codec=aes-gcm"), warnings)
-			equal(t, strings.Count(log.String(), "type=workflow.test codec=aes-gcm"), warnings)
 		})
 	}
+}
+
+func TestASignalIsNotStoredInTheClearIfTheCodecRefusesBytesLater(t *testing.T) {
+	bubble(t, "one node", func(t *testing.T) {
+		codec := &unreliable{rotating: newRotating()}
+		s := newSite(t, 1, func(w workflow.Ctx) (string, error) { return "", workflow.Sleep(w, "sleep", time.Hour) }, workflow.Codec(codec))
+		s.start("a")
+		codec.failures.Store(1 << 30)
+		if err := workflow.NewSignal[string]("text").Send(t.Context(), s.App(0).Runs, "a", "secret"); err == nil {
+			t.Error("the signal is accepted")
+		}
+		equal(t, s.stores("a", "secret"), false)
+	})
 }

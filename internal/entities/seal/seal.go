@@ -9,9 +9,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"errors"
-	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
@@ -22,12 +20,10 @@ import (
 
 // A Sealer encrypts bytes with an application's codec. It is nil for the built-in codecs.
 type Sealer struct {
-	name    string
-	bytes   *erased.Codec
-	known   atomic.Bool
-	form    atomic.Uint32
-	unfit   atomic.Bool // it is random, but refuses bytes
-	warning sync.Once
+	name  string
+	bytes *erased.Codec
+	known atomic.Bool
+	form  atomic.Uint32
 
 	takesBytes atomic.Bool
 }
@@ -102,15 +98,17 @@ func (s *Sealer) Form(encode func() ([]byte, error)) (Form, error) {
 		}
 		encodings[string(data)] = true
 	}
-	s.unfit.Store(len(encodings) == probes)
+	if len(encodings) == probes {
+		return Clear, errRefusesBytes
+	}
 	s.known.Store(true)
 	return Form(s.form.Load()), nil
 }
 
-// Encrypts is like Form, but also counts a random codec that refuses bytes.
+// Encrypts reports whether the codec's Form is not Clear.
 func (s *Sealer) Encrypts(encode func() ([]byte, error)) (bool, error) {
 	form, err := s.Form(encode)
-	return form != Clear || s.unfit.Load(), err
+	return form != Clear, err
 }
 
 // FormFor is Form for an encoded value of the application. A value counts as Random if a clear codec would write
@@ -162,16 +160,17 @@ func Plain(t erased.Type, c *erased.Codec, data []byte) (all []Encoding, _ error
 	return all, nil
 }
 
-// WarnIfUnfit logs once that [Sealer.Form] has found a random codec that refuses bytes. That is no error,
-// because released programs may have one.
-func (s *Sealer) WarnIfUnfit(log *slog.Logger, typ string) {
-	if s == nil || !s.unfit.Load() {
-		return
+// errRefusesBytes is about a codec that evidently encrypts, but cannot be used for signals and for the digests of calls.
+var errRefusesBytes = errors.New("the codec has a random nonce and refuses a []byte, so it could neither encrypt signals " +
+	"nor recognize retries: let Append accept a []byte, and Decode a *[]byte")
+
+// CheckCodec refuses a codec that has a random nonce and refuses bytes. encode is as for [Sealer.Form]. A codec that is
+// unavailable passes, because a node must be able to start while its key service is away.
+func CheckCodec(c wire.Codec, encode func() ([]byte, error)) error {
+	if _, err := New(c).Form(encode); errors.Is(err, errRefusesBytes) {
+		return err
 	}
-	s.warning.Do(func() {
-		log.Warn("the codec has a random nonce and refuses a []byte, so retries are refused and signal values are not encrypted",
-			slog.String("type", typ), slog.String("codec", s.name), slog.String("advice", "let Append accept a []byte, and Decode a *[]byte"))
-	})
+	return nil
 }
 
 // Seal encrypts.

@@ -13,7 +13,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -209,10 +208,12 @@ type Unstorable struct{ error }
 // Stall returns an error with which an attempt stalls its run.
 func Stall(err error) error { return Unstorable{err} }
 
+// CheckCodec refuses a codec that encrypts, but could not encrypt signals.
+func (d *Definition) CheckCodec() error { return seal.CheckCodec(d.Codec, d.EncodeAnyInput) }
+
 // SealSignal encrypts a signal's CBOR, if the codec encrypts.
-func (d *Definition) SealSignal(e runlog.SignalMessage, log *slog.Logger) (runlog.SignalMessage, error) {
+func (d *Definition) SealSignal(e runlog.SignalMessage) (runlog.SignalMessage, error) {
 	form, err := d.Sealer.Form(d.EncodeAnyInput)
-	d.Sealer.WarnIfUnfit(log, d.TypeName)
 	if err != nil || form == seal.Clear {
 		return e, err
 	}
