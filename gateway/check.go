@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -85,7 +86,7 @@ func (c *checker) value(s *schema, optional bool) ([]byte, error) {
 		return nil, c.null(s, optional)
 	}
 	s = s.target()
-	if text, is := token.(string); is && s.form == listForm && s.typ.Kind() == reflect.Slice && s.elem.typ.Kind() == reflect.Uint8 {
+	if text, is := token.(string); is && s.form == listForm && writesBase64(s.typ) {
 		return c.packedList(text, s)
 	}
 	if err := c.content(token, s); err != nil {
@@ -142,34 +143,22 @@ func mayHoldInteger(s *schema) bool {
 	return s.form == integerForm || s.form == anyForm && !slices.Contains(others, s.typ.Kind())
 }
 
-// packedList checks a list of 8-bit enums that is sent as base64, which clients of release 0.3.0 had to do.
+// packedList checks a list of 8-bit enums in base64, which is how package json, and so the Go client, encodes it.
 // It returns the list as an array.
 func (c *checker) packedList(text string, s *schema) ([]byte, error) {
-	array := unpack(text, s.typ)
-	if array == nil || (checker{locate: true}).check(array, s) != nil {
+	packed, err := base64.StdEncoding.DecodeString(text)
+	if err != nil {
+		return nil, c.refuse("expected array, not string")
+	}
+	items := make([]int, len(packed))
+	for i, b := range packed {
+		items[i] = int(b)
+	}
+	array, _ := json.Marshal(items) // numbers
+	if err := (checker{locate: true}).check(array, s); err != nil {
 		return nil, c.refuse("expected array, not string")
 	}
 	return array, nil
-}
-
-// unpack returns the array that decodes to the same list as a text in base64, or nil if there is none.
-func unpack(text string, t reflect.Type) []byte {
-	defer func() { _ = recover() }() // of a MarshalText that does not expect an invalid item
-	packed, unpacked := reflect.New(t), reflect.New(t)
-	quoted, _ := json.Marshal(text) // a string
-	if err := json.Unmarshal(quoted, packed.Interface()); err != nil {
-		return nil
-	}
-	items := []any{}
-	for _, item := range packed.Elem().Seq2() {
-		items = append(items, item.Addr().Interface())
-	}
-	array, _ := json.Marshal(items) // nil if an item is invalid
-	err := json.Unmarshal(array, unpacked.Interface())
-	if err != nil || !reflect.DeepEqual(packed.Interface(), unpacked.Interface()) {
-		return nil
-	}
-	return array
 }
 
 func (c *checker) quoted(text string, s *schema) error {

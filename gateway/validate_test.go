@@ -159,6 +159,7 @@ func TestABadValueIsRefusedWithItsField(t *testing.T) {
 			`"prices":[1,null]`:              "at /prices/1: expected a value",
 			`"ranks":["admin","root"]`:       "at /ranks/1: no such rank",
 			`"ranks":[1]`:                    "at /ranks/0: expected string",
+			`"ranks":"AQA="`:                 "at /ranks: expected array",
 			`"ranks":"user"`:                 "at /ranks: expected array",
 			`"colour":"blue"`:                `at /colour: expected one of ["red","green"]`,
 			`"owners":["` + id + `","nope"]`: "at /owners/1: invalid UUID",
@@ -185,7 +186,6 @@ func TestABadValueIsRefusedWithItsField(t *testing.T) {
 		for fields, ranks := range map[string]string{
 			`"ranks":["admin","guest"]`: "[1 0]",
 			`"duo":["guest","admin"]`:   "[1]",
-			`"ranks":"AQA="`:            "[1 0]",
 			`"tip":null,"clear":[null],"raw":[null],"colour":null,"size":null,"codes":null`: "[]",
 			`"colour":"red","size":"M","age":150,"serial":"7","codes":["a","ab"]`:           "[]",
 			`"mail":"ann@example.com","byOwner":{"` + id + `":1}`:                           "[]",
@@ -242,15 +242,10 @@ func TestCompressedBodies(t *testing.T) {
 	})
 }
 
-// A grade takes any invalid value for the lowest, or panics.
+// Package json encodes a list of grades as base64.
 type grade uint8
 
-func (g grade) MarshalText() ([]byte, error) { return []byte([200]string{1: "high"}[g]), nil }
-
-func (g *grade) UnmarshalText(text []byte) error {
-	*g = grade(min(len(text), 1))
-	return nil
-}
+func (grade) Enum() []grade { return []grade{0, 1} }
 
 func TestAListInBase64GetsTheChecksOfAnArray(t *testing.T) {
 	type report struct {
@@ -265,6 +260,6 @@ func TestAListInBase64GetsTheChecksOfAnArray(t *testing.T) {
 		s.want(200, "2", "POST /reports/a", `{"grades":"AQA="}`)
 		s.want(400, "repeated", "POST /reports/a", `{"grades":"AQE="}`)
 		s.want(400, "expected array", "POST /reports/a", `{"grades":"BQ=="}`)
-		s.want(400, "expected array", "POST /reports/a", `{"grades":"/w=="}`)
+		s.want(400, "expected array", "POST /reports/a", `{"grades":"?"}`)
 	})
 }
