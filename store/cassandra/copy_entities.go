@@ -157,7 +157,7 @@ func (e *copiedEntity) result(f storecopy.Fields) {
 	r := driver.Result{Key: f.Text("key"), Data: f.Blob("data"), TTL: max(left, 0) + copiedResultGrace}
 	commit, storedUntil := e.header.Commits, e.now.Add(r.TTL)
 	if key, isKept := strings.CutPrefix(r.Key, "fpr:"); isKept {
-		// This is the copy of a fingerprint that a SQL store can keep. The original may exist too, and gets the later rows.
+		// This is the form of a fingerprint that a SQL store can keep. The hashed form may exist too, and gets the later rows.
 		r.Key = fmt.Sprintf("fingerprint:%x", sha256.Sum256([]byte(marker.KeyPrefix+key)))
 		commit, storedUntil = commit-1, storedUntil.Add(-time.Microsecond)
 	}
