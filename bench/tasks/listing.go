@@ -31,7 +31,8 @@ func listing(ctx context.Context) {
 			began, listed := time.Now(), 0
 			for _, err := range client.IDs(ctx, fmt.Sprintf("%04x", rand.IntN(0xf000))) {
 				check(err)
-				if listed++; listed == driver.MaxPage {
+				listed++
+				if listed == driver.MaxPage {
 					break
 				}
 			}

@@ -94,7 +94,8 @@ func (o *outbox) reminder(name string) (m driver.Message, changed bool) {
 
 // close returns the mail to commit.
 func (o *outbox) close() driver.Mail {
-	if _, all := o.reminders[driver.AllReminders]; o.reminders != nil {
+	if o.reminders != nil {
+		_, all := o.reminders[driver.AllReminders]
 		o.mail.Outbox = slices.DeleteFunc(o.mail.Outbox, func(m driver.Message) bool { return m.Type == "" || all && m.Reminder != "" })
 	}
 	return o.mail

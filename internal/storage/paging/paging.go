@@ -44,7 +44,8 @@ func ListIDs(ctx context.Context, db driver.Journal, r driver.TypeID, after stri
 				id = unquoted
 			}
 		}
-		if ids, size = append(ids, id), size+len(id); size >= driver.PageBytes {
+		ids, size = append(ids, id), size+len(id)
+		if size >= driver.PageBytes {
 			return ids, e.Key, nil
 		}
 	}
