@@ -20,7 +20,7 @@ const (
 	releaseTimeout = 500 * time.Millisecond
 	maxPassPause   = time.Minute
 
-	// Counts also follow the time, because release 0.4.0 does not report its deletions.
+	// Counts also follow the time, because not every deletion is reported: a process may crash first.
 	firstRecount = 10 * time.Second
 	lastRecount  = time.Hour
 
@@ -29,13 +29,12 @@ const (
 
 // collectorWaits are the times that lanes stay in a stage.
 type collectorWaits struct {
-	draining      time.Duration // until every writer has seen the stage, or will check again
-	fixedDraining time.Duration // release 0.4.0 does not check again, but its requests have ended by then
-	retired       time.Duration // until the scans that have listed the lane have ended
-	audit         time.Duration // between two audits
+	draining time.Duration // until every writer has seen the stage, or will check again
+	retired  time.Duration // until the scans that have listed the lane have ended
+	audit    time.Duration // between two audits
 }
 
-var defaultWaits = collectorWaits{laneLease + laneLease/10, 30 * time.Second, time.Minute, 24 * time.Hour}
+var defaultWaits = collectorWaits{laneLease + laneLease/10, time.Minute, 24 * time.Hour}
 
 // A collector keeps tombstones out of scans. It replaces the lanes that have many, after it has moved their
 // live hints. Compaction cannot be relied on for that: it does not merge repaired files with others.
@@ -111,10 +110,10 @@ func (c *classCollector) pass(ctx context.Context) (unfinished bool, err error) 
 	if recount {
 		c.counted, c.recountAfter = now, timing.Double(c.recountAfter, lastRecount)
 	}
-	tasks := plan(v, planning{c.waits, c.lanes.capacity, c.lanes.perGeneration(), recount, now})
+	tasks := plan(v, planning{c.waits, c.lanes.capacity, recount, now})
 	c.seen = firstSeen(c.seen, tasks, now)
 	for _, t := range tasks {
-		unfinished = unfinished || t.action != raiseBarrier && t.action != closeFixed
+		unfinished = unfinished || t.action != raiseBarrier
 		if now.Sub(c.seen[t.milestone]) < t.wait {
 			continue
 		}
@@ -123,7 +122,6 @@ func (c *classCollector) pass(ctx context.Context) (unfinished bool, err error) 
 			return true, failed
 		}
 		err = cmp.Or(err, c.do(ctx, v, t))
-		unfinished = unfinished || t.action == closeFixed // their drain follows, also if nothing uses the class again
 	}
 	return unfinished, err
 }

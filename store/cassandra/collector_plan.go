@@ -38,11 +38,10 @@ type task struct {
 }
 
 type planning struct {
-	waits         collectorWaits
-	capacity      int // of a lane
-	perGeneration int
-	recount       bool
-	now           time.Time
+	waits    collectorWaits
+	capacity int // of a lane
+	recount  bool
+	now      time.Time
 }
 
 // plan returns the tasks for a class.
@@ -67,9 +66,9 @@ func plan(v *laneView, p planning) (tasks []task) {
 	// Fixed lanes pass the stages one set at a time, so that a milestone stands for all lanes of its set.
 	open, draining, retired := v.fixedAt(stageOpen), v.fixedAt(stageDraining), v.fixedAt(stageRetired)
 	if len(draining)+len(retired) == 0 {
-		add(closeFixed, fixedLife((len(v.fixed)-len(open))/p.perGeneration), open)
+		add(closeFixed, 0, open)
 	}
-	add(drainLanes, p.waits.fixedDraining, draining)
+	add(drainLanes, p.waits.draining, draining)
 	add(eraseLanes, p.waits.retired, retired)
 	auditDue := p.now.Sub(time.UnixMicro(v.Audited)).Abs() >= p.waits.audit
 	if isIndexClass(v.name) && len(v.Generations) > 0 && auditDue {
@@ -79,12 +78,6 @@ func plan(v *laneView, p planning) (tasks []task) {
 		tasks = append(tasks, planFloor(v, p)...)
 	}
 	return tasks
-}
-
-// fixedLife returns how long fixed lanes stay open, given how many sets were closed before. A running node of
-// release 0.4.0 replaces each set, and keeps reading all of them.
-func fixedLife(closed int) time.Duration {
-	return [...]time.Duration{0, 5 * time.Minute, time.Hour, 24 * time.Hour}[min(closed, 3)]
 }
 
 // planFloor moves the start of scans past the timers that have fired. Replacing lanes is not enough there,

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// firstLane is the lowest number of a generation's lane. Release 0.4.0 reads those lanes too, but writes
-// only to the fixed lanes below.
+// firstLane is the lowest number of a generation's lane. The fixed lanes below it have the hints that
+// release 0.4.0 has stored, until the collector has moved them.
 const firstLane = 1 << 20
 
 const (

@@ -27,11 +27,11 @@ type mailHeader struct {
 	Start   [queueKinds]string `json:"start,omitzero"` // reads begin at these keys, after most deleted rows
 	Removed backlog            `json:"removed,omitzero"`
 	Timers  int                `json:"timers,omitzero"`
-	Named   string             `json:"named,omitzero"` // reminders below this key have name rows; release 0.4.0 drops it
+	Named   string             `json:"named,omitzero"` // reminders below this key have name rows
 	Dead    int                `json:"dead,omitzero"`
 	Largest int                `json:"largest,omitzero"` // bytes of a timed message or dead letter
 
-	Trimmed int64 `json:"trimmed,omitzero"` // see trimTraces; release 0.7.0 drops it, which delays the next deletion
+	Trimmed int64 `json:"trimmed,omitzero"` // see trimTraces
 
 	Outbox span    `json:"outbox,omitzero"` // the rows of the last one
 	Staged staging `json:"staged,omitzero"`

@@ -14,8 +14,8 @@ import (
 	"github.com/troupe-go/troupe/store/driver"
 )
 
-// The key of an index row is indexPrefix and the index's name. The rows are in the outbox's part for the same
-// reason as those of namePrefix. No header refers to them, because release 0.4.0 would drop that field.
+// The key of an index row is indexPrefix and the index's name. The rows are in the outbox's part,
+// like those of namePrefix. No header refers to them.
 const (
 	indexPrefix    = "index "
 	indexPrefixEnd = "index!"

@@ -56,9 +56,9 @@ func (s *Store) SetLaneCapacity(hints int) {
 	s.changeCollector(func(c *collector) { c.lanes.capacity = hints })
 }
 
-// CollectEarly shortens the waits that only a paused node of release 0.4.0 or a slow scan needs.
+// CollectEarly shortens the wait that only a slow scan needs.
 func (s *Store) CollectEarly() {
-	s.changeCollector(func(c *collector) { c.waits.fixedDraining, c.waits.retired = c.waits.draining, time.Second })
+	s.changeCollector(func(c *collector) { c.waits.retired = time.Second })
 }
 
 // AuditOften confirms all hints of an index every second.

@@ -20,9 +20,8 @@ const (
 
 // A feedMode is what all processes must know about the feeds of a type, whatever their own URLs say.
 //
-// Release 0.9.0 does not know this record, and reads it as the header of a feed. While the feeds are off, that feed is
-// listed in troupe_heads and has one event that cannot be decoded. A projection on that release therefore reports a
-// failure, and never counts as caught up.
+// It is stored as the header of a feed. While the feeds are off, that feed is listed in troupe_heads and has one event
+// that cannot be decoded. A reader that takes it for an ordinary feed therefore fails, and never counts as caught up.
 type feedMode struct {
 	feedHeader
 
@@ -99,7 +98,7 @@ func (m *feedModes) isOff(ctx context.Context, r driver.TypeID) (bool, error) {
 
 // turnOff does nothing for a type with a projection. A retired one counts, because it can be resumed.
 func (m *feedModes) turnOff(ctx context.Context, r driver.TypeID) error {
-	all, err := projections{db: m.db}.registered(ctx, r.Cluster) // release 0.9.0 does not set Projected
+	all, err := projections{db: m.db}.registered(ctx, r.Cluster) // one that release 0.9.0 has registered has not set Projected
 	if err != nil || slices.ContainsFunc(all, func(p driver.ProjectionState) bool { return p.Type == r.Type }) {
 		return err
 	}

@@ -245,7 +245,7 @@ func (f *fixture) count(table, where string, args ...any) (n int) {
 	return n
 }
 
-// lanes returns the lanes of a class that release 0.4.0 reads.
+// lanes returns the lanes of a class that troupe_lanes lists.
 func (f *fixture) lanes(class string) (all []int) {
 	it := f.db.Session().Query(`SELECT lane FROM $keyspace.troupe_lanes WHERE cluster = ? AND class = ?`, f.ring.Cluster, class).Iter()
 	for lane := 0; it.Scan(&lane); {

@@ -23,8 +23,7 @@ const (
 	// drains a lane.
 	laneLease = 2 * time.Second
 
-	// fixedStamp plus a stage is the timestamp with which a fixed lane is closed. It stores the stage, and
-	// keeps release 0.4.0 from opening the lane again.
+	// fixedStamp plus a stage is the timestamp with which a fixed lane is closed. It stores the stage.
 	fixedStamp = 1 << 62
 )
 
@@ -105,7 +104,7 @@ func (v *laneView) fixedAt(s stage) (numbers []int) {
 }
 
 // lanes reads and changes the directories of the classes. It also lists each lane in troupe_lanes, from
-// before its first hint until it is retired, because release 0.4.0 looks there.
+// before its first hint until it is retired, as every release has done. Only the fixed lanes are read from there.
 type lanes struct {
 	db       *database
 	capacity int
@@ -248,7 +247,7 @@ func (l lane) registration(db *database) plainWrite {
 	return plain(2, `INSERT INTO `+db.prefix+`lanes (cluster, class, lane) VALUES (?,?,?)`, l.args()...)
 }
 
-// advanceFixed moves fixed lanes on to a stage. Their rows stay, so that release 0.4.0 opens other lanes.
+// advanceFixed moves fixed lanes on to a stage. Their rows stay, and record it.
 func (l *lanes) advanceFixed(ctx context.Context, c class, numbers []int, to stage) error {
 	var writes []plainWrite
 	for _, n := range numbers {

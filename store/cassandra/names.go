@@ -10,8 +10,7 @@ import (
 )
 
 // A name row gives the key of a reminder's timer, so that replacing it needs no read of the other timers. It may
-// be out of date. The rows are in the outbox's part, under other keys, because a purge by release 0.4.0 deletes
-// that part, and that release cannot read a partition that has rows but no header.
+// be out of date. The rows are in the outbox's part, under other keys, so a purge deletes them with that part.
 const namePrefix = "reminder "
 
 // buildNames writes the name rows of new reminders, and those that are missing if all timers are known. What

@@ -48,7 +48,7 @@ func (h *entityHeader) isPrepared() bool { return h.prepared.ID != 0 }
 // plainHeader has the default encoding.
 type plainHeader entityHeader
 
-// MarshalJSON encodes a prepared header as an array. Release 0.4.0 cannot decode that, and so refuses the entity.
+// MarshalJSON encodes a prepared header as an array.
 func (h entityHeader) MarshalJSON() ([]byte, error) {
 	if h.isPrepared() {
 		return json.Marshal([2]any{plainHeader(h), h.prepared})

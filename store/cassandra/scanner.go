@@ -8,30 +8,18 @@ import (
 	"github.com/troupe-go/troupe/store/driver"
 )
 
-// floorLife bounds the delay of a timed hint that was written below a timedFloor, by a node of release 0.4.0
-// that was paused for longer than dueSoon.
-const floorLife = 10 * time.Minute
-
 // A scanner lists the messages of a whole cluster.
 type scanner struct {
 	entities *entities
 	settler  *settler
-	floors   cache[string, timedFloor] // by cluster
-}
-
-// A timedFloor is a due time below which the fixed lanes of the timed class had only tombstones.
-type timedFloor struct {
-	due   int64
-	since time.Time // the last scan from the start
+	// floors has, for each cluster, a due time below which the fixed lanes of the timed class have only tombstones.
+	floors cache[string, int64]
 }
 
 // Pending implements [driver.Inbox]. It may list messages that are gone; see [driver.Confirmer]. A call for
 // the first page also relays the outboxes that crashes have left.
 func (s *scanner) Pending(ctx context.Context, cluster string, after driver.Position, until int64, limit int) (page []driver.Message, err error) {
 	now, floor, fromStart := time.Now(), s.floors.get(cluster), after == driver.Position{}
-	if now.Sub(floor.since) > floorLife {
-		floor = timedFloor{since: now}
-	}
 	if fromStart {
 		if err := s.finishOutboxes(ctx, cluster); err != nil {
 			return nil, err
@@ -39,7 +27,7 @@ func (s *scanner) Pending(ctx context.Context, cluster string, after driver.Posi
 	}
 	var seen distinct
 	emptyBelow := min(until, now.UnixMicro())
-	err = s.entities.hints.scan(ctx, cluster, classesBetween(after.Due, until), dueBetween(after, until, floor.due), limit, func(found []hint) (bool, error) {
+	err = s.entities.hints.scan(ctx, cluster, classesBetween(after.Due, until), dueBetween(after, until, floor), limit, func(found []hint) (bool, error) {
 		for _, h := range seen.filter(s.settler.weed(ctx, found)) {
 			page = append(page, driver.Message{Position: h.Position, Type: h.Type, Entity: string(h.Entity), Sent: h.Sent})
 			if h.Class == timedClass {
@@ -49,7 +37,7 @@ func (s *scanner) Pending(ctx context.Context, cluster string, after driver.Posi
 		return len(page) < limit, nil
 	})
 	if err == nil && fromStart && len(page) < limit {
-		s.floors.put(cluster, timedFloor{emptyBelow, floor.since})
+		s.floors.put(cluster, emptyBelow)
 	}
 	return page[:min(len(page), max(limit, 0))], err
 }

@@ -139,7 +139,7 @@ func (k keyspace) wornLanes(t *testing.T) {
 	f.handle("busy", size(12, 160))
 	x.awaitFew(t, "a scan", f.scanDue)
 	stop()
-	eventually(t, "hints for release 0.4.0", 40, func() any { return f.hints("ready", "") })
+	eventually(t, "hints in the listed lanes", 40, func() any { return f.hints("ready", "") })
 	eventually(t, "rows in the first lanes", 0, func() any { return f.count("ready", `class = 'ready' AND lane IN ?`, first) })
 	for i := range 8 {
 		id := fmt.Sprint("stuck", i)
