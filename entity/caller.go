@@ -207,6 +207,6 @@ func (m *Message) stamp(ctx context.Context) {
 	if owner, ok := ctx.Value(keyOwnerKey{}).(*callerContext); ok && owner.encoded != nil {
 		m.Key = owner.ownKey(plain)
 	} else {
-		m.HTTP = plain != m.Key // released nodes have stored it with its quotes, so it is sent with them
+		m.HTTP = plain != m.Key // stored results have it with its quotes, so it is sent with them
 	}
 }

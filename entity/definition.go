@@ -145,7 +145,7 @@ func (t *definition) method(name string) *method {
 func (t *definition) declares(name string) bool { return t.method(name) != nil }
 
 // compact removes the unset fields from an argument, so that adding one cannot exceed a limit. A call
-// with an idempotency key needs them where they fit, because released nodes compare its bytes.
+// with an idempotency key needs them where they fit, because stored fingerprints cover its bytes.
 func (t *definition) compact(m Message) Message {
 	m.Arg = t.method(withoutAdmission(m.Method)).args.Fields().Compact(m.Arg)
 	return m

@@ -276,7 +276,7 @@ func (r *repairer) deleteState(ctx context.Context, e *erasure, expect int64) er
 	if err != nil {
 		return err
 	}
-	deletedAt, unknown := strconv.ParseInt(string(reply), 10, 64) // an owner of release 0.7.0 gives no time
+	deletedAt, unknown := strconv.ParseInt(string(reply), 10, 64) // a reply that release 0.7.0 has stored has no time
 	if conditional || e.Repeat && unknown != nil {
 		return r.checkGone(ctx, e.entity.ID)
 	}

@@ -68,7 +68,7 @@ func (c *call) identity() string {
 		return keyIdentity(stored.Key, m.HTTP, inbox.KeyTimesOf(stored.Message).SendersExpiry)
 	case stored.Repeat != "":
 		return fmt.Sprintf("occurrence %d %d %d", stored.ID, stored.Sent, inbox.Scheduled(stored.Message))
-	default: // a single reminder, a request, or a message of an older release
+	default: // a single reminder, a request, or a message that an older release has stored
 		return fmt.Sprintf("stored %d %d", stored.ID, stored.Sent)
 	}
 	return fmt.Sprintf("nonce %d", m.Nonce)

@@ -10,7 +10,7 @@ import (
 )
 
 // A Message's method may start with one of these prefixes, which are stored. Its argument is then an
-// envelope. A released node does not know such a method, and so does not run it.
+// envelope.
 const (
 	requestPrefix = work.RequestPrefix // a request
 	resultPrefix  = work.ResultPrefix  // an encodedResult

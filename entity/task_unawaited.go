@@ -8,9 +8,6 @@ import (
 )
 
 // unawaitedMethod takes the place of the result's method for [Task.Start]. The name is stored.
-//
-// Release 0.9.0 closes an open task only by calling a declared method, so no name would suit it. The
-// rollback checklist of release 0.10.0 in CHANGELOG.md has a program declare this one.
 const unawaitedMethod = "troupe.unawaited"
 
 const errTaskAborted = Error("the task was cancelled by an operator")

@@ -16,7 +16,7 @@ const (
 	answer   = "!"
 )
 
-// A sharedPoll is the third kind of frame, in JSON. Release 0.9.0 takes it for an answer.
+// A sharedPoll is the third kind of frame, in JSON.
 type sharedPoll struct {
 	Statuses []Status
 	Age      time.Duration // since the poll began

@@ -36,7 +36,7 @@ func (p *Projection) Skip(ctx context.Context, entity string, seq int64) error {
 	for {
 		_ = p.workers.refs[workerOf(s.Shard, p.config.Workers)].Tell(ctx, signal{Skip: s}) // it is repeated
 		if !wake.Sleep(ctx, checkpointEvery) {
-			return fmt.Errorf("the event may still be skipped; its worker is busy, or runs an older release: %w", ctx.Err())
+			return fmt.Errorf("the event may still be skipped; its worker is busy: %w", ctx.Err())
 		}
 		offsets, _ := p.db.Offsets(ctx, p.id) // likewise
 		if slices.ContainsFunc(offsets, passed) {

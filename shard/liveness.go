@@ -12,11 +12,10 @@ import (
 // Type.DeliverWithin limits silence, not waiting. Besides an owner's acknowledgements and answers,
 // two things show that a shard is alive:
 //
-//   - The sender knows of a handoff that is within its timeouts. That needs nothing of the hosts,
-//     which may be released nodes.
+//   - The sender knows of a handoff that is within its timeouts. That needs nothing of the hosts.
 //   - A host sends heartbeats when its answers cannot come: while it drains the shard, and while it
 //     reads a lane in which a question may wait behind a backlog. A heartbeat is an empty
-//     confirmation, which released nodes accept.
+//     confirmation.
 
 // signEvery returns the longest pause between two questions or heartbeats, so that several fit into
 // DeliverWithin.

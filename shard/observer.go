@@ -47,8 +47,7 @@ func (t *tag) Carried() (m observe.Metadata, durable bool) {
 }
 
 // A tagPort sends metadata in a frame of its own, directly before its message in the same lane.
-// Messages therefore keep the format that released nodes read. A node that has not opened this port
-// says so once, and then gets no more.
+// A node without interceptors has not opened this port. It says so once, and then gets no more.
 //
 // A frame is the shard number and the CRC-32 of the message's frame, each in 4 bytes, and the
 // metadata.

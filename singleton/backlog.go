@@ -18,7 +18,7 @@ type transfer struct {
 
 	sending owner.Term // this node's backlog, until it is acknowledged
 	endAt   time.Time  // when its end is sent again
-	ackBy   time.Time  // zero until its end was sent; older versions do not acknowledge
+	ackBy   time.Time  // zero until its end was sent
 
 	awaited  owner.Term // another node's backlog
 	finished owner.Term // the last that ended; its announcement may still be on the way

@@ -61,7 +61,7 @@ type Member struct {
 	Roles      []string // sorted; never changed in place
 	DataCenter string
 	AppVersion string
-	Release    string // of Troupe, such as "0.5.0"
+	Release    string // of Troupe, such as "0.13.0"
 }
 
 // HasRole tells whether m has the role; every member has the empty role.

@@ -34,7 +34,7 @@ func offer(cfg *Config, s *State, settings []Setting) InitJoinAck {
 	}
 }
 
-// refusal answers a Join with the reason for refusing it. Release 0.4.0 ignores that, and keeps asking.
+// refusal answers a Join with the reason for refusing it.
 func refusal(cfg *Config, s *State, reason error) InitJoinAck {
 	ack := offer(cfg, s, nil)
 	ack.Check, ack.Refusal = Incompatible, reason.Error()

@@ -435,7 +435,7 @@ func (j *joiner) awaits(from member.ID) bool {
 
 // incompatible returns why this node must stop instead of accepting an offer, or nil.
 func incompatible(cfg *Config, from member.ID, msg InitJoinAck) *Stop {
-	if err := cfg.CheckRelease(cfg.Release, msg.Release); err != nil { // Release 0.4.0 would admit any node.
+	if err := cfg.CheckRelease(cfg.Release, msg.Release); err != nil {
 		return stopf(JoinRefused, "%v (member %v)", err, from.Address)
 	}
 	mismatch := differences(cfg.Agree, msg.Settings)

@@ -34,7 +34,7 @@ type auditedMember struct {
 }
 
 // enter returns the record with a node's program, given the UIDs of the members and of those that were just removed.
-// One that has left without an entry, such as a node of an older release, counts as another program.
+// One that has left without an entry counts as another program.
 func (r auditRecord) enter(self auditedMember, members, removed []int64) auditRecord {
 	next := auditRecord{Types: r.Types}
 	for i, m := range r.Members {

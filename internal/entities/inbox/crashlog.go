@@ -47,14 +47,14 @@ type crashLog struct {
 type marker struct {
 	at    int64  // when it was renewed
 	crash int64  // the time of the latest marker that was then without its node
-	ring  string // a type whose lease the node held, if known; release 0.4.0 ignores it
+	ring  string // a type whose lease the node held, if known
 }
 
 func (m marker) encode() []byte { return fmt.Appendf(nil, "%d %d %q", m.at, m.crash, m.ring) }
 
 func parseMarker(value []byte) (m marker, ok bool) {
 	fields, _ := fmt.Sscanf(string(value), "%d %d %q", &m.at, &m.crash, &m.ring)
-	return m, fields >= 2 // release 0.4.0 writes no ring
+	return m, fields >= 2 // release 0.4.0 has stored no ring
 }
 
 // losses records when a node last saw the cluster lose a member.

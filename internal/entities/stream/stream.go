@@ -90,7 +90,7 @@ type State struct {
 	Writers map[string]Batch `cbor:"4,keyasint,omitempty"` // the last batch of each, by step
 
 	// Dropped is the sequence number of the last event that this incarnation has dropped, or 0. Its deletion may
-	// not be committed yet. It is not stored, because release 0.4.0 would distrust the snapshot.
+	// not be committed yet. It is not stored.
 	Dropped int64 `cbor:"-" json:"-"`
 }
 

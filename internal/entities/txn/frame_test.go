@@ -51,16 +51,3 @@ func TestAWriteSurvivesItsFrame(t *testing.T) {
 		t.Errorf("the frame has changed: %v", err)
 	}
 }
-
-func TestRetiredFlagsOfThePreviousReleaseAreSkipped(t *testing.T) {
-	var q request
-	err := frameDecoder.Unmarshal([]byte{0xa2, 7, 0xf5, 8, 0xf5}, &q) // {7: true, 8: true}
-	if err != nil || !reflect.DeepEqual(q, request{Last: true}) {
-		t.Errorf("the request is %+v: %v", q, err)
-	}
-	var r reply
-	err = frameDecoder.Unmarshal([]byte{0xa2, 15, 0xf5, 16, 0xf5}, &r) // {15: true, 16: true}
-	if err != nil || !reflect.DeepEqual(r, reply{Arbitrates: true}) {
-		t.Errorf("the reply is %+v: %v", r, err)
-	}
-}

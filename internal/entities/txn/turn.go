@@ -35,7 +35,7 @@ func (w *wakeUp) send() {
 		return
 	}
 	if owner, _ := w.host.Locate(w.key.ID); owner != w.partition.manager.link.self {
-		w.partition.refuseAll(w.key, giveWay, "its shard is moving") // nodes of release 0.8.0 compare this text
+		w.partition.refuseAll(w.key, giveWay, "its shard is moving")
 	}
 	w.Handled() // otherwise its mailbox is full, or it is being passivated
 }

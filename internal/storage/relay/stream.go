@@ -23,7 +23,7 @@ var (
 	errSilent = fmt.Errorf("the peer has stopped writing to the database: %w", syscall.ECONNRESET)
 )
 
-// A segment is what one exchange carries for one stream. Its form is shared with released nodes.
+// A segment is what one exchange carries for one stream.
 type segment struct {
 	Stream uint64 `cbor:"1,keyasint"`           // the recipient's ID of the stream
 	Number uint64 `cbor:"2,keyasint,omitempty"` // counts from 0 in each direction

@@ -12,7 +12,7 @@ import (
 // rememberFor outlasts any repeat of a sender's chunk.
 const rememberFor = 10 * time.Minute
 
-// A chunk is what one exchange carries for one peer. Its form is shared with released nodes.
+// A chunk is what one exchange carries for one peer.
 type chunk struct {
 	Host        string    `cbor:"1,keyasint"` // of the sender
 	Port        int       `cbor:"2,keyasint"`

@@ -36,8 +36,7 @@ type Record struct {
 	Next int
 }
 
-// String returns the form that is stored, and compared between nodes. Releases up to 0.4.0 ignore
-// what follows the fingerprint, so the fields that must make them refuse the type precede it.
+// String returns the form that is stored, and compared between nodes.
 func (r Record) String() string {
 	s := fmt.Sprintf("%d shards", r.Shards)
 	if r.Generation > 0 {

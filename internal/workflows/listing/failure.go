@@ -137,7 +137,7 @@ func (l Listing) addFailures(ctx context.Context, entries []Entry) error {
 }
 
 // RestartMarker and a sequence number name the reminder that records a restart or a retry. It is stored. The record is no
-// event, because a restart rewrites the log, and release 0.7.0 would then drop it.
+// event, because a restart rewrites the log.
 const RestartMarker = "earlier:"
 
 // RestartDue returns the due time of those reminders, which follows those of the statuses.

@@ -13,8 +13,7 @@ import (
 
 // This file describes pairs: the steps that have a workflow.Ctx.Undo, and their compensations.
 
-// undoPrefix and the stored name of a step are the name of its undo. The pair is part of the name,
-// and not a field, so that it survives if release 0.10.0 rewrites the log.
+// undoPrefix and the stored name of a step are the name of its undo.
 const undoPrefix = "troupe.undo "
 
 // UndoName returns the name under which the undo of a step is registered and its end is stored.

@@ -106,7 +106,7 @@ const (
 	kindHello     kind = iota // asks for an empty kindRecords
 	kindRecords               // records; for a pull, also the spans to examine next
 	kindPull                  // spans of the table called name
-	kindWrite                 // one record, which may hold a delta from release 0.12.0 on
+	kindWrite                 // one record, which may hold a delta
 	kindRead                  // the header of one record, and the digest of the reader's copy
 	kindAck                   // digest; for a read, the record if it differs
 	kindNoType                // the receiver has not opened the type

@@ -20,7 +20,7 @@ const (
 	// not renewed, so the messages survive any two crashes.
 	custodians = 3
 	// transferRetry is how long a node may acknowledge nothing before the rest is sent again and
-	// further nodes are tried. It may run an older version, or not have joined the type.
+	// further nodes are tried. It may not have joined the type.
 	transferRetry = 200 * time.Millisecond
 )
 
