@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -86,7 +86,7 @@ const ErrPortTaken = mux.ErrPortTaken
 // slow call slows that lane of that peer. A handler with a NoPort method is
 // told when a peer answered that it has not opened the port, or has retired it.
 type PortHandler interface {
-	Receive(from ID, lane transport.Lane, payload []byte)
+	Receive(from ID, lane peerlink.Lane, payload []byte)
 }
 
 // Open opens a port of this node. Until it is open, peers that send to it are
@@ -112,13 +112,13 @@ func (p *Port) Retire() { p.port.Retire() }
 
 // Lane picks a data lane and stream for a hash. Frames with the same hash stay in order, and do not
 // wait behind large frames of other streams.
-func (p *Port) Lane(hash uint32) transport.Lane { return p.port.Lane(hash) }
+func (p *Port) Lane(hash uint32) peerlink.Lane { return p.port.Lane(hash) }
 
 // Send queues payload for the port of the same name at one incarnation. It copies the payload and
 // does not block. nil promises no more than the handoff to the link (to the own node: to its
 // loopback); an error means that nothing was sent: [transport.ErrFull], [transport.ErrTooLarge] and
 // others of the transport.
-func (p *Port) Send(to ID, lane transport.Lane, payload []byte) error {
+func (p *Port) Send(to ID, lane peerlink.Lane, payload []byte) error {
 	return p.port.Send(to, lane, payload)
 }
 

@@ -8,10 +8,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // These names are stored.
@@ -192,4 +192,4 @@ func (h *limitHost) ask(node troupe.ID, typ string) {
 }
 
 // Receive implements troupe.PortHandler.
-func (h *limitHost) Receive(_ troupe.ID, _ transport.Lane, typ []byte) { h.endpoint.Ask(string(typ)) }
+func (h *limitHost) Receive(_ troupe.ID, _ peerlink.Lane, typ []byte) { h.endpoint.Ask(string(typ)) }

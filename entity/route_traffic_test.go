@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
@@ -21,7 +22,7 @@ import (
 // A routeTap counts the frames that a node receives about routes and about the type "t0", and can lose the former.
 type routeTap struct {
 	transport.Transport
-	transport.Handler
+	peerlink.Handler
 	frames, bytes *atomic.Int64
 	loses         *atomic.Bool
 }
@@ -35,15 +36,15 @@ func (w routeTap) install(_ int, c *troupe.Config) {
 	c.Transport = w
 }
 
-func (w routeTap) Listen(ctx context.Context, c transport.Config, h transport.Handler) (transport.Endpoint, error) {
+func (w routeTap) Listen(ctx context.Context, c transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
 	w.Handler = h
 	return w.Transport.Listen(ctx, c, w)
 }
 
-func (w routeTap) Receive(from troupe.ID, lane transport.Lane, frame []byte) {
+func (w routeTap) Receive(from troupe.ID, lane peerlink.Lane, frame []byte) {
 	port := binary.BigEndian.Uint32(frame)
 	isCheck := port == fields.Hash("troupe.routes")
-	if isCheck || port == fields.Hash("troupe.shard/t0") && lane != transport.Control {
+	if isCheck || port == fields.Hash("troupe.shard/t0") && lane != peerlink.Control {
 		w.frames.Add(1)
 		w.bytes.Add(int64(len(frame)))
 	}

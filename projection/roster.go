@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // The frames of a roster. Either one shows that its sender has joined the projection.
@@ -50,7 +50,7 @@ func (r *roster) open(n *troupe.Node, projection string) (err error) {
 }
 
 // Receive implements troupe.PortHandler.
-func (r *roster) Receive(from troupe.ID, lane transport.Lane, payload []byte) {
+func (r *roster) Receive(from troupe.ID, lane peerlink.Lane, payload []byte) {
 	var result sharedPoll
 	if err := json.Unmarshal(payload, &result); err == nil {
 		r.monitor.take(result.Statuses, time.Now().Add(-max(result.Age, 0)))

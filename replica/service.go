@@ -16,8 +16,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
-	"github.com/troupe-go/troupe/transport"
 )
 
 const (
@@ -163,7 +163,7 @@ func (s *service) emit(out replicator.Output) {
 }
 
 // Receive implements troupe.PortHandler.
-func (s *service) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+func (s *service) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	s.step(func(c *replicator.Core) { c.Receive(from, payload) })
 }
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // counted is an actor that counts and tells each time it has heard n messages.
@@ -187,11 +187,11 @@ func benchShell(b *testing.B, start actor.Start[msg]) (r *shell[msg], stop func(
 // sink is a port that takes everything.
 type sink struct{ frames atomic.Int64 }
 
-func (*sink) Lane(uint32) transport.Lane { return transport.User }
-func (*sink) Close()                     {}
-func (*sink) Retire()                    {}
+func (*sink) Lane(uint32) peerlink.Lane { return peerlink.User }
+func (*sink) Close()                    {}
+func (*sink) Retire()                   {}
 
-func (s *sink) Send(member.ID, transport.Lane, []byte) error {
+func (s *sink) Send(member.ID, peerlink.Lane, []byte) error {
 	s.frames.Add(1)
 	return nil
 }

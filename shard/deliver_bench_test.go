@@ -11,9 +11,9 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // pipe is a port that gives frames to another node at once.
@@ -22,11 +22,11 @@ type pipe struct {
 	to   troupe.PortHandler
 }
 
-func (pipe) Lane(uint32) transport.Lane { return transport.User }
-func (pipe) Close()                     {}
-func (pipe) Retire()                    {}
+func (pipe) Lane(uint32) peerlink.Lane { return peerlink.User }
+func (pipe) Close()                    {}
+func (pipe) Retire()                   {}
 
-func (p pipe) Send(_ troupe.ID, lane transport.Lane, frame []byte) error {
+func (p pipe) Send(_ troupe.ID, lane peerlink.Lane, frame []byte) error {
 	p.to.Receive(p.from, lane, frame)
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // A heard is one message as an entity handled it.
@@ -367,7 +367,7 @@ func TestRefusedByTheLink(t *testing.T) {
 			tell(t, e, id, say{From: "x", N: 1})
 		}
 		time.Sleep(5 * time.Second)
-		for n, refusal := range []error{transport.ErrQuarantined, nil, transport.ErrClosed, nil} {
+		for n, refusal := range []error{peerlink.ErrQuarantined, nil, peerlink.ErrClosed, nil} {
 			edge.mu.Lock()
 			edge.refuses = refusal
 			edge.mu.Unlock()

@@ -8,10 +8,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // An arrival is what came with a message that its sender keeps.
@@ -249,7 +249,7 @@ func (b *ackBatch) send(to troupe.ID, all []window.Confirmation) {
 	}
 	for part := range slices.Chunk(all, maxConfirmations) {
 		frame := window.AppendConfirmations([]byte{envelope.Confirm}, part)
-		if err := b.r.port.Send(to, transport.Control, frame); err != nil {
+		if err := b.r.port.Send(to, peerlink.Control, frame); err != nil {
 			b.r.drops.Add(control.DropConfirm)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
@@ -34,7 +35,6 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
-	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -101,8 +101,8 @@ type node interface {
 
 // A port is where a type's frames leave.
 type port interface {
-	Lane(hash uint32) transport.Lane
-	Send(to troupe.ID, lane transport.Lane, frame []byte) error
+	Lane(hash uint32) peerlink.Lane
+	Send(to troupe.ID, lane peerlink.Lane, frame []byte) error
 	Close()
 	Retire()
 }

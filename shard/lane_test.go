@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // A full lane refuses a teller and keeps what was accepted, in order.
@@ -51,7 +51,7 @@ func TestFullLane(t *testing.T) {
 // A home that is gone before the node knows it refuses nobody: what is told waits
 // for the next one, as what had waited before does.
 func TestTellToAHomeThatIsGone(t *testing.T) {
-	for _, err := range []error{transport.ErrClosed, transport.ErrQuarantined} {
+	for _, err := range []error{peerlink.ErrClosed, peerlink.ErrQuarantined} {
 		t.Run(err.Error(), func(t *testing.T) {
 			in(t, func(w *world) {
 				l := newLedger(t)

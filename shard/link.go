@@ -7,6 +7,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -22,7 +23,7 @@ type link struct {
 	tags   *tagPort // nil without interceptors
 	drops  *drops.Counter[Drop]
 	number int // of the shard
-	lane   transport.Lane
+	lane   peerlink.Lane
 }
 
 // header encodes the start of a frame that has no user message. Only some kinds name a node.

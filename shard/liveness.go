@@ -5,8 +5,8 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // Type.DeliverWithin limits silence, not waiting. Besides an owner's acknowledgements and answers,
@@ -38,9 +38,9 @@ func (x *executor) sendHeartbeats() {
 	x.r.heartbeats.Store(false)
 	type source struct {
 		node troupe.ID
-		lane transport.Lane
+		lane peerlink.Lane
 	}
-	read, open := map[source]bool{}, map[transport.Lane][]window.Confirmation{}
+	read, open := map[source]bool{}, map[peerlink.Lane][]window.Confirmation{}
 	to, heard := map[troupe.ID][]window.Confirmation{}, map[troupe.ID]bool{}
 	for s := range x.r.slots.locked {
 		heartbeat := window.Confirmation{Shard: int32(s.number)}

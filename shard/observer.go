@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // An intercepted is the context of a send whose interceptors have run.
@@ -70,7 +70,7 @@ type announcedTag struct {
 const tagHeader = 8
 
 // announce precedes the sending of frame. The slot's lock must be held over both.
-func (p *tagPort) announce(to troupe.ID, lane transport.Lane, shard int, frame []byte, t *tag) error {
+func (p *tagPort) announce(to troupe.ID, lane peerlink.Lane, shard int, frame []byte, t *tag) error {
 	if _, without := p.without.Load(to); without {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (p *tagPort) announce(to troupe.ID, lane transport.Lane, shard int, frame [
 	return p.port.Send(to, lane, append(b, t.metadata...))
 }
 
-func (p *tagPort) Receive(from troupe.ID, _ transport.Lane, b []byte) {
+func (p *tagPort) Receive(from troupe.ID, _ peerlink.Lane, b []byte) {
 	if len(b) > tagHeader && len(b) <= tagHeader+intercept.MaxMetadata {
 		stream := tagStream{from, int32(binary.BigEndian.Uint32(b))}
 		p.last.Store(stream, announcedTag{binary.BigEndian.Uint32(b[4:]), newTag(observe.Metadata(b[tagHeader:]))})

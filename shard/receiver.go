@@ -7,11 +7,11 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -28,7 +28,7 @@ type receiver struct {
 // goroutine: messages go straight to their shard, the rest to the control loop.
 // When the loop is busy a marker waits, which slows that lane of that peer; the
 // control lane never waits.
-func (rx *receiver) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
+func (rx *receiver) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	<-rx.ready
 	if len(frame) > 0 && frame[0] == envelope.Control {
 		if rx.r.locator == nil {

@@ -9,6 +9,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -43,7 +44,7 @@ func newRig(t *testing.T) *rig {
 }
 
 // Send records a message as "ID:predecessor-number", with a star if an earlier owner may have handled it.
-func (g *rig) Send(_ troupe.ID, _ transport.Lane, frame []byte) error {
+func (g *rig) Send(_ troupe.ID, _ peerlink.Lane, frame []byte) error {
 	if g.full {
 		return transport.ErrFull
 	}

@@ -11,10 +11,10 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/transport"
 )
 
 const checkRoutesEvery = 500 * time.Millisecond
@@ -167,7 +167,7 @@ func (c *routeChecker) send(to troupe.ID, check envelope.RouteCheck) {
 }
 
 // Receive implements troupe.PortHandler.
-func (c *routeChecker) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
+func (c *routeChecker) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	check, err := envelope.ParseRouteCheck(frame)
 	if err != nil {
 		c.warnings.Warn("control message dropped", string(control.DropControl), slog.Any("from", from), slog.Any("error", err))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -48,14 +49,14 @@ const (
 	frameTime = 20 * time.Millisecond
 )
 
-func (s slowLinks) Listen(ctx context.Context, c transport.Config, h transport.Handler) (transport.Endpoint, error) {
+func (s slowLinks) Listen(ctx context.Context, c transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
 	return s.Transport.Listen(ctx, c, slowReader{h})
 }
 
-type slowReader struct{ transport.Handler }
+type slowReader struct{ peerlink.Handler }
 
-func (r slowReader) Receive(from troupe.ID, lane transport.Lane, frame []byte) {
-	if lane != transport.Control && len(frame) >= slowFrame {
+func (r slowReader) Receive(from troupe.ID, lane peerlink.Lane, frame []byte) {
+	if lane != peerlink.Control && len(frame) >= slowFrame {
 		time.Sleep(frameTime)
 	}
 	r.Handler.Receive(from, lane, frame)

@@ -16,6 +16,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/transport"
@@ -167,7 +168,7 @@ type fakeNode struct {
 type laneKey struct {
 	to   member.ID
 	port string
-	lane transport.Lane
+	lane peerlink.Lane
 }
 
 func (n *fakeNode) ID() troupe.ID { return n.id }
@@ -232,7 +233,7 @@ type fakePort struct {
 	name string
 }
 
-func (p *fakePort) Lane(hash uint32) transport.Lane { return transport.User + transport.Lane(hash%2) }
+func (p *fakePort) Lane(hash uint32) peerlink.Lane { return peerlink.User + peerlink.Lane(hash%2) }
 
 // Retire tells nobody: nobody on these worlds waits for who has ended.
 func (p *fakePort) Retire() {}
@@ -243,17 +244,17 @@ func (p *fakePort) Close() {
 	delete(p.n.ports, p.name)
 }
 
-func (p *fakePort) Send(to troupe.ID, lane transport.Lane, frame []byte) error {
+func (p *fakePort) Send(to troupe.ID, lane peerlink.Lane, frame []byte) error {
 	n := p.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.ended {
-		return transport.ErrClosed
+		return peerlink.ErrClosed
 	}
 	if n.refuses != nil {
 		return n.refuses
 	}
-	if n.lanesFull && lane != transport.Control {
+	if n.lanesFull && lane != peerlink.Control {
 		return transport.ErrFull
 	}
 	n.frames.Add(1)

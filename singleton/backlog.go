@@ -4,8 +4,8 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // A transfer keeps the backlog of a stopped instance ahead of newer messages. The old host announces
@@ -14,7 +14,7 @@ import (
 type transfer struct {
 	node *troupe.Node
 	port *troupe.Port
-	lane transport.Lane
+	lane peerlink.Lane
 
 	sending owner.Term // this node's backlog, until it is acknowledged
 	endAt   time.Time  // when its end is sent again
@@ -26,7 +26,7 @@ type transfer struct {
 	received queue
 }
 
-func (t *transfer) broadcast(kind byte, lane transport.Lane) {
+func (t *transfer) broadcast(kind byte, lane peerlink.Lane) {
 	for _, m := range t.node.View().Members {
 		if m.ID != t.node.ID() {
 			_ = t.port.Send(m.ID, lane, owner.AppendTerm([]byte{kind}, t.sending)) // all waits time out
@@ -36,7 +36,7 @@ func (t *transfer) broadcast(kind byte, lane transport.Lane) {
 
 func (t *transfer) announce(term owner.Term) {
 	t.sending, t.endAt, t.ackBy = term, time.Time{}, time.Time{}
-	t.broadcast(frameBacklog, transport.Control)
+	t.broadcast(frameBacklog, peerlink.Control)
 }
 
 // sent marks the end of this node's backlog until the new host acknowledges it.
@@ -61,7 +61,7 @@ func (t *transfer) receive(from, host troupe.ID, kind byte, term owner.Term) {
 		t.awaited, t.until = term, time.Time{}
 	case kind == frameBacklogEnd:
 		t.finished = term
-		_ = t.port.Send(from, transport.Control, owner.AppendTerm([]byte{frameBacklogAck}, term)) // the end is repeated
+		_ = t.port.Send(from, peerlink.Control, owner.AppendTerm([]byte{frameBacklogAck}, term)) // the end is repeated
 	case kind == frameBacklogAck && term == t.sending && from == host:
 		t.sending = owner.Term{}
 	}

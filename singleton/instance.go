@@ -9,8 +9,8 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // An instance is the actor while it is on this node.
@@ -65,7 +65,7 @@ func (s *shell[M]) do(a owner.Action) {
 
 // say sends a message of the core.
 func (s *shell[M]) say(p owner.Packet) {
-	if err := s.port.Send(p.To, transport.Control, owner.Append([]byte{frameControl}, p.Msg)); err != nil && !remote.PeerGone(err) {
+	if err := s.port.Send(p.To, peerlink.Control, owner.Append([]byte{frameControl}, p.Msg)); err != nil && !remote.PeerGone(err) {
 		s.drops.add(DropLane, slog.Any("to", p.To), slog.Any("error", err)) // the core repeats what needs an answer
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // Receive takes what other nodes send, on the link's goroutine. When the loop is busy a
 // mark waits, which slows that lane of that peer; the control lane never waits.
-func (s *shell[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
+func (s *shell[M]) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	<-s.ready
 	if len(frame) == 0 {
 		s.drops.add(DropFrame, slog.Any("from", from))

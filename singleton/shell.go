@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -33,7 +34,7 @@ type shell[M any] struct {
 	control *control
 	keeper  *keeper // nil without a lease
 	port    *troupe.Port
-	lane    transport.Lane
+	lane    peerlink.Lane
 	ready   chan struct{} // closed when the above is set: frames may come before
 
 	mu        sync.Mutex

@@ -16,8 +16,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/topic/internal/interest"
-	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -344,7 +344,7 @@ func (h *hub) informed() bool {
 }
 
 // Receive implements troupe.PortHandler.
-func (h *hub) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+func (h *hub) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	f, _, err := h.codec.Decode(payload)
 	if err != nil {
 		h.drops.Add(dropInvalid)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 const refusalPause = 10 * time.Second // between two log lines of one reason
@@ -42,15 +43,15 @@ func (e *endpoint) accept() {
 }
 
 // begin starts to answer a connection, or says why not.
-func (e *endpoint) begin(conn net.Conn) Refusal {
+func (e *endpoint) begin(conn net.Conn) peerlink.Refusal {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.deaf {
-		return RefusedClosing
+		return peerlink.RefusedClosing
 	}
 	instead, ok := e.lobby.enter(conn, time.Now())
 	if !ok {
-		return RefusedBusy
+		return peerlink.RefusedBusy
 	}
 	if instead != nil {
 		hangUp(instead)
@@ -86,7 +87,7 @@ func (e *endpoint) welcome(conn net.Conn) {
 // frames follow at once.
 func (e *endpoint) shake(conn net.Conn) (*inbound, error) {
 	if err := conn.SetDeadline(time.Now().Add(e.cfg.HandshakeTimeout)); err != nil {
-		return nil, &unfinished{RefusedSlow, err}
+		return nil, &unfinished{peerlink.RefusedSlow, err}
 	}
 	ch, err := e.guard.accept(conn)
 	if err != nil {
@@ -94,10 +95,10 @@ func (e *endpoint) shake(conn net.Conn) (*inbound, error) {
 	}
 	h, err := readHello(ch)
 	if err != nil {
-		return nil, &unfinished{RefusedMalformed, err}
+		return nil, &unfinished{peerlink.RefusedMalformed, err}
 	}
 	var c *inbound
-	why := RefusedSecret
+	why := peerlink.RefusedSecret
 	secret, text := e.guard.authenticate(ch, &h)
 	if text == "" {
 		c, why, text = e.admit(h, ch)
@@ -107,7 +108,7 @@ func (e *endpoint) shake(conn net.Conn) (*inbound, error) {
 	}
 	a := e.answer(why, text)
 	a.version = min(h.highest, highestVersion)
-	if why == RefusedSecret {
+	if why == peerlink.RefusedSecret {
 		a.cluster, a.from.UID = "", 0 // nothing that a stranger does not know
 	} else {
 		a.proof = secret.prove(roleAccepts, ch.binding, h.said(), a.said())
@@ -125,7 +126,7 @@ func (e *endpoint) shake(conn net.Conn) (*inbound, error) {
 
 // unfinished is a handshake in which the caller never said properly who it is.
 type unfinished struct {
-	why Refusal
+	why peerlink.Refusal
 	err error
 }
 
@@ -139,23 +140,23 @@ func (e *endpoint) noteUnfinished(conn net.Conn, err error) {
 	switch {
 	case !strange: // the answer was not taken
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		e.noteRefusal(conn, RefusedSlow, err.Error())
+		e.noteRefusal(conn, peerlink.RefusedSlow, err.Error())
 	case errors.Is(err, net.ErrClosed):
-		e.noteRefusal(conn, RefusedSlow, "had to make room for others")
+		e.noteRefusal(conn, peerlink.RefusedSlow, "had to make room for others")
 	case errors.Is(err, io.EOF): // connected and gone: a probe, or a peer that another place answered
 	default:
 		e.noteRefusal(conn, u.why, err.Error())
 	}
 }
 
-func (e *endpoint) answer(why Refusal, text string) answer {
+func (e *endpoint) answer(why peerlink.Refusal, text string) answer {
 	return answer{version: highestVersion, refusal: why, cluster: e.cfg.Cluster, from: e.self, maxFrame: uint32(e.cfg.MaxFrame), text: text}
 }
 
 // admit decides on a hello and makes its connection the current one of its line.
-func (e *endpoint) admit(h hello, ch *channel) (*inbound, Refusal, string) {
+func (e *endpoint) admit(h hello, ch *channel) (*inbound, peerlink.Refusal, string) {
 	if err := e.guard.admits(ch, h.from.Host); err != nil {
-		return nil, RefusedName, err.Error()
+		return nil, peerlink.RefusedName, err.Error()
 	}
 	if why, text := judge(h, e.cfg.Cluster, e.self); why != 0 {
 		return nil, why, text
@@ -165,9 +166,9 @@ func (e *endpoint) admit(h hello, ch *channel) (*inbound, Refusal, string) {
 	switch {
 	case e.quarantined.has(h.from):
 		removed := fmt.Sprintf("incarnation %v was removed from cluster %q and must stop", h.from, e.cfg.Cluster)
-		return nil, RefusedQuarantined, cmp.Or(e.quarantined.reasons[h.from], removed)
+		return nil, peerlink.RefusedQuarantined, cmp.Or(e.quarantined.reasons[h.from], removed)
 	case e.closing:
-		return nil, RefusedClosing, "this node is closing"
+		return nil, peerlink.RefusedClosing, "this node is closing"
 	}
 	key := lineKey{h.from, h.lane}
 	if e.lines[key] == nil {
@@ -175,7 +176,7 @@ func (e *endpoint) admit(h hello, ch *channel) (*inbound, Refusal, string) {
 	}
 	c := &inbound{e: e, conn: ch, key: key, line: e.lines[key], anyone: h.to.UID == 0, round: h.round, stop: make(chan struct{})}
 	if !c.line.enter(c) {
-		return nil, RefusedStale, fmt.Sprintf("round %d of this lane is over", h.round)
+		return nil, peerlink.RefusedStale, fmt.Sprintf("round %d of this lane is over", h.round)
 	}
 	return c, 0, ""
 }
@@ -191,7 +192,7 @@ func (e *endpoint) remove(c *inbound) {
 
 // endInbound ends the connections that a peer made, or all if id is zero. The
 // caller holds mu.
-func (e *endpoint) endInbound(id member.ID, why Refusal) {
+func (e *endpoint) endInbound(id member.ID, why peerlink.Refusal) {
 	for key, line := range e.lines {
 		if id.IsZero() || key.from == id {
 			line.endAll(why)
@@ -201,7 +202,7 @@ func (e *endpoint) endInbound(id member.ID, why Refusal) {
 
 // bye tells the peer why its connection ends, then reads on until the peer has
 // closed it: closing with unread bytes would destroy the goodbye on its way.
-func (e *endpoint) bye(conn net.Conn, why Refusal, text string) {
+func (e *endpoint) bye(conn net.Conn, why peerlink.Refusal, text string) {
 	if e.hard.Err() != nil || conn.SetDeadline(time.Now().Add(goodbyeTime)) != nil {
 		return // no ceremony: peers are to see a crash
 	}
@@ -214,14 +215,14 @@ func (e *endpoint) bye(conn net.Conn, why Refusal, text string) {
 
 // noteRefusal counts a refusal and logs it, not too often: a stranger that dials
 // again and again must not fill the log.
-func (e *endpoint) noteRefusal(conn net.Conn, why Refusal, text string) {
+func (e *endpoint) noteRefusal(conn net.Conn, why peerlink.Refusal, text string) {
 	if e.hard.Err() != nil {
 		return // this side cut it off
 	}
-	if usual := why == RefusedClosing || why == RefusedStale; !usual {
+	if usual := why == peerlink.RefusedClosing || why == peerlink.RefusedStale; !usual {
 		if suppressed, due := e.refusals.Due(time.Now(), why); due {
 			level := slog.LevelWarn
-			if why == RefusedIncarnation {
+			if why == peerlink.RefusedIncarnation {
 				level = slog.LevelInfo // somebody has not heard yet that the former one is gone
 			}
 			e.log.Log(context.Background(), level, "connection refused", "reason", why.String(), "remote", conn.RemoteAddr().String(), "why", text, "suppressed", suppressed)

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport/internal/native"
 )
 
@@ -22,7 +23,7 @@ const (
 // that is not there yet may come.
 func misfit(err error) bool {
 	switch refusal(err) {
-	case RefusedTLS, RefusedCertificate, RefusedName, RefusedSecret:
+	case peerlink.RefusedTLS, peerlink.RefusedCertificate, peerlink.RefusedName, peerlink.RefusedSecret:
 		return true
 	default:
 		return errors.Is(err, errTLS) || errors.Is(err, errSecret) || alerted(err)
@@ -32,10 +33,12 @@ func misfit(err error) bool {
 // metMismatch tells whether an attempt has certainly met somebody, who cannot talk to
 // this node.
 func metMismatch(err error) bool {
-	return refusal(err) == RefusedVersion || misfit(err) && !hungUp(err) && !timedOut(err)
+	return refusal(err) == peerlink.RefusedVersion || misfit(err) && !hungUp(err) && !timedOut(err)
 }
 
-func hungUp(err error) bool { return errors.Is(err, io.EOF) || connReset(err) || brokenPipe(err) }
+func hungUp(err error) bool {
+	return errors.Is(err, io.EOF) || peerlink.ConnReset(err) || peerlink.BrokenPipe(err)
+}
 
 func timedOut(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
@@ -53,13 +56,13 @@ func alerted(err error) bool {
 func advice(err error) string {
 	_, lookup := errors.AsType[*net.DNSError](err)
 	switch {
-	case refusal(err) == RefusedSecret || errors.Is(err, errSecret):
+	case refusal(err) == peerlink.RefusedSecret || errors.Is(err, errSecret):
 		return "give both nodes the same Config.Secret"
 	case misfit(err):
 		return "give both nodes Config.TLS or both Config.Secret, and certificates that are valid, name their hosts and come from one authority"
 	case lookup:
 		return "correct the name, or see why it cannot be looked up here"
-	case connRefused(err):
+	case peerlink.ConnRefused(err):
 		return "nothing is listening: start the node, or correct the address; both nodes must use the same transport"
 	case timedOut(err):
 		return "see whether that host runs, and whether a firewall stands between; both nodes must use the same transport"

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // A batcher counts the frames that came before anything announced them.
@@ -15,15 +16,15 @@ type batcher struct {
 	unannounced int
 }
 
-func (h *batcher) Batch(_ member.ID, lane Lane) {
-	if lane == User {
+func (h *batcher) Batch(_ member.ID, lane peerlink.Lane) {
+	if lane == peerlink.User {
 		h.announced = true
 		h.batches++
 	}
 }
 
-func (h *batcher) Receive(from member.ID, lane Lane, payload []byte) {
-	if lane == User && !h.announced {
+func (h *batcher) Receive(from member.ID, lane peerlink.Lane, payload []byte) {
+	if lane == peerlink.User && !h.announced {
 		h.unannounced++
 	}
 	h.tape.Receive(from, lane, payload)

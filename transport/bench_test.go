@@ -8,9 +8,10 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/certtest"
-	"github.com/troupe-go/troupe/transport/transporttest"
 )
 
 // A counter counts what it receives and tells when a number is reached.
@@ -19,7 +20,7 @@ type counter struct {
 	reached chan struct{}
 }
 
-func (c *counter) Receive(member.ID, transport.Lane, []byte) {
+func (c *counter) Receive(member.ID, peerlink.Lane, []byte) {
 	if c.n.Add(1) == c.want.Load() {
 		c.reached <- struct{}{}
 	}
@@ -39,7 +40,7 @@ func kinds(b *testing.B, run func(*testing.B, transport.Config)) {
 		{"tls", func(c *transport.Config) { c.TLS = &transport.TLS{CertFile: f.Cert, KeyFile: f.Key, CAFile: f.CA} }},
 	} {
 		b.Run(kind.name, func(b *testing.B) {
-			cfg := transporttest.Config(1)
+			cfg := linktest.Config(1)
 			cfg.Poison = false
 			kind.secure(&cfg)
 			run(b, cfg)
@@ -62,11 +63,11 @@ func BenchmarkSend(b *testing.B) {
 
 func benchmarkSend(b *testing.B, cfg transport.Config, senders, size int) {
 	got := &counter{reached: make(chan struct{}, 1)}
-	from := transporttest.Open(b, transport.TCP{}, cfg, &transporttest.Recorder{})
+	from := linktest.Open(b, transport.TCP{}, cfg, &linktest.Recorder{})
 	cfg.UID = 2
-	to := transporttest.Open(b, transport.TCP{}, cfg, got).Self()
+	to := linktest.Open(b, transport.TCP{}, cfg, got).Self()
 	got.want.Store(1)
-	if err := from.Send(to, transport.User, nil); err != nil {
+	if err := from.Send(to, peerlink.User, nil); err != nil {
 		b.Fatal(err)
 	}
 	<-got.reached
@@ -80,7 +81,7 @@ func benchmarkSend(b *testing.B, cfg transport.Config, senders, size int) {
 	for s := range senders {
 		wg.Go(func() {
 			for i := s; i < b.N; i += senders {
-				for err := from.Send(to, transport.User, payload); err != nil; err = from.Send(to, transport.User, payload) {
+				for err := from.Send(to, peerlink.User, payload); err != nil; err = from.Send(to, peerlink.User, payload) {
 					if !errors.Is(err, transport.ErrFull) {
 						b.Errorf("Send: %v", err)
 						return
@@ -100,7 +101,7 @@ type echo struct {
 	back atomic.Pointer[transport.Endpoint]
 }
 
-func (e *echo) Receive(from member.ID, lane transport.Lane, payload []byte) {
+func (e *echo) Receive(from member.ID, lane peerlink.Lane, payload []byte) {
 	if err := (*e.back.Load()).Send(from, lane, payload); err != nil {
 		panic(err)
 	}
@@ -115,14 +116,14 @@ func BenchmarkRoundTrip(b *testing.B) { kinds(b, benchmarkRoundTrip) }
 func benchmarkRoundTrip(b *testing.B, cfg transport.Config) {
 	got := &counter{reached: make(chan struct{}, 1)}
 	var there echo
-	from := transporttest.Open(b, transport.TCP{}, cfg, got)
+	from := linktest.Open(b, transport.TCP{}, cfg, got)
 	cfg.UID = 2
-	e := transporttest.Open(b, transport.TCP{}, cfg, &there)
+	e := linktest.Open(b, transport.TCP{}, cfg, &there)
 	there.back.Store(&e)
 	payload := make([]byte, 100)
 	trip := func(n int64) {
 		got.want.Store(n)
-		if err := from.Send(e.Self(), transport.User, payload); err != nil {
+		if err := from.Send(e.Self(), peerlink.User, payload); err != nil {
 			b.Fatal(err)
 		}
 		<-got.reached
@@ -141,19 +142,19 @@ func BenchmarkConnect(b *testing.B) { kinds(b, benchmarkConnect) }
 
 func benchmarkConnect(b *testing.B, cfg transport.Config) {
 	got := &counter{reached: make(chan struct{}, 1)}
-	to := transporttest.Open(b, transport.TCP{}, cfg, got).Self()
+	to := linktest.Open(b, transport.TCP{}, cfg, got).Self()
 	b.ReportAllocs()
 	for b.Loop() {
 		cfg.UID++
-		from, err := transport.TCP{}.Listen(b.Context(), cfg, &transporttest.Recorder{})
+		from, err := transport.TCP{}.Listen(b.Context(), cfg, &linktest.Recorder{})
 		if err != nil {
 			b.Fatal(err)
 		}
 		got.want.Store(got.n.Load() + 1)
-		if err := from.Send(to, transport.User, nil); err != nil {
+		if err := from.Send(to, peerlink.User, nil); err != nil {
 			b.Fatal(err)
 		}
 		<-got.reached
-		transporttest.Kill(b, from)
+		linktest.Kill(b, from)
 	}
 }

@@ -180,7 +180,7 @@ func verifyServer(chain []*x509.Certificate, authorities *x509.CertPool) error {
 // is in its one spelling (MEM-14).
 func namesHost(cert *x509.Certificate, host string) error {
 	if cert.VerifyHostname(withoutZone(host)) != nil {
-		return fmt.Errorf("%w: it names %s, not %s", ErrName, offered(cert), host)
+		return fmt.Errorf("%w: it names %s, not %s", errName, offered(cert), host)
 	}
 	return nil
 }
@@ -198,7 +198,7 @@ func namesOneOf(cert *x509.Certificate, names []string) error {
 	if len(names) == 0 || slices.ContainsFunc(names, func(n string) bool { return cert.VerifyHostname(n) == nil }) {
 		return nil
 	}
-	return fmt.Errorf("%w: it names %s, none of Config.TLS.Names %s", ErrName, offered(cert), strings.Join(names, ", "))
+	return fmt.Errorf("%w: it names %s, none of Config.TLS.Names %s", errName, offered(cert), strings.Join(names, ", "))
 }
 
 // offered lists the names in a certificate, for people.

@@ -3,6 +3,7 @@ package transport_test
 import (
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/certtest"
@@ -27,7 +28,7 @@ func TestSuite(t *testing.T) {
 	} {
 		for stream, open := range streams {
 			t.Run(stream+name, func(t *testing.T) {
-				transporttest.Run(t, func(*testing.T) transport.Transport { return transporttest.Secured{Transport: open(), Secure: secure} })
+				transporttest.Run(t, func(*testing.T) transport.Transport { return linktest.Secured{Transport: open(), Secure: secure} })
 			})
 		}
 	}

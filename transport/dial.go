@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 const (
@@ -17,12 +18,12 @@ const (
 
 // dial makes an accepted connection to a node, or to whoever is at the address
 // if to has no UID. Names are looked up at every attempt.
-func (e *endpoint) dial(ctx context.Context, to member.ID, lane Lane, round uint64) (net.Conn, answer, error) {
+func (e *endpoint) dial(ctx context.Context, to member.ID, lane peerlink.Lane, round uint64) (net.Conn, answer, error) {
 	return e.dialThrough(ctx, to.Address, to, lane, round)
 }
 
 // dialThrough is dial with the address to connect to.
-func (e *endpoint) dialThrough(ctx context.Context, through member.Address, to member.ID, lane Lane, round uint64) (net.Conn, answer, error) {
+func (e *endpoint) dialThrough(ctx context.Context, through member.Address, to member.ID, lane peerlink.Lane, round uint64) (net.Conn, answer, error) {
 	e.count.dials.Add(1)
 	h := hello{
 		lowest: lowestVersion, highest: highestVersion, cluster: e.cfg.Cluster, from: e.self, to: to,
@@ -38,7 +39,7 @@ func (e *endpoint) dialThrough(ctx context.Context, through member.Address, to m
 			ch, a, err = e.greet(ctx, conn, h, secret)
 			return ch, err
 		})
-		if refusal(err) != RefusedSecret {
+		if refusal(err) != peerlink.RefusedSecret {
 			break
 		}
 	}
@@ -114,7 +115,7 @@ func (e *endpoint) firstOf(ctx context.Context, to member.Address, greet func(ne
 // telling chooses between the errors of two places: a peer's refusal or certificate
 // says more than silence, and else the later one stands.
 func telling(before, now error) error {
-	if (errors.Is(before, ErrRefused) || namesOtherHost(before)) && !errors.Is(now, ErrRefused) {
+	if (errors.Is(before, peerlink.ErrRefused) || namesOtherHost(before)) && !errors.Is(now, peerlink.ErrRefused) {
 		return before
 	}
 	return now
@@ -170,11 +171,11 @@ func (e *endpoint) greet(ctx context.Context, conn net.Conn, h hello, secret Sec
 func (e *endpoint) judge(a answer, h hello, ch *channel, secret Secret) error {
 	proven := secret == "" || secret.proven(a.proof, roleAccepts, ch.binding, h.said(), a.said())
 	switch {
-	case !proven && a.refusal != RefusedSecret:
+	case !proven && a.refusal != peerlink.RefusedSecret:
 		return fmt.Errorf("handshake: %v %w", h.to.Address, errSecret)
 	case a.refusal != 0:
-		e.count.refusedBy[a.refusal.known()].Add(1)
-		return &RefusedError{Dialed: h.to, Peer: a.from, Reason: a.refusal, Text: a.text}
+		e.count.refusedBy[a.refusal.Known()].Add(1)
+		return &peerlink.RefusedError{Dialed: h.to, Peer: a.from, Reason: a.refusal, Text: a.text}
 	}
 	if err := check(a, e.cfg.Cluster, h.to); err != nil {
 		return fmt.Errorf("handshake: %w", err)

@@ -1,18 +1,18 @@
 // Package transport (low-level) carries frames between the nodes of a cluster.
 //
-// Applications use [TLS] and [Secret] to secure links, and [Memory] in tests. [Transport],
-// [Endpoint] and [Handler] are driver API. [TCP] and Memory share the link, handshake and framing
-// code.
+// Applications use [TLS] and [Secret] to secure links, and [Memory] in tests. A node opens
+// its [Endpoint] itself, so [Config] and the methods of [Transport] are for Troupe's own packages. [TCP],
+// [Relay] and Memory share the link, handshake and framing code.
 //
 // # Guarantees
 //
 // A frame is delivered at most once, and only to the incarnation it was sent to. Frames in one lane
 // arrive in the order accepted. Lanes do not block each other, so the Control lane never waits
 // behind user messages. A frame over 64 KiB is sent in parts and delays only its own stream
-// ([Lane.Stream]); other streams may overtake it.
+// of the lane; other streams may overtake it.
 //
 // Send returns an error if it did not accept a frame. Frames dropped later are counted in [Stats].
-// Frames in flight on a broken link may be lost, which [Handler].LinkDown reports.
+// Frames in flight on a broken link may be lost, which the handler's LinkDown reports.
 //
 // # Links
 //
@@ -35,7 +35,7 @@
 // # Concurrency
 //
 // Endpoint is safe for concurrent use. Send copies the payload into a queue that is bounded in
-// bytes, and one goroutine per connection writes in batches. [Handler].Receive is called
+// bytes, and one goroutine per connection writes in batches. The handler's Receive is called
 // sequentially per lane and peer; a slow call blocks only that lane. LinkUp and LinkDown of one
 // peer are in order.
 package transport

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/seldom"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 const (
@@ -39,7 +40,7 @@ type endpoint struct {
 	self     member.ID
 	net      network
 	guard    *guard
-	handler  Handler
+	handler  peerlink.Handler
 	log      *slog.Logger
 	count    counters
 	segments segments
@@ -68,7 +69,7 @@ type endpoint struct {
 }
 
 // listen opens an endpoint on a network.
-func listen(ctx context.Context, cfg Config, n network, h Handler) (Endpoint, error) {
+func listen(ctx context.Context, cfg Config, n network, h peerlink.Handler) (Endpoint, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -109,7 +110,7 @@ func listen(ctx context.Context, cfg Config, n network, h Handler) (Endpoint, er
 
 func (e *endpoint) Self() member.ID { return e.self }
 
-func (e *endpoint) Send(to member.ID, lane Lane, payload []byte) error {
+func (e *endpoint) Send(to member.ID, lane peerlink.Lane, payload []byte) error {
 	if err := e.mayCarry(to, lane); err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (e *endpoint) Send(to member.ID, lane Lane, payload []byte) error {
 	return e.counted(err)
 }
 
-func (e *endpoint) SendWait(ctx context.Context, to member.ID, lane Lane, payload []byte) error {
+func (e *endpoint) SendWait(ctx context.Context, to member.ID, lane peerlink.Lane, payload []byte) error {
 	if err := e.mayCarry(to, lane); err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (e *endpoint) SendWait(ctx context.Context, to member.ID, lane Lane, payloa
 		if _, full := errors.AsType[*FullError](err); !full {
 			return err
 		}
-		room := l.lanes[lane.Base()].roomFor(lane.stream(), payload)
+		room := l.lanes[lane.Base()].roomFor(lane.StreamNumber(), payload)
 		if room == nil {
 			continue
 		}
@@ -137,16 +138,16 @@ func (e *endpoint) SendWait(ctx context.Context, to member.ID, lane Lane, payloa
 }
 
 func (e *endpoint) SendAddress(to member.Address, payload []byte) error {
-	_, err := e.offer(member.ID{Address: to}, Control, payload)
+	_, err := e.offer(member.ID{Address: to}, peerlink.Control, payload)
 	return e.counted(err)
 }
 
-func (e *endpoint) mayCarry(to member.ID, lane Lane) error {
+func (e *endpoint) mayCarry(to member.ID, lane peerlink.Lane) error {
 	if to.UID == 0 {
 		return fmt.Errorf("transport: send to %v: no incarnation given; SendAddress sends to any incarnation", to.Address)
 	}
 	if int(lane.Base()) > e.cfg.Lanes {
-		return fmt.Errorf("%w: %v of %d", ErrLane, lane, e.cfg.Lanes)
+		return fmt.Errorf("%w: %v of %d", peerlink.ErrLane, lane, e.cfg.Lanes)
 	}
 	return nil
 }
@@ -161,7 +162,7 @@ func (e *endpoint) counted(err error) error {
 
 // offer puts a frame into the queue of a link; it gives the one that took or
 // refused it.
-func (e *endpoint) offer(to member.ID, lane Lane, payload []byte) (*link, error) {
+func (e *endpoint) offer(to member.ID, lane peerlink.Lane, payload []byte) (*link, error) {
 	if len(payload) > e.cfg.MaxFrame {
 		e.count.rejected[rejectTooLarge].Add(1)
 		return nil, &TooLargeError{Size: len(payload), Limit: e.cfg.MaxFrame, Setting: "Config.MaxFrame"}
@@ -186,11 +187,11 @@ func (e *endpoint) open(to member.ID) (*link, error) {
 	defer e.mu.Unlock()
 	switch {
 	case e.closing:
-		return nil, ErrClosed
+		return nil, peerlink.ErrClosed
 	case to == e.self, to.UID == 0 && to.Address == e.self.Address:
-		return nil, ErrSelf
+		return nil, peerlink.ErrSelf
 	case e.quarantined.has(to):
-		return nil, fmt.Errorf("%w: %v", ErrQuarantined, to)
+		return nil, fmt.Errorf("%w: %v", peerlink.ErrQuarantined, to)
 	}
 	if l := (*e.links.Load())[to]; l != nil {
 		return l, nil
@@ -226,11 +227,11 @@ func (e *endpoint) QuarantineWithReason(id member.ID, reason string) {
 	e.quarantined.add(id, reason)
 	for _, l := range []*link{(*e.links.Load())[id], e.draining[id]} {
 		for ; l != nil; l = l.after {
-			l.cut(ErrQuarantined)
+			l.cut(peerlink.ErrQuarantined)
 		}
 	}
 	e.setLinks(func(m map[member.ID]*link) { delete(m, id) })
-	e.endInbound(id, RefusedQuarantined)
+	e.endInbound(id, peerlink.RefusedQuarantined)
 }
 
 func (e *endpoint) Disconnect(id member.ID) {
@@ -238,18 +239,18 @@ func (e *endpoint) Disconnect(id member.ID) {
 	defer e.mu.Unlock()
 	l := (*e.links.Load())[id]
 	if l == nil {
-		e.endInbound(id, RefusedClosing)
+		e.endInbound(id, peerlink.RefusedClosing)
 		return
 	}
 	e.setLinks(func(m map[member.ID]*link) { delete(m, id) })
 	e.draining[id] = l
-	l.finish(ErrDisconnected)
+	l.finish(peerlink.ErrDisconnected)
 }
 
 // A node skips the flush of an endpoint that lacks the method, so the compiler must check it.
-var _ Flusher = (*endpoint)(nil)
+var _ peerlink.Flusher = (*endpoint)(nil)
 
-// Flush implements [Flusher].
+// Flush implements [peerlink.Flusher].
 func (e *endpoint) Flush(ctx context.Context) error {
 	joined, err := e.flushLanes(ctx)
 	if joined && err == nil { // any flush from now on began after this call
@@ -262,7 +263,7 @@ func (e *endpoint) flushLanes(ctx context.Context) (joined bool, err error) {
 	var lanes []<-chan struct{}
 	deadline, _ := ctx.Deadline()
 	for _, l := range *e.links.Load() {
-		for lane := User; int(lane) < len(l.lanes); lane++ {
+		for lane := peerlink.User; int(lane) < len(l.lanes); lane++ {
 			if done, earlier := l.lanes[lane].beginFlush(deadline); done != nil {
 				lanes, joined = append(lanes, done), joined || earlier
 			}
@@ -306,8 +307,8 @@ func (e *endpoint) gone(l *link) {
 	if e.draining[l.to] == l {
 		delete(e.draining, l.to)
 	}
-	if errors.Is(l.why(), ErrDisconnected) {
-		e.endInbound(l.to, RefusedClosing)
+	if errors.Is(l.why(), peerlink.ErrDisconnected) {
+		e.endInbound(l.to, peerlink.RefusedClosing)
 	}
 }
 
@@ -342,21 +343,21 @@ func (e *endpoint) Close(ctx context.Context) error {
 // peers tell a dead node from a silent one.
 func (e *endpoint) shut(ctx context.Context) error {
 	if ctx.Err() != nil {
-		e.stop(ErrClosed)
+		e.stop(peerlink.ErrClosed)
 	}
 	e.mu.Lock()
 	for _, l := range *e.links.Load() {
-		l.finish(ErrClosed)
+		l.finish(peerlink.ErrClosed)
 	}
 	e.mu.Unlock()
 	linksEnded := wake.Go(e.out.Wait)
 	if woken := wake.Await(ctx, linksEnded); !woken {
-		e.stop(ErrClosed)
+		e.stop(peerlink.ErrClosed)
 	}
 
 	e.mu.Lock()
 	e.deaf = true
-	e.endInbound(member.ID{}, RefusedClosing)
+	e.endInbound(member.ID{}, peerlink.RefusedClosing)
 	e.mu.Unlock()
 	inboundEnded := wake.Go(e.in.Wait)
 	goodbyes := time.NewTimer(goodbyeTime)
@@ -366,7 +367,7 @@ func (e *endpoint) shut(ctx context.Context) error {
 	case <-goodbyes.C: // a connection in its handshake, a handler that is slow
 	case <-ctx.Done():
 	}
-	e.stop(ErrClosed)
+	e.stop(peerlink.ErrClosed)
 	err := e.listener.Close()
 	<-e.accepting
 	return errors.Join(err, quiet(ctx, linksEnded, inboundEnded, wake.Go(e.renewing.Wait)))

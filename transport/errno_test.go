@@ -6,6 +6,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 func TestWinsockErrors(t *testing.T) {
@@ -21,10 +23,10 @@ func TestWinsockErrors(t *testing.T) {
 		{"WSAEHOSTUNREACH", 10065, false, false},
 	} {
 		err := &net.OpError{Op: "dial", Err: os.NewSyscallError("connectex", tt.code)}
-		if got := Broke(err); got != tt.broke {
+		if got := peerlink.Broke(err); got != tt.broke {
 			t.Errorf("Broke(%s) = %t; want %t", tt.name, got, tt.broke)
 		}
-		if got := errors.Is(gone(err, false), ErrGone); got != tt.gone {
+		if got := errors.Is(gone(err, false), peerlink.ErrGone); got != tt.gone {
 			t.Errorf("a probe that fails with %s is ErrGone: %t; want %t", tt.name, got, tt.gone)
 		}
 	}

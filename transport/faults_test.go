@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 func TestStuckWriterBreaksTheLink(t *testing.T) {
@@ -22,7 +23,7 @@ func TestStuckWriterBreaksTheLink(t *testing.T) {
 		sendNumber(t, a, b.Self(), 0)
 		synctest.Wait()
 		net.Cut(a.Self().Address, b.Self().Address)
-		if err := a.Send(b.Self(), User, make([]byte, 10<<20)); err != nil {
+		if err := a.Send(b.Self(), peerlink.User, make([]byte, 10<<20)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/transport"
-	"github.com/troupe-go/troupe/transport/transporttest"
 )
 
 // The connection holds all frames, so the sender sees no progress while the peer handles them.
@@ -26,7 +27,7 @@ func TestFlushWaitsForASlowPeerUntilItsDeadline(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var handled atomic.Int64
 				network := transport.NewMemory()
-				listen := func(uid int64, h transport.Handler) transport.Endpoint {
+				listen := func(uid int64, h peerlink.Handler) transport.Endpoint {
 					e, err := network.Listen(t.Context(), transport.Config{Cluster: "c", Listen: member.Address{Host: "h"}, UID: uid}, h)
 					if err != nil {
 						t.Fatal(err)
@@ -34,13 +35,13 @@ func TestFlushWaitsForASlowPeerUntilItsDeadline(t *testing.T) {
 					t.Cleanup(func() { _ = e.Close(context.Background()) })
 					return e
 				}
-				a := listen(1, &transporttest.Recorder{})
-				b := listen(2, &transporttest.Recorder{Gate: func(transporttest.Frame) {
+				a := listen(1, &linktest.Recorder{})
+				b := listen(2, &linktest.Recorder{Gate: func(linktest.Frame) {
 					time.Sleep(each + time.Millisecond)
 					handled.Add(1)
 				}})
 				for range frames {
-					if err := a.Send(b.Self(), transport.User, []byte("frame")); err != nil {
+					if err := a.Send(b.Self(), peerlink.User, []byte("frame")); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -50,7 +51,7 @@ func TestFlushWaitsForASlowPeerUntilItsDeadline(t *testing.T) {
 					ctx, cancel = context.WithTimeout(ctx, c.limit)
 					defer cancel()
 				}
-				if err := a.(transport.Flusher).Flush(ctx); err != nil || handled.Load() != c.want {
+				if err := a.(peerlink.Flusher).Flush(ctx); err != nil || handled.Load() != c.want {
 					t.Errorf("Flush = %v with %d of %d frames handled, want nil with %d", err, handled.Load(), frames, c.want)
 				}
 			})

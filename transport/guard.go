@@ -16,6 +16,7 @@ import (
 	"net"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/transport/internal/native"
 )
@@ -119,8 +120,8 @@ func (g *guard) dial(conn net.Conn, host string) (*channel, error) {
 }
 
 // describeDial passes to a network with built-in TLS what it needs to connect.
-func (g *guard) describeDial(ctx context.Context, to member.ID, lane Lane) context.Context {
-	return native.WithDial(ctx, native.Dial{Peer: to, Control: lane == Control, TLS: func() *tls.Config { return g.clientConfig(to.Host) }})
+func (g *guard) describeDial(ctx context.Context, to member.ID, lane peerlink.Lane) context.Context {
+	return native.WithDial(ctx, native.Dial{Peer: to, Control: lane == peerlink.Control, TLS: func() *tls.Config { return g.clientConfig(to.Host) }})
 }
 
 // startTLS starts a listener with built-in TLS, which needs a certificate even for plain links. So does the
@@ -197,22 +198,22 @@ func (g *guard) channel(secured, bare net.Conn, s tls.ConnectionState) (*channel
 
 // tlsHint names the usual cause of an error that does not tell it.
 func tlsHint(err error) string {
-	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, io.EOF) || connReset(err) {
+	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, io.EOF) || peerlink.ConnReset(err) {
 		return "; is the other side configured with TLS or Secret, too?"
 	}
 	return ""
 }
 
 // tlsRefusal is the reason for which TLS's handshake was not accepted.
-func tlsRefusal(err error) Refusal {
+func tlsRefusal(err error) peerlink.Refusal {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case unverified:
-		return RefusedCertificate
-	case errors.Is(err, ErrName):
-		return RefusedName
+		return peerlink.RefusedCertificate
+	case errors.Is(err, errName):
+		return peerlink.RefusedName
 	default:
-		return RefusedTLS
+		return peerlink.RefusedTLS
 	}
 }
 

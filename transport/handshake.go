@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // The handshake is one hello from the side that dialed and one answer from the
@@ -35,7 +36,7 @@ type hello struct {
 	cluster         string
 	from            member.ID
 	to              member.ID // UID 0: whoever is at the address
-	lane            Lane
+	lane            peerlink.Lane
 	round           uint64 // of the link: greater for every later connection of the same sender
 	maxFrame        uint32 // greatest payload that the dialing node accepts
 	proof           string // that it knows the secret, see [Secret]; empty without one
@@ -44,8 +45,8 @@ type hello struct {
 // An answer says who accepted and whether it wants the connection. A second
 // answer on the same connection is a goodbye.
 type answer struct {
-	version  byte    // chosen by the accepting side
-	refusal  Refusal // zero: accepted
+	version  byte             // chosen by the accepting side
+	refusal  peerlink.Refusal // zero: accepted
 	cluster  string
 	from     member.ID
 	maxFrame uint32 // greatest payload that the accepting node takes
@@ -131,7 +132,7 @@ func parseHello(p preamble, body []byte) (hello, error) {
 	h := hello{
 		lowest: p.a, highest: p.b,
 		cluster: r.ShortText(), from: r.id(), to: r.id(),
-		lane: Lane(r.Fixed(1)), round: r.Fixed(8), maxFrame: uint32(r.Fixed(4)), proof: r.ShortText(),
+		lane: peerlink.Lane(r.Fixed(1)), round: r.Fixed(8), maxFrame: uint32(r.Fixed(4)), proof: r.ShortText(),
 	}
 	switch {
 	case r.Err != nil:
@@ -140,7 +141,7 @@ func parseHello(p preamble, body []byte) (hello, error) {
 		return hello{}, fmt.Errorf("hello: sender %v has no incarnation", h.from)
 	case h.lane > maxLanes:
 		return hello{}, fmt.Errorf("hello: lane %d, the greatest is %d", h.lane, maxLanes)
-	case h.to.UID == 0 && h.lane != Control:
+	case h.to.UID == 0 && h.lane != peerlink.Control:
 		return hello{}, fmt.Errorf("hello: lane %d without an incarnation", h.lane)
 	}
 	return h, nil
@@ -149,7 +150,7 @@ func parseHello(p preamble, body []byte) (hello, error) {
 func parseAnswer(p preamble, body []byte) (answer, error) {
 	r := reader{fields.Reader{Data: body}}
 	a := answer{
-		version: p.a, refusal: Refusal(p.b),
+		version: p.a, refusal: peerlink.Refusal(p.b),
 		cluster: r.ShortText(), from: r.id(), maxFrame: uint32(r.Fixed(4)), text: r.text(), proof: r.ShortText(),
 	}
 	if r.Err != nil {
@@ -213,18 +214,18 @@ func (r *reader) id() member.ID {
 
 // judge decides on a hello for a node: zero accepts; a refusal comes with a text
 // that shows both sides what was expected and what was given.
-func judge(h hello, cluster string, self member.ID) (Refusal, string) {
+func judge(h hello, cluster string, self member.ID) (peerlink.Refusal, string) {
 	switch {
 	case h.lowest > highestVersion || h.highest < lowestVersion:
-		return RefusedVersion, fmt.Sprintf("this node speaks versions %d to %d, the caller %d to %d", lowestVersion, highestVersion, h.lowest, h.highest)
+		return peerlink.RefusedVersion, fmt.Sprintf("this node speaks versions %d to %d, the caller %d to %d", lowestVersion, highestVersion, h.lowest, h.highest)
 	case h.cluster != cluster:
-		return RefusedCluster, fmt.Sprintf("this node is of cluster %q, the caller of cluster %q", cluster, h.cluster)
+		return peerlink.RefusedCluster, fmt.Sprintf("this node is of cluster %q, the caller of cluster %q", cluster, h.cluster)
 	case h.from == self:
-		return RefusedAddress, fmt.Sprintf("a node dialed itself by the name %v", h.to.Address)
+		return peerlink.RefusedAddress, fmt.Sprintf("a node dialed itself by the name %v", h.to.Address)
 	case h.to.Address != self.Address:
-		return RefusedAddress, fmt.Sprintf("this node is known as %v, the caller used %v", self.Address, h.to.Address)
+		return peerlink.RefusedAddress, fmt.Sprintf("this node is known as %v, the caller used %v", self.Address, h.to.Address)
 	case h.to.UID != 0 && h.to.UID != self.UID:
-		return RefusedIncarnation, fmt.Sprintf("this node is incarnation %d, the caller wanted %d", self.UID, h.to.UID)
+		return peerlink.RefusedIncarnation, fmt.Sprintf("this node is incarnation %d, the caller wanted %d", self.UID, h.to.UID)
 	default:
 		return 0, ""
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 func nodeID(host string, port int, uid int64) member.ID {
@@ -18,7 +19,7 @@ func goodHello() (h hello, b member.ID) {
 	b = nodeID("10.0.0.2", 2552, -7)
 	return hello{
 		lowest: lowestVersion, highest: highestVersion, cluster: "x", from: nodeID("10.0.0.1", 2552, 5),
-		to: b, lane: User, round: 1 << 40, maxFrame: 1 << 20,
+		to: b, lane: peerlink.User, round: 1 << 40, maxFrame: 1 << 20,
 	}, b
 }
 
@@ -27,7 +28,7 @@ func TestHelloRoundTrip(t *testing.T) {
 	long := strings.Repeat("n", 250) + ".org"
 	for name, change := range map[string]func(*hello){
 		"plain":          func(*hello) {},
-		"to anyone":      func(h *hello) { h.to.UID, h.lane = 0, Control },
+		"to anyone":      func(h *hello) { h.to.UID, h.lane = 0, peerlink.Control },
 		"longest fields": func(h *hello) { h.cluster, h.from.Host, h.to.Host = strings.Repeat("c", 255), long, long },
 		"IPv6 and zone":  func(h *hello) { h.from.Host, h.to.Host = "fe80::1%eth0", "::1" }, // REM-08
 	} {
@@ -41,7 +42,7 @@ func TestHelloRoundTrip(t *testing.T) {
 }
 
 func TestAnswerRoundTrip(t *testing.T) {
-	want := answer{version: 1, refusal: RefusedCluster, cluster: "y", from: nodeID("::1", 1, 2), maxFrame: 1 << 20, text: "no"}
+	want := answer{version: 1, refusal: peerlink.RefusedCluster, cluster: "y", from: nodeID("::1", 1, 2), maxFrame: 1 << 20, text: "no"}
 	got, err := readAnswer(bytes.NewReader(want.encode()))
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
@@ -71,17 +72,17 @@ func TestJudge(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*hello)
-		want   Refusal
+		want   peerlink.Refusal
 		text   []string // what both sides should read
 	}{
 		{"good", func(*hello) {}, 0, nil},
 		{"to anyone", func(h *hello) { h.to.UID = 0 }, 0, nil},
-		{"too new", func(h *hello) { h.lowest, h.highest = 2, 3 }, RefusedVersion, []string{"1 to 1", "2 to 3"}},
-		{"other cluster", func(h *hello) { h.cluster = "y" }, RefusedCluster, []string{`"x"`, `"y"`}},
-		{"other name", func(h *hello) { h.to.Host = "localhost" }, RefusedAddress, []string{"10.0.0.2:2552", "localhost:2552"}},
-		{"other port", func(h *hello) { h.to.Port = 1 }, RefusedAddress, []string{"10.0.0.2:2552", "10.0.0.2:1"}},
-		{"old incarnation", func(h *hello) { h.to.UID = 6 }, RefusedIncarnation, []string{"-7", "6"}},
-		{"itself", func(h *hello) { h.from = h.to }, RefusedAddress, []string{"itself"}},
+		{"too new", func(h *hello) { h.lowest, h.highest = 2, 3 }, peerlink.RefusedVersion, []string{"1 to 1", "2 to 3"}},
+		{"other cluster", func(h *hello) { h.cluster = "y" }, peerlink.RefusedCluster, []string{`"x"`, `"y"`}},
+		{"other name", func(h *hello) { h.to.Host = "localhost" }, peerlink.RefusedAddress, []string{"10.0.0.2:2552", "localhost:2552"}},
+		{"other port", func(h *hello) { h.to.Port = 1 }, peerlink.RefusedAddress, []string{"10.0.0.2:2552", "10.0.0.2:1"}},
+		{"old incarnation", func(h *hello) { h.to.UID = 6 }, peerlink.RefusedIncarnation, []string{"-7", "6"}},
+		{"itself", func(h *hello) { h.from = h.to }, peerlink.RefusedAddress, []string{"itself"}},
 	} {
 		h, b := goodHello()
 		tt.change(&h)
@@ -169,7 +170,7 @@ func TestMalformedHello(t *testing.T) {
 func FuzzHandshake(f *testing.F) {
 	h, b := goodHello()
 	f.Add(h.encode())
-	a := answer{version: 1, refusal: RefusedQuarantined, cluster: "x", from: b, maxFrame: 1 << 20, text: "why"}
+	a := answer{version: 1, refusal: peerlink.RefusedQuarantined, cluster: "x", from: b, maxFrame: 1 << 20, text: "why"}
 	f.Add(a.encode())
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Add([]byte(helloMagic + "\x01\x01\xff\xff"))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/transport/certtest"
 )
@@ -78,7 +79,7 @@ func newStage(t *testing.T, stream, kind string) *stage {
 }
 
 // open opens an endpoint on the stage's kind of loopback.
-func (s *stage) open(uid int64, h Handler, change ...func(*Config)) Endpoint {
+func (s *stage) open(uid int64, h peerlink.Handler, change ...func(*Config)) Endpoint {
 	base := func(c *Config) {
 		c.Listen, c.Insecure, c.MaxFrame, c.Queue = member.Address{Host: "127.0.0.1"}, false, 1<<20, 4<<20
 		s.secure(c)
@@ -253,7 +254,7 @@ func (s *stage) greetAs(own certtest.Files, from member.ID) (*tls.Conn, error) {
 	s.t.Cleanup(func() { hangUp(conn) })
 	c := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{pair}})
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
-	h := hello{lowest: 1, highest: 1, cluster: "x", from: from, to: s.victim.Self(), lane: User, round: 1, maxFrame: minFrame}
+	h := hello{lowest: 1, highest: 1, cluster: "x", from: from, to: s.victim.Self(), lane: peerlink.User, round: 1, maxFrame: minFrame}
 	_, err = c.Write(h.encode())
 	return c, err
 }
@@ -307,7 +308,7 @@ func TestREM05ClaimsOfAKnownPeer(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer hangUp(conn)
-			h := hello{lowest: 1, highest: 1, cluster: "x", from: e.self, to: s.victim.Self(), lane: User, round: uint64(i + 1), maxFrame: minFrame}
+			h := hello{lowest: 1, highest: 1, cluster: "x", from: e.self, to: s.victim.Self(), lane: peerlink.User, round: uint64(i + 1), maxFrame: minFrame}
 			ch, _, err := e.greet(t.Context(), conn, h, e.cfg.Secret)
 			if err != nil {
 				t.Fatal(err)
@@ -315,8 +316,8 @@ func TestREM05ClaimsOfAKnownPeer(t *testing.T) {
 			if _, err := ch.Write(binary.BigEndian.AppendUint32(nil, claim)); err != nil {
 				t.Fatal(err)
 			}
-			if a, err := readAnswer(ch); err != nil || a.refusal != RefusedFrame {
-				t.Errorf("claim of %d bytes: answer %+v, %v, want the goodbye %v", claim, a, err, RefusedFrame)
+			if a, err := readAnswer(ch); err != nil || a.refusal != peerlink.RefusedFrame {
+				t.Errorf("claim of %d bytes: answer %+v, %v, want the goodbye %v", claim, a, err, peerlink.RefusedFrame)
 			}
 		}
 		s.refused("frame", uint64(len(claims)))

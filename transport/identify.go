@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // Identify finds out which nodes of this cluster an address leads to, such as a host name that no node
@@ -37,7 +38,7 @@ func (e *endpoint) advertisedAt(ctx context.Context, place, alias member.Address
 	if namesOtherHost(err) {
 		err = e.provokeRefusal(ctx, place, alias)
 	}
-	if r, ok := errors.AsType[*RefusedError](err); ok && (r.Reason == RefusedAddress || r.Reason == RefusedIncarnation) {
+	if r, ok := errors.AsType[*peerlink.RefusedError](err); ok && (r.Reason == peerlink.RefusedAddress || r.Reason == peerlink.RefusedIncarnation) {
 		return r.Peer.Address // both reasons imply that the cluster's name and the secret have matched
 	}
 	return member.Address{}
@@ -47,14 +48,14 @@ func (e *endpoint) advertisedAt(ctx context.Context, place, alias member.Address
 // the end of an accepted connection, it does not look like a crash to the peer.
 func (e *endpoint) provokeRefusal(ctx context.Context, place, as member.Address) error {
 	to := member.ID{Address: as, UID: math.MaxInt64}
-	conn, _, err := e.dialThrough(ctx, place, to, Control, 0)
+	conn, _, err := e.dialThrough(ctx, place, to, peerlink.Control, 0)
 	if err == nil {
 		hangUp(conn)
 	}
 	return err
 }
 
-// An aliasHandler is a [Handler] that learns of addresses whose node has a certificate for another host.
+// An aliasHandler is a [peerlink.Handler] that learns of addresses whose node has a certificate for another host.
 type aliasHandler interface{ Misaddressed(member.Address) }
 
 // reportAlias tells the handler of a failure that [endpoint.Identify] may explain.

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // A recorded handshake is worth nothing, whether all its bytes are sent again or
@@ -30,7 +32,7 @@ func TestReplayedHandshake(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := honest.(*endpoint)
-		h := hello{lowest: 1, highest: 1, cluster: "x", from: honest.Self(), to: s.victim.Self(), lane: Control, round: 1, maxFrame: minFrame}
+		h := hello{lowest: 1, highest: 1, cluster: "x", from: honest.Self(), to: s.victim.Self(), lane: peerlink.Control, round: 1, maxFrame: minFrame}
 		ch, _, err := e.greet(t.Context(), record(conn), h, e.cfg.Secret)
 		if err != nil {
 			t.Fatalf("the honest handshake: %v", err)
@@ -57,7 +59,7 @@ func TestReplayedHandshake(t *testing.T) {
 			t.Fatal(err)
 		}
 		a, err := readAnswer(ch)
-		if err != nil || a.refusal != RefusedSecret || a.cluster != "" || a.proof != "" {
+		if err != nil || a.refusal != peerlink.RefusedSecret || a.cluster != "" || a.proof != "" {
 			t.Errorf("answer %+v, %v, want a refusal that tells nothing", a, err)
 		}
 		s.refused("secret", 1)
@@ -136,12 +138,12 @@ func TestUnprovenRefusalIsNotBelieved(t *testing.T) {
 	s := newStage(t, "tcp", "secret")
 	e := s.friend.(*endpoint)
 	ch, h := &channel{binding: []byte("b")}, hello{cluster: "x", from: e.self, to: s.victim.Self()}
-	a := answer{version: 1, refusal: RefusedQuarantined, cluster: "x", from: s.victim.Self(), maxFrame: minFrame}
-	if err := e.judge(a, h, ch, testSecret); err == nil || errors.Is(err, ErrRefused) {
+	a := answer{version: 1, refusal: peerlink.RefusedQuarantined, cluster: "x", from: s.victim.Self(), maxFrame: minFrame}
+	if err := e.judge(a, h, ch, testSecret); err == nil || errors.Is(err, peerlink.ErrRefused) {
 		t.Errorf("without a proof: %v, want an error that is no refusal", err)
 	}
 	a.proof = testSecret.prove(roleAccepts, ch.binding, h.said(), a.said())
-	if err := e.judge(a, h, ch, testSecret); !errors.Is(err, ErrRefused) {
+	if err := e.judge(a, h, ch, testSecret); !errors.Is(err, peerlink.ErrRefused) {
 		t.Errorf("with a proof: %v, want the refusal", err)
 	}
 }

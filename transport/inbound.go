@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // A lineKey names the frames of one lane of one peer.
 type lineKey struct {
 	from member.ID
-	lane Lane
+	lane peerlink.Lane
 }
 
 // A line is where these frames come in, one after the other, over at most two
@@ -44,7 +45,7 @@ func (l *line) enter(c *inbound) bool {
 		if before.round > c.round {
 			return false
 		}
-		before.end(RefusedStale)
+		before.end(peerlink.RefusedStale)
 	}
 	*at = c
 	l.conns++
@@ -60,7 +61,7 @@ func (l *line) leave(c *inbound) bool {
 	return l.conns == 0
 }
 
-func (l *line) endAll(why Refusal) {
+func (l *line) endAll(why peerlink.Refusal) {
 	for _, c := range []*inbound{l.link, l.address} {
 		if c != nil {
 			c.end(why)
@@ -77,14 +78,14 @@ type inbound struct {
 	anyone bool // dialed for whoever is here
 	round  uint64
 
-	ended atomic.Bool   // Receive begins no more
-	stop  chan struct{} // closed with ended
-	why   Refusal       // written before stop closes
+	ended atomic.Bool      // Receive begins no more
+	stop  chan struct{}    // closed with ended
+	why   peerlink.Refusal // written before stop closes
 }
 
 // end makes the reader stop soon and say why; the caller holds the endpoint's
 // mutex.
-func (c *inbound) end(why Refusal) {
+func (c *inbound) end(why peerlink.Refusal) {
 	if c.ended.Load() {
 		return
 	}
@@ -96,7 +97,7 @@ func (c *inbound) end(why Refusal) {
 
 // read hands frames to the handler until the connection ends. why is zero when
 // the peer ended it.
-func (c *inbound) read() (why Refusal, err error) {
+func (c *inbound) read() (why peerlink.Refusal, err error) {
 	s := scanner{limit: c.e.cfg.MaxFrame}
 	for err == nil && !c.ended.Load() { // looked at after each change of the deadline, see end
 		if err = s.fill(c.conn); err != nil {
@@ -114,9 +115,9 @@ func (c *inbound) read() (why Refusal, err error) {
 	case c.ended.Load():
 		return c.why, fmt.Errorf("connection of %v, lane %v, ended here: %v", c.key.from, c.key.lane, c.why)
 	case errors.Is(err, ErrTooLarge):
-		return RefusedFrame, err
+		return peerlink.RefusedFrame, err
 	default:
-		if c.key.lane == Control && !c.anyone && c.round > 0 { // a probe has round 0
+		if c.key.lane == peerlink.Control && !c.anyone && c.round > 0 { // a probe has round 0
 			c.e.reportBreak(c.key.from, err)
 		}
 		return 0, err
@@ -125,7 +126,7 @@ func (c *inbound) read() (why Refusal, err error) {
 
 // deliver calls Receive for every whole frame; the caller has the turn.
 func (c *inbound) deliver(s *scanner) error {
-	if b, ok := c.e.handler.(BatchHandler); ok {
+	if b, ok := c.e.handler.(peerlink.BatchHandler); ok {
 		b.Batch(c.key.from, c.key.lane)
 	}
 	var frames, bytes int
@@ -167,9 +168,9 @@ func (c *inbound) receive(payload []byte) {
 func (c *inbound) discard(s *scanner) error {
 	var why drop
 	switch c.why {
-	case RefusedStale:
+	case peerlink.RefusedStale:
 		why = dropStale
-	case RefusedQuarantined:
+	case peerlink.RefusedQuarantined:
 		why = dropQuarantined
 	default:
 		why = dropClosed

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 func TestLineKeepsTheLatestRound(t *testing.T) {
@@ -52,7 +53,7 @@ type loner struct {
 	inside, overlaps atomic.Int64
 }
 
-func (h *loner) Receive(from member.ID, lane Lane, payload []byte) {
+func (h *loner) Receive(from member.ID, lane peerlink.Lane, payload []byte) {
 	if h.inside.Add(1) > 1 {
 		h.overlaps.Add(1)
 	}
@@ -71,7 +72,7 @@ func TestReceiveNeverOverlapsForOneLane(t *testing.T) {
 			if err := a.SendAddress(b.Self().Address, []byte("join")); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.Send(b.Self(), Control, []byte("heartbeat")); err != nil {
+			if err := a.Send(b.Self(), peerlink.Control, []byte("heartbeat")); err != nil {
 				t.Fatal(err)
 			}
 			if i%50 == 25 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
@@ -180,10 +181,10 @@ func TestFD04LargeFrameHoldsUpItsOwnStreamOnly(t *testing.T) {
 				sendNumber(t, a, b.Self(), 0)
 				synctest.Wait()
 				start := time.Now()
-				if err := a.Send(b.Self(), User.Stream(7), make([]byte, 10<<20)); err != nil {
+				if err := a.Send(b.Self(), peerlink.User.Stream(7), make([]byte, 10<<20)); err != nil {
 					t.Fatal(err)
 				}
-				if err := a.Send(b.Self(), User.Stream(7), make([]byte, 7)); err != nil {
+				if err := a.Send(b.Self(), peerlink.User.Stream(7), make([]byte, 7)); err != nil {
 					t.Fatal(err)
 				}
 				for range 50 { // over five seconds
@@ -234,7 +235,7 @@ type stamped struct {
 	at map[int]time.Time
 }
 
-func (s *stamped) Receive(_ member.ID, _ Lane, payload []byte) {
+func (s *stamped) Receive(_ member.ID, _ peerlink.Lane, payload []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.at == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 )
 
@@ -72,16 +73,16 @@ func newLink(e *endpoint, to member.ID, after *link) *link {
 
 // push queues a frame. late means that the link has ended: another must take it.
 // A *FullError is not counted: the caller may wait.
-func (l *link) push(lane Lane, payload []byte) (late bool, err error) {
+func (l *link) push(lane peerlink.Lane, payload []byte) (late bool, err error) {
 	if limit := int(l.limit.Load()); len(payload) > limit {
 		l.e.count.rejected[rejectTooLarge].Add(1)
 		return false, &TooLargeError{Size: len(payload), Limit: limit, Setting: "Config.MaxFrame of " + l.to.String()}
 	}
 	q := &l.lanes[lane.Base()]
-	how, wakeUp := q.push(lane.stream(), payload)
+	how, wakeUp := q.push(lane.StreamNumber(), payload)
 	switch how {
 	case pushedFull:
-		return false, &FullError{Peer: l.to, Lane: lane.Base(), Waiting: q.waitingBefore(lane.stream(), payload), Limit: q.limit, Setting: "Config.Queue"}
+		return false, &FullError{Peer: l.to, Lane: lane.Base(), Waiting: q.waitingBefore(lane.StreamNumber(), payload), Limit: q.limit, Setting: "Config.Queue"}
 	case pushedLate:
 		return true, nil
 	default:
@@ -140,7 +141,7 @@ const seedBackoff = 400 * time.Millisecond
 // does not wait for an address where nobody listens: the end of its node would too.
 func (l *link) rest() bool {
 	l.mu.Lock()
-	failures, vacant := l.failures, connRefused(l.lastErr)
+	failures, vacant := l.failures, peerlink.ConnRefused(l.lastErr)
 	l.mu.Unlock()
 	longest := l.e.cfg.MaxBackoff
 	if vacant && l.to.UID == 0 {
@@ -185,7 +186,7 @@ func (l *link) pending() bool {
 func (l *link) dial() (*session, error) {
 	l.enter(linkDialing, nil)
 	s := newSession(l)
-	conn, a, err := l.e.dial(l.ctx, l.to, Control, s.round)
+	conn, a, err := l.e.dial(l.ctx, l.to, peerlink.Control, s.round)
 	if err != nil {
 		s.fail(err)
 		return nil, err
@@ -208,15 +209,15 @@ func (l *link) failed(err error) {
 	if l.ctx.Err() != nil {
 		return
 	}
-	if l.parted = l.parted || refusal(err) == RefusedClosing; !l.parted {
+	if l.parted = l.parted || refusal(err) == peerlink.RefusedClosing; !l.parted {
 		l.e.reportBreak(l.to, err)
 	}
 	l.e.reportAlias(l.to, err)
 	switch why := refusal(err); {
-	case why == RefusedIncarnation:
+	case why == peerlink.RefusedIncarnation:
 		l.drop(dropIncarnation)
 		l.e.handler.LinkDown(l.to, err)
-	case why.lasting():
+	case why.Lasting():
 		l.drop(dropRefused)
 		l.e.handler.LinkDown(l.to, err)
 	default:
@@ -234,7 +235,7 @@ func (l *link) severity(err, before error) slog.Level {
 	switch {
 	case misfit(err):
 		return slog.LevelWarn
-	case l.to.UID == 0, refusal(err) == RefusedClosing, refusal(before) == RefusedClosing:
+	case l.to.UID == 0, refusal(err) == peerlink.RefusedClosing, refusal(before) == peerlink.RefusedClosing:
 		return slog.LevelInfo
 	default:
 		return slog.LevelWarn
@@ -242,8 +243,8 @@ func (l *link) severity(err, before error) slog.Level {
 }
 
 // refusal is the peer's reason in an error, zero if there is none.
-func refusal(err error) Refusal {
-	if refused, ok := errors.AsType[*RefusedError](err); ok {
+func refusal(err error) peerlink.Refusal {
+	if refused, ok := errors.AsType[*peerlink.RefusedError](err); ok {
 		return refused.Reason
 	}
 	return 0
@@ -301,7 +302,7 @@ func (l *link) down(s *session, err error) {
 		l.failures++ // up for a moment only: do not dial in a tight loop
 	}
 	l.mu.Unlock()
-	l.parted = refusal(err) == RefusedClosing
+	l.parted = refusal(err) == peerlink.RefusedClosing
 	l.enter(linkIdle, err)
 	l.e.log.Debug("link down", "peer", s.peer.String(), "error", err)
 	if l.to.UID != 0 {
@@ -351,15 +352,15 @@ func (l *link) endIfEmpty() bool {
 func (l *link) end() {
 	why := dropClosed
 	switch cause := l.why(); {
-	case errors.Is(cause, ErrQuarantined):
+	case errors.Is(cause, peerlink.ErrQuarantined):
 		why = dropQuarantined
-	case errors.Is(cause, ErrDisconnected):
+	case errors.Is(cause, peerlink.ErrDisconnected):
 		why = dropDisconnected
 	}
 	l.sayDropped(l.dropLevel(why), dropGaveUp, l.gaveUp) // that waited for a removed one, too
 	l.drop(why)
 	l.disconnectLanes()
-	l.kill(ErrClosed)
+	l.kill(peerlink.ErrClosed)
 	l.e.gone(l)
 	close(l.done)
 }

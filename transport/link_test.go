@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // A tape records what a handler is told; the numbers are payloads of four bytes.
@@ -23,7 +24,7 @@ type tape struct {
 	slow    time.Duration
 }
 
-func (h *tape) Receive(_ member.ID, _ Lane, payload []byte) {
+func (h *tape) Receive(_ member.ID, _ peerlink.Lane, payload []byte) {
 	time.Sleep(h.slow)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -52,7 +53,7 @@ func (h *tape) got() (numbers []int, ups []member.ID, downs []error) {
 }
 
 // node opens an endpoint, by default at 10.0.0.uid:2552, for the life of a test.
-func node(t *testing.T, tr Transport, uid int64, h Handler, change ...func(*Config)) Endpoint {
+func node(t *testing.T, tr Transport, uid int64, h peerlink.Handler, change ...func(*Config)) Endpoint {
 	t.Helper()
 	cfg := Config{Cluster: "x", UID: uid, Listen: nodeID(fmt.Sprintf("10.0.0.%d", uid), 2552, 0).Address, Poison: true, Insecure: true}
 	for _, f := range change {
@@ -77,7 +78,7 @@ func kill(e Endpoint) { _ = crash(e) }
 
 func sendNumber(t *testing.T, from Endpoint, to member.ID, n int) {
 	t.Helper()
-	if err := from.Send(to, User, binary.BigEndian.AppendUint32(nil, uint32(n))); err != nil {
+	if err := from.Send(to, peerlink.User, binary.BigEndian.AppendUint32(nil, uint32(n))); err != nil {
 		t.Fatalf("send %d: %v", n, err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // A Memory is a network inside one process, for tests: the same links as over TCP, on streams that
@@ -50,7 +51,7 @@ func NewMemory() *Memory {
 
 // Listen opens an endpoint on this network; see [Transport]. Port 0 takes one
 // that was never used.
-func (m *Memory) Listen(ctx context.Context, cfg Config, h Handler) (Endpoint, error) {
+func (m *Memory) Listen(ctx context.Context, cfg Config, h peerlink.Handler) (Endpoint, error) {
 	return listen(ctx, cfg, &memNetwork{memory: m}, h)
 }
 

@@ -4,25 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
-
-// ErrGone is returned by [Endpoint].Probe when a peer has certainly stopped.
-const ErrGone = actor.Error("transport: that incarnation is not there")
 
 // Probe is described at [Endpoint].
 func (e *endpoint) Probe(ctx context.Context, id member.ID) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer context.AfterFunc(e.hard, func() { cancel(ErrClosed) })()
+	defer context.AfterFunc(e.hard, func() { cancel(peerlink.ErrClosed) })()
 	defer cancel(nil)
 	if id == e.self {
-		return gone(e.knock(e.guard.describeDial(ctx, id, Control), id.Address), false)
+		return gone(e.knock(e.guard.describeDial(ctx, id, peerlink.Control), id.Address), false)
 	}
-	conn, _, err := e.dial(ctx, id, Control, 0) // a round that never takes the place of another
+	conn, _, err := e.dial(ctx, id, peerlink.Control, 0) // a round that never takes the place of another
 	if err == nil {
 		hangUp(conn)
 		return nil
@@ -45,18 +41,18 @@ func (e *endpoint) knock(ctx context.Context, at member.Address) error {
 
 // gone makes of the error of an attempt what Probe promises.
 func gone(err error, heard bool) error {
-	refused, answered := errors.AsType[*RefusedError](err)
+	refused, answered := errors.AsType[*peerlink.RefusedError](err)
 	switch {
 	case err == nil:
 		return nil
-	case answered && refused.Reason == RefusedClosing: // about to go, if that is what its link broke of
+	case answered && refused.Reason == peerlink.RefusedClosing: // about to go, if that is what its link broke of
 		return err
-	case answered && refused.Reason != RefusedIncarnation:
+	case answered && refused.Reason != peerlink.RefusedIncarnation:
 		return nil
 	case heard: // somebody else refuses in its name
 		return fmt.Errorf("still connected to this node: %w", err)
-	case answered, connRefused(err):
-		return fmt.Errorf("%w: %w", ErrGone, err)
+	case answered, peerlink.ConnRefused(err):
+		return fmt.Errorf("%w: %w", peerlink.ErrGone, err)
 	default:
 		return err
 	}
@@ -74,19 +70,9 @@ func (e *endpoint) hears(id member.ID) bool {
 	return false
 }
 
-// reportBreak calls a [BreakHandler] if err looks like a crash of the peer.
+// reportBreak calls a [peerlink.BreakHandler] if err looks like a crash of the peer.
 func (e *endpoint) reportBreak(peer member.ID, err error) {
-	if h, ok := e.handler.(BreakHandler); ok && peer.UID != 0 && e.hard.Err() == nil && Broke(err) {
+	if h, ok := e.handler.(peerlink.BreakHandler); ok && peer.UID != 0 && e.hard.Err() == nil && peerlink.Broke(err) {
 		h.ConnectionBroke(peer)
 	}
-}
-
-// Broke reports whether a [Handler].LinkDown error looks like a crash of the peer: connections
-// closed, reset or refused without a closing message.
-func Broke(err error) bool {
-	if errors.Is(err, ErrRefused) {
-		return false
-	}
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		connReset(err) || brokenPipe(err) || connRefused(err)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 func TestProbe(t *testing.T) {
@@ -54,7 +55,7 @@ func TestProbe(t *testing.T) {
 					t.Errorf("the own listener: %v", err)
 				}
 				err := a.Probe(ctx, b.Self())
-				if errors.Is(err, ErrGone) != tt.gone || (err == nil) != tt.lives {
+				if errors.Is(err, peerlink.ErrGone) != tt.gone || (err == nil) != tt.lives {
 					t.Errorf("a node that %s: got %v, want gone %v, alive %v", name, err, tt.gone, tt.lives)
 				}
 			})
@@ -83,7 +84,7 @@ func TestProbeDisturbsNobody(t *testing.T) {
 }
 
 func TestBroke(t *testing.T) {
-	closing := &RefusedError{Reason: RefusedClosing, Peer: member.ID{UID: 1}}
+	closing := &peerlink.RefusedError{Reason: peerlink.RefusedClosing, Peer: member.ID{UID: 1}}
 	for _, tt := range []struct {
 		err  error
 		want bool
@@ -97,12 +98,12 @@ func TestBroke(t *testing.T) {
 		{&net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.EHOSTUNREACH)}, false},
 		{os.ErrDeadlineExceeded, false},
 		{fmt.Errorf("%w: %w", closing, io.EOF), false},
-		{ErrClosed, false},
-		{ErrDisconnected, false},
-		{ErrQuarantined, false},
+		{peerlink.ErrClosed, false},
+		{peerlink.ErrDisconnected, false},
+		{peerlink.ErrQuarantined, false},
 		{nil, false},
 	} {
-		if got := Broke(tt.err); got != tt.want {
+		if got := peerlink.Broke(tt.err); got != tt.want {
 			t.Errorf("Broke(%v) = %v, want %v", tt.err, got, tt.want)
 		}
 	}

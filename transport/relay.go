@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport/internal/native"
@@ -30,7 +31,7 @@ type Relay struct {
 }
 
 // Listen opens an endpoint whose mailbox is named by cfg.Listen, or by a new address if that is zero; see [Transport].
-func (r Relay) Listen(ctx context.Context, cfg Config, h Handler) (Endpoint, error) {
+func (r Relay) Listen(ctx context.Context, cfg Config, h peerlink.Handler) (Endpoint, error) {
 	if r.Store == nil {
 		return nil, errors.New("transport: Relay.Store is nil")
 	}

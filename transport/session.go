@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // yields is how often a woken writer lets others run before it writes. Once is not
@@ -43,10 +44,10 @@ func newSession(l *link) *session {
 // finishing and the peer has read everything.
 func (s *session) serve() error {
 	l := s.link
-	s.running.Go(func() { s.run(Control, s.control) })
+	s.running.Go(func() { s.run(peerlink.Control, s.control) })
 	running := make([]atomic.Bool, len(l.lanes))
 	start := func() {
-		for lane := User; int(lane) < len(l.lanes); lane++ {
+		for lane := peerlink.User; int(lane) < len(l.lanes); lane++ {
 			if s.ctx.Err() == nil && !running[lane].Load() && l.lanes[lane].pending(l.work) {
 				running[lane].Store(true)
 				s.running.Go(func() {
@@ -76,7 +77,7 @@ func (s *session) serve() error {
 }
 
 // dial makes an ordinary lane's connection and runs it.
-func (s *session) dial(lane Lane) {
+func (s *session) dial(lane peerlink.Lane) {
 	conn, _, err := s.link.e.dial(s.ctx, s.peer, lane, s.round)
 	if err != nil {
 		s.fail(fmt.Errorf("lane %v: %w", lane, err))
@@ -87,7 +88,7 @@ func (s *session) dial(lane Lane) {
 }
 
 // run serves one connection to its end.
-func (s *session) run(lane Lane, conn net.Conn) {
+func (s *session) run(lane peerlink.Lane, conn net.Conn) {
 	defer context.AfterFunc(s.ctx, func() { hangUp(conn) })()
 	defer hangUp(conn)
 	var parting atomic.Bool
@@ -123,13 +124,13 @@ func (s *session) listen(conn net.Conn) error {
 	if err != nil {
 		return err
 	}
-	s.link.e.count.refusedBy[a.refusal.known()].Add(1)
-	return &RefusedError{Dialed: s.link.to, Peer: a.from, Reason: a.refusal, Text: a.text}
+	s.link.e.count.refusedBy[a.refusal.Known()].Add(1)
+	return &peerlink.RefusedError{Dialed: s.link.to, Peer: a.from, Reason: a.refusal, Text: a.text}
 }
 
 // write sends segments as they come; nil means that the link is finishing and
 // nothing is left, or that a flush is due.
-func (s *session) write(lane Lane, conn net.Conn) error {
+func (s *session) write(lane peerlink.Lane, conn net.Conn) error {
 	l := s.link
 	q, wakeUp := &l.lanes[lane], make(chan struct{}, 1)
 	for !q.flushDue() {
@@ -169,7 +170,7 @@ func (s *session) write(lane Lane, conn net.Conn) error {
 }
 
 // send writes a segment and counts what became of its frames.
-func (s *session) send(lane Lane, conn net.Conn, seg *segment) error {
+func (s *session) send(lane peerlink.Lane, conn net.Conn, seg *segment) error {
 	count := &s.link.e.count
 	if limit := int(s.link.limit.Load()); seg.large > limit {
 		count.drop(dropTooLarge, s.link.lanes[lane].breakOff())
@@ -191,13 +192,13 @@ func (s *session) send(lane Lane, conn net.Conn, seg *segment) error {
 
 // put writes b; the deadline is for progress, since b is short: a slow link may
 // take its time for a large frame and a stuck one may not.
-func (s *session) put(lane Lane, conn net.Conn, b []byte) (int, error) {
+func (s *session) put(lane peerlink.Lane, conn net.Conn, b []byte) (int, error) {
 	if err := conn.SetWriteDeadline(s.deadline(lane)); err != nil {
 		return 0, err
 	}
 	return conn.Write(b)
 }
 
-func (s *session) deadline(lane Lane) time.Time {
+func (s *session) deadline(lane peerlink.Lane) time.Time {
 	return s.link.lanes[lane].timeoutStart(time.Now()).Add(s.link.e.cfg.WriteTimeout)
 }

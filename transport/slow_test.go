@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // Two thousand strangers say one byte every 100 ms, or nothing: more than may
@@ -119,7 +120,7 @@ func TestBadPeersHarmNobodyElse(t *testing.T) {
 		full := 0
 		for i := range seconds * each {
 			for _, peer := range bad {
-				if err := a.Send(peer, User, chunk); err != nil {
+				if err := a.Send(peer, peerlink.User, chunk); err != nil {
 					full++
 				}
 			}

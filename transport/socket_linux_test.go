@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // socketPair returns a wrapped connection and its plain peer.
@@ -93,9 +95,9 @@ func TestSocketErrors(t *testing.T) {
 		_ = far.SetLinger(0)
 		hangUp(far)
 		_, err := c.Read(make([]byte, 1))
-		check(t, "read", err, connReset(err))
+		check(t, "read", err, peerlink.ConnReset(err))
 		_, err = c.Write([]byte{1})
-		check(t, "write", err, brokenPipe(err))
+		check(t, "write", err, peerlink.BrokenPipe(err))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // Traffic counts frames and the bytes of their payloads. Sent means handed to
@@ -99,13 +100,13 @@ type counters struct {
 	control, user              traffic
 	rejected                   [endOfRejections]atomic.Uint64
 	dropped                    [endOfDrops]atomic.Uint64
-	refused, refusedBy         [endOfRefusals]atomic.Uint64
+	refused, refusedBy         [peerlink.EndOfRefusals]atomic.Uint64
 	dials, dialErrors          atomic.Uint64
 	linksUp, linksDown, panics atomic.Uint64
 }
 
-func (c *counters) lane(l Lane) *traffic {
-	if l == Control {
+func (c *counters) lane(l peerlink.Lane) *traffic {
+	if l == peerlink.Control {
 		return &c.control
 	}
 	return &c.user
@@ -118,8 +119,8 @@ func (c *counters) snapshot() Stats {
 		Control: c.control.snapshot(), User: c.user.snapshot(),
 		Rejected:  byName(rejectionNames[:], c.rejected[:]),
 		Dropped:   byName(dropNames[:], c.dropped[:]),
-		Refused:   byName(refusalNames[:], c.refused[:]),
-		RefusedBy: byName(refusalNames[:], c.refusedBy[:]),
+		Refused:   byName(peerlink.RefusalNames[:], c.refused[:]),
+		RefusedBy: byName(peerlink.RefusalNames[:], c.refusedBy[:]),
 		Dials:     c.dials.Load(), DialErrors: c.dialErrors.Load(),
 		LinksUp: c.linksUp.Load(), LinksDown: c.linksDown.Load(), Panics: c.panics.Load(),
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // TCP links processes by TCP. The zero value is ready; the fields replace
@@ -27,7 +28,7 @@ type TCP struct {
 }
 
 // Listen binds cfg.Listen and opens an endpoint there; see [Transport].
-func (t TCP) Listen(ctx context.Context, cfg Config, h Handler) (Endpoint, error) {
+func (t TCP) Listen(ctx context.Context, cfg Config, h peerlink.Handler) (Endpoint, error) {
 	return listen(ctx, cfg, tcpNetwork{TCP: t, anywhere: cfg.Insecure || cfg.secured()}, h)
 }
 

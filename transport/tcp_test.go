@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 func TestPlainLinksOnlyOnLoopback(t *testing.T) {
@@ -128,7 +129,7 @@ func TestREM05ClaimsFromManyConnections(t *testing.T) {
 				}
 			}
 			raw([]byte(helloMagic + "\x01\x01\xff\xff"))
-			h := hello{lowest: 1, highest: 1, cluster: "x", from: nodeID("10.0.1.1", 1, int64(i+1)), to: b.Self(), lane: User}
+			h := hello{lowest: 1, highest: 1, cluster: "x", from: nodeID("10.0.1.1", 1, int64(i+1)), to: b.Self(), lane: peerlink.User}
 			claim := [][]byte{{0xFF, 0xFF, 0xFF, 0xFE}, {0x7F, 0xFF, 0xFF, 0xFF}, {0x01, 0, 0, 1}}[i%3]
 			raw(append(h.encode(), claim...))
 			synctest.Wait()

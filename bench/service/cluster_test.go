@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -55,7 +56,7 @@ type tap struct {
 	of *node
 }
 
-func (p tap) Listen(c context.Context, cfg transport.Config, h transport.Handler) (_ transport.Endpoint, err error) {
+func (p tap) Listen(c context.Context, cfg transport.Config, h peerlink.Handler) (_ transport.Endpoint, err error) {
 	p.of.links, err = p.Transport.Listen(c, cfg, h)
 	return p.of.links, err
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
-	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -92,7 +92,7 @@ func portOf(n *troupe.Node) *port {
 }
 
 // Receive implements [troupe.PortHandler].
-func (p *port) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+func (p *port) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	f, _, err := p.codec.Decode(payload)
 	if err != nil {
 		p.warnings.Warn("flow frame dropped", "undecodable", slog.Any("error", err))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -22,24 +23,24 @@ type tap struct {
 	frames  [][]byte
 }
 
-func (w *tap) Listen(ctx context.Context, c transport.Config, h transport.Handler) (transport.Endpoint, error) {
+func (w *tap) Listen(ctx context.Context, c transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
 	return w.network.Listen(ctx, c, tappedHandler{h, w})
 }
 
 type tappedHandler struct {
-	transport.Handler
+	peerlink.Handler
 	tap *tap
 }
 
-func (h tappedHandler) Receive(from troupe.ID, lane transport.Lane, payload []byte) {
+func (h tappedHandler) Receive(from troupe.ID, lane peerlink.Lane, payload []byte) {
 	h.tap.mu.Lock()
 	h.tap.frames = append(h.tap.frames, bytes.Clone(payload))
 	h.tap.mu.Unlock()
 	h.Handler.Receive(from, lane, payload)
 }
 
-func (h tappedHandler) Batch(from troupe.ID, lane transport.Lane) {
-	if batches, ok := h.Handler.(transport.BatchHandler); ok {
+func (h tappedHandler) Batch(from troupe.ID, lane peerlink.Lane) {
+	if batches, ok := h.Handler.(peerlink.BatchHandler); ok {
 		batches.Batch(from, lane)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/shard"
@@ -16,12 +17,11 @@ import (
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/topic"
-	"github.com/troupe-go/troupe/transport"
 )
 
 type discard struct{}
 
-func (discard) Receive(troupe.ID, transport.Lane, []byte) {}
+func (discard) Receive(troupe.ID, peerlink.Lane, []byte) {}
 
 func TestPortNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -36,7 +37,7 @@ func (c throttled) Write(p []byte) (n int, err error) {
 
 type sink struct{ got chan int }
 
-func (s sink) Receive(_ troupe.ID, _ transport.Lane, payload []byte) { s.got <- len(payload) }
+func (s sink) Receive(_ troupe.ID, _ peerlink.Lane, payload []byte) { s.got <- len(payload) }
 
 // A message of 10 MiB takes three seconds on this line. If heartbeats waited
 // behind it, the suspicion would be beyond all bounds after one.
@@ -73,7 +74,7 @@ func TestLargeMessageLeavesHeartbeatsOnTime(t *testing.T) {
 	if _, err := b.Open("bulk", sink{got}); err != nil {
 		t.Fatal(err)
 	}
-	if err := port.Send(b.ID(), transport.User, make([]byte, size)); err != nil {
+	if err := port.Send(b.ID(), peerlink.User, make([]byte, size)); err != nil {
 		t.Fatalf("send %d bytes: %v", size, err)
 	}
 	highest, samples := 0.0, 0

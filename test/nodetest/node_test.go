@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -342,7 +343,7 @@ type recorder struct {
 	closed chan troupe.ID
 }
 
-func (r recorder) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+func (r recorder) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	r.got <- fmt.Sprintf("%s: %s", from.Host, payload)
 }
 func (r recorder) NoPort(from troupe.ID) { r.closed <- from }
@@ -358,7 +359,7 @@ func TestPortsBelongTogetherByName(t *testing.T) {
 		if _, err := nodes[0].Open("test", r); !errors.Is(err, troupe.ErrPortTaken) {
 			t.Errorf("open twice: %v, want ErrPortTaken", err)
 		}
-		if err := a.Send(nodes[1].ID(), transport.User, []byte("anybody?")); err != nil {
+		if err := a.Send(nodes[1].ID(), peerlink.User, []byte("anybody?")); err != nil {
 			t.Fatal(err)
 		}
 		if from := <-r.closed; from != nodes[1].ID() {
@@ -368,7 +369,7 @@ func TestPortsBelongTogetherByName(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, to := range nodes {
-			if err := a.Send(to.ID(), transport.User, []byte("to "+to.ID().Host)); err != nil {
+			if err := a.Send(to.ID(), peerlink.User, []byte("to "+to.ID().Host)); err != nil {
 				t.Fatal(err)
 			}
 			if got, want := <-r.got, "n1: to "+to.ID().Host; got != want {
@@ -451,7 +452,7 @@ func TestAskOfARemovedNodeEnds(t *testing.T) {
 		if err == nil {
 			t.Fatal("answered")
 		}
-		if !errors.Is(err, troupe.ErrPeerRemoved) && !errors.Is(err, transport.ErrQuarantined) {
+		if !errors.Is(err, troupe.ErrPeerRemoved) && !errors.Is(err, peerlink.ErrQuarantined) {
 			t.Errorf("the ask ended with %v, want ErrPeerRemoved or ErrQuarantined", err)
 		}
 	})

@@ -13,7 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
@@ -41,9 +43,9 @@ func (t tap) Exchange(ctx context.Context, mailbox, cursor string, out map[strin
 	return t.Relay.Exchange(ctx, mailbox, cursor, kept)
 }
 
-func open(t *testing.T, db driver.Relay) (transport.Endpoint, *transporttest.Recorder) {
-	got := new(transporttest.Recorder)
-	return transporttest.Open(t, transport.Relay{Store: db}, transport.Config{Cluster: "test"}, got), got
+func open(t *testing.T, db driver.Relay) (transport.Endpoint, *linktest.Recorder) {
+	got := new(linktest.Recorder)
+	return linktest.Open(t, transport.Relay{Store: db}, transport.Config{Cluster: "test"}, got), got
 }
 
 func connect(db *faulty.Database) driver.Relay { return db.Connect(nil).Store().(driver.Relay) }
@@ -59,10 +61,10 @@ func TestUnknownOutcomesNeitherRepeatNorReorder(t *testing.T) {
 			b, got := open(t, connect(db))
 			const count = 1000
 			for i := range count {
-				must(t, a.Send(b.Self(), transport.User, fmt.Append(nil, i)))
+				must(t, a.Send(b.Self(), peerlink.User, fmt.Append(nil, i)))
 				time.Sleep(3 * time.Millisecond)
 				if i%100 == 0 { // ends the stream, whose late chunks must not open it again
-					must(t, a.(transport.Flusher).Flush(t.Context()))
+					must(t, a.(peerlink.Flusher).Flush(t.Context()))
 				}
 			}
 			time.Sleep(15 * second)
@@ -84,11 +86,11 @@ func TestALostChunkBreaksTheLinkEvenIfNothingFollows(t *testing.T) {
 		a, links := open(t, tap{db, func(_ string, data []byte) bool { return len(data) < 10_000 }})
 		b, got := open(t, db)
 		began := time.Now()
-		must(t, a.Send(b.Self(), transport.User, make([]byte, 10_000)))
-		if err := links.UntilDown(t, b.Self()); !transport.Broke(err) || time.Since(began) > 3*second {
+		must(t, a.Send(b.Self(), peerlink.User, make([]byte, 10_000)))
+		if err := links.UntilDown(t, b.Self()); !peerlink.Broke(err) || time.Since(began) > 3*second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
-		must(t, a.Send(b.Self(), transport.User, []byte("next")))
+		must(t, a.Send(b.Self(), peerlink.User, []byte("next")))
 		if f := got.UntilFrames(t, 1)[0]; string(f.Payload) != "next" {
 			t.Errorf("got %d bytes", len(f.Payload))
 		}
@@ -104,7 +106,7 @@ func TestChunksAreUnreadableWithoutASecretToo(t *testing.T) {
 		return true
 	}})
 	b, got := open(t, db)
-	must(t, a.Send(b.Self(), transport.User, payload))
+	must(t, a.Send(b.Self(), peerlink.User, payload))
 	got.UntilFrames(t, 1)
 }
 
@@ -122,15 +124,15 @@ func TestAFrozenPeerAndALargeFrameDelayNoHeartbeat(t *testing.T) {
 			return true
 		}})
 		b, got := open(t, connect(db))
-		must(t, a.Send(frozen.Self(), transport.User, nil))
+		must(t, a.Send(frozen.Self(), peerlink.User, nil))
 		gotFrozen.UntilFrames(t, 1)
 		conn.CutOff(time.Now().Add(time.Hour))
 
 		large := make([]byte, 16<<20)
-		must(t, a.Send(frozen.Self(), transport.User, large), a.Send(b.Self(), transport.User, large))
+		must(t, a.Send(frozen.Self(), peerlink.User, large), a.Send(b.Self(), peerlink.User, large))
 		var beats sync.WaitGroup
 		for i := range 100 {
-			must(t, a.Send(b.Self(), transport.Control, []byte{byte(i)}))
+			must(t, a.Send(b.Self(), peerlink.Control, []byte{byte(i)}))
 			beats.Go(func() {
 				time.Sleep(500 * time.Millisecond)
 				for _, f := range got.Frames() {

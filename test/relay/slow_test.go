@@ -12,11 +12,12 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/transport"
-	"github.com/troupe-go/troupe/transport/transporttest"
 )
 
 // A slowRelay delays each request and each answer by a time that may depend on its size.
@@ -66,7 +67,7 @@ func TestASlowDatabaseEndsNoNode(t *testing.T) {
 func TestABurstOfLargeFramesPassesASlowConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := slowRelay{store.NewMemory(), func(bytes int) time.Duration { return time.Duration(bytes) * 2 * time.Microsecond }}
-		nodes := map[transport.Endpoint]*transporttest.Recorder{}
+		nodes := map[transport.Endpoint]*linktest.Recorder{}
 		for range 8 {
 			node, got := open(t, db)
 			nodes[node] = got
@@ -74,7 +75,7 @@ func TestABurstOfLargeFramesPassesASlowConnection(t *testing.T) {
 		for from := range nodes {
 			for to := range nodes {
 				if from != to {
-					must(t, from.Send(to.Self(), transport.User, make([]byte, 300_000)))
+					must(t, from.Send(to.Self(), peerlink.User, make([]byte, 300_000)))
 				}
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -55,23 +56,23 @@ func (g *gate) pass() {
 	}
 }
 
-func (g *gate) Listen(ctx context.Context, cfg transport.Config, h transport.Handler) (transport.Endpoint, error) {
-	e, err := g.Transport.Listen(ctx, cfg, inward{h.(transport.BatchHandler), g})
+func (g *gate) Listen(ctx context.Context, cfg transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
+	e, err := g.Transport.Listen(ctx, cfg, inward{h.(peerlink.BatchHandler), g})
 	return outward{e, g}, err
 }
 
 // inward is what the node hears.
 type inward struct {
-	transport.BatchHandler
+	peerlink.BatchHandler
 	gate *gate
 }
 
-func (i inward) Batch(from member.ID, lane transport.Lane) {
+func (i inward) Batch(from member.ID, lane peerlink.Lane) {
 	i.gate.pass()
 	i.BatchHandler.Batch(from, lane)
 }
 
-func (i inward) Receive(from member.ID, lane transport.Lane, payload []byte) {
+func (i inward) Receive(from member.ID, lane peerlink.Lane, payload []byte) {
 	i.gate.pass()
 	i.BatchHandler.Receive(from, lane, payload)
 }
@@ -93,8 +94,8 @@ type outward struct {
 	gate *gate
 }
 
-func (o outward) Send(to member.ID, lane transport.Lane, payload []byte) error {
-	if lane.Base() == transport.Control {
+func (o outward) Send(to member.ID, lane peerlink.Lane, payload []byte) error {
+	if lane.Base() == peerlink.Control {
 		o.gate.pass()
 	} else if o.gate.closed() != nil {
 		return &transport.FullError{Peer: to, Lane: lane, Setting: "none: the node is paused"}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -124,9 +125,9 @@ type tappedTransport struct {
 
 // A nodeHandler has the optional methods of a node's handler, which a wrapper must not hide.
 type nodeHandler interface {
-	transport.Handler
-	transport.BatchHandler
-	transport.BreakHandler
+	peerlink.Handler
+	peerlink.BatchHandler
+	peerlink.BreakHandler
 }
 
 type tappedHandler struct {
@@ -134,19 +135,19 @@ type tappedHandler struct {
 	of tappedTransport
 }
 
-func (t tappedTransport) Listen(ctx context.Context, c transport.Config, h transport.Handler) (transport.Endpoint, error) {
+func (t tappedTransport) Listen(ctx context.Context, c transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
 	return t.Transport.Listen(ctx, c, tappedHandler{h.(nodeHandler), t})
 }
 
-func (h tappedHandler) Receive(from troupe.ID, lane transport.Lane, frame []byte) {
+func (h tappedHandler) Receive(from troupe.ID, lane peerlink.Lane, frame []byte) {
 	h.nodeHandler.Receive(from, lane, frame)
 	sim := h.of.sim
-	if lane == transport.Control && sequenceSteps.kindOf(frame) != "" {
+	if lane == peerlink.Control && sequenceSteps.kindOf(frame) != "" {
 		sim.count("steps with traffic")
 		sim.hurrySequences()
 	}
 	trap := sim.trap.Load()
-	if trap == nil || lane != transport.Control {
+	if trap == nil || lane != peerlink.Control {
 		return
 	}
 	kind, sender := trap.kindOf(frame), sim.cluster.Index(from)

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/transport"
@@ -230,15 +231,15 @@ type freezingEndpoint struct {
 	of *app
 }
 
-func (s freezingTransport) Listen(ctx context.Context, c transport.Config, h transport.Handler) (transport.Endpoint, error) {
+func (s freezingTransport) Listen(ctx context.Context, c transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
 	e, err := s.Transport.Listen(ctx, c, h)
 	return freezingEndpoint{e, s.of}, err
 }
 
-func (e freezingEndpoint) Send(to troupe.ID, lane transport.Lane, payload []byte) error {
+func (e freezingEndpoint) Send(to troupe.ID, lane peerlink.Lane, payload []byte) error {
 	var frozen bool
 	e.of.locked(func() { frozen = time.Now().Before(e.of.frozen) })
-	if frozen && lane.Base() == transport.Control && isMembershipLoop(debug.Stack()) {
+	if frozen && lane.Base() == peerlink.Control && isMembershipLoop(debug.Stack()) {
 		e.of.waitWhileFrozen()
 	}
 	return e.Endpoint.Send(to, lane, payload)

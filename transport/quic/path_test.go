@@ -6,8 +6,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/transport"
-	"github.com/troupe-go/troupe/transport/transporttest"
 )
 
 // A path relays packets between one caller and a node.
@@ -25,17 +26,17 @@ func listenUDP(t *testing.T) (*net.UDPConn, netip.AddrPort) {
 }
 
 // behindPath opens a node that advertises a path, which drops packets of more than largest bytes.
-func behindPath(t *testing.T, largest int, h transport.Handler) (transport.Endpoint, *path) {
+func behindPath(t *testing.T, largest int, h peerlink.Handler) (transport.Endpoint, *path) {
 	relay, public := listenUDP(t)
 	reserved, private := listenUDP(t)
 	_ = reserved.Close()
-	cfg := transporttest.Config(2)
+	cfg := linktest.Config(2)
 	cfg.Listen.Port, cfg.Advertise.Host, cfg.Advertise.Port = int(private.Port()), "127.0.0.1", int(public.Port())
 	p := &path{connections: map[string]bool{}}
 	var running sync.WaitGroup
 	running.Go(func() { p.relay(relay, private, largest) })
 	t.Cleanup(func() { _ = relay.Close(); running.Wait() })
-	return transporttest.Open(t, secured(plain), cfg, h), p
+	return linktest.Open(t, secured(plain), cfg, h), p
 }
 
 func (p *path) relay(c *net.UDPConn, node netip.AddrPort, largest int) {
@@ -68,19 +69,19 @@ func (p *path) record(packet []byte) {
 
 // Some tunnels have IPv6's minimum MTU of 1280 bytes, of which the IP and UDP headers take 48.
 func TestLinkOverTheSmallestMTU(t *testing.T) {
-	received := new(transporttest.Recorder)
+	received := new(linktest.Recorder)
 	b, _ := behindPath(t, 1280-48, received)
-	if err := open(t, 1, plain).Send(b.Self(), transport.Control, make([]byte, 8<<10)); err != nil {
+	if err := open(t, 1, plain).Send(b.Self(), peerlink.Control, make([]byte, 8<<10)); err != nil {
 		t.Fatal(err)
 	}
 	received.UntilFrames(t, 1)
 }
 
 func TestLanesShareOneConnection(t *testing.T) {
-	received := new(transporttest.Recorder)
+	received := new(linktest.Recorder)
 	b, p := behindPath(t, 2048, received)
 	a := open(t, 1, plain)
-	for lane := range transport.Lane(4) {
+	for lane := range peerlink.Lane(4) {
 		if err := a.Send(b.Self(), lane, []byte("x")); err != nil {
 			t.Fatal(err)
 		}

@@ -19,6 +19,7 @@ import (
 
 	quicgo "github.com/quic-go/quic-go"
 
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -37,7 +38,7 @@ const (
 type Transport struct{}
 
 // Listen binds cfg.Listen as a UDP address.
-func (Transport) Listen(ctx context.Context, cfg transport.Config, h transport.Handler) (transport.Endpoint, error) {
+func (Transport) Listen(ctx context.Context, cfg transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
 	s := &socket{accepted: make(chan net.Conn), inbound: make(chan struct{}, maxInbound)}
 	s.pool = pool{transport: &s.transport, conns: map[poolKey]*pooled{}}
 	return transport.TCP{ListenTCP: s.bind, DialTCP: s.pool.dial}.Listen(ctx, cfg, h)

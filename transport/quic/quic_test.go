@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/certtest"
 	"github.com/troupe-go/troupe/transport/quic"
@@ -28,11 +30,11 @@ func certificate(f certtest.Files) security {
 }
 
 func secured(s security) transport.Transport {
-	return transporttest.Secured{Transport: quic.Transport{}, Secure: s}
+	return linktest.Secured{Transport: quic.Transport{}, Secure: s}
 }
 
 func open(t *testing.T, uid int64, s security) transport.Endpoint {
-	return transporttest.Open(t, secured(s), transporttest.Config(uid), new(transporttest.Recorder))
+	return linktest.Open(t, secured(s), linktest.Config(uid), new(linktest.Recorder))
 }
 
 func TestSuite(t *testing.T) {
@@ -55,7 +57,7 @@ func TestMismatchedSecurityMakesNoLink(t *testing.T) {
 				continue
 			}
 			a, b := open(t, 1, caller), open(t, 2, callee)
-			if err := a.Send(b.Self(), transport.Control, []byte("x")); err != nil {
+			if err := a.Send(b.Self(), peerlink.Control, []byte("x")); err != nil {
 				t.Fatal(err)
 			}
 			for began := time.Now(); !a.Stats().Links[0].Mismatch; time.Sleep(time.Millisecond) {
@@ -63,7 +65,7 @@ func TestMismatchedSecurityMakesNoLink(t *testing.T) {
 					t.Fatalf("%d dials %d: %+v, want a security mismatch", i, j, a.Stats().Links)
 				}
 			}
-			transporttest.Kill(t, a)
+			linktest.Kill(t, a)
 		}
 	}
 }
@@ -73,14 +75,14 @@ func TestOnlyASuccessorProvesACrash(t *testing.T) {
 	if err := errors.Join(a.Probe(t.Context(), a.Self()), a.Probe(t.Context(), b.Self())); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Kill(t, b)
+	linktest.Kill(t, b)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := a.Probe(ctx, b.Self()); err == nil || errors.Is(err, transport.ErrGone) {
+	if err := a.Probe(ctx, b.Self()); err == nil || errors.Is(err, peerlink.ErrGone) {
 		t.Errorf("Probe of a closed port = %v, want an inconclusive error", err)
 	}
 	open(t, 3, func(c *transport.Config) { c.Listen = b.Self().Address })
-	if err := a.Probe(t.Context(), b.Self()); !errors.Is(err, transport.ErrGone) {
+	if err := a.Probe(t.Context(), b.Self()); !errors.Is(err, peerlink.ErrGone) {
 		t.Errorf("Probe of a replaced node = %v, want ErrGone", err)
 	}
 }

@@ -6,12 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
+	"github.com/troupe-go/troupe/internal/testing/linktest"
 	"github.com/troupe-go/troupe/transport"
 )
 
-func flusher(t *testing.T, e transport.Endpoint) transport.Flusher {
+type flushingEndpoint interface {
+	transport.Endpoint
+	peerlink.Flusher
+}
+
+func flusher(t *testing.T, e transport.Endpoint) flushingEndpoint {
 	t.Helper()
-	f, ok := e.(transport.Flusher)
+	f, ok := e.(flushingEndpoint)
 	if !ok {
 		t.Skipf("%T is no Flusher", e)
 	}
@@ -20,10 +27,10 @@ func flusher(t *testing.T, e transport.Endpoint) transport.Flusher {
 
 // flush: several goroutines send small and large frames in one lane, and flush while the others go on.
 func flush(t *testing.T, tr transport.Transport) {
-	var gotA, gotB Recorder
+	var gotA, gotB linktest.Recorder
 	endpoint, b := pair(t, tr, &gotA, &gotB)
 	a := flusher(t, endpoint)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), linktest.Patience)
 	defer cancel()
 	const senders, rounds, each, large = 3, 8, 40, 200 << 10
 	var wg sync.WaitGroup
@@ -34,7 +41,7 @@ func flush(t *testing.T, tr transport.Transport) {
 				if n%each == each-sender-1 {
 					payload = append(payload, make([]byte, large)...)
 				}
-				if err := a.Send(b.Self(), transport.User.Stream(uint32(sender)), payload); err != nil {
+				if err := a.Send(b.Self(), peerlink.User.Stream(uint32(sender)), payload); err != nil {
 					t.Errorf("Send: %v", err)
 					return
 				}
@@ -56,7 +63,7 @@ func flush(t *testing.T, tr transport.Transport) {
 }
 
 // inOrderOf counts one sender's frames of flush, up to the first that is wrong.
-func inOrderOf(frames []Frame, sender byte, large int) (n int) {
+func inOrderOf(frames []linktest.Frame, sender byte, large int) (n int) {
 	for _, f := range frames {
 		head := len(number(0))
 		if size := len(f.Payload) - head - 1; size != 0 && size != large {
@@ -76,10 +83,10 @@ func inOrderOf(frames []Frame, sender byte, large int) (n int) {
 // flushEnds: Flush waits for a slow handler until its context ends, and not for a peer that is gone.
 func flushEnds(t *testing.T, tr transport.Transport) {
 	release := make(chan struct{})
-	got := Recorder{Gate: func(Frame) { <-release }}
-	endpoint, b := pair(t, tr, &Recorder{}, &got)
+	got := linktest.Recorder{Gate: func(linktest.Frame) { <-release }}
+	endpoint, b := pair(t, tr, &linktest.Recorder{}, &got)
 	a := flusher(t, endpoint)
-	send(t, a, b.Self(), transport.User, number(0))
+	send(t, a, b.Self(), peerlink.User, number(0))
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	wantError(t, "Flush behind a blocked handler", a.Flush(short), context.DeadlineExceeded)
@@ -87,8 +94,8 @@ func flushEnds(t *testing.T, tr transport.Transport) {
 	got.UntilFrames(t, 1)
 
 	closeCleanly(t, b)
-	send(t, a, b.Self(), transport.User, number(1))
-	long, cancel := context.WithTimeout(t.Context(), patience)
+	send(t, a, b.Self(), peerlink.User, number(1))
+	long, cancel := context.WithTimeout(t.Context(), linktest.Patience)
 	defer cancel()
 	if err := a.Flush(long); err != nil {
 		t.Errorf("Flush to a closed peer: %v", err)

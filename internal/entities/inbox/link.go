@@ -9,7 +9,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -67,7 +67,7 @@ func (l *link) sendToContacts(f frame) {
 }
 
 // Receive implements troupe.PortHandler.
-func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+func (l *link) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	_ = l.start() // a frame can arrive before open has stored the port, which an answer needs
 	f, _, err := l.frames.Decode(payload)
 	if f.Question != nil || f.Declared != nil {

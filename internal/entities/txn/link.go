@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -33,7 +34,7 @@ type link struct {
 }
 
 // Receive implements troupe.PortHandler.
-func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+func (l *link) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	var f frame
 	err := frameDecoder.Unmarshal(payload, &f)
 	if err != nil {

@@ -5,10 +5,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // An Executor applies the cores' actions and does timed work. Only the loop calls it.
@@ -30,7 +30,7 @@ type Executor interface {
 
 // A Port sends frames to the same type on other nodes.
 type Port interface {
-	Send(to troupe.ID, lane transport.Lane, frame []byte) error
+	Send(to troupe.ID, lane peerlink.Lane, frame []byte) error
 }
 
 // Config configures a Loop.

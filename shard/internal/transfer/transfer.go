@@ -10,9 +10,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
-	"github.com/troupe-go/troupe/transport"
 )
 
 const (
@@ -34,7 +34,7 @@ type Transfer struct {
 }
 
 type frame struct {
-	lane transport.Lane
+	lane peerlink.Lane
 	data []byte
 }
 
@@ -46,7 +46,7 @@ type peer struct {
 }
 
 // Add appends the frame of a message of sender, numbered n, that follows the one numbered after.
-func (t *Transfer) Add(lane transport.Lane, sender troupe.ID, data []byte, n, after uint64) {
+func (t *Transfer) Add(lane peerlink.Lane, sender troupe.ID, data []byte, n, after uint64) {
 	inner, message, _ := envelope.Parse(data)
 	inner.Number, inner.After = n, after
 	e := envelope.Header{Kind: envelope.Entrust, Shard: inner.Shard, Node: sender, Correlation: uint64(len(t.frames))}

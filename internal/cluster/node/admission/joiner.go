@@ -9,7 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 const (
@@ -118,7 +118,7 @@ func (g *Gate) checkOthers(others []member.ID) (unproven error) {
 		if i == len(others)-1 && unproven != nil {
 			break
 		}
-		if err := g.probe(id); errors.Is(err, transport.ErrGone) {
+		if err := g.probe(id); errors.Is(err, peerlink.ErrGone) {
 			continue
 		}
 		switch answer, err := g.ask(id); {

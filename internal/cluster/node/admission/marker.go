@@ -12,9 +12,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // A marker is a token of a lease that is named after the joiner's incarnation. The token stays readable
@@ -74,7 +74,7 @@ func (g *Gate) ask(peer member.ID) (message, error) {
 }
 
 // Receive implements mux.Handler.
-func (g *Gate) Receive(from member.ID, _ transport.Lane, payload []byte) {
+func (g *Gate) Receive(from member.ID, _ peerlink.Lane, payload []byte) {
 	var msg message
 	switch err := cbor.Unmarshal(payload, &msg); {
 	case err != nil || msg.Marker == 0:

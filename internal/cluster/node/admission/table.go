@@ -8,7 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // checkByTable is check for a member that has no store, and so cannot look for a marker. Its offer is
@@ -41,7 +41,7 @@ func (g *Gate) runs(id member.ID) bool { return g.probe(id) == nil }
 
 func (g *Gate) probe(id member.ID) error {
 	if id.Address == g.env.Self.Address {
-		return transport.ErrGone
+		return peerlink.ErrGone
 	}
 	ctx, cancel := context.WithTimeout(g.ctx, time.Second)
 	defer cancel()

@@ -10,10 +10,10 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
-	"github.com/troupe-go/troupe/transport"
 )
 
 // After a crash of all nodes, a new node need not wait for their rows to expire if it has two
@@ -154,7 +154,7 @@ func (e *registration) refuses(ctx context.Context, r driver.Runner) bool {
 	if id.Address == e.n.Self.Address {
 		return id != e.n.Self
 	}
-	return id.Host != "" && sameMode(id.Address, e.n.Self.Address) && errors.Is(e.n.Endpoint.Probe(ctx, id), transport.ErrGone)
+	return id.Host != "" && sameMode(id.Address, e.n.Self.Address) && errors.Is(e.n.Endpoint.Probe(ctx, id), peerlink.ErrGone)
 }
 
 // explainRefusal reports members that run although their addresses refuse this node.

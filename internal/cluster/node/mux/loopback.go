@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -26,7 +27,7 @@ type loopback struct {
 }
 
 type loopFrame struct {
-	lane  transport.Lane
+	lane  peerlink.Lane
 	frame []byte
 }
 
@@ -34,9 +35,9 @@ func newLoopback(n *Mux) *loopback {
 	return &loopback{mux: n, queue: make(chan loopFrame, loopbackQueue), closed: make(chan struct{}), done: make(chan struct{})}
 }
 
-func (l *loopback) send(lane transport.Lane, frame []byte) error {
+func (l *loopback) send(lane peerlink.Lane, frame []byte) error {
 	if wake.IsClosed(l.closed) {
-		return transport.ErrClosed
+		return peerlink.ErrClosed
 	}
 	if err := l.mux.CheckFrame(len(frame)); err != nil {
 		return err
@@ -53,7 +54,7 @@ func (l *loopback) send(lane transport.Lane, frame []byte) error {
 }
 
 // sendWait is send, except that it waits for room until ctx ends.
-func (l *loopback) sendWait(ctx context.Context, lane transport.Lane, frame []byte) error {
+func (l *loopback) sendWait(ctx context.Context, lane peerlink.Lane, frame []byte) error {
 	for {
 		if err := l.send(lane, frame); !errors.Is(err, transport.ErrFull) {
 			return err

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/pause"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -63,7 +64,7 @@ func (n *Mux) MustOpen(name string, h Handler, always bool) *Port {
 // slow call slows that lane of that peer. A handler with a NoPort method is
 // told when a peer answered that it has not opened the port, or has retired it.
 type Handler interface {
-	Receive(from member.ID, lane transport.Lane, payload []byte)
+	Receive(from member.ID, lane peerlink.Lane, payload []byte)
 }
 
 type noPortHandler interface{ NoPort(from member.ID) }
@@ -147,12 +148,12 @@ func (p *Port) Retire() {
 }
 
 // Lane implements troupe.Port.Lane.
-func (p *Port) Lane(hash uint32) transport.Lane {
-	return (transport.User + transport.Lane(hash%uint32(p.mux.lanes))).Stream(hash)
+func (p *Port) Lane(hash uint32) peerlink.Lane {
+	return (peerlink.User + peerlink.Lane(hash%uint32(p.mux.lanes))).Stream(hash)
 }
 
 // Send implements troupe.Port.Send.
-func (p *Port) Send(to member.ID, lane transport.Lane, payload []byte) error {
+func (p *Port) Send(to member.ID, lane peerlink.Lane, payload []byte) error {
 	b := Frames.Get().(*[]byte)
 	defer PutFrame(b)
 	*b = append(p.Header((*b)[:0]), payload...)
@@ -163,7 +164,7 @@ func (p *Port) Send(to member.ID, lane transport.Lane, payload []byte) error {
 func (p *Port) Header(dst []byte) []byte { return binary.BigEndian.AppendUint32(dst, p.number) }
 
 // SendFrame is Send of a payload that stands behind the header.
-func (p *Port) SendFrame(to member.ID, lane transport.Lane, frame []byte) error {
+func (p *Port) SendFrame(to member.ID, lane peerlink.Lane, frame []byte) error {
 	if to == p.mux.Self {
 		return p.mux.loopback.send(lane.Base(), frame)
 	}
@@ -171,7 +172,7 @@ func (p *Port) SendFrame(to member.ID, lane transport.Lane, frame []byte) error 
 }
 
 // SendFrameWait is sendFrame, except that it waits for room until ctx ends.
-func (p *Port) SendFrameWait(ctx context.Context, to member.ID, lane transport.Lane, frame []byte) error {
+func (p *Port) SendFrameWait(ctx context.Context, to member.ID, lane peerlink.Lane, frame []byte) error {
 	if to == p.mux.Self {
 		return p.mux.loopback.sendWait(ctx, lane.Base(), frame)
 	}
@@ -180,8 +181,8 @@ func (p *Port) SendFrameWait(ctx context.Context, to member.ID, lane transport.L
 
 // stream gives the port a stream of its own in the control lane, so that the large
 // message of one component holds up no heartbeat of another.
-func (p *Port) stream(lane transport.Lane) transport.Lane {
-	if lane == transport.Control {
+func (p *Port) stream(lane peerlink.Lane) peerlink.Lane {
+	if lane == peerlink.Control {
 		return lane.Stream(p.number)
 	}
 	return lane
@@ -191,11 +192,11 @@ func (p *Port) stream(lane transport.Lane) transport.Lane {
 // address.
 func (p *Port) SendControl(to member.ID, payload []byte) error {
 	if to.UID != 0 {
-		return p.Send(to, transport.Control, payload)
+		return p.Send(to, peerlink.Control, payload)
 	}
 	frame := append(p.Header(nil), payload...)
 	if to.Address == p.mux.Self.Address {
-		return p.mux.loopback.send(transport.Control, frame)
+		return p.mux.loopback.send(peerlink.Control, frame)
 	}
 	return p.mux.Endpoint.SendAddress(to.Address, frame)
 }
@@ -215,7 +216,7 @@ func PutFrame(b *[]byte) {
 
 // Receive dispatches a frame. The link's reader has checked for a pause once per batch, because
 // reading the clock costs as much as a delivery.
-func (n *Mux) Receive(from member.ID, lane transport.Lane, frame []byte) {
+func (n *Mux) Receive(from member.ID, lane peerlink.Lane, frame []byte) {
 	if len(frame) < Header {
 		n.Drops.Add(node.DropShortFrame)
 		return
@@ -241,8 +242,8 @@ func (n *Mux) Receive(from member.ID, lane transport.Lane, frame []byte) {
 // mayReceive holds a lane while the node is paused; false when it is too late.
 // The control lane cannot wait, since what ends the pause comes by it: components
 // repeat there what needs an answer.
-func (n *Mux) mayReceive(lane transport.Lane) bool {
-	if lane == transport.Control {
+func (n *Mux) mayReceive(lane peerlink.Lane) bool {
+	if lane == peerlink.Control {
 		return !n.pause.Paused()
 	}
 	return n.pause.Wait()
@@ -253,7 +254,7 @@ func (n *Mux) answerNoPort(to member.ID, number uint32) {
 		return // a closing component; nobody waits for the answer
 	}
 	frame := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, noPort), number)
-	if err := n.Endpoint.Send(to, transport.Control, frame); err != nil {
+	if err := n.Endpoint.Send(to, peerlink.Control, frame); err != nil {
 		n.Log.Debug("answer to a closed port was not sent", slog.Any("to", to), slog.Any("error", err))
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 const dialEvery = 5 * time.Second
@@ -49,7 +49,7 @@ func (l *Listener) watch(ctx context.Context, timeout time.Duration) {
 		err := l.env.Endpoint.Probe(attempt, l.env.Self)
 		cancel()
 		reached = reached || err == nil
-		if reached && errors.Is(err, transport.ErrGone) {
+		if reached && errors.Is(err, peerlink.ErrGone) {
 			l.lost.CompareAndSwap(nil, new(time.Now()))
 		} else {
 			l.lost.Store(nil)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -17,7 +18,7 @@ type Forwarded interface {
 
 // PeerGone reports whether a send failed because the link is closed for good.
 func PeerGone(err error) bool {
-	return errors.Is(err, transport.ErrClosed) || errors.Is(err, transport.ErrQuarantined)
+	return errors.Is(err, peerlink.ErrClosed) || errors.Is(err, peerlink.ErrQuarantined)
 }
 
 // TellError wraps the error of a send. A full link also matches [actor.ErrFull].

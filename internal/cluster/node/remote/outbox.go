@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -252,7 +253,7 @@ func (o *outbox) awaited(ctx context.Context, batch []keptReply) (ids map[uint64
 	for _, k := range batch {
 		query = binary.BigEndian.AppendUint64(query, k.frame.correlation())
 	}
-	_ = o.service.outboxes.port.Send(o.peer, transport.Control, query) // a failure is a timeout below
+	_ = o.service.outboxes.port.Send(o.peer, peerlink.Control, query) // a failure is a timeout below
 	ctx, cancel := context.WithTimeout(ctx, timing.Backoff(o.misses, ackTimeout, 4*ackTimeout))
 	defer cancel()
 	for !o.noAcks.Load() {

@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // outboxes holds an [outbox] for each node that this one has replied to lately. It is the handler
@@ -100,7 +100,7 @@ func (s *outboxes) close() {
 	s.running.Wait()
 }
 
-func (s *outboxes) Receive(from member.ID, _ transport.Lane, frame []byte) {
+func (s *outboxes) Receive(from member.ID, _ peerlink.Lane, frame []byte) {
 	switch {
 	case len(frame) < ackHeader || (len(frame)-ackHeader)%8 != 0:
 		s.service.Drops.Add(node.DropBadReply)
@@ -111,7 +111,7 @@ func (s *outboxes) Receive(from member.ID, _ transport.Lane, frame []byte) {
 				answer = append(answer, id...)
 			}
 		}
-		_ = s.port.Send(from, transport.Control, answer) // the query is repeated
+		_ = s.port.Send(from, peerlink.Control, answer) // the query is repeated
 	case frame[0] == ackAnswer:
 		if o := s.find(from); o != nil && o.query.Load() == binary.BigEndian.Uint64(frame[1:]) {
 			wake.Offer(o.answers, slices.Clone(frame))

@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/pause"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -25,8 +26,8 @@ func TestRefusalOfAFullLaneIsThatOfAFullMailboxToo(t *testing.T) {
 		cause error
 		full  bool
 	}{
-		{&transport.FullError{Peer: id, Lane: transport.User, Setting: "Config.Queue"}, true},
-		{transport.ErrClosed, false},
+		{&transport.FullError{Peer: id, Lane: peerlink.User, Setting: "Config.Queue"}, true},
+		{peerlink.ErrClosed, false},
 	} {
 		err := &notSent{id, "door", tt.cause}
 		if got := errors.Is(err, actor.ErrFull); got != tt.full || !errors.Is(err, tt.cause) {
@@ -48,8 +49,8 @@ func FuzzAckAndStatusFrames(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		before := n.Drops.Read()
-		n.outboxes.Receive(n.Self, transport.Control, frame)
-		n.inbound.Receive(n.Self, transport.Control, frame)
+		n.outboxes.Receive(n.Self, peerlink.Control, frame)
+		n.inbound.Receive(n.Self, peerlink.Control, frame)
 		after := n.Drops.Read()
 		if len(frame)%8 != 1 && after[node.DropBadReply] == before[node.DropBadReply] ||
 			len(frame)%9 != 1 && after[node.DropBadEnvelope] == before[node.DropBadEnvelope] {

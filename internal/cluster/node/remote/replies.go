@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -256,7 +256,7 @@ func appendReply(header []byte, kind byte, correlation uint64, payload []byte) r
 
 func (f replyFrame) correlation() uint64 { return binary.BigEndian.Uint64(f[mux.Header+1:]) }
 
-func (f replyFrame) lane(p *mux.Port) transport.Lane {
+func (f replyFrame) lane(p *mux.Port) peerlink.Lane {
 	return p.Lane(uint32(f.correlation() / repliesInLane))
 }
 
@@ -272,7 +272,7 @@ func (f replyFrame) lost(cause error) replyFrame {
 // replyReceiver is the handler of the reply port.
 type replyReceiver struct{ service *Service }
 
-func (h replyReceiver) Receive(_ member.ID, _ transport.Lane, payload []byte) {
+func (h replyReceiver) Receive(_ member.ID, _ peerlink.Lane, payload []byte) {
 	if len(payload) < 9 {
 		h.service.Drops.Add(node.DropBadReply)
 		return

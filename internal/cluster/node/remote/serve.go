@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -55,7 +56,7 @@ const maxServedName = 255
 type door[M any] struct {
 	service  *Service
 	at       member.ID
-	lane     transport.Lane
+	lane     peerlink.Lane
 	protocol *wire.Protocol[M]
 }
 
@@ -85,13 +86,13 @@ func (d door[M]) Deliver(_ context.Context, name string, m M) error {
 
 // DeliverWait waits for room in the lane.
 func (d door[M]) DeliverWait(ctx context.Context, name string, m M) error {
-	return d.deliver(name, m, func(to member.ID, lane transport.Lane, frame []byte) error {
+	return d.deliver(name, m, func(to member.ID, lane peerlink.Lane, frame []byte) error {
 		return d.service.servedPort.SendFrameWait(ctx, to, lane, frame)
 	})
 }
 
 // deliver sends an envelope: name, correlation id (0 for a tell), message.
-func (d door[M]) deliver(name string, m M, send func(member.ID, transport.Lane, []byte) error) error {
+func (d door[M]) deliver(name string, m M, send func(member.ID, peerlink.Lane, []byte) error) error {
 	b := mux.Frames.Get().(*[]byte)
 	defer mux.PutFrame(b)
 	head := appendServedName(d.service.servedPort.Header((*b)[:0]), name)
@@ -164,7 +165,7 @@ func (s *served) find(name []byte) (receiver, bool) {
 	return deliver, ok
 }
 
-func (s *served) Receive(from member.ID, _ transport.Lane, payload []byte) {
+func (s *served) Receive(from member.ID, _ peerlink.Lane, payload []byte) {
 	name, correlation, body, ok := splitEnvelope(payload)
 	if !ok {
 		s.service.Drops.Add(node.DropBadEnvelope)

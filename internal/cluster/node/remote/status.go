@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
 // FollowAsk implements troupe.Node.FollowAsk.
@@ -114,7 +114,7 @@ func (s *inboundAsks) report(busy map[string]time.Time) bool {
 		}
 		for batch := range slices.Chunk(from.sweep(busy), statusPerFrame*statusRecord) {
 			if !from.noPort && s.service.View().Reachable(asker) {
-				_ = s.port.Send(asker, transport.Control, append([]byte{statusReport}, batch...)) // best effort
+				_ = s.port.Send(asker, peerlink.Control, append([]byte{statusReport}, batch...)) // best effort
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func (from *askerState) sweep(busy map[string]time.Time) (records []byte) {
 	return records
 }
 
-func (s *inboundAsks) Receive(from member.ID, _ transport.Lane, frame []byte) {
+func (s *inboundAsks) Receive(from member.ID, _ peerlink.Lane, frame []byte) {
 	switch whole := len(frame)%statusRecord == 1; {
 	case whole && frame[0] == statusReport:
 		s.advance(from, frame[1:])
@@ -167,7 +167,7 @@ func (s *inboundAsks) advance(host member.ID, records []byte) {
 		}
 	}
 	if len(ended) > 1 {
-		_ = s.port.Send(host, transport.Control, ended) // the report is repeated
+		_ = s.port.Send(host, peerlink.Control, ended) // the report is repeated
 	}
 }
 

@@ -1,7 +1,5 @@
-// Package transporttest (for authors of transports) checks that a transport keeps the promises of
-// package transport: order, independence of lanes, limits, incarnations, and clean ends. Any
-// implementation passes the same suite.
-package transporttest
+// Package linktest opens endpoints for the tests of transports, and records what they receive.
+package linktest
 
 import (
 	"bytes"
@@ -12,16 +10,17 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
-// patience bounds every wait of the suite; a good run never needs it.
-const patience = 20 * time.Second
+// Patience bounds every wait of a test; a good run never needs it.
+const Patience = 20 * time.Second
 
 // A Frame is one call of Receive.
 type Frame struct {
 	From    member.ID
-	Lane    transport.Lane
+	Lane    peerlink.Lane
 	Payload []byte
 }
 
@@ -32,7 +31,7 @@ type Link struct {
 	Err  error
 }
 
-// A Recorder is a [transport.Handler] that remembers. The zero value is ready.
+// A Recorder is a [peerlink.Handler] that remembers. The zero value is ready.
 type Recorder struct {
 	// Gate, if not nil, is called by Receive before it records the call; it may block.
 	Gate func(Frame)
@@ -44,7 +43,7 @@ type Recorder struct {
 }
 
 // Receive takes a copy.
-func (r *Recorder) Receive(from member.ID, lane transport.Lane, payload []byte) {
+func (r *Recorder) Receive(from member.ID, lane peerlink.Lane, payload []byte) {
 	f := Frame{from, lane, bytes.Clone(payload)}
 	if r.Gate != nil {
 		r.Gate(f)
@@ -90,7 +89,7 @@ func (r *Recorder) Links() []Link {
 // does not in good time.
 func (r *Recorder) Until(t testing.TB, what string, ok func(frames []Frame, links []Link) bool) {
 	t.Helper()
-	late := time.NewTimer(patience)
+	late := time.NewTimer(Patience)
 	defer late.Stop()
 	for {
 		r.mu.Lock()
@@ -106,7 +105,7 @@ func (r *Recorder) Until(t testing.TB, what string, ok func(frames []Frame, link
 		select {
 		case <-changed:
 		case <-late.C:
-			t.Fatalf("%s: not within %v; got %d frames and links %v", what, patience, len(r.Frames()), r.Links())
+			t.Fatalf("%s: not within %v; got %d frames and links %v", what, Patience, len(r.Frames()), r.Links())
 		}
 	}
 }
@@ -142,7 +141,7 @@ func Config(uid int64) transport.Config {
 }
 
 // Open listens and closes at the end of the test.
-func Open(t testing.TB, tr transport.Transport, cfg transport.Config, h transport.Handler) transport.Endpoint {
+func Open(t testing.TB, tr transport.Transport, cfg transport.Config, h peerlink.Handler) transport.Endpoint {
 	t.Helper()
 	e, err := tr.Listen(t.Context(), cfg, h)
 	if err != nil {

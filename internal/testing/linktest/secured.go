@@ -1,8 +1,9 @@
-package transporttest
+package linktest
 
 import (
 	"context"
 
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -14,7 +15,7 @@ type Secured struct {
 }
 
 // Listen configures and opens an endpoint.
-func (s Secured) Listen(ctx context.Context, cfg transport.Config, h transport.Handler) (transport.Endpoint, error) {
+func (s Secured) Listen(ctx context.Context, cfg transport.Config, h peerlink.Handler) (transport.Endpoint, error) {
 	s.Secure(&cfg)
 	return s.Transport.Listen(ctx, cfg, h)
 }
