@@ -102,7 +102,7 @@ func (s *Store) diagnose(ctx context.Context) *driver.Problem {
 	var required, connected string
 	q := script{replication: unconfirmed}
 	q.add(`
-SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < clock_timestamp() - $1),
+SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND state_change < clock_timestamp() - $1),
 	current_setting('synchronous_standby_names'),
 	(SELECT coalesce(string_agg(DISTINCT application_name, ', '), '') FROM pg_stat_replication)`, suspectAfter*3/4).
 		into(&waiting, &required, &connected)

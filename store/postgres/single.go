@@ -38,7 +38,9 @@ func (s *singleWrite) addTo(q *script) {
 		result = argumentList{r.Key, number(r.TTL.Milliseconds()), r.Data}
 	}
 	q.replication = alwaysWrites // the writer's row, or else another request follows
-	q.addCall(`SELECT $1`, functionCall{"journal_apply_one", argumentList{writer, entity, s.record(), result}}).into(&s.written)
+	call := functionCall{"journal_apply_one", argumentList{writer, entity, s.record(), result}}
+	q.addCall(`SELECT $1`, call).into(&s.written)
+	q.direct = &directCall{call: call, timeout: s.batch.Timeout, result: &s.written}
 }
 
 func (s *singleWrite) record() argumentList {
