@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
-	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -76,50 +76,15 @@ func (n *Node) hooked(name string, added bool) error {
 	return nil
 }
 
-// ErrPortTaken: the port's name (or one with the same number) is in use on this node.
-const ErrPortTaken = mux.ErrPortTaken
+// internals has the operations for Troupe's other packages, which reach it through the bridge in [Node].
+type internals struct{}
 
-// A PortHandler receives what other nodes send to a port.
-//
-// Receive is called on the link's reader: the payload is valid only during the
-// call, calls for one lane of one peer come in order and one at a time, and a
-// slow call slows that lane of that peer. A handler with a NoPort method is
-// told when a peer answered that it has not opened the port, or has retired it.
-type PortHandler interface {
-	Receive(from ID, lane peerlink.Lane, payload []byte)
-}
+type bridge = extension.Bridge[internals]
 
-// Open opens a port of this node. Until it is open, peers that send to it are
-// told so. errors.Is(err, ErrPortTaken) when the name is in use here.
-func (n *Node) Open(name string, h PortHandler) (*Port, error) {
-	p, err := n.mux.Open(name, h, false)
-	if err != nil {
-		return nil, err
-	}
-	return &Port{p}, nil
-}
-
-// A Port is a component's named endpoint. It exchanges frames with the port of the same name on
-// other nodes. It is extension API.
-type Port struct{ port *mux.Port }
-
-// Close closes the port: peers that send to it are told so again.
-func (p *Port) Close() { p.port.Close() }
-
-// Retire announces that this node will send nothing more on the port, so that peers need not wait
-// for its removal. The port stays open.
-func (p *Port) Retire() { p.port.Retire() }
-
-// Lane picks a data lane and stream for a hash. Frames with the same hash stay in order, and do not
-// wait behind large frames of other streams.
-func (p *Port) Lane(hash uint32) peerlink.Lane { return p.port.Lane(hash) }
-
-// Send queues payload for the port of the same name at one incarnation. It copies the payload and
-// does not block. nil promises no more than the handoff to the link (to the own node: to its
-// loopback); an error means that nothing was sent: [transport.ErrFull], [transport.ErrTooLarge] and
-// others of the transport.
-func (p *Port) Send(to ID, lane peerlink.Lane, payload []byte) error {
-	return p.port.Send(to, lane, payload)
+// OpenPort opens a component's named endpoint, which exchanges frames with the port of the same name on other nodes.
+// Until it is open, peers that send to it are told so. It fails with [mux.ErrPortTaken] if the name is in use on n.
+func (internals) OpenPort(n *Node, name string, h mux.Handler) (*mux.Port, error) {
+	return n.mux.Open(name, h, false)
 }
 
 // Expect registers a pending ask and returns its correlation ID. The ask fails with

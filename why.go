@@ -157,9 +157,3 @@ func (w Why) String() string {
 	}
 	return b.String()
 }
-
-// WaitHandler is the kind of the waits that [Node.Blocked] returns.
-const WaitHandler = member.WaitHandler
-
-// WaitHost is the kind of the wait of entity types for a node that does not answer.
-const WaitHost = observe.WaitHost

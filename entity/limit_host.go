@@ -7,7 +7,9 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/limit"
@@ -46,7 +48,7 @@ type limitHost struct {
 	declared atomic.Pointer[Limit] // a Sandbox can replace it
 	self     troupe.ID
 	cluster  *troupe.Node // nil in a Sandbox
-	port     *troupe.Port // carries requests for a report, each the name of a type
+	port     *mux.Port    // carries requests for a report, each the name of a type
 	endpoint *work.Endpoint
 	// committed has the last overrides that were stored on this node. Through it they reach the arbiter
 	// even if the caller of the change has gone.
@@ -88,7 +90,7 @@ func newLimitHost(l *Limit, n work.Node) *limitHost {
 func joinLimit(l *Limit, n *troupe.Node, sharding []Sharding) (err error) {
 	h := newLimitHost(l, n)
 	h.cluster = n
-	h.port, err = n.Open("troupe.limit/"+l.name, h)
+	h.port, err = extension.Open(n).OpenPort(n, "troupe.limit/"+l.name, h)
 	if err != nil {
 		return err
 	}
@@ -191,5 +193,5 @@ func (h *limitHost) ask(node troupe.ID, typ string) {
 	_ = h.port.Send(node, h.port.Lane(0), []byte(typ)) // a client also reports by itself
 }
 
-// Receive implements troupe.PortHandler.
+// Receive implements mux.Handler.
 func (h *limitHost) Receive(_ troupe.ID, _ peerlink.Lane, typ []byte) { h.endpoint.Ask(string(typ)) }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
@@ -31,7 +33,7 @@ type roster struct {
 	monitor *monitor
 
 	mu      sync.Mutex
-	port    *troupe.Port
+	port    *mux.Port
 	members map[troupe.ID]rosterEntry
 }
 
@@ -45,11 +47,11 @@ func (r *roster) open(n *troupe.Node, projection string) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.monitor, r.members = monitorOf(n), map[troupe.ID]rosterEntry{}
-	r.port, err = n.Open("troupe.projection/"+projection, r)
+	r.port, err = extension.Open(n).OpenPort(n, "troupe.projection/"+projection, r)
 	return err
 }
 
-// Receive implements troupe.PortHandler.
+// Receive implements mux.Handler.
 func (r *roster) Receive(from troupe.ID, lane peerlink.Lane, payload []byte) {
 	var result sharedPoll
 	if err := json.Unmarshal(payload, &result); err == nil {

@@ -12,10 +12,12 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 )
@@ -39,7 +41,7 @@ type service struct {
 	warnings *drops.Log
 
 	mu       sync.Mutex
-	port     *troupe.Port
+	port     *mux.Port
 	core     *replicator.Core
 	requests map[uint64]chan error
 	watchers map[string]map[chan struct{}]struct{}
@@ -81,7 +83,7 @@ func (s *service) start() (err error) {
 	stop := func() { cancel(); work.Wait(); s.warnings.Flush() }
 	s.mu.Lock()
 	s.ctx = ctx
-	s.port, err = s.node.Open(portName, s)
+	s.port, err = extension.Open(s.node).OpenPort(s.node, portName, s)
 	s.mu.Unlock()
 	if err != nil {
 		stop()
@@ -162,7 +164,7 @@ func (s *service) emit(out replicator.Output) {
 	}
 }
 
-// Receive implements troupe.PortHandler.
+// Receive implements mux.Handler.
 func (s *service) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	s.step(func(c *replicator.Core) { c.Receive(from, payload) })
 }

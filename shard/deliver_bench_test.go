@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -19,7 +20,7 @@ import (
 // pipe is a port that gives frames to another node at once.
 type pipe struct {
 	from troupe.ID
-	to   troupe.PortHandler
+	to   mux.Handler
 }
 
 func (pipe) Lane(uint32) peerlink.Lane { return peerlink.User }

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
@@ -84,7 +85,7 @@ type node interface {
 	Done() <-chan struct{}
 	DowningMargin(members int) time.Duration
 	Subscribe(func(*troupe.View)) (unsubscribe func())
-	Open(name string, h troupe.PortHandler) (port, error)
+	Open(name string, h mux.Handler) (port, error)
 	Expect(to troupe.ID, p wire.Pending) (correlation uint64)
 	Awaits(correlation uint64) bool
 	Redirect(correlation uint64, to troupe.ID)
@@ -115,8 +116,8 @@ type clusterNode struct {
 
 func (n clusterNode) admin() *admin { return n.o }
 
-func (n clusterNode) Open(name string, h troupe.PortHandler) (port, error) {
-	return n.Node.Open(name, h)
+func (n clusterNode) Open(name string, h mux.Handler) (port, error) {
+	return extension.Open(n.Node).OpenPort(n.Node, name, h)
 }
 
 // join validates the router's declaration, and starts the type on a node.

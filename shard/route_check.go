@@ -10,7 +10,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -25,7 +27,7 @@ const checkRoutesEvery = 500 * time.Millisecond
 // version. Lost frames are thus repeated, and a settled cluster exchanges none.
 type routeChecker struct {
 	node     *troupe.Node
-	port     atomic.Pointer[troupe.Port]
+	port     atomic.Pointer[mux.Port]
 	warnings *drops.Log
 	version  atomic.Uint64            // starts at 1, and rises whenever this node stops hosting a shard
 	changed  chan struct{}            // requests a round
@@ -56,7 +58,7 @@ func (c *routeChecker) start(n *troupe.Node) error {
 	c.node, c.warnings, c.changed, c.peers = n, drops.NewLog(n.Log()), make(chan struct{}, 1), map[troupe.ID]peerVersions{}
 	c.homes = map[troupe.ID]homeRoutes{}
 	c.version.Store(1)
-	port, err := n.Open("troupe.routes", c)
+	port, err := extension.Open(n).OpenPort(n, "troupe.routes", c)
 	if err != nil {
 		return err
 	}
@@ -166,7 +168,7 @@ func (c *routeChecker) send(to troupe.ID, check envelope.RouteCheck) {
 	}
 }
 
-// Receive implements troupe.PortHandler.
+// Receive implements mux.Handler.
 func (c *routeChecker) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	check, err := envelope.ParseRouteCheck(frame)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -50,7 +51,7 @@ type openingNode struct {
 	opening func() error
 }
 
-func (n openingNode) Open(name string, h troupe.PortHandler) (port, error) {
+func (n openingNode) Open(name string, h mux.Handler) (port, error) {
 	if err := n.opening(); err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -64,7 +65,7 @@ func (w *world) start(roles ...string) *fakeNode {
 	id := member.ID{Address: member.Address{Host: "node", Port: w.age}, UID: int64(w.age)}
 	n := &fakeNode{
 		w: w, id: id, system: actor.NewSystem(actor.Config{Name: id.String(), Log: w.log}),
-		done: make(chan struct{}), links: map[laneKey]*fakeLane{}, ports: map[string]troupe.PortHandler{},
+		done: make(chan struct{}), links: map[laneKey]*fakeLane{}, ports: map[string]mux.Handler{},
 		asks: map[uint64]fakeAsk{}, components: map[any]any{},
 	}
 	w.nodes[id] = n
@@ -154,7 +155,7 @@ type fakeNode struct {
 	way          *storetest.Faulty // to the store
 	watchers     []func(*troupe.View)
 	links        map[laneKey]*fakeLane
-	ports        map[string]troupe.PortHandler
+	ports        map[string]mux.Handler
 	asks         map[uint64]fakeAsk
 	asked        uint64
 	components   map[any]any
@@ -216,7 +217,7 @@ func (n *fakeNode) OnEnd(_ string, f func()) error {
 	return nil
 }
 
-func (n *fakeNode) Open(name string, h troupe.PortHandler) (port, error) {
+func (n *fakeNode) Open(name string, h mux.Handler) (port, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.ports[name] = h

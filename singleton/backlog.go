@@ -4,6 +4,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 )
@@ -13,7 +14,7 @@ import (
 // the end of the backlog arrives, or nothing of it has for closeWithin. The shell's lock guards it.
 type transfer struct {
 	node *troupe.Node
-	port *troupe.Port
+	port *mux.Port
 	lane peerlink.Lane
 
 	sending owner.Term // this node's backlog, until it is acknowledged

@@ -7,8 +7,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -67,8 +69,8 @@ func (s *Singleton[M]) Why() []troupe.Wait { return s.s.control.why() }
 
 // open connects the shell with the cluster.
 func (s *shell[M]) open() error {
-	p, err := s.node.Open("troupe.singleton/"+s.typ.Name, s)
-	if errors.Is(err, troupe.ErrPortTaken) {
+	p, err := extension.Open(s.node).OpenPort(s.node, "troupe.singleton/"+s.typ.Name, s)
+	if errors.Is(err, mux.ErrPortTaken) {
 		return errors.Join(ErrJoined, err)
 	}
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/layout"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
@@ -33,7 +34,7 @@ type shell[M any] struct {
 	drops   dropLog
 	control *control
 	keeper  *keeper // nil without a lease
-	port    *troupe.Port
+	port    *mux.Port
 	lane    peerlink.Lane
 	ready   chan struct{} // closed when the above is set: frames may come before
 

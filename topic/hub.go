@@ -11,11 +11,13 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/topic/internal/interest"
 	"github.com/troupe-go/troupe/wire"
@@ -84,7 +86,7 @@ type hub struct {
 	drops  drops.Counter[string]
 
 	mu       sync.Mutex // nothing blocks under it
-	port     *troupe.Port
+	port     *mux.Port
 	table    *interest.Table
 	queues   map[string]map[*queue]struct{}
 	joining  map[uint64]chan struct{} // by version; closed once all members have it
@@ -118,7 +120,7 @@ func (h *hub) start() (err error) {
 	stop := func() { cancel(); work.Wait() }
 	h.mu.Lock()
 	h.ctx = ctx
-	h.port, err = h.node.Open(portName, h)
+	h.port, err = extension.Open(h.node).OpenPort(h.node, portName, h)
 	h.mu.Unlock()
 	changed := make(chan struct{}, 1)
 	if err == nil {
@@ -343,7 +345,7 @@ func (h *hub) informed() bool {
 	return h.table.Informed() || h.ctx.Err() != nil
 }
 
-// Receive implements troupe.PortHandler.
+// Receive implements mux.Handler.
 func (h *hub) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	f, _, err := h.codec.Decode(payload)
 	if err != nil {

@@ -12,8 +12,10 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/wire"
@@ -65,7 +67,7 @@ type packet struct {
 // A port routes the frames of all streams on a node.
 type port struct {
 	node     *troupe.Node
-	link     *troupe.Port
+	link     *mux.Port
 	codec    *wire.Value[frame]
 	err      error // of opening it
 	warnings *drops.Log
@@ -85,13 +87,13 @@ func portOf(n *troupe.Node) *port {
 			return p
 		}
 		if p.codec, p.err = wire.NewValue[frame]("frame", nil); p.err == nil {
-			p.link, p.err = n.Open(portName, p)
+			p.link, p.err = extension.Open(n).OpenPort(n, portName, p)
 		}
 		return p
 	}).(*port)
 }
 
-// Receive implements [troupe.PortHandler].
+// Receive implements [mux.Handler].
 func (p *port) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	f, _, err := p.codec.Decode(payload)
 	if err != nil {

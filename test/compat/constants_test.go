@@ -162,7 +162,6 @@ var exported = []struct {
 	{troupe.ErrLeft, "troupe: this node has left"},
 	{troupe.ErrNotServed, "troupe: no actor is served under this name"},
 	{troupe.ErrPeerRemoved, "troupe: the node asked was removed from the cluster"},
-	{troupe.ErrPortTaken, "troupe: port taken"},
 	{troupe.ErrRefused, "troupe: the cluster refused this node"},
 	{wire.ErrNotAsked, "wire: message takes no reply here"},
 	{wire.ErrNotNamed, "wire: message has no wire name"},

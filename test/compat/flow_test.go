@@ -9,6 +9,8 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver/flow"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 )
 
 func TestFlowPortName(t *testing.T) {
@@ -16,7 +18,7 @@ func TestFlowPortName(t *testing.T) {
 		node, _, _ := startPair(t, troupe.Config{})
 		_, err := flow.Stream[int]{Name: "s"}.Produce(t.Context(), node)
 		check(t, err)
-		if _, err := node.Open("troupe.flow", discard{}); !errors.Is(err, troupe.ErrPortTaken) {
+		if _, err := extension.Open(node).OpenPort(node, "troupe.flow", discard{}); !errors.Is(err, mux.ErrPortTaken) {
 			t.Errorf("Open = %v; want the port to be open already", err)
 		}
 	})

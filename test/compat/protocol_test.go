@@ -9,6 +9,8 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/sbr"
@@ -35,7 +37,7 @@ func TestPortNames(t *testing.T) {
 			"troupe.membership", "troupe.reply", "troupe.alive", "troupe.actor", "troupe.admission",
 			"troupe.shard/account", "troupe.singleton/audit", "troupe.replica", "troupe.topic", "troupe.routes",
 		} {
-			if _, err := node.Open(name, discard{}); !errors.Is(err, troupe.ErrPortTaken) {
+			if _, err := extension.Open(node).OpenPort(node, name, discard{}); !errors.Is(err, mux.ErrPortTaken) {
 				t.Errorf("Open(%q) = %v; want the port to be open already", name, err)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -67,11 +68,11 @@ func TestLargeMessageLeavesHeartbeatsOnTime(t *testing.T) {
 		}
 	}
 	got := make(chan int, 1)
-	port, err := a.Open("bulk", sink{got})
+	port, err := extension.Open(a).OpenPort(a, "bulk", sink{got})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Open("bulk", sink{got}); err != nil {
+	if _, err := extension.Open(b).OpenPort(b, "bulk", sink{got}); err != nil {
 		t.Fatal(err)
 	}
 	if err := port.Send(b.ID(), peerlink.User, make([]byte, size)); err != nil {

@@ -13,7 +13,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/transport"
@@ -352,11 +354,11 @@ func TestPortsBelongTogetherByName(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		nodes := w.startAll(2)
 		r := recorder{make(chan string, 4), make(chan troupe.ID, 4)}
-		a, err := nodes[0].Open("test", r)
+		a, err := extension.Open(nodes[0]).OpenPort(nodes[0], "test", r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := nodes[0].Open("test", r); !errors.Is(err, troupe.ErrPortTaken) {
+		if _, err := extension.Open(nodes[0]).OpenPort(nodes[0], "test", r); !errors.Is(err, mux.ErrPortTaken) {
 			t.Errorf("open twice: %v, want ErrPortTaken", err)
 		}
 		if err := a.Send(nodes[1].ID(), peerlink.User, []byte("anybody?")); err != nil {
@@ -365,7 +367,7 @@ func TestPortsBelongTogetherByName(t *testing.T) {
 		if from := <-r.closed; from != nodes[1].ID() {
 			t.Errorf("told that %s has not opened the port, want %s", from, nodes[1].ID())
 		}
-		if _, err := nodes[1].Open("test", r); err != nil {
+		if _, err := extension.Open(nodes[1]).OpenPort(nodes[1], "test", r); err != nil {
 			t.Fatal(err)
 		}
 		for _, to := range nodes {

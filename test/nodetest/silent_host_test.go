@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -71,7 +72,7 @@ func (c sessionCluster) occupyAll(d time.Duration) <-chan struct{} {
 }
 
 func hostWaits(n *troupe.Node) []troupe.Wait {
-	return slices.DeleteFunc(n.Why().Waits, func(w troupe.Wait) bool { return w.What != troupe.WaitHost })
+	return slices.DeleteFunc(n.Why().Waits, func(w troupe.Wait) bool { return w.What != observe.WaitHost })
 }
 
 // whileOpen calls f every 100 ms of virtual time until done is closed.

@@ -7,8 +7,10 @@ import (
 	"sync/atomic"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -36,7 +38,7 @@ type link struct {
 	service *Service
 	node    *troupe.Node // nil without a network
 	start   func() error // calls open once
-	port    *troupe.Port
+	port    *mux.Port
 	frames  *wire.Value[frame]
 	asks    syncmap.Map // reply address to chan []byte
 	asked   atomic.Uint64
@@ -44,7 +46,7 @@ type link struct {
 
 func (l *link) open() (err error) {
 	if l.frames, err = wire.NewValue[frame]("frame", nil); err == nil {
-		l.port, err = l.node.Open("troupe.inbox", l)
+		l.port, err = extension.Open(l.node).OpenPort(l.node, "troupe.inbox", l)
 	}
 	return err
 }
@@ -66,7 +68,7 @@ func (l *link) sendToContacts(f frame) {
 	}
 }
 
-// Receive implements troupe.PortHandler.
+// Receive implements mux.Handler.
 func (l *link) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	_ = l.start() // a frame can arrive before open has stored the port, which an answer needs
 	f, _, err := l.frames.Decode(payload)

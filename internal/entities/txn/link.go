@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -22,7 +23,7 @@ const checkEvery = 250 * time.Millisecond
 type link struct {
 	self      troupe.ID
 	node      *troupe.Node // nil in a sandbox
-	port      func() (*troupe.Port, error)
+	port      func() (*mux.Port, error)
 	handle    func(from troupe.ID, f frame)
 	dropped   *drops.Log
 	answering syncmap.Map // by address: the questions of other nodes that will get a reply
@@ -33,7 +34,7 @@ type link struct {
 	pending map[uint64]chan<- *reply
 }
 
-// Receive implements troupe.PortHandler.
+// Receive implements mux.Handler.
 func (l *link) Receive(from troupe.ID, _ peerlink.Lane, payload []byte) {
 	var f frame
 	err := frameDecoder.Unmarshal(payload, &f)

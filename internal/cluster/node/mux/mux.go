@@ -79,7 +79,7 @@ type Port struct {
 	always  bool // open while the node is paused
 }
 
-// ErrPortTaken is documented in package troupe.
+// ErrPortTaken means that the port's name, or one with the same number, is in use on this node.
 const ErrPortTaken = actor.Error("troupe: port taken")
 
 // Header is the size of the port number that starts each frame.
@@ -130,7 +130,7 @@ func (n *Mux) Open(name string, h Handler, always bool) (*Port, error) {
 	return p, nil
 }
 
-// Close implements troupe.Port.Close.
+// Close closes the port, so that peers that send to it are told so again.
 func (p *Port) Close() {
 	_ = p.mux.ports.update(func(table map[uint32]*Port) error {
 		if table[p.number] == p {
@@ -140,19 +140,23 @@ func (p *Port) Close() {
 	})
 }
 
-// Retire implements troupe.Port.Retire.
+// Retire announces that this node will send nothing more on the port, so that peers need not wait
+// for its removal. The port stays open.
 func (p *Port) Retire() {
 	for _, m := range p.mux.View().Members {
 		p.mux.answerNoPort(m.ID, p.number)
 	}
 }
 
-// Lane implements troupe.Port.Lane.
+// Lane picks a data lane and stream for a hash. Frames with the same hash stay in order, and do not
+// wait behind large frames of other streams.
 func (p *Port) Lane(hash uint32) peerlink.Lane {
 	return (peerlink.User + peerlink.Lane(hash%uint32(p.mux.lanes))).Stream(hash)
 }
 
-// Send implements troupe.Port.Send.
+// Send queues payload for the port of the same name at one incarnation. It copies the payload and
+// does not block. A nil result promises only that the link, or the loopback of this node, has taken it.
+// An error, such as [transport.ErrFull] or [transport.ErrTooLarge], means that nothing was sent.
 func (p *Port) Send(to member.ID, lane peerlink.Lane, payload []byte) error {
 	b := Frames.Get().(*[]byte)
 	defer PutFrame(b)
