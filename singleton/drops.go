@@ -6,17 +6,21 @@ import "github.com/troupe-go/troupe/internal/basics/drops"
 // ask fails.
 type Drop string
 
-// The reasons.
+// The reasons for dropping a message.
 const (
 	DropExpired  Drop = "ask expired while it waited"
 	DropPatience Drop = "no instance in time"
 	DropFull     Drop = "buffer full"
 	DropEnded    Drop = "node ended"
 	DropUnsent   Drop = "could not be sent"
-	DropFrame    Drop = "frame not understood"
 	DropMessage  Drop = "message not understood"
-	DropBusy     Drop = "control message not taken, since too many wait"
-	DropLane     Drop = "control message not sent"
+)
+
+// The reasons for dropping a frame of the protocol between nodes.
+const (
+	dropFrame Drop = "frame not understood"
+	dropBusy  Drop = "control message not taken, since too many wait"
+	dropLane  Drop = "control message not sent"
 )
 
 // A dropLog counts drops by reason and logs them, throttled.

@@ -10,6 +10,6 @@ const (
 	// ErrNoOwner: a message waited for [Type.Patience] and there was still no instance,
 	// or none that took it. It was not handled: sending it again is safe. See [Singleton.Why].
 	ErrNoOwner = actor.Error("singleton: no instance took the message in time")
-	// ErrFrame: what arrived is not what this version sends.
-	ErrFrame = actor.Error("singleton: frame not understood")
+	// errFrame: what arrived is not what this version sends.
+	errFrame = actor.Error("singleton: frame not understood")
 )

@@ -62,7 +62,7 @@ func (p *parcel) head(dst []byte, kind byte, now time.Time) []byte {
 // openParcel reads a frame; the body shares its memory.
 func openParcel(from troupe.ID, frame []byte, now time.Time) (parcel, error) {
 	if len(frame) < parcelHead {
-		return parcel{}, fmt.Errorf("%d bytes, at least %d expected: %w", len(frame), parcelHead, ErrFrame)
+		return parcel{}, fmt.Errorf("%d bytes, at least %d expected: %w", len(frame), parcelHead, errFrame)
 	}
 	p := parcel{correlation: binary.BigEndian.Uint64(frame[1:]), asker: from, body: frame[parcelHead:]}
 	const longest = uint64(365 * 24 * time.Hour / time.Microsecond) // as good as for ever
@@ -72,7 +72,7 @@ func openParcel(from troupe.ID, frame []byte, now time.Time) (parcel, error) {
 	if frame[0] != frameMessage {
 		var ok bool
 		if p.asker, p.body, ok = owner.CutNode(p.body); !ok {
-			return parcel{}, fmt.Errorf("the asker is cut short: %w", ErrFrame)
+			return parcel{}, fmt.Errorf("the asker is cut short: %w", errFrame)
 		}
 	}
 	return p, nil

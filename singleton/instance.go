@@ -46,7 +46,7 @@ func (s *shell[M]) do(a owner.Action) {
 	case owner.Mark:
 		err := s.port.Send(a.Term.Node, s.lane, owner.AppendTerm([]byte{frameMark}, a.Term))
 		if err != nil && !remote.PeerGone(err) {
-			s.drops.add(DropLane, slog.Any("to", a.Term.Node), slog.Any("error", err)) // it is asked for again
+			s.drops.add(dropLane, slog.Any("to", a.Term.Node), slog.Any("error", err)) // it is asked for again
 		}
 	case owner.Start:
 		s.start(a.Term)
@@ -66,7 +66,7 @@ func (s *shell[M]) do(a owner.Action) {
 // say sends a message of the core.
 func (s *shell[M]) say(p owner.Packet) {
 	if err := s.port.Send(p.To, peerlink.Control, owner.Append([]byte{frameControl}, p.Msg)); err != nil && !remote.PeerGone(err) {
-		s.drops.add(DropLane, slog.Any("to", p.To), slog.Any("error", err)) // the core repeats what needs an answer
+		s.drops.add(dropLane, slog.Any("to", p.To), slog.Any("error", err)) // the core repeats what needs an answer
 	}
 }
 

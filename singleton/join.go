@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/store"
@@ -35,7 +36,7 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Singleton[M], error) {
 	if err := s.open(); err != nil {
 		return nil, fmt.Errorf("join singleton %q: %w", t.Name, err)
 	}
-	registryOf(n).Add(s.control)
+	observe.Of(n).Components.Singletons.Add(s.control.why)
 	return &Singleton[M]{s}, nil
 }
 

@@ -16,7 +16,7 @@ import (
 func (s *shell[M]) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	<-s.ready
 	if len(frame) == 0 {
-		s.drops.add(DropFrame, slog.Any("from", from))
+		s.drops.add(dropFrame, slog.Any("from", from))
 		return
 	}
 	switch rest := frame[1:]; frame[0] {
@@ -31,24 +31,24 @@ func (s *shell[M]) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 				return
 			}
 		}
-		s.drops.add(DropFrame, slog.Any("from", from))
+		s.drops.add(dropFrame, slog.Any("from", from))
 	case frameMark:
 		if term, _, ok := owner.CutTerm(rest); ok {
 			s.control.mark(owner.Marked{From: from, Term: term})
 			return
 		}
-		s.drops.add(DropFrame, slog.Any("from", from))
+		s.drops.add(dropFrame, slog.Any("from", from))
 	case frameBacklog, frameBacklogEnd, frameBacklogAck:
 		s.receiveBacklog(from, frame)
 	default: // of a newer version
-		s.drops.add(DropFrame, slog.Any("from", from), slog.Int("kind", int(frame[0])))
+		s.drops.add(dropFrame, slog.Any("from", from), slog.Int("kind", int(frame[0])))
 	}
 }
 
 // NoPort hears that a node does not have the singleton.
 func (s *shell[M]) NoPort(from troupe.ID) {
 	if !s.control.take(owner.NoPort{From: from}) {
-		s.drops.add(DropBusy, slog.Any("from", from))
+		s.drops.add(dropBusy, slog.Any("from", from))
 	}
 }
 
@@ -56,16 +56,16 @@ func (s *shell[M]) receiveControl(from troupe.ID, frame []byte) {
 	m, err := owner.Decode(frame)
 	switch {
 	case err != nil:
-		s.drops.add(DropFrame, slog.Any("from", from), slog.Any("error", err))
+		s.drops.add(dropFrame, slog.Any("from", from), slog.Any("error", err))
 	case !s.control.take(owner.Received{From: from, Msg: m}):
-		s.drops.add(DropBusy, slog.Any("from", from))
+		s.drops.add(dropBusy, slog.Any("from", from))
 	}
 }
 
 func (s *shell[M]) receiveBacklog(from troupe.ID, frame []byte) {
 	term, _, ok := owner.CutTerm(frame[1:])
 	if !ok {
-		s.drops.add(DropFrame, slog.Any("from", from))
+		s.drops.add(dropFrame, slog.Any("from", from))
 		return
 	}
 	s.mu.Lock()
@@ -78,7 +78,7 @@ func (s *shell[M]) receiveParcel(from troupe.ID, frame []byte) {
 	now := time.Now()
 	p, err := openParcel(from, frame, now)
 	if err != nil {
-		s.drops.add(DropFrame, slog.Any("from", from), slog.Any("error", err))
+		s.drops.add(dropFrame, slog.Any("from", from), slog.Any("error", err))
 		return
 	}
 	if p.correlation == 0 || p.asker == s.self {
