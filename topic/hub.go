@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
@@ -104,7 +105,10 @@ func component(n *troupe.Node) *hub {
 
 func hubOf(n *troupe.Node) (*hub, error) {
 	h := component(n)
-	h.once.Do(func() { h.err = h.start() })
+	h.once.Do(func() {
+		observe.Of(n).Components.Topics.Add(h.drops.Read)
+		h.err = h.start()
+	})
 	return h, h.err
 }
 

@@ -157,7 +157,3 @@ func (s *Subscription[T]) Close() {
 	s.topic.hub.unsubscribe(s.topic.name, s.queue)
 	s.queue.close(ErrClosed)
 }
-
-// Drops counts the messages that a node has dropped, by reason: "no_subscribers",
-// "slow_subscriber", "not_sent" or "invalid".
-func Drops(n *troupe.Node) map[string]uint64 { return component(n).drops.Read() }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/topic"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
@@ -75,7 +76,7 @@ func TestOneCopyPerNodeAndSlowSubscribers(t *testing.T) {
 			expect(t, remote, fmt.Sprint(i))
 		}
 		synctest.Wait()
-		got := []uint64{c.Node(0).Links().User.SentFrames - before, few.Dropped(), small.Dropped(), topic.Drops(c.Node(1))["slow_subscriber"]}
+		got := []uint64{c.Node(0).Links().User.SentFrames - before, few.Dropped(), small.Dropped(), observe.Of(c.Node(1)).Components.TopicDrops()["slow_subscriber"]}
 		if want := []uint64{100, 90, 95, 185}; !slices.Equal(got, want) {
 			t.Errorf("frames and drops = %v, want %v", got, want)
 		}
@@ -91,7 +92,7 @@ func TestPublishWaitCountsOnlyLostMessages(t *testing.T) {
 				_, err := c.App(0).PublishWait(t.Context(), m)
 				wantError(t, err, want)
 				time.Sleep(time.Second)
-				if total := topic.Drops(c.Node(node))["slow_subscriber"]; slow.Dropped() != dropped || total != dropped {
+				if total := observe.Of(c.Node(node)).Components.TopicDrops()["slow_subscriber"]; slow.Dropped() != dropped || total != dropped {
 					t.Fatalf("after %q: Dropped = %d and Drops = %d, want %d", m, slow.Dropped(), total, dropped)
 				}
 			}
@@ -137,7 +138,7 @@ func TestCRD04SubscriptionsOfARemovedNode(t *testing.T) {
 			time.Sleep(time.Second)
 			wantError(t, c.App(0).Publish("x"), nil)
 		}
-		if drops, v := topic.Drops(c.Node(0)), c.Node(0).View(); drops["no_subscribers"] != 40 || len(v.Members) != 3 {
+		if drops, v := observe.Of(c.Node(0)).Components.TopicDrops(), c.Node(0).View(); drops["no_subscribers"] != 40 || len(v.Members) != 3 {
 			t.Errorf("drops = %v with %d members", drops, len(v.Members))
 		}
 	})
@@ -173,7 +174,7 @@ func TestCRD06PublisherAndSubscriberStartTogether(t *testing.T) {
 		late := make(chan *topic.Subscription[string], 1)
 		time.AfterFunc(time.Second, func() { late <- subscribe(t, open[string](t, c.Node(1), "news")) })
 		r, err := news.PublishWait(t.Context(), "awaited")
-		if drops := topic.Drops(c.Node(0)); err != nil || r != (topic.Result{Nodes: 1, Subscribers: 1}) || drops["no_subscribers"] != 1 {
+		if drops := observe.Of(c.Node(0)).Components.TopicDrops(); err != nil || r != (topic.Result{Nodes: 1, Subscribers: 1}) || drops["no_subscribers"] != 1 {
 			t.Errorf("PublishWait = %+v, %v; drops %v", r, err, drops)
 		}
 		expect(t, <-late, "awaited")
