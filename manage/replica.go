@@ -4,17 +4,17 @@ import (
 	"net/http"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/replica"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 )
 
 // ReplicatedData describes one node's copy of the replicated data.
 type ReplicatedData struct {
-	Count   int               `json:"count"`
-	Bytes   int64             `json:"bytes"`
-	Waiting int               `json:"waiting"` // reads and writes that wait for other nodes
-	Drops   map[string]uint64 `json:"drops,omitempty"`
-	Keys    []replica.KeyInfo `json:"keys"`
-	Next    string            `json:"next,omitempty"` // the value of after for the next page
+	Count   int                  `json:"count"`
+	Bytes   int64                `json:"bytes"`
+	Waiting int                  `json:"waiting"` // reads and writes that wait for other nodes
+	Drops   map[string]uint64    `json:"drops,omitempty"`
+	Keys    []observe.ReplicaKey `json:"keys"`
+	Next    string               `json:"next,omitempty"` // the value of after for the next page
 }
 
 func routeReplicatedData(node *troupe.Node) target {
@@ -23,9 +23,10 @@ func routeReplicatedData(node *troupe.Node) target {
 		if !valid {
 			return nil, badRequest("limit must be a number from 1 to 1000")
 		}
-		s := replica.StatsOf(node)
-		doc := ReplicatedData{Count: s.Keys, Bytes: s.Bytes, Waiting: s.Waiting, Drops: s.Drops, Keys: []replica.KeyInfo{}}
-		if doc.Keys = append(doc.Keys, replica.Keys(node, r.URL.Query().Get("after"), limit+1)...); len(doc.Keys) > limit {
+		replica := observe.Of(node).Components.Replica()
+		s := replica.Stats()
+		doc := ReplicatedData{Count: s.Keys, Bytes: s.Bytes, Waiting: s.Waiting, Drops: s.Drops, Keys: []observe.ReplicaKey{}}
+		if doc.Keys = append(doc.Keys, replica.Keys(r.URL.Query().Get("after"), limit+1)...); len(doc.Keys) > limit {
 			doc.Keys, doc.Next = doc.Keys[:limit], doc.Keys[limit-1].Name
 		}
 		return doc, nil

@@ -15,7 +15,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/projection"
-	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -85,7 +84,7 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	why.Waits = append(why.Waits, troubles(regions)...)
 	if node, ok := n.(*troupe.Node); ok {
 		projections := undeclaredProjectionsOf(node).explain(projection.Waits(node))
-		why.Waits = slices.Concat(why.Waits, observe.Of(node).Components.Singletons.Waits(), projections, deliver.Waits(node), replica.Waits(node))
+		why.Waits = slices.Concat(why.Waits, observe.Of(node).Components.Singletons.Waits(), projections, deliver.Waits(node), observe.Of(node).Components.Replica().Waits())
 		why.Waits = withOutcomes(why.Waits, node)
 	}
 	why.Waits = withCrowded(why.Waits, regions, "")

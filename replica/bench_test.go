@@ -13,6 +13,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/replica"
 )
 
@@ -91,7 +92,10 @@ func (f *fleet) fill() {
 }
 
 func (f *fleet) converge() {
-	for slices.ContainsFunc(f.nodes, func(n *troupe.Node) bool { check(f.b, n.Err()); return replica.StatsOf(n).Keys < f.keys }) {
+	for slices.ContainsFunc(f.nodes, func(n *troupe.Node) bool {
+		check(f.b, n.Err())
+		return observe.Of(n).Components.Replica().Stats().Keys < f.keys
+	}) {
 		time.Sleep(10 * time.Millisecond)
 	}
 }

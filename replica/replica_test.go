@@ -14,6 +14,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/store"
@@ -218,7 +219,7 @@ func TestFD04LargeValues(t *testing.T) {
 		wantError(t, add("0", 100_000), replica.ErrTooLarge, ": 3000", "limit")
 		check(t, c.Restart(2))
 		time.Sleep(2 * time.Second)
-		if got, links := replica.StatsOf(c.Node(2)), c.Node(2).Links(); got.Bytes/100_000 != 60 || links.Control.ReceivedBytes > 100_000 {
+		if got, links := observe.Of(c.Node(2)).Components.Replica().Stats(), c.Node(2).Links(); got.Bytes/100_000 != 60 || links.Control.ReceivedBytes > 100_000 {
 			t.Errorf("the new node has %+v and received %+v on the control lane", got, links.Control)
 		}
 	}, func(_ int, c *troupe.Config) { c.MaxFrame = 1 << 20 })

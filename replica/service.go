@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
@@ -68,6 +69,7 @@ func serviceOf(n *troupe.Node) (*service, error) {
 		s.storage = &storage{s: s, rescan: make(chan struct{}, 1)}
 		if sl.err = s.start(); sl.err == nil {
 			sl.service.Store(s)
+			observe.Of(n).Components.Replicas.Add(s)
 		}
 	})
 	return sl.service.Load(), sl.err

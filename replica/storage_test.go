@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
@@ -63,7 +64,7 @@ func TestDurableWriteWhileTheStoreStalls(t *testing.T) {
 		k := open[crdt.GCounter](t, c.Node(0), "kept", replica.Durable())
 		db.stalled.Store(true)
 		time.AfterFunc(time.Second, func() {
-			if waits := fmt.Sprint(replica.Waits(c.Node(0))); !strings.Contains(waits, "waits for the store") {
+			if waits := fmt.Sprint(observe.Of(c.Node(0)).Components.Replica().Waits()); !strings.Contains(waits, "waits for the store") {
 				t.Errorf("waits = %s", waits)
 			}
 		})

@@ -5,6 +5,7 @@ package observe
 type Components struct {
 	Singletons Reporters                          // what each singleton that the node has joined waits for
 	Topics     Registry[func() map[string]uint64] // has at most one entry; see TopicDrops
+	Replicas   Registry[Replica]                  // has at most one entry; see Replica
 }
 
 // TopicDrops counts the messages of topics that the node has dropped, by reason: "no_subscribers",
