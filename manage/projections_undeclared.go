@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store/driver"
@@ -91,7 +92,7 @@ func (u *undeclaredProjections) explain(waits []troupe.Wait) []troupe.Wait {
 		about := member.About{Type: "projection." + s.Name, Held: int(s.Head - s.Position), Group: "all", Actions: []string{"Retire"}}
 		waits = slices.DeleteFunc(waits, func(w troupe.Wait) bool { return w.About.Type == about.Type })
 		waits = append(waits, troupe.Wait{
-			What: projection.WaitProjection, Why: fmt.Sprintf("%s, with %d unread events, is declared by no member, and keeps deleted events from being erased", s.Name, about.Held),
+			What: observe.WaitProjection, Why: fmt.Sprintf("%s, with %d unread events, is declared by no member, and keeps deleted events from being erased", s.Name, about.Held),
 			Act: "join it again, or run: troupe projections retire " + s.Name, About: about,
 		})
 	}

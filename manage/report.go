@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -181,7 +182,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 		}
 	}
 	undeclared := undeclaredProjectionsOf(n)
-	for _, p := range union(projection.Latest(n), undeclared.latest(), func(s projection.Status) string { return s.Name }) {
+	for _, p := range union(extension.Open((*projection.Projection)(nil)).Latest(n), undeclared.latest(), func(s projection.Status) string { return s.Name }) {
 		r.Projections = append(r.Projections, undeclared.describe(p))
 	}
 	r.At = time.Now()

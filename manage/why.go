@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
@@ -83,7 +84,7 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	why := n.Why()
 	why.Waits = append(why.Waits, troubles(regions)...)
 	if node, ok := n.(*troupe.Node); ok {
-		projections := undeclaredProjectionsOf(node).explain(projection.Waits(node))
+		projections := undeclaredProjectionsOf(node).explain(extension.Open((*projection.Projection)(nil)).Waits(node))
 		why.Waits = slices.Concat(why.Waits, observe.Of(node).Components.Singletons.Waits(), projections, deliver.Waits(node), observe.Of(node).Components.Replica().Waits())
 		why.Waits = withOutcomes(why.Waits, node)
 	}

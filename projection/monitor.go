@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
@@ -22,8 +24,10 @@ import (
 
 const overdue = 30 * time.Second
 
-// WaitProjection is the kind of the waits that [Waits] returns.
-const WaitProjection troupe.WaitKind = "projection"
+// internals has the operations for Troupe's other packages, which reach it through the bridge in [Projection].
+type internals struct{}
+
+type bridge = extension.Bridge[internals]
 
 // A monitor polls the status of all projections with one query, for a node's workers and for Waits.
 type monitor struct {
@@ -139,7 +143,7 @@ func (m *monitor) share(result sharedPoll) {
 
 // Latest returns the latest result of [List] that this node knows, without a query. While events are written, it is up to
 // 10 s old, and a call has it renewed within a second. It lacks MissedPruned, and is empty on a node that has joined no projection.
-func Latest(n *troupe.Node) []Status {
+func (internals) Latest(n *troupe.Node) []Status {
 	m := monitorOf(n)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -180,12 +184,12 @@ func Find(n *troupe.Node, name string) (*Projection, error) {
 // Waits has one entry for each of the cluster's projections that is failing, paused or more than 30 s
 // behind, or has failing workers on this node. It makes no query, and is empty on a node that has
 // joined no projection.
-func Waits(n *troupe.Node) (waits []troupe.Wait) {
+func (internals) Waits(n *troupe.Node) (waits []troupe.Wait) {
 	m := monitorOf(n)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f, failing := m.failures[workerID{}]; failing {
-		waits = append(waits, troupe.Wait{What: WaitProjection, Since: f.since, Why: "reading the status of projections is failing: " + f.text})
+		waits = append(waits, troupe.Wait{What: observe.WaitProjection, Since: f.since, Why: "reading the status of projections is failing: " + f.text})
 	}
 	statuses := map[string]Status{}
 	for name := range m.joined {
@@ -225,7 +229,7 @@ func (m *monitor) waitOf(name string, s Status) (_ troupe.Wait, waiting bool) {
 	if s.Failure != "" && s.Mode != driver.ProjectionPaused {
 		about.Actions = []string{"Skip"}
 	}
-	return troupe.Wait{What: WaitProjection, About: about, Since: since, Why: fmt.Sprintf("%s, with %s unread events, %s", name, unread, why), Act: act}, true
+	return troupe.Wait{What: observe.WaitProjection, About: about, Since: since, Why: fmt.Sprintf("%s, with %s unread events, %s", name, unread, why), Act: act}, true
 }
 
 func (m *monitor) failingWorkers(name string) []workerID {

@@ -87,6 +87,8 @@ func (c Config) check() error {
 // A Projection is one node's handle on a projection. Its methods act on the whole cluster and are
 // safe for concurrent use.
 type Projection struct {
+	bridge //lint:ignore U1000 extension.Open uses it
+
 	config  Config
 	id      driver.ProjectionID
 	node    *troupe.Node

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/projection"
 )
 
@@ -36,7 +37,7 @@ func TestLaggingProjectionIsOneProblem(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 		}
 		for i := range 3 {
-			if waits := projection.Waits(c.Node(i)); len(waits) != 1 {
+			if waits := extension.Open((*projection.Projection)(nil)).Waits(c.Node(i)); len(waits) != 1 {
 				c.t.Errorf("node %d has %v, want one entry", i, waits)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store/driver"
@@ -164,9 +165,11 @@ func reshardWithAFailingEvent(r *resharding) {
 	c := r.join(n, r.sharding(0))
 	r.pay(c, ids, "second", 1)
 	p := r.project(n, c, h)
-	r.eventually("the failure is reported", true, func() any { return strings.Contains(fmt.Sprint(projection.Waits(n)), "cannot handle it") })
+	r.eventually("the failure is reported", true, func() any {
+		return strings.Contains(fmt.Sprint(extension.Open((*projection.Projection)(nil)).Waits(n)), "cannot handle it")
+	})
 	if _, cuts := r.db.(driver.Cutter); cuts {
-		r.contains(fmt.Sprint(projection.Waits(n)), "the later events of all shards wait")
+		r.contains(fmt.Sprint(extension.Open((*projection.Projection)(nil)).Waits(n)), "the later events of all shards wait")
 		r.eventually("the events of p2", "[1]", func() any { return h.seen("p2") })
 	}
 	h.failing.Store(false)

@@ -1,5 +1,7 @@
 package observe
 
+import "github.com/troupe-go/troupe/internal/basics/member"
+
 // Components has the reports of a node's optional components for the admin routes and the metrics. A component
 // registers its report when it starts.
 type Components struct {
@@ -16,3 +18,6 @@ func (c *Components) TopicDrops() map[string]uint64 {
 	}
 	return nil
 }
+
+// WaitProjection is the kind of the entries about a projection that is failing, paused or behind.
+const WaitProjection member.WaitKind = "projection"

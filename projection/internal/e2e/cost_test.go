@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
@@ -109,7 +110,7 @@ func TestEveryNodeSoonReportsWhatHappensToABusyProjection(t *testing.T) {
 			t.Helper()
 			a.sellFor(t, within)
 			for i := range 3 {
-				equal(t, len(projection.Waits(c.Node(i))), n)
+				equal(t, len(extension.Open((*projection.Projection)(nil)).Waits(c.Node(i))), n)
 			}
 		}
 		wantWaits(0, 8*time.Second)

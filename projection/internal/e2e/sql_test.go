@@ -18,6 +18,7 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
@@ -110,7 +111,9 @@ func TestReplacedWorkerCannotCommit(t *testing.T) {
 	c.App(0).catchUp(t)
 	must(db.ExecContext(t.Context(), `UPDATE troupe_offsets SET n = n + 1, batches = batches + 1`))
 	c.App(0).sellIn(t, 1, 1)
-	eventually(t, func() bool { return strings.Contains(fmt.Sprint(projection.Waits(c.Node(0))), "open the read model") })
+	eventually(t, func() bool {
+		return strings.Contains(fmt.Sprint(extension.Open((*projection.Projection)(nil)).Waits(c.Node(0))), "open the read model")
+	})
 	equal(t, total(t, db), 1)
 }
 
