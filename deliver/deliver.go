@@ -169,11 +169,8 @@ type Host[M any] interface {
 	Offer(id string, m M, receipt shard.LocalReceipt) bool
 }
 
-// A Node is what [Type.OpenHost] needs of its node. *troupe.Node implements it.
-type Node = inbox.Node
-
 // OpenHost is Open for entities that are not sharded, as in a test sandbox. It is extension API.
-func (t Type[M]) OpenHost(n Node, h Host[M]) (*Inbox[M], error) {
+func (t Type[M]) OpenHost(n inbox.Node, h Host[M]) (*Inbox[M], error) {
 	service := inbox.Of(n)
 	switch {
 	case service == nil:

@@ -9,12 +9,12 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
@@ -85,7 +85,7 @@ func (c *connections) learnHome(home troupe.ID) {
 }
 
 // start follows the type's Join.
-func (c *connections) start(n deliver.Node, to *client) {
+func (c *connections) start(n inbox.Node, to *client) {
 	c.client.Store(to)
 	cluster, ok := n.(*troupe.Node)
 	if !ok {

@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -407,13 +408,13 @@ func TestRenamingAMethod(t *testing.T) {
 
 		release("charge")
 		time.Sleep(3 * time.Second)
-		contains(t, s.why(deliver.WaitStoredWork), "no node declares", `"pay"`, `"bill"`)
+		contains(t, s.why(inbox.WaitStoredWork), "no node declares", `"pay"`, `"bill"`)
 
 		client := release("charge", "pay")
 		equal(t, call(client, "k", 1), 1)
 		equal(t, call(client, "l", 2), 3)
 		time.Sleep(3 * time.Second)
-		equal(t, s.why(deliver.WaitStoredWork), "")
+		equal(t, s.why(inbox.WaitStoredWork), "")
 		time.Sleep(time.Hour)
 		equal(t, call(client, "", 0), 103)
 

@@ -16,8 +16,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -160,7 +160,7 @@ func TestPresenceMarkerIsNoProblemForANewNode(t *testing.T) {
 		equal(t, a.Leave(1), nil)
 		equal(t, a.Restart(1), nil)
 		time.Sleep(time.Minute)
-		equal(t, waitsOf(a.Node(1), deliver.WaitStoredWork), "")
+		equal(t, waitsOf(a.Node(1), inbox.WaitStoredWork), "")
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/builds"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
@@ -208,7 +209,7 @@ func (k *taskKind) in(s *Sandbox, f taskFunc) error {
 	return k.start(s.node, f, func(*executor) (*Client[taskState], error) { return k.typ.In(s) })
 }
 
-func (k *taskKind) start(n deliver.Node, f taskFunc, join func(*executor) (*Client[taskState], error)) (err error) {
+func (k *taskKind) start(n inbox.Node, f taskFunc, join func(*executor) (*Client[taskState], error)) (err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("task %q: %w", k.name, err)

@@ -18,6 +18,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -423,7 +424,7 @@ func TestFailedResultStaysRetryable(t *testing.T) {
 		s.order("a", "visa")
 		time.Sleep(time.Minute)
 		s.expect("a")
-		contains(t, fmt.Sprint(deliver.Waits(s.Node(0))), `1 durable messages of type "purchase" could not be handled`)
+		contains(t, fmt.Sprint(inbox.Waits(s.Node(0))), `1 durable messages of type "purchase" could not be handled`)
 		dead, err := deliver.DeadLetters(t.Context(), s.Node(0), 0, 10)
 		equal(t, err, nil)
 		s.refuse.Store(false)

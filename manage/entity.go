@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
@@ -213,7 +212,7 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 		*own = append(*own, runWaits(m.Name(), detail, executing)...)
 		*own = append(*own, calleeWaits(limited, n, detail)...)
 	} else if !errors.Is(err, workflow.ErrNotFound) {
-		*own = append(*own, troupe.Wait{What: deliver.WaitStore, Why: "the run cannot be read: " + printable.Text(err.Error())})
+		*own = append(*own, troupe.Wait{What: member.WaitStore, Why: "the run cannot be read: " + printable.Text(err.Error())})
 	}
 	v, _ := newStoredReader(n, why.Type, why.ID).inventory().Read(limited, storedItems) // an outage is reported above
 	*own = append(*own, inventoryWaits(n, v)...)

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -139,7 +140,7 @@ func failingWaits(ctx context.Context, n *troupe.Node, typ, id string) []troupe.
 		return nil
 	}
 	return []troupe.Wait{{
-		What: deliver.WaitInbox, Since: time.UnixMicro(max(m.Sent, m.Due)), About: member.About{Type: typ, ID: id, Actions: []string{"SetAside"}},
+		What: outage.WaitInbox, Since: time.UnixMicro(max(m.Sent, m.Due)), About: member.About{Type: typ, ID: id, Actions: []string{"SetAside"}},
 		Why: fmt.Sprintf("the durable messages of %s %s wait for the first, which is being retried: %.300q",
 			printable.Text(typ), printable.Quote(id), withoutKey(inbox.LastError(&m), m.Key)),
 		Act: "mend the cause, and they run in order; or give that message up with: troupe dead-letters set-aside " + printable.Text(typ) + " ID",

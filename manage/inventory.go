@@ -81,7 +81,7 @@ func showRequest(n *troupe.Node, id string, reminder driver.Message) console.Tas
 func inventoryWaits(n *troupe.Node, v inventory.Inventory) (waits []troupe.Wait) {
 	for _, m := range v.DeadLetters.Items {
 		waits = append(waits, troupe.Wait{
-			What: deliver.WaitDeadLetter, Since: inbox.GivenUp(&m), About: member.About{Type: m.Type, Actions: []string{"Retry", "Discard"}},
+			What: inbox.WaitDeadLetter, Since: inbox.GivenUp(&m), About: member.About{Type: m.Type, Actions: []string{"Retry", "Discard"}},
 			Why: fmt.Sprintf("message %s is dead letter %d: %.300q", printable.Quote(inbox.Of(n).Name(&m)), m.ID, publicError(&m)),
 			Act: fmt.Sprint("mend the cause, and then run: troupe dead-letters retry ", m.ID),
 		})

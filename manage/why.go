@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
@@ -85,7 +85,7 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	why.Waits = append(why.Waits, troubles(regions)...)
 	if node, ok := n.(*troupe.Node); ok {
 		projections := undeclaredProjectionsOf(node).explain(extension.Open((*projection.Projection)(nil)).Waits(node))
-		why.Waits = slices.Concat(why.Waits, observe.Of(node).Components.Singletons.Waits(), projections, deliver.Waits(node), observe.Of(node).Components.Replica().Waits())
+		why.Waits = slices.Concat(why.Waits, observe.Of(node).Components.Singletons.Waits(), projections, inbox.Waits(node), observe.Of(node).Components.Replica().Waits())
 		why.Waits = withOutcomes(why.Waits, node)
 	}
 	why.Waits = withCrowded(why.Waits, regions, "")

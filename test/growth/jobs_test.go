@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
@@ -137,7 +137,7 @@ func TestOnlyOtherCodeReadsAllReminders(t *testing.T) {
 		atMost(t, 500, "rows of a restart of both nodes", &db.rows, s.deploy)
 		s.noRenewals = true
 		s.deploy()
-		if why := s.why(deliver.WaitStoredWork); !strings.Contains(why, "1000 stored") {
+		if why := s.why(inbox.WaitStoredWork); !strings.Contains(why, "1000 stored") {
 			t.Errorf("without the method, /why has %q, want its 1000 reminders", why)
 		}
 	})

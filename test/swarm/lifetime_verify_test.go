@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
@@ -97,7 +97,7 @@ func (l *lifetime) openWork(since time.Time) (open []openWork) {
 	}
 	for _, m := range l.deadLetters() {
 		if m.Type != "person" { // checkPeople counts those
-			state := fmt.Sprintf("%s %.20q %.200s", deliver.WaitDeadLetter, m.Key, m.Error)
+			state := fmt.Sprintf("%s %.20q %.200s", inbox.WaitDeadLetter, m.Key, m.Error)
 			open = append(open, openWork{m.Type, m.Entity, state, m.Type == "wallet" && hadBug || l.isLateRepeat(m)})
 		}
 	}

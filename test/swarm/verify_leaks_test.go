@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/workflow"
@@ -56,7 +57,7 @@ func (v *verifier) leftovers() []string {
 	}
 	for i := range v.nodes {
 		for _, wait := range v.cluster.Node(i).Why().Waits {
-			if wait.What != deliver.WaitDeadLetter {
+			if wait.What != inbox.WaitDeadLetter {
 				left = append(left, fmt.Sprintf("node %d says: %v", i, wait))
 			}
 		}

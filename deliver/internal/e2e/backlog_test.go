@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -80,7 +81,7 @@ func TestPaymentsToAFullInboxOutlastItsOutage(t *testing.T) {
 		}
 		a.api("GET /why", `^200.*sends to some entities .*notes.* are refused.*bank`)
 		time.Sleep(72 * time.Minute)
-		a.equal([]any{len(a.lines("bank")), a.deadLetters(), deliver.Waits(a.Node(0))}, "[8 [] []]")
+		a.equal([]any{len(a.lines("bank")), a.deadLetters(), inbox.Waits(a.Node(0))}, "[8 [] []]")
 	}, entity.Backlog(3))
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
@@ -176,14 +177,14 @@ func TestPoisonMessageBecomesADeadLetter(t *testing.T) {
 		time.Sleep(time.Minute)
 		letters := a.deadLetters()
 		a.equal([]any{a.lines("a"), letters[0].Attempts, letters[0].Error, letters[1].Attempts}, "[[1 2] 10 panic: bug\uFFFD\uFFFD 1]")
-		a.equal(deliver.Waits(a.Node(1))[0].What, deliver.WaitDeadLetter)
+		a.equal(inbox.Waits(a.Node(1))[0].What, inbox.WaitDeadLetter)
 
 		fixed.Store(true)
 		a.is(deliver.Retry(a.t.Context(), a.Node(1), letters[0].ID), nil)
 		a.is(deliver.Discard(a.t.Context(), a.Node(1), letters[1].ID), nil)
 		a.is(deliver.Retry(a.t.Context(), a.Node(1), letters[0].ID), deliver.ErrNoDeadLetter)
 		time.Sleep(10 * time.Second)
-		a.equal([]any{a.lines("a"), deliver.Waits(a.Node(0))}, "[[1 2 poison] []]")
+		a.equal([]any{a.lines("a"), inbox.Waits(a.Node(0))}, "[[1 2 poison] []]")
 	})
 }
 
@@ -249,7 +250,7 @@ func TestCycleOfFullInboxesEnds(t *testing.T) {
 		a.send("a", "b")
 		a.send("b", "a")
 		time.Sleep(time.Minute)
-		a.equal(strings.Contains(deliver.Waits(a.Node(0))[0].Why, "backlog"), true)
+		a.equal(strings.Contains(inbox.Waits(a.Node(0))[0].Why, "backlog"), true)
 		time.Sleep(time.Hour)
 		a.equal([]any{a.stored(), len(a.deadLetters()) > 0}, "[0 true]")
 	}, entity.Backlog(1), entity.Attempts(2))
@@ -291,13 +292,13 @@ func TestPER10UnknownMessagesBlockNothing(t *testing.T) {
 			a.is(errors.Join(err, a.Restart(i)), nil)
 		}
 		time.Sleep(time.Minute)
-		a.equal(deliver.Waits(a.Node(0))[0].Why, `1 durable messages of type "later" are pending; the oldest is for "x": "the type is not joined on this node"`)
+		a.equal(inbox.Waits(a.Node(0))[0].Why, `1 durable messages of type "later" are pending; the oldest is for "x": "the type is not joined on this node"`)
 		a.equal(strings.Contains(a.deadLetters()[0].Error, "new"), true)
 		for i := range 2 {
 			_, err = later.Join(a.Node(i))
 			a.is(err, nil)
 		}
-		a.equal(strings.Contains(fmt.Sprint(deliver.Waits(a.Node(0))), "not joined"), false) // before the next scan
+		a.equal(strings.Contains(fmt.Sprint(inbox.Waits(a.Node(0))), "not joined"), false) // before the next scan
 		time.Sleep(30 * time.Second)
 		a.equal([]int{a.stored(), len(a.deadLetters())}, "[0 1]")
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/deliver/cron"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store/driver"
@@ -34,7 +35,7 @@ func (a *app) reminders() []deliver.Reminder {
 
 func (a *app) storedWork(node int) (text string) {
 	for _, w := range a.Node(node).Why().Waits {
-		if w.What == deliver.WaitStoredWork {
+		if w.What == inbox.WaitStoredWork {
 			text += w.Why
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/entityhook"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -141,7 +142,7 @@ func TestWorkWithoutAnOwnerSaysSo(t *testing.T) {
 		a.start(1)
 		a.send("a", "waits")
 		time.Sleep(33 * time.Second)
-		waits := deliver.Waits(a.Node(0))
+		waits := inbox.Waits(a.Node(0))
 		if !strings.Contains(fmt.Sprint(waits), "its shard has no owner") || len(a.App(0).Region().OverdueWaits()) == 0 {
 			a.t.Error("the cause is not reported:", waits, a.describe("a"))
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 )
@@ -112,7 +113,7 @@ func TestWhyNamesAReminderThatKeepsFailing(t *testing.T) {
 		}
 		time.Sleep(30 * time.Second)
 		a.equal(a.lines("a"), "[set pay]")
-		a.equal(deliver.Waits(a.Node(0)), "[]")
+		a.equal(inbox.Waits(a.Node(0)), "[]")
 	})
 }
 
