@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -128,7 +128,7 @@ func disconnect(c *call, which live.Selection, reason error) {
 	c.afterCommit(func(context.Context) { commit() })
 }
 
-func encodeReason(err error) []byte { return wire.AppendError(nil, persist.Portable(err, false)) }
+func encodeReason(err error) []byte { return wire.AppendError(nil, engine.Portable(err, false)) }
 
 // decodeReason implements live.Route.DecodeReason.
 func decodeReason(data []byte) error {

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"sync/atomic"
 
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/persist"
 )
 
 // ErrNotProvided means that [Get] found no value of a type on its node. It is temporary.
@@ -43,5 +43,5 @@ func Get[T any](ctx context.Context) T {
 		c.missing.Store(true)
 	}
 	err := fmt.Errorf("%w: call entity.Provide[%v] on every node before Join", ErrNotProvided, reflect.TypeFor[T]())
-	panic(work.Abort{Err: persist.Portable(err, true)})
+	panic(work.Abort{Err: engine.Portable(err, true)})
 }

@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
@@ -138,7 +139,7 @@ func TestAddingATagKeepsTheData(t *testing.T) {
 		equal(t, fmt.Sprint(back.OnHand, back.Bins["b"][1].MaxCount), "502 7")
 		edit(s, func(x *tagged) { x.OnHand++ }, codec)
 		equal(t, edit(s, func(*shortened) {}, codec).OnHand, 503)
-		equal(t, s.why(persist.WaitUnknownField), "")
+		equal(t, s.why(observe.WaitUnknownField), "")
 	})
 }
 
@@ -154,14 +155,14 @@ func TestRenamingAField(t *testing.T) {
 	bothCodecs(t, func(t *testing.T, s *site, codec entity.Option) {
 		edit(s, func(x *item) { x.OnHand = 500 }, codec)
 		equal(t, edit(s, func(x *renamed) { x.Available++ }, codec).Available, 501)
-		equal(t, s.why(persist.WaitUnknownField), "") // Spare was not set
+		equal(t, s.why(observe.WaitUnknownField), "") // Spare was not set
 		equal(t, edit(s, func(*item) {}, codec).OnHand, 501)
 
 		edit(s, func(*lossy) {}, codec)
-		contains(t, s.why(persist.WaitUnknownField), `"stock"`, "lossy.OnHand")
+		contains(t, s.why(observe.WaitUnknownField), `"stock"`, "lossy.OnHand")
 		contains(t, s.logged(), "type=stock", "field=lossy.OnHand")
 		edit(s, func(*retyped) {}, codec)
-		contains(t, s.why(persist.WaitUnknownField), "retyped.OnHand")
+		contains(t, s.why(observe.WaitUnknownField), "retyped.OnHand")
 		equal(t, edit(s, func(*item) {}, codec).OnHand, 501) // nothing was saved meanwhile
 	})
 }
@@ -214,7 +215,7 @@ func TestRollingBackASnapshot(t *testing.T) {
 		equal(t, ok(count(s, 5, func(x *v2) int { x.Sum++; x.Note = "set"; return x.Sum }, codec)), 11)
 		_, err := count(s, 1, old, codec)
 		equal(t, errors.Is(err, persist.ErrUnreadable), true)
-		contains(t, s.why(persist.WaitUnknownField), "v1.Note")
+		contains(t, s.why(observe.WaitUnknownField), "v1.Note")
 	})
 }
 
@@ -227,10 +228,10 @@ func TestUnsetFieldsCauseNoWarning(t *testing.T) {
 	onSite(t, "", func(t *testing.T, s *site) {
 		edit(s, func(x *v2) { x.N = 1 })
 		equal(t, edit(s, func(*v1) {}).N, 1)
-		equal(t, s.why(persist.WaitUnknownField), "")
+		equal(t, s.why(observe.WaitUnknownField), "")
 		edit(s, func(x *v2) { x.Grade = 2 })
 		edit(s, func(*v1) {})
-		contains(t, s.why(persist.WaitUnknownField), "v1.Grade")
+		contains(t, s.why(observe.WaitUnknownField), "v1.Grade")
 	})
 }
 

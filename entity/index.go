@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -174,7 +175,7 @@ func find(ctx context.Context, d *index.Definition, in *client, q IndexQuery, yi
 		case errors.Is(err, store.ErrBadArgument):
 			return withOutcome(err, Rejected)
 		case errors.Is(err, ErrIncomplete): // a repair ends it, so a method must not store it as its result
-			return from.observe(persist.Portable(err, true))
+			return from.observe(engine.Portable(err, true))
 		case persist.Temporary(err):
 			return from.observe(err)
 		case err != nil || !yield(e.ID, e.Cursor, e.Value):

@@ -6,7 +6,6 @@ import (
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/persist"
 )
 
 // ErrKeyRequired means that a method of a durable entity has called a [Method] of a durable entity
@@ -52,7 +51,7 @@ func checkNestedWrite(ctx context.Context, to *client, m *method) error {
 
 // refuse fails a nested call and its calling method. The error is temporary, so that it is not stored as the method's result.
 func (c *call) refuse(err error) error {
-	err = persist.Portable(err, true)
+	err = engine.Portable(err, true)
 	c.refused.CompareAndSwap(nil, new(err))
 	return withOutcome(err, NotHandled)
 }

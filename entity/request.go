@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/admission"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
@@ -174,7 +175,7 @@ func (c *call) takeResult() (open bool, err error) {
 	}
 	if stored.Reminder == "" {
 		delete(*c.open, r.ID)
-		return false, persist.Portable(err, true)
+		return false, engine.Portable(err, true)
 	}
 	delivery.Require(stored.Position)
 	c.forgetTask(r.ID)

@@ -12,7 +12,6 @@ package persist
 import (
 	"fmt"
 
-	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 )
 
@@ -32,10 +31,6 @@ const (
 	// ErrUnreadable means that an entity's stored data has a gap, is damaged or is of unknown type.
 	ErrUnreadable = engine.ErrUnreadable
 )
-
-// WaitUnknownField is the kind of the entries in troupe.Node.Why for fields that hold stored data
-// and that this version of the program does not declare.
-const WaitUnknownField = observe.WaitUnknownField
 
 // A RecoveryError names the record that stopped a recovery. It is an [ErrUnreadable].
 type RecoveryError struct {
@@ -64,8 +59,3 @@ const ErrOverloaded = engine.ErrOverloaded
 // [ErrTemporary]. Such an error is not stored, so that a retry with the same key runs the handler
 // again.
 func Temporary(err error) bool { return engine.Temporary(err) }
-
-// Portable returns a handler's error in a form that other nodes understand. If it is [Temporary], or
-// temporary is set, it matches ErrTemporary there too. An error whose methods panic, as those of a
-// nil pointer do, is replaced by one that says so. It is extension API.
-func Portable(err error, temporary bool) (portable error) { return engine.Portable(err, temporary) }

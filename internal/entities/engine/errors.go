@@ -85,7 +85,9 @@ func recorded(err error) bool {
 	return !unrecorded && !Temporary(err)
 }
 
-// Portable returns a handler's error in a form that other nodes understand.
+// Portable returns a handler's error in a form that other nodes understand. If it is [Temporary], or
+// temporary is set, it matches ErrTemporary there too. An error whose methods panic, as those of a
+// nil pointer do, is replaced by one that says so.
 func Portable(err error, temporary bool) (portable error) {
 	if err == nil {
 		return nil

@@ -26,6 +26,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -65,7 +66,7 @@ func (s *Sweep) call(ctx context.Context, stored runlog.StoredItem) error {
 	if err != nil {
 		return entity.Permanent(err)
 	}
-	return persist.Portable(s.Func(ctx, item), false)
+	return engine.Portable(s.Func(ctx, item), false)
 }
 
 // identify returns what workflow.ItemKey takes of an item.
@@ -225,7 +226,7 @@ func readSource(ctx context.Context, s *Sweep, from runlog.Checkpoint, asked int
 			err = context.Cause(ctx)
 		}
 		if err != nil {
-			r.err = fmt.Errorf("the source of %s: %w", s.name, persist.Portable(err, false))
+			r.err = fmt.Errorf("the source of %s: %w", s.name, engine.Portable(err, false))
 		}
 		silence.Stop()
 		cancel(nil)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/appsql"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/workflows/runhook"
-	"github.com/troupe-go/troupe/persist"
 )
 
 // A transaction is one attempt's use of its step's row.
@@ -189,7 +189,7 @@ func (t *transaction) apply(ctx context.Context, tx Tx, x *execution) error {
 	result, err := t.f(ctx, tx.Native)
 	mayHaveMetLimit := t.pool.Postgres && x.lockWait > 0 && time.Since(began) >= x.lockWait
 	if err != nil {
-		err = persist.Portable(err, false)
+		err = engine.Portable(err, false)
 	} else {
 		x.result, err = t.writeResult(tx, x.scope, result)
 	}
