@@ -203,7 +203,7 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 	for i := 0; err == nil && i < len(reports); i++ {
 		executing = append(executing, reports[i].Executing...)
 		// The stored run has the failing steps too.
-		reports[i].EntityWaits = slices.DeleteFunc(reports[i].EntityWaits, func(w troupe.Wait) bool { return w.What == workflow.WaitWorkflow })
+		reports[i].EntityWaits = slices.DeleteFunc(reports[i].EntityWaits, func(w troupe.Wait) bool { return w.What == listing.WaitWorkflow })
 	}
 	if len(executing) == 0 {
 		detail = withHostView(ctx, m, why.ID, detail)
@@ -300,7 +300,7 @@ func queueWaits(region shard.Region, id string) []troupe.Wait {
 		return nil
 	}
 	why := fmt.Sprintf("at least %d messages are in its mailbox: %s", total, strings.Join(parts, ", "))
-	return []troupe.Wait{{What: workflow.WaitPending, Why: printable.Text(why)}}
+	return []troupe.Wait{{What: listing.WaitPending, Why: printable.Text(why)}}
 }
 
 // troubles are what the types of a node wait for, for longer than they may, among

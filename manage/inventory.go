@@ -15,8 +15,8 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/store/driver"
-	"github.com/troupe-go/troupe/workflow"
 )
 
 // A shownInventory is the response to GET /entity.
@@ -88,7 +88,7 @@ func inventoryWaits(n *troupe.Node, v inventory.Inventory) (waits []troupe.Wait)
 	}
 	if v.DeadLetters.More {
 		waits = append(waits, troupe.Wait{
-			What: workflow.WaitPending, Why: "the entity may have more dead letters", Act: "list them with: troupe dead-letters --type TYPE --entity ID",
+			What: listing.WaitPending, Why: "the entity may have more dead letters", Act: "list them with: troupe dead-letters --type TYPE --entity ID",
 		})
 	}
 	return waits

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
@@ -185,12 +186,12 @@ func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (wa
 		if d.Divergence != "" && strings.Contains(d.Error, d.Divergence) {
 			act += "; or accept the difference with: troupe workflows skip " + name + " ID"
 		}
-		return append(waits, troupe.Wait{What: workflow.WaitStalled, Since: d.Since, Why: oneLine(d.Error), Act: act})
+		return append(waits, troupe.Wait{What: listing.WaitStalled, Since: d.Since, Why: oneLine(d.Error), Act: act})
 	} else if d.Status.Finished() {
 		return waits
 	} else if d.Held {
 		return append(waits, troupe.Wait{
-			What: workflow.WaitWorkflow, Why: "the run is not executed: " + oneLine(d.Error),
+			What: listing.WaitWorkflow, Why: "the run is not executed: " + oneLine(d.Error),
 			Act: fmt.Sprintf("deploy the workflow with version %d or later, or run: troupe workflows terminate %s ID", d.Version, name),
 		})
 	}
@@ -201,12 +202,12 @@ func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (wa
 		waits = append(waits, stepWait(name, s.StepInfo, running[s.Name]))
 	}
 	if d.Cancelling {
-		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: "the run is cancelled, and ends once its steps and compensations have"})
+		waits = append(waits, troupe.Wait{What: listing.WaitPending, Why: "the run is cancelled, and ends once its steps and compensations have"})
 	}
 	if len(steps) > maxWaits {
-		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: fmt.Sprintf("the run waits for %d more steps", len(steps)-maxWaits)})
+		waits = append(waits, troupe.Wait{What: listing.WaitPending, Why: fmt.Sprintf("the run waits for %d more steps", len(steps)-maxWaits)})
 	} else if len(steps) == 0 {
-		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: "the run is between steps, or waits for a slot on its node or for the permit of a limit"})
+		waits = append(waits, troupe.Wait{What: listing.WaitPending, Why: "the run is between steps, or waits for a slot on its node or for the permit of a limit"})
 	}
 	return waits
 }
@@ -220,14 +221,14 @@ func urgency(s workflow.StepInfo) int {
 
 // stepWait describes an unfinished step. running is zero unless an attempt is.
 func stepWait(name string, s workflow.StepInfo, running time.Time) troupe.Wait {
-	w := troupe.Wait{What: workflow.WaitPending, Since: s.Began, Why: "the run waits for " + s.String()}
+	w := troupe.Wait{What: listing.WaitPending, Since: s.Began, Why: "the run waits for " + s.String()}
 	switch {
 	case s.Unhosted:
-		w.What, w.Act = workflow.WaitWorkflow, "deploy that workflow or method, or run: troupe workflows cancel "+name+" ID"
+		w.What, w.Act = listing.WaitWorkflow, "deploy that workflow or method, or run: troupe workflows cancel "+name+" ID"
 	case s.Failures == 0 && s.Error != "": // a page of a sweep
-		w.What, w.Act = workflow.WaitWorkflow, "list them with: troupe workflows items "+name+" ID"
+		w.What, w.Act = listing.WaitWorkflow, "list them with: troupe workflows items "+name+" ID"
 	case s.Failures > 0:
-		w.What, w.Act = workflow.WaitWorkflow, "remove the cause of the error; the step is retried"
+		w.What, w.Act = listing.WaitWorkflow, "remove the cause of the error; the step is retried"
 		w.Why = fmt.Sprintf("the run waits for attempt %d of step %s, which has failed with: %s", s.Failures+1, printable.Quote(s.Name), printable.Text(s.Error))
 	case !running.IsZero():
 		w.What = observe.WaitRunning

@@ -15,8 +15,8 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/manage"
-	"github.com/troupe-go/troupe/workflow"
 )
 
 // recent is how long "why" shows a warning. It matches the alert TroupeMemberUnreachable.
@@ -150,7 +150,7 @@ func placeOf(why manage.EntityWhy) string {
 
 // isProblem is false for the ordinary waits of a workflow's run.
 func isProblem(w manage.Wait) bool {
-	return w.What != string(workflow.WaitPending) && w.What != string(entity.WaitRunning) && w.What != string(entity.WaitLimit)
+	return w.What != string(listing.WaitPending) && w.What != string(entity.WaitRunning) && w.What != string(entity.WaitLimit)
 }
 
 func printWait(t *terminal, w manage.Wait) {

@@ -362,4 +362,5 @@ func (w *undeclaredWatch) waits() (waits []troupe.Wait) {
 const (
 	WaitWorkflow troupe.WaitKind = "workflow"    // failing steps, and runs that this node does not execute
 	WaitStalled  troupe.WaitKind = "stalled run" // runs that need a retry
+	WaitPending  troupe.WaitKind = "pending"     // one run's timer, signal, call or child; not a problem
 )
