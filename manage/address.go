@@ -9,7 +9,7 @@ import (
 // parseNode reads scheme://cluster@host:port or cluster@host:port. Scheme and
 // cluster must be this cluster's own: a URI of another cluster names no member
 // here, whoever listens at its address.
-func parseNode(n Namer, written string) (member.Address, bool) {
+func parseNode(n namer, written string) (member.Address, bool) {
 	rest, hasScheme := strings.CutPrefix(written, n.Scheme()+"://")
 	if !hasScheme && strings.Contains(written, "://") {
 		return member.Address{}, false

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -148,18 +149,18 @@ func (l *auditLog) serve(r *http.Request) (any, error) {
 	return map[string][]action{"actions": append([]action{}, all...)}, err
 }
 
-func (l *auditLog) recent() []TimelineEntry {
+func (l *auditLog) recent() []adminjson.TimelineEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return entriesOf(l.own)
 }
 
-func entriesOf(all []action) (entries []TimelineEntry) {
+func entriesOf(all []action) (entries []adminjson.TimelineEntry) {
 	for _, a := range last(all, recentActions) {
 		if a.Times > 1 {
 			a.Text += fmt.Sprintf(" (%d times)", a.Times)
 		}
-		entries = append(entries, TimelineEntry{At: a.Latest, Text: "Operator: " + a.Text})
+		entries = append(entries, adminjson.TimelineEntry{At: a.Latest, Text: "Operator: " + a.Text})
 	}
 	return entries
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,27 +20,14 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// A CallResult is the response to POST /call, or one line of it with ?watch=true.
-type CallResult struct {
-	// Outcome is "succeeded", "rejected", "not handled" or "outcome unknown"; see entity.Outcome.
-	Outcome string          `json:"outcome"`
-	Result  json.RawMessage `json:"result,omitempty"`
-	Message string          `json:"message,omitempty"` // the error
-	Seq     int64           `json:"seq,omitempty"`     // of a watch's update
-	Deleted bool            `json:"deleted,omitempty"` // the watched entity was deleted at Seq
-}
-
-const (
-	// MaxCallBody is the size limit of a call's JSON argument.
-	MaxCallBody = 1 << 20
-	// MaxCallTimeout is the largest ?timeout= of a call.
-	MaxCallTimeout = 10 * time.Minute
-)
+// maxCallTimeout is the largest ?timeout= of a call.
+const maxCallTimeout = 10 * time.Minute
 
 type callRoute struct {
 	node    *troupe.Node
@@ -51,7 +37,7 @@ type callRoute struct {
 }
 
 func (c callRoute) target() target {
-	return target{writes: map[string]http.HandlerFunc{http.MethodPost: c.serve}, forbidden: true, maxBody: MaxCallBody}
+	return target{writes: map[string]http.HandlerFunc{http.MethodPost: c.serve}, forbidden: true, maxBody: adminjson.MaxCallBody}
 }
 
 // A call is a validated request.
@@ -66,7 +52,7 @@ type call struct {
 
 func (c callRoute) serve(w http.ResponseWriter, r *http.Request) {
 	refuse := func(status int, text string) {
-		writeJSON(w, status, CallResult{Outcome: entity.NotHandled.String(), Message: text})
+		writeJSON(w, status, adminjson.CallResult{Outcome: entity.NotHandled.String(), Message: text})
 	}
 	if !c.allowed {
 		refuse(http.StatusForbidden, "calls are disabled on this node: start it with -manage-allow-calls or TROUPE_MANAGE_ALLOW_CALLS=true (without package app, set manage.Options.AllowCalls)")
@@ -125,8 +111,8 @@ func (c callRoute) parse(r *http.Request) (call call, err error) {
 		return call, err
 	}
 	switch call.timeout, err = time.ParseDuration(cmp.Or(q.Get("timeout"), entity.DefaultTimeout.String())); {
-	case err != nil || call.timeout <= 0 || call.timeout > MaxCallTimeout:
-		return call, fmt.Errorf("the timeout must be a positive duration of at most %v", MaxCallTimeout)
+	case err != nil || call.timeout <= 0 || call.timeout > maxCallTimeout:
+		return call, fmt.Errorf("the timeout must be a positive duration of at most %v", maxCallTimeout)
 	case call.watch && !call.method.View:
 		return call, fmt.Errorf("%q is a method, and only a view can be watched", call.method.Name)
 	case !call.typ.Durable && call.key != "":
@@ -197,8 +183,8 @@ func (c call) run(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, callStatus[entity.OutcomeOf(err)], c.result(data, err))
 }
 
-func (c call) result(data []byte, err error) CallResult {
-	doc := CallResult{Outcome: entity.OutcomeOf(err).String()}
+func (c call) result(data []byte, err error) adminjson.CallResult {
+	doc := adminjson.CallResult{Outcome: entity.OutcomeOf(err).String()}
 	if err != nil {
 		doc.Message = err.Error()
 		return doc
@@ -240,7 +226,7 @@ func (c call) follow(w http.ResponseWriter, r *http.Request) {
 func (c call) watchLines(ctx context.Context, lines chan<- []byte) {
 	defer close(lines)
 	for u, err := range c.typ.Watch(ctx, c.id, c.method.Name, c.arg) {
-		doc := CallResult{Outcome: entity.Succeeded.String(), Deleted: true}
+		doc := adminjson.CallResult{Outcome: entity.Succeeded.String(), Deleted: true}
 		if !u.Deleted {
 			doc = c.result(u.Value, err)
 		}

@@ -233,7 +233,7 @@ func TestSeedNodes(t *testing.T) {
 	for i, s := range slices.Repeat([]member.Status{member.Up, member.Leaving, member.Down, member.Joining, member.Exiting}, 5) {
 		v.Members = append(v.Members, member.Member{ID: at(fmt.Sprintf("10.0.1.%d", i), 1, 1), Status: s})
 	}
-	if doc := SeedNodesOf(&fakeNode{}, v); len(doc.SeedNodes) != 5 || slices.ContainsFunc(doc.SeedNodes, func(s SeedNode) bool { return s.Status != "Up" && s.Status != "Joining" }) {
+	if doc := seedNodesOf(&fakeNode{}, v); len(doc.SeedNodes) != 5 || slices.ContainsFunc(doc.SeedNodes, func(s seedNodeJSON) bool { return s.Status != "Up" && s.Status != "Joining" }) {
 		t.Errorf("seed-nodes of many = %+v, want 5 that are Up or Joining", doc.SeedNodes)
 	}
 }

@@ -28,7 +28,7 @@
 //	GET    /projections/{name}         one of them
 //	GET    /workflows                  the number of runs of each workflow, by status
 //	GET    /workflows/{name}?status=S  a page of runs; S may be "failing": &prefix=P&after=NEXT&limit=N
-//	GET    /workflows/{name}/run?id=ID a [Run] and a page of its steps: &after=NEXT&limit=N&steps=troubled
+//	GET    /workflows/{name}/run?id=ID a run and a page of its steps: &after=NEXT&limit=N&steps=troubled
 //	GET    /workflows/{name}/runs      runs with their errors, newest first: ?status=&prefix=&error=&cause=&step=&since=&until=&after=&limit=
 //	GET    /failures                   the runs that have failed in the last 24 hours, counted by workflow, step and cause
 //	GET    /schedules                  the schedules of workflows, with their next due times
@@ -58,7 +58,7 @@
 //	POST   /call?type=T&id=ID&method=M with Options.AllowCalls; a JSON body, &key=K, &timeout=D or &watch=true
 //	POST   /call/as?caller=NAME        the same, with Options.Caller
 //	PUT    /workflows/{name}/run?id=ID operation=Cancel, Retry, Wake, Delete, Terminate (reason=TEXT) or
-//	                                   Restart (from=STEP or fromBeginning=true, dryRun=true); see [RunRestart]
+//	                                   Restart (from=STEP or fromBeginning=true, dryRun=true),
 //	                                   or RestartWithKeys (also newKeys=["STEP"]); RetryNow; Signal (signal=NAME, value=JSON);
 //	                                   Skip (dryRun=true)
 //	POST   /cluster/members            address=A: this node joins through A
@@ -81,7 +81,8 @@
 // and entity routes query other nodes, and name those that do not answer in 2 s. A shard operation that the
 // authority refuses returns 409. Lists are sorted, and unknown values are omitted. HEAD is supported.
 //
-// The overview of a node that has stopped is 503, with a "code" of [CodeLeft] or [CodeStopped].
+// The overview of a node that has stopped is 503, with a "code" of "left" if it left the cluster gracefully, or else
+// "stopped".
 //
 // An {address} is NAME@host:port, with the cluster's name, or the whole URI. Where
 // tools know the text of a refusal (no such member, no such operation), the header
@@ -107,7 +108,5 @@
 // and the size of headers are those of the [net/http.Server]: set ReadHeaderTimeout and
 // MaxHeaderBytes there. Streams outlive its ReadTimeout and WriteTimeout.
 //
-// Each document is a typed function first ([MembersOf], [ShardTypesOf],
-// [ShardsOf], [ClusterShardsOf], [SeedNodesOf], [WhyOf], [EntityWhyOf]) and JSON second, so a program that has the
-// node needs no HTTP. All functions and the handler are safe for concurrent use.
+// The handler is safe for concurrent use.
 package manage

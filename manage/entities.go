@@ -10,18 +10,11 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
-
-// EntityIDs is the response to GET /entities: a page of a type's stored, undeleted entities.
-type EntityIDs struct {
-	// IDs are exact. One that is empty, starts with a quote or is not printable is a Go string literal.
-	IDs []string `json:"ids"`
-	// Next is the value of ?after= for the next page. A page without IDs may have one.
-	Next string `json:"next,omitempty"`
-}
 
 type entitiesRoute struct{ node *troupe.Node }
 
@@ -33,9 +26,9 @@ func (e entitiesRoute) serve(r *http.Request) (any, error) {
 	}
 	ids, next, err := e.list(r.Context(), q, limit)
 	page := struct {
-		EntityIDs
+		adminjson.EntityIDs
 		QueryIDs []string `json:"queryIds,omitempty"` // the IDs, escaped for ?id=
-	}{EntityIDs{make([]string, len(ids)), next}, make([]string, len(ids))}
+	}{adminjson.EntityIDs{IDs: make([]string, len(ids)), Next: next}, make([]string, len(ids))}
 	for i, id := range ids {
 		page.IDs[i], page.QueryIDs[i] = exactText(id), url.QueryEscape(id)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
@@ -26,44 +27,18 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// EntityWhy reports an entity's location and waits, from every node involved.
-type EntityWhy struct {
-	Type     string    `json:"type"`
-	ID       string    `json:"id"`
-	Shard    string    `json:"shardId,omitempty"`
-	At       string    `json:"at"`             // of the question, RFC 3339; all times are by the clock of the node asked
-	Home     string    `json:"home,omitempty"` // absent: none that is known
-	Accounts []Account `json:"accounts"`       // from the queried node, the authority and the host
-	Problem  string    `json:"problem,omitempty"`
-	Idle     bool      `json:"idle,omitempty"` // it is not running, and starts on its next message
-	// Summary says that nothing is stored under the ID, or gives the status of a workflow's run. Clients
-	// show it in place of Home and Idle.
-	Summary string `json:"summary,omitempty"`
-	// Inventory counts the entity's reminders, messages, tasks and dead letters. It is empty if there are none.
-	Inventory string `json:"inventory,omitempty"`
-}
-
-// Account is one node's report.
-type Account struct {
-	Node  string `json:"node"`
-	Part  string `json:"part"` // asked, decides, hosts or runs (its tasks): the first that is true
-	State string `json:"state,omitempty"`
-	Waits []Wait `json:"waits"`           // empty: it waits for nothing there
-	Error string `json:"error,omitempty"` // set if the node did not report
-}
-
-// EntityWhyOf builds the response.
-func EntityWhyOf(n Namer, w shard.Why) EntityWhy {
+// entityWhyOf builds the response.
+func entityWhyOf(n namer, w shard.Why) adminjson.EntityWhy[Wait] {
 	uri := uriOf(n)
-	doc := EntityWhy{
+	doc := adminjson.EntityWhy[Wait]{
 		Type: w.Type, ID: w.ID, Shard: w.Shard, At: stamp(w.At), Problem: w.Problem, Idle: w.Idle,
-		Accounts: make([]Account, 0, len(w.Accounts)),
+		Accounts: make([]adminjson.Account[Wait], 0, len(w.Accounts)),
 	}
 	if !w.Home.IsZero() {
 		doc.Home = uri(w.Home.Address)
 	}
 	for _, a := range w.Accounts {
-		told := Account{Node: uri(a.Node.Address), Part: a.Part, State: a.State, Waits: waitsOf(n, a.Waits)}
+		told := adminjson.Account[Wait]{Node: uri(a.Node.Address), Part: a.Part, State: a.State, Waits: waitsOf(n, a.Waits)}
 		if a.Err != nil {
 			told.Error = a.Err.Error()
 		}
@@ -98,7 +73,7 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 	if undeclared != nil && why.Problem == "" && !stored.empty && !stored.status.Finished() {
 		why.Accounts[0].Waits = append(why.Accounts[0].Waits, undeclared...)
 	}
-	doc := EntityWhyOf(h.node, why)
+	doc := entityWhyOf(h.node, why)
 	doc.Inventory = stored.inventory
 	if doc.Summary = stored.summary(why); !prefersText(r.Header.Get("Accept")) {
 		writeJSON(w, http.StatusOK, doc)

@@ -7,26 +7,26 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
-// DomainEvent is one change of the membership as tools read it. Fields that an
+// domainEventJSON is one change of the membership as tools read it. Fields that an
 // event does not have are absent.
-type DomainEvent struct {
-	Member         *EventMember `json:"member,omitempty"`
-	PreviousStatus string       `json:"previousStatus,omitempty"` // of a MemberRemoved
-	Role           string       `json:"role,omitempty"`           // of a RoleLeaderChanged
-	Address        string       `json:"address,omitempty"`        // of a new leader; absent: nobody leads
-	Type           string       `json:"type"`
+type domainEventJSON struct {
+	Member         *eventMemberJSON `json:"member,omitempty"`
+	PreviousStatus string           `json:"previousStatus,omitempty"` // of a MemberRemoved
+	Role           string           `json:"role,omitempty"`           // of a RoleLeaderChanged
+	Address        string           `json:"address,omitempty"`        // of a new leader; absent: nobody leads
+	Type           string           `json:"type"`
 }
 
-// EventMember is a member inside a [DomainEvent].
-type EventMember struct {
-	UniqueAddress UniqueAddress `json:"uniqueAddress"`
-	Status        string        `json:"status"`
-	Roles         []string      `json:"roles"`
-	DataCenter    string        `json:"dataCenter"`
+// eventMemberJSON is a member inside a [domainEventJSON].
+type eventMemberJSON struct {
+	UniqueAddress uniqueAddressJSON `json:"uniqueAddress"`
+	Status        string            `json:"status"`
+	Roles         []string          `json:"roles"`
+	DataCenter    string            `json:"dataCenter"`
 }
 
-// UniqueAddress is an incarnation. Its UID is a number here, unlike in [Member].
-type UniqueAddress struct {
+// uniqueAddressJSON is an incarnation. Its UID is a number here, unlike in [memberJSON].
+type uniqueAddressJSON struct {
 	Address string `json:"address"`
 	LongUID int64  `json:"longUid"`
 }
@@ -67,16 +67,16 @@ var changed = map[member.Status]string{
 
 // eventOf makes the document of an event; ok is false for those that tools do
 // not know.
-func eventOf(n Namer, e troupe.Event) (doc DomainEvent, ok bool) {
+func eventOf(n namer, e troupe.Event) (doc domainEventJSON, ok bool) {
 	uri := uriOf(n)
-	about := func(kind string, m member.Member) (DomainEvent, bool) {
-		return DomainEvent{Type: kind, Member: &EventMember{
-			UniqueAddress: UniqueAddress{Address: uri(m.Address), LongUID: m.UID},
+	about := func(kind string, m member.Member) (domainEventJSON, bool) {
+		return domainEventJSON{Type: kind, Member: &eventMemberJSON{
+			UniqueAddress: uniqueAddressJSON{Address: uri(m.Address), LongUID: m.UID},
 			Status:        m.Status.String(), Roles: rolesOf(m), DataCenter: m.DataCenter,
 		}}, kind != ""
 	}
-	leader := func(kind, role string, id member.ID) (DomainEvent, bool) {
-		doc := DomainEvent{Type: kind, Role: role}
+	leader := func(kind, role string, id member.ID) (domainEventJSON, bool) {
+		doc := domainEventJSON{Type: kind, Role: role}
 		if !id.IsZero() {
 			doc.Address = uri(id.Address)
 		}
@@ -98,6 +98,6 @@ func eventOf(n Namer, e troupe.Event) (doc DomainEvent, ok bool) {
 	case troupe.RoleLeaderChanged:
 		return leader("RoleLeaderChanged", e.Role, e.Leader)
 	default:
-		return DomainEvent{}, false
+		return domainEventJSON{}, false
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/manage"
 )
 
-func ExampleCallResult() {
+func ExampleHandler_call() {
 	node, err := troupe.Start(context.Background(), troupe.Config{Name: "shop", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		panic(err)

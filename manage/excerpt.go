@@ -7,17 +7,11 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
-
-// An Excerpt is a stored value as text of a bounded length. It is not nested JSON, because a browser
-// would round its 64-bit integers.
-type Excerpt struct {
-	Text      string `json:"text"`                // JSON, or "base64:" and the bytes of a value in another codec
-	Truncated bool   `json:"truncated,omitempty"` // Text is only the start
-}
 
 // The limits of an Excerpt, in bytes.
 const (
@@ -25,15 +19,15 @@ const (
 	shortExcerpt = 2 << 10  // of an item in a list
 )
 
-func excerptOf(text string, limit int) *Excerpt {
+func excerptOf(text string, limit int) *adminjson.Excerpt {
 	if len(text) <= limit {
-		return &Excerpt{Text: text}
+		return &adminjson.Excerpt{Text: text}
 	}
-	return &Excerpt{strings.ToValidUTF8(text[:limit], ""), true}
+	return &adminjson.Excerpt{Text: strings.ToValidUTF8(text[:limit], ""), Truncated: true}
 }
 
 // encodedExcerpt shows a value without knowing its type. codec may be empty.
-func encodedExcerpt(data []byte, codec string, limit int) *Excerpt {
+func encodedExcerpt(data []byte, codec string, limit int) *adminjson.Excerpt {
 	if len(data) == 0 {
 		return nil
 	}
@@ -61,7 +55,7 @@ func encodedJSON(data []byte, codec string) (text []byte) {
 func marshal(v any) ([]byte, error) { return statepatch.Marshal(v) }
 
 // argumentExcerpt returns nil for nil, and for a value that JSON cannot express.
-func argumentExcerpt(arg any) *Excerpt {
+func argumentExcerpt(arg any) *adminjson.Excerpt {
 	text, err := marshal(arg)
 	if err != nil || arg == nil {
 		return nil

@@ -32,7 +32,7 @@ func Handler(n *troupe.Node, o Options) (http.Handler, error) {
 
 // node is what the handler reads of a [*troupe.Node], and does with it.
 type node interface {
-	Namer
+	namer
 	View() *troupe.View
 	Done() <-chan struct{}
 	Paused() bool
@@ -122,13 +122,13 @@ func (h *handler) route(path string) target {
 	case "/cluster", "/cluster/":
 		return target{}.on(http.MethodPut, withForm(h.prepareShutdown))
 	case "/cluster/members", "/cluster/members/":
-		return showing(func() any { return MembersOf(h.node, h.node.View()) }).on(http.MethodPost, withForm(h.joinMember))
+		return showing(func() any { return membersOf(h.node, h.node.View()) }).on(http.MethodPost, withForm(h.joinMember))
 	case "/cluster/shards", "/cluster/shards/":
-		return showing(func() any { return ShardTypesOf(h.types.regions()) })
+		return showing(func() any { return shardTypesOf(h.types.regions()) })
 	case "/cluster/domain-events":
 		return target{read: h.domainEvents}
 	case "/bootstrap/seed-nodes":
-		return showing(func() any { return SeedNodesOf(h.node, h.node.View()) })
+		return showing(func() any { return seedNodesOf(h.node, h.node.View()) })
 	case "/metrics":
 		if h.metrics != nil {
 			return target{read: h.metrics.ServeHTTP}
@@ -241,7 +241,7 @@ func (h *handler) find(sent string) (troupe.Member, error) {
 }
 
 func (h *handler) shards(name string) (any, error) {
-	doc, ok := ShardsOf(h.types.regions(), name)
+	doc, ok := shardsJSONOf(h.types.regions(), name)
 	if !ok {
 		return nil, withStatus(http.StatusNotFound, "Shard Region %s is not started", name)
 	}

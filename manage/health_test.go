@@ -82,7 +82,7 @@ func TestUPG02ReadyWaitsForATypeOnlyUpToALimit(t *testing.T) {
 	const degraded = "OK\ndegraded: entity type Dad has found no coordinator yet"
 	p := probe(0)
 	p.wantReady(t, "at first", 500, notRegistered)
-	p.now = p.now.Add(DefaultRegistrationLimit - 1)
+	p.now = p.now.Add(defaultRegistrationLimit - 1)
 	p.wantReady(t, "just before the limit", 500, notRegistered)
 	p.now = p.now.Add(1)
 	p.wantReady(t, "at the limit", 200, degraded)

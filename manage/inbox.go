@@ -22,14 +22,14 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// Inbox is the response to GET /inbox.
-type Inbox struct {
+// inboxJSON is the response to GET /inbox.
+type inboxJSON struct {
 	Types []deliver.Backlog `json:"types"`
 }
 
-// DeadLetters is the response to GET /dead-letters. Keys and data are included only for a request
+// deadLettersJSON is the response to GET /dead-letters. Keys and data are included only for a request
 // with the token.
-type DeadLetters struct {
+type deadLettersJSON struct {
 	Letters []deliver.DeadLetter `json:"deadLetters"`
 	Next    int64                `json:"next,omitempty"` // the value of ?after= for the next page
 }
@@ -45,7 +45,7 @@ func routeInbox(node *troupe.Node, g guard, path string) target {
 	in := inboxRoutes{node, id}
 	switch {
 	case path == "/inbox":
-		return showing(func() any { return Inbox{append([]deliver.Backlog{}, deliver.Backlogs(node)...)} }).on(http.MethodPut, withForm(in.setAside))
+		return showing(func() any { return inboxJSON{append([]deliver.Backlog{}, deliver.Backlogs(node)...)} }).on(http.MethodPut, withForm(in.setAside))
 	case path == "/reminders":
 		return reading(reminderRoutes{node}.list).on(http.MethodDelete, reminderRoutes{node}.cancel)
 	case path == "/dead-letters":

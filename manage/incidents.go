@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/shard"
@@ -100,7 +101,7 @@ func (t *timeline) watchIncidents(n *troupe.Node) {
 				one = found[key]
 				one.since = cmp.Or(one.since, now)
 				text, _ := key.texts()
-				t.addIncident(TimelineEntry{At: one.since, Text: fmt.Sprint(self, " ", text), Warning: true})
+				t.addIncident(adminjson.TimelineEntry{At: one.since, Text: fmt.Sprint(self, " ", text), Warning: true})
 			}
 			if !known && one.cause != "" {
 				n.Log().Warn("a problem has begun", slog.String("problem", one.cause))
@@ -115,14 +116,14 @@ func (t *timeline) watchIncidents(n *troupe.Node) {
 				if one.diagnosis != "" {
 					ended += "; the cause was: " + one.diagnosis
 				}
-				t.addIncident(TimelineEntry{At: end, Text: ended})
+				t.addIncident(adminjson.TimelineEntry{At: end, Text: ended})
 				delete(open, key)
 			}
 		}
 	})
 }
 
-func (t *timeline) addIncident(e TimelineEntry) {
+func (t *timeline) addIncident(e adminjson.TimelineEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.incidents = last(append(t.incidents, e), maxIncidents)

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
@@ -21,7 +22,7 @@ import (
 
 // A shownInventory is the response to GET /entity.
 type shownInventory struct {
-	StoredEntity
+	adminjson.StoredEntity
 	Tasks           []console.Task `json:"tasks"`
 	MoreTasks       bool           `json:"moreTasks,omitempty"`
 	DeadLetters     []shownLetter  `json:"deadLetters"`
@@ -33,7 +34,7 @@ func showInventory(ctx context.Context, s storedReader) (doc shownInventory, _ e
 	if err != nil {
 		return doc, err
 	}
-	doc.Events, doc.Reminders, doc.Messages, doc.DeadLetters = []StoredEvent{}, []deliver.Reminder{}, []PendingMessage{}, []shownLetter{}
+	doc.Events, doc.Reminders, doc.Messages, doc.DeadLetters = []adminjson.StoredEvent{}, []deliver.Reminder{}, []adminjson.PendingMessage{}, []shownLetter{}
 	doc.MoreReminders, doc.MoreMessages, doc.MoreTasks, doc.MoreDeadLetters = v.Reminders.More, v.Messages.More, v.Tasks.More, v.DeadLetters.More
 	for _, m := range v.Reminders.Items {
 		doc.Reminders = append(doc.Reminders, deliver.Reminder{

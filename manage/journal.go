@@ -11,28 +11,9 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/store/driver"
 )
-
-// Journal is the response to GET /journal: a page of an entity's stored data.
-type Journal struct {
-	Head     int64           `json:"head"`               // the highest sequence number
-	Snapshot *JournalRecord  `json:"snapshot,omitempty"` // or stored state; only without ?after=
-	Events   []JournalRecord `json:"events"`
-	Next     int64           `json:"next,omitempty"` // the value of ?after= for the next page
-	// Missing counts the events directly after ?after= that were pruned or deleted. It is 0 without
-	// ?after=.
-	Missing int64 `json:"missing,omitempty"`
-}
-
-// A JournalRecord is an event or a state. The journal does not name its codec, so Data is set if
-// the payload is valid as either JSON or CBOR, and Raw if it is valid as neither or both.
-type JournalRecord struct {
-	Seq  int64           `json:"seq"`
-	Name string          `json:"name"`
-	Data json.RawMessage `json:"data,omitempty"`
-	Raw  []byte          `json:"raw,omitempty"`
-}
 
 type journalRoute struct{ node *troupe.Node }
 
@@ -58,8 +39,8 @@ func (j journalRoute) serve(r *http.Request) (any, error) {
 	return doc, err
 }
 
-func (s storedReader) journal(ctx context.Context, q driver.Query) (Journal, error) {
-	doc := Journal{Events: []JournalRecord{}}
+func (s storedReader) journal(ctx context.Context, q driver.Query) (adminjson.Journal, error) {
+	doc := adminjson.Journal{Events: []adminjson.JournalRecord{}}
 	found, err := s.load(ctx, q)
 	if err != nil {
 		return doc, err
@@ -84,8 +65,8 @@ func (s storedReader) journal(ctx context.Context, q driver.Query) (Journal, err
 	return doc, err
 }
 
-func recordOf(r driver.Record) JournalRecord {
-	doc := JournalRecord{Seq: r.Seq, Name: r.Name}
+func recordOf(r driver.Record) adminjson.JournalRecord {
+	doc := adminjson.JournalRecord{Seq: r.Seq, Name: r.Name}
 	var value any
 	switch isJSON, isCBOR := json.Valid(r.Data), cbor.Unmarshal(r.Data, &value) == nil; {
 	case isJSON && !isCBOR:

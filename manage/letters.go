@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/store/driver"
@@ -19,10 +20,10 @@ import (
 
 // A shownLetter is a dead letter with the fields that a pending message has too.
 type shownLetter struct {
-	QueryID  string    `json:"queryId"` // Entity, escaped for ?id=
-	Method   string    `json:"method,omitempty"`
-	Argument *Excerpt  `json:"argument,omitempty"`
-	Failed   time.Time `json:"failed"`
+	QueryID  string             `json:"queryId"` // Entity, escaped for ?id=
+	Method   string             `json:"method,omitempty"`
+	Argument *adminjson.Excerpt `json:"argument,omitempty"`
+	Failed   time.Time          `json:"failed"`
 	deliver.DeadLetter
 }
 
@@ -81,7 +82,7 @@ func (x letterRoutes) scan(ctx context.Context, q url.Values, authorized bool, a
 	})
 }
 
-// A letterPage is [DeadLetters] with more fields.
+// A letterPage is [deadLettersJSON] with more fields.
 type letterPage struct {
 	Letters []shownLetter `json:"deadLetters"`
 	Next    int64         `json:"next,omitempty"`

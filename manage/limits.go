@@ -15,33 +15,23 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 )
 
-// LimitOverview describes one entity.Limit. Its counts are the sums over the nodes that have reported.
-type LimitOverview struct {
-	Name string `json:"name"`
-	// Numbers has the limit's options, such as "PerKey(1) Total(5)". It has several entries while the nodes differ.
-	Numbers []string `json:"numbers"`
-	Held    int      `json:"held"`    // permits
-	Waiting int      `json:"waiting"` // tasks and steps
-	// Overrides summarizes the pauses and the numbers that were set at run time, or says why they are not known.
-	Overrides string `json:"overrides,omitempty"`
-}
-
-func limitsOf(n *troupe.Node) (all []LimitOverview) {
+func limitsOf(n *troupe.Node) (all []adminjson.LimitOverview) {
 	for _, s := range observe.Of(n).Limits.Read() {
-		all = append(all, LimitOverview{Name: s.Name, Numbers: []string{s.Numbers}, Held: s.Held, Waiting: s.Waiting})
+		all = append(all, adminjson.LimitOverview{Name: s.Name, Numbers: []string{s.Numbers}, Held: s.Held, Waiting: s.Waiting})
 	}
 	return all
 }
 
 // addLimits adds one node's limits to a list that is sorted by name.
-func addLimits(all, more []LimitOverview) []LimitOverview {
+func addLimits(all, more []adminjson.LimitOverview) []adminjson.LimitOverview {
 	for _, l := range more {
-		i, found := slices.BinarySearchFunc(all, l.Name, func(l LimitOverview, name string) int { return strings.Compare(l.Name, name) })
+		i, found := slices.BinarySearchFunc(all, l.Name, func(l adminjson.LimitOverview, name string) int { return strings.Compare(l.Name, name) })
 		if !found {
-			all = slices.Insert(all, i, LimitOverview{Name: l.Name})
+			all = slices.Insert(all, i, adminjson.LimitOverview{Name: l.Name})
 		}
 		sum := &all[i]
 		sum.Numbers = union(sum.Numbers, l.Numbers, func(numbers string) string { return numbers })
@@ -51,17 +41,17 @@ func addLimits(all, more []LimitOverview) []LimitOverview {
 }
 
 // addOverrides asks each limit what applies, because the nodes report only their declarations.
-func addOverrides(ctx context.Context, n *troupe.Node, all []LimitOverview) {
+func addOverrides(ctx context.Context, n *troupe.Node, all []adminjson.LimitOverview) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var asking sync.WaitGroup
 	for i := range all {
-		asking.Go(func() { all[i].addOverrides(ctx, joinedLimit(n, all[i].Name)) })
+		asking.Go(func() { addOverridesOf(ctx, &all[i], joinedLimit(n, all[i].Name)) })
 	}
 	asking.Wait()
 }
 
-func (l *LimitOverview) addOverrides(ctx context.Context, joined work.Limit) {
+func addOverridesOf(ctx context.Context, l *adminjson.LimitOverview, joined work.Limit) {
 	if joined == nil {
 		l.Overrides = "overrides unknown: this node has not joined the limit"
 		return
@@ -79,7 +69,7 @@ func (l *LimitOverview) addOverrides(ctx context.Context, joined work.Limit) {
 
 // joinedLimit returns nil unless the node has joined the limit. It creates no endpoint for an unknown name.
 func joinedLimit(n *troupe.Node, name string) work.Limit {
-	if !slices.ContainsFunc(limitsOf(n), func(l LimitOverview) bool { return l.Name == name }) {
+	if !slices.ContainsFunc(limitsOf(n), func(l adminjson.LimitOverview) bool { return l.Name == name }) {
 		return nil
 	}
 	return work.EndpointOf(n.Component, name).Limit()
@@ -126,7 +116,7 @@ func changeLimit(r *http.Request, l work.Limit) (any, error) {
 }
 
 // busiestKeys adds up the nodes' counts, and returns the first few keys of each limit.
-func busiestKeys(limits []LimitOverview, reports []report) (all []console.BusyKey) {
+func busiestKeys(limits []adminjson.LimitOverview, reports []report) (all []console.BusyKey) {
 	const atMost = 5
 	for _, l := range limits {
 		var keys []work.BusyKey

@@ -8,15 +8,15 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
-// Namer knows how addresses are shown: scheme://cluster@host:port. A
+// namer knows how addresses are shown: scheme://cluster@host:port. A
 // troupe.Node is one.
-type Namer interface {
+type namer interface {
 	Name() string   // of the cluster
 	Scheme() string // of addresses
 }
 
-// Member is one member as tools read it.
-type Member struct {
+// memberJSON is one member as tools read it.
+type memberJSON struct {
 	Node    string   `json:"node"`    // its address as a URI
 	NodeUID string   `json:"nodeUid"` // its incarnation: a string, because JSON numbers lose 64-bit integers
 	Status  string   `json:"status"`  // such as "Up" or "WeaklyUp"
@@ -25,38 +25,38 @@ type Member struct {
 	Release string `json:"release,omitempty"`
 }
 
-// Unreachable is a member that a node cannot reach.
-type Unreachable struct {
+// unreachableJSON is a member that a node cannot reach.
+type unreachableJSON struct {
 	Node       string   `json:"node"`
 	ObservedBy []string `json:"observedBy"` // sorted by address
 }
 
-// Members is a cluster as one node sees it.
-type Members struct {
-	SelfNode    string        `json:"selfNode"`
-	Members     []Member      `json:"members"`     // by host, port and incarnation; empty before joining
-	Unreachable []Unreachable `json:"unreachable"` // in the same order
-	Leader      string        `json:"leader,omitempty"`
+// membersJSON is a cluster as one node sees it.
+type membersJSON struct {
+	SelfNode    string            `json:"selfNode"`
+	Members     []memberJSON      `json:"members"`     // by host, port and incarnation; empty before joining
+	Unreachable []unreachableJSON `json:"unreachable"` // in the same order
+	Leader      string            `json:"leader,omitempty"`
 	// Oldest is the oldest Up member of this node's data center, the home of
 	// singletons; OldestPerRole is the same among the members with a role.
 	Oldest        string            `json:"oldest,omitempty"`
 	OldestPerRole map[string]string `json:"oldestPerRole"`
 }
 
-// MembersOf builds the response from one view of the membership.
-func MembersOf(n Namer, v *member.View) Members {
+// membersOf builds the response from one view of the membership.
+func membersOf(n namer, v *member.View) membersJSON {
 	uri := uriOf(n)
-	doc := Members{
+	doc := membersJSON{
 		SelfNode:      uri(v.Self.Address),
-		Members:       make([]Member, 0, len(v.Members)),
-		Unreachable:   make([]Unreachable, 0, len(v.Unreachable)),
+		Members:       make([]memberJSON, 0, len(v.Members)),
+		Unreachable:   make([]unreachableJSON, 0, len(v.Unreachable)),
 		OldestPerRole: oldestPerRole(v, uri),
 	}
 	for _, m := range v.Members {
 		doc.Members = append(doc.Members, memberOf(m, uri))
 	}
 	for _, id := range v.Unreachable {
-		doc.Unreachable = append(doc.Unreachable, Unreachable{Node: uri(id.Address), ObservedBy: observers(v, id, uri)})
+		doc.Unreachable = append(doc.Unreachable, unreachableJSON{Node: uri(id.Address), ObservedBy: observers(v, id, uri)})
 	}
 	if !v.Leader.IsZero() {
 		doc.Leader = uri(v.Leader.Address)
@@ -67,13 +67,13 @@ func MembersOf(n Namer, v *member.View) Members {
 	return doc
 }
 
-func uriOf(n Namer) func(member.Address) string {
+func uriOf(n namer) func(member.Address) string {
 	scheme, cluster := n.Scheme(), n.Name()
 	return func(a member.Address) string { return a.URI(scheme, cluster) }
 }
 
-func memberOf(m member.Member, uri func(member.Address) string) Member {
-	return Member{
+func memberOf(m member.Member, uri func(member.Address) string) memberJSON {
+	return memberJSON{
 		Node:    uri(m.Address),
 		NodeUID: strconv.FormatInt(m.UID, 10),
 		Status:  m.Status.String(),
@@ -120,7 +120,7 @@ func oldestPerRole(v *member.View, uri func(member.Address) string) map[string]s
 
 // find looks a member up by what a caller wrote: the whole URI, or without the
 // scheme. Host spellings are normalised, as they are everywhere.
-func find(n Namer, v *member.View, written string) (member.Member, bool) {
+func find(n namer, v *member.View, written string) (member.Member, bool) {
 	a, ok := parseNode(n, written)
 	if !ok {
 		return member.Member{}, false

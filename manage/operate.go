@@ -73,7 +73,7 @@ func (h *handler) changeShard(r *http.Request, typeName, name string) (any, erro
 }
 
 // parseDestination reads a node as [parseNode] does, and host:port besides.
-func parseDestination(n Namer, written string) (member.Address, bool) {
+func parseDestination(n namer, written string) (member.Address, bool) {
 	if a, ok := parseNode(n, written); ok {
 		return a, true
 	}

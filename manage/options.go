@@ -13,18 +13,20 @@ import (
 )
 
 const (
-	// DefaultRegistrationLimit is how long an entity type without a coordinator
+	// defaultRegistrationLimit is how long an entity type without a coordinator
 	// keeps a node from being ready.
-	DefaultRegistrationLimit = 20 * time.Second
-	// DefaultStreams is how many streams of events may be open at a time.
-	DefaultStreams = 16
-	// DefaultCheckLimit is how long one check of /ready, /alive or /startup may
+	defaultRegistrationLimit = 20 * time.Second
+	// defaultStreams is how many streams of events may be open at a time.
+	defaultStreams = 16
+	// defaultCheckLimit is how long one check of /ready, /alive or /startup may
 	// take.
-	DefaultCheckLimit = time.Second
+	defaultCheckLimit = time.Second
 )
 
 // Options vary what [Handler] serves; the zero value is usual, and read-only.
 type Options struct {
+	bridge //lint:ignore U1000 extension.Open uses it
+
 	// BasePath precedes every route, such as "/ops"; empty for none. Slashes at
 	// its ends do not matter.
 	BasePath string
@@ -67,23 +69,22 @@ type Options struct {
 	// RegistrationLimit is how long /ready waits for each entity type's region
 	// to register with a coordinator, counted from the first question after the
 	// node was Up; then the node is ready and the answer names the type as
-	// degraded. Zero means [DefaultRegistrationLimit], negative not to wait.
+	// degraded. Zero means 20 s, negative not to wait.
 	RegistrationLimit time.Duration
 	// Streams is how many /cluster/domain-events and watches may be open at a time; others
-	// get 503. Zero means [DefaultStreams].
+	// get 503. Zero means 16.
 	Streams int
 	// Ready, Alive and Startup are the program's own checks, asked beside those
 	// of the node. A failing Alive check means that only a new process helps.
 	Ready, Alive, Startup []Check
-	// CheckLimit is how long each of them may take. Zero means
-	// [DefaultCheckLimit].
+	// CheckLimit is how long each of them may take. Zero means 1 s.
 	CheckLimit time.Duration
 }
 
 func (o Options) withDefaults() Options {
-	o.RegistrationLimit = cmp.Or(o.RegistrationLimit, DefaultRegistrationLimit)
-	o.Streams = cmp.Or(o.Streams, DefaultStreams)
-	o.CheckLimit = cmp.Or(o.CheckLimit, DefaultCheckLimit)
+	o.RegistrationLimit = cmp.Or(o.RegistrationLimit, defaultRegistrationLimit)
+	o.Streams = cmp.Or(o.Streams, defaultStreams)
+	o.CheckLimit = cmp.Or(o.CheckLimit, defaultCheckLimit)
 	if o.BasePath = strings.Trim(o.BasePath, "/"); o.BasePath != "" {
 		o.BasePath = "/" + o.BasePath
 	}
@@ -114,8 +115,8 @@ func (o Options) check() error {
 	for _, name := range o.Hosts {
 		found.Check(name != "" && !strings.ContainsAny(name, ":/* "), "Hosts: use a host name without scheme, port or wildcard, not %q", name)
 	}
-	found.Check(o.Streams >= 0, "Streams is %d: use a positive number, or none for %d", o.Streams, DefaultStreams)
-	found.Check(o.CheckLimit >= 0, "CheckLimit is %v: use a positive time, or none for %v", o.CheckLimit, DefaultCheckLimit)
+	found.Check(o.Streams >= 0, "Streams is %d: use a positive number, or none for %d", o.Streams, defaultStreams)
+	found.Check(o.CheckLimit >= 0, "CheckLimit is %v: use a positive time, or none for %v", o.CheckLimit, defaultCheckLimit)
 	for _, list := range []struct {
 		field  string
 		checks []Check

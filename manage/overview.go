@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/exporters"
 	"github.com/troupe-go/troupe/internal/storage/outage"
@@ -27,16 +28,16 @@ import (
 // Overview is the response to GET /cluster/overview: the whole cluster, as gathered by one node.
 // Nodes are named host:port, and empty lists are omitted.
 type Overview struct {
-	Cluster     string            `json:"cluster"`
-	Self        string            `json:"self"`
-	At          time.Time         `json:"at"`
-	Nodes       []NodeOverview    `json:"nodes,omitempty"`
-	Problems    []Problem         `json:"problems,omitempty"`
-	Timeline    []TimelineEntry   `json:"timeline,omitempty"` // oldest first
-	Inbox       []deliver.Backlog `json:"inbox,omitempty"`
-	Projections []Projection      `json:"projections,omitempty"`
-	Buckets     []float64         `json:"bucketSeconds"` // upper bounds; histograms have one more count
-	Limits      []LimitOverview   `json:"limits,omitempty"`
+	Cluster     string                    `json:"cluster"`
+	Self        string                    `json:"self"`
+	At          time.Time                 `json:"at"`
+	Nodes       []NodeOverview            `json:"nodes,omitempty"`
+	Problems    []Problem                 `json:"problems,omitempty"`
+	Timeline    []adminjson.TimelineEntry `json:"timeline,omitempty"` // oldest first
+	Inbox       []deliver.Backlog         `json:"inbox,omitempty"`
+	Projections []adminjson.Projection    `json:"projections,omitempty"`
+	Buckets     []float64                 `json:"bucketSeconds"` // upper bounds; histograms have one more count
+	Limits      []adminjson.LimitOverview `json:"limits,omitempty"`
 }
 
 // A shownOverview is the whole response to GET /cluster/overview.
@@ -50,18 +51,18 @@ type shownOverview struct {
 
 // NodeOverview describes one member.
 type NodeOverview struct {
-	Address   string         `json:"address"`
-	UID       int64          `json:"uid,string"`
-	Status    string         `json:"status"`
-	Roles     []string       `json:"roles,omitempty"`
-	Release   string         `json:"release,omitempty"` // of Troupe
-	Leader    bool           `json:"leader"`
-	Reachable bool           `json:"reachable"`
-	Drained   bool           `json:"drained"`
-	At        time.Time      `json:"at,omitzero"`     // of its report, on its own clock
-	Error     string         `json:"error,omitempty"` // why there is no report; Types may still list shards
-	Types     []TypeOverview `json:"types,omitempty"`
-	Tasks     []TaskOverview `json:"tasks,omitempty"`
+	Address   string                   `json:"address"`
+	UID       int64                    `json:"uid,string"`
+	Status    string                   `json:"status"`
+	Roles     []string                 `json:"roles,omitempty"`
+	Release   string                   `json:"release,omitempty"` // of Troupe
+	Leader    bool                     `json:"leader"`
+	Reachable bool                     `json:"reachable"`
+	Drained   bool                     `json:"drained"`
+	At        time.Time                `json:"at,omitzero"`     // of its report, on its own clock
+	Error     string                   `json:"error,omitempty"` // why there is no report; Types may still list shards
+	Types     []TypeOverview           `json:"types,omitempty"`
+	Tasks     []adminjson.TaskOverview `json:"tasks,omitempty"`
 }
 
 // A Problem is an entry of /why, with the nodes that report it.
@@ -138,17 +139,11 @@ func (g *gatherer) serve(w http.ResponseWriter, r *http.Request, to audience) {
 	writeJSON(w, http.StatusOK, doc)
 }
 
-// The codes with which a stopped node answers GET /cluster/overview.
-const (
-	CodeLeft    = "left"    // it left the cluster gracefully
-	CodeStopped = "stopped" // it stopped for another reason
-)
-
 // writeStopped answers for a node that has stopped. The CLI cuts the message after its colon to get the reason.
 func writeStopped(w http.ResponseWriter, cause error) {
-	code, reason := CodeLeft, "it left the cluster"
+	code, reason := adminjson.CodeLeft, "it left the cluster"
 	if cause != nil {
-		code, reason = CodeStopped, cause.Error()
+		code, reason = adminjson.CodeStopped, cause.Error()
 	}
 	writeJSON(w, http.StatusServiceUnavailable, struct {
 		Message string `json:"message"`
@@ -195,7 +190,7 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 	doc.Timeline = append(doc.Timeline, entriesOf(stored)...)
 	doc.BusyKeys = busiestKeys(doc.Limits, reports)
 	addOverrides(context.WithoutCancel(ctx), g.node, doc.Limits) // a silent member may have used up ctx
-	sorting.Stable(doc.Timeline, func(a, b TimelineEntry) int { return a.At.Compare(b.At) })
+	sorting.Stable(doc.Timeline, func(a, b adminjson.TimelineEntry) int { return a.At.Compare(b.At) })
 	doc.Timeline = last(doc.Timeline, maxTimeline)
 	return doc
 }
@@ -271,7 +266,7 @@ func (o *Overview) add(view *troupe.View, m troupe.Member, r report) {
 	o.Limits = addLimits(o.Limits, r.Limits)
 	o.Timeline = append(o.Timeline, r.Decisions...)
 	o.Inbox = union(o.Inbox, r.Inbox, func(b deliver.Backlog) string { return b.Type })
-	o.Projections = union(o.Projections, r.Projections, func(p Projection) string { return p.Name })
+	o.Projections = union(o.Projections, r.Projections, func(p adminjson.Projection) string { return p.Name })
 }
 
 func (o *Overview) addProblem(node string, w Wait) {

@@ -10,31 +10,15 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
-// Projection is one element of the response to GET /projections.
-type Projection struct {
-	Name       string  `json:"name"`
-	Type       string  `json:"type"`
-	Mode       string  `json:"mode"` // running, paused, retired, or undeclared if no member has joined it
-	Workers    int     `json:"workers"`
-	Generation int64   `json:"generation"` // one more than the number of rebuilds
-	Resetting  bool    `json:"resetting"`
-	Events     int64   `json:"events"`
-	Unread     int64   `json:"unread"`
-	Progress   float64 `json:"progress"`   // from 0 to 1
-	LagSeconds float64 `json:"lagSeconds"` // the age of the oldest unread event
-	Failure    string  `json:"failure,omitempty"`
-	// MissedPruned means that the projection began without events that KeepEvents had deleted.
-	MissedPruned bool `json:"missedPruned,omitempty"`
-}
-
-// ProjectionOf builds the response for one projection.
-func ProjectionOf(s projection.Status) Projection {
+// projectionOf builds the response for one projection.
+func projectionOf(s projection.Status) adminjson.Projection {
 	unread := s.Head - s.Position
-	return Projection{
+	return adminjson.Projection{
 		Name: s.Name, Type: s.Type, Mode: string(s.Mode), Workers: s.Workers, Generation: s.Generation, Resetting: s.Resetting,
 		Events: s.Head, Unread: unread, Progress: 1 - float64(unread)/float64(max(s.Head, 1)), LagSeconds: s.Lag.Seconds(), Failure: s.Failure,
 		MissedPruned: s.MissedPruned,
@@ -49,7 +33,7 @@ type projectionRoutes struct {
 
 func (p projectionRoutes) read(r *http.Request) (any, error) {
 	all, err := projection.List(r.Context(), p.node)
-	docs := []Projection{}
+	docs := []adminjson.Projection{}
 	for _, s := range all {
 		if p.name == "" || p.name == s.Name {
 			docs = append(docs, undeclaredProjectionsOf(p.node).describe(s))
@@ -61,7 +45,7 @@ func (p projectionRoutes) read(r *http.Request) (any, error) {
 	case p.name == "" && r.URL.Query().Has("failing"):
 		return p.failingEvents(r.Context(), docs)
 	case p.name == "":
-		return map[string][]Projection{"projections": docs}, nil
+		return map[string][]adminjson.Projection{"projections": docs}, nil
 	case len(docs) == 0:
 		return nil, projection.ErrNotFound
 	}
@@ -69,10 +53,10 @@ func (p projectionRoutes) read(r *http.Request) (any, error) {
 }
 
 // failingEvents returns the fields with which Skip passes over the event of each projection's failure.
-func (p projectionRoutes) failingEvents(ctx context.Context, all []Projection) (map[string]map[string]string, error) {
+func (p projectionRoutes) failingEvents(ctx context.Context, all []adminjson.Projection) (map[string]map[string]string, error) {
 	db := p.node.Store() // there are no projections otherwise
 	events := map[string]map[string]string{}
-	for _, s := range slices.DeleteFunc(all, func(s Projection) bool { return s.Failure == "" }) {
+	for _, s := range slices.DeleteFunc(all, func(s adminjson.Projection) bool { return s.Failure == "" }) {
 		offsets, err := db.Offsets(ctx, driver.ProjectionID{Cluster: p.node.Name(), Name: s.Name})
 		var pages [][]driver.ShardEvent
 		if i := slices.IndexFunc(offsets, func(o driver.Offset) bool { return o.Failure == s.Failure }); i >= 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store/driver"
@@ -77,8 +78,8 @@ func (u *undeclaredProjections) latest() []projection.Status {
 	return found
 }
 
-func (u *undeclaredProjections) describe(s projection.Status) Projection {
-	doc := ProjectionOf(s)
+func (u *undeclaredProjections) describe(s projection.Status) adminjson.Projection {
+	doc := projectionOf(s)
 	found := slices.ContainsFunc(u.latest(), func(o projection.Status) bool { return o.Name == s.Name })
 	if found && s.Mode != driver.ProjectionRetired {
 		doc.Mode = "undeclared"
@@ -86,7 +87,7 @@ func (u *undeclaredProjections) describe(s projection.Status) Projection {
 	return doc
 }
 
-// explain adds an entry for each of them to the result of projection.Waits, in place of one about its lag.
+// explain adds an entry for each of them to the waits of package projection, in place of one about its lag.
 func (u *undeclaredProjections) explain(waits []troupe.Wait) []troupe.Wait {
 	for _, s := range u.latest() {
 		about := member.About{Type: "projection." + s.Name, Held: int(s.Head - s.Position), Group: "all", Actions: []string{"Retire"}}

@@ -5,13 +5,8 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 )
-
-// Reminders is the response to GET /reminders.
-type Reminders struct {
-	Reminders []deliver.Reminder `json:"reminders"`
-	Next      string             `json:"next,omitempty"` // the value of ?after= for the next page
-}
 
 // reminderRoutes serves the reminders of one entity.
 type reminderRoutes struct{ node *troupe.Node }
@@ -24,9 +19,9 @@ func (rr reminderRoutes) list(r *http.Request) (any, error) {
 	}
 	page, err := deliver.Reminders(r.Context(), rr.node, q.Get("type"), q.Get("id"), q.Get("after"), limit)
 	if len(page) == 0 {
-		return Reminders{Reminders: []deliver.Reminder{}}, err
+		return adminjson.Reminders{Reminders: []deliver.Reminder{}}, err
 	}
-	return Reminders{page, page[len(page)-1].Name}, err
+	return adminjson.Reminders{Reminders: page, Next: page[len(page)-1].Name}, err
 }
 
 func (rr reminderRoutes) cancel(r *http.Request) (any, error) {

@@ -7,8 +7,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 )
 
-// ReplicatedData describes one node's copy of the replicated data.
-type ReplicatedData struct {
+// replicatedDataJSON describes one node's copy of the replicated data.
+type replicatedDataJSON struct {
 	Count   int                  `json:"count"`
 	Bytes   int64                `json:"bytes"`
 	Waiting int                  `json:"waiting"` // reads and writes that wait for other nodes
@@ -25,7 +25,7 @@ func routeReplicatedData(node *troupe.Node) target {
 		}
 		replica := observe.Of(node).Components.Replica()
 		s := replica.Stats()
-		doc := ReplicatedData{Count: s.Keys, Bytes: s.Bytes, Waiting: s.Waiting, Drops: s.Drops, Keys: []observe.ReplicaKey{}}
+		doc := replicatedDataJSON{Count: s.Keys, Bytes: s.Bytes, Waiting: s.Waiting, Drops: s.Drops, Keys: []observe.ReplicaKey{}}
 		if doc.Keys = append(doc.Keys, replica.Keys(r.URL.Query().Get("after"), limit+1)...); len(doc.Keys) > limit {
 			doc.Keys, doc.Next = doc.Keys[:limit], doc.Keys[limit-1].Name
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
@@ -23,21 +24,15 @@ import (
 // TypeOverview describes one entity type on one node. Handlers are measured for a minute after each
 // request with ?measure=true, and always on a node with metrics or interceptors.
 type TypeOverview struct {
-	Name    string       `json:"name"`
-	Shards  []Shard      `json:"shards"`
-	Queued  int64        `json:"queued"`            // messages in mailboxes
-	Handler []uint64     `json:"handler,omitempty"` // counts for Overview.Buckets
-	Commit  []uint64     `json:"commit,omitempty"`
-	Hot     []HotEntity  `json:"hot,omitempty"`
-	Slow    []SlowEntity `json:"slow,omitempty"`
+	Name    string                 `json:"name"`
+	Shards  []Shard                `json:"shards"`
+	Queued  int64                  `json:"queued"`            // messages in mailboxes
+	Handler []uint64               `json:"handler,omitempty"` // counts for Overview.Buckets
+	Commit  []uint64               `json:"commit,omitempty"`
+	Hot     []adminjson.HotEntity  `json:"hot,omitempty"`
+	Slow    []adminjson.SlowEntity `json:"slow,omitempty"`
 	// Failures counts the failed handlers and the failed attempts of durable messages, since the node started.
 	Failures uint64 `json:"failures,omitempty"`
-}
-
-// HotEntity is an entity's message rate, estimated by sampling.
-type HotEntity struct {
-	ID        string  `json:"id"`
-	PerSecond float64 `json:"perSecond"`
 }
 
 // A report is one node's part of an Overview. It is sent as JSON, so versions may add fields.
@@ -46,14 +41,14 @@ type report struct {
 	Started     time.Time `json:",omitzero"`
 	Drained     bool
 	Types       []TypeOverview
-	Tasks       []TaskOverview
-	Limits      []LimitOverview
+	Tasks       []adminjson.TaskOverview
+	Limits      []adminjson.LimitOverview
 	Waits       []Wait
 	EntityWaits []troupe.Wait       // of the entity in the request
 	Executing   []workflow.StepInfo // of the run in the request
-	Decisions   []TimelineEntry
+	Decisions   []adminjson.TimelineEntry
 	Inbox       []deliver.Backlog
-	Projections []Projection
+	Projections []adminjson.Projection
 	BusyKeys    map[string][]work.BusyKey  // by limit
 	Ended       *int                       // the result of EndHanging
 	Activity    *activityReport            `json:",omitempty"`
@@ -163,14 +158,14 @@ func sendReport(ctx context.Context, q reportRequest, r report) error {
 	return err
 }
 
-func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) report {
+func reportOf(n *troupe.Node, slow map[string][]adminjson.SlowEntity, entity string) report {
 	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
 	r.BusyKeys = map[string][]work.BusyKey{}
 	for _, l := range r.Limits {
 		r.BusyKeys[l.Name] = work.Busiest(work.EndpointOf(n.Component, l.Name).BusyKeys(), maxBusyKeys)
 	}
 	counts := map[string]int{}
-	for _, w := range waitsOf(n, Waits(n)) {
+	for _, w := range waitsOf(n, internals{}.Waits(n)) {
 		throttled := w.What == string(observe.WaitLimit) && w.Act == "" // only a pause needs an operator
 		if w.What == string(observe.WaitRunning) || throttled {         // not a problem, and Tasks has it
 			continue
@@ -201,7 +196,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 		}
 		for _, rate := range m.Hot.Top(maxEntities) {
 			if home, _ := region.Home(region.ShardOf(rate.ID)); home == n.ID() {
-				t.Hot = append(t.Hot, HotEntity(rate))
+				t.Hot = append(t.Hot, adminjson.HotEntity(rate))
 			}
 		}
 		r.Types = append(r.Types, t)
@@ -219,12 +214,12 @@ type slowScanner struct {
 }
 
 type slowScan struct {
-	byType  map[string][]SlowEntity
+	byType  map[string][]adminjson.SlowEntity
 	expires time.Time
 }
 
 // latest returns a new result if one is due and ready soon, and otherwise the previous one.
-func (s *slowScanner) latest(regions []shard.Region) map[string][]SlowEntity {
+func (s *slowScanner) latest(regions []shard.Region) map[string][]adminjson.SlowEntity {
 	if time.Now().Before(s.last.expires) {
 		return s.last.byType
 	}
@@ -242,11 +237,11 @@ func (s *slowScanner) latest(regions []shard.Region) map[string][]SlowEntity {
 }
 
 func scanSlow(regions []shard.Region) slowScan {
-	began, byType := time.Now(), map[string][]SlowEntity{}
+	began, byType := time.Now(), map[string][]adminjson.SlowEntity{}
 	for _, r := range regions {
 		slowest, _ := r.Slow(shard.SlowAfter)
 		for _, e := range slowest {
-			byType[r.TypeName()] = append(byType[r.TypeName()], SlowEntity(e))
+			byType[r.TypeName()] = append(byType[r.TypeName()], adminjson.SlowEntity(e))
 		}
 	}
 	return slowScan{byType, began.Add(50 * time.Since(began))}

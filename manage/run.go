@@ -12,61 +12,12 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
-
-// A Run is the response to GET /workflows/{name}/run: one run, with a page of its steps. Inputs,
-// results, the progress and the values of signals are included only for a request with the token.
-type Run struct {
-	At         time.Time       `json:"at"` // of the request
-	Status     workflow.Status `json:"status"`
-	Version    int             `json:"version"`
-	Started    time.Time       `json:"started"`
-	Ended      time.Time       `json:"ended,omitzero"`
-	Stalled    time.Time       `json:"stalled,omitzero"` // since when
-	Cancelling bool            `json:"cancelling,omitempty"`
-	Error      string          `json:"error,omitempty"` // why it does not go on, or else the function's error
-	Payloads   bool            `json:"payloads"`        // the request had the token
-	Input      *Excerpt        `json:"input,omitempty"`
-	Result     *Excerpt        `json:"result,omitempty"`
-	Signals    []RunSignal     `json:"signals,omitempty"` // the first 20 that it has not taken
-	Queued     int             `json:"queued"`            // all such signals
-	Total      int             `json:"total"`             // steps
-	Troubled   int             `json:"troubled"`          // steps that have an error, were retried or have not ended
-	Steps      []RunStep       `json:"steps"`             // in the order in which they began
-	Next       int64           `json:"next,omitempty"`    // the value of ?after= for the next page
-
-	Failing   bool      `json:"failing,omitempty"` // a step is being retried
-	Held      bool      `json:"held,omitempty"`    // its node's code must not execute it; Error says why
-	Progress  *Excerpt  `json:"progress,omitempty"`
-	Deadline  time.Time `json:"deadline,omitzero"`
-	Continued int       `json:"continued,omitempty"` // how often
-
-	Divergence string `json:"divergence,omitempty"` // how a replay has differed from the stored steps
-
-	Owed []workflow.Compensation `json:"owed,omitempty"` // by a stalled or terminated run
-}
-
-// A RunStep is a step of a [Run].
-type RunStep struct {
-	workflow.StepInfo
-	Executing time.Time          `json:"executing,omitzero"` // the start of an attempt that is running
-	Retried   []workflow.Attempt `json:"retried,omitempty"`  // the first and the last four attempts that were retried
-	Result    *Excerpt           `json:"result,omitempty"`   // or the value of its signal
-	// The entity type of a callee or a child, and its ID escaped for ?id=.
-	TargetType string `json:"targetType,omitempty"`
-	TargetID   string `json:"targetQueryId,omitempty"`
-}
-
-// A RunSignal is a signal that a [Run] has not taken.
-type RunSignal struct {
-	Name  string    `json:"name"`
-	Sent  time.Time `json:"sent"`
-	Value *Excerpt  `json:"value,omitempty"`
-}
 
 const maxError = 8000 // characters; enough for the stack of a blocked branch
 
@@ -88,23 +39,23 @@ func untroubled(s workflow.StepDetail) bool {
 	return s.Error == "" && s.Failures == 0 && !s.Ended.IsZero()
 }
 
-func (v runView) excerpt(p workflow.Payload, limit int) *Excerpt {
+func (v runView) excerpt(p workflow.Payload, limit int) *adminjson.Excerpt {
 	if !v.payloads {
 		return nil
 	}
 	return encodedExcerpt(p.Data, p.Codec, limit)
 }
 
-func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.Time) Run {
-	doc := Run{
+func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.Time) adminjson.Run {
+	doc := adminjson.Run{
 		At: now, Status: d.Status, Version: d.Version, Started: d.Started, Ended: d.Ended, Stalled: d.Since, Cancelling: d.Cancelling,
 		Error: shortError(d.Error), Payloads: v.payloads, Input: v.excerpt(d.Input, longExcerpt), Result: v.excerpt(d.Result, longExcerpt),
-		Queued: len(d.Signals), Steps: []RunStep{},
+		Queued: len(d.Signals), Steps: []adminjson.RunStep{},
 		Failing: d.Failing, Held: d.Held, Deadline: d.Deadline, Continued: d.Continued, Divergence: d.Divergence, Owed: d.Owed,
 		Progress: v.excerpt(workflow.Payload{Data: d.Progress, Codec: wire.JSON.Name()}, longExcerpt),
 	}
 	for _, s := range d.Signals[:min(len(d.Signals), storedItems)] {
-		doc.Signals = append(doc.Signals, RunSignal{s.Name, s.Sent, v.excerpt(s.Value, shortExcerpt)})
+		doc.Signals = append(doc.Signals, adminjson.RunSignal{Name: s.Name, Sent: s.Sent, Value: v.excerpt(s.Value, shortExcerpt)})
 	}
 	steps, running := withExecuting(d.Steps, executing)
 	if v.undoneBy != nil {
@@ -118,7 +69,7 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		steps, doc.Next = steps[:v.limit], v.after+int64(v.limit)
 	}
 	for _, s := range steps {
-		step := RunStep{StepInfo: s.StepInfo, Retried: s.Retried, Result: v.excerpt(s.Result, shortExcerpt)}
+		step := adminjson.RunStep{StepInfo: s.StepInfo, Retried: s.Retried, Result: v.excerpt(s.Result, shortExcerpt)}
 		if s.TargetID != "" {
 			step.TargetType, _, _ = strings.Cut(s.Target, "/")
 			step.TargetID = url.QueryEscape(s.TargetID)
@@ -152,7 +103,7 @@ func groupUndos(steps []workflow.StepDetail, undoneBy map[string]string) []workf
 }
 
 // undosAmong returns the entries of undoneBy for one page of steps.
-func (v runView) undosAmong(page []RunStep) map[string]string {
+func (v runView) undosAmong(page []adminjson.RunStep) map[string]string {
 	undoes := map[string]string{}
 	for _, s := range page {
 		if undone, found := v.undoneBy[s.Name]; found {

@@ -5,13 +5,13 @@ import (
 	"github.com/troupe-go/troupe/shard"
 )
 
-// ShardTypes names the entity types that were joined on one node.
-type ShardTypes struct {
+// shardTypesJSON names the entity types that were joined on one node.
+type shardTypesJSON struct {
 	EntityTypeKeys []string `json:"entityTypeKeys"` // sorted
 }
 
-// Shards is one node's part in one entity type.
-type Shards struct {
+// shardsJSON is one node's part in one entity type.
+type shardsJSON struct {
 	// Regions lists the shards that live on this node, not regions: the name is
 	// what tools look for. A proxy's list is empty.
 	Regions []Shard `json:"regions"`
@@ -23,9 +23,9 @@ type Shard struct {
 	NumEntities int    `json:"numEntities"` // active now; idle ones may have been passivated
 }
 
-// ShardTypesOf builds the response from the regions of a node ([shard.Regions]).
-func ShardTypesOf(regions []shard.Region) ShardTypes {
-	doc := ShardTypes{EntityTypeKeys: make([]string, 0, len(regions))}
+// shardTypesOf builds the response from the regions of a node ([shard.Regions]).
+func shardTypesOf(regions []shard.Region) shardTypesJSON {
+	doc := shardTypesJSON{EntityTypeKeys: make([]string, 0, len(regions))}
 	for _, r := range regions {
 		doc.EntityTypeKeys = append(doc.EntityTypeKeys, r.TypeName())
 	}
@@ -33,11 +33,11 @@ func ShardTypesOf(regions []shard.Region) ShardTypes {
 	return doc
 }
 
-// ShardsOf builds the response of one type; ok is false when it was not joined here.
-func ShardsOf(regions []shard.Region, typeName string) (doc Shards, ok bool) {
+// shardsJSONOf builds the response of one type; ok is false when it was not joined here.
+func shardsJSONOf(regions []shard.Region, typeName string) (doc shardsJSON, ok bool) {
 	region, ok := regionNamed(regions, typeName)
 	if !ok {
-		return Shards{}, false
+		return shardsJSON{}, false
 	}
-	return Shards{Regions: shardsOf(region.Hosted())}, true
+	return shardsJSON{Regions: shardsOf(region.Hosted())}, true
 }

@@ -5,21 +5,14 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/shard"
 )
 
-// SlowEntities lists the local entities of a type with a long-running handler.
-type SlowEntities struct {
-	Count   int          `json:"count"`   // also of those that are not listed
-	Slowest []SlowEntity `json:"slowest"` // at most 100, longest first
-}
-
-// SlowEntity is a [shard.Slow].
-type SlowEntity struct {
-	ID      string    `json:"id"`
-	Shard   string    `json:"shardId"`
-	Message string    `json:"messageType,omitempty"` // absent while it starts
-	Since   time.Time `json:"since"`
+// slowEntitiesJSON lists the local entities of a type with a long-running handler.
+type slowEntitiesJSON struct {
+	Count   int                    `json:"count"`   // also of those that are not listed
+	Slowest []adminjson.SlowEntity `json:"slowest"` // at most 100, longest first
 }
 
 func (h *handler) slowEntities(r *http.Request, typeName string) (any, error) {
@@ -32,9 +25,9 @@ func (h *handler) slowEntities(r *http.Request, typeName string) (any, error) {
 		return nil, err
 	}
 	slowest, count := region.Slow(over)
-	doc := SlowEntities{Count: count, Slowest: []SlowEntity{}}
+	doc := slowEntitiesJSON{Count: count, Slowest: []adminjson.SlowEntity{}}
 	for _, e := range slowest {
-		doc.Slowest = append(doc.Slowest, SlowEntity{ID: e.ID, Shard: e.Shard, Message: e.Message, Since: e.Since.UTC()})
+		doc.Slowest = append(doc.Slowest, adminjson.SlowEntity{ID: e.ID, Shard: e.Shard, Message: e.Message, Since: e.Since.UTC()})
 	}
 	return doc, nil
 }

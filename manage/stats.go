@@ -7,31 +7,31 @@ import (
 	"github.com/troupe-go/troupe/shard"
 )
 
-// ClusterShards is one entity type in the whole cluster.
-type ClusterShards struct {
-	Regions       map[string]NodeShards `json:"regions"` // of the nodes that host, by address
-	TotalEntities int                   `json:"totalEntities"`
-	TotalShards   int                   `json:"totalShards"`
+// clusterShardsJSON is one entity type in the whole cluster.
+type clusterShardsJSON struct {
+	Regions       map[string]nodeShardsJSON `json:"regions"` // of the nodes that host, by address
+	TotalEntities int                       `json:"totalEntities"`
+	TotalShards   int                       `json:"totalShards"`
 	// Unanswered are the members that gave no answer, and why: what they host is not
 	// counted. Absent when all have answered.
 	Unanswered map[string]string `json:"unanswered,omitempty"`
 }
 
-// NodeShards is what one node hosts of a type.
-type NodeShards struct {
+// nodeShardsJSON is what one node hosts of a type.
+type nodeShardsJSON struct {
 	Shards []Shard  `json:"shards"`
 	Failed []string `json:"failed"` // for tools that read it: always empty, a node knows all its shards or gives no answer
 }
 
-// ClusterShardsOf builds the response.
-func ClusterShardsOf(n Namer, stats shard.ClusterStats) ClusterShards {
+// clusterShardsOf builds the response.
+func clusterShardsOf(n namer, stats shard.ClusterStats) clusterShardsJSON {
 	uri := uriOf(n)
-	doc := ClusterShards{Regions: map[string]NodeShards{}}
+	doc := clusterShardsJSON{Regions: map[string]nodeShardsJSON{}}
 	for _, r := range stats.Regions {
 		if !r.Hosts {
 			continue
 		}
-		doc.Regions[uri(r.Node.Address)] = NodeShards{Shards: shardsOf(r.Shards), Failed: []string{}}
+		doc.Regions[uri(r.Node.Address)] = nodeShardsJSON{Shards: shardsOf(r.Shards), Failed: []string{}}
 		doc.TotalShards += len(r.Shards)
 		doc.TotalEntities += r.Entities()
 	}
@@ -65,5 +65,5 @@ func (h *handler) shardStats(r *http.Request, typeName string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ClusterShardsOf(h.node, region.ClusterStats(r.Context())), nil
+	return clusterShardsOf(h.node, region.ClusterStats(r.Context())), nil
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
@@ -22,40 +22,6 @@ import (
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
-
-// StoredEntity is the response to GET /entity: what the store holds for one entity. Each list has at
-// most 20 items. The response also has the entity's "tasks" and "deadLetters".
-type StoredEntity struct {
-	Seq     int64 `json:"seq"` // 0 if no change is stored
-	Deleted bool  `json:"deleted,omitempty"`
-	// State includes all events, if the node has joined the type with package entity. Otherwise it is
-	// the last snapshot.
-	State         *Excerpt           `json:"state,omitempty"`
-	StateSeq      int64              `json:"stateSeq,omitempty"`
-	StateError    string             `json:"stateError,omitempty"` // why the events could not be applied
-	Events        []StoredEvent      `json:"events"`               // the latest, newest first
-	Reminders     []deliver.Reminder `json:"reminders"`
-	MoreReminders bool               `json:"moreReminders,omitempty"`
-	Messages      []PendingMessage   `json:"messages"` // the next to be delivered
-	MoreMessages  bool               `json:"moreMessages,omitempty"`
-}
-
-// A StoredEvent is an event of a [StoredEntity].
-type StoredEvent struct {
-	Seq  int64    `json:"seq"`
-	Name string   `json:"name"`
-	Data *Excerpt `json:"data,omitempty"`
-}
-
-// A PendingMessage is a durable message that its entity has not handled.
-type PendingMessage struct {
-	Method   string    `json:"method,omitempty"` // absent unless the node has joined the type with package entity
-	Argument *Excerpt  `json:"argument,omitempty"`
-	Sent     time.Time `json:"sent"`
-	Due      time.Time `json:"due,omitzero"`
-	Attempts int       `json:"attempts,omitempty"` // that have failed
-	Error    string    `json:"error,omitempty"`
-}
 
 const storedItems = 20
 
@@ -114,7 +80,7 @@ func (s storedReader) codec() string {
 	return s.typ.Codec
 }
 
-func (s storedReader) addJournal(ctx context.Context, doc *StoredEntity) error {
+func (s storedReader) addJournal(ctx context.Context, doc *adminjson.StoredEntity) error {
 	h, err := s.load(ctx, driver.Query{Limit: 1, Snapshot: true})
 	if doc.Seq, doc.Deleted = h.Head, h.Head > 0 && h.Head == h.Snapshot.Origin; err != nil || h.Head == h.Snapshot.Origin {
 		return err
@@ -130,7 +96,7 @@ func (s storedReader) addJournal(ctx context.Context, doc *StoredEntity) error {
 			break
 		}
 		for _, e := range page.Events {
-			doc.Events = append([]StoredEvent{{e.Seq, e.Name, encodedExcerpt(e.Data, s.codec(), shortExcerpt)}}, doc.Events...)
+			doc.Events = append([]adminjson.StoredEvent{{Seq: e.Seq, Name: e.Name, Data: encodedExcerpt(e.Data, s.codec(), shortExcerpt)}}, doc.Events...)
 			after = e.Seq
 		}
 	}
@@ -139,7 +105,7 @@ func (s storedReader) addJournal(ctx context.Context, doc *StoredEntity) error {
 }
 
 // addState replaces the snapshot by the current state, if that can be read and written as JSON.
-func (s storedReader) addState(ctx context.Context, doc *StoredEntity) {
+func (s storedReader) addState(ctx context.Context, doc *adminjson.StoredEntity) {
 	if s.typ == nil || !s.typ.Durable {
 		return
 	}
@@ -155,8 +121,8 @@ func (s storedReader) addState(ctx context.Context, doc *StoredEntity) {
 	}
 }
 
-func (s storedReader) describe(m *driver.Message) PendingMessage {
-	doc := PendingMessage{Sent: time.UnixMicro(m.Sent).UTC(), Attempts: m.Attempts, Error: printable.Text(inbox.LastError(m))}
+func (s storedReader) describe(m *driver.Message) adminjson.PendingMessage {
+	doc := adminjson.PendingMessage{Sent: time.UnixMicro(m.Sent).UTC(), Attempts: m.Attempts, Error: printable.Text(inbox.LastError(m))}
 	if m.Due != 0 {
 		doc.Due = time.UnixMicro(m.Due).UTC()
 	}

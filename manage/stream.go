@@ -47,13 +47,13 @@ func (h *handler) domainEvents(w http.ResponseWriter, r *http.Request) {
 type stream struct {
 	w     http.ResponseWriter
 	out   *http.ResponseController
-	namer Namer
+	namer namer
 	want  filter
 	buf   bytes.Buffer
 }
 
 func (s *stream) run(n node, r *http.Request) error {
-	live := make(chan DomainEvent, streamBuffer)
+	live := make(chan domainEventJSON, streamBuffer)
 	lost := false // belongs to the node's goroutine, as sending does
 	past, unsubscribe := n.Follow(func(e troupe.Event) {
 		doc, ok := s.wanted(e)
@@ -83,7 +83,7 @@ func (s *stream) run(n node, r *http.Request) error {
 }
 
 // follow writes what comes until the reader goes, falls behind, or the node ends.
-func (s *stream) follow(live <-chan DomainEvent, ended <-chan struct{}, r *http.Request) error {
+func (s *stream) follow(live <-chan domainEventJSON, ended <-chan struct{}, r *http.Request) error {
 	beat := time.NewTicker(beatEvery)
 	defer beat.Stop()
 	for {
@@ -93,7 +93,7 @@ func (s *stream) follow(live <-chan DomainEvent, ended <-chan struct{}, r *http.
 			return r.Context().Err()
 		case <-ended:
 			s.drain(live)
-			if end := (DomainEvent{Type: clusterShutsDown}); s.want.passes(end.Type) {
+			if end := (domainEventJSON{Type: clusterShutsDown}); s.want.passes(end.Type) {
 				s.add(end)
 			}
 			return s.flush()
@@ -116,7 +116,7 @@ func (s *stream) follow(live <-chan DomainEvent, ended <-chan struct{}, r *http.
 }
 
 // drain adds what is waiting; false when there was more than fitted.
-func (s *stream) drain(live <-chan DomainEvent) bool {
+func (s *stream) drain(live <-chan domainEventJSON) bool {
 	for {
 		select {
 		case doc, open := <-live:
@@ -130,12 +130,12 @@ func (s *stream) drain(live <-chan DomainEvent) bool {
 	}
 }
 
-func (s *stream) wanted(e troupe.Event) (DomainEvent, bool) {
+func (s *stream) wanted(e troupe.Event) (domainEventJSON, bool) {
 	doc, ok := eventOf(s.namer, e)
 	return doc, ok && s.want.passes(doc.Type)
 }
 
-func (s *stream) add(doc DomainEvent) {
+func (s *stream) add(doc domainEventJSON) {
 	s.buf.WriteString("event:" + doc.Type + "\ndata:")
 	enc := json.NewEncoder(&s.buf)
 	enc.SetEscapeHTML(false)

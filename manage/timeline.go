@@ -7,16 +7,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/sbr"
 )
-
-// A TimelineEntry is a membership change, a node's decision, the start or the end of an incident, or an operator's action.
-type TimelineEntry struct {
-	At      time.Time `json:"at"` // on the clock of the node that recorded it
-	Text    string    `json:"text"`
-	Warning bool      `json:"warning"`
-	Removed string    `json:"removed,omitempty"` // the address of a removed member; with Warning, it did not leave
-}
 
 const (
 	maxTimeline  = 200
@@ -26,9 +19,9 @@ const (
 // A timeline keeps a node's latest events.
 type timeline struct {
 	mu        sync.Mutex
-	changes   []TimelineEntry // which every node sees
-	decisions []TimelineEntry // which only this node knows
-	incidents []TimelineEntry
+	changes   []adminjson.TimelineEntry // which every node sees
+	decisions []adminjson.TimelineEntry // which only this node knows
+	incidents []adminjson.TimelineEntry
 	absent    absences
 }
 
@@ -37,18 +30,18 @@ func (t *timeline) record(v *troupe.View, e troupe.Event) {
 	defer t.mu.Unlock()
 	t.absent = t.absent.after(v, e, time.Now())
 	if text, warning := describeChange(v, e); text != "" {
-		entry := TimelineEntry{At: time.Now(), Text: text, Warning: warning}
+		entry := adminjson.TimelineEntry{At: time.Now(), Text: text, Warning: warning}
 		if removed, ok := e.(troupe.MemberRemoved); ok {
 			entry.Removed = removed.Member.Address.String()
 		}
 		t.changes = last(append(t.changes, entry), maxTimeline)
 	} else if text := describeDecision(e); text != "" {
-		t.decisions = last(append(t.decisions, TimelineEntry{At: time.Now(), Text: fmt.Sprintf("%s %.1000s", v.Self.Address, text), Warning: true}), maxDecisions)
+		t.decisions = last(append(t.decisions, adminjson.TimelineEntry{At: time.Now(), Text: fmt.Sprintf("%s %.1000s", v.Self.Address, text), Warning: true}), maxDecisions)
 	}
 }
 
 // read returns the entries that every node has, and those that only this one has.
-func (t *timeline) read() (changes, own []TimelineEntry) {
+func (t *timeline) read() (changes, own []adminjson.TimelineEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Clone(t.changes), slices.Concat(t.decisions, t.incidents)

@@ -19,8 +19,8 @@ import (
 	"github.com/troupe-go/troupe/shard"
 )
 
-// Why reports what one node waits for.
-type Why struct {
+// whyJSON reports what one node waits for.
+type whyJSON struct {
 	SelfNode string `json:"selfNode"`
 	Status   string `json:"status,omitempty"` // of this node; absent while it is not a member
 	At       string `json:"at"`               // when that was so, RFC 3339, on this node's clock
@@ -45,10 +45,10 @@ type Blocker struct {
 	Why  string `json:"why"`
 }
 
-// WhyOf builds the response.
-func WhyOf(n Namer, w troupe.Why) Why {
+// whyJSONOf builds the response.
+func whyJSONOf(n namer, w troupe.Why) whyJSON {
 	uri := uriOf(n)
-	doc := Why{SelfNode: uri(w.Self.Address), At: stamp(w.At)}
+	doc := whyJSON{SelfNode: uri(w.Self.Address), At: stamp(w.At)}
 	if w.Status != 0 {
 		doc.Status = w.Status.String()
 	}
@@ -56,7 +56,7 @@ func WhyOf(n Namer, w troupe.Why) Why {
 	return doc
 }
 
-func waitsOf(n Namer, waits []troupe.Wait) []Wait {
+func waitsOf(n namer, waits []troupe.Wait) []Wait {
 	uri := uriOf(n)
 	docs := make([]Wait, 0, len(waits))
 	for _, x := range waits {
@@ -77,8 +77,13 @@ func stamp(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }
 
+// internals has the operations for Troupe's other packages, which reach it through the bridge in [Options].
+type internals struct{}
+
+type bridge = extension.Bridge[internals]
+
 // Waits returns the entries of /why.
-func Waits(n *troupe.Node) []troupe.Wait { return whyOf(n, shard.Regions(n)).Waits }
+func (internals) Waits(n *troupe.Node) []troupe.Wait { return whyOf(n, shard.Regions(n)).Waits }
 
 func whyOf(n node, regions []shard.Region) troupe.Why {
 	why := n.Why()
@@ -166,9 +171,9 @@ func (h *handler) why(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, http.StatusOK, struct {
-		Why
+		whyJSON
 		Lost []Wait `json:"lost,omitempty"`
-	}{WhyOf(h.node, why), waitsOf(h.node, lost)})
+	}{whyJSONOf(h.node, why), waitsOf(h.node, lost)})
 }
 
 // prefersText tells whether a caller names plain text before JSON; weights do

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/workflows/control"
 	"github.com/troupe-go/troupe/internal/workflows/restart"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
@@ -21,16 +22,9 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// RunRestart is the response to the operation Restart.
-type RunRestart struct {
-	Message  string              `json:"message"`
-	Repeated []workflow.StepInfo `json:"repeated"` // the first 1,000 of Manager.Restart, those in doubt first
-	Total    int                 `json:"total"`    // all of those
-}
-
 // A restartAnswer is the whole response to the operation Restart.
 type restartAnswer struct {
-	RunRestart
+	adminjson.RunRestart
 	MayBeUndone []string `json:"mayBeUndone,omitempty"` // steps that are kept
 	PutBack     []string `json:"putBack,omitempty"`     // waits that take their old signals again
 	Revision    string   `json:"revision,omitempty"`    // of a dry run

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -19,7 +20,7 @@ type listedSweep struct {
 
 type listedItem struct {
 	workflow.FailedItem
-	Excerpt *Excerpt `json:"value,omitempty"`
+	Excerpt *adminjson.Excerpt `json:"value,omitempty"`
 }
 
 // sweep returns the counts, and if items is set a page of the failures.

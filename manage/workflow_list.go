@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store/driver"
@@ -167,9 +168,11 @@ func (wr workflowRoutes) list(r *http.Request) (any, error) {
 	}
 	scan, status := runScan{lister: lister, prefix: q.Get("prefix")}, workflow.Status(q.Get("status"))
 	entries, next, err := scan.page(r.Context(), status, after, limit, maxScan)
-	doc, started := Runs{Runs: []ListedRun{}, Next: next}, scan.starts(r.Context(), status, entries)
+	doc, started := adminjson.Runs{Runs: []adminjson.ListedRun{}, Next: next}, scan.starts(r.Context(), status, entries)
 	for _, e := range entries {
-		doc.Runs = append(doc.Runs, ListedRun{exactText(e.ID), url.QueryEscape(e.ID), status, e.Since, started[e.ID]})
+		doc.Runs = append(doc.Runs, adminjson.ListedRun{
+			ID: exactText(e.ID), QueryID: url.QueryEscape(e.ID), Status: status, Since: e.Since, Started: started[e.ID],
+		})
 	}
 	return doc, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -34,22 +35,6 @@ type Workflow struct {
 
 // MaxRunCount is the highest count in a [Workflow].
 const MaxRunCount = driver.MaxPage
-
-// Runs is the response to GET /workflows/{name}: a page of the runs with one status, in the order in
-// which they got it. A page may be short, or even empty, although Next is set.
-type Runs struct {
-	Runs []ListedRun `json:"runs"`
-	Next int64       `json:"next,omitempty,string"` // the value of ?after= for the next page
-}
-
-// A ListedRun is an item of [Runs].
-type ListedRun struct {
-	ID      string          `json:"id"`      // as in EntityIDs
-	QueryID string          `json:"queryId"` // the ID, escaped for ?id=
-	Status  workflow.Status `json:"status"`
-	Since   time.Time       `json:"since"`            // when it got its status
-	Started time.Time       `json:"started,omitzero"` // absent if it could not be read
-}
 
 // workflowRoutes serves the workflows of a node, or one of them.
 type workflowRoutes struct {
@@ -160,7 +145,7 @@ func (wr workflowRoutes) show(r *http.Request) (any, error) {
 
 // A shownRun is the whole response to GET /workflows/{name}/run.
 type shownRun struct {
-	Run
+	adminjson.Run
 	Revision string            `json:"revision,omitempty"`
 	Parent   listing.Link      `json:"parent,omitzero"`
 	Restarts []listing.Restart `json:"restarts,omitempty"` // the latest first

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 )
 
 const callHelp = `Call a method or a view of an entity, and print its result as JSON.
@@ -128,19 +128,19 @@ func (c *caller) argument(args []string) (string, error) {
 	if len(args) == 0 || args[0] != "-" {
 		return strings.Join(args, ""), nil
 	}
-	data, err := io.ReadAll(io.LimitReader(c.stdin, manage.MaxCallBody+1))
-	if err == nil && len(data) > manage.MaxCallBody {
+	data, err := io.ReadAll(io.LimitReader(c.stdin, adminjson.MaxCallBody+1))
+	if err == nil && len(data) > adminjson.MaxCallBody {
 		return "", fail(exitUsage, "the argument is larger than 1 MiB")
 	}
 	return string(data), err
 }
 
-func failedCall(o entity.Outcome, format string, args ...any) manage.CallResult {
-	return manage.CallResult{Outcome: o.String(), Message: fmt.Sprintf(format, args...)}
+func failedCall(o entity.Outcome, format string, args ...any) adminjson.CallResult {
+	return adminjson.CallResult{Outcome: o.String(), Message: fmt.Sprintf(format, args...)}
 }
 
 func (c *caller) answer(resp *http.Response) error {
-	var r manage.CallResult
+	var r adminjson.CallResult
 	err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&r)
 	switch status, ours := resp.StatusCode, err == nil && r.Outcome != ""; {
 	case status == http.StatusUnauthorized:
@@ -159,7 +159,7 @@ func (c *caller) answer(resp *http.Response) error {
 }
 
 // report prints a result, and returns the error for its outcome.
-func (c *caller) report(r manage.CallResult) error {
+func (c *caller) report(r adminjson.CallResult) error {
 	var printed error
 	if c.json {
 		printed = c.printJSON(r)
@@ -204,7 +204,7 @@ func (r idleReader) Read(p []byte) (int, error) {
 // follow prints the updates of a watch until ctx ends.
 func (c *caller) follow(ctx context.Context, body io.Reader) error {
 	for lines := json.NewDecoder(body); ; {
-		var r manage.CallResult
+		var r adminjson.CallResult
 		err := lines.Decode(&r)
 		switch {
 		case ctx.Err() != nil:

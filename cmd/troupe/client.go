@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/troupe-go/troupe/internal/basics/textfile"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/manage"
@@ -71,10 +72,10 @@ type errorBody struct{ Message, Code string }
 
 // stopped returns nil unless the node has stopped.
 func (b errorBody) stopped() *stoppedError {
-	if b.Code != manage.CodeLeft && b.Code != manage.CodeStopped {
+	if b.Code != adminjson.CodeLeft && b.Code != adminjson.CodeStopped {
 		return nil
 	}
-	return &stoppedError{strings.TrimPrefix(b.Message, stoppedPrefix), b.Code == manage.CodeLeft}
+	return &stoppedError{strings.TrimPrefix(b.Message, stoppedPrefix), b.Code == adminjson.CodeLeft}
 }
 
 var errUnauthorized = fail(exitDenied, "the token is missing or wrong: set TROUPE_TOKEN or --token-file")

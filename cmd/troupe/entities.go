@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 )
 
 func entitiesCommand(a *app) *cobra.Command {
 	var prefix string
 	cmd := command("entities TYPE", "List the IDs of a type's stored entities, one a line", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		for after := ""; ; {
-			var page manage.EntityIDs
+			var page adminjson.EntityIDs
 			query := url.Values{"type": {args[0]}, "prefix": {prefix}, "after": {after}, "limit": {"1000"}}
 			err := a.authorized(ctx, http.MethodGet, "/entities?"+query.Encode(), nil, &page)
 			for i := 0; err == nil && i < len(page.IDs); i++ {

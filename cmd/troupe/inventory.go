@@ -12,21 +12,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/manage"
 )
 
 // A deadLetter is an element of the response to GET /dead-letters.
 type deadLetter struct {
 	deliver.DeadLetter
-	Method   string          `json:"method,omitempty"`
-	Argument *manage.Excerpt `json:"argument,omitempty"`
-	Failed   time.Time       `json:"failed,omitzero"`
+	Method   string             `json:"method,omitempty"`
+	Argument *adminjson.Excerpt `json:"argument,omitempty"`
+	Failed   time.Time          `json:"failed,omitzero"`
 }
 
 // An entityInventory is the response to GET /entity.
 type entityInventory struct {
-	manage.StoredEntity
+	adminjson.StoredEntity
 	Tasks           []console.Task `json:"tasks"`
 	MoreTasks       bool           `json:"moreTasks,omitempty"`
 	DeadLetters     []deadLetter   `json:"deadLetters"`

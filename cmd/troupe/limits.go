@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/entities/limit"
-	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 )
 
 func limitsCommand(a *app) *cobra.Command {
@@ -24,7 +24,7 @@ func limitsCommand(a *app) *cobra.Command {
 				a.note("%s is not included: %s", n.Address, n.Error)
 			}
 		}
-		return table(&a.terminal, o.Limits, "LIMIT HELD WAITING NUMBERS", func(l manage.LimitOverview) []any {
+		return table(&a.terminal, o.Limits, "LIMIT HELD WAITING NUMBERS", func(l adminjson.LimitOverview) []any {
 			return []any{l.Name, l.Held, l.Waiting, numbersOf(l)}
 		})
 	})
@@ -39,7 +39,7 @@ func limitsCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func numbersOf(l manage.LimitOverview) string {
+func numbersOf(l adminjson.LimitOverview) string {
 	numbers := strings.Join(l.Numbers, " or ")
 	if l.Overrides != "" {
 		numbers += " [" + oneLine(l.Overrides) + "]"

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -34,7 +35,7 @@ var memberOperations = []memberOperation{
 // progress describes how far an operation that began at the given time has come.
 func (op memberOperation) progress(target manage.NodeOverview, began time.Time, o manage.Overview) (string, progress) {
 	i := slices.IndexFunc(o.Nodes, func(n manage.NodeOverview) bool { return n.Address == target.Address && n.UID == target.UID })
-	downed := i >= 0 && o.Nodes[i].Status == "Down" || slices.ContainsFunc(o.Timeline, func(e manage.TimelineEntry) bool {
+	downed := i >= 0 && o.Nodes[i].Status == "Down" || slices.ContainsFunc(o.Timeline, func(e adminjson.TimelineEntry) bool {
 		return e.Removed == target.Address && e.Warning && e.At.After(began)
 	})
 	switch {

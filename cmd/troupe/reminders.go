@@ -9,14 +9,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 )
 
 func remindersCommand(a *app) *cobra.Command {
 	cmd := command("reminders TYPE ID", "List an entity's reminders", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 		var all []deliver.Reminder
 		for after := ""; ; {
-			var page manage.Reminders
+			var page adminjson.Reminders
 			query := url.Values{"type": {args[0]}, "id": {args[1]}, "after": {after}, "limit": {"1000"}}
 			if err := a.get(ctx, "/reminders?"+query.Encode(), &page); err != nil {
 				return err

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -53,7 +53,7 @@ type runChange struct {
 
 // A runAnswer is the response to an operation.
 type runAnswer struct {
-	manage.RunRestart
+	adminjson.RunRestart
 	MayBeUndone []string            `json:"mayBeUndone,omitempty"`
 	PutBack     []string            `json:"putBack,omitempty"`
 	Revision    string              `json:"revision,omitempty"`

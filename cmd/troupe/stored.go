@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 )
 
 var errNegativeAfter = fail(exitUsage, "--after must not be negative")
@@ -20,7 +20,7 @@ var errNegativeAfter = fail(exitUsage, "--after must not be negative")
 func journalCommand(a *app) *cobra.Command {
 	type line struct {
 		Kind string `json:"kind"`
-		manage.JournalRecord
+		adminjson.JournalRecord
 	}
 	var after int64
 	cmd := command("journal TYPE ID", "Print an entity's stored state and events as JSON lines", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
@@ -29,7 +29,7 @@ func journalCommand(a *app) *cobra.Command {
 		}
 		var gap error
 		for {
-			var page manage.Journal
+			var page adminjson.Journal
 			query := url.Values{"type": {args[0]}, "id": {args[1]}, "after": {fmt.Sprint(after)}, "limit": {"1000"}}
 			err := a.authorized(ctx, http.MethodGet, "/journal?"+query.Encode(), nil, &page)
 			if err == nil && page.Snapshot != nil {
@@ -99,11 +99,11 @@ func deadLettersCommand(a *app) *cobra.Command {
 
 func projectionsCommand(a *app) *cobra.Command {
 	cmd := command("projections", "List projections with their lag", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		var list struct{ Projections []manage.Projection }
+		var list struct{ Projections []adminjson.Projection }
 		if err := a.get(ctx, "/projections", &list); err != nil {
 			return err
 		}
-		return table(&a.terminal, list.Projections, "NAME TYPE MODE EVENTS UNREAD LAG FAILURE", func(p manage.Projection) []any {
+		return table(&a.terminal, list.Projections, "NAME TYPE MODE EVENTS UNREAD LAG FAILURE", func(p adminjson.Projection) []any {
 			if p.MissedPruned && p.Failure == "" {
 				p.Failure = "(began without events that KeepEvents had pruned)"
 			}
@@ -121,7 +121,7 @@ func projectionsCommand(a *app) *cobra.Command {
 			if err := a.confirm(ctx, op.name+" "+args[0], op.warning); err != nil {
 				return err
 			}
-			var p manage.Projection
+			var p adminjson.Projection
 			path := "/projections/" + url.PathEscape(args[0])
 			if err := a.authorized(ctx, http.MethodPut, path, url.Values{"operation": {op.name}}, &p); err != nil {
 				return err
@@ -153,7 +153,7 @@ func skipEventCommand(a *app) *cobra.Command {
 			return err
 		}
 		form := url.Values{"operation": {"skip"}, "entity": {args[1]}, "seq": {args[2]}}
-		if err := a.authorized(ctx, http.MethodPut, "/projections/"+url.PathEscape(args[0]), form, new(manage.Projection)); err != nil {
+		if err := a.authorized(ctx, http.MethodPut, "/projections/"+url.PathEscape(args[0]), form, new(adminjson.Projection)); err != nil {
 			return err
 		}
 		return a.done(args[0] + " is past " + event)

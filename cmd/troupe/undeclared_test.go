@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -17,7 +18,7 @@ import (
 func (b *billing) wantReported(want bool) {
 	b.t.Helper()
 	for i := range 3 {
-		inWhy := strings.Contains(fmt.Sprint(manage.Waits(b.Node(i))), `no member declares workflow "bill"`)
+		inWhy := strings.Contains(fmt.Sprint(extension.Open(manage.Options{}).Waits(b.Node(i))), `no member declares workflow "bill"`)
 		inList := strings.Contains(b.want(fmt.Sprintf("workflows --json --addr %d/ops", i), 0), `"undeclared":true`)
 		if inWhy != want || inList != want {
 			b.t.Errorf("node %d reports the workflow in /why: %v, in the list: %v; want %v", i, inWhy, inList, want)
@@ -44,7 +45,7 @@ func TestRenamedWorkflowIsReported(t *testing.T) {
 				b.joinRenamed(node)
 				time.Sleep(20 * time.Second)
 				if node == 1 { // only node 2 still declares it
-					if waits := fmt.Sprint(manage.Waits(b.Node(0)), manage.Waits(b.Node(1))); strings.Contains(waits, "no member declares") {
+					if waits := fmt.Sprint(extension.Open(manage.Options{}).Waits(b.Node(0)), extension.Open(manage.Options{}).Waits(b.Node(1))); strings.Contains(waits, "no member declares") {
 						t.Errorf("reported during the deployment: %s", waits)
 					}
 				}

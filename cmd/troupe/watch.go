@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -40,7 +41,7 @@ func watchCommand(a *app) *cobra.Command {
 	})
 }
 
-func entryText(e manage.TimelineEntry) string {
+func entryText(e adminjson.TimelineEntry) string {
 	return e.At.Local().Format(time.TimeOnly+" MST") + "  " + e.Text
 }
 
@@ -51,9 +52,9 @@ type watcher struct {
 	homes    map[[2]string]string // type and shard to the last known node
 }
 
-func (w *watcher) changes(o manage.Overview) (news []manage.TimelineEntry) {
+func (w *watcher) changes(o manage.Overview) (news []adminjson.TimelineEntry) {
 	seen := map[string]bool{}
-	once := func(key string, e manage.TimelineEntry) {
+	once := func(key string, e adminjson.TimelineEntry) {
 		if seen[key] = true; !w.seen[key] {
 			news = append(news, e)
 		}
@@ -63,10 +64,10 @@ func (w *watcher) changes(o manage.Overview) (news []manage.TimelineEntry) {
 	}
 	for _, p := range o.Problems { // not keyed by Why, which may contain a running duration
 		title := p.What + " on " + strings.Join(p.Nodes, ", ")
-		once(title+p.Since, manage.TimelineEntry{At: o.At, Text: title + ": " + oneLine(p.Why), Warning: true})
+		once(title+p.Since, adminjson.TimelineEntry{At: o.At, Text: title + ": " + oneLine(p.Why), Warning: true})
 	}
 	if w.problems > 0 && len(o.Problems) == 0 {
-		news = append(news, manage.TimelineEntry{At: o.At, Text: "all problems have cleared"})
+		news = append(news, adminjson.TimelineEntry{At: o.At, Text: "all problems have cleared"})
 	}
 	homes, shards := map[[2]string]int{}, placements(o.Nodes...)
 	for _, s := range shards {
@@ -78,7 +79,7 @@ func (w *watcher) changes(o manage.Overview) (news []manage.TimelineEntry) {
 			continue
 		}
 		if from := w.homes[key]; from != "" && from != s.Node {
-			news = append(news, manage.TimelineEntry{At: o.At, Text: fmt.Sprintf("shard %s of %s moved from %s to %s", s.Shard, s.Type, from, s.Node)})
+			news = append(news, adminjson.TimelineEntry{At: o.At, Text: fmt.Sprintf("shard %s of %s moved from %s to %s", s.Shard, s.Type, from, s.Node)})
 		}
 		w.homes[key] = s.Node
 	}

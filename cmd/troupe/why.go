@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/manage"
@@ -48,7 +49,7 @@ func explainCluster(ctx context.Context, a *app) error {
 			o = unlocked
 		}
 	}
-	warnings, unchecked := []manage.TimelineEntry{}, []string{}
+	warnings, unchecked := []adminjson.TimelineEntry{}, []string{}
 	for _, e := range o.Timeline {
 		if e.Warning && o.At.Sub(e.At) < recent {
 			warnings = append(warnings, e)
@@ -103,7 +104,7 @@ func printNotices(a *app, o wholeOverview) {
 }
 
 func explainEntity(ctx context.Context, a *app, typ, id string) (err error) {
-	var why manage.EntityWhy
+	var why adminjson.EntityWhy[manage.Wait]
 	if err := a.get(ctx, "/why?"+url.Values{"type": {typ}, "id": {id}}.Encode(), &why); err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func explainEntity(ctx context.Context, a *app, typ, id string) (err error) {
 }
 
 // placeOf returns the text that follows the name of an entity.
-func placeOf(why manage.EntityWhy) string {
+func placeOf(why adminjson.EntityWhy[manage.Wait]) string {
 	if text := cmp.Or(why.Problem, why.Summary); text != "" {
 		return ": " + text
 	}

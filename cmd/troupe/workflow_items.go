@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -24,7 +24,7 @@ type listedSweep struct {
 
 type listedItem struct {
 	workflow.FailedItem
-	Excerpt *manage.Excerpt `json:"value,omitempty"`
+	Excerpt *adminjson.Excerpt `json:"value,omitempty"`
 }
 
 func (i listedItem) cells() []any {

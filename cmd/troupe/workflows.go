@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -81,7 +82,7 @@ func listRunsCommand(a *app) *cobra.Command {
 		case status != "":
 			statuses = []workflow.Status{workflow.Status(status)}
 		}
-		var all []manage.ListedRun
+		var all []adminjson.ListedRun
 		for _, s := range statuses {
 			runs, err := listRuns(ctx, a, runFilter{args[0], s, prefix}, after, limit)
 			if err != nil {
@@ -89,7 +90,7 @@ func listRunsCommand(a *app) *cobra.Command {
 			}
 			all = append(all, runs...)
 		}
-		return table(&a.terminal, all, "ID STATUS SINCE STARTED", func(r manage.ListedRun) []any {
+		return table(&a.terminal, all, "ID STATUS SINCE STARTED", func(r adminjson.ListedRun) []any {
 			return []any{r.ID, r.Status, localTime(r.Since), localTime(r.Started)}
 		})
 	}, a.workflowNames)
@@ -108,7 +109,7 @@ type runFilter struct {
 }
 
 // page reads one page of the runs.
-func (f runFilter) page(ctx context.Context, a *app, after int64, limit int) (page manage.Runs, _ error) {
+func (f runFilter) page(ctx context.Context, a *app, after int64, limit int) (page adminjson.Runs, _ error) {
 	path := fmt.Sprintf("/workflows/%s?status=%s&prefix=%s&after=%d&limit=%d", url.PathEscape(f.name), f.status, url.QueryEscape(f.prefix), after, limit)
 	err := a.get(ctx, path, &page)
 	if statusOf(err) == http.StatusNotFound { // with the token, the node also finds a workflow that is no longer declared
@@ -117,7 +118,7 @@ func (f runFilter) page(ctx context.Context, a *app, after int64, limit int) (pa
 	return page, err
 }
 
-func listRuns(ctx context.Context, a *app, f runFilter, after int64, limit int) (runs []manage.ListedRun, _ error) {
+func listRuns(ctx context.Context, a *app, f runFilter, after int64, limit int) (runs []adminjson.ListedRun, _ error) {
 	for len(runs) < limit {
 		page, err := f.page(ctx, a, after, min(limit-len(runs), manage.MaxRunCount))
 		if err != nil {
@@ -133,9 +134,9 @@ func listRuns(ctx context.Context, a *app, f runFilter, after int64, limit int) 
 }
 
 func showRun(ctx context.Context, a *app, name, id string) error {
-	var run manage.Run
+	var run adminjson.Run
 	for after := int64(0); ; after = run.Next {
-		var page manage.Run
+		var page adminjson.Run
 		if err := a.authorized(ctx, http.MethodGet, fmt.Sprintf("%s&limit=1000&after=%d", runPath(name, id), after), nil, &page); err != nil {
 			return err
 		}
@@ -151,7 +152,7 @@ func showRun(ctx context.Context, a *app, name, id string) error {
 	if !run.Payloads {
 		a.note("the input, results, progress and signal values need the token")
 	}
-	return table(&a.terminal, run.Steps, "STEP KIND BEGAN STATE RETRIES DETAIL", func(s manage.RunStep) []any {
+	return table(&a.terminal, run.Steps, "STEP KIND BEGAN STATE RETRIES DETAIL", func(s adminjson.RunStep) []any {
 		detail, _, _ := strings.Cut(s.Error, "\n")
 		if detail == "" {
 			detail = excerptText(s.Result)
@@ -164,7 +165,7 @@ func showRun(ctx context.Context, a *app, name, id string) error {
 	})
 }
 
-func printRun(t *terminal, name, id string, run manage.Run) {
+func printRun(t *terminal, name, id string, run adminjson.Run) {
 	status := string(run.Status)
 	if run.Failing {
 		status = string(workflow.Failing)
@@ -218,7 +219,7 @@ func times(n int) string {
 	return fmt.Sprint(n, " times")
 }
 
-func stepState(s manage.RunStep, run workflow.Status) string {
+func stepState(s adminjson.RunStep, run workflow.Status) string {
 	switch took := s.Ended.Sub(s.Began).Round(time.Millisecond); {
 	case !s.Ended.IsZero() && s.Error != "":
 		return fmt.Sprint("failed after ", took)
@@ -238,7 +239,7 @@ func stepState(s manage.RunStep, run workflow.Status) string {
 	return "waiting until " + localTime(s.Due)
 }
 
-func excerptText(e *manage.Excerpt) string {
+func excerptText(e *adminjson.Excerpt) string {
 	switch {
 	case e == nil:
 		return ""

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -201,7 +202,7 @@ func deployAll(t *testing.T, releases []release) (finding, harm error) {
 		cluster := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) { c.Store = db })
 		time.Sleep(time.Minute)
 		if harm = cluster.App(0)(h); harm != nil {
-			harm = fmt.Errorf("%w; in /why: %v", harm, manage.Waits(cluster.Node(0)))
+			harm = fmt.Errorf("%w; in /why: %v", harm, extension.Open(manage.Options{}).Waits(cluster.Node(0)))
 		}
 		time.Sleep(10 * time.Second)
 		if finding == nil && harm == nil {

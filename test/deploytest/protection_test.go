@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/manage"
@@ -65,7 +66,7 @@ func (h *hosted[S]) wantState(id, want string) {
 }
 
 func (h *hosted[S]) why() (text string) {
-	for _, w := range manage.Waits(h.node) {
+	for _, w := range extension.Open(manage.Options{}).Waits(h.node) {
 		text += w.Text(time.Now()) + "\n"
 	}
 	return text

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
@@ -107,7 +108,7 @@ func TestARenamedProjectionHandlesNoEventAgain(t *testing.T) {
 	renamed := func(n *app.Node) (func(context.Context), error) {
 		must(projection.Join(n.Node, must(accounts.Join(n.Node)), projection.Config{Name: "totals", Handler: handler}))
 		return func(ctx context.Context) { // the start function goes on until the projection's worker has started
-			for handled.Load() == 0 && ctx.Err() == nil && !strings.Contains(fmt.Sprint(manage.Waits(n.Node)), "may be a new name") {
+			for handled.Load() == 0 && ctx.Err() == nil && !strings.Contains(fmt.Sprint(extension.Open(manage.Options{}).Waits(n.Node)), "may be a new name") {
 				time.Sleep(10 * time.Millisecond)
 			}
 		}, nil

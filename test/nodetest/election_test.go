@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
@@ -225,7 +226,7 @@ func TestTypeThatNoHostHasJoinedIsExplained(t *testing.T) {
 			return strings.Contains(w.String(), "has not joined the type") && strings.Contains(w.Act, "start a node that hosts the type")
 		}
 		time.Sleep(10 * time.Second)
-		if waits := manage.Waits(c.Node(0)); err == nil || !slices.ContainsFunc(waits, explains) {
+		if waits := extension.Open(manage.Options{}).Waits(c.Node(0)); err == nil || !slices.ContainsFunc(waits, explains) {
 			c.t.Errorf("error: %v; waits: %v", err, waits)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/driver"
@@ -67,7 +68,7 @@ func (l *lifetime) checkWorkEnds() {
 // waits returns the entries of all members' /why.
 func (l *lifetime) waits() (text string) {
 	for i := range l.nodes {
-		for _, wait := range manage.Waits(l.cluster.Node(i)) {
+		for _, wait := range extension.Open(manage.Options{}).Waits(l.cluster.Node(i)) {
 			text += fmt.Sprintf("node %d: %s: %s; ", i, wait.What, wait.Why)
 		}
 	}

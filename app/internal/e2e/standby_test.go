@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
@@ -211,7 +212,7 @@ func wantStandbyNamed(t *testing.T, n *troupe.Node) {
 	t.Helper()
 	var waits []troupe.Wait
 	until(t, "/why to name the standby", func() bool {
-		waits = manage.Waits(n)
+		waits = extension.Open(manage.Options{}).Waits(n)
 		return len(waits) > 0 && strings.Contains(waits[0].Why, "'walreceiver'; no standby is connected")
 	})
 	for _, w := range waits[1:] {

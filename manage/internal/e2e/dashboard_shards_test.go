@@ -14,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/troupetest"
@@ -44,7 +45,7 @@ func TestALargeTypeHidesNoOtherInChromium(t *testing.T) {
 
 // overviewWithShards has one type for each count, with its shards spread evenly.
 func overviewWithShards(nodes int, counts ...int) *manage.Overview {
-	o := &manage.Overview{Cluster: "fleet", At: time.Now(), Buckets: []float64{0.1}, Problems: []manage.Problem{}, Timeline: []manage.TimelineEntry{}}
+	o := &manage.Overview{Cluster: "fleet", At: time.Now(), Buckets: []float64{0.1}, Problems: []manage.Problem{}, Timeline: []adminjson.TimelineEntry{}}
 	for i := range nodes {
 		node := manage.NodeOverview{Address: fmt.Sprintf("10.0.0.%d:25520", i), Status: "Up", Reachable: true, At: o.At}
 		for number, count := range counts {

@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
@@ -119,15 +120,15 @@ func largeCluster(assets http.Handler) http.Handler {
 		o := manage.Overview{
 			Cluster: markup, Self: "10.0.0.0:25520", At: began.Add(time.Duration(round) * time.Second), Buckets: []float64{0.1},
 			Problems:    []manage.Problem{{Wait: manage.Wait{What: "handler", Why: markup, Act: markup, On: []manage.Blocker{}}}},
-			Timeline:    []manage.TimelineEntry{{At: began.Add(time.Hour), Text: markup}},
+			Timeline:    []adminjson.TimelineEntry{{At: began.Add(time.Hour), Text: markup}},
 			Inbox:       []deliver.Backlog{{DeadLetters: 1}},
-			Projections: []manage.Projection{{Name: "totals", Mode: "running", Failure: markup}},
-			Limits: []manage.LimitOverview{
+			Projections: []adminjson.Projection{{Name: "totals", Mode: "running", Failure: markup}},
+			Limits: []adminjson.LimitOverview{
 				{Name: "exporter", Numbers: []string{"PerKey(2) Total(40)", "Total(50)"}, Held: 37, Waiting: 1250}, {Name: "mail", Numbers: []string{markup}},
 			},
 		}
 		for i := range 50 {
-			typ := manage.TypeOverview{Name: "note", Slow: []manage.SlowEntity{{ID: markup + "\x1b\u202e", Since: began}}}
+			typ := manage.TypeOverview{Name: "note", Slow: []adminjson.SlowEntity{{ID: markup + "\x1b\u202e", Since: began}}}
 			for s := range 19 {
 				typ.Shards = append(typ.Shards, manage.Shard{ShardID: fmt.Sprint(i*19 + s), NumEntities: i * s % 40})
 			}
@@ -137,8 +138,8 @@ func largeCluster(assets http.Handler) http.Handler {
 			})
 		}
 		for i := range 2 {
-			attempt := manage.TaskAttempt{Caller: "order/17", Number: 3, Since: began, Error: markup}
-			o.Nodes[i].Tasks = []manage.TaskOverview{{Name: "charge", Running: 321, Failing: 1, Attempts: map[string]uint64{"succeeded": 4000}, Oldest: attempt, Failure: attempt}}
+			attempt := adminjson.TaskAttempt{Caller: "order/17", Number: 3, Since: began, Error: markup}
+			o.Nodes[i].Tasks = []adminjson.TaskOverview{{Name: "charge", Running: 321, Failing: 1, Attempts: map[string]uint64{"succeeded": 4000}, Oldest: attempt, Failure: attempt}}
 		}
 		o.Nodes[49].Roles = []string{markup}
 		_ = json.NewEncoder(w).Encode(o)

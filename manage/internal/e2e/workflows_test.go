@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -257,7 +258,7 @@ func TestShowARun(t *testing.T) {
 			t.Errorf("payloads without the token: %s", open)
 		}
 		c.App(1).fetch(t, path, "wrong", "", http.StatusUnauthorized)
-		run := fetchJSON[manage.Run](t, c.App(1), path, pageToken)
+		run := fetchJSON[adminjson.Run](t, c.App(1), path, pageToken)
 		if run.Status != workflow.Waiting || run.Total != 7 || run.Troubled != 2 || len(run.Steps) != 7 || len(run.Signals) != 1 {
 			t.Fatalf("%+v", run)
 		}
@@ -275,15 +276,15 @@ func TestShowARun(t *testing.T) {
 		if len(charge.Retried) != 2 || charge.Error != "" {
 			t.Errorf("%+v", charge)
 		}
-		if page := fetchJSON[manage.Run](t, c.App(0), path+"&after=2&limit=3", ""); page.Next != 5 || page.Steps[2].Name != "charge" {
+		if page := fetchJSON[adminjson.Run](t, c.App(0), path+"&after=2&limit=3", ""); page.Next != 5 || page.Steps[2].Name != "charge" {
 			t.Errorf("a page: %+v", page)
 		}
 		for node := range 2 {
-			if steps := fetchJSON[manage.Run](t, c.App(node), "/workflows/order/run?id=slow", "").Steps; len(steps) != 1 || steps[0].Executing.IsZero() {
+			if steps := fetchJSON[adminjson.Run](t, c.App(node), "/workflows/order/run?id=slow", "").Steps; len(steps) != 1 || steps[0].Executing.IsZero() {
 				t.Errorf("node %d does not show the running step: %+v", node, steps)
 			}
 		}
-		listed := fetchJSON[manage.Runs](t, c.App(0), "/workflows/order?status=waiting", "").Runs
+		listed := fetchJSON[adminjson.Runs](t, c.App(0), "/workflows/order?status=waiting", "").Runs
 		if len(listed) != 1 || listed[0].ID != `"a/b?c=%\xff"` || listed[0].QueryID != url.QueryEscape(id) {
 			t.Errorf("%+v", listed)
 		}
@@ -359,8 +360,8 @@ func TestStoredEntity(t *testing.T) {
 
 		s.fetch(t, "/entity?type=ledger&id=a", "", "", http.StatusUnauthorized)
 		s.fetch(t, "/entity?type=ledger", pageToken, "", http.StatusBadRequest)
-		get := func(id string) manage.StoredEntity {
-			return fetchJSON[manage.StoredEntity](t, s, "/entity?type=ledger&id="+id, pageToken)
+		get := func(id string) adminjson.StoredEntity {
+			return fetchJSON[adminjson.StoredEntity](t, s, "/entity?type=ledger&id="+id, pageToken)
 		}
 		a := get("a")
 		if len(a.Events) != 20 || len(a.Reminders) != 20 || len(a.Messages) != 20 || !a.MoreReminders || !a.MoreMessages || a.StateSeq != 30 {
