@@ -66,6 +66,6 @@
 //
 // # Extension API
 //
-// [Port], [Node.Open], [Node.Component], [Node.Expect], [Node.Awaits], [Node.Redirect] and
-// [Node.Replier] are for packages such as shard. Applications do not need them.
+// [Node.Component], [Node.Expect], [Node.Awaits], [Node.Redirect] and [Node.Replier] are for
+// packages such as shard. Applications do not need them.
 package troupe

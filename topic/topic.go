@@ -66,7 +66,7 @@ func (t *Topic[T]) failed(verb string, err error) error {
 }
 
 // Publish sends m to the current subscribers without blocking. An error means that nothing was
-// sent. Having no subscribers is not an error; [Drops] counts it.
+// sent. Having no subscribers is not an error; the metric drops_total counts it.
 func (t *Topic[T]) Publish(m T) error {
 	body, err := t.codec.Append(nil, &m)
 	if err == nil {

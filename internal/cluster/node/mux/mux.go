@@ -114,7 +114,7 @@ func (ps *ports) update(change func(map[uint32]*Port) error) error {
 	return nil
 }
 
-// Open implements troupe.Node.Open.
+// Open opens a port of this node. It fails with [ErrPortTaken] if the name is in use.
 func (n *Mux) Open(name string, h Handler, always bool) (*Port, error) {
 	p := &Port{mux: n, name: name, number: portNumber(name), handler: h, always: always}
 	err := n.ports.update(func(table map[uint32]*Port) error {
