@@ -276,7 +276,8 @@ func (k *Key[T]) Subscribe(ctx context.Context) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		changed, stop := k.s.watch(k.name)
 		defer stop()
-		var last uint64
+		var last lattice.State
+		var summary lattice.Summary // of last
 		for {
 			s, err := k.state(ctx, Local)
 			if err != nil {
@@ -284,11 +285,11 @@ func (k *Key[T]) Subscribe(ctx context.Context) iter.Seq2[T, error] {
 				yield(zero, err)
 				return
 			}
-			digest := lattice.Hash(s.Append(nil))
-			if digest != last && !yield(k.binding.Wrap(s), nil) {
+			next := summary.After(last, s)
+			if next != summary && !yield(k.binding.Wrap(s), nil) {
 				return
 			}
-			last = digest
+			last, summary = s, next
 			select {
 			case <-changed:
 			case <-ctx.Done():

@@ -69,8 +69,10 @@ func (v Vector) append(b []byte) []byte {
 	return b
 }
 
+func appendLen[V any](b []byte, t *tree[V]) []byte { return binary.AppendUvarint(b, uint64(t.len())) }
+
 func appendTree[V any](b []byte, t *tree[V], value func(V, []byte) []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(t.len()))
+	b = appendLen(b, t)
 	for k, v := range t.all {
 		b = value(v, fields.AppendBytes(b, k))
 	}

@@ -134,6 +134,22 @@ func (t *tree[V]) combine(u *tree[V], f func(key string, a, b *V) (V, bool)) *tr
 	return root.with(left, value, right)
 }
 
+// compare calls f for each key that is not in a subtree which t and u share. A side that lacks the key is nil.
+func (t *tree[V]) compare(u *tree[V], f func(key string, a, b *V)) {
+	if t == u {
+		return
+	}
+	root := t
+	if t == nil || u != nil && u.priority > t.priority {
+		root = u
+	}
+	tl, a, tr := t.split(root.key)
+	ul, b, ur := u.split(root.key)
+	tl.compare(ul, f)
+	f(root.key, a, b)
+	tr.compare(ur, f)
+}
+
 // rewrite maps and filters the entries in order.
 func (t *tree[V]) rewrite(f func(key string, value V) (V, bool)) *tree[V] {
 	return t.combine(nil, func(key string, a, _ *V) (V, bool) { return f(key, *a) })

@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -105,7 +106,7 @@ func (d *data) merge(e Entry, limit int) (err error) {
 		ours.marks = d.peers.review(ours.marks)
 		e = ours.merge(e, d.peers.horizon)
 	}
-	d.seal(&e)
+	d.seal(old, &e)
 	if limit > 0 && int(e.Size) > limit && (old == nil || e.Size > old.Size) {
 		return fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, e.Size, limit)
 	}
@@ -120,12 +121,15 @@ func recoverTo(err *error) {
 	}
 }
 
-func (d *data) seal(e *Entry) {
-	b := e.Append(d.scratch[:0])
-	e.digest, e.Size = lattice.Hash(b), int32(min(len(b), 1<<31-1))
-	if cap(b) <= 2*MaxValue {
-		d.scratch = b
+// seal sets the digest and the size of e, which replaces old. old may be nil.
+func (d *data) seal(old, e *Entry) {
+	if old == nil {
+		old = new(Entry)
 	}
+	e.summary = old.summary.After(old.State, e.State)
+	d.scratch = e.appendHeader(d.scratch[:0], e.body())
+	e.Size = int32(min(len(d.scratch)+e.summary.Size, 1<<31-1))
+	e.digest = lattice.Hash(binary.BigEndian.AppendUint64(d.scratch, e.summary.Digest))
 }
 
 func (d *data) replace(old, sealed *Entry) {

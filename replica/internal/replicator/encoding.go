@@ -28,10 +28,18 @@ func (e *Entry) appendHeader(b []byte, body byte) []byte {
 
 // Append appends the entry as a record.
 func (e *Entry) Append(b []byte) []byte {
+	b = e.appendHeader(b, e.body())
 	if e.State == nil {
-		return e.appendHeader(b, bodyNone)
+		return b
 	}
-	return e.State.Append(e.appendHeader(b, bodyState))
+	return e.State.Append(b)
+}
+
+func (e *Entry) body() byte {
+	if e.State == nil {
+		return bodyNone
+	}
+	return bodyState
 }
 
 func (e *Entry) record() []byte { return e.Append(make([]byte, 0, e.Size)) }

@@ -23,9 +23,10 @@ type Entry struct {
 	Expires int64
 	marks   marks
 
-	hash    uint64 // of the key
-	digest  uint64 // of the encoding
-	Size    int32  // of the encoding
+	hash    uint64          // of the key
+	summary lattice.Summary // of the state
+	digest  uint64          // equal entries have equal digests
+	Size    int32           // of the encoding
 	Durable bool
 	Loaded  bool // this node has merged the stored copy; not replicated
 }

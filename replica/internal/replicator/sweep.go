@@ -66,7 +66,7 @@ func (s *sweeper) visit(old *Entry, prunes bool) (err error) {
 	}
 	if !e.marks.equal(old.marks) {
 		changed := new(e)
-		s.data.seal(changed)
+		s.data.seal(old, changed)
 		s.data.replace(old, changed)
 	}
 	return nil
