@@ -129,7 +129,7 @@ func (n *Node) AskStage(host ID, recorded actor.Stage) actor.Stage {
 func (n *Node) ReportBusy(name string, since time.Time) { n.remote.ReportBusy(name, since) }
 
 // Blocked lists the singletons on this node that have spent more than 30 s on one message, and the
-// served actors that have held one remote request for that long. For entities see shard.Health.
+// served actors that have held one remote request for that long. For entities see shard.Region.OverdueWaits.
 func (n *Node) Blocked() (waits []Wait) { return n.remote.Blocked() }
 
 // EnableFastFailover lets the other members evict this node once it has been silent for longer than

@@ -23,10 +23,12 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
@@ -160,13 +162,13 @@ func Open[M any](n *troupe.Node, t Type[M], entities *shard.Entities[M]) (*Inbox
 	if entities == nil || entities.Region().TypeName() != t.Name {
 		return nil, fmt.Errorf("deliver: type %q needs the result of shard.Join for that name", t.Name)
 	}
-	return t.OpenHost(n, shard.LocalOf(entities))
+	return t.OpenHost(n, shardhook.LocalOf(entities))
 }
 
-// A Host runs entities. shard.Local implements it.
+// A Host runs entities. shardhook.Local implements it.
 type Host[M any] interface {
 	Locate(id string) (troupe.ID, error)
-	Offer(id string, m M, receipt shard.LocalReceipt) bool
+	Offer(id string, m M, receipt extension.LocalReceipt) bool
 }
 
 // OpenHost is Open for entities that are not sharded, as in a test sandbox. It is extension API.

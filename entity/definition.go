@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -120,7 +121,7 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 	if isRecorded(t, n) {
 		builds.Of(n).AddType(joinedAs(t, typ.Role))
 	}
-	return h.publish(&client{of: t, ref: entities.Ref, region: entities.Region(), checkSize: n.CheckSize}, n, shard.LocalOf(entities), typ.RollOut)
+	return h.publish(&client{of: t, ref: entities.Ref, region: entities.Region(), checkSize: n.CheckSize}, n, shardhook.LocalOf(entities), typ.RollOut)
 }
 
 //go:noinline

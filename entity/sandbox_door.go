@@ -9,9 +9,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 )
 
 // A sandboxDoor starts the entities of one type on demand, and passivates them.
@@ -39,7 +40,9 @@ type sandboxEntity struct {
 
 func (d *sandboxDoor) Describe(id string) string { return d.host.name + "/" + printable.ID(id) }
 
-func (d *sandboxDoor) Locate(id string) (troupe.ID, error) { return d.in.node.ID(), shard.CheckID(id) }
+func (d *sandboxDoor) Locate(id string) (troupe.ID, error) {
+	return d.in.node.ID(), shardhook.CheckID(id)
+}
 
 // Deliver starts an entity again that was passivated, or that has failed to start before the message came.
 func (d *sandboxDoor) Deliver(ctx context.Context, id string, m Message) error {
@@ -62,7 +65,7 @@ func (d *sandboxDoor) Deliver(ctx context.Context, id string, m Message) error {
 	}
 }
 
-func (d *sandboxDoor) Offer(id string, m Message, receipt shard.LocalReceipt) bool {
+func (d *sandboxDoor) Offer(id string, m Message, receipt extension.LocalReceipt) bool {
 	e, err := d.entity(id)
 	if err != nil {
 		return false
@@ -72,7 +75,7 @@ func (d *sandboxDoor) Offer(id string, m Message, receipt shard.LocalReceipt) bo
 }
 
 func (d *sandboxDoor) entity(id string) (*sandboxEntity, error) {
-	if err := shard.CheckID(id); err != nil {
+	if err := shardhook.CheckID(id); err != nil {
 		return nil, err
 	}
 	s := d.in
@@ -144,7 +147,7 @@ func (d *sandboxDoor) passivate(id string, e *sandboxEntity) {
 
 func returnUnhandled(left []actor.Leftover[Message], err error) {
 	for _, l := range left {
-		if stored, ok := l.Receipt.(shard.LocalReceipt); ok {
+		if stored, ok := l.Receipt.(extension.LocalReceipt); ok {
 			stored.Returned(err)
 		} else if ask, ok := l.Message.reply.Promise(); ok {
 			ask.Reject(actor.Fated(errors.Join(actor.ErrNoReply, err), actor.NotHandled))

@@ -7,11 +7,11 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
-func shardOwner(a *actor.Ctx[Message]) (driver.Owner, error) { return shard.OwnerOf(a) }
+func shardOwner(a *actor.Ctx[Message]) (driver.Owner, error) { return shardhook.OwnerOf(a) }
 
 func (h *host) load(a *actor.Ctx[Message], hint engine.Hint) (*incarnation, error) {
 	e := &incarnation{host: h, expiry: h.newExpiry()}

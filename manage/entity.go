@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/outage"
@@ -281,7 +282,7 @@ func queueWaits(region shard.Region, id string) []troupe.Wait {
 // troubles are what the types of a node wait for, for longer than they may, among
 // the waits of the node.
 func troubles(regions []shard.Region) (waits []member.Wait) {
-	for _, t := range shard.Health(regions) {
+	for _, t := range shardhook.OverdueWaits(regions) {
 		w := t.Wait
 		if w.About.ID != "" { // the other waits concern the placement of shards
 			w.About.Type = t.Type

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -120,7 +121,7 @@ func (h *healthChecks) traffic() health {
 	}
 	regions := h.types.regions()
 	found := h.readiness.check(h.node.View(), regions)
-	found.degraded = append(found.degraded, degraded(shard.Health(regions))...)
+	found.degraded = append(found.degraded, degraded(shardhook.OverdueWaits(regions))...)
 	if n, ok := h.node.(interface{ Blocked() []member.Wait }); ok {
 		for _, w := range n.Blocked() {
 			found.degraded = append(found.degraded, "degraded: "+w.String())
@@ -146,7 +147,7 @@ func (h *healthChecks) withUnreachable(found health) health {
 // life tells whether the process should go on. Entities that do not end, even by
 // force, hold up their shards for as long as it does.
 func (h *healthChecks) life() (found health) {
-	for _, t := range shard.Health(h.types.regions()) {
+	for _, t := range shardhook.OverdueWaits(h.types.regions()) {
 		if t.Fatal {
 			found.failed = append(found.failed, "Health Check Failed: entity type "+t.Type+shardNamed(t.Shard)+": "+t.Wait.String())
 		}

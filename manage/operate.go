@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -23,7 +24,7 @@ type types struct {
 func typesOf(n *troupe.Node) types {
 	return types{
 		regions: func() []shard.Region { return shard.Regions(n) },
-		drained: func() bool { return shard.Drained(n) },
+		drained: func() bool { return shardhook.Drained(n) },
 		drain: func(ctx context.Context, at troupe.ID, on bool) error {
 			if on {
 				return shard.Drain(ctx, n, at)

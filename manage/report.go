@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/projection"
@@ -159,7 +160,7 @@ func sendReport(ctx context.Context, q reportRequest, r report) error {
 }
 
 func reportOf(n *troupe.Node, slow map[string][]adminjson.SlowEntity, entity string) report {
-	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
+	r := report{Drained: shardhook.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
 	r.BusyKeys = map[string][]work.BusyKey{}
 	for _, l := range r.Limits {
 		r.BusyKeys[l.Name] = work.Busiest(work.EndpointOf(n.Component, l.Name).BusyKeys(), maxBusyKeys)
@@ -239,7 +240,7 @@ func (s *slowScanner) latest(regions []shard.Region) map[string][]adminjson.Slow
 func scanSlow(regions []shard.Region) slowScan {
 	began, byType := time.Now(), map[string][]adminjson.SlowEntity{}
 	for _, r := range regions {
-		slowest, _ := r.Slow(shard.SlowAfter)
+		slowest, _ := r.Slow(shardhook.SlowAfter())
 		for _, e := range slowest {
 			byType[r.TypeName()] = append(byType[r.TypeName()], adminjson.SlowEntity(e))
 		}

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/internal/operations/adminjson"
-	"github.com/troupe-go/troupe/shard"
 )
 
 // slowEntitiesJSON lists the local entities of a type with a long-running handler.
@@ -16,7 +16,7 @@ type slowEntitiesJSON struct {
 }
 
 func (h *handler) slowEntities(r *http.Request, typeName string) (any, error) {
-	over, err := time.ParseDuration(cmp.Or(r.URL.Query().Get("over"), shard.SlowAfter.String()))
+	over, err := time.ParseDuration(cmp.Or(r.URL.Query().Get("over"), shardhook.SlowAfter().String()))
 	if err != nil || over < 0 {
 		return nil, badRequest("over must be a time with its unit, such as 500ms or 10s")
 	}

@@ -85,9 +85,6 @@ func setDrained(ctx context.Context, n *troupe.Node, at troupe.ID, on bool) erro
 	return nil
 }
 
-// Drained reports whether [Drain] is in effect on n.
-func Drained(n *troupe.Node) bool { return joinedOn(n).isDrained() }
-
 func (m *monitor) setDrained(on bool) {
 	m.drained.Store(on)
 	m.r.control.Post(region.SetDrained{On: on})

@@ -109,7 +109,7 @@ func TestNodesThatDisagree(t *testing.T) {
 			t.Errorf("asked why, the odd node says %q; want that it declares the type differently", got)
 		}
 		time.Sleep(defaultOverdue)
-		if got := Health([]Region{onA.Region(), onB.Region()}); len(got) != 1 || got[0].Wait.What != WaitDecider || got[0].Fatal {
+		if got := append(onA.Region().OverdueWaits(), onB.Region().OverdueWaits()...); len(got) != 1 || got[0].Wait.What != WaitDecider || got[0].Fatal {
 			t.Errorf("troubles %+v, want the odd node's alone", got)
 		}
 		for line := range strings.Lines(log.String()) {

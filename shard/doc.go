@@ -3,7 +3,7 @@
 // which a coordinator or a hash ring ([Type.Ring]) assigns to nodes.
 //
 // Applications need [Type], [Join] and [Entities.Ref], and often [StateOf] and [InHand]. [Region],
-// [Drain], [Health] and their result types are for monitoring and operations tools.
+// [Regions], [Drain] and their result types are for monitoring and operations tools.
 //
 // # Delivery and order
 //

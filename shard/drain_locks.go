@@ -32,7 +32,7 @@ func servesLocks(h *host) bool {
 
 // offerLock starts an entity of a draining shard for one round of locks. Its backlog stays for the next
 // host, because those messages could prolong the drain. The slot's lock is held.
-func offerLock(h *host, id string, m body, receipt LocalReceipt) bool {
+func offerLock(h *host, id string, m body, receipt extension.LocalReceipt) bool {
 	if !servesLocks(h) || !isLock(m) || h.find(id) != nil {
 		return false
 	}

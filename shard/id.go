@@ -5,9 +5,9 @@ import "fmt"
 // MaxID is the maximum length of an entity ID in bytes. [Type.Remember] has a lower limit.
 const MaxID = 256 << 10
 
-// CheckID returns [ErrNoID] or [ErrLongID] if no entity can have the ID. Every tell and ask makes
+// checkID returns [ErrNoID] or [ErrLongID] if no entity can have the ID. Every tell and ask makes
 // this check.
-func CheckID(id string) error {
+func checkID(id string) error {
 	switch {
 	case id == "":
 		return ErrNoID

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // A node can lose a shard while a handler runs on. The node's messages in that entity's mailbox
@@ -66,7 +67,7 @@ func (s *slot) tellKeptLocked(to *destination, p *message) {
 // err is its failure, or nil.
 func (e *entity) appendLeftovers(q *queue, left []actor.Leftover[body], err error) {
 	for _, m := range left {
-		if offered, ok := m.Receipt.(LocalReceipt); ok {
+		if offered, ok := m.Receipt.(extension.LocalReceipt); ok {
 			offered.Returned(err)
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
@@ -209,7 +210,7 @@ func TestDrainAndResume(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		if n := len(rooms[2].Region().Hosted()); n > 0 || !shard.Drained(nodes[2]) || shard.Drained(nodes[0]) {
+		if n := len(rooms[2].Region().Hosted()); n > 0 || !shardhook.Drained(nodes[2]) || shardhook.Drained(nodes[0]) {
 			t.Fatalf("%d shards are left on the drained node", n)
 		}
 		place(t, rooms[2], "#1") // it routes
@@ -274,15 +275,15 @@ func TestWatchTellsOnceOfWhatWaitsForTooLong(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(12 * time.Second)
-		troubles := shard.Health(shard.Regions(nodes[host]))
+		troubles := shardhook.OverdueWaits(shard.Regions(nodes[host]))
 		if len(troubles) == 0 || troubles[0].Shard != s || troubles[0].Fatal {
 			t.Errorf("troubles of the host after 12 s: %+v", troubles)
 		}
 		time.Sleep(time.Minute)
-		if !slices.ContainsFunc(shard.Health(shard.Regions(nodes[host])), func(t shard.OverdueWait) bool { return t.Fatal }) {
+		if !slices.ContainsFunc(shardhook.OverdueWaits(shard.Regions(nodes[host])), func(t shard.OverdueWait) bool { return t.Fatal }) {
 			t.Error("entities that do not end even by force are not fatal for their host")
 		}
-		for _, x := range shard.Health(shard.Regions(nodes[other])) {
+		for _, x := range shardhook.OverdueWaits(shard.Regions(nodes[other])) {
 			if x.Fatal {
 				t.Errorf("fatal for a node that only waits: %+v", x)
 			}

@@ -21,7 +21,7 @@ type slotTable struct {
 
 // of finds the slot of an entity's shard.
 func (t *slotTable) of(id string) (*slot, error) {
-	if err := CheckID(id); err != nil {
+	if err := checkID(id); err != nil {
 		return nil, err
 	}
 	number, err := shardid.Of(t.r.typ.ShardOf, id, t.r.typ.Shards)
@@ -84,7 +84,7 @@ func (t *slotTable) locked(yield func(*slot) bool) {
 	}
 }
 
-// locate implements [Local.Locate].
+// locate implements shardhook.Local.Locate.
 func (t *slotTable) locate(id string) (owner troupe.ID, err error) {
 	s, err := t.of(id)
 	if err != nil || t.r.locator != nil {

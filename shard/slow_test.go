@@ -90,14 +90,14 @@ func TestRestartedEntityIsNotSlowForItsWait(t *testing.T) {
 		start := typ.Start
 		typ.Options = []actor.Option{actor.Restart(1, actor.Backoff(5*time.Second, 5*time.Second))}
 		typ.Start = func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
-			time.Sleep(SlowAfter / 4)
+			time.Sleep(listedAfter / 4)
 			return start(c)
 		}
 		e := joinOn(t, n, typ)
 		tell(t, e, "#1", say{From: "x", Fail: true})
 		for range 200 {
 			time.Sleep(100 * time.Millisecond)
-			if slowest, count := e.Region().Slow(SlowAfter); count > 0 {
+			if slowest, count := e.Region().Slow(listedAfter); count > 0 {
 				t.Errorf("listed for %v: %+v", time.Since(slowest[0].Since), slowest)
 			}
 		}

@@ -26,6 +26,8 @@ import (
 // Calls block, so give them a deadline. A State is safe for concurrent use, and keeps its epoch
 // if it outlives the entity.
 type State struct {
+	bridge //lint:ignore U1000 extension.Open uses it
+
 	of     *fence.Fence
 	prefix string // of the entity's keys in those of its shard
 }
@@ -33,32 +35,23 @@ type State struct {
 // StateOf returns the calling entity's State without reading it. It returns [ErrNotEntity] for
 // other actors and [ErrNoStore] on a node without a store.
 func StateOf[M any](c *actor.Ctx[M]) (*State, error) {
-	f, err := fenceOf(c)
+	f, err := fenceOf(c.Self().Door(), c.Name())
 	if err != nil {
 		return nil, err
 	}
 	return &State{of: f, prefix: fence.StatePrefix + fence.EscapeID.Replace(c.Name()) + "/"}, nil
 }
 
-// OwnerOf returns this node's ownership of the calling entity's shard, for packages that make
-// fenced writes. Errors are as for [StateOf].
-func OwnerOf[M any](c *actor.Ctx[M]) (driver.Owner, error) {
-	f, err := fenceOf(c)
-	if err != nil {
-		return nil, err
-	}
-	return f, nil
-}
-
-func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
+// fenceOf takes the door and the name of an actor.
+func fenceOf(door any, id string) (*fence.Fence, error) {
 	// Naming shell[M] here would make every calling package compile its own instance of it.
-	r, ok := c.Self().Door().(interface {
+	r, ok := door.(interface {
 		fenceOf(id string) (*fence.Fence, error)
 	})
 	if !ok {
-		return nil, fmt.Errorf("state of actor %s: %w", printable.ID(c.Name()), ErrNotEntity)
+		return nil, fmt.Errorf("state of actor %s: %w", printable.ID(id), ErrNotEntity)
 	}
-	return r.fenceOf(c.Name())
+	return r.fenceOf(id)
 }
 
 func (k *refSink) fenceOf(id string) (*fence.Fence, error) {

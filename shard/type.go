@@ -368,7 +368,7 @@ func (t config) misnamed() error {
 		if id == "" {
 			return fmt.Errorf("[%d] is empty: %w", i, ErrNoID)
 		}
-		if err := CheckID(id); err != nil {
+		if err := checkID(id); err != nil {
 			return fmt.Errorf("[%d]: %w", i, err)
 		}
 		if at, twice := first[id]; twice {

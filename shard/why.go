@@ -188,15 +188,6 @@ func indent(text string) string {
 	return "  " + strings.ReplaceAll(strings.TrimSuffix(text, "\n"), "\n", "\n  ") + "\n"
 }
 
-// Health returns the overdue waits of all regions. It is empty for a healthy node.
-func Health(regions []Region) []OverdueWait {
-	var overdue []OverdueWait
-	for _, r := range regions {
-		overdue = append(overdue, r.OverdueWaits()...)
-	}
-	return overdue
-}
-
 // The kinds of wait of a shard or type.
 const (
 	WaitHome     = protocol.WaitHome     // a shard's home

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -59,7 +60,7 @@ func TestAdminRequests(t *testing.T) {
 			t.Errorf("relocate an unknown shard: %v; want ErrNoShard", err)
 		}
 		check(t, askAdmin(ctx, client, server, "troupe.shard.drain", adminRequest{On: true}))
-		if !shard.Drained(server) {
+		if !shardhook.Drained(server) {
 			t.Error("the node is not drained")
 		}
 		check(t, shard.Resume(ctx, client, server.ID()))

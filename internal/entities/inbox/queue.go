@@ -24,7 +24,7 @@ const DefaultRetryFor = inboxstate.DefaultOutage
 
 // A Host gives messages to the entities of one type.
 type Host interface {
-	// Locate is shard.Local.Locate.
+	// Locate is shardhook.Local.Locate.
 	Locate(id string) (troupe.ID, error)
 	// Offer sets d.Next, decodes the message and reports whether its entity took it, with d as its
 	// receipt. An error counts as a failed attempt.

@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/shard"
 )
 
 const (
@@ -23,8 +23,8 @@ const (
 // A Host has the entities of one type on one node.
 type Host struct {
 	Locate Locator
-	// Wake has an entity look for its requests. It is shard.Local.Offer.
-	Wake func(id string, receipt shard.LocalReceipt) bool
+	// Wake has an entity look for its requests. It is shardhook.Local.Offer.
+	Wake func(id string, receipt extension.LocalReceipt) bool
 	// Borrow returns nil unless an entity is idle.
 	Borrow func(id string) Loan
 	Meter  *observe.Meter

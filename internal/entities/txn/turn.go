@@ -17,7 +17,7 @@ type turn struct {
 	resumeAt time.Time
 }
 
-// A wakeUp is the message that has an entity look for requests. It implements shard.LocalReceipt.
+// A wakeUp is the message that has an entity look for requests. It implements extension.LocalReceipt.
 type wakeUp struct {
 	partition *partition
 	host      *Host

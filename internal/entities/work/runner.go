@@ -48,7 +48,7 @@ type Config struct {
 	Node     Node // it must have a store
 	Type     string
 	Parallel int
-	// Locate is shard.Local.Locate.
+	// Locate is shardhook.Local.Locate.
 	Locate func(id string) (troupe.ID, error)
 	// Do claims an entity's work, if it has any, and does it.
 	Do func(Run)
