@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
@@ -114,13 +115,13 @@ func (n *Node) Reply(asker ID, correlation uint64, payload []byte) error {
 // FollowAsk is for components that deliver a request from another node to a local actor. Until its
 // handler returns, the asker learns its stage, which explains a timeout, and the request is skipped
 // if the asker stops waiting first. Both take up to 100 ms and a round trip.
-func (n *Node) FollowAsk(asker ID, correlation uint64, t actor.Tracker) {
+func (n *Node) FollowAsk(asker ID, correlation uint64, t askstate.Tracker) {
 	n.remote.FollowAsk(asker, correlation, t)
 }
 
 // AskStage returns the stage of an ask that was sent to host: the recorded one, unless host is
 // unreachable.
-func (n *Node) AskStage(host ID, recorded actor.Stage) actor.Stage {
+func (n *Node) AskStage(host ID, recorded askstate.Stage) askstate.Stage {
 	return n.remote.AskStage(host, recorded)
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 )
@@ -21,7 +21,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		unsent = finishSending(ctx, n)
 	}
 	err := n.submit(ctx, gossip.Leave{Address: n.id.Address}) // fails only when ctx has ended
-	if actor.Current(ctx) != nil {
+	if extension.CurrentCell(ctx) != nil {
 		if err != nil {
 			return fmt.Errorf("leave: %w", err)
 		}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/wire"
@@ -20,8 +20,8 @@ type remoteService interface {
 	Redirect(correlation uint64, to ID)
 	Replier(asker ID, correlation uint64) wire.Replier
 	Reply(asker ID, correlation uint64, payload []byte) error
-	FollowAsk(asker ID, correlation uint64, t actor.Tracker)
-	AskStage(host ID, recorded actor.Stage) actor.Stage
+	FollowAsk(asker ID, correlation uint64, t askstate.Tracker)
+	AskStage(host ID, recorded askstate.Stage) askstate.Stage
 	ReportBusy(name string, since time.Time)
 	Blocked() []Wait
 	LinkChanged(peer ID)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 )
 
 // Request is a message that is answered with an R.
@@ -49,18 +51,18 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 	if ended != nil {
 		err = ended
 	}
-	if p.asker.Load() != asker {
-		p.asker.Store(asker)
+	if p.Asker.Load() != asker {
+		p.Asker.Store(asker)
 	}
 	if asker != nil {
-		asker.asks.Add(1)
-		defer asker.asks.Add(askEnded - 1)
+		asker.Asks.Add(1)
+		defer asker.Asks.Add(askstate.AskEnded - 1)
 	}
 	if err == nil {
 		err = to.Tell(ctx, q.WithReply(Reply[R]{p, ask}))
 	}
 	if err != nil {
-		p.drop(ask, Fated(err, NotHandled))
+		p.Drop(ask, withFate(err, NotHandled))
 	}
 	v, answered, err := p.wait(ctx, ask)
 	if err == nil {
@@ -76,7 +78,7 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 			failed.Request = named.MessageName()
 		}
 		if ended == nil { // otherwise it was never sent
-			explain(failed, to.door, to.key, Tracker{p, ask}.Stage())
+			explain(failed, to.door, to.key, askstate.Tracker{To: p, Ask: ask}.Stage())
 		}
 		err = failed
 	}
@@ -84,8 +86,8 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 	return v, err
 }
 
-// explain adds to e what the door knows about an ask whose context has ended.
-func explain(e *AskError, door any, key string, recorded Stage) {
+// explain adds to e what the door knows about an ask whose context has ended. Both of its methods are optional.
+func explain(e *AskError, door any, key string, recorded askstate.Stage) {
 	if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) {
 		return
 	}
@@ -95,16 +97,18 @@ func explain(e *AskError, door any, key string, recorded Stage) {
 	if e.Fate == Handled { // the handler returned the error
 		return
 	}
-	e.Stage = recorded
-	if d, ok := door.(interface{ Stage(string, Stage) Stage }); ok {
-		e.Stage = d.Stage(key, recorded)
+	e.Stage = Stage(recorded)
+	if d, ok := door.(interface {
+		Stage(string, askstate.Stage) askstate.Stage
+	}); ok {
+		e.Stage = Stage(d.Stage(key, recorded))
 	}
 }
 
 // promise is the asker's end of local asks, one after another: a system reuses them, and an answer to a former ask is known by
 // its number.
 type promise[R any] struct {
-	progress
+	askstate.Progress
 	done chan struct{} // one token when the ask has ended
 	pool *promisePool[R]
 	sys  *System
@@ -205,16 +209,16 @@ func (p *promise[R]) limitLocked(ask uint64, timeout time.Duration) {
 func (p *promise[R]) expire() {
 	p.mu.Lock()
 	ask, expired := p.expiry.ask, false
-	if p.expiry.at = (time.Time{}); p.open(ask) {
+	if p.expiry.at = (time.Time{}); p.Open(ask) {
 		if expired = time.Until(p.deadline) <= 0; expired {
-			Tracker{p, ask}.Abandon()
+			askstate.Tracker{To: p, Ask: ask}.Abandon()
 		} else {
 			p.expiry.set(p.deadline, p.expire)
 		}
 	}
 	p.mu.Unlock()
 	if expired {
-		p.drop(ask, context.DeadlineExceeded)
+		p.Drop(ask, context.DeadlineExceeded)
 	}
 }
 
@@ -230,8 +234,8 @@ func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, 
 		select {
 		case <-p.done:
 		case <-ctx.Done():
-			Tracker{p, ask}.Abandon()
-			p.drop(ask, ctx.Err()) // unless it is being answered right now
+			askstate.Tracker{To: p, Ask: ask}.Abandon()
+			p.Drop(ask, ctx.Err()) // unless it is being answered right now
 			<-p.done
 		}
 	}
@@ -241,7 +245,7 @@ func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, 
 // recycle lets another ask use the promise. Late replies are recognized by their number.
 // An abandoned promise is not reused, because its request may still be queued.
 func (p *promise[R]) recycle() {
-	if p.pool != nil && p.abandoned.Load() == 0 {
+	if p.pool != nil && p.Abandoned.Load() == 0 {
 		var none R
 		p.value, p.err = none, nil
 		p.pool.idle.Put(p)
@@ -252,14 +256,14 @@ func (p *promise[R]) recycle() {
 	p.expiry.stop()
 }
 
-// drop ends an ask that nobody has answered.
-func (p *promise[R]) drop(ask uint64, err error) {
+// Drop ends an ask that nobody has answered.
+func (p *promise[R]) Drop(ask uint64, err error) {
 	var none R
-	p.end(ask, none, err, false)
+	p.End(ask, none, err, false)
 }
 
-// end ends the ask, if it is the one that waits.
-func (p *promise[R]) end(ask uint64, v R, err error, answered bool) bool {
+// End ends the ask, if it is the one that waits.
+func (p *promise[R]) End(ask uint64, v R, err error, answered bool) bool {
 	hook, ok := p.claim(ask)
 	if !ok {
 		return false
@@ -284,8 +288,8 @@ func (p *promise[R]) claim(ask uint64) (hook hookList, ok bool) {
 	return hook, false
 }
 
-// onEnd has f run at the end of the ask.
-func (p *promise[R]) onEnd(ask uint64, f func()) {
+// OnEnd has f run at the end of the ask.
+func (p *promise[R]) OnEnd(ask uint64, f func()) {
 	if !p.hooks(ask, f) {
 		f()
 	}
@@ -302,29 +306,29 @@ func (p *promise[R]) hooks(ask uint64, f func()) bool {
 	return true
 }
 
-func (p *promise[R]) answer(c context.Context, ask uint64, v R) error {
-	if !p.end(ask, v, nil, true) {
+func (p *promise[R]) Answer(c context.Context, ask uint64, v R) error {
+	if !p.End(ask, v, nil, true) {
 		lost(c, p.sys, v, ReasonLateReply)
 	}
 	return nil
 }
 
-func (p *promise[R]) fail(c context.Context, ask uint64, err error) error {
+func (p *promise[R]) Fail(c context.Context, ask uint64, err error) error {
 	var none R
-	if !p.end(ask, none, err, true) {
+	if !p.End(ask, none, err, true) {
 		lost(c, p.sys, err, ReasonLateReply)
 	}
 	return nil
 }
 
-func (p *promise[R]) open(ask uint64) bool { return p.state.Load()&^hooked == ask|waits }
+func (p *promise[R]) Open(ask uint64) bool { return p.state.Load()&^hooked == ask|waits }
 
-func (p *promise[R]) deadlineOf(ask uint64) (time.Time, bool) {
-	deadline, _ := p.timeLimit(ask)
+func (p *promise[R]) DeadlineOf(ask uint64) (time.Time, bool) {
+	deadline, _ := p.TimeLimit(ask)
 	return deadline, !deadline.IsZero()
 }
 
-func (p *promise[R]) timeLimit(ask uint64) (time.Time, time.Duration) {
+func (p *promise[R]) TimeLimit(ask uint64) (time.Time, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.state.Load()&^(waits|hooked) != ask {
@@ -333,7 +337,7 @@ func (p *promise[R]) timeLimit(ask uint64) (time.Time, time.Duration) {
 	return p.deadline, p.limit
 }
 
-func (*promise[R]) responder() Responder[R] { return nil }
+func (*promise[R]) Responder() askstate.Responder[R] { return nil }
 
 // A hookList is functions to run in order. Two, as a sharded ask has, need no allocation.
 type hookList struct{ earlier, last func() }
@@ -347,4 +351,12 @@ func (h hookList) run() {
 	if h.last != nil {
 		h.last()
 	}
+}
+
+// after gives a function that runs both, the first one if there is one.
+func after(first, then func()) func() {
+	if first == nil {
+		return then
+	}
+	return func() { first(); then() }
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 )
 
 // oracle answers, fails, forgets, and so on, as the question says.
@@ -213,9 +214,9 @@ func TestLateAnswerDoesNotReachTheNextAsk(t *testing.T) {
 func TestPromise(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		sys := actortest.NewSystem(t, actor.Config{})
-		promises := make(chan actor.Promise[string], 1)
+		promises := make(chan actorhook.Promise[string], 1)
 		ref := actortest.Spawn(t, sys, "router", on(func(c ctx, m any) error {
-			p, ok := m.(question).reply.Promise()
+			p, ok := actorhook.PromiseOf(m.(question).reply)
 			if !ok {
 				t.Error("no promise for an open ask")
 			}
@@ -223,14 +224,14 @@ func TestPromise(t *testing.T) {
 			return nil
 		}))
 		for name, tt := range map[string]struct {
-			resolve func(p actor.Promise[string])
+			resolve func(p actorhook.Promise[string])
 			want    string
 			err     error
 		}{
-			"resolved":  {func(p actor.Promise[string]) { p.Resolve("far") }, "far", nil},
-			"failed":    {func(p actor.Promise[string]) { p.Fail(errPlanned) }, "", errPlanned},
-			"rejected":  {func(p actor.Promise[string]) { p.Reject(errPlanned) }, "", errPlanned},
-			"abandoned": {func(actor.Promise[string]) {}, "", context.DeadlineExceeded},
+			"resolved":  {func(p actorhook.Promise[string]) { p.Resolve("far") }, "far", nil},
+			"failed":    {func(p actorhook.Promise[string]) { p.Fail(errPlanned) }, "", errPlanned},
+			"rejected":  {func(p actorhook.Promise[string]) { p.Reject(errPlanned) }, "", errPlanned},
+			"abandoned": {func(actorhook.Promise[string]) {}, "", context.DeadlineExceeded},
 		} {
 			ends, asked := 0, make(chan struct{})
 			c, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -291,7 +292,7 @@ func TestResponderIsCalledOnce(t *testing.T) {
 				return oracle, nil
 			})
 			f := new(far)
-			err := ref.Tell(t.Context(), question{text: tt.text, reply: actor.ReplyTo[string](f)})
+			err := ref.Tell(t.Context(), question{text: tt.text, reply: actorhook.ReplyTo[string](f)})
 			if tt.want == actor.ErrNoReply {
 				if err == nil {
 					t.Error("a stopping actor accepted a message")
@@ -312,8 +313,8 @@ func TestResponderIsCalledOnce(t *testing.T) {
 
 func TestResponderForwards(t *testing.T) {
 	f := new(far)
-	r := actor.ReplyTo[string](f)
-	p, ok := r.Promise()
+	r := actorhook.ReplyTo[string](f)
+	p, ok := actorhook.PromiseOf(r)
 	if !ok || p.Responder() != f {
 		t.Fatalf("promise of an open remote request: %v, by %v; want one by its responder", ok, p.Responder())
 	}
@@ -321,7 +322,7 @@ func TestResponderForwards(t *testing.T) {
 	p.OnEnd(func() { ended++ })
 	p.Resolve("farther")
 	p.Reject(errPlanned)
-	if _, ok := r.Promise(); ok || ended != 1 || len(f.calls) != 1 || f.calls[0] != "farther" {
+	if _, ok := actorhook.PromiseOf(r); ok || ended != 1 || len(f.calls) != 1 || f.calls[0] != "farther" {
 		t.Errorf("promise %v, ended %d times, calls %v", ok, ended, f.calls)
 	}
 }
@@ -331,7 +332,7 @@ func TestZeroReplyDiscards(t *testing.T) {
 	if err := errors.Join(r.Send(t.Context(), "x"), r.Fail(t.Context(), errPlanned)); err != nil {
 		t.Error(err)
 	}
-	if _, ok := r.Promise(); ok {
+	if _, ok := actorhook.PromiseOf(r); ok {
 		t.Error("the zero Reply has a promise")
 	}
 }
@@ -349,7 +350,7 @@ func TestUnsentReplyIsADeadLetter(t *testing.T) {
 		sys := actortest.NewSystem(t, actor.Config{DeadLetter: l.add})
 		ref := actortest.Spawn(t, sys, "oracle", on(oracle))
 		for _, text := range []string{"echo", "no"} {
-			actortest.Tell[any](t, ref, question{text: text, reply: actor.ReplyTo[string](mute{})})
+			actortest.Tell[any](t, ref, question{text: text, reply: actorhook.ReplyTo[string](mute{})})
 		}
 		synctest.Wait()
 		if got, want := l.texts(), []string{"unsent reply: echo", "unsent reply: planned"}; !slices.Equal(got, want) {
@@ -358,7 +359,7 @@ func TestUnsentReplyIsADeadLetter(t *testing.T) {
 		if got, err := actor.Ask(t.Context(), ref, question{text: "echo"}); got != "echo" || err != nil {
 			t.Errorf("afterwards: got %q, %v; want the actor to live", got, err)
 		}
-		actortest.Tell[any](t, ref, question{text: "answer and break", reply: actor.ReplyTo[string](mute{})})
+		actortest.Tell[any](t, ref, question{text: "answer and break", reply: actorhook.ReplyTo[string](mute{})})
 		gone(t, sys, ref) // what else it returned is a failure still
 	})
 }

@@ -3,6 +3,8 @@ package actor
 import (
 	"context"
 	"runtime/debug"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 )
 
 // Go runs f on a new goroutine and delivers its result to the actor as a message. Use it for
@@ -16,7 +18,7 @@ func (c *Cell[M]) goAside(life *Ctx[M], f func(context.Context) M) { //nolint:un
 	c.beginBackground()
 	n := &note[M]{life: life, result: true}
 	if c.owner != nil && c.at != nil {
-		n.ask = Track(c.at.m)
+		n.ask = track(c.at.m)
 	}
 	ctx := life.MessageContext()
 	go func() {
@@ -34,8 +36,8 @@ func (c *Cell[M]) goAside(life *Ctx[M], f func(context.Context) M) { //nolint:un
 
 // tooLate deals with a result whose incarnation has ended.
 func (c *Cell[M]) tooLate(n *note[M], reason Reason) {
-	if n.ask.Stage() == StageNoReply { // its handler left the reply to this result
-		n.ask.to.drop(n.ask.ask, Fated(ErrNoReply, Handled))
+	if n.ask.Stage() == askstate.StageNoReply { // its handler left the reply to this result
+		n.ask.Drop(withFate(ErrNoReply, Handled))
 	}
 	if n.err != nil {
 		c.logger().Error("actor's Go function failed", attributes(n.err)...)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 func TestGoTellsItsResult(t *testing.T) {
@@ -17,7 +18,7 @@ func TestGoTellsItsResult(t *testing.T) {
 		ref := actortest.Spawn(t, sys, "it", obedient(p))
 		do(t, ref, func(c ctx) {
 			c.Go(func(inner context.Context) any {
-				if actor.Current(inner) == nil {
+				if extension.CurrentCell(inner) == nil {
 					t.Error("the context of a Go function does not know its actor")
 				}
 				time.Sleep(time.Second)

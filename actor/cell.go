@@ -6,6 +6,9 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // Cell is a handle on one local actor and its lifecycle. It is extension API for packages that
@@ -48,7 +51,7 @@ type own[M any] struct {
 	log      *slog.Logger
 	failure  error            // recorded, not yet acted upon
 	cause    error            // the last one acted upon
-	failedIn *context.Context // an Observer's values for the last message that had an error
+	failedIn *context.Context // an observer's values for the last message that had an error
 	restarts []time.Time
 	again    bool // unwinding to start again, after delay
 	delay    time.Duration
@@ -82,7 +85,7 @@ func NewCell[M any](h Host, cfg CellConfig[M]) (*Cell[M], error) {
 	}
 	c.owner = &owner[M]{self: cfg.Self, ended: cfg.Ended}
 	if !c.kind.neverAsked {
-		c.owner.flags.Store(flagAskable)
+		c.owner.Flags.Store(askstate.FlagAskable)
 	}
 	c.owner.saw(c.sys)
 	if err := c.adopt(false); err != nil {
@@ -115,7 +118,9 @@ func (c *Cell[M]) ref() Ref[M] { return Ref[M]{door: c} }
 // Home lets asks find the system; children are spawned from the actor's own Ctx.
 func (c *Cell[M]) Home() Home { return Home{&c.core} }
 
-func (c *Cell[M]) hold() *Hold { return c.kind.hold }
+func (c *Cell[M]) hold() *pauseGate { return c.kind.hold }
+
+func (c *Cell[M]) isManaged() bool { return c.owner != nil }
 
 func (c *Cell[M]) address() string {
 	if c.owner == nil || c.owner.self.IsZero() {
@@ -143,7 +148,7 @@ func (c *Cell[M]) Deliver(_ context.Context, _ string, m M) error {
 }
 
 // acceptLocked puts m into the mailbox, with its receipt if it has one, or refuses it, and lets go of mu, which is held.
-func (c *Cell[M]) acceptLocked(m M, r Receipt) error {
+func (c *Cell[M]) acceptLocked(m M, r extension.Receipt) error {
 	if c.closed || !c.hasRoom() {
 		defer c.mu.Unlock()
 		return c.refuse()
@@ -232,7 +237,7 @@ func (c *Cell[M]) drainLocked(last *M) (ready bool) {
 	c.closeLocked()
 	c.draining = true
 	if c.owner != nil {
-		c.owner.flags.Or(flagDraining)
+		c.owner.Flags.Or(askstate.FlagDraining)
 	}
 	if c.phase == looping {
 		c.own.loop.signal()

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 )
 
@@ -64,11 +65,11 @@ type runner interface {
 	// end asks it to stop, for the first reason given.
 	end(StopReason)
 	// hold is what keeps it from acting at times, beside that of the system; nil if nothing does.
-	hold() *Hold
+	hold() *pauseGate
 	// address is what its messages are sent to, if that is not the cell itself; empty if it is.
 	address() string
 	// monitored returns the monitor that counts its asks, or nil.
-	monitored() *monitor
+	monitored() *askstate.Monitor
 	// converter returns the converter for its message type.
 	converter() any
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // StopReason says why an incarnation ends.
@@ -55,7 +57,6 @@ type controls[M any] interface {
 	startTimer(c *Ctx[M], t timerSpec, m M) error
 	goAside(c *Ctx[M], f func(context.Context) M)
 	endBackground(c *Ctx[M], err error)
-	deferCurrent() (Deferred[M], error)
 }
 
 // plainControls has the controls that do not depend on the message type.
@@ -68,6 +69,7 @@ type plainControls interface {
 	unstash()
 	label(fmt.Stringer)
 	isDraining() bool
+	deferCurrent() (message any, _ extension.Receipt, _ error)
 }
 
 // Deadline is part of context.Context: an actor has none.
@@ -79,14 +81,8 @@ func (c *Ctx[M]) Done() <-chan struct{} { return c.base.done() }
 // Err is context.Canceled once the incarnation is to end.
 func (c *Ctx[M]) Err() error { return c.base.err() }
 
-type cellKey struct{}
-
-// Value is part of context.Context; it has the values of interceptors, and see [Current].
+// Value is part of context.Context; it has the values of interceptors.
 func (c *Ctx[M]) Value(key any) any { return c.base.value(key) }
-
-// Current returns the *Cell[M] of the actor from whose Ctx or Inbox ctx derives, or nil. It is
-// extension API.
-func Current(ctx context.Context) (cell any) { return ctx.Value(cellKey{}) }
 
 // Name is the actor's name, or the entity's id.
 func (c *Ctx[M]) Name() string { return c.base.core.name }

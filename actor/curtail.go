@@ -1,27 +1,23 @@
 package actor
 
-import "slices"
+import (
+	"slices"
 
-// A Triage selects the queued messages that a curtailed cell still handles. It is extension API.
-// Its methods run on the actor with the cell locked, and their results may change over time.
-type Triage[M any] interface {
-	// Needed reports whether m must be handled, and therefore all messages before it too.
-	Needed(m M) bool
-	// Final reports whether m is the last message given to [Cell.DrainWith].
-	Final(m M) bool
-}
+	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+)
 
 // Curtail makes a draining managed cell skip its backlog, which goes to [CellConfig].Ended. Unlike
 // Stop it does not cancel the actor's context: the current handler and Go functions finish, and
 // their results are handled. Call it again whenever the results of t may have changed.
-func (c *Cell[M]) Curtail(t Triage[M]) {
+func (c *Cell[M]) Curtail(t extension.Triage[M]) {
 	if c.owner == nil {
 		return
 	}
 	if c.owner.backlog.Load() == nil {
 		c.owner.backlog.CompareAndSwap(nil, &backlog[M]{triage: t})
 	}
-	c.owner.flags.Or(flagDraining)
+	c.owner.Flags.Or(askstate.FlagDraining)
 	c.cancelDrainContext()
 	c.mu.Lock()
 	phase, empty := c.phase, c.box.first == nil
@@ -36,7 +32,7 @@ func (c *Cell[M]) Curtail(t Triage[M]) {
 
 // Inject adds m to the mailbox even if it is full or draining; r may be nil. It reports false if
 // the cell has ended. It is extension API, for messages that a drain depends on.
-func (c *Cell[M]) Inject(m M, r Receipt) bool {
+func (c *Cell[M]) Inject(m M, r extension.Receipt) bool {
 	c.mu.Lock()
 	if c.phase >= ended {
 		c.mu.Unlock()
@@ -52,7 +48,7 @@ func (c *Cell[M]) Inject(m M, r Receipt) bool {
 
 // A backlog holds the messages that a curtailed cell has skipped. The cell's mutex guards it.
 type backlog[M any] struct {
-	triage   Triage[M]
+	triage   extension.Triage[M]
 	slots    []slot[M]
 	needed   int      // where the last search found a needed message
 	released *slot[M] // taken out to be handled next

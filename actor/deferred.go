@@ -1,63 +1,34 @@
 package actor
 
-import "runtime/debug"
+import (
+	"runtime/debug"
 
-// A Deferred is a message whose acknowledgement was postponed by [Ctx.Defer]. Call exactly one of
-// its methods, from the actor or one of its Background functions.
-type Deferred[M any] struct {
-	cell    *core
-	m       M
-	receipt Receipt
-}
+	"github.com/troupe-go/troupe/internal/basics/extension"
+)
 
-// Defer keeps the current message unacknowledged after its handler returns. It is extension API
-// for packages that finish a message asynchronously. Call it once, and do not stash the message.
-func (c *Ctx[M]) Defer() (Deferred[M], error) { return cellOf(c).deferCurrent() }
-
-func (c *Cell[M]) deferCurrent() (Deferred[M], error) { //nolint:unused // called through controls
+// deferCurrent takes the receipt from the current message, which then stays unacknowledged. message is an *M.
+func (c *Cell[M]) deferCurrent() (message any, _ extension.Receipt, _ error) { //nolint:unused // called through plainControls
 	s := c.at
 	if s == nil || s.isStashed() {
-		return Deferred[M]{}, ErrNoMessage
+		return nil, nil, ErrNoMessage
 	}
-	d := Deferred[M]{&c.core, s.m, s.with}
+	receipt := s.with
 	s.with = nil
-	return d, nil
+	return &s.m, receipt, nil
 }
-
-// Handled acknowledges the message.
-func (d Deferred[M]) Handled() {
-	if d.receipt != nil {
-		d.receipt.Handled()
-	}
-}
-
-// Fail makes the message a dead letter, fails its ask with err, and acknowledges it.
-func (d Deferred[M]) Fail(err error) {
-	d.cell.dropFailed(d.m, err)
-	d.Handled()
-}
-
-func (c *core) dropFailed(m any, err error) { c.sys.drop(DeadLetter{c.path(), m, ReasonFailed}, err) }
-
-// IsAsk reports whether the message has a Reply.
-func (d Deferred[M]) IsAsk() bool { return !Track(d.m).IsZero() }
-
-// Requeue gives the message to the next incarnation, ahead of the stash and the mailbox. The caller
-// must end this one. A receipt that has a method Requeued() is notified.
-func (d Deferred[M]) Requeue() { d.cell.requeue(d.m, d.receipt) }
 
 // A requeued is a slot of any message type.
 type requeued struct {
 	m       any
-	receipt Receipt
+	receipt extension.Receipt
 }
 
-func (c *core) requeue(m any, receipt Receipt) {
+func (c *core) requeue(m any, receipt extension.Receipt) {
 	if r, ok := receipt.(interface{ Requeued() }); ok {
 		r.Requeued()
 	}
 	if t := track(m); !t.IsZero() {
-		t.to.requeue(t.ask)
+		t.Requeue()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

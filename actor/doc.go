@@ -1,8 +1,7 @@
 // Package actor (low-level) runs local actors, which own their state and handle one message at a time.
 //
-// Applications use [Spawn], [Ref], [Ask], [Reply], [Ctx], [Loop], [Watch] and the options. [Cell],
-// [Door], [Receipt], [Promise], [Responder], [Tracker], [Triage], [Hold] and the functions around
-// them are extension API for packages that route messages.
+// Applications use [Spawn], [Ref], [Ask], [Reply], [Ctx], [Loop], [Watch] and the options. [NewCell],
+// [NewRef] and the types around them are for code that starts actors or routes their messages itself.
 //
 // # Order
 //

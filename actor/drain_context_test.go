@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // needsNothing is a Triage that skips every message.
@@ -42,7 +43,7 @@ func TestUntilDrainEndsBeforeTheActorsContext(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					cell, lives := lingerer(t)
 					c := <-lives
-					if askedBefore && (c.UntilDrain().Err() != nil || actor.Current(c.UntilDrain()) != cell) {
+					if askedBefore && (c.UntilDrain().Err() != nil || extension.CurrentCell(c.UntilDrain()) != cell) {
 						t.Fatal("before the drain, the context has ended or lacks the actor's values")
 					}
 					get := c.UntilDrain

@@ -38,11 +38,8 @@ const (
 	ErrHandled = Error("actor: the message was handled")
 )
 
-// Fated marks err with the outcome of the message that it is about, for packages that drop what
-// they route. The text is unchanged, and Unknown adds no mark. An error that is already marked
-// keeps its mark, with two exceptions: Handled replaces any mark, and the outcome of an [AskError]
-// inside err is hidden, because it describes another request.
-func Fated(err error, f Fate) error {
+// withFate marks err with the outcome of the message that it is about; actorhook.Fated has the rules.
+func withFate(err error, f Fate) error {
 	if f == Handled || wrapsAsk(err) {
 		err = withoutOutcome(err)
 	}

@@ -2,30 +2,17 @@ package actor
 
 import "sync/atomic"
 
-// A Hold is a pause gate: it suspends actors while their node may have lost ownership. It is
-// extension API. Paused actors do not start, handle messages or fire timers, but they accept
-// messages and can be stopped. The gate is checked before each batch of messages, so it also takes
-// effect after a process pause.
-type Hold struct {
+// A pauseGate suspends actors while their node may have lost ownership. Paused actors do not start, handle messages or
+// fire timers, but they accept messages and can be stopped. The gate is checked before each batch of messages, so it also
+// takes effect after a process pause.
+type pauseGate struct {
 	shut func() bool
 	gate func() bool
 	on   atomic.Bool // cells are set aside, and somebody waits at the gate to have them run again
 }
 
-// NewHold returns a Hold whose functions act like Shut and Gate of [Config]. If gate returns false,
-// the paused actors can only be stopped; later ones consult shut again.
-func NewHold(shut, gate func() bool) *Hold { return &Hold{shut: shut, gate: gate} }
-
-// Held lets a hold keep the actor from acting, and its children, beside the hold of the whole system.
-func Held(by *Hold) Option {
-	return optionFunc(func(o *options) {
-		o.hold = by
-		o.require(by != nil, "Held(nil): needs a hold")
-	})
-}
-
 // holds tells whether nobody may act now who is held by h.
-func (h *Hold) holds(s *System) bool {
+func (h *pauseGate) holds(s *System) bool {
 	if h == nil || h.shut == nil || !h.on.Load() && !h.shut() {
 		return false
 	}
@@ -37,7 +24,7 @@ func (h *Hold) holds(s *System) bool {
 
 // outlast has all that were set aside run again when the gate opens. If it never does they can only stop; behind a hold that is
 // not the system's there may be new ones by then, who are not to be held.
-func (h *Hold) outlast(s *System) {
+func (h *pauseGate) outlast(s *System) {
 	opened := h.pass()
 	if !opened && h == &s.hold {
 		return
@@ -49,10 +36,10 @@ func (h *Hold) outlast(s *System) {
 }
 
 // pass waits at the gate, if there is one; false lets nothing through.
-func (h *Hold) pass() bool { return h.gate == nil || h.gate() }
+func (h *pauseGate) pass() bool { return h.gate == nil || h.gate() }
 
 // heldBy gives what keeps c from acting now; nil if nothing does.
-func (c *core) heldBy() *Hold {
+func (c *core) heldBy() *pauseGate {
 	if h := &c.sys.hold; h.holds(c.sys) {
 		return h
 	}

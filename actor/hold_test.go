@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 )
 
 // gate is one that a test shuts and opens; closing never lets nothing through for good.
@@ -121,7 +122,7 @@ func TestHeldActorStops(t *testing.T) {
 func TestHeldActorsAndTheirChildren(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := newGate()
-		hold := actor.NewHold(g.config().Shut, g.config().Gate)
+		hold := actorhook.PauseGate(g.config().Shut, g.config().Gate)
 		sys := actortest.NewSystem(t, actor.Config{})
 		var heard []any
 		hear := on(func(_ ctx, m any) error { heard = append(heard, m); return nil })
@@ -130,7 +131,7 @@ func TestHeldActorsAndTheirChildren(t *testing.T) {
 			child, err = actor.Spawn(c, "child", hear)
 			return func(_ ctx, m any) error { heard = append(heard, m); return nil }, err
 		}
-		parent, err := actor.Spawn(sys, "parent", start, actor.Held(hold))
+		parent, err := actor.Spawn(sys, "parent", start, hold)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +143,7 @@ func TestHeldActorsAndTheirChildren(t *testing.T) {
 				}
 				heard = append(heard, m)
 			}
-		}), actor.Held(hold))
+		}), hold)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +159,7 @@ func TestHeldActorsAndTheirChildren(t *testing.T) {
 		close(g.never)
 		synctest.Wait()
 		g.shut.Store(false)
-		late, err := actor.Spawn(sys, "late", hear, actor.Held(hold))
+		late, err := actor.Spawn(sys, "late", hear, hold)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -168,13 +169,6 @@ func TestHeldActorsAndTheirChildren(t *testing.T) {
 			t.Errorf("%v were handled, want %v: nobody came through the gate", heard, want)
 		}
 	})
-}
-
-func TestHeldNeedsAHold(t *testing.T) {
-	sys := actortest.NewSystem(t, actor.Config{})
-	if _, err := actor.Spawn(sys, "", on(nil), actor.Held(nil)); !errors.Is(err, actor.ErrBadOption) {
-		t.Errorf("Held(nil): %v, want ErrBadOption", err)
-	}
 }
 
 // A Loop that waits for the end of a hold can be stopped meanwhile, and acts no more, whatever it waited for.
@@ -192,7 +186,7 @@ func TestHeldLoopStops(t *testing.T) {
 			return err
 		})
 		cell, err := actor.NewCell(sys, actor.CellConfig[any]{
-			Name: "loop", Start: start, Options: []actor.Option{actor.Held(actor.NewHold(g.config().Shut, g.config().Gate))},
+			Name: "loop", Start: start, Options: []actor.Option{actorhook.PauseGate(g.config().Shut, g.config().Gate)},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -3,6 +3,8 @@ package actor
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // An incarnation is the part of a [Ctx] that does not depend on the message type.
@@ -17,7 +19,7 @@ func (in *incarnation) cell() plainControls { return in.core.impl.(plainControls
 type scope struct {
 	ctx    context.Context
 	cancel context.CancelFunc
-	values atomic.Pointer[context.Context] // of the current message; see Observer
+	values atomic.Pointer[context.Context] // of the current message; see observer
 }
 
 func newScope() *scope {
@@ -66,7 +68,7 @@ func (in *incarnation) err() error {
 }
 
 func (in *incarnation) value(key any) any {
-	if _, wantsCell := key.(cellKey); wantsCell {
+	if _, wantsCell := key.(extension.CellKey); wantsCell {
 		return in.core.impl
 	}
 	s := in.waited()
@@ -85,7 +87,7 @@ func (in *incarnation) stopping() StopReason {
 	return in.core.stopReason()
 }
 
-// values returns what an [Observer] has attached to the current message, or nil.
+// values returns what an [observer] has attached to the current message, or nil.
 func (in *incarnation) values() context.Context {
 	if in.core.sys.observed.Load() == 0 {
 		return nil

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 )
 
 // Busy returns the type of the message that a managed cell is handling, or nil during Start; ok is
@@ -39,7 +41,7 @@ func (c *Cell[M]) Working() (message fmt.Stringer, since time.Time, ok bool) {
 		return nil, c.IdleSince(), true
 	case c.phase == running, c.phase == looping:
 		if c.owner.inHand != nil {
-			c.owner.flags.Or(flagWatched)
+			c.owner.Flags.Or(askstate.FlagWatched)
 		}
 		message, ok = c.owner.inHand.(fmt.Stringer)
 		return message, c.IdleSince(), ok
@@ -75,18 +77,18 @@ func (c *Cell[M]) show(s *slot[M]) {
 
 // skips reports whether a managed cell passes over s, because s is an abandoned ask.
 // Otherwise it marks the ask in s as running and stores it in ask.
-func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
-	if c.owner.has(flagWatched) {
-		c.owner.flags.And(^uint32(flagWatched))
+func (c *Cell[M]) skips(s *slot[M], ask *askstate.Tracker) bool {
+	if c.owner.has(askstate.FlagWatched) {
+		c.owner.Flags.And(^uint32(askstate.FlagWatched))
 		c.owner.saw(c.sys)
 	}
 	if s.note() != nil { // a timer, a watch or a Go result
 		return false
 	}
-	if !c.owner.has(flagAskable) {
+	if !c.owner.has(askstate.FlagAskable) {
 		return false
 	}
-	t := Track(s.m)
+	t := track(s.m)
 	switch {
 	case t.IsZero():
 	case t.Skippable():
@@ -99,7 +101,7 @@ func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
 		return true
 	default:
 		c.owner.noteBegun(t.Started())
-		t.Advance(StageRunning)
+		t.Advance(askstate.StageRunning)
 		*ask = t
 	}
 	return false

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 func TestBehaviorHandlesInOrderAndBecomes(t *testing.T) {
@@ -249,8 +250,8 @@ func TestCtxIsAContext(t *testing.T) {
 			if c.Name() != "it" || c.Self() != ref || c.Err() != nil || c.Stopping() != actor.Running {
 				t.Errorf("name %q, self %v, err %v, stopping %v", c.Name(), c.Self(), c.Err(), c.Stopping())
 			}
-			if cell := actor.Current(c); cell == nil || actor.Current(t.Context()) != nil {
-				t.Errorf("Current(c) = %v, Current of another = %v", cell, actor.Current(t.Context()))
+			if cell := extension.CurrentCell(c); cell == nil || extension.CurrentCell(t.Context()) != nil {
+				t.Errorf("Current(c) = %v, Current of another = %v", cell, extension.CurrentCell(t.Context()))
 			}
 		})
 		done := early.Done()

@@ -1,6 +1,10 @@
 package actor
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
+)
 
 // The mailbox is a list of chunks under the cell's mutex. Senders append to the last chunk; the actor takes the first
 // one whole, so that the two meet once per chunk and not once per message. Measured on two cores this moves a message
@@ -17,7 +21,7 @@ type slot[M any] struct {
 	m M
 	// with is the receipt of a told message, or nil. It is a *note for the actor's own messages,
 	// which are checked again when they are due, and a [stashed] after a call of Stash.
-	with Receipt
+	with extension.Receipt
 }
 
 // note returns nil unless s is one of the actor's own messages.
@@ -52,7 +56,7 @@ type mailbox[M any] struct {
 }
 
 // push appends a message; the bound is the caller's matter.
-func (q *mailbox[M]) push(p *chunkPool[M], m M, with Receipt) {
+func (q *mailbox[M]) push(p *chunkPool[M], m M, with extension.Receipt) {
 	k := q.last
 	if k == nil || int(k.w) == len(k.slots) {
 		k = q.grow(p)

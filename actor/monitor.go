@@ -4,59 +4,58 @@ import (
 	"context"
 	"runtime"
 	"strings"
-	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // ErrSelfAsk means that an actor's handler or Start asked that same actor, which could never
 // reply. Use [Ctx.Go] or Tell.
 const ErrSelfAsk = Error("actor: an actor cannot wait for its own reply; use Ctx.Go or Tell")
 
-// A monitor is the state of a managed cell that other goroutines read and set without its lock.
-type monitor struct {
-	flags atomic.Uint32
-	asks  atomic.Uint32 // pending asks below askEnded; a wrapping count of ended ones above
+// A monitor adds the operations that only the cell uses.
+type monitor struct{ askstate.Monitor }
+
+func (m *monitor) has(flags uint32) bool { return m.Flags.Load()&flags != 0 }
+
+// noteBegun sets or clears FlagBegunBefore. It writes nothing for a series of new asks.
+func (m *monitor) noteBegun(before bool) {
+	if before {
+		m.Flags.Or(askstate.FlagBegunBefore)
+	} else if m.has(askstate.FlagBegunBefore) {
+		m.Flags.And(^uint32(askstate.FlagBegunBefore))
+	}
 }
-
-const (
-	flagDraining    = 1 << iota
-	flagWatched     // Busy was called: the next message records its own start time
-	flagAskable     // a message may contain a Reply; kept here because senders write near Cell.kind
-	flagBegunBefore // a handler has had the current ask before
-)
-
-const askEnded = 1 << 22
-
-func (m *monitor) has(flags uint32) bool { return m.flags.Load()&flags != 0 }
 
 // Asking reports whether a managed cell, its Go functions or its children are waiting in [Ask]
 // with the actor's context. The token changes whenever such an ask begins or ends.
 func (c *Cell[M]) Asking() (waiting bool, token uint32) {
 	if c.owner != nil {
-		token = c.owner.asks.Load()
+		token = c.owner.Asks.Load()
 	}
-	return token%askEnded != 0, token
+	return token%askstate.AskEnded != 0, token
 }
 
 // Draining reports whether the actor is a managed cell that was asked to finish, as in a handoff. It
 // is extension API, and safe for concurrent use.
 func (c *Ctx[M]) Draining() bool { return c.base.cell().isDraining() }
 
-func (c *Cell[M]) isDraining() bool { return c.owner != nil && c.owner.has(flagDraining) }
+func (c *Cell[M]) isDraining() bool { return c.owner != nil && c.owner.has(askstate.FlagDraining) }
 
 // monitored returns the monitor of c or of its nearest managed ancestor, or nil.
-func (c *Cell[M]) monitored() *monitor {
+func (c *Cell[M]) monitored() *askstate.Monitor {
 	if c.owner != nil {
-		return &c.owner.monitor
+		return &c.owner.Monitor
 	}
 	return c.parent.impl.monitored()
 }
 
-func (*root) monitored() *monitor { return nil }
+func (*root) monitored() *askstate.Monitor { return nil }
 
 // askerOf returns the monitor of the actor that owns ctx, if it has one, and ErrSelfAsk if the ask
 // would block its own recipient.
-func askerOf[M any](ctx context.Context, to Ref[M]) (*monitor, error) {
-	current, ok := Current(ctx).(runner)
+func askerOf[M any](ctx context.Context, to Ref[M]) (*askstate.Monitor, error) {
+	current, ok := extension.CurrentCell(ctx).(runner)
 	if !ok {
 		return nil, nil
 	}
@@ -88,14 +87,5 @@ func onRunner() bool {
 		if !more {
 			return false
 		}
-	}
-}
-
-// noteBegun sets or clears flagBegunBefore. It writes nothing for a series of new asks.
-func (m *monitor) noteBegun(before bool) {
-	if before {
-		m.flags.Or(flagBegunBefore)
-	} else if m.has(flagBegunBefore) {
-		m.flags.And(^uint32(flagBegunBefore))
 	}
 }

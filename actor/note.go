@@ -1,6 +1,10 @@
 package actor
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
+)
 
 // note is one of the actor's own messages while the actor waits for it: a timer's tick, a death notice, a result. It
 // is checked when it is taken out of the mailbox, so what was cancelled or belongs to a former incarnation is never delivered,
@@ -8,9 +12,9 @@ import "time"
 type note[M any] struct {
 	life   *Ctx[M] // the incarnation that waits
 	msg    M
-	ask    Tracker // whose handler started the Go function
-	forget func()  // takes a death notice back from the one who is watched
-	err    error   // the Go function panicked
+	ask    askstate.Tracker // whose handler started the Go function
+	forget func()           // takes a death notice back from the one who is watched
+	err    error            // the Go function panicked
 
 	timer  *time.Timer
 	key    string

@@ -4,46 +4,48 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
-// An Observer is a [Door] that follows the handlers of the cells whose CellConfig.Self leads to it,
-// once [System.Observe] has been called. It is extension API. Its methods run on the actor.
-type Observer[M any] interface {
+// An observer is a [Door] that follows the handlers of the cells whose CellConfig.Self leads to it,
+// once [System.Observe] has been called. Its methods run on the actor.
+type observer[M any] interface {
 	// Handling precedes the handler. values, unless nil, are visible in the actor's Ctx until done
 	// is called.
-	Handling(key string, m M, r Receipt) (values context.Context, done func(error))
+	Handling(key string, m M, r extension.Receipt) (values context.Context, done func(error))
 	// Handled follows it. err is its failure, if any.
 	Handled(key string, took time.Duration, err error)
 }
 
-// Observe turns on all Observers of the system. It is extension API.
+// Observe turns on the interceptors and metrics of the handlers of sharded entities. It is extension API.
 func (s *System) Observe() { s.observed.Or(observedForever) }
 
 // observedForever is a bit of System.observed, above the count of temporary callers.
 const observedForever = 1 << 30
 
-// StartObserving is [System.Observe] until stop is called. Observers stay on while any caller needs
-// them. It is extension API.
+// StartObserving is [System.Observe] until stop is called. Observation stays on while any caller needs
+// it. It is extension API.
 func (s *System) StartObserving() (stop func()) {
 	s.observed.Add(1)
 	return sync.OnceFunc(func() { s.observed.Add(-1) })
 }
 
-// errPanicked is what an Observer sees of a panic.
+// errPanicked is what an observer sees of a panic.
 const errPanicked = Error("actor: the handler panicked")
 
 // An observation is an observed run of a handler. The zero value is none.
 type observation[M any] struct {
-	by    Observer[M]
+	by    observer[M]
 	key   string
 	began time.Duration
 	scope *scope // that has the values
 	done  func(error)
 }
 
-// begin observes the message in hand of a managed cell, if that has an Observer.
+// begin observes the message in hand of a managed cell, if that has an observer.
 func (o *observation[M]) begin(c *Cell[M]) {
-	by, ok := c.owner.self.door.(Observer[M])
+	by, ok := c.owner.self.door.(observer[M])
 	if !ok {
 		return
 	}
@@ -85,7 +87,7 @@ func (c *Cell[M]) behaveObserved() (err error) {
 	return c.behavior(c.ctx, c.at.m)
 }
 
-// Values returns what an [Observer] has attached to the current message, or nil. It is extension
+// Values returns what interceptors have attached to the current message, or nil. It is extension
 // API.
 func (c *Ctx[M]) Values() context.Context { return c.base.values() }
 
@@ -101,7 +103,7 @@ type messageContext struct {
 }
 
 func (c *messageContext) Value(key any) any {
-	if key == (cellKey{}) {
+	if key == (extension.CellKey{}) {
 		return c.cell
 	}
 	if v := c.values.Value(key); v != nil {

@@ -1,22 +1,15 @@
 package actor
 
-// A Receipt goes with one message through its cell, for packages that must know what became of it. It costs nothing
-// to messages that have none.
-type Receipt interface {
-	// Handled is called on the actor, once, when nobody needs the message any more: its behavior has returned, with whatever
-	// result, or its Loop has asked for the next one. What is stashed is handled when it was unstashed and handled. Messages
-	// that an ending cell hands to its owner (see [CellConfig].Ended) are not handled; their receipts go with them.
-	Handled()
-}
+import "github.com/troupe-go/troupe/internal/basics/extension"
 
 // Leftover is a message that an ended cell has not handled, and the receipt that it came with, nil if none.
 type Leftover[M any] struct {
 	Message M
-	Receipt Receipt
+	Receipt extension.Receipt
 }
 
 // DeliverWith is [Cell.Deliver] with a receipt. After an error nobody calls it.
-func (c *Cell[M]) DeliverWith(m M, r Receipt) error {
+func (c *Cell[M]) DeliverWith(m M, r extension.Receipt) error {
 	if c.kind.roundtrip != nil {
 		var err error
 		if m, err = c.roundtrip(m); err != nil {
@@ -29,7 +22,7 @@ func (c *Cell[M]) DeliverWith(m M, r Receipt) error {
 
 // Receipt is what the message in hand came with, nil if it has none or there is no message in hand. It belongs to the
 // actor, like most methods of its Ctx.
-func (c *Cell[M]) Receipt() Receipt {
+func (c *Cell[M]) Receipt() extension.Receipt {
 	switch s := c.at; {
 	case s == nil:
 		return nil

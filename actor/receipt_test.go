@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // receipts notes which messages are handled, in order.
@@ -26,7 +27,7 @@ func (r receiptOf) Handled() { r.all.handled = append(r.all.handled, r.n) }
 // handled; and what an ending actor hands to its owner is not, but comes with its receipt.
 func TestReceipts(t *testing.T) {
 	in := func(c ctx) int {
-		r, ok := actor.Current(c).(*actor.Cell[any]).Receipt().(receiptOf)
+		r, ok := extension.CurrentCell(c).(*actor.Cell[any]).Receipt().(receiptOf)
 		if !ok {
 			return -1
 		}

@@ -11,8 +11,9 @@ type Start[M any] func(c *Ctx[M]) (Behavior[M], error)
 type Behavior[M any] func(c *Ctx[M], m M) error
 
 // A Door is the sink behind a Ref, such as a [Cell] or an entity type. It is extension API. If it
-// is also a [Host], asks reuse that system's memory. Optional methods Explain(key string) string
-// and Stage(key string, recorded Stage) Stage supply [AskError.Waited] and [AskError.Stage].
+// is also a [Host], asks reuse that system's memory. An optional method Explain(key string) string
+// supplies [AskError.Waited]. An optional method DeliverWait, like [Cell.DeliverWait], lets
+// [Ref.TellWait] wait for capacity; a wrapper of a door should have it if the door does.
 type Door[M any] interface {
 	// Deliver hands m over for key (an entity id; empty for plain actors). nil means handed over;
 	// an error means not accepted. It does not block unless documented.

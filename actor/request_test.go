@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 )
 
 func TestDropFailsTheRequest(t *testing.T) {
@@ -56,8 +57,8 @@ func TestResponderDeadlineAndLateAnswers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		sys := actortest.NewSystem(t, actor.Config{})
 		d := &distant{deadline: time.Now().Add(time.Minute)}
-		r := actor.ReplyTo[string](d)
-		p, _ := r.Promise()
+		r := actorhook.ReplyTo[string](d)
+		p, _ := actorhook.PromiseOf(r)
 		if got, ok := p.Deadline(); !ok || !got.Equal(d.deadline) {
 			t.Errorf("Deadline() = %v, %v; want %v", got, ok, d.deadline)
 		}

@@ -5,9 +5,8 @@ import (
 	"errors"
 )
 
-// A PatientDoor is a blocking sink: a [Door] that can wait for capacity. It is extension API. A
-// wrapper of a door should implement it if the door does.
-type PatientDoor[M any] interface {
+// A blockingDoor is a [Door] that can wait for capacity.
+type blockingDoor[M any] interface {
 	Door[M]
 	// DeliverWait is Deliver, except that it waits while the recipient is full, until ctx ends at the latest. Its error then wraps
 	// both ErrFull, with the setting that bounds the recipient, and the error of ctx.
@@ -16,7 +15,7 @@ type PatientDoor[M any] interface {
 
 // TellWait is Tell with backpressure: if the mailbox is full, it waits in arrival order until half
 // of it is free. An error means that m was not accepted: ErrStopped, or ErrFull joined with the
-// error of ctx. If the door is not a [PatientDoor], it does not wait.
+// error of ctx. If the [Door] has no method DeliverWait, it does not wait.
 //
 // In a handler it blocks only that actor. Actors that wait for each other's mailboxes deadlock
 // until their contexts end, so use a deadline.
@@ -28,7 +27,7 @@ func (r Ref[M]) TellWait(ctx context.Context, m M) error {
 	if err == nil || !errors.Is(err, ErrFull) {
 		return err
 	}
-	if patient, ok := r.door.(PatientDoor[M]); ok { // asked for only now, for it costs as much as a message
+	if patient, ok := r.door.(blockingDoor[M]); ok { // asked for only now, for it costs as much as a message
 		err = patient.DeliverWait(ctx, r.key, m)
 	}
 	return err
@@ -40,7 +39,7 @@ type waiter[M any] struct {
 	outcome chan error // one, when he has left the line
 }
 
-// DeliverWait implements [PatientDoor]; see [Ref.TellWait].
+// DeliverWait is Deliver with backpressure; see [Ref.TellWait].
 func (c *Cell[M]) DeliverWait(ctx context.Context, _ string, m M) error {
 	if c.kind.roundtrip != nil {
 		var err error

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/actor/actortest"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // jammed is an actor with a full mailbox of four, 0 to 3, that goes on when released; it tells the probe what it handles.
@@ -107,7 +108,7 @@ func TestTellWaitEndsWithTheActor(t *testing.T) {
 	for name, end := range map[string]call{
 		"stop":    func(c ctx) error { c.Stop(); return nil },
 		"failure": func(ctx) error { return errPlanned },
-		"drain":   func(c ctx) error { actor.Current(c).(*actor.Cell[any]).Drain(); return nil },
+		"drain":   func(c ctx) error { extension.CurrentCell(c).(*actor.Cell[any]).Drain(); return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
@@ -237,8 +238,8 @@ func (c *Cell[M]) handle(budget int) int {
 		if s == nil {
 			break
 		}
-		var ask Tracker
-		if c.owner != nil && c.owner.flags.Load() != 0 && c.skips(s, &ask) {
+		var ask askstate.Tracker
+		if c.owner != nil && c.owner.Flags.Load() != 0 && c.skips(s, &ask) {
 			continue
 		}
 		if s.with != nil && !c.admit(s) {
@@ -262,7 +263,7 @@ func (c *Cell[M]) handle(budget int) int {
 			break
 		}
 		if !ask.IsZero() && !s.isStashed() {
-			ask.Advance(StageNoReply)
+			ask.Advance(askstate.StageNoReply)
 		}
 		c.done()
 	}
@@ -330,7 +331,7 @@ func (c *Cell[M]) giveUp(reason Reason, err error) {
 		return
 	}
 	if !s.isStashed() {
-		c.sys.drop(DeadLetter{c.path(), s.m, reason}, Fated(err, Handled))
+		c.sys.drop(DeadLetter{c.path(), s.m, reason}, withFate(err, Handled))
 	}
 	c.done()
 }

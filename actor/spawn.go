@@ -52,7 +52,7 @@ type options struct {
 	mailbox int
 	stash   int
 	restart policy
-	hold    *Hold
+	hold    *pauseGate
 	bad     error
 }
 

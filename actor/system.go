@@ -45,8 +45,8 @@ type System struct {
 	log       *slog.Logger
 	defaults  *options
 	roundtrip func(any) (any, error) // of all kinds
-	observed  atomic.Int32           // positive while Observers are on
-	hold      Hold
+	observed  atomic.Int32           // positive while observers are on
+	hold      pauseGate
 	requeued  syncmap.Map // *core to []requeued; too rare for a field in every cell
 	letters   deadLetters
 	failures  failureLog
@@ -78,7 +78,7 @@ func NewSystem(cfg Config) *System {
 		log:       cfg.Log,
 		defaults:  &options{mailbox: cfg.Mailbox, stash: defaultStash},
 		roundtrip: cfg.Roundtrip,
-		hold:      Hold{shut: cfg.Shut, gate: cfg.Gate},
+		hold:      pauseGate{shut: cfg.Shut, gate: cfg.Gate},
 		letters:   deadLetters{notify: cfg.DeadLetter},
 		start:     time.Now(),
 		over:      newScope(),
@@ -132,7 +132,7 @@ func (r *root) init(s *System) { r.sys, r.impl, r.phase = s, r, running }
 
 func (r *root) run() bool { return false }
 
-func (r *root) hold() *Hold { return nil }
+func (r *root) hold() *pauseGate { return nil }
 
 func (r *root) address() string { return "" }
 

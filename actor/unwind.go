@@ -116,7 +116,7 @@ func (c *Cell[M]) finish() {
 		c.owner.ended(left, c.reason, cause)
 	} else {
 		for _, l := range left {
-			c.sys.drop(DeadLetter{c.path(), l.Message, ReasonStopped}, Fated(ErrNoReply, NotHandled))
+			c.sys.drop(DeadLetter{c.path(), l.Message, ReasonStopped}, withFate(ErrNoReply, NotHandled))
 			if l.Receipt != nil {
 				l.Receipt.Handled()
 			}

@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
@@ -98,7 +99,7 @@ func (m *method) identify(arg []byte) ([]byte, error) {
 
 func (c *client) query(ctx context.Context, key viewcache.Key, m Message) viewcache.Query {
 	q := viewcache.Query{Key: key, MaxAge: c.maxAge, Values: ctx, Timeout: max(c.timeoutOf(ctx), DefaultTimeout)}
-	if actor.Current(ctx) != nil { // the request may outlast that actor's message
+	if extension.CurrentCell(ctx) != nil { // the request may outlast that actor's message
 		q.Values = context.Background()
 	}
 	q.Ask = func(ctx context.Context) viewcache.Result {

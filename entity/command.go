@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
@@ -46,7 +47,7 @@ type command struct {
 	of           *incarnation
 	live         *liveEntity // may be nil
 	invoke       invoker
-	deferred     actor.Deferred[Message]
+	deferred     actorhook.Deferred[Message]
 	stored       *inbox.Delivery  // nil unless it comes from the inbox
 	transaction  *txn.Transaction // nil unless it initiates one
 	bare         bool             // it is no method, so the features do not add to its write
@@ -180,7 +181,7 @@ func (c *command) End() {
 }
 
 func (c *command) Defer() (_ engine.Message, err error) {
-	c.deferred, err = c.call.actor.Defer()
+	c.deferred, err = actorhook.Defer(c.call.actor)
 	if c.call.measured.series != nil && c.call.message.reply == (actor.Reply[[]byte]{}) {
 		return measuredMessage{c}, err
 	}

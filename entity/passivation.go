@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
@@ -78,7 +79,7 @@ func simulate(s *observe.Simulation, h *host, passivates bool) {
 		h.simulated = func(a *actor.Ctx[Message]) {
 			var cell observe.Passivator
 			if passivates {
-				cell = actor.Current(a).(observe.Passivator)
+				cell = extension.CurrentCell(a).(observe.Passivator)
 			}
 			s.Started(t.name+"/"+a.Name(), volatileOf(t), cell)
 		}

@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/wake"
@@ -26,7 +27,7 @@ type sandboxEntity struct {
 	// cell hides an *actor.Cell, which an application's packages would otherwise compile.
 	cell interface {
 		Deliver(ctx context.Context, id string, m Message) error
-		DeliverWith(m Message, r actor.Receipt) error
+		DeliverWith(m Message, r extension.Receipt) error
 		IdleSince() time.Time
 		Passivate() bool
 	}
@@ -149,8 +150,8 @@ func returnUnhandled(left []actor.Leftover[Message], err error) {
 	for _, l := range left {
 		if stored, ok := l.Receipt.(extension.LocalReceipt); ok {
 			stored.Returned(err)
-		} else if ask, ok := l.Message.reply.Promise(); ok {
-			ask.Reject(actor.Fated(errors.Join(actor.ErrNoReply, err), actor.NotHandled))
+		} else if ask, ok := actorhook.PromiseOf(l.Message.reply); ok {
+			ask.Reject(actorhook.Fated(errors.Join(actor.ErrNoReply, err), actor.NotHandled))
 		}
 	}
 }

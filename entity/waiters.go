@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 )
 
@@ -58,7 +59,7 @@ func (w *waiters) raiseSeq(seq int64) {
 
 // add keeps a request until the entity changes. Call it on the entity.
 func (w *waiters) add(id string, reply actor.Reply[[]byte]) error {
-	ask, open := reply.Promise()
+	ask, open := actorhook.PromiseOf(reply)
 	if !open {
 		return nil
 	}

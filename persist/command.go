@@ -1,7 +1,7 @@
 package persist
 
 import (
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -52,7 +52,7 @@ type request[M, S any] struct {
 	of      *Entity[M, S]
 	handler func(*Tx[S]) ([]byte, error)
 	reply   func([]byte, error) // may be nil
-	message actor.Deferred[M]
+	message actorhook.Deferred[M]
 }
 
 func (*request[M, S]) Begin() error { return nil }
@@ -64,7 +64,7 @@ func (r *request[M, S]) Run(tx *engine.Tx) ([]byte, error) {
 }
 
 func (r *request[M, S]) Defer() (_ engine.Message, err error) {
-	r.message, err = r.of.actor.Defer()
+	r.message, err = actorhook.Defer(r.of.actor)
 	return &r.message, err
 }
 

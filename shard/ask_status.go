@@ -7,7 +7,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 )
 
@@ -32,7 +32,7 @@ type openAsks struct {
 type openAsk struct {
 	host     *host
 	receipt  *receipt
-	reported actor.Stage
+	reported askstate.Stage
 	overtime int // the scans since its handler has returned; see age
 }
 
@@ -43,7 +43,7 @@ type askKey struct {
 }
 
 func (a openAsk) ended() bool {
-	return a.receipt.ask.answered.Load() || a.receipt.ask.tracker.Stage() == actor.StageNoReply || a.host.gone.Load() || a.receipt.ask.tracker.Abandoned()
+	return a.receipt.ask.answered.Load() || a.receipt.ask.tracker.Stage() == askstate.StageNoReply || a.host.gone.Load() || a.receipt.ask.tracker.Abandoned()
 }
 
 // A slow ask is followed beyond its handler, because admission control must learn whether the caller has stayed for the
@@ -62,7 +62,7 @@ func (a *openAsk) age() (followed bool) {
 		a.overtime = max(a.overtime, scansUntilReply-scansAfterReply)
 	}
 	a.overtime++
-	return a.reported != actor.StageUnknown && a.overtime <= scansUntilReply && !a.receipt.ask.tracker.Abandoned()
+	return a.reported != askstate.StageUnknown && a.overtime <= scansUntilReply && !a.receipt.ask.tracker.Abandoned()
 }
 
 // add follows an ask whose sender understands reports.
@@ -116,9 +116,9 @@ func (o *openAsks) scan() {
 		if cancelled[askKey{from.sender, from.s.number, a.receipt.number}] {
 			a.receipt.ask.tracker.Abandon()
 		}
-		stage, kind := actor.StageQueued, envelope.Queued
+		stage, kind := askstate.StageQueued, envelope.Queued
 		if a.receipt.ask.tracker.Started() {
-			stage, kind = actor.StageRunning, envelope.Running
+			stage, kind = askstate.StageRunning, envelope.Running
 		}
 		if stage != a.reported && a.overtime == 0 {
 			a.reported = stage

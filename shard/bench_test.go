@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -121,7 +122,7 @@ func BenchmarkTellLocalEntitiesRing(b *testing.B) { localEntities(b, true) }
 // held is the option of entities whose node has a seat.
 func held() actor.Option {
 	until := time.Now().Add(time.Hour)
-	return actor.Held(actor.NewHold(func() bool { return !time.Now().Before(until) }, nil))
+	return actorhook.PauseGate(func() bool { return !time.Now().Before(until) }, nil)
 }
 
 // localEntities tells many one message each, so that each message is a batch.

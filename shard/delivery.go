@@ -4,7 +4,7 @@ import (
 	"context"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // Delivery is the guarantee for messages that cross nodes. A message for an entity on the same node
@@ -45,7 +45,7 @@ type MessageID struct {
 // deduplicate redeliveries, store the ID in the same write as the result. ok is false for a message
 // sent on this node, which is not redelivered. Call InHand only from the handler.
 func InHand(c context.Context) (id MessageID, repeat, ok bool) {
-	cell, ok := actor.Current(c).(interface{ Receipt() actor.Receipt })
+	cell, ok := extension.CurrentCell(c).(interface{ Receipt() extension.Receipt })
 	if !ok {
 		return MessageID{}, false, false
 	}

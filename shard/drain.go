@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/store/driver"
@@ -65,7 +65,7 @@ func (t *triage) needs(m body) bool {
 	return level != serveNone && served(m.tracker(), level)
 }
 
-func served(ask actor.Tracker, level int32) bool {
+func served(ask askstate.Tracker, level int32) bool {
 	if ask.IsZero() || ask.Abandoned() {
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
@@ -265,7 +266,7 @@ func (h *host) caller(ctx context.Context, id string) *entity {
 	if h == nil {
 		return nil
 	}
-	if e := h.find(id); e != nil && e.cell() != nil && actor.Current(ctx) == e.cell() {
+	if e := h.find(id); e != nil && e.cell() != nil && extension.CurrentCell(ctx) == e.cell() {
 		return e
 	}
 	return nil

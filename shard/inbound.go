@@ -57,7 +57,7 @@ func (t *receipt) Handled() {
 	}
 }
 
-// Requeued marks the message as possibly applied; see [actor.Deferred.Requeue].
+// Requeued marks the message as possibly applied; see [actorhook.Deferred.Requeue].
 func (t *receipt) Requeued() { t.repeat = true }
 
 func (from *inbound) keepFor(d time.Duration) {

@@ -415,7 +415,7 @@ func (r *router) newAuthority(ours agreement) (authority.Authority, error) {
 	cfg.Holders, cfg.Leased = ringleases.Of(r.node), &r.monitor.leased
 	cfg.Kept, cfg.NodeDone = shutdown.LeasesOf(r.node), r.node.Done()
 	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, ringGroup(r.node), cfg)
-	r.options = append(r.options, actor.Held(hold))
+	r.options = append(r.options, hold)
 	return a, err
 }
 

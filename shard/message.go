@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
@@ -64,10 +65,10 @@ type origin struct {
 type asked struct {
 	origin
 	node    node
-	tracker actor.Tracker // of the decoded request
-	until   time.Time     // zero if the asker waits without limit
-	kept    bool          // the sender keeps the request, and may ask for the answer again
-	status  bool          // the sender understands status reports
+	tracker askstate.Tracker // of the decoded request
+	until   time.Time        // zero if the asker waits without limit
+	kept    bool             // the sender keeps the request, and may ask for the answer again
+	status  bool             // the sender understands status reports
 
 	// The reply, readable once answered is set.
 	payload  []byte // nil if it is not to be had again
@@ -189,7 +190,7 @@ func (p *message) cancelled(now time.Time) bool {
 }
 
 // cellReceipt returns p's receipt as an interface that is nil if there is none.
-func (p *message) cellReceipt() actor.Receipt {
+func (p *message) cellReceipt() extension.Receipt {
 	switch {
 	case p.receipt != nil:
 		p.receipt.tag = p.tag

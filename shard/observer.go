@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
@@ -29,7 +29,7 @@ func newTag(md observe.Metadata) *tag {
 	return &tag{md}
 }
 
-func tagOf(r actor.Receipt) *tag {
+func tagOf(r extension.Receipt) *tag {
 	if c, ok := r.(observe.Carrier); ok {
 		md, _ := c.Carried()
 		return newTag(md)

@@ -7,6 +7,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/control"
@@ -118,7 +120,7 @@ func (rx *receiver) receiveMessage(from troupe.ID, s *slot, e envelope.Header, p
 		p.body.tracker().SetManagedAsker()
 	}
 	if e.Flags&envelope.FlagStarted != 0 {
-		p.body.tracker().Advance(actor.StageRunning)
+		p.body.tracker().Advance(askstate.StageRunning)
 	}
 	switch {
 	case e.Flags&envelope.FlagCarried != 0 && e.Sender.IsZero():
@@ -136,6 +138,6 @@ func (rx *receiver) receiveMessage(from troupe.ID, s *slot, e envelope.Header, p
 func (rx *receiver) reject(from troupe.ID, e envelope.Header, why Drop, err error) {
 	rx.r.discard(from, why, err)
 	if (e.Kind == envelope.Message || e.Kind == envelope.Relayed) && e.Correlation != 0 {
-		_ = rx.r.node.Replier(e.Asker(from), e.Correlation).Fail(actor.Fated(err, actor.NotHandled)) // the asker's own deadline covers a reply that cannot be sent
+		_ = rx.r.node.Replier(e.Asker(from), e.Correlation).Fail(actorhook.Fated(err, actor.NotHandled)) // the asker's own deadline covers a reply that cannot be sent
 	}
 }

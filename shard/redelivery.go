@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/budget"
@@ -140,7 +141,7 @@ func (r *redelivery) acknowledge(handled []window.Range) {
 		r.Confirm(numbers, func(k *numbered) (stays bool) {
 			if k.Item.ownAsk() && !r.ended(k) {
 				k.Item.ask.resent = false
-				k.Item.ask.tracker.Advance(actor.StageNoReply)
+				k.Item.ask.tracker.Advance(askstate.StageNoReply)
 				return true
 			}
 			r.release(k, "", nil)
@@ -182,10 +183,10 @@ func (r *redelivery) receiveStatus(from troupe.ID, kind byte, numbers []uint64) 
 		case k == nil || k.Item.ask == nil:
 		case kind == envelope.Running:
 			k.Item.ask.reported = true
-			k.Item.ask.tracker.Advance(actor.StageRunning)
+			k.Item.ask.tracker.Advance(askstate.StageRunning)
 		default:
 			k.Item.ask.reported = true
-			k.Item.ask.tracker.Advance(actor.StageQueued)
+			k.Item.ask.tracker.Advance(askstate.StageQueued)
 		}
 	}
 	r.link.sendStatus(from, envelope.Cancel, ended...)
@@ -285,7 +286,7 @@ func (r *redelivery) sweep(now time.Time, view *troupe.View, grace time.Duration
 			continue
 		}
 		ask.suspected = !former.IsZero()
-		unreported = unreported || k.Number <= earlier && ask.tracker.Stage() == actor.StageUnknown
+		unreported = unreported || k.Number <= earlier && ask.tracker.Stage() == askstate.StageUnknown
 	}
 	for _, n := range lost {
 		r.remove(r.Get(n), "", nil)

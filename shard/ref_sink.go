@@ -10,6 +10,7 @@ import (
 	"unsafe"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/basics/observe"
@@ -34,7 +35,7 @@ func (k *refSink) Explain(id string) string {
 }
 
 // Stage refines what was recorded about an ask that has timed out.
-func (k *refSink) Stage(id string, recorded actor.Stage) actor.Stage {
+func (k *refSink) Stage(id string, recorded askstate.Stage) askstate.Stage {
 	s, err := k.r.slots.of(id)
 	if err != nil {
 		return recorded
@@ -93,7 +94,7 @@ func (k *refSink) learn(t reflect.Type) {
 	}
 }
 
-// Handled implements actor.Observer, with shell.Handling. It measures a handler.
+// Handled implements the observer of package actor, with shell.Handling. It measures a handler.
 func (k *refSink) Handled(id string, took time.Duration, err error) {
 	k.r.metrics.Handler.Add(took)
 	k.r.metrics.Hot.Add(id)

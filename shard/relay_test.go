@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
@@ -73,7 +74,7 @@ func TestPassedOnAskEndsWithItsHome(t *testing.T) {
 // home answers there, and until when, so that it is not kept and sent for longer.
 func TestRequestOutOfAMailboxKnowsItsAsker(t *testing.T) {
 	messages := newProtocol()
-	ask := actor.ReplyTo[[]int](nil)
+	ask := actorhook.ReplyTo[[]int](nil)
 	payload, _, err := messages.Append(nil, list{Reply: ask})
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,9 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/wire"
@@ -26,14 +29,14 @@ import (
 // A body has one owner at a time. A successful deliver or inject consumes it, as does recycle, and it
 // must not be used afterwards. A body that is never consumed is simply garbage collected.
 type body interface {
-	value() any             // returns the message itself, which may allocate
-	name() string           // returns the result of its method MessageName, if it has one
-	size() int              // estimates the encoded size
-	tracker() actor.Tracker // is zero for a tell
+	value() any                // returns the message itself, which may allocate
+	name() string              // returns the result of its method MessageName, if it has one
+	size() int                 // estimates the encoded size
+	tracker() askstate.Tracker // is zero for a tell
 	orderKey() (key int64, ok bool)
 	append(dst []byte) ([]byte, wire.Pending, error)
-	deliver(to cell, r actor.Receipt) error
-	inject(into cell, r actor.Receipt) bool
+	deliver(to cell, r extension.Receipt) error
+	inject(into cell, r extension.Receipt) bool
 	clone() body
 	recycle()
 }
@@ -182,7 +185,7 @@ func (s *shell[M]) DeliverWait(ctx context.Context, id string, m M) error {
 }
 
 // isKept reports whether m needs a number even if its entity is local.
-func (s *shell[M]) isKept(m M) bool { return s.keepsLocal && actor.Track(m).IsZero() }
+func (s *shell[M]) isKept(m M) bool { return s.keepsLocal && actorhook.Track(m).IsZero() }
 
 // awaitMailbox delivers m once a mailbox has room.
 func (s *shell[M]) awaitMailbox(ctx context.Context, c *opaqueCell, id string, m M) (err error) {
@@ -201,8 +204,8 @@ func (s *shell[M]) intercept(ctx context.Context, id string, m M, send func(cont
 	})
 }
 
-// Handling implements actor.Observer. It runs the interceptors around a handler.
-func (s *shell[M]) Handling(id string, m M, r actor.Receipt) (context.Context, func(error)) {
+// Handling implements the observer of package actor. It runs the interceptors around a handler.
+func (s *shell[M]) Handling(id string, m M, r extension.Receipt) (context.Context, func(error)) {
 	if s.chain == nil {
 		return nil, nil
 	}
@@ -248,7 +251,7 @@ func (s *shell[M]) evict(c cell) (_ []actor.Leftover[body], isEnding bool) {
 	left := make([]actor.Leftover[M], len(taken))
 	for i, m := range taken {
 		left[i].Message, _ = m.Value.(M) // fails only for a nil interface, which is the zero M
-		left[i].Receipt, _ = m.Receipt.(actor.Receipt)
+		left[i].Receipt, _ = m.Receipt.(extension.Receipt)
 	}
 	return s.boxAll(left), isEnding
 }
@@ -304,7 +307,7 @@ func (s *shell[M]) retire(c cell) bool {
 
 func (s *shell[M]) curtail(c cell, t *triage) { c.(*actor.Cell[M]).Curtail(typedTriage[M]{s, t}) }
 
-// A typedTriage implements actor.Triage.
+// A typedTriage implements extension.Triage.
 type typedTriage[M any] struct {
 	shell  *shell[M]
 	triage *triage
@@ -330,11 +333,11 @@ func (s *shell[M]) box(m M) body {
 	return b
 }
 
-func (b *box[M]) value() any              { return b.m }
-func (b *box[M]) size() int               { return b.shell.sizeOf(b.m) }
-func (b *box[M]) tracker() actor.Tracker  { return actor.Track(b.m) }
-func (b *box[M]) orderKey() (int64, bool) { return b.shell.declared.Order(b.m) }
-func (b *box[M]) clone() body             { return b.shell.box(b.m) }
+func (b *box[M]) value() any                { return b.m }
+func (b *box[M]) size() int                 { return b.shell.sizeOf(b.m) }
+func (b *box[M]) tracker() askstate.Tracker { return actorhook.Track(b.m) }
+func (b *box[M]) orderKey() (int64, bool)   { return b.shell.declared.Order(b.m) }
+func (b *box[M]) clone() body               { return b.shell.box(b.m) }
 
 func (b *box[M]) name() string {
 	if named, ok := any(&b.m).(interface{ MessageName() string }); ok {
@@ -347,7 +350,7 @@ func (b *box[M]) append(dst []byte) ([]byte, wire.Pending, error) {
 	return b.shell.declared.Protocol.Append(dst, b.m)
 }
 
-func (b *box[M]) deliver(to cell, r actor.Receipt) error {
+func (b *box[M]) deliver(to cell, r extension.Receipt) error {
 	err := to.(*actor.Cell[M]).DeliverWith(b.m, r)
 	if err == nil {
 		b.recycle()
@@ -355,7 +358,7 @@ func (b *box[M]) deliver(to cell, r actor.Receipt) error {
 	return err
 }
 
-func (b *box[M]) inject(into cell, r actor.Receipt) bool {
+func (b *box[M]) inject(into cell, r extension.Receipt) bool {
 	taken := into.(*actor.Cell[M]).Inject(b.m, r)
 	if taken {
 		b.recycle()

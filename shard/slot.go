@@ -9,7 +9,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
@@ -309,17 +309,17 @@ func (s *slot) describe() string {
 }
 
 // stage combines the recorded stage of an ask with the state of the route.
-func (s *slot) stage(recorded actor.Stage) actor.Stage {
+func (s *slot) stage(recorded askstate.Stage) askstate.Stage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch to, view := s.route.target, s.r.view(); {
-	case s.r.locator != nil && recorded == actor.StageUnknown && s.route.len() > 0:
-		return actor.StageUnreachable
+	case s.r.locator != nil && recorded == askstate.StageUnknown && s.route.len() > 0:
+		return askstate.StageUnreachable
 	case s.r.locator != nil && to == nil: // only the entity's node can report a message as queued
 	case to == nil || to.local():
-		return max(recorded, actor.StageQueued)
+		return max(recorded, askstate.StageQueued)
 	case view != nil && !view.Reachable(to.home), s.out.unanswered(s.r.typ.Retry / beats):
-		return actor.StageUnreachable
+		return askstate.StageUnreachable
 	}
 	return recorded
 }

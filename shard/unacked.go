@@ -5,7 +5,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -29,7 +29,7 @@ type unacked struct {
 // An unackedAsk is what an ask needs besides its frame.
 type unackedAsk struct {
 	body        body // has the Reply, which the frame lacks
-	tracker     actor.Tracker
+	tracker     askstate.Tracker
 	pending     wire.Pending // nil if the Reply does not travel
 	correlation uint64       // as the asking node knows it
 	own         bool         // this node asked, so it is kept until the reply arrives

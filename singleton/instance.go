@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
@@ -195,7 +196,7 @@ func (t triage[M]) Needed(m M) bool {
 	if asking, _ := t.cell.Asking(); !asking {
 		return false
 	}
-	managed, _ := actor.Track(m).Asker()
+	managed, _ := actorhook.Track(m).Asker()
 	return managed
 }
 

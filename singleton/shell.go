@@ -13,6 +13,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/layout"
@@ -72,11 +74,11 @@ func (s *shell[M]) Describe(string) string { return "singleton " + s.typ.Name }
 func (s *shell[M]) Home() actor.Home { return s.node.Home() }
 
 // Stage explains a timeout. An ask that no handler has received is queued if it is on this node.
-func (s *shell[M]) Stage(_ string, recorded actor.Stage) actor.Stage {
+func (s *shell[M]) Stage(_ string, recorded askstate.Stage) askstate.Stage {
 	if host, ok := s.way(); ok && host != s.self {
 		return s.node.AskStage(host, recorded)
 	}
-	return max(recorded, actor.StageQueued)
+	return max(recorded, askstate.StageQueued)
 }
 
 // Expired counts an ask that the instance has skipped.
@@ -193,8 +195,8 @@ func (s *shell[M]) seal(m M) (parcel, error) {
 	if pending == nil {
 		return p, nil
 	}
-	tracker := actor.Track(m)
-	tracker.Advance(actor.StageQueued)
+	tracker := actorhook.Track(m)
+	tracker.Advance(askstate.StageQueued)
 	p.started = tracker.Started()
 	p.managed, _ = tracker.Asker()
 	p.deadline, _ = pending.Deadline()
@@ -316,9 +318,9 @@ func (s *shell[M]) deliverBy(p parcel, put func(M) error) error {
 	if err != nil {
 		return err
 	}
-	tracker := actor.Track(m)
+	tracker := actorhook.Track(m)
 	if p.started {
-		tracker.Advance(actor.StageRunning)
+		tracker.Advance(askstate.StageRunning)
 	}
 	if p.managed {
 		tracker.SetManagedAsker()
@@ -361,7 +363,7 @@ func (s *shell[M]) drop(p parcel, why Drop, err error) {
 		if asker.IsZero() {
 			asker = s.self
 		}
-		_ = s.node.Replier(asker, p.correlation).Fail(actor.Fated(s.refuse(err), p.fate())) // the asker's own deadline covers a reply that cannot be sent
+		_ = s.node.Replier(asker, p.correlation).Fail(actorhook.Fated(s.refuse(err), p.fate())) // the asker's own deadline covers a reply that cannot be sent
 	}
 	letter := actor.DeadLetter{To: s.Describe(""), Reason: actor.Reason(why)}
 	if m, err := s.typ.Protocol.Decode(p.body, nil); err == nil {

@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 )
 
 // Entry is one named message of a protocol: see [Message] and [Request].
@@ -166,7 +167,7 @@ func newAsked[M, R any, Q actor.Request[M, R]](zero Q, c Codec) (form, error) {
 		return nil, err
 	}
 	a := asked[M, R, Q]{offset: field.Offset}
-	probe := actor.ReplyTo[R](&answerer[R]{})
+	probe := actorhook.ReplyTo[R](&answerer[R]{})
 	with, ok := any(zero.WithReply(probe)).(Q)
 	if !ok || a.replyOf(with) != probe {
 		return nil, fmt.Errorf("WithReply of %T does not return it with field %s set", zero, field.Name)
@@ -251,7 +252,7 @@ func (a asked[M, R, Q]) decode(n *named, payload []byte, r Replier) (M, error) {
 	if r == nil {
 		return any(q).(M), nil
 	}
-	return q.WithReply(actor.ReplyTo[R](&answerer[R]{n, r})), nil
+	return q.WithReply(actorhook.ReplyTo[R](&answerer[R]{n, r})), nil
 }
 
 // decodeBy has the codec decode a request.
@@ -266,7 +267,7 @@ func (a asked[M, R, Q]) decodeBy(n *named, payload []byte) (Q, error) {
 }
 
 func (a asked[M, R, Q]) pending(n *named, m M) Pending {
-	if p, ok := a.replyOf(any(m).(Q)).Promise(); ok {
+	if p, ok := actorhook.PromiseOf(a.replyOf(any(m).(Q))); ok {
 		return promised[R]{p, n}
 	}
 	return nil
@@ -275,7 +276,7 @@ func (a asked[M, R, Q]) pending(n *named, m M) Pending {
 func (a asked[M, R, Q]) keepReply(from, to M, via roundtrip) M {
 	reply := a.replyOf(any(from).(Q))
 	if via.checkSize != nil {
-		reply = reply.Filtered(replyRoundtrip[R](via))
+		reply = actorhook.Filtered(reply, replyRoundtrip[R](via))
 	}
 	return any(to).(Q).WithReply(reply)
 }

@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 )
 
 // Pending is the ask behind an encoded request, kept under a correlation ID. It is extension API.
@@ -15,7 +16,7 @@ type Pending interface {
 	Resolve(payload []byte)
 	// Fail answers with the recipient's own error, which the asker gets as it is.
 	Fail(err error)
-	// Reject fails an ask that will not be answered; see [actor.Promise].
+	// Reject fails an ask that will not be answered.
 	Reject(err error)
 	// OnEnd registers f to run once when the ask ends.
 	OnEnd(f func())
@@ -35,21 +36,21 @@ type Replier interface {
 	// Answer sends the error that the recipient has answered; see [AppendError].
 	Answer(err error) error
 	// Fail reports that the recipient will not answer. The asker gets an [actor.AskError], whose
-	// outcome is unknown unless err is marked by [actor.Fated].
+	// outcome is unknown unless err wraps [actor.ErrNotHandled] or [actor.ErrHandled].
 	Fail(err error) error
 }
 
 // promised is a pending ask of this process, or one from elsewhere that is on
-// its way through it.
+// its way through it. The node uses its Tracker method to record how far the request has come.
 type promised[R any] struct {
-	actor.Promise[R]
+	actorhook.Promise[R]
 	named *named
 }
 
 func (p promised[R]) Resolve(payload []byte) {
 	v, err := decodeReply[R](p.named, payload)
 	if err != nil {
-		p.Reject(actor.Fated(err, actor.Handled))
+		p.Reject(actorhook.Fated(err, actor.Handled))
 		return
 	}
 	p.Promise.Resolve(v)
@@ -61,9 +62,6 @@ func (p promised[R]) Replier() Replier {
 	}
 	return nil
 }
-
-// Tracker lets the node record how far the request has come.
-func (p promised[R]) Tracker() actor.Tracker { return actor.Track(actor.Reply[R](p.Promise)) }
 
 func decodeReply[R any](n *named, payload []byte) (v R, err error) {
 	if n.reply.decode(payload, unsafe.Pointer(&v)) {
@@ -107,7 +105,7 @@ func appendReply[R any](n *named, dst []byte, v R) ([]byte, error) {
 	if err != nil {
 		n.unencoded.Add(1)
 		err = fmt.Errorf("%w: reply of %s by %s: %w", ErrUnencodable, n.name, n.codec.Name(), err)
-		return dst, actor.Fated(err, actor.Handled)
+		return dst, actorhook.Fated(err, actor.Handled)
 	}
 	return out, nil
 }

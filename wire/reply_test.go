@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/wire"
 )
 
 func TestRoundtripKeepsTheReply(t *testing.T) {
 	p := protocol(t)
-	r := actor.ReplyTo(&responder[int]{})
+	r := actorhook.ReplyTo(&responder[int]{})
 	got, err := p.Roundtrip(count{Of: "x", Reply: r})
 	if want := (count{"x", r}); err != nil || got != Msg(want) {
 		t.Errorf("Roundtrip = %#v, %v; want the reply kept: %#v", got, err, want)
@@ -52,7 +53,7 @@ func TestReplyTravelsBack(t *testing.T) {
 
 	// The request leaves, here for an asker that is known by its Reply alone.
 	asker := &responder[map[string]line]{}
-	data, pending, err := p.Append(nil, find{reply: actor.ReplyTo[map[string]line](asker), Limit: 1})
+	data, pending, err := p.Append(nil, find{reply: actorhook.ReplyTo[map[string]line](asker), Limit: 1})
 	if err != nil || pending == nil {
 		t.Fatalf("Append = %v, %v; want a pending reply", pending, err)
 	}
@@ -81,7 +82,7 @@ func TestReplyTravelsBack(t *testing.T) {
 func TestUndecodableReplyFailsTheAsk(t *testing.T) {
 	p := protocol(t)
 	asker := &responder[int]{}
-	_, pending, err := p.Append(nil, count{Reply: actor.ReplyTo[int](asker)})
+	_, pending, err := p.Append(nil, count{Reply: actorhook.ReplyTo[int](asker)})
 	if err != nil {
 		t.Fatal(err)
 	}

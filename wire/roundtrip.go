@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 )
 
 // roundtrip holds what is needed to treat a local reply as a remote one.
@@ -12,7 +13,7 @@ type roundtrip struct {
 	checkSize func(bytes int) error
 }
 
-// replyRoundtrip is the actor.ReplyFilter that encodes and decodes a reply.
+// replyRoundtrip is the actorhook.ReplyFilter that encodes and decodes a reply.
 type replyRoundtrip[R any] roundtrip
 
 func (r replyRoundtrip[R]) Value(v R) (R, error) {
@@ -22,11 +23,11 @@ func (r replyRoundtrip[R]) Value(v R) (R, error) {
 		return none, err
 	}
 	if err := r.checkSize(len(data)); err != nil {
-		return none, actor.Fated(fmt.Errorf("reply of %s: %w", r.named.name, err), actor.Handled)
+		return none, actorhook.Fated(fmt.Errorf("reply of %s: %w", r.named.name, err), actor.Handled)
 	}
 	defer overwrite(data)
 	if v, err = decodeReply[R](r.named, data); err != nil {
-		return none, actor.Fated(err, actor.Handled)
+		return none, actorhook.Fated(err, actor.Handled)
 	}
 	return v, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
@@ -117,7 +118,7 @@ func (q *Queue) sendBy(ctx context.Context, name string, m driver.Message, add f
 	if err != nil && outcome == actor.Unknown && !errors.Is(err, store.ErrUnknown) { // an interceptor failed afterwards
 		err = fmt.Errorf("%w: %w", store.ErrUnknown, err)
 	}
-	return actor.Fated(err, outcome)
+	return actorhook.Fated(err, outcome)
 }
 
 func (q *Queue) admit(ctx context.Context, m *driver.Message) error {

@@ -38,9 +38,9 @@ type ringAuthority struct {
 	askedAt  time.Time          // of the request in flight
 }
 
-// NewRing returns a ring authority, and the gate that pauses entities while its lease is invalid.
+// NewRing returns a ring authority, and the option that pauses entities while its lease is invalid.
 // End stops its goroutines.
-func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config) (Authority, *actor.Hold, error) {
+func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config) (Authority, actor.Option, error) {
 	locks, log := ringLocks{cfg.Store, cfg.Ring, cfg.Self.String()}, logger{cfg.Log, cfg.Warnings}.logRing
 	a := &ringAuthority{core: core, group: group, holders: cfg.Holders, leased: cfg.Leased, kept: cfg.Kept, nodeDone: cfg.NodeDone, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
 	a.limit = storelease.NewTimeout(lease/tries, lease/2)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 )
 
 // A validity is the time until which this node's entities may run. Each check reads the clock, so a
@@ -21,7 +22,7 @@ type validity struct {
 func newValidity() *validity { return &validity{changed: make(chan struct{})} }
 
 // hold is what keeps the entities from acting while v says that they must not.
-func (v *validity) hold() *actor.Hold { return actor.NewHold(v.over, v.await) }
+func (v *validity) hold() actor.Option { return actorhook.PauseGate(v.over, v.await) }
 
 // over reports whether this node may not act now. It asks the monotonic clock, and
 // the wall clock as well, because the former stands still while a machine is

@@ -8,6 +8,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -46,7 +47,7 @@ const (
 )
 
 // AskFlags returns the flags that describe the ask in a kept message, if there is one.
-func AskFlags(ask actor.Tracker) (flags byte) {
+func AskFlags(ask askstate.Tracker) (flags byte) {
 	if managed, _ := ask.Asker(); managed {
 		flags |= FlagEntity
 	}

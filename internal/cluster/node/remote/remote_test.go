@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -16,8 +17,11 @@ import (
 
 // Remote refs can be waited for, and their asks are pooled.
 var (
-	_ actor.PatientDoor[int] = door[int]{}
-	_ actor.Host             = door[int]{}
+	_ actor.Door[int] = door[int]{}
+	_ interface {
+		DeliverWait(ctx context.Context, key string, m int) error
+	} = door[int]{}
+	_ actor.Host = door[int]{}
 )
 
 func TestRefusalOfAFullLaneIsThatOfAFullMailboxToo(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
@@ -106,12 +108,12 @@ func (r *replies) has(id uint64) bool {
 }
 
 // advance records the stage of an ask, and reports whether the ask still waits.
-func (r *replies) advance(id uint64, stage actor.Stage) bool {
+func (r *replies) advance(id uint64, stage askstate.Stage) bool {
 	p := r.part(id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w, ok := p.waiting[id]
-	if t, tracked := w.pending.(interface{ Tracker() actor.Tracker }); tracked {
+	if t, tracked := w.pending.(interface{ Tracker() askstate.Tracker }); tracked {
 		t.Tracker().Advance(stage)
 	}
 	return ok
@@ -264,7 +266,7 @@ func (f replyFrame) lane(p *mux.Port) peerlink.Lane {
 func (f replyFrame) lost(cause error) replyFrame {
 	err := fmt.Errorf("%w: %w", ErrReplyLost, cause)
 	if f[mux.Header] == replyValue {
-		err = actor.Fated(err, actor.Handled)
+		err = actorhook.Fated(err, actor.Handled)
 	}
 	return appendReply(f[:mux.Header:mux.Header], replyUnanswered, f.correlation(), wire.AppendError(nil, err))
 }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
@@ -37,7 +39,7 @@ func Serve[M any](n *Service, name string, ref actor.Ref[M], p *wire.Protocol[M]
 		if !asked {
 			return ref.Tell(context.Background(), m)
 		}
-		tracker, err := actor.TellTracked(context.Background(), ref, m)
+		tracker, err := actorhook.TellTracked(context.Background(), ref, m)
 		n.inbound.add(ask.asker, inboundAsk{correlation: ask.correlation, tracker: tracker, served: label})
 		return err
 	}})
@@ -66,7 +68,7 @@ func (d door[M]) Describe(name string) string { return d.at.String() + "/" + nam
 func (d door[M]) Home() actor.Home { return d.service.home }
 
 // Stage explains a timeout.
-func (d door[M]) Stage(_ string, recorded actor.Stage) actor.Stage {
+func (d door[M]) Stage(_ string, recorded askstate.Stage) askstate.Stage {
 	return d.service.AskStage(d.at, recorded)
 }
 
@@ -189,7 +191,7 @@ func (s *served) Receive(from member.ID, _ peerlink.Lane, payload []byte) {
 func (s *served) refuse(r wire.Replier, why string, err error) {
 	s.service.Drops.Add(why)
 	if r != nil {
-		_ = r.Fail(actor.Fated(err, actor.NotHandled)) // the asker's own deadline covers a reply that cannot be sent
+		_ = r.Fail(actorhook.Fated(err, actor.NotHandled)) // the asker's own deadline covers a reply that cannot be sent
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
@@ -17,14 +17,14 @@ import (
 )
 
 // FollowAsk implements troupe.Node.FollowAsk.
-func (n *Service) FollowAsk(asker member.ID, correlation uint64, t actor.Tracker) {
+func (n *Service) FollowAsk(asker member.ID, correlation uint64, t askstate.Tracker) {
 	n.inbound.add(asker, inboundAsk{correlation: correlation, tracker: t})
 }
 
 // AskStage implements troupe.Node.AskStage.
-func (n *Service) AskStage(host member.ID, recorded actor.Stage) actor.Stage {
+func (n *Service) AskStage(host member.ID, recorded askstate.Stage) askstate.Stage {
 	if host != n.Self && !n.View().Reachable(host) {
-		return actor.StageUnreachable
+		return askstate.StageUnreachable
 	}
 	return recorded
 }
@@ -47,7 +47,7 @@ type askerState struct {
 
 type inboundAsk struct {
 	correlation uint64
-	tracker     actor.Tracker
+	tracker     askstate.Tracker
 	served      string    // describes the recipient if it is a served actor
 	running     time.Time // when it was first seen running
 }
@@ -72,7 +72,7 @@ func (s *inboundAsks) add(asker member.ID, a inboundAsk) {
 	if a.tracker.IsZero() {
 		return
 	}
-	a.tracker.Advance(actor.StageQueued)
+	a.tracker.Advance(askstate.StageQueued)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from := s.by[asker]
@@ -127,17 +127,17 @@ func (from *askerState) sweep(busy map[string]time.Time) (records []byte) {
 	open := from.asks[:0]
 	for _, a := range from.asks {
 		stage := a.tracker.Stage()
-		if a.tracker.Abandoned() && (a.served == "" || stage != actor.StageRunning) {
+		if a.tracker.Abandoned() && (a.served == "" || stage != askstate.StageRunning) {
 			continue
 		}
 		records = append(binary.BigEndian.AppendUint64(records, a.correlation), byte(stage))
-		if stage == actor.StageRunning && a.served != "" {
+		if stage == askstate.StageRunning && a.served != "" {
 			if a.running.IsZero() {
 				a.running = time.Now()
 			}
 			busy[a.served] = timing.Earliest(busy[a.served], a.running)
 		}
-		if stage < actor.StageNoReply {
+		if stage < askstate.StageNoReply {
 			open = append(open, a)
 		}
 	}
@@ -161,8 +161,8 @@ func (s *inboundAsks) Receive(from member.ID, _ peerlink.Lane, frame []byte) {
 func (s *inboundAsks) advance(host member.ID, records []byte) {
 	ended := []byte{statusEnded}
 	for r := range slices.Chunk(records, statusRecord) {
-		stage := actor.Stage(r[8])
-		if !s.service.replies.advance(binary.BigEndian.Uint64(r), stage) && stage < actor.StageNoReply {
+		stage := askstate.Stage(r[8])
+		if !s.service.replies.advance(binary.BigEndian.Uint64(r), stage) && stage < askstate.StageNoReply {
 			ended = append(ended, r...)
 		}
 	}

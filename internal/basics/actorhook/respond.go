@@ -1,27 +1,18 @@
-package actor
+package actorhook
 
 import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 )
 
-// Responder sends the reply to one remote request. It is extension API. At most one of its methods
-// is called, once. An error means that the reply could not be sent. An optional Deadline method,
-// like a context's, returns the caller's deadline.
-type Responder[R any] interface {
-	// Respond sends the recipient's result.
-	Respond(v R) error
-	// Fail sends the error that the recipient has answered.
-	Fail(err error) error
-	// Reject reports that the recipient will not answer. The [Fate] of err is the request's.
-	Reject(err error)
-}
-
 // ReplyTo makes a Reply that answers through r: routing packages attach it when they decode a request.
-func ReplyTo[R any](r Responder[R]) Reply[R] {
+func ReplyTo[R any](r askstate.Responder[R]) actor.Reply[R] {
 	d := &distant[R]{to: r}
-	return Reply[R]{d, numberOfRemoteAsk(d.deadlineOf(0))}
+	return Promise[R]{d, numberOfRemoteAsk(d.DeadlineOf(0))}.Reply()
 }
 
 // numberOfRemoteAsk returns the time until the deadline, or 0. A distant serves only one ask, so any number will do, and
@@ -37,8 +28,8 @@ func numberOfRemoteAsk(deadline time.Time, timed bool) uint64 {
 //
 // It has 48 bytes. In an entity's size class of 64, its garbage would fragment their memory.
 type distant[R any] struct {
-	progress
-	to   Responder[R]
+	askstate.Progress
+	to   askstate.Responder[R]
 	hook atomic.Pointer[func()] // run at the end; nil for none, &finished afterwards
 }
 
@@ -54,32 +45,32 @@ func (d *distant[R]) finish() bool {
 	return hook != &finished
 }
 
-func (d *distant[R]) answer(c context.Context, _ uint64, v R) error {
+func (d *distant[R]) Answer(c context.Context, _ uint64, v R) error {
 	if !d.finish() {
-		lost(c, nil, v, ReasonLateReply)
+		actors.Lost(c, v, actor.ReasonLateReply)
 		return nil
 	}
 	if err := d.to.Respond(v); err != nil {
-		lost(c, nil, v, ReasonUnsentReply)
-		return &unsent{err}
+		actors.Lost(c, v, actor.ReasonUnsentReply)
+		return actors.Unsent(err)
 	}
 	return nil
 }
 
-func (d *distant[R]) fail(c context.Context, _ uint64, err error) error {
+func (d *distant[R]) Fail(c context.Context, _ uint64, err error) error {
 	if !d.finish() {
-		lost(c, nil, err, ReasonLateReply)
+		actors.Lost(c, err, actor.ReasonLateReply)
 		return nil
 	}
 	if unable := d.to.Fail(err); unable != nil {
-		lost(c, nil, err, ReasonUnsentReply)
-		return &unsent{unable}
+		actors.Lost(c, err, actor.ReasonUnsentReply)
+		return actors.Unsent(unable)
 	}
 	return nil
 }
 
-// end ends it for somebody who is no actor: the responder itself tells the asker what cannot be sent, and nobody else waits.
-func (d *distant[R]) end(_ uint64, v R, err error, answered bool) bool {
+// End ends it for somebody who is no actor: the responder itself tells the asker what cannot be sent, and nobody else waits.
+func (d *distant[R]) End(_ uint64, v R, err error, answered bool) bool {
 	if !d.finish() {
 		return false
 	}
@@ -94,13 +85,14 @@ func (d *distant[R]) end(_ uint64, v R, err error, answered bool) bool {
 	return true
 }
 
-func (d *distant[R]) open(uint64) bool { return d.hook.Load() != &finished }
+func (d *distant[R]) Open(uint64) bool { return d.hook.Load() != &finished }
 
-func (d *distant[R]) onEnd(_ uint64, f func()) {
+func (d *distant[R]) OnEnd(_ uint64, f func()) {
 	for old := d.hook.Load(); old != &finished; old = d.hook.Load() {
 		all := f
 		if old != nil {
-			all = after(*old, f)
+			earlier := *old
+			all = func() { earlier(); f() }
 		}
 		if d.hook.CompareAndSwap(old, &all) {
 			return
@@ -109,19 +101,28 @@ func (d *distant[R]) onEnd(_ uint64, f func()) {
 	f()
 }
 
-// after gives a function that runs both, the first one if there is one.
-func after(first, then func()) func() {
-	if first == nil {
-		return then
-	}
-	return func() { first(); then() }
-}
-
-func (d *distant[R]) deadlineOf(uint64) (time.Time, bool) {
+func (d *distant[R]) DeadlineOf(uint64) (time.Time, bool) {
 	if to, ok := d.to.(interface{ Deadline() (time.Time, bool) }); ok {
 		return to.Deadline()
 	}
 	return time.Time{}, false
 }
 
-func (d *distant[R]) responder() Responder[R] { return d.to }
+func (d *distant[R]) Responder() askstate.Responder[R] { return d.to }
+
+func (d *distant[R]) Expired() bool {
+	deadline, ok := d.DeadlineOf(0)
+	return ok && time.Until(deadline) <= 0
+}
+
+func (d *distant[R]) TimeLimit(ask uint64) (time.Time, time.Duration) {
+	deadline, _ := d.DeadlineOf(ask)
+	return deadline, time.Duration(ask)
+}
+
+func (*distant[R]) Requeue(uint64) {} // the receipt of a remote ask records that
+
+func (d *distant[R]) Drop(ask uint64, err error) {
+	var none R
+	d.End(ask, none, err, false)
+}

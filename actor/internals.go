@@ -1,0 +1,53 @@
+package actor
+
+import (
+	"context"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+)
+
+// internals has the operations for Troupe's other packages, which reach it through the bridge in [System].
+// Package actorhook documents most of them.
+type internals struct{}
+
+type bridge = extension.Bridge[internals]
+
+// View takes a *Cell of any message type.
+func (internals) View(cell any) extension.Cell {
+	return cell.(interface{ view() extension.Cell }).view()
+}
+
+// IsManaged takes a *Cell of any message type, and reports whether [NewCell] has made it.
+func (internals) IsManaged(cell interface{ isManaged() bool }) bool { return cell.isManaged() }
+
+func (internals) Track(m any) askstate.Tracker { return track(m) }
+
+// ReceiptOf returns the receipt with which a plain actor records the stage of an ask.
+func (internals) ReceiptOf(t askstate.Tracker) extension.Receipt { return askReceipt{t} }
+
+func (internals) Fated(err error, f Fate) error { return withFate(err, f) }
+
+// Lost counts a reply that has not reached its asker, in the system of the actor that owns c.
+func (internals) Lost(c context.Context, v any, reason Reason) { lost(c, nil, v, reason) }
+
+// Unsent wraps the reason why a reply could not be sent. A handler may return the result without failing.
+func (internals) Unsent(err error) error { return &unsent{err} }
+
+func (internals) PauseGate(shut, gate func() bool) Option {
+	g := &pauseGate{shut: shut, gate: gate}
+	return optionFunc(func(o *options) { o.hold = g })
+}
+
+// Defer takes the receipt from an actor's current message, and returns a pointer to that message.
+func (internals) Defer(actor Home) (message any, _ extension.Receipt, _ error) {
+	return actor.parent.impl.(plainControls).deferCurrent()
+}
+
+// DropFailed makes a deferred message a dead letter, and fails its ask.
+func (internals) DropFailed(actor Home, m any, err error) {
+	actor.parent.sys.drop(DeadLetter{actor.parent.path(), m, ReasonFailed}, err)
+}
+
+// Requeue gives a deferred message to the actor's next incarnation.
+func (internals) Requeue(actor Home, m any, r extension.Receipt) { actor.parent.requeue(m, r) }
