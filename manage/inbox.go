@@ -27,13 +27,6 @@ type inboxJSON struct {
 	Types []deliver.Backlog `json:"types"`
 }
 
-// deadLettersJSON is the response to GET /dead-letters. Keys and data are included only for a request
-// with the token.
-type deadLettersJSON struct {
-	Letters []deliver.DeadLetter `json:"deadLetters"`
-	Next    int64                `json:"next,omitempty"` // the value of ?after= for the next page
-}
-
 // inboxRoutes serves durable messages.
 type inboxRoutes struct {
 	node *troupe.Node

@@ -82,10 +82,10 @@ func (x letterRoutes) scan(ctx context.Context, q url.Values, authorized bool, a
 	})
 }
 
-// A letterPage is [deadLettersJSON] with more fields.
+// A letterPage is the response to GET /dead-letters. Keys and data are included only for a request with the token.
 type letterPage struct {
 	Letters []shownLetter `json:"deadLetters"`
-	Next    int64         `json:"next,omitempty"`
+	Next    int64         `json:"next,omitempty"` // the value of ?after= for the next page
 	Last    bool          `json:"last,omitempty"` // although Next is set, no dead letter follows yet
 }
 
