@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
@@ -180,5 +181,28 @@ func TestARegisterThatIsSetAfterARemovalWins(t *testing.T) {
 	old := set(set(crdt.ORMap[string, register]{}, "first"), "second")
 	if got, _ := set(old.Remove(w, "k"), "new").Merge(old).Get("k"); got.Value() != "new" {
 		t.Errorf("got %q, want new", got.Value())
+	}
+}
+
+func TestTheRemovalOfAnotherKeyLetsNoCountFall(t *testing.T) {
+	a, b := crdt.NewWriter(troupe.ID{UID: 1}), crdt.NewWriter(troupe.ID{UID: 2})
+	var m crdt.ORMap[string, crdt.PNCounter]
+	add := func(w *crdt.Writer, k string, n int64) {
+		m = m.Update(w, k, func(c crdt.PNCounter) crdt.PNCounter { return c.Add(w, n) })
+	}
+	add(a, "other", 1)
+	m = m.Remove(a, "other")
+	add(b, "best", 100)
+	add(b, "today", 3)
+	today, _ := m.Get("today")
+	put, _ := m.Put(a, "best", today)
+	for name, next := range map[string]crdt.ORMap[string, crdt.PNCounter]{
+		"Put of another key's counter":      put,
+		"Update with another key's counter": m.Update(a, "best", func(crdt.PNCounter) crdt.PNCounter { return today }),
+		"Update with a new counter":         m.Update(b, "best", func(crdt.PNCounter) crdt.PNCounter { return crdt.PNCounter{}.Add(b, 1) }),
+	} {
+		if got, _ := m.Merge(next).Get("best"); got.Value() != 100 {
+			t.Errorf("%s: the count is %d, want 100", name, got.Value())
+		}
 	}
 }

@@ -41,7 +41,8 @@ func Reauthorize() Option { return func(r *route) { r.setRenewal(renewEveryMinut
 
 // AuthorizeOnce is the opposite of [Reauthorize]: a stream or socket that was admitted keeps
 // delivering until it closes, even if its user loses access. It suits credentials that can be checked
-// only once, such as a single-use ticket. The calls that a client makes on a socket are still authorized.
+// only once, such as a single-use ticket. A socket's calls and watched views are still authorized by
+// their names, so such a ticket suits a socket only if it has neither.
 func AuthorizeOnce() Option { return func(r *route) { r.setRenewal(renewNever) } }
 
 func (r *route) staysOpen() bool { return r.streams || r.socket != nil }

@@ -159,3 +159,51 @@ func TestASeedThatLeadsEachNodeToItselfIsRefused(t *testing.T) {
 		}
 	})
 }
+
+// Only the invitations of the other members keep the restarted seeds from voting for a second cluster.
+func TestAllNodesBehindASeedNameRestart(t *testing.T) {
+	for _, gap := range []time.Duration{0, 3 * time.Second} {
+		onNamedNetwork(t, []string{"seeds:2552"}, func(_ *testing.T, w *namedNetwork) {
+			w.name("seeds", "192.0.2.1", "192.0.2.2")
+			var nodes []*troupe.Node
+			for i := range 5 {
+				nodes = append(nodes, w.startAt(fmt.Sprint("192.0.2.", i+1)))
+			}
+			w.sees(time.Minute, nodes, nodes)
+			nodes[0].Kill()
+			nodes[1].Kill()
+			time.Sleep(gap)
+			nodes[0], nodes[1] = w.startAt("192.0.2.1"), w.startAt("192.0.2.2")
+			w.sees(2*time.Minute, nodes, nodes)
+		})
+	}
+}
+
+// A name may lead a node to itself through a loopback address or a load balancer, and every other node likewise.
+func TestANodeThatIsTheFirstSeedThroughAnotherAddressWaitsForAJoiner(t *testing.T) {
+	onNamedNetwork(t, []string{"seed:2552"}, func(t *testing.T, w *namedNetwork) {
+		startBehind := func(ip, detour string) *troupe.Node {
+			w.name(ip+" seed", detour)
+			return w.startAt(ip, func(c *troupe.Config) {
+				tcp := c.Transport.(transport.TCP)
+				dial := tcp.DialTCP
+				tcp.DialTCP = func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+					if to.Addr().String() == detour {
+						to = netip.AddrPortFrom(netip.MustParseAddr(ip), to.Port())
+					}
+					return dial(ctx, to)
+				}
+				c.Transport = tcp
+			})
+		}
+		first, other := startBehind("192.0.2.1", "127.0.1.1"), startBehind("192.0.2.2", "198.51.100.7")
+		time.Sleep(time.Minute)
+		if a, b := first.View().Members, other.View().Members; len(a)+len(b) > 0 {
+			t.Fatalf("the nodes have formed the clusters %v and %v", a, b)
+		}
+		other.Kill()
+		w.name("seed", "192.0.2.1")
+		nodes := []*troupe.Node{first, w.startAt("192.0.2.3")}
+		w.sees(time.Minute, nodes, nodes)
+	})
+}

@@ -24,6 +24,7 @@ type contacts struct {
 	configured []configuredSeed // of JoinSeeds, in their order
 
 	firstSeed bool      // this node is the first of the configured seeds, and so may bootstrap
+	wasAsked  bool      // another node that looks for the cluster has found this one
 	rules     voteRules // for byDiscovery
 	abstains  bool      // a listed seed may be Up in a cluster that this node has given up
 	electedAt time.Time // since when this node has had enough votes; zero while it has not
@@ -51,7 +52,8 @@ type voteRules struct {
 // A configuredSeed is an entry of the list of seeds, with the nodes that it stands for.
 type configuredSeed struct {
 	member.Address
-	nodes []member.Address // only Address, unless that is an alias
+	nodes  []member.Address // only Address, unless that is an alias
+	detour bool             // see SeedIdentified
 }
 
 // A seed is a node that may know the cluster.
@@ -80,7 +82,7 @@ func (c *contacts) useSeeds(addresses []member.Address) {
 	c.reset(bySeeds)
 	c.firstSeed = addresses[0] == c.cfg.Self.Address
 	for _, a := range addresses {
-		c.configured = append(c.configured, configuredSeed{a, []member.Address{a}})
+		c.configured = append(c.configured, configuredSeed{Address: a, nodes: []member.Address{a}})
 	}
 	c.list(addresses)
 }
@@ -91,7 +93,7 @@ func (c *contacts) identified(in SeedIdentified) (isConfigured bool) {
 	for i := range c.configured {
 		s := &c.configured[i]
 		if s.Address == in.Seed {
-			s.nodes, isConfigured = in.Nodes, true
+			s.nodes, s.detour, isConfigured = in.Nodes, in.Detour, true
 		}
 		addresses = append(addresses, s.nodes...)
 	}
@@ -107,6 +109,16 @@ func (c *contacts) identified(in SeedIdentified) (isConfigured bool) {
 	first := c.configured[0].nodes
 	c.firstSeed = c.mode == bySeeds && len(first) == 1 && first[0] == c.cfg.Self.Address
 	return true
+}
+
+// hasConfiguredSeeds stays true after startVote. Such seeds ask only each other when they restart, so the members must
+// still invite them.
+func (c *contacts) hasConfiguredSeeds() bool { return c.mode == bySeeds || len(c.configured) > 0 }
+
+// awaitsJoiner reports whether this node is the first seed only through an address that it does not advertise, and no other
+// node has asked it yet. The name may lead each node to itself, as one for a loopback address or a load balancer does.
+func (c *contacts) awaitsJoiner() bool {
+	return c.isFirstByAlias() && c.configured[0].detour && !c.wasAsked
 }
 
 // isFirstByAlias reports whether this node is the first seed only because a lookup says so.
@@ -310,7 +322,7 @@ func (c *contacts) startInviting(now time.Time) {
 
 // linkBroke records that a configured seed may have crashed.
 func (c *contacts) linkBroke(now time.Time, peer member.ID) {
-	if s := findSeed(c.seeds, peer.Address); s != nil && c.mode == bySeeds {
+	if s := findSeed(c.seeds, peer.Address); s != nil && c.hasConfiguredSeeds() {
 		s.broken = peer
 		c.startInviting(now)
 	}
@@ -318,7 +330,7 @@ func (c *contacts) linkBroke(now time.Time, peer member.ID) {
 
 // heard records that a member has answered.
 func (c *contacts) heard(from member.ID) {
-	if c.mode != bySeeds {
+	if !c.hasConfiguredSeeds() {
 		return
 	}
 	if s := findSeed(c.seeds, from.Address); s != nil && s.broken == from {
@@ -341,7 +353,7 @@ func (c *contacts) invite(now time.Time, s Summary) (invitations []Packet) {
 	for i, seed := range c.seeds {
 		occupant, occupied := s.at(seed.Address)
 		c.seeds[i].moved = seed.moved && !occupied
-		isMissing := !occupied || c.mode == bySeeds && ids(s.unreachable).has(occupant.ID)
+		isMissing := !occupied || c.hasConfiguredSeeds() && ids(s.unreachable).has(occupant.ID)
 		mayHaveCrashed := occupied && occupant.ID == seed.broken
 		if isMissing && s.leader == s.Self || mayHaveCrashed || c.seeds[i].moved {
 			invitation := offer(c.cfg, s.State, c.cfg.Agree)

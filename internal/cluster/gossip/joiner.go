@@ -252,7 +252,7 @@ func (j *joiner) startOver(now time.Time, p Perspective, mayHaveBegun bool) {
 
 // mayBootstrap reports whether this node is the first seed, and has no sign of a running cluster.
 func (j *joiner) mayBootstrap(now time.Time) bool {
-	return j.contacts.firstSeed && !j.contacts.anyLocked(now) && len(j.former.up) == 0
+	return j.contacts.firstSeed && !j.contacts.awaitsJoiner() && !j.contacts.anyLocked(now) && len(j.former.up) == 0
 }
 
 // begin prepares for a new order to join. Times.GiveUp counts from the first one.
@@ -322,6 +322,7 @@ func (j *joiner) newCluster(quorum int) bootstrap {
 // answerInitJoin answers another joiner. This node votes only while it knows of no cluster.
 func (j *joiner) answerInitJoin(now time.Time, from member.ID, msg InitJoin) {
 	nack := InitJoinNack{Cluster: j.cfg.Cluster}
+	j.contacts.wasAsked = true
 	if j.contacts.isFirstByAlias() && !msg.Choice.IsZero() { // The sender has found several nodes under that alias.
 		j.contacts.startVote()
 	}

@@ -97,7 +97,7 @@ func (w *world) randomInput(n *node) Input {
 	contacts := JoinContacts{seeds, w.rand.IntN(3), mostly(w, false, true), mostly(w, false, true), mostly(w, 0, cluster, 7)}
 	message := Received{id, w.randomMessage(peer, n), mostly(w, w.now, w.now.Add(-time.Minute)), mostly(w, "", "another database")}
 	common := oneOf[Input](w, message, message, message, JoinSeeds{seeds}, contacts, ExitDone{}, SeedRefused{id.Address, "no"}, SeedLocked{id.Address},
-		SeedIdentified{id.Address, append([]member.Address{id.Address}, seeds...)})
+		SeedIdentified{id.Address, append([]member.Address{id.Address}, seeds...), false})
 	if w.rand.IntN(20) == 0 {
 		n.Suspend(w.now)
 	}

@@ -54,6 +54,10 @@ func offerWait(now time.Time, j *joiner) member.Wait {
 		w.Act = "give all seeds the same security of links, or stop those that differ; " +
 			"behind a sidecar or proxy that accepts connections for absent nodes, set NoCrashDetection on all nodes: " +
 			"see \"Service meshes\" in docs/operations/deployment.md"
+	case c.awaitsJoiner():
+		w.Why += "; the first seed's name leads to it through an address that it does not advertise, and may lead every node to itself, " +
+			"so it bootstraps only once another node has asked it"
+		w.Act = "start another node, or list the address that the first seed advertises"
 	case c.firstSeed:
 		w.Why += "; as the first seed, it bootstraps one if there is none"
 		w.Until = j.phaseEndAt

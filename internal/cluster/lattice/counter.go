@@ -107,3 +107,38 @@ func versioned(s State, w *Writer) State {
 	}
 	return s
 }
+
+// withoutFall returns the value to store in place of old, which may be nil. Only a removal lets a count start again, so the
+// versions in v must not let a smaller count replace one in old. They may come from another key.
+func withoutFall(v, old State, w *Writer) State {
+	if w.countVersion == 0 {
+		return v
+	}
+	v = withVersionsOf(v, old)
+	if old != nil {
+		v = v.Merge(old)
+	}
+	return versioned(v, w)
+}
+
+// withVersionsOf returns the counts of s with the versions of old, which may be nil.
+func withVersionsOf(s, old State) State {
+	switch s := s.(type) {
+	case Counter:
+		o, _ := old.(Counter)
+		return s.withVersionsOf(o)
+	case PNCounter:
+		o, _ := old.(PNCounter)
+		return PNCounter{s.Up.withVersionsOf(o.Up), s.Down.withVersionsOf(o.Down)}
+	case Map:
+		o, _ := old.(Map)
+		s.values = s.values.rewrite(func(k string, v State) (State, bool) { return withVersionsOf(v, o.Get(k)), true })
+		return s
+	}
+	return s
+}
+
+func (c Counter) withVersionsOf(o Counter) Counter {
+	versions := Vector(o).drop(func(d Dot) bool { return !isVersion(d) })
+	return Counter(Vector(c).drop(isVersion).Merge(versions))
+}

@@ -68,11 +68,8 @@ func (m Map) Put(w *Writer, k string, v State) (Value, error) {
 		return Value{State: m}, ErrReplaceSet
 	}
 	defer m.versionCounts(w)()
-	if _, isCustom := v.(Custom); w.countVersion > 0 && canCount(v) && !isCustom {
-		v = versioned(v, w)
-		if old := m.Get(k); old != nil { // the version must not let a smaller count replace the current one
-			v = v.Merge(versioned(old, w))
-		}
+	if _, isCustom := v.(Custom); canCount(v) && !isCustom {
+		v = withoutFall(v, m.Get(k), w)
 	}
 	return m.Store(w, k, v), nil
 }
@@ -80,7 +77,13 @@ func (m Map) Put(w *Writer, k string, v State) (Value, error) {
 // Update sets the value of k to the result of f, which gets the current one or nil.
 func (m Map) Update(w *Writer, k string, f func(State) State) Value {
 	defer m.versionCounts(w)()
-	return m.Store(w, k, f(m.Get(k)))
+	old := m.Get(k)
+	v := f(old)
+	switch v.(type) {
+	case Counter, PNCounter: // a map has done that for each of its keys, and may have removed one
+		v = withoutFall(v, old, w)
+	}
+	return m.Store(w, k, v)
 }
 
 // versionCounts makes the writer give a new version to the counts that it changes, until done is called. It does so only if m

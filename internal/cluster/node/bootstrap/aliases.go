@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -110,7 +111,7 @@ func (n *Discovery) watchAlias(endpoint identifier, alias member.Address) {
 		cancel()
 		var nodes []member.Address
 		if answered, nodes = nodesBehind(found); len(answered) > 0 {
-			n.setAlias(ctx, alias, nodes)
+			n.setAlias(ctx, gossip.SeedIdentified{Seed: alias, Nodes: nodes, Detour: isDetour(found, n.Self.Address)})
 			n.lockUnlinked(ctx, answered)
 		}
 	}
@@ -167,16 +168,21 @@ func nodesBehind(found map[member.Address]member.Address) (answered, possible []
 	return slices.Compact(answered), slices.Compact(possible)
 }
 
+// isDetour reports whether this node has answered, but not at the address that it advertises.
+func isDetour(found map[member.Address]member.Address, self member.Address) bool {
+	return found[self] != self && slices.Contains(slices.Collect(maps.Values(found)), self)
+}
+
 // setAlias tells the membership of a change. With a store or contacts, their next lookup does that.
-func (n *Discovery) setAlias(ctx context.Context, alias member.Address, nodes []member.Address) {
-	a := &n.aliases
+func (n *Discovery) setAlias(ctx context.Context, found gossip.SeedIdentified) {
+	a, alias, nodes := &n.aliases, found.Seed, found.Nodes
 	a.mu.Lock()
 	changed := !slices.Equal(a.behind[alias], nodes)
 	a.behind[alias] = nodes
 	a.mu.Unlock()
 	if changed {
 		n.Log.Info("a seed is known by another address", slog.Any("seed", alias), slog.Any("addresses", nodes))
-		_ = n.Submit(ctx, gossip.SeedIdentified{Seed: alias, Nodes: nodes}) // fails only at the end
+		_ = n.Submit(ctx, found) // fails only at the end
 	}
 }
 
