@@ -22,6 +22,10 @@ type pins struct {
 	byShard map[string]*pin
 	homes   map[string]member.Address // the addresses of the pins that have one, for the strategy
 
+	// unfinished has every pin that must still be sent, saved or carried out. The work after each input reads only these,
+	// so that its cost does not grow with the pins that are finished.
+	unfinished map[string]*pin
+
 	inheritedMoves int // how many handoffs this term has begun for the pins of earlier terms
 }
 
@@ -56,7 +60,10 @@ const (
 )
 
 func newPins(set *Settings, m *members, rs *regions) pins {
-	return pins{set: set, members: m, regions: rs, byShard: map[string]*pin{}, homes: map[string]member.Address{}}
+	return pins{
+		set: set, members: m, regions: rs,
+		byShard: map[string]*pin{}, homes: map[string]member.Address{}, unfinished: map[string]*pin{},
+	}
 }
 
 // add replaces a shard's pin with one that the regions and the store have yet to get.
@@ -74,7 +81,7 @@ func (ps *pins) load(now time.Time, stored []protocol.Pin) {
 }
 
 func (ps *pins) put(p *pin) {
-	ps.byShard[p.Shard] = p
+	ps.byShard[p.Shard], ps.unfinished[p.Shard] = p, p
 	if p.To.Host == "" {
 		delete(ps.homes, p.Shard)
 	} else {
@@ -95,7 +102,7 @@ func (ps *pins) learn(now time.Time, from member.ID, reported []protocol.Pin) {
 	for name, p := range ps.byShard { // any order: each pin changes by itself
 		if regionHas[name].Less(p.At) {
 			p.unconfirmed.Add(from)
-			p.sendAt = now
+			p.sendAt, ps.unfinished[name] = now, p
 		} else {
 			p.unconfirmed.Remove(from)
 		}
@@ -104,14 +111,18 @@ func (ps *pins) learn(now time.Time, from member.ID, reported []protocol.Pin) {
 
 // distribute sends the pins to the regions that have not confirmed them.
 func (ps *pins) distribute(now time.Time, out *outbox) {
-	for _, p := range protocol.ByShard(ps.byShard) {
-		if len(p.unconfirmed) == 0 || now.Before(p.sendAt) {
-			continue
-		}
-		p.sendAt = now.Add(ps.set.Retry)
-		for _, id := range p.unconfirmed {
-			out.send(id, protocol.KeepPins{Header: out.header(), Pins: []protocol.Pin{p.Pin}})
-		}
+	for _, p := range protocol.ByShard(ps.unfinished) {
+		ps.sendIfDue(now, p, out)
+	}
+}
+
+func (ps *pins) sendIfDue(now time.Time, p *pin, out *outbox) {
+	if len(p.unconfirmed) == 0 || now.Before(p.sendAt) {
+		return
+	}
+	p.sendAt = now.Add(ps.set.Retry)
+	for _, id := range p.unconfirmed {
+		out.send(id, protocol.KeepPins{Header: out.header(), Pins: []protocol.Pin{p.Pin}})
 	}
 }
 
@@ -128,7 +139,7 @@ func (ps *pins) oldestUnsaved() (oldest *pin) {
 	if !ps.set.Stored {
 		return nil
 	}
-	for _, p := range ps.byShard { // any order: the result does not depend on it
+	for _, p := range ps.unfinished { // any order: the result does not depend on it
 		if p.storage == unsaved && (oldest == nil || p.isOlderThan(oldest)) {
 			oldest = p
 		}
@@ -145,7 +156,7 @@ func (ps *pins) stored(answer PinSaved, term uint64) {
 	p.storage = saved
 	// If a pin of this term is fenced, there is a later coordinator, which learns it from the regions.
 	if answer.Fenced && p.At.Term < term {
-		p.storage = fenced
+		p.storage, ps.unfinished[p.Shard] = fenced, p
 	}
 }
 
@@ -161,6 +172,10 @@ func (ps *pins) renewIfFenced(now time.Time, p *pin, e *epochs) {
 // checkDone records whether a pin still needs a handoff. s is its shard, or nil.
 func (ps *pins) checkDone(p *pin, s *shard, term uint64) {
 	p.isDone = p.isDone || ps.needsNoHandoff(p, s, term)
+	isStored := p.storage == saved || !ps.set.Stored && p.storage == unsaved
+	if p.isDone && isStored && len(p.unconfirmed) == 0 {
+		delete(ps.unfinished, p.Shard)
+	}
 }
 
 func (ps *pins) needsNoHandoff(p *pin, s *shard, term uint64) bool {
@@ -218,7 +233,7 @@ func (ps *pins) hasMovedOneRound() bool {
 
 // needsTick reports whether a pin must still be sent, renewed or carried out.
 func (ps *pins) needsTick() bool {
-	for _, p := range ps.byShard { // any order: the result does not depend on it
+	for _, p := range ps.unfinished { // any order: the result does not depend on it
 		if len(p.unconfirmed) > 0 || p.storage == fenced || !p.isDone {
 			return true
 		}

@@ -213,3 +213,23 @@ func (r *rig) nextRound() (round []Moving) {
 	}
 	return round
 }
+
+// BenchmarkPins pins shards one after another, 5 ms apart.
+func BenchmarkPins(bench *testing.B) {
+	for _, count := range []int{500, 5000} {
+		bench.Run(strconv.Itoa(count), func(bench *testing.B) {
+			for bench.Loop() {
+				r := surveyed(&testing.T{}, Settings{})
+				for n := range count {
+					shard := strconv.Itoa(n)
+					r.step(Pin{Shard: shard, To: b.Address})
+					kept := protocol.PinsKept{Kept: []protocol.Tenure{{Shard: shard, Epoch: r.core.term.pins.byShard[shard].At}}}
+					for _, id := range []member.ID{a, b, c} {
+						r.from(id, kept)
+					}
+					r.wait(5 * time.Millisecond)
+				}
+			}
+		})
+	}
+}

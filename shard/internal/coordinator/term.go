@@ -312,7 +312,7 @@ func (t *term) pin(now time.Time, in Pin) error {
 
 func (t *term) setPin(now time.Time, name string, to member.Address) {
 	t.pins.add(now, protocol.Pin{Shard: name, To: to, At: t.epochs.next()})
-	t.pins.distribute(now, t.out)
+	t.pins.sendIfDue(now, t.pins.byShard[name], t.out)
 }
 
 func (t *term) moveToPin(now time.Time, s *shard) {
@@ -325,7 +325,7 @@ func (t *term) moveToPin(now time.Time, s *shard) {
 // followPins completes the pins that could not be carried out at once, whether or not rebalancing is
 // on. The shard may have been starting, its handoff abandoned, or the coordinator replaced.
 func (t *term) followPins(now time.Time) {
-	for _, p := range protocol.ByShard(t.pins.byShard) {
+	for _, p := range protocol.ByShard(t.pins.unfinished) {
 		s := t.shards.find(p.Shard)
 		t.pins.renewIfFenced(now, p, &t.epochs)
 		t.pins.checkDone(p, s, t.number)
