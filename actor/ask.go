@@ -209,7 +209,8 @@ func (p *promise[R]) limitLocked(ask uint64, timeout time.Duration) {
 func (p *promise[R]) expire() {
 	p.mu.Lock()
 	ask, expired := p.expiry.ask, false
-	if p.expiry.at = (time.Time{}); p.Open(ask) {
+	p.expiry.at = time.Time{}
+	if p.Open(ask) {
 		if expired = time.Until(p.deadline) <= 0; expired {
 			askstate.Tracker{To: p, Ask: ask}.Abandon()
 		} else {

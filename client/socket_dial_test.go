@@ -117,3 +117,36 @@ func TestASocketOutlastsAnOutageOfItsTokenService(t *testing.T) {
 		t.Errorf("a hanging Prepare: retried for %d minutes, want 5", got)
 	}
 }
+
+// A pingingGateway sends pings and then a frame, and reads nothing until it has written all.
+type pingingGateway struct {
+	silentGateway
+	pong chan []byte
+}
+
+func (g *pingingGateway) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := g.silentGateway.RoundTrip(r)
+	_ = response.Body.Close()
+	near, far := net.Pipe()
+	go func() {
+		_, _ = io.WriteString(far, "\x89\x01p\x89\x01p\x89\x01p")
+		_, _ = io.WriteString(far, "\x81\x0e"+`{"reset":true}`)
+		frame := make([]byte, 7)
+		_, _ = io.ReadFull(far, frame)
+		g.pong <- frame
+		_, _ = io.Copy(io.Discard, far)
+	}()
+	response.Body = near
+	return response, err
+}
+
+func TestASocketReadsWhileItsPongWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gateway, began := &pingingGateway{pong: make(chan []byte, 10)}, time.Now()
+		Open(t.Context(), New("http://api", HTTPClient(&http.Client{Transport: gateway})), "/live")
+		frame := <-gateway.pong
+		if isPong := frame[0] == 0x8A && frame[1] == 0x81 && frame[6]^frame[2] == 'p'; !isPong || time.Since(began) > 0 {
+			t.Errorf("the gateway has read %q after %v, want a pong at once", frame, time.Since(began))
+		}
+	})
+}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
@@ -51,7 +50,7 @@ type link struct {
 	conn      *websocket.Conn
 	transport *socketTransport // beneath conn
 	calls     chan []byte      // for the writer
-	writing   atomic.Bool
+	pongs     chan []byte
 	ended     chan struct{}
 	chains    bool // the gateway accepts chained calls; set before the link is open
 
@@ -66,7 +65,7 @@ type link struct {
 }
 
 func newLink(drop context.CancelCauseFunc) *link {
-	return &link{drop: drop, calls: make(chan []byte), ended: make(chan struct{}), answers: map[uint64]chan frame{}}
+	return &link{drop: drop, calls: make(chan []byte), pongs: make(chan []byte, 1), ended: make(chan struct{}), answers: map[uint64]chan frame{}}
 }
 
 // write sends frames until ctx ends, and then closes the connection. The reader notices a broken one.
@@ -78,9 +77,9 @@ func (l *link) write(ctx context.Context) {
 			l.mu.Lock()
 			l.largest = max(l.largest, len(text))
 			l.mu.Unlock()
-			l.writing.Store(true)
 			_ = l.conn.Write(context.Background(), websocket.MessageText, text)
-			l.writing.Store(false)
+		case pong := <-l.pongs:
+			_, _ = l.transport.out.Write(pong)
 		case <-ctx.Done():
 			l.transport.closing.Store(true)
 			_ = l.conn.Close(websocket.StatusNormalClosure, "")
@@ -89,9 +88,16 @@ func (l *link) write(ctx context.Context) {
 	}
 }
 
-// needsPong reports whether to answer a ping. A call shows the gateway just as well that the client is alive, and
-// a pong that waited behind it would stop the reader.
-func (l *link) needsPong(context.Context, []byte) bool { return !l.writing.Load() }
+// onPing leaves the pong to the writer, and tells the library not to send one. The library would stop reading until it
+// has written the pong, and a gateway that is writing a large result does not read meanwhile.
+func (l *link) onPing(_ context.Context, payload []byte) (libraryAnswers bool) {
+	select {
+	case <-l.pongs: // only the latest ping needs an answer
+	default:
+	}
+	l.pongs <- pongFrame(payload)
+	return false
+}
 
 // read returns when it has set the cause of the connection's end.
 func (l *link) read(ctx context.Context, s *Socket) {

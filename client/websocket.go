@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"net/http"
@@ -44,7 +45,7 @@ func (u *upgrade) dial(ctx context.Context, session string, l *link) *failure {
 	conn, _, err := websocket.Dial(ctx, "http://gateway", &websocket.DialOptions{ //nolint:bodyclose // the connection owns the body
 		HTTPClient:     &http.Client{Transport: u}, // which ignores that URL
 		HTTPHeader:     http.Header{"Troupe-Session": {session}},
-		OnPingReceived: l.needsPong,
+		OnPingReceived: l.onPing,
 	})
 	switch {
 	case u.failure != nil:
@@ -75,4 +76,16 @@ func (t *socketTransport) Write(frame []byte) (int, error) {
 		_ = t.Close() // the connection is of no further use
 	}
 	return n, err
+}
+
+// pongFrame returns a masked pong (RFC 6455, section 5.5.3). The library has no function that sends one.
+func pongFrame(payload []byte) []byte {
+	const finalPong, masked = 0x8A, 0x80
+	var mask [4]byte
+	_, _ = rand.Read(mask[:]) // it never fails
+	frame := append([]byte{finalPong, masked | byte(len(payload))}, mask[:]...)
+	for i, b := range payload {
+		frame = append(frame, b^mask[i%len(mask)])
+	}
+	return frame
 }

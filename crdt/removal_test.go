@@ -206,3 +206,27 @@ func TestTheRemovalOfAnotherKeyLetsNoCountFall(t *testing.T) {
 		}
 	}
 }
+
+func TestANestedCountFallsOnlyAfterItsOwnRemoval(t *testing.T) {
+	type counts = crdt.PNCounterMap[string]
+	a, b := crdt.NewWriter(troupe.ID{UID: 1}), crdt.NewWriter(troupe.ID{UID: 2})
+	var m crdt.ORMap[string, counts]
+	m = m.Update(b, "other", func(c counts) counts { return c.Add(b, "x", 1) }).Remove(b, "other")
+	m = m.Update(b, "best", func(c counts) counts { return c.Add(b, "x", 100) })
+	m = m.Update(b, "today", func(c counts) counts { return c.Add(b, "x", 3) })
+	best, _ := m.Get("best")
+	today, _ := m.Get("today")
+	restarted, _ := m.Put(b, "best", best.Remove(b, "x").Add(b, "x", 7))
+	for name, c := range map[string]struct {
+		next crdt.ORMap[string, counts]
+		want int64
+	}{
+		"another key's map": {m.Update(a, "best", func(counts) counts { return today }), 100},
+		"a new map":         {m.Update(b, "best", func(counts) counts { return counts{}.Add(b, "x", 1) }), 100},
+		"a removal":         {restarted, 7},
+	} {
+		if got, _ := m.Merge(c.next).Get("best"); got.Get("x") != c.want {
+			t.Errorf("%s: the count is %d, want %d", name, got.Get("x"), c.want)
+		}
+	}
+}

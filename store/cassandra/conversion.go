@@ -11,7 +11,7 @@ import (
 // are in no list, and their events are in no feed, until [Store.Index] has passed over them. Nodes refuse such a keyspace
 // until then, because listings and projections would silently miss those entities.
 
-var errUnconverted = fmt.Errorf("the keyspace was used without features=all, and is not converted yet: %w", drivers.ErrNotMigrated)
+var errUnconverted = fmt.Errorf("the keyspace was used without features=all, and must be converted after all nodes have stopped: %w", drivers.ErrNotMigrated)
 
 // A conversionHeader is stored before the missing tables are added, so that an interrupted conversion is noticed.
 type conversionHeader struct {

@@ -57,7 +57,7 @@ func TestCassandra(t *testing.T) {
 	t.Run("LargestWrite", k.largestWrite)
 	t.Run("TooFewServers", k.tooFewServers)
 	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen(); ExampleOpen_feeds() })
-	t.Run("Features", server.features)
+	t.Run("Features", server.featureTests)
 }
 
 // TestCassandraPaxosV1 repeats the tests in which transactions and serial reads compete, with the server's default

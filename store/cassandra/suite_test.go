@@ -18,9 +18,9 @@ import (
 
 const otherTables = "archive results ready index lanes receipts feed positions heads"
 
-// features runs the longer tests. They mostly wait, so five sequences run side by side. Each has
+// featureTests runs the longer tests. They mostly wait, so five sequences run side by side. Each has
 // its own keyspace, because some tests truncate tables.
-func (s secureServer) features(t *testing.T) {
+func (s secureServer) featureTests(t *testing.T) {
 	for table := range strings.FieldsSeq("records " + otherTables) {
 		must(0, s.open(t).Session().Query("TRUNCATE $keyspace.troupe_"+table).Exec())
 	}

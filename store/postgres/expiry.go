@@ -91,7 +91,7 @@ func (s *Store) ReleaseEvents(ctx context.Context, r driver.TypeID, limit int) (
 WITH gone AS (
 	DELETE FROM journal_retained WHERE ctid = ANY (ARRAY(
 		SELECT e.ctid FROM shards s, LATERAL (
-			SELECT ctid FROM journal_retained WHERE shard = s.id AND position > coalesce(($4::jsonb -> s.id::text)::bigint, -1) AND position <= coalesce((
+			SELECT ctid FROM journal_retained WHERE shard = s.id AND position > coalesce(((SELECT $4::jsonb) -> s.id::text)::bigint, -1) AND position <= coalesce((
 				SELECT min(coalesce(o.position, 0)) FROM projections p LEFT JOIN projection_offsets o ON o.projection = p.id AND o.shard = s.id
 				WHERE p.cluster = $1 AND p.type = $2 AND p.mode <> 'retired'), s.position)
 			ORDER BY position FOR UPDATE SKIP LOCKED) e

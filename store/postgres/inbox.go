@@ -111,11 +111,10 @@ func (s *Store) Receive(ctx context.Context, r driver.TypeID, entities []string,
 			floors.int(h.floor)
 		}
 		horizon, valid, err := s.queryInbox(ctx, "receive for", r.String(), v, func(q *script) {
-			args := argumentList{
-				r.Cluster, r.Type, entity, floors, number(max(v.timed.due, 1)), number(now),
-				number(driver.ReceiveMessages), number(driver.ReceiveBytes), number(driver.PageBytes),
-			}
-			q.addCall(`SELECT id, `+messageColumns+`, entity FROM $1`, functionCall{"inbox_pages", args}).raw = func(values [][]byte) error {
+			// This is no addCall, because planning it locks the table whose rows it returns, before any time limit is set.
+			const read = `SELECT id, ` + messageColumns + `, entity FROM inbox_pages($1, $2, $3::text[], $4::bigint[], $5, $6, $7, $8, $9)`
+			q.add(read, r.Cluster, r.Type, entity, floors, number(max(v.timed.due, 1)), number(now),
+				number(driver.ReceiveMessages), number(driver.ReceiveBytes), number(driver.PageBytes)).raw = func(values [][]byte) error {
 				row, i := textRow{values: values}, index[string(values[dataColumn+1])]
 				m := row.message()
 				if received++; m.Due == 0 && heads[i] == 0 {
@@ -233,7 +232,7 @@ func (s *Store) CountDeadLetters(ctx context.Context, cluster string) (map[strin
 	var typ string
 	var n int
 	counts := map[string]int{}
-	q.add(`SELECT type, count(*) FROM inbox_dead_letters WHERE cluster = $1 GROUP BY type`, cluster).into(&typ, &n).each(func() { counts[typ] = n })
+	q.add(`SELECT type, count(*) FROM inbox_dead_letters WHERE cluster = (SELECT $1) GROUP BY type`, cluster).into(&typ, &n).each(func() { counts[typ] = n })
 	return counts, s.query(ctx, "count dead letters of", cluster, &q)
 }
 

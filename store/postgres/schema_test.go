@@ -98,3 +98,20 @@ func migratedTo(t testing.TB, c Config, version int64) *pgx.Conn {
 	must(t, errOf(gooseOn(t, c).UpTo(t.Context(), version)))
 	return admin
 }
+
+func TestMigrationsKeepWhatTheApplicationHasUnderRetiredNames(t *testing.T) {
+	for _, version := range []int64{1, 27} {
+		c := fresh(t)
+		admin := migratedTo(t, c, version)
+		execute(t, admin, `CREATE FUNCTION inbox_read(bigint) RETURNS int LANGUAGE sql AS 'SELECT 1'`,
+			`CREATE FUNCTION journal_apply(int, int) RETURNS int LANGUAGE sql AS 'SELECT 2'`)
+		if version == 1 {
+			execute(t, admin, `CREATE TYPE journal_event AS ENUM ('posted')`)
+		}
+		must(t, Migrate(t.Context(), c))
+		execute(t, admin, `SELECT inbox_read(0), journal_apply(0, 0)`)
+		if version == 1 {
+			execute(t, admin, `SELECT 'posted'::journal_event`)
+		}
+	}
+}

@@ -207,3 +207,12 @@ func TestANodeThatIsTheFirstSeedThroughAnotherAddressWaitsForAJoiner(t *testing.
 		w.sees(time.Minute, nodes, nodes)
 	})
 }
+
+func TestNodesThatAreEachTheFirstSeedVote(t *testing.T) {
+	onNamedNetwork(t, []string{"me:2552", "192.0.2.1:2552", "192.0.2.2:2552"}, func(_ *testing.T, w *namedNetwork) {
+		w.name("192.0.2.1 me", "192.0.2.1")
+		w.name("192.0.2.2 me", "192.0.2.2")
+		nodes := []*troupe.Node{w.startAt("192.0.2.1"), w.startAt("192.0.2.2")}
+		w.sees(time.Minute, nodes, nodes)
+	})
+}

@@ -156,7 +156,10 @@ func (j *joiner) askIfFormer(now time.Time, from member.ID, cluster member.Clust
 }
 
 func (j *joiner) question(now time.Time) InitJoin {
-	return InitJoin{Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Choice: j.contacts.choice(now), Former: j.former.id}
+	return InitJoin{
+		Cluster: j.cfg.Cluster, Settings: j.cfg.Agree, Former: j.former.id,
+		Choice: j.contacts.choice(now), FirstByAlias: j.contacts.isFirstByAlias(),
+	}
 }
 
 // tick runs the timers that are due, until one ends the handshake.
@@ -323,7 +326,8 @@ func (j *joiner) newCluster(quorum int) bootstrap {
 func (j *joiner) answerInitJoin(now time.Time, from member.ID, msg InitJoin) {
 	nack := InitJoinNack{Cluster: j.cfg.Cluster}
 	j.contacts.wasAsked = true
-	if j.contacts.isFirstByAlias() && !msg.Choice.IsZero() { // The sender has found several nodes under that alias.
+	aliasHasOtherNodes := msg.FirstByAlias || !msg.Choice.IsZero()
+	if j.contacts.isFirstByAlias() && aliasHasOtherNodes {
 		j.contacts.startVote()
 	}
 	if j.phase == asking {

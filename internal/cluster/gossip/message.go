@@ -21,6 +21,9 @@ type (
 		Choice   member.Address `cbor:"3,keyasint,omitzero"`  // see [JoinContacts]
 
 		Former member.ClusterID `cbor:"4,keyasint,omitempty"` // the cluster that the sender has given up, if any
+
+		// FirstByAlias means that the name of the first seed has led the sender to itself.
+		FirstByAlias bool `cbor:"5,keyasint,omitempty"`
 	}
 
 	// InitJoinAck says yes to an [InitJoin]. As an invitation it is sent

@@ -112,7 +112,7 @@ func (w *world) randomMessage(from, to *node) Message {
 	state := pack(mostly(w, from.State(), from.State().Remove(to.id, 1)))
 	state.ID = cluster
 	return oneOf[Message](w,
-		InitJoin{name, settings, from.id.Address, mostly(w, 0, cluster)},
+		InitJoin{name, settings, from.id.Address, mostly(w, 0, cluster), false},
 		InitJoinNack{name, to.id.Address, mostly(w, "", "not yet")},
 		InitJoinAck{
 			Cluster: name, ID: cluster, Settings: settings, Check: mostly(w, Compatible, Incompatible),

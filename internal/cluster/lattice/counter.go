@@ -92,50 +92,34 @@ func (c PNCounter) Add(w *Writer, n int64) Value {
 	return grow(c, c.raised(w, uint64(n), 0))
 }
 
-// versioned returns s with the writer's current version on each of its counts. It cannot reach those in a Custom.
-func versioned(s State, w *Writer) State {
-	switch s := s.(type) {
-	case Counter:
-		if Vector(s).At(w.Node) > 0 {
-			return s.merge(s.raised(w, 0))
-		}
-	case PNCounter:
-		return s.Merge(s.raised(w, 0, 0))
-	case Map:
-		s.values = s.values.rewrite(func(_ string, v State) (State, bool) { return versioned(v, w), true })
-		return s
-	}
-	return s
-}
-
 // withoutFall returns the value to store in place of old, which may be nil. Only a removal lets a count start again, so the
-// versions in v must not let a smaller count replace one in old. They may come from another key.
+// versions in v must not let a smaller count replace one in old. They may come from another key. The writer's own counts get
+// its current version. It cannot reach the counts in a Custom.
 func withoutFall(v, old State, w *Writer) State {
 	if w.countVersion == 0 {
 		return v
 	}
-	v = withVersionsOf(v, old)
-	if old != nil {
-		v = v.Merge(old)
-	}
-	return versioned(v, w)
-}
-
-// withVersionsOf returns the counts of s with the versions of old, which may be nil.
-func withVersionsOf(s, old State) State {
-	switch s := s.(type) {
+	switch v := v.(type) {
 	case Counter:
 		o, _ := old.(Counter)
-		return s.withVersionsOf(o)
+		c := v.withVersionsOf(o).merge(o)
+		if Vector(c).At(w.Node) == 0 {
+			return c
+		}
+		return c.merge(c.raised(w, 0))
 	case PNCounter:
 		o, _ := old.(PNCounter)
-		return PNCounter{s.Up.withVersionsOf(o.Up), s.Down.withVersionsOf(o.Down)}
+		c := PNCounter{v.Up.withVersionsOf(o.Up).merge(o.Up), v.Down.withVersionsOf(o.Down).merge(o.Down)}
+		return c.Merge(c.raised(w, 0, 0))
 	case Map:
-		o, _ := old.(Map)
-		s.values = s.values.rewrite(func(k string, v State) (State, bool) { return withVersionsOf(v, o.Get(k)), true })
-		return s
+		o, replaces := old.(Map)
+		if replaces && v.hasHadRemoval() { // its own versions say which counts have started again
+			return v
+		}
+		v.values = v.values.rewrite(func(k string, inner State) (State, bool) { return withoutFall(inner, o.Get(k), w), true })
+		return v
 	}
-	return s
+	return v
 }
 
 func (c Counter) withVersionsOf(o Counter) Counter {

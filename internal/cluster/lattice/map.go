@@ -68,33 +68,27 @@ func (m Map) Put(w *Writer, k string, v State) (Value, error) {
 		return Value{State: m}, ErrReplaceSet
 	}
 	defer m.versionCounts(w)()
-	if _, isCustom := v.(Custom); canCount(v) && !isCustom {
-		v = withoutFall(v, m.Get(k), w)
-	}
-	return m.Store(w, k, v), nil
+	return m.Store(w, k, withoutFall(v, m.Get(k), w)), nil
 }
 
 // Update sets the value of k to the result of f, which gets the current one or nil.
 func (m Map) Update(w *Writer, k string, f func(State) State) Value {
 	defer m.versionCounts(w)()
 	old := m.Get(k)
-	v := f(old)
-	switch v.(type) {
-	case Counter, PNCounter: // a map has done that for each of its keys, and may have removed one
-		v = withoutFall(v, old, w)
-	}
-	return m.Store(w, k, v)
+	return m.Store(w, k, withoutFall(f(old), old, w))
 }
 
 // versionCounts makes the writer give a new version to the counts that it changes, until done is called. It does so only if m
 // or an enclosing map has had a removal. The version is not issued again, because Store issues that or a later one.
 func (m Map) versionCounts(w *Writer) (done func()) {
 	outer := w.countVersion
-	if outer > 0 || m.keys.Seen.At(removalMark) > 0 {
+	if outer > 0 || m.hasHadRemoval() {
 		w.countVersion = max(w.Version, m.keys.Seen.At(w.Node)) + 1
 	}
 	return func() { w.countVersion = outer }
 }
+
+func (m Map) hasHadRemoval() bool { return m.keys.Seen.At(removalMark) > 0 }
 
 // canCount reports whether states of the type of s may hold counts.
 func canCount(s State) bool {

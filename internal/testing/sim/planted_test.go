@@ -44,7 +44,7 @@ var plants = []planted{
 		"case present.Replaces(join.Node) && present.Status != member.Down:", "case present.Replaces(join.Node) && present.Status == member.Exiting:",
 	},
 	{
-		"indirectly connected members stay", "sbr/decide.go",
+		"indirectly connected members stay", "internal/cluster/downing/decide.go",
 		"return union(intersect(downable, s.doubtful), rest), fellBack", "return rest, fellBack",
 	},
 	{
@@ -68,11 +68,11 @@ var plants = []planted{
 		"return d.Phi(now) < d.settings.Threshold", "return true",
 	},
 	{
-		"a tie leaves both sides", "sbr/majority.go",
+		"a tie leaves both sides", "internal/cluster/downing/majority.go",
 		"case here > there:", "case here >= there:",
 	},
 	{
-		"resolvers do not wait until it is stable", "sbr/resolver.go",
+		"resolvers do not wait until it is stable", "internal/cluster/downing/resolver.go",
 		"case !r.responsible() || now.Before(r.stableAt()):", "case !r.responsible():",
 	},
 }
@@ -80,7 +80,7 @@ var plants = []planted{
 // rules remove one safety rule each from the verdict log and the fence.
 var rules = []planted{
 	{
-		"a lease that is denied is used", "sbr/resolver.go",
+		"a lease that is denied is used", "internal/cluster/downing/resolver.go",
 		"return r.carryOut(now, d.Denied())", "return r.carryOut(now, d.granted())",
 	},
 	{

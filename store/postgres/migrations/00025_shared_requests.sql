@@ -435,3 +435,26 @@ BEGIN
 	END IF;
 END
 $$;
+
+-- Only releases up to 0.5.0 call these. The signatures keep an application's functions with the same names safe.
+DROP FUNCTION IF EXISTS
+	inbox_acknowledge(text, text, int[], text[], bigint[], bigint[], bigint[], text[], text[]),
+	inbox_admit(text, text, text, bigint, text[], bigint[], bigint[]),
+	inbox_apply(text, text, int[], text[], bigint[], bigint[], bigint[], text[], text[]),
+	inbox_begin(text, bigint, bigint, bigint, bigint[], text, text, int[], text[], bigint[], bigint[], bigint[], text[], text[], text[], text[], bigint[]),
+	inbox_missing(text, text, int[], text[], bigint[], bigint[]), inbox_read(text, text, text[], bigint[], bigint, bigint, bigint, bigint),
+	inbox_receive(text, text, text[], bigint, bigint, bigint, bigint),
+	journal_add_events(text, text, bytea, text[], bigint[], text[], bigint[], int[], int[], bigint[], bigint[]),
+	journal_add_results(text, text, bytea, text[], text[], bigint[], int[], int[], boolean),
+	journal_add_snapshots(text, text, bytea, text[], bigint[], text[], bigint[], int[], int[], bigint[], bigint[], boolean),
+	journal_append(text, bigint, bigint, bigint, bigint[], text, text, bytea, text[], bigint[], text[], bigint[], int[], int[], bigint[], bigint[], bytea, text[], text[], bigint[], int[], int[]),
+	journal_begin(text, bigint, bigint, bigint, bigint[], text),
+	journal_bind(text, text, text, text[], bigint[], bigint[], text[], bigint[], bigint[], int[]),
+	journal_check(text, text, text, bigint, text[], bigint[], bigint[], text[], bigint[]),
+	journal_commit(text, text, text, bigint, bytea, text[], bigint[], bigint[], int[], text[], int[], bigint[], text[], bigint[], text[], bigint[], int[], int[], int[], int[], text[], bigint[], text[], bigint[], int[], int[], bigint[], bigint[], text[], text[], bigint[], int[], int[]),
+	journal_end(text, bigint, bigint[]),
+	journal_index(text, text, bytea, text[], text[], text[], text[], int[], int[], text[], text[], int[], int[], int[], int[], text[], text[], int[], int[], int[], int[], int[]),
+	journal_last(text), journal_lock(text, text, text[], bigint[], bigint[], boolean[], int[], bigint[]), journal_lost(text, bigint[]),
+	journal_prune(text, text, text[], bigint[]), journal_refuse(text),
+	journal_replace_snapshots(text, text, bytea, text[], bigint[], text[], bigint[], int[], int[], bigint[], bigint[], tid[]),
+	journal_write(text, bigint, bigint, bigint, bigint[], text, text, text[], bigint[], bigint[], text[], bigint[], bigint, int[], text[], bigint[], bigint[], bigint[], text[], text[], bigint[], text[], text[], bigint[], bytea, text[], bigint[], text[], bigint[], int[], int[], bigint[], bigint[], bytea, text[], text[], bigint[], int[], int[], boolean, bytea, text[], text[], bigint[], bigint[], text[], text[], text[], text[], int[], int[], int[], int[], text[], text[], bigint[], boolean);
