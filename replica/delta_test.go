@@ -81,6 +81,7 @@ func sentBytes(nodes ...*troupe.Node) (sum uint64) {
 
 // costOf returns the bytes that three nodes send for f, including those sent after it has returned.
 func costOf(c cluster, f func()) uint64 {
+	synctest.Wait() // A link counts a message after sending it, so the reply to an earlier write can arrive before its bytes are counted.
 	before := sentBytes(c.Node(0), c.Node(1), c.Node(2))
 	f()
 	synctest.Wait()

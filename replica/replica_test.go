@@ -68,7 +68,7 @@ func wantCount(t testing.TB, k counter, level replica.Level, want uint64) {
 func inCluster(t *testing.T, n int, f func(*testing.T, cluster), opts ...troupetest.Option) {
 	synctest.Test(t, func(t *testing.T) {
 		c := troupetest.New(t, n, func(n *troupe.Node) (counter, error) { return replica.Open[crdt.GCounter](n, "hits") }, opts...)
-		time.Sleep(1110 * time.Millisecond) // between two pulls, which would race with the first write and add their bytes
+		time.Sleep(time.Second)
 		f(t, c)
 	})
 }
