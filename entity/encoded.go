@@ -68,5 +68,5 @@ func (internals) Request(c Ctx, call work.EncodedCall, id string, done invocatio
 }
 
 func messageOf(c Ctx, call work.EncodedCall) Message {
-	return Message{Method: call.Method, Arg: call.Arg, Caller: c.call.message.Caller}
+	return Message{Method: call.Method, Arg: call.Arg, Caller: c.call.message.Caller, Nonce: call.Nonce}
 }

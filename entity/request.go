@@ -115,7 +115,7 @@ func (c *call) request(r request, typ, id string, m Message, done string) TaskID
 	posted, _ := c.post(func(tx transaction) error { // an error has failed the transaction
 		open := openTask{new(driver.Receipt), c.site.cancellations()}
 		c.onSuccess = append(c.onSuccess, func() { c.open.add(task, open) })
-		err := messagesOf(typ).Post(tx, id, Message{Method: requestPrefix + m.Method, Arg: encode(requests, r)})
+		err := messagesOf(typ).Post(tx, id, Message{Method: requestPrefix + m.Method, Arg: encode(requests, r), Nonce: m.Nonce})
 		tx.AskReceipt(&driver.Receipt{Order: r.Claim == nil})
 		err = cmp.Or(err, messagesOf(c.site.name).Remind(tx, task.reminder(), deliver.At(work.Never), marker))
 		tx.AskReceipt(open.reminder)

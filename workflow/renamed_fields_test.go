@@ -191,3 +191,39 @@ func TestAFieldThatIsRemovedBesideAnOmittedOneIsNoRename(t *testing.T) {
 		}
 	}
 }
+
+// A value can have a field of another build that it has only kept, as an entity's state does after a rollback.
+func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
+	type quote struct {
+		wire.Unknown
+		Cents int
+		Tax   int `cbor:",omitempty"`
+	}
+	var value quote
+	check(wire.CBOR.Decode(ok(wire.CBOR.Append(nil, map[string]int{"Cents": 250, "Tip": 10})), &value))
+	for _, where := range []string{"input", "step"} {
+		t.Run(where, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				runs := deployQuote(t, l, where, value, func(q quote) int { return q.Cents }, nil)
+				time.Sleep(25 * time.Hour)
+				equal(t, ok(runs.Status(t.Context(), "a")).Error, "")
+				equal(t, fmt.Sprint(l.executed()), "[bill 250]")
+			})
+		})
+	}
+}
+
+// The node that receives a SendOrStart stores its own keys, although an older build may have encoded the input.
+func TestARenamedFieldInTheInputOfSendOrStartStallsItsRun(t *testing.T) {
+	type quote struct{ Amount int }
+	inLab(t, func(t *testing.T, l *lab) {
+		runs := ok(workflow.New("billing", func(_ workflow.Ctx, q quote) (int, error) { return q.Amount, nil }).In(l.sandbox))
+		host := runentity.HostOf(l.sandbox.Component, "billing")
+		request := runentity.SignalOrStart{Input: ok(wire.CBOR.Append(nil, map[string]int{"Cents": 250}))}
+		signal := runlog.SignalMessage{Name: "go", Value: ok(wire.CBOR.Append(nil, 1))}
+		request.Signal = signal.Encode()
+		ok(control.Send(t.Context(), host, host.Type.SignalOrStart, "a", request))
+		time.Sleep(time.Minute)
+		contains(t, ok(runs.Status(t.Context(), "a")).Error, "seems to have renamed")
+	})
+}

@@ -70,6 +70,9 @@ func (k Keys) has(t *Type, key string) bool {
 type Writer struct {
 	Compacts bool // it has called [Schema.Compact]
 	Keys     Keys // empty if they are not known
+	// HasEncoded means that Keys are those of the build that has encoded the value, and not of one that has
+	// received it. That build may have kept a key of another build in a wire.Unknown, which Keys then lack.
+	HasEncoded bool
 }
 
 // Renamed returns, as Type.key, the keys with data whose fields the schema's type seems to have renamed.
@@ -112,6 +115,7 @@ func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool
 		var isNew bool
 		switch mayBeLeftOut := w.Compacts || s.mayOmit(*f); {
 		case itemOf(fields, f) != nil:
+		case w.HasEncoded && w.Keys.has(t, f.Key):
 		case knowsKeys:
 			isNew = !w.Keys.has(t, f.Key)
 		case mayBeLeftOut:

@@ -176,6 +176,20 @@ func (d *Definition) InputKeys() string {
 	return keys
 }
 
+// KeysOfReceived returns the keys to store with an input that an unknown build has encoded. It returns none if that
+// build may have had another name for a field, because the keys of this build would hide the rename.
+func (d *Definition) KeysOfReceived(input []byte) string {
+	keys := d.InputKeys()
+	if keys == "" {
+		return ""
+	}
+	renamed, err := d.Inputs.Fields().Renamed(input, structure.Writer{Compacts: true}, nil)
+	if err != nil || len(renamed) > 0 {
+		return ""
+	}
+	return keys
+}
+
 // EncodeStart returns that request as a call, for a sender that stores it. input is a pointer.
 func (d *Definition) EncodeStart(input any) (work.EncodedCall, error) {
 	r, err := d.StartRequest(input)

@@ -20,9 +20,9 @@ func (w Ctx) checkFields(s *runlog.Step, schema *structure.Schema, data []byte) 
 	f, start := w.f, w.f.History.Start
 	var writer structure.Writer
 	if s == nil {
-		writer = structure.Writer{Compacts: true, Keys: structure.Keys(start.Keys)}
+		writer = structure.Writer{Compacts: true, Keys: structure.Keys(start.Keys), HasEncoded: true}
 	} else {
-		writer.Keys = structure.Keys(s.End.Keys)
+		writer = structure.Writer{Keys: structure.Keys(s.End.Keys), HasEncoded: s.Kind == runlog.KindStep}
 	}
 	var renamed []string
 	// The value has been decoded, so an error other than an outage means that the codec has its own format.

@@ -3,6 +3,7 @@ package runlog
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -216,6 +217,15 @@ func StepKey(cluster, typ, id string, h *History, name string) string {
 	}
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:16])
+}
+
+// CallNonce identifies a call to its callee, which derives the keys of its nested calls from it. It stays the
+// same if the callee gives the request up and the run sends it again, because those calls may have succeeded.
+func CallNonce(cluster, typ, id string, h *History, name string) uint64 {
+	// In virtual time, two runs with one ID can start in the same microsecond. Their scopes still differ.
+	text := strconv.AppendUint([]byte(StepKey(cluster, typ, id, h, name)), h.Start.KeyScope, 10)
+	sum := sha256.Sum256(text)
+	return binary.BigEndian.Uint64(sum[:]) | 1 // 0 means that a message has none
 }
 
 // A CalleeState says whether a cancelled request can still be answered.
