@@ -38,10 +38,11 @@ type site struct {
 	log strings.Builder // warnings
 }
 
-// A recordStore counts the requests for the records of builds, and can make them fail.
+// A recordStore counts the requests for the records of builds, and can make them slow or fail.
 type recordStore struct {
 	*store.Memory
 	requests atomic.Int64
+	latency  atomic.Int64
 	fails    atomic.Bool
 }
 
@@ -50,6 +51,10 @@ func (s *recordStore) Get(ctx context.Context, shard driver.Shard, key string) (
 		s.requests.Add(1)
 		if s.fails.Load() {
 			return driver.Entry{}, errors.New("the disk has failed")
+		}
+		select {
+		case <-time.After(time.Duration(s.latency.Load())):
+		case <-ctx.Done():
 		}
 	}
 	return s.Memory.Get(ctx, shard, key)

@@ -4,9 +4,29 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
+// readWithin limits each request. A limit for a whole read would let a slow store fail every read, and
+// so every save of an entity with an unknown field.
 const readWithin = 5 * time.Second
+
+// A limitedStore gives each request of [Store.History] its own time limit.
+type limitedStore struct{ store.Store }
+
+func (s limitedStore) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
+	ctx, cancel := context.WithTimeout(ctx, readWithin)
+	defer cancel()
+	return s.Store.Get(ctx, shard, key)
+}
+
+func (s limitedStore) Live(ctx context.Context, cluster string) ([]driver.LiveRunner, error) {
+	ctx, cancel := context.WithTimeout(ctx, readWithin)
+	defer cancel()
+	return s.Store.Live(ctx, cluster)
+}
 
 // A reader keeps a node's copy of the [History], and makes one read at a time.
 type reader struct {
@@ -46,10 +66,8 @@ func (r *reader) newerThan(ctx context.Context, maxAge time.Duration) *reading {
 	if last.began.After(oldest) {
 		return last
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), readWithin) // other callers share the outcome
-	defer cancel()
-	next := &reading{began: time.Now()}
-	next.history, next.err = r.History(ctx, *r.given.Load(), last.history)
+	next, from := &reading{began: time.Now()}, Store{limitedStore{r.DB}, r.Cluster}
+	next.history, next.err = from.History(context.Background(), *r.given.Load(), last.history) // other callers share the outcome
 	if next.err != nil {
 		next.history = last.history
 	}
