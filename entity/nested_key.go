@@ -66,10 +66,10 @@ func (c *call) identity() string {
 		// A method that sends itself its own key for later begins a new use of that key, slightly
 		// before the callee would forget the last one.
 		return keyIdentity(stored.Key, m.HTTP, inbox.KeyTimesOf(stored.Message).SendersExpiry)
-	case stored.Repeat != "":
-		return fmt.Sprintf("occurrence %d %d %d", stored.ID, stored.Sent, inbox.Scheduled(stored.Message))
+	case stored.Repeat != "": // its ID may change when a dead letter is retried
+		return fmt.Sprintf("occurrence %q %d %d", stored.Reminder, stored.Sent, inbox.Scheduled(stored.Message))
 	default: // a single reminder, a request, or a message that an older release has stored
-		return fmt.Sprintf("stored %d %d", stored.ID, stored.Sent)
+		return fmt.Sprintf("stored %d %d", inbox.FirstID(stored.Message), stored.Sent)
 	}
 	return fmt.Sprintf("nonce %d", m.Nonce)
 }

@@ -81,6 +81,9 @@ func (s *Service) examine(ctx context.Context, dead driver.Message) (letter, err
 	return l, err
 }
 
+// FirstID returns the ID of a message, or that which a single reminder had before its dead letter was retried.
+func FirstID(m *driver.Message) int64 { return cmp.Or(note.Parse(m.Error).FirstID, m.ID) }
+
 // tracked reports whether the letter's reminder was kept for a retry. Release 0.5.0 keeps none.
 func (l *letter) tracked() bool { return note.Parse(l.Error).Scheduled != 0 }
 
@@ -132,6 +135,8 @@ func (s *Service) removeWithReminder(ctx context.Context, l letter, retry bool) 
 	}
 	if l.Repeat != "" { // its next occurrence follows from that time
 		l.reminder.Error = note.Note{Scheduled: Scheduled(&l.Message)}.String()
+	} else {
+		l.reminder.Error = note.Note{FirstID: cmp.Or(note.Parse(l.Error).FirstID, l.reminder.ID)}.String()
 	}
 	found, err := s.db.RetryReminder(ctx, s.cluster, l.ID, l.reminder, due)
 	if err != nil || found {

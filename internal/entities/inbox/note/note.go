@@ -39,6 +39,9 @@ type Note struct {
 	Results string
 	// Verdict is set only in the dead letter of a request.
 	Verdict Verdict
+	// FirstID is the ID that a single reminder had before its dead letter was first retried, or 0. A
+	// store may give it a new ID at each retry.
+	FirstID int64
 	// Text is the error of the last attempt.
 	Text string
 }
@@ -71,6 +74,7 @@ const (
 	awaitsFormat  = partPrefix + "awaits=%x %x]"
 	resultsFormat = partPrefix + "results=%x]"
 	verdictFormat = partPrefix + "verdict=%d]"
+	firstIDFormat = partPrefix + "first=%d]"
 )
 
 // Parse decodes a note. Whatever is not a well-formed part becomes its Text. Parse allocates nothing
@@ -89,7 +93,8 @@ func Parse(stored string) Note {
 	rest = cutPart(rest, givenUpFormat, &n.GivenUp)
 	rest = cutPart(rest, awaitsFormat, &n.Awaits.Type, &n.Awaits.Entity)
 	rest = cutPart(rest, resultsFormat, &n.Results)
-	n.Text = cutPart(rest, verdictFormat, &n.Verdict)
+	rest = cutPart(rest, verdictFormat, &n.Verdict)
+	n.Text = cutPart(rest, firstIDFormat, &n.FirstID)
 	return n
 }
 
@@ -118,6 +123,9 @@ func cutPart(text, format string, fields ...any) (rest string) {
 // passed its last part when it reaches the text, and the text cannot forge a field.
 func (n Note) String() string {
 	text := n.Text
+	if n.FirstID != 0 || strings.HasPrefix(text, partPrefix+"first=") { // all other texts keep their stored bytes
+		text = fmt.Sprintf(firstIDFormat, n.FirstID) + text
+	}
 	if n.Verdict != 0 || startsLikePart(text) {
 		text = fmt.Sprintf(verdictFormat, n.Verdict) + text
 	}

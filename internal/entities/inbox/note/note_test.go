@@ -10,7 +10,7 @@ import (
 
 const zeroHead = "[troupe scheduled=0 starts=0 node=0][troupe lost=0 until=0]"
 
-// stored has the bytes that release 0.9.0 writes.
+// stored has the bytes that release 0.9.0 writes, and those of the parts that were added since.
 var stored = map[string]Note{
 	"":      {},
 	"plain": {Text: "plain"},
@@ -21,6 +21,9 @@ var stored = map[string]Note{
 		GivenUp: 4, Awaits: Recipient{"a", "]"}, Results: "[]", Verdict: Exhausted,
 	},
 	zeroHead + "[troupe spared=0][troupe buried=0][troupe verdict=0][troupe lost=1 until=2]": {Text: "[troupe lost=1 until=2]"},
+
+	zeroHead + "[troupe spared=0][troupe buried=0][troupe verdict=0][troupe first=7]down":             {FirstID: 7, Text: "down"},
+	zeroHead + "[troupe spared=0][troupe buried=0][troupe verdict=0][troupe first=0][troupe first=7]": {Text: "[troupe first=7]"},
 }
 
 func TestStoredBytes(t *testing.T) {
@@ -65,7 +68,7 @@ func FuzzNote(f *testing.F) {
 		field := func(bit int) int64 { return number * int64(fields>>bit&1) }
 		n := Note{
 			Scheduled: field(0), Starts: int(field(1)), Node: uint64(int(field(1))), Blocked: Span{field(2), -field(2)},
-			Exempt: int(field(3)), GivenUp: field(4), Verdict: Verdict(field(5)), Text: text,
+			Exempt: int(field(3)), GivenUp: field(4), Verdict: Verdict(field(5)), FirstID: field(6), Text: text,
 		}
 		if field(6) != 0 {
 			n.Awaits = Recipient{name, name + name}
