@@ -127,7 +127,7 @@ func (s *sqlSink) transact(ctx context.Context, f func(*sql.Tx) error) error {
 // offsetsLost is the error of a worker that has made progress, and whose row is missing. A read model that has lost only its
 // offsets looks like an empty one, and would get every event a second time.
 func offsetsLost(projection string, canRebuild bool) error {
-	remedy := "empty the read model and give the projection a new Name"
+	remedy := "retire the projection, empty the read model and give the projection a new Name"
 	if canRebuild {
 		remedy = fmt.Sprintf(`run "troupe projections rebuild %s" or call Projection.Rebuild`, projection)
 	}
