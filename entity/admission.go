@@ -184,7 +184,7 @@ func callFrom(ctx context.Context, from *live.Conn, to *client, id string, m Mes
 		m.Method = admittedPrefix + m.Method
 	}
 	for failures := 0; ctx.Err() == nil && !from.Ended(); failures++ {
-		data, err := to.call(ctx, to.of, id, m)
+		data, err := to.call(ctx, to.of, id, new(m))
 		if !errors.Is(err, errUnlisted) {
 			return data, err
 		}

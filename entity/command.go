@@ -128,7 +128,7 @@ func (c *command) Delayed() {
 
 func (c *command) Begin() (err error) {
 	if c.call.tx != nil { // the Ctx of the last attempt stays ended
-		c.call = newCall(c.call.site, c.call.actor, c.call.message)
+		c.call = newCall(c.call.site, c.call.actor, &c.call.message)
 	}
 	for _, f := range features {
 		if f.begin != nil && err == nil {

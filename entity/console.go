@@ -50,7 +50,7 @@ func (c *client) registerConsole(to components) {
 	console.Register(to, t.name, &console.Type{
 		Durable: t.durable, Codec: codecName(t.settings.Codec), Methods: methods, Repairer: repairs,
 		Call: func(ctx context.Context, id, method string, arg []byte) ([]byte, error) {
-			return c.call(ctx, t, id, Message{Method: method, Arg: arg})
+			return c.call(ctx, t, id, &Message{Method: method, Arg: arg})
 		},
 		Watch:   c.watchEncoded,
 		Peek:    c.peek,

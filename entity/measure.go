@@ -165,7 +165,7 @@ func countUnanswered(ctx context.Context, series *outcomes.Series, id string, er
 }
 
 // callTraced is client.call with a span that lasts until the reply. A rejection is an answer, and does not fail the span.
-func callTraced(ctx context.Context, to *client, t *definition, id string, m Message) ([]byte, error) {
+func callTraced(ctx context.Context, to *client, t *definition, id string, m *Message) ([]byte, error) {
 	waiting := &observe.Call{Context: ctx}
 	result, err := to.call(waiting, t, id, m)
 	if OutcomeOf(err) == Rejected && !isFault(err) && !engine.IsDefect(err) {

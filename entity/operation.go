@@ -77,7 +77,7 @@ func bindMethod(m *method, to *client) live.Operation {
 		}
 		message := Message{Method: m.name, Arg: data, Empties: m.args.Empties(arg)}
 		if from == nil {
-			data, err = to.withMaxAge(0).call(ctx, m.of, id, message)
+			data, err = to.withMaxAge(0).call(ctx, m.of, id, &message)
 		} else {
 			data, err = callFrom(ctx, from, to, id, message)
 		}

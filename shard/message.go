@@ -202,16 +202,16 @@ func (p *message) cellReceipt() extension.Receipt {
 }
 
 // remaining is the time until the deadline as it travels: zero means no limit.
-func remaining(deadline, now time.Time) time.Duration {
+func remaining(deadline time.Time) time.Duration {
 	if deadline.IsZero() {
 		return 0
 	}
-	return max(deadline.Sub(now), time.Microsecond)
+	return max(time.Until(deadline), time.Microsecond)
 }
 
 // setRemaining writes that time into an encoded header.
-func setRemaining(frame []byte, deadline, now time.Time) {
-	binary.BigEndian.PutUint64(frame[envelope.AtRemaining:], uint64(remaining(deadline, now).Microseconds()))
+func setRemaining(frame []byte, deadline time.Time) {
+	binary.BigEndian.PutUint64(frame[envelope.AtRemaining:], uint64(remaining(deadline).Microseconds()))
 }
 
 // expect returns the correlation id under which home will answer this node's ask;

@@ -99,9 +99,7 @@ func (r *redelivery) release(k *numbered, why Drop, err error) {
 	if why != "" && !k.Handled {
 		r.env.dropUnacked(&k.Item, why, err)
 	}
-	if ask := k.Item.ask; ask != nil {
-		ask.body.recycle()
-	}
+	k.Item.recycle()
 }
 
 // remove releases one message and takes it out of the window. k may be nil.
@@ -248,12 +246,12 @@ func (r *redelivery) resend(e protocol.Epoch, now time.Time, deliver func(k *num
 }
 
 // retransmit sends a kept message to a remote owner, with the time that its asker has left.
-func (r *redelivery) retransmit(to *destination, k *numbered, after uint64, now time.Time) error {
+func (r *redelivery) retransmit(to *destination, k *numbered, after uint64) error {
 	frame := k.Item.addressed(to.epoch, k.Number, after)
 	if k.Before > 0 {
 		frame[envelope.AtFlags] |= envelope.FlagRepeat
 	}
-	setRemaining(frame, k.Item.deadline(), now)
+	setRemaining(frame, k.Item.deadline())
 	err := r.link.send(to.home, frame, k.Item.tag)
 	if err == nil && frame[0] == envelope.Relayed {
 		e, _, _ := envelope.Parse(frame)

@@ -54,7 +54,8 @@ func (k *refSink) TimerLost(name string) { observe.Of(k.r.node).Timers.Lost(k.r.
 
 // mailbox is the direct route to an entity. There is none where messages are put in order.
 func (k *refSink) mailbox(id string) (*entity, *opaqueCell) {
-	if k.r.typ.hasOrder {
+	hostsNone := k.r.count.Load() == 0 // which spares a node that only sends the lookup
+	if k.r.typ.hasOrder || hostsNone {
 		return nil, nil
 	}
 	return k.r.active.mailbox(id)

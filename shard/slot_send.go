@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -60,7 +59,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 	if pending != nil {
 		_, forwarded = pending.Replier().(remote.Forwarded) // it needs a header that names its asker
 		if deadline, ok := pending.Deadline(); ok {
-			setRemaining(frame, deadline, time.Now())
+			setRemaining(frame, deadline)
 		}
 	}
 	s.mu.Lock()
@@ -73,7 +72,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 		if err := s.r.charge(p); err != nil {
 			return err
 		}
-		m := s.r.newUnacked(p, slices.Clone(frame), pending)
+		m := s.r.newUnacked(p, frame, pending)
 		if pending != nil {
 			s.out.trim()
 			m.ask.correlation, m.ask.own = encoded.expect(s.r.node, troupe.ID{}), true
@@ -226,7 +225,7 @@ func (s *slot) redeliverLocked(to *destination, now time.Time) bool {
 	}
 	return s.out.resend(to.epoch, now, func(k *numbered, after uint64) (err error) {
 		if !to.local() {
-			err = s.out.retransmit(to, k, after, now)
+			err = s.out.retransmit(to, k, after)
 		} else if taken := to.host.take(s.r.restore(s.r.self, &k.Item), arrival{s.r.self, k.Number, after, k.Before > 0, false}); !taken {
 			err = actor.ErrFull
 		}
@@ -263,7 +262,7 @@ func (s *slot) bypassLocked(now time.Time) {
 // headerOf returns the header of an encoded message. It registers an ask of this node, which then fails
 // if the node replier is removed. replier is zero if any later owner may reply.
 func (s *slot) headerOf(p *message, replier troupe.ID) envelope.Header {
-	e := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), Remaining: remaining(p.deadline, time.Now()), ID: p.id}
+	e := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), Remaining: remaining(p.deadline), ID: p.id}
 	if p.origin != nil {
 		e.Kind, e.Node, e.Correlation = envelope.Relayed, p.origin.asker, p.origin.correlation
 	} else if p.receipt == nil {
@@ -313,11 +312,12 @@ func (s *slot) sendAtLeastOnceLocked(to *destination, p *message) error {
 
 // unackedOf returns the form in which an encoded message is kept.
 func (s *slot) unackedOf(p *message) unacked {
-	const spare = 16 // for the header's other fields
 	e := s.headerOf(p, troupe.ID{})
 	e.Flags, e.Number = envelope.FlagKept, 1 // redelivery fills in the number
-	head := e.Append(make([]byte, 0, envelope.KeptSize+envelope.FixedSize+len(p.id)+len(p.payload)+spare))
-	m := s.r.newUnacked(p, append(head, p.payload...), p.pending)
+	b := s.r.frame()
+	defer s.r.putFrame(b)
+	*b = append(e.Append((*b)[:0]), p.payload...)
+	m := s.r.newUnacked(p, *b, p.pending)
 	if m.ask != nil {
 		m.ask.correlation, m.ask.own = e.Correlation, e.Correlation != 0 && e.Asker(s.r.self) == s.r.self
 	}

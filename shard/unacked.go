@@ -2,6 +2,7 @@ package shard
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -38,15 +39,50 @@ type unackedAsk struct {
 	reported    bool         // its owner has reported it as queued or running
 	resent      bool         // it has not been acknowledged since it was redelivered
 	suspected   bool         // its reply looked lost at the last beat
+
+	buffer []byte // holds the frame if that is small, and is reused with the ask
 }
 
-// newUnacked keeps p as frame. pending is the ask in p, or nil.
-func (r *router) newUnacked(p *message, frame []byte, pending wire.Pending) unacked {
-	l := unacked{frame: frame, tag: p.tag, account: r.budget.KeyOf(p.id), size: p.size}
-	if tracker := p.body.tracker(); pending != nil || p.origin != nil || !tracker.IsZero() {
-		l.ask = &unackedAsk{body: p.body, tracker: tracker, pending: pending}
-		l.ask.lasting = r.locator != nil && l.deadline().IsZero()
+// unackedAsks holds released asks. Most live for one round trip, so their memory is still in the CPU's cache.
+var unackedAsks = sync.Pool{New: func() any { return new(unackedAsk) }}
+
+// maxPooledFrame bounds the memory that a kept ask holds beyond what it is charged for.
+const maxPooledFrame = 1 << 10
+
+// copyFrame returns a copy that is valid until the ask is recycled.
+func (a *unackedAsk) copyFrame(frame []byte) []byte {
+	if len(frame) > maxPooledFrame {
+		return slices.Clone(frame)
 	}
+	a.buffer = append(a.buffer[:0], frame...)
+	return a.buffer
+}
+
+// recycle follows the release of l, which must not be used afterwards.
+func (l *unacked) recycle() {
+	if l.ask == nil {
+		return
+	}
+	l.ask.body.recycle()
+	if l.endsWithNode() { // the transfer of a leaving node may still hold the frame of any other ask
+		*l.ask = unackedAsk{buffer: l.ask.buffer}
+		unackedAsks.Put(l.ask)
+	}
+}
+
+// newUnacked keeps p as a copy of frame. pending is the ask in p, or nil.
+func (r *router) newUnacked(p *message, frame []byte, pending wire.Pending) unacked {
+	l := unacked{tag: p.tag, account: r.budget.KeyOf(p.id), size: p.size}
+	tracker := p.body.tracker()
+	isTell := pending == nil && p.origin == nil && tracker.IsZero()
+	if isTell {
+		l.frame = slices.Clone(frame)
+		return l
+	}
+	l.ask = unackedAsks.Get().(*unackedAsk)
+	l.ask.body, l.ask.tracker, l.ask.pending = p.body, tracker, pending
+	l.ask.lasting = r.locator != nil && l.deadline().IsZero()
+	l.frame = l.ask.copyFrame(frame)
 	return l
 }
 

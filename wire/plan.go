@@ -63,6 +63,12 @@ type planField struct {
 	omission *omission // nil if the field is always written
 }
 
+// begins reports whether data starts with the field's key. The first byte has the key's length, which
+// rules out most other keys without a call.
+func (f *planField) begins(data []byte) bool {
+	return len(data) > 0 && data[0] == f.key[0] && bytes.HasPrefix(data, f.key)
+}
+
 // planner is a codec that has plans.
 type planner interface {
 	// plan gives that of t, or nil.
@@ -397,7 +403,7 @@ func (p *plan) cutItems(data []byte, v unsafe.Pointer, n int) (rest []byte, ok b
 func (p *plan) cutFields(data []byte, v unsafe.Pointer, n int) (rest []byte, ok bool) {
 	for i := 0; i < len(p.fields) && n > 0; i++ {
 		f := &p.fields[i]
-		if !bytes.HasPrefix(data, f.key) {
+		if !f.begins(data) {
 			continue // a missing field stays zero
 		}
 		if data, ok = f.plan.cut(data[len(f.key):], unsafe.Add(v, f.offset)); !ok {
