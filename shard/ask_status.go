@@ -65,7 +65,7 @@ func (a *openAsk) age() (followed bool) {
 	return a.reported != askstate.StageUnknown && a.overtime <= scansUntilReply && !a.receipt.ask.tracker.Abandoned()
 }
 
-// add follows an ask whose sender understands reports.
+// add follows an ask whose sender wants reports.
 func (o *openAsks) add(a openAsk) {
 	o.mu.Lock()
 	if len(o.added) == cap(o.added) { // most are answered by now, and still in the CPU's cache

@@ -68,7 +68,7 @@ type asked struct {
 	tracker askstate.Tracker // of the decoded request
 	until   time.Time        // zero if the asker waits without limit
 	kept    bool             // the sender keeps the request, and may ask for the answer again
-	status  bool             // the sender understands status reports
+	status  bool             // the sender wants status reports
 
 	// The reply, readable once answered is set.
 	payload  []byte // nil if it is not to be had again

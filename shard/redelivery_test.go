@@ -104,7 +104,7 @@ func (g *rig) send(ids ...string) {
 
 func (g *rig) resend() bool {
 	to := g.route.target
-	return g.out.resend(to.epoch, g.now, func(k *numbered, after uint64) error { return g.out.retransmit(to, k, after, g.now) })
+	return g.out.resend(to.epoch, g.now, func(k *numbered, after uint64) error { return g.out.retransmit(to, k, after) })
 }
 
 func handled(lo, hi uint64) window.Confirmation {

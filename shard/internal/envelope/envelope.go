@@ -41,7 +41,7 @@ const (
 	FlagKept    byte = 1 << iota // its sender keeps it until it is acknowledged
 	FlagCarried                  // its sender is another node: a previous owner carries it over
 	FlagRepeat                   // an owner before this one may have handled it
-	FlagStatus                   // an ask whose sender understands Queued and Running
+	FlagStatus                   // an ask whose sender wants Queued and Running
 	FlagEntity                   // an ask made by an entity or singleton
 	FlagStarted                  // an ask that a handler has stashed or forwarded
 )

@@ -26,7 +26,6 @@ type outbox struct {
 	service *Service
 	peer    member.ID
 	session atomic.Uint64 // counts from 1; increases whenever the link goes up or down
-	noAcks  atomic.Bool   // the peer is this node, or of a version without acknowledgements
 	closed  atomic.Bool   // set under mu
 	query   atomic.Uint64 // the number of the open query
 	answers chan []byte
@@ -72,7 +71,6 @@ func newOutbox(n *Service, peer member.ID) *outbox {
 		wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), round: make(chan struct{}),
 	}
 	o.session.Store(1)
-	o.noAcks.Store(peer == n.Self)
 	return o
 }
 
@@ -229,12 +227,11 @@ func (o *outbox) acknowledge(ctx context.Context, kept []keptReply) bool {
 	const perQuery = 8000 // fits the smallest MaxFrame
 	for batch := range slices.Chunk(kept, perQuery) {
 		awaited, ok := o.awaited(ctx, batch)
-		noAcks := o.noAcks.Load()
-		if !ok && !noAcks {
+		if !ok {
 			return false
 		}
 		for i, k := range batch {
-			if noAcks && k.session == o.session.Load() || !noAcks && !awaited[k.frame.correlation()] {
+			if !awaited[k.frame.correlation()] {
 				batch[i].frame = nil
 			}
 		}
@@ -244,8 +241,12 @@ func (o *outbox) acknowledge(ctx context.Context, kept []keptReply) bool {
 
 // awaited asks the peer which of the replies it still waits for.
 func (o *outbox) awaited(ctx context.Context, batch []keptReply) (ids map[uint64]bool, ok bool) {
-	if o.noAcks.Load() {
-		return nil, false
+	if o.peer == o.service.Self { // its replies are kept only when the loopback is full, which would refuse a query too
+		ids = map[uint64]bool{}
+		for _, k := range batch {
+			ids[k.frame.correlation()] = o.service.replies.has(k.frame.correlation())
+		}
+		return ids, true
 	}
 	number := o.service.outboxes.queries.Add(1)
 	o.query.Store(number)
@@ -256,12 +257,12 @@ func (o *outbox) awaited(ctx context.Context, batch []keptReply) (ids map[uint64
 	_ = o.service.outboxes.port.Send(o.peer, peerlink.Control, query) // a failure is a timeout below
 	ctx, cancel := context.WithTimeout(ctx, timing.Backoff(o.misses, ackTimeout, 4*ackTimeout))
 	defer cancel()
-	for !o.noAcks.Load() {
+	for {
 		select {
 		case <-ctx.Done():
 			return nil, false
 		case answer := <-o.answers:
-			if answer == nil || binary.BigEndian.Uint64(answer[1:]) != number {
+			if binary.BigEndian.Uint64(answer[1:]) != number {
 				continue
 			}
 			ids = map[uint64]bool{}
@@ -271,7 +272,6 @@ func (o *outbox) awaited(ctx context.Context, batch []keptReply) (ids map[uint64
 			return ids, true
 		}
 	}
-	return nil, false
 }
 
 // resend sends the replies that the present link has not taken, as far as it has room.

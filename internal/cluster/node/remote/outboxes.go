@@ -120,11 +120,3 @@ func (s *outboxes) Receive(from member.ID, _ peerlink.Lane, frame []byte) {
 		s.service.Drops.Add(node.DropBadReply)
 	}
 }
-
-// NoPort learns that the peer runs a version that does not acknowledge replies.
-func (s *outboxes) NoPort(from member.ID) {
-	if o := s.find(from); o != nil {
-		o.noAcks.Store(true)
-		wake.Offer(o.answers, nil)
-	}
-}

@@ -41,8 +41,7 @@ type inboundAsks struct {
 }
 
 type askerState struct {
-	asks   []inboundAsk
-	noPort bool // the asker's version does not know the port
+	asks []inboundAsk
 }
 
 type inboundAsk struct {
@@ -113,7 +112,7 @@ func (s *inboundAsks) report(busy map[string]time.Time) bool {
 			}
 		}
 		for batch := range slices.Chunk(from.sweep(busy), statusPerFrame*statusRecord) {
-			if !from.noPort && s.service.View().Reachable(asker) {
+			if s.service.View().Reachable(asker) {
 				_ = s.port.Send(asker, peerlink.Control, append([]byte{statusReport}, batch...)) // best effort
 			}
 		}
@@ -184,13 +183,5 @@ func (s *inboundAsks) abandon(asker member.ID, records []byte) {
 				a.tracker.Abandon()
 			}
 		}
-	}
-}
-
-func (s *inboundAsks) NoPort(asker member.ID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if from := s.by[asker]; from != nil {
-		from.noPort = true
 	}
 }
