@@ -196,6 +196,22 @@ func TestTheRecordOutlastsAnOutageAndThenCostsNothing(t *testing.T) {
 	})
 }
 
+func TestAStartWithUnchangedKeysReadsOnlyTheCurrentBuilds(t *testing.T) {
+	atSite(t, func(s *site) {
+		var requests []int64
+		for release := range 10 {
+			carts := cartsOf[plainCart]()
+			entity.Method(carts, fmt.Sprint("method", release), func(*plainCart, entity.Ctx, int) (int, error) { return 0, nil })
+			before := s.db.requests.Load()
+			host(s, carts).stop()
+			requests = append(requests, s.db.requests.Load()-before)
+		}
+		if requests[9] > requests[1] {
+			t.Errorf("the requests of a start grow with the recorded builds: %v", requests)
+		}
+	})
+}
+
 func TestNodesThatStartTogetherShareOneRecord(t *testing.T) {
 	atSite(t, func(s *site) {
 		const nodes = 12

@@ -34,7 +34,7 @@ func readHistory(ctx context.Context, from builds.Store, declared *builds.Record
 	if h.candidate, err = declared.Build(cfg.Roles); err != nil {
 		return h, fmt.Errorf("describe the declarations: %w", err)
 	}
-	if h.History, err = from.History(ctx, accepted, nil); err != nil {
+	if h.History, err = from.History(ctx, accepted); err != nil {
 		return h, fmt.Errorf("list the recorded builds: %w", err)
 	}
 	var current []recorded

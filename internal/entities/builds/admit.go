@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
@@ -34,11 +35,19 @@ func (r *Recorder) AdmitType(joined Joined) error {
 	if !isHost || !r.isMember() {
 		return nil
 	}
-	return r.admit(func(h *History) ([]Refusal, error) {
+	describe := sync.OnceValues(joined.describe)
+	isUnchanged := func(current *History) bool {
+		if len(current.hostsOf(joined.Name)) == 0 {
+			return false
+		}
+		t, err := describe()
+		return err == nil && current.hasHosted(t)
+	}
+	return r.admit(isUnchanged, func(h *History) ([]Refusal, error) {
 		if len(h.hostsOf(joined.Name)) == 0 {
 			return nil, nil
 		}
-		t, err := joined.describe()
+		t, err := describe()
 		return h.RefusalsOf(t), err
 	})
 }
@@ -49,17 +58,28 @@ func (r *Recorder) admitBuild() error {
 	if !r.isMember() {
 		return nil
 	}
-	return r.admit(func(h *History) ([]Refusal, error) {
-		b, err := r.Build(observe.Of(r.node).Roles)
-		if err != nil {
-			return nil, err
-		}
-		return h.Renames(b), nil
-	})
+	b, err := r.Build(observe.Of(r.node).Roles)
+	if err != nil {
+		r.warnUnjudged(err)
+		return nil
+	}
+	keepsNames := func(current *History) bool { return len(current.Renames(b)) == 0 }
+	return r.admit(keepsNames, func(h *History) ([]Refusal, error) { return h.Renames(b), nil })
 }
 
 // admit only warns if it cannot judge, because a node must be able to restart during an outage.
-func (r *Recorder) admit(judge func(*History) ([]Refusal, error)) error {
+//
+// Reading all builds costs more than the rest of a start, so admit first shows the current ones to fits. That must
+// return true only if judge would refuse nothing, whatever the other builds declare.
+func (r *Recorder) admit(fits func(current *History) bool, judge func(*History) ([]Refusal, error)) error {
+	current := r.current.newerThan(context.Background(), joinsShareFor)
+	if current.history == nil {
+		r.warnUnjudged(current.err)
+		return nil
+	}
+	if fits(current.history) {
+		return nil
+	}
 	refusals, err := r.refusals(judge, joinsShareFor)
 	if len(refusals) > 0 { // an operator may have accepted them since the read
 		refusals, err = r.refusals(judge, 0)
@@ -68,11 +88,15 @@ func (r *Recorder) admit(judge func(*History) ([]Refusal, error)) error {
 		return refusalError(refusals, startup.Of(r.node.Store()).File)
 	}
 	if err != nil {
-		r.unjudged.Do(func() {
-			r.node.Log().Warn("this build starts without a comparison with the recorded builds", slog.Any("error", err))
-		})
+		r.warnUnjudged(err)
 	}
 	return nil
+}
+
+func (r *Recorder) warnUnjudged(err error) {
+	r.unjudged.Do(func() {
+		r.node.Log().Warn("this build starts without a comparison with the recorded builds", slog.Any("error", err))
+	})
 }
 
 // refusals returns those that apply.

@@ -9,10 +9,11 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
-// A History has all recorded builds of a cluster, and the findings that operators have accepted. It is immutable.
+// A History has the recorded builds of a cluster, and the findings that operators have accepted. It is immutable.
 type History struct {
 	View
-	// builds has the readable records by ID, reduced to what a node judges; see [Build.reduced].
+	// builds has the readable records by ID, reduced to what a node judges. It may have only the current builds;
+	// see [Recorder.admit].
 	builds   map[string]*Build
 	accepted []acceptance
 	// given has the IDs that this process accepts by its settings.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -17,7 +16,6 @@ const (
 	// acceptedKey has an entry of its own, because release 0.12.0 would drop a new field from the catalog.
 	acceptedKey = "accepted"
 	maxAccepted = 1000 // the latest are kept
-	maxLoads    = 16   // of builds at once
 )
 
 var validID = regexp.MustCompile(`^[0-9a-f]{8}$`)
@@ -72,66 +70,7 @@ func (s Store) acceptances(ctx context.Context) (all []acceptance, _ store.Revis
 	return all, e.Revision, nil
 }
 
-// History reads all records. given has further IDs that count as accepted. It takes the builds that it can from an earlier
-// result, which may be nil.
-func (s Store) History(ctx context.Context, given []string, earlier *History) (_ *History, err error) {
-	h := &History{builds: map[string]*Build{}, given: given}
-	if h.View, err = s.View(ctx); err != nil {
-		return nil, err
-	}
-	if h.accepted, _, err = s.acceptances(ctx); err != nil {
-		return nil, err
-	}
-	var missing []string
-	for _, e := range h.Entries {
-		if earlier != nil && earlier.builds[e.ID] != nil {
-			h.builds[e.ID] = earlier.builds[e.ID]
-		} else {
-			missing = append(missing, e.ID)
-		}
-	}
-	shared := map[string]Type{}
-	for ids := range slices.Chunk(missing, maxLoads) {
-		loaded, err := s.loadAll(ctx, ids)
-		if err != nil {
-			return nil, err
-		}
-		for i, b := range loaded {
-			h.builds[ids[i]] = b.reduced(shared)
-		}
-	}
-	return h, nil
-}
-
-func (s Store) loadAll(ctx context.Context, ids []string) ([]*Build, error) {
-	loaded, failures := make([]*Build, len(ids)), make([]error, len(ids))
-	var loads sync.WaitGroup
-	for i, id := range ids {
-		loads.Go(func() { loaded[i], failures[i] = s.Load(ctx, id) })
-	}
-	loads.Wait()
-	if i := slices.IndexFunc(failures, func(err error) bool { return err != nil }); i >= 0 {
-		return nil, failures[i]
-	}
-	return loaded, nil
-}
-
-// reduced leaves out the forms of calls, pushes and indexes, and shares the types that earlier builds have too. A node
-// keeps up to 200 builds in memory, most of whose types are equal. b may be nil.
-func (b *Build) reduced(shared map[string]Type) *Build {
-	if b == nil {
-		return nil
-	}
-	for name, t := range b.Types {
-		t.Results, t.Pushes, t.Indexes = nil, nil, nil
-		for method := range t.Arguments {
-			t.Arguments[method] = nil
-		}
-		hash := (&Build{Types: map[string]Type{name: t}}).ID()
-		if _, isKnown := shared[hash]; !isKnown {
-			shared[hash] = t
-		}
-		b.Types[name] = shared[hash]
-	}
-	return b
+// History reads all records. given has further IDs that count as accepted.
+func (s Store) History(ctx context.Context, given []string) (*History, error) {
+	return newLoader(s, allEntries).history(ctx, given)
 }

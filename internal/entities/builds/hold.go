@@ -34,9 +34,16 @@ func (r *Recorder) AwaitProjection(ctx context.Context, name string, report func
 
 // replacedBy returns the projection whose place one has taken among those that are joined so far, or "".
 func (r *Recorder) replacedBy(name string) (was string) {
-	h := r.records.newerThan(context.Background(), joinsShareFor).history
 	b, err := r.Build(observe.Of(r.node).Roles)
-	if h == nil || err != nil {
+	if err != nil {
+		return ""
+	}
+	current := r.current.newerThan(context.Background(), joinsShareFor).history
+	if current == nil || len(current.Renames(b)) == 0 {
+		return ""
+	}
+	h := r.records.newerThan(context.Background(), joinsShareFor).history
+	if h == nil {
 		return ""
 	}
 	for _, refusal := range h.Renames(b) {

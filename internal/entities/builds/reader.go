@@ -13,7 +13,7 @@ import (
 // so every save of an entity with an unknown field.
 const readWithin = 5 * time.Second
 
-// A limitedStore gives each request of [Store.History] its own time limit.
+// A limitedStore gives each request of a [loader] its own time limit.
 type limitedStore struct{ store.Store }
 
 func (s limitedStore) Get(ctx context.Context, shard driver.Shard, key string) (driver.Entry, error) {
@@ -30,7 +30,7 @@ func (s limitedStore) Live(ctx context.Context, cluster string) ([]driver.LiveRu
 
 // A reader keeps a node's copy of the [History], and makes one read at a time.
 type reader struct {
-	Store
+	loader *loader                  // belongs to the holder of turn
 	given  atomic.Pointer[[]string] // see History.given
 	turn   chan struct{}
 	latest atomic.Pointer[reading]
@@ -43,8 +43,9 @@ type reading struct {
 	err     error
 }
 
-func newReader(s Store) *reader {
-	r := &reader{Store: s, turn: make(chan struct{}, 1)}
+func newReader(s Store, selected func(View) []Entry) *reader {
+	s.DB = limitedStore{s.DB}
+	r := &reader{loader: newLoader(s, selected), turn: make(chan struct{}, 1)}
 	r.given.Store(new([]string))
 	r.latest.Store(new(reading))
 	return r
@@ -66,8 +67,8 @@ func (r *reader) newerThan(ctx context.Context, maxAge time.Duration) *reading {
 	if last.began.After(oldest) {
 		return last
 	}
-	next, from := &reading{began: time.Now()}, Store{limitedStore{r.DB}, r.Cluster}
-	next.history, next.err = from.History(context.Background(), *r.given.Load(), last.history) // other callers share the outcome
+	next := &reading{began: time.Now()}
+	next.history, next.err = r.loader.history(context.Background(), *r.given.Load()) // other callers share the outcome
 	if next.err != nil {
 		next.history = last.history
 	}

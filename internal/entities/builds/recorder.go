@@ -32,7 +32,8 @@ type Recorder struct {
 	running sync.Once
 	changed chan struct{}
 
-	records  *reader
+	records  *reader   // of all builds
+	current  *reader   // of the builds that run or ran last
 	unjudged sync.Once // warns that the records were not read
 
 	mu          sync.Mutex
@@ -74,8 +75,9 @@ type recorderKey struct{}
 // Of returns the recorder of a node.
 func Of(n *troupe.Node) *Recorder {
 	return n.Component(recorderKey{}, func() any {
+		s := Store{n.Store(), n.Name()}
 		return &Recorder{
-			node: n, changed: make(chan struct{}, 1), records: newReader(Store{n.Store(), n.Name()}),
+			node: n, changed: make(chan struct{}, 1), records: newReader(s, allEntries), current: newReader(s, currentEntries),
 			types: map[string]Joined{}, projections: map[string]Projection{},
 		}
 	}).(*Recorder)

@@ -49,6 +49,15 @@ func (h *History) RefusalsOf(t Type) (refusals []Refusal) {
 	return distinct(refusals)
 }
 
+// hasHosted reports whether a build has stored the same keys as t, and has read the same ones in its upcasts. Then
+// [History.RefusalsOf] refuses nothing, even in a history with further builds.
+func (h *History) hasHosted(t Type) bool {
+	stored, read := t.KeysHash(), t.WithUpcastsStored().KeysHash()
+	return slices.ContainsFunc(h.hostsOf(t.Name), func(b host) bool {
+		return b.KeysHash() == stored && b.WithUpcastsStored().KeysHash() == read
+	})
+}
+
 // predecessors returns the hosts that t must fit: those that run or ran last, and the newest declaration of each state
 // and event, which a rollback may have stopped. Older ones were judged when their successors started.
 func (h *History) predecessors(hosts []host, t Type) (found []host) {
@@ -179,7 +188,8 @@ func (h *History) gainedKeys(t, old Type) (refusals []Refusal) {
 }
 
 // Renames judges a whole build: it returns the types and projections of its service that it has replaced with new ones.
-// A name that any build has hosted is not new, so restarts and rollbacks always work.
+// A name that any build has hosted is not new, so restarts and rollbacks always work. The builds that are not current
+// can therefore only remove refusals.
 func (h *History) Renames(b *Build) (refusals []Refusal) {
 	for _, e := range h.CurrentOfEach(h.Live) {
 		if old := h.builds[e.ID]; old != nil && b.Continues(old) {

@@ -53,16 +53,30 @@ func (s Store) View(ctx context.Context) (View, error) {
 
 // Load returns a build, or nil if its record is missing or damaged.
 func (s Store) Load(ctx context.Context, id string) (*Build, error) {
-	e, err := s.DB.Get(ctx, s.tenure().Shard, id)
-	return decode(e.Value), err
+	record, err := s.record(ctx, id)
+	return decode(record), err
 }
 
-func decode(data []byte) (b *Build) {
-	r, err := zlib.NewReader(bytes.NewReader(data))
-	if err != nil || json.NewDecoder(io.LimitReader(r, maxDecoded)).Decode(&b) != nil {
+// record returns a build as it is stored, or nothing if it is missing.
+func (s Store) record(ctx context.Context, id string) ([]byte, error) {
+	e, err := s.DB.Get(ctx, s.tenure().Shard, id)
+	return e.Value, err
+}
+
+func decode(record []byte) (b *Build) {
+	if unpack(record, &b) != nil {
 		return nil
 	}
 	return b
+}
+
+// unpack decodes the compressed JSON of a record.
+func unpack(record []byte, into any) error {
+	r, err := zlib.NewReader(bytes.NewReader(record))
+	if err != nil {
+		return err
+	}
+	return json.NewDecoder(io.LimitReader(r, maxDecoded)).Decode(into)
 }
 
 // save stores a build, unless it is stored already.
