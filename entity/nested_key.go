@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"time"
 
@@ -44,8 +46,19 @@ const (
 // with a key that still fails after KeyTTL becomes a dead letter instead of repeating the call.
 // [OnActivate] and [OnPresence] run for no call, so their keys do not recognize a repeat.
 func (c Ctx) Key(name string) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", c.call.site.name, c.ID(), name, c.call.identity()))
-	return fmt.Sprintf("%s%x", derivedKeyPrefix, sum[:16])
+	return derivedKey(c.call.site.name, c.ID(), name, c.call.identity())
+}
+
+// derivedKey must not change between releases, because the callee stores it.
+func derivedKey(typ, id, name, identity string) string {
+	text := make([]byte, 0, 256) // it usually stays on the stack
+	for _, part := range [...]string{typ, id, name} {
+		text = strconv.AppendQuote(text, part)
+		text = append(text, ' ')
+	}
+	sum := sha256.Sum256(append(text, identity...))
+	key := append(text[:0], derivedKeyPrefix...)
+	return string(hex.AppendEncode(key, sum[:16]))
 }
 
 // identity is equal in all runs of a method for one call, and differs between the calls to an entity.
@@ -79,7 +92,10 @@ func keyIdentity(key string, fromHTTP bool, use int64) string {
 	if fromHTTP {
 		key = extension.Unquote(key)
 	}
-	return fmt.Sprintf("key %q %d", key, use)
+	text := append(make([]byte, 0, 128), "key "...)
+	text = strconv.AppendQuote(text, key)
+	text = append(text, ' ')
+	return string(strconv.AppendInt(text, use, 10))
 }
 
 // newNonce never returns 0, which means that a message has none.
