@@ -91,7 +91,8 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 	} else if len(sharding) == 1 {
 		typ = sharding[0]
 	}
-	if err := admitType(t, n, typ.Role); err != nil {
+	joined, err := admitType(t, n, typ.Role)
+	if err != nil {
 		return nil, fmt.Errorf("join %q: %w", t.name, err)
 	}
 	h, err := newHost(t, n, n.ID(), n.Component, renewal(typ.Idle, t.durable && !t.isLive()))
@@ -119,7 +120,7 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 		return nil, err
 	}
 	if isRecorded(t, n) {
-		builds.Of(n).AddType(joinedAs(t, typ.Role))
+		builds.Of(n).AddType(joined)
 	}
 	return h.publish(&client{of: t, ref: entities.Ref, region: entities.Region(), checkSize: n.CheckSize}, n, shardhook.LocalOf(entities), typ.RollOut)
 }

@@ -33,13 +33,13 @@ func fieldsIn(lines string) []string {
 	return strings.FieldsFunc(lines, func(r rune) bool { return r == '\n' })
 }
 
-// joinedAs returns what the node records of a type. It leaves the declaration's errors to newHost.
-func joinedAs(t *definition, role string) builds.Joined {
-	declared, _ := t.declaration()
+// joinedAs returns what the node records of a type.
+func joinedAs(t *definition, role string) (builds.Joined, error) {
+	declared, err := t.declaration()
 	return builds.Joined{
 		Declaration: declared, Role: role, Removed: fieldsIn(t.settings.removed), StartAtZero: fieldsIn(t.settings.startAtZero),
 		Views: slices.DeleteFunc(sorting.Keys(declared.Methods), func(name string) bool { return !t.isView(name) }),
-	}
+	}.Cached(), err
 }
 
 // isRecorded reports whether a node records the type as it is. Tasks and workflows add their own declarations.
@@ -47,15 +47,16 @@ func isRecorded(t *definition, n *troupe.Node) bool {
 	return !ownType.MatchString(t.name) && n.Store() != nil
 }
 
-// admitType refuses a declaration that would misread the stored entities.
-func admitType(t *definition, n *troupe.Node, role string) error {
+// admitType refuses a declaration that would misread the stored entities. It returns what the node should record.
+func admitType(t *definition, n *troupe.Node, role string) (builds.Joined, error) {
 	if !isRecorded(t, n) {
-		return nil
+		return builds.Joined{}, nil
 	}
-	if _, err := t.declaration(); err != nil {
-		return nil //nolint:nilerr // newHost reports it
+	joined, err := joinedAs(t, role)
+	if err != nil {
+		return joined, nil //nolint:nilerr // newHost reports it
 	}
-	return builds.Of(n).AdmitType(joinedAs(t, role))
+	return joined, builds.Of(n).AdmitType(joined)
 }
 
 // guardOf returns nil in a Sandbox, which records no builds.
@@ -64,5 +65,8 @@ func guardOf(t *definition, host any) engine.Guard {
 	if !isNode || !isRecorded(t, n) {
 		return nil
 	}
-	return builds.Of(n).Guard(t.name, func() builds.Joined { return joinedAs(t, "") })
+	return builds.Of(n).Guard(t.name, func() builds.Joined {
+		joined, _ := joinedAs(t, "") // newHost has reported any error
+		return joined
+	})
 }

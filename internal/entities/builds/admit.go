@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
@@ -35,19 +34,18 @@ func (r *Recorder) AdmitType(joined Joined) error {
 	if !isHost || !r.isMember() {
 		return nil
 	}
-	describe := sync.OnceValues(joined.describe)
 	isUnchanged := func(current *History) bool {
 		if len(current.hostsOf(joined.Name)) == 0 {
 			return false
 		}
-		t, err := describe()
+		t, err := joined.describe()
 		return err == nil && current.hasHosted(t)
 	}
 	return r.admit(isUnchanged, func(h *History) ([]Refusal, error) {
 		if len(h.hostsOf(joined.Name)) == 0 {
 			return nil, nil
 		}
-		t, err := describe()
+		t, err := joined.describe()
 		return h.RefusalsOf(t), err
 	})
 }

@@ -60,10 +60,24 @@ type Joined struct {
 	Version, StartVersion int      // of a workflow
 	Removed, StartAtZero  []string // see Type
 	Views                 []string
+
+	described func() (Type, error) // see Cached
+}
+
+// Cached returns j, which then computes its record only once. A start needs it for the admission and for each write of
+// the build. The fields of the result must not change.
+func (j Joined) Cached() Joined {
+	if j.described == nil {
+		j.described = sync.OnceValues(j.describe)
+	}
+	return j
 }
 
 // describe returns the type without its shards. It fails if a type's own encoder panics for its zero value.
 func (j Joined) describe() (t Type, err error) {
+	if j.described != nil {
+		return j.described()
+	}
 	defer errtree.Catch(&err)
 	t = Type{Role: j.Role, Version: j.Version, StartVersion: j.StartVersion, Removed: j.Removed, StartAtZero: j.StartAtZero, views: j.Views}
 	t.Record = j.Record()
@@ -103,7 +117,7 @@ func (r *Recorder) Complete() error {
 // AddType notes a type that the node has joined.
 func (r *Recorder) AddType(t Joined) {
 	if !unrecorded.MatchString(t.Name) {
-		r.update(func() { r.types[t.Name] = t })
+		r.update(func() { r.types[t.Name] = t.Cached() })
 	}
 }
 
