@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNotMigrated is returned by [Open] with [Config.NoMigrate] if tables are missing or outdated.
-var ErrNotMigrated = errors.New("postgres: the schema is not up to date: run Migrate")
+var ErrNotMigrated = errors.New(`postgres: the schema is not up to date: run "troupe migrate URL", or call Migrate`)
 
 // Migrate creates the schema or brings it up to date, then disconnects. Use it to run migrations
 // as a deployment step, under a role with more privileges than the nodes have. It is idempotent
