@@ -3,6 +3,7 @@
 package workflow_test
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -108,4 +109,49 @@ func TestACallThatWasAnsweredGetsNewDerivedKeys(t *testing.T) {
 			p.start("a")
 		}
 	})
+}
+
+func TestACallThatIsCancelledAfterItsStallKeepsItsDerivedKeys(t *testing.T) {
+	bubble(t, "restart", func(t *testing.T) {
+		p := newPayout(t, func() error { panic("bug") }, (*payout).payOnce)
+		p.cancel()
+		ok(p.App(0).Restart(t.Context(), "a"))
+		p.wantBalance(1)
+	})
+}
+
+func (p *payout) cancel() {
+	p.t.Helper()
+	check(p.App(0).Cancel(p.t.Context(), "a"))
+	equal(p.t, p.result("a"), workflow.ErrCancelled.Error())
+}
+
+// Only the application knows whether its OnFailure has reversed the nested call.
+func TestTheDerivedKeysOfACallThatWasGivenUpAreInDoubtAfterAnOnFailure(t *testing.T) {
+	payOrVoid := func(p *payout, w workflow.Ctx) error {
+		w.OnFailure("void", func(workflow.Ctx) error { return nil })
+		return p.payOnce(w)
+	}
+	failures := map[string]func(*testing.T) *payout{
+		"out of attempts": func(t *testing.T) *payout {
+			return newPayout(t, func() error { return entity.ErrTemporary }, payOrVoid, entity.Attempts(3))
+		},
+		"cancelled after a stall": func(t *testing.T) *payout {
+			p := newPayout(t, func() error { panic("bug") }, payOrVoid)
+			p.cancel()
+			return p
+		},
+	}
+	for name, fail := range failures {
+		for credits, choice := range map[int64]workflow.RestartOption{1: workflow.NewKeys(), 2: workflow.NewKeys("pay")} {
+			bubble(t, name, func(t *testing.T) {
+				p := fail(t)
+				if _, err := p.App(0).Restart(t.Context(), "a"); !errors.Is(err, workflow.ErrCannotRestart) {
+					t.Fatalf("Restart without a choice = %v, want ErrCannotRestart", err)
+				}
+				ok(p.App(0).Restart(t.Context(), "a", choice))
+				p.wantBalance(credits)
+			})
+		}
+	}
 }

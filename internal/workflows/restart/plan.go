@@ -206,9 +206,15 @@ func (p Plan) WholeChildren() map[*runlog.Step]bool {
 // names another in Keys, as when cancelling an order has also voided its charge.
 func (p Plan) inDoubt(s *runlog.Step) bool {
 	mayBeUndone := p.unpaired != nil || p.compensated && p.Keys.renews(s)
-	unknown := s.Kind == runlog.KindStep && s.MayHaveEffect() && !outcomeKnown(s)
+	return mayBeUndone && p.repeatsUnknown(s)
+}
+
+// repeatsUnknown reports whether the plan repeats a step that may have had an effect, and that no undo has
+// reversed. An undo runs after any failure of a Step, but not after that of a call.
+func (p Plan) repeatsUnknown(s *runlog.Step) bool {
 	hasUndo := p.History.Compensations[runlog.UndoName(s.Step)] != nil
-	return mayBeUndone && p.dropped[s] && unknown && !hasUndo && !s.Compensating
+	isUnknownStep := s.Kind == runlog.KindStep && s.MayHaveEffect() && !outcomeKnown(s) && !hasUndo
+	return p.dropped[s] && !p.renews(s) && (isUnknownStep || mayHaveNestedEffects(p.History, s))
 }
 
 // Doubts describes the steps whose keys the caller must choose, with a prefix before their names.
