@@ -96,6 +96,35 @@ func TestRestartNamesTheKeysInDoubtOfAChild(t *testing.T) {
 	})
 }
 
+// A parent's OnFailure may void a child's charge, as it may undo the child's other steps.
+func TestAParentsOnFailurePutsTheKeysOfItsChildInDoubt(t *testing.T) {
+	for name, wantKeys := range map[string]int{"not voided": 1, "voided": 2} {
+		bubble(t, name, func(t *testing.T) {
+			keys := []string{"earlier"}
+			child := workflow.New("child", func(w workflow.Ctx, _ entity.None) (string, error) { return lostCharge("charge", &keys)(w) })
+			s := newSite(t, 1, func(w workflow.Ctx) (string, error) {
+				w.OnFailure("void", func(workflow.Ctx) error { return nil })
+				return workflow.Child(w, "pay", child, "c", none)
+			})
+			children := ok(child.Join(s.Node(0), few))
+			s.start("a")
+			s.result("a")
+			_, err := s.App(0).Restart(t.Context(), "a")
+			contains(t, err, `step "pay/charge" is unknown`)
+			equal(t, keysInDoubt(ok(s.App(0).Restart(t.Context(), "a", workflow.DryRun()))), "pay/charge:same")
+			_, err = s.App(0).Restart(t.Context(), "a", workflow.NewKeys("pay/charge"))
+			contains(t, err, "delete that child")
+
+			if name == "voided" {
+				check(children.Delete(t.Context(), "c"))
+			}
+			ok(s.App(0).Restart(t.Context(), "a", workflow.NewKeys()))
+			equal(t, s.result("a"), "shipped<nil>")
+			equal(t, len(slices.Compact(keys[1:])), wantKeys)
+		})
+	}
+}
+
 func ExampleNewKeys() {
 	bank := map[string]string{} // by idempotency key
 	sandbox := entity.NewStrictSandbox()

@@ -227,6 +227,17 @@ func (p Plan) Doubts(prefix string) (steps []RepeatedStep) {
 	return steps
 }
 
+// DoubtsAsChild is Doubts for a child whose ancestor has run an OnFailure or a Finally. That may have undone any
+// of its steps. They keep their keys, because the child's own restart does not learn of the caller's choice.
+func (p Plan) DoubtsAsChild(prefix string) (steps []RepeatedStep) {
+	for _, s := range p.History.SortedSteps() {
+		if p.repeatsUnknown(s) {
+			steps = append(steps, RepeatedStep{Step: s, Name: prefix + s.Step, Key: keyName(false)})
+		}
+	}
+	return steps
+}
+
 // Warnings describes the steps that the caller should look at, with a prefix before their names. A
 // repeated wait takes its old signal again, although that may answer a step which was undone. And
 // the caller vouches for a step that is kept after an OnFailure or a Finally has run.
