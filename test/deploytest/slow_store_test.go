@@ -26,3 +26,24 @@ func TestASlowStoreRefusesNoSaveAfterARollback(t *testing.T) {
 		wantText(t, old.do("ann", addOne), "would erase")
 	})
 }
+
+// A program that saves an entity and leaves at once must still protect that entity from the next build.
+func TestABriefRunIsRecorded(t *testing.T) {
+	type renamedCart struct{ Sum int }
+	atSite(t, func(s *site) {
+		s.db.latency.Store(int64(200 * time.Millisecond))
+		n := s.node()
+		must(entity.Stored[int]("first").Join(n))
+		must(0, n.WhenUp(s.Context()))
+		carts := entity.Stored[struct{ Total int }]("cart")
+		add := entity.Method(carts, "add", func(c *struct{ Total int }, _ entity.Ctx, cents int) (int, error) {
+			c.Total += cents
+			return c.Total, nil
+		})
+		must(add(s.Context(), must(carts.Join(n)), "ann", 250))
+		must(0, n.Leave(s.Context()))
+
+		_, err := entity.Stored[renamedCart]("cart").Join(s.node())
+		wantText(s.T, err, "field Total is gone")
+	})
+}

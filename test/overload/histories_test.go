@@ -328,6 +328,7 @@ func TestAReadKeepsTheFieldsOfNewerEvents(t *testing.T) {
 			}
 			return mood
 		}
+		deployAndCall(older, read)
 		deployAndCall(newer, write)
 		deployAndCall(older, read)
 		if mood := deployAndCall(newer, write); mood != 2 {

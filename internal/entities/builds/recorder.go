@@ -20,6 +20,8 @@ const (
 	firstPause = 10 * time.Millisecond
 	// settleAfter is the time without a Join after which a node's declarations count as complete.
 	settleAfter = 10 * time.Second
+	// lastWriteWithin is how long a node that leaves waits for a record that is not stored yet.
+	lastWriteWithin = 2 * time.Second
 )
 
 // unrecorded matches the entity types whose declarations are Troupe's own.
@@ -31,6 +33,7 @@ type Recorder struct {
 	node    *troupe.Node
 	running sync.Once
 	changed chan struct{}
+	leaving chan struct{} // closed when the node begins to leave
 
 	records  *reader   // of all builds
 	current  *reader   // of the builds that run or ran last
@@ -91,7 +94,8 @@ func Of(n *troupe.Node) *Recorder {
 	return n.Component(recorderKey{}, func() any {
 		s := Store{n.Store(), n.Name()}
 		return &Recorder{
-			node: n, changed: make(chan struct{}, 1), records: newReader(s, allEntries), current: newReader(s, currentEntries),
+			node: n, changed: make(chan struct{}, 1), leaving: make(chan struct{}),
+			records: newReader(s, allEntries), current: newReader(s, currentEntries),
 			types: map[string]Joined{}, projections: map[string]Projection{},
 		}
 	}).(*Recorder)
@@ -134,8 +138,8 @@ func (r *Recorder) update(change func()) {
 	}
 	change()
 	if r.isMember() && (r.phase == unknown || r.phase == started) && len(r.types) > 0 {
-		r.running.Do(func() { go r.run(wake.Context(r.node.Done())) })
 		wake.Signal(r.changed)
+		r.running.Do(r.start)
 	}
 }
 
@@ -183,15 +187,56 @@ func (r *Recorder) currentPhase() phase {
 	return r.phase
 }
 
-// run records the build until the node ends. The first write does not wait, because only a record protects the node's
-// fields. The pause then grows with each write, so a node that joins many types one by one writes only a few times.
+// start begins to record the build. The node does not leave before its last change is stored, because a program
+// that runs only briefly would otherwise leave entities behind that no record protects.
+func (r *Recorder) start() {
+	finished := make(chan struct{})
+	go func() {
+		defer close(finished)
+		r.run(wake.Context(r.node.Done()))
+	}()
+	_ = r.node.OnLeave("record of the build", func(ctx context.Context) error { // it fails only if the node is already leaving
+		close(r.leaving)
+		wake.SleepUnless(ctx, finished, lastWriteWithin)
+		return nil
+	})
+}
+
+// awaitService waits until the node may have hosted entities, and reports false if it ends first. A node that leaves
+// counts too, because it may have been up too briefly for this goroutine to see that.
+func (r *Recorder) awaitService(ctx context.Context) (mayHaveServed bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		wake.Await(ctx, r.leaving)
+	}()
+	return r.node.WhenUp(ctx) == nil || wake.IsClosed(r.leaving)
+}
+
+// awaitChange waits for a change, and then for a pause in which further ones may follow. A node that leaves skips the
+// pause. The result is false if there is nothing more to record.
+func (r *Recorder) awaitChange(ctx context.Context, pause time.Duration) (hasChanged bool) {
+	select {
+	case <-r.changed:
+		wake.SleepUnless(ctx, r.leaving, pause)
+		return ctx.Err() == nil
+	case <-r.leaving:
+		return len(r.changed) > 0
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// run records the build until the node leaves or ends. The first write does not wait, because only a record protects the
+// node's fields. The pause then grows with each write, so a node that joins many types one by one writes only a few times.
 func (r *Recorder) run(ctx context.Context) {
-	if r.node.WhenUp(ctx) != nil {
+	if !r.awaitService(ctx) {
 		return
 	}
 	self, _ := r.node.View().SelfMember()
 	w := &writer{Store: Store{r.node.Store(), r.node.Name()}, node: self.UID, log: r.node.Log()}
-	for pause := time.Duration(0); wake.Await(ctx, r.changed) && wake.Sleep(ctx, pause); pause = max(timing.Double(pause, settleAfter), firstPause) {
+	for pause := time.Duration(0); r.awaitChange(ctx, pause); pause = max(timing.Double(pause, settleAfter), firstPause) {
 		wake.Clear(r.changed)
 		isComplete := r.currentPhase() == started
 		b, err := r.Build(self.Roles)
@@ -207,6 +252,8 @@ func (r *Recorder) run(ctx context.Context) {
 			select {
 			case <-r.changed:
 				wake.Signal(r.changed)
+				continue
+			case <-r.leaving:
 				continue
 			case <-time.After(settleAfter):
 			case <-ctx.Done():
