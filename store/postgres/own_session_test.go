@@ -166,3 +166,33 @@ func TestAFunctionCallWithoutItsStandbyIsUnknown(t *testing.T) {
 		})
 	}
 }
+
+// Losing a shard raises the writer's fence, after which each of its other bindings must be confirmed.
+func TestALoneWriteConfirmsItsBinding(t *testing.T) {
+	c, ctx := fresh(t), t.Context()
+	w, admin := newLoneWriter(t, c, nil), session(t, c)
+	const kept, lost = "1", "2" // each is the name of a shard and of its only entity
+	heads := map[string]int64{}
+	commitTo := func(shard string) error {
+		write := eventOf(shard, heads[shard]+1)
+		heads[shard]++
+		w.number++
+		return w.Commit(ctx, driver.Batch{Writer: "w", Number: w.number, Timeout: patientTimeout, Writes: []driver.Write{write}})
+	}
+	for _, shard := range []string{kept, lost} {
+		must(t, w.Claim(ctx, tenureOf(shard)))
+		must(t, commitTo(shard))
+	}
+	newer := tenureOf(lost)
+	newer.Epoch.Term++
+	must(t, w.Claim(ctx, newer))
+	must(t, w.next(ctx, patientTimeout)) // learns the new fence
+
+	if err := commitTo(lost); !errors.Is(err, store.ErrStaleEpoch) {
+		t.Errorf("the commit to the lost shard = %v, want ErrStaleEpoch", err)
+	}
+	execute(t, admin, `ALTER FUNCTION journal_apply_all RENAME TO unavailable`) // a second request would fail
+	must(t, commitTo(kept))
+	execute(t, admin, `ALTER TABLE shards RENAME TO unreadable`) // a second confirmation would fail
+	must(t, commitTo(kept))
+}

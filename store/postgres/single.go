@@ -31,7 +31,7 @@ func asSingleWrite(a *attempt) *singleWrite {
 // addTo appends the statement. Migration 28 describes its arguments.
 func (s *singleWrite) addTo(q *script) {
 	w, plan := &s.batch.Writes[0], &s.plans[0]
-	writer := argumentList{s.batch.Writer, number(s.previous), number(s.batch.Number), number(s.fence), number(plan.shard.binding.id)}
+	writer := argumentList{s.batch.Writer, number(s.previous), number(s.batch.Number), s.expectedFence(), number(plan.shard.binding.id)}
 	entity := argumentList{w.Ownership.Shard.Cluster, w.Ownership.Shard.Type, w.Entity, number(w.After), boolean(plan.known)}
 	result := argumentList{null{}, null{}, null{}}
 	for _, r := range w.Results {
@@ -41,6 +41,15 @@ func (s *singleWrite) addTo(q *script) {
 	call := functionCall{"journal_apply_one", argumentList{writer, entity, s.record(), result}}
 	q.addCall(`SELECT $1`, call).into(&s.written)
 	q.direct = &directCall{call: call, timeout: s.batch.Timeout, result: &s.written}
+}
+
+// expectedFence returns the fence at which the binding was last confirmed, or NULL if the writer has seen a later one. The
+// function would decline a fence that is outdated, so a writer that loses one shard would need two requests for each other one.
+func (s *singleWrite) expectedFence() any {
+	if s.fence < s.writer.fence {
+		return null{}
+	}
+	return number(s.fence)
 }
 
 func (s *singleWrite) record() argumentList {
@@ -59,5 +68,6 @@ func (s *singleWrite) record() argumentList {
 // markApplied gives the attempt its outcome.
 func (s *singleWrite) markApplied() {
 	s.outcome = outcome{verdict: applied}
+	s.fence = s.writer.fence // the binding has held at that fence or a later one
 	s.plans[0].stored = rowAddress{s.written.BlockNumber, s.written.OffsetNumber}
 }

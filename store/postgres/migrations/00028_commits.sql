@@ -242,6 +242,7 @@ $$;
 -- journal_apply_one is journal_apply_all for one event or one state, with at most one new result, in a shard that is bound
 -- to the writer. It takes the same locks in the same order. known means that the entity's sequence number needs no check.
 -- _position is that of the event, and NULL for a state. address is that of the state to replace, if the writer knows it.
+-- _fence is NULL if the writer has lost another shard since it last used this one, so that the binding must be confirmed.
 --
 -- It returns the address of the new row. If the writer's knowledge is outdated, it changes nothing and returns NULL, and the
 -- caller gets the reason from journal_apply_all.
@@ -256,6 +257,9 @@ DECLARE
 		|| set_config('enable_seqscan', 'off', true) || set_config('enable_bitmapscan', 'off', true)
 		|| CASE WHEN current_setting('synchronous_commit') <> 'on' THEN journal_plan() END;
 BEGIN
+	IF _fence IS NULL THEN -- one snapshot has both rows, so the binding holds until that fence is raised
+		SELECT fence INTO _fence FROM journal_fences WHERE writer = _writer AND (SELECT writer FROM shards WHERE id = _shard) = _writer;
+	END IF;
 	UPDATE journal_batches SET batch = number, written = now() WHERE writer = _writer AND batch = previous
 		AND EXISTS (SELECT FROM journal_fences WHERE writer = _writer AND fence = _fence)
 		AND (known OR after = greatest(0,
