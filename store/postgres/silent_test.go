@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -50,7 +51,10 @@ func (c *haltingConn) haltsIn(b []byte) (ends []int) {
 func TestDWN03SilentClientHoldsNoLock(t *testing.T) {
 	c, ctx := fresh(t), t.Context()
 	observer, halts := session(t, c), 0
+	var mu sync.Mutex // guards observer and halts, because the relay purges its table in the background
 	halt := func() {
+		mu.Lock()
+		defer mu.Unlock()
 		halts++
 		eventually(t, "the silent client's locks to be released", func() bool {
 			return scalar[bool](t, observer, `
@@ -72,6 +76,7 @@ SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'silent
 	must(t, err)
 	defer app.Close()
 	s := opened(t, Config{Pool: app, Schema: c.Schema})
+	defer s.Close() // ends the background work while the observer's context is still valid
 	calls := controlCalls(s)
 	for _, call := range calls {
 		must(t, call(ctx))
@@ -86,6 +91,8 @@ SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'silent
 			must(t, call())
 		}
 	}
+	mu.Lock()
+	defer mu.Unlock()
 	if halts < 3*len(calls) {
 		t.Errorf("the client halted only %d times", halts)
 	}
