@@ -1,9 +1,6 @@
 package postgres
 
-import (
-	"slices"
-	"strconv"
-)
+import "strconv"
 
 // A column builds the text of an array.
 type column []byte
@@ -22,9 +19,9 @@ func (c *column) text(s string) {
 	*c = b
 }
 
-// appendArray appends the text of the array.
-func (c column) appendArray(b []byte) []byte {
-	b = slices.Grow(b, len(c)+2)
+// array returns the text of the array.
+func (c column) array() []byte {
+	b := make([]byte, 0, len(c)+2)
 	return append(append(append(b, '{'), c[min(1, len(c)):]...), '}')
 }
 

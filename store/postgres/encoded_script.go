@@ -91,7 +91,7 @@ func (e *encodedScript) appendArgument(b []byte, value any) []byte {
 		b = e.variables.appendText(append(b, "(SELECT decode("...), hex.EncodeToString(v))
 		return append(b, ", 'hex'))"...)
 	case column: // the statement has the cast
-		return e.variables.appendText(b, string(v.appendArray(nil)))
+		return e.variables.appendText(b, string(v.array()))
 	case []string:
 		return append(e.appendArgument(b, textColumn(v)), "::text[]"...)
 	case []int64:
@@ -138,7 +138,7 @@ func (v *variables) appendText(b []byte, value string) []byte {
 // portal returns the portal that sets the variables.
 func (v *variables) portal() portal {
 	p := portal{name: "variables", sql: `SELECT set_config('troupe.v' || n, value, true) FROM unnest($1::text[]) WITH ORDINALITY v(value, n)`}
-	p.bind(textFormat, v.values.appendArray(nil))
+	p.bind(textFormat, v.values.array())
 	return p
 }
 

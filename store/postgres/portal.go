@@ -77,7 +77,7 @@ func parameterText(value any) []byte {
 	case boolean:
 		return strconv.AppendBool(nil, bool(v))
 	case column:
-		return v.appendArray(nil)
+		return v.array()
 	case rows:
 		return v.array()
 	case [][]byte:
@@ -85,7 +85,7 @@ func parameterText(value any) []byte {
 		for _, data := range v {
 			c = append(hex.AppendEncode(append(c, `,"\\x`...), data), '"')
 		}
-		return c.appendArray(nil)
+		return c.array()
 	default:
 		panic(fmt.Sprintf("postgres: no parameter for %T", value))
 	}

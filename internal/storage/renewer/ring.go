@@ -121,7 +121,13 @@ func (s *RingLeaseRenewer) send(ctx context.Context, r lease.Request) (storebase
 		return token, s.ttl, s.locks.RenewRingLease(ctx, s.typ, own, token, s.ttl)
 	case lease.Release:
 		return 0, 0, s.locks.ReleaseRingLease(ctx, s.typ, s.runner, token)
+	default:
+		return s.read(ctx)
 	}
+}
+
+// read returns the token of the runner's lease, and the time that it has left.
+func (s *RingLeaseRenewer) read(ctx context.Context) (storebase.Token, time.Duration, error) {
 	live, _, err := s.locks.Table(ctx, s.typ)
 	for _, l := range live {
 		if l.Runner == s.runner {

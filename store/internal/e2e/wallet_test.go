@@ -103,7 +103,7 @@ func patientRing() *shard.Ring {
 
 func onEveryStore(t *testing.T, f func(*testing.T, store.Store)) {
 	for name, open := range map[string]func(*testing.T) (store.Store, error){
-		"memory": func(*testing.T) (store.Store, error) { return store.NewMemory(), nil },
+		"memory": func(*testing.T) (store.Store, error) { return store.NewMemory(), nil }, //nolint:unparam // the other stores can fail
 		"sqlite": func(t *testing.T) (store.Store, error) {
 			return sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(t.TempDir(), "db")})
 		},
