@@ -14,6 +14,8 @@ type Core struct {
 	shards shardSet
 	pins   map[string]protocol.Pin // kept for the next coordinator
 
+	promotion promotion
+
 	isRemoved bool      // this node is downed or removed, so it owns nothing and ignores all inputs
 	tickAt    time.Time // the earliest time of the next tick
 }
@@ -104,6 +106,9 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 		s.shortenBacklogWait(now, n)
 	}
 	n.registration.see(now, v)
+	for _, held := range c.promotion.release(v) {
+		c.commanded(now, held.from, held.command)
+	}
 	c.tickAt = now // a report may be due, or this node may have become the last host
 }
 
@@ -158,6 +163,9 @@ func (c *Core) commanded(now time.Time, from member.ID, command protocol.Command
 	}
 	if n.set.InRing && from != n.self {
 		c.answerCoordinator(from, command)
+		return
+	}
+	if mustWait := c.promotion.hold(n.members.view, from, command); mustWait {
 		return
 	}
 	switch n.registration.judge(now, from, command, &n.out) {

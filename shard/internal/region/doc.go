@@ -15,6 +15,7 @@
 // fields and timers, and never calls the core. These parts exist once:
 //
 //	registration.go  which authority the region obeys, and in which term
+//	promotion.go     which commands wait until the node sees itself as Up
 //	departure.go     whether the node is serving, drained, resuming or leaving
 //
 // Each shard has its own state machine in shard.go, which combines two parts:
@@ -39,8 +40,8 @@
 // # Guarantees
 //
 // A shard is hosted here only from a [Host] action until the [EntitiesEnded] that answers a [Drain] or
-// a [Kill]. The region obeys only the authority of the highest term. Every wait has a time at which it
-// is retried or given up.
+// a [Kill], and only after the node has been Up in its own view. The region obeys only the authority of
+// the highest term. Every wait has a time at which it is retried or given up.
 //
 // # Order and concurrency
 //

@@ -1,0 +1,38 @@
+package region
+
+import (
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+)
+
+// maxHeld bounds the commands that wait for a promotion. The authority repeats any further one, as it does if a link loses it.
+const maxHeld = 1024
+
+// A promotion delays hosting until this node has been Up in its own view. The coordinator may learn that first. A node
+// that has never been Up does not stop if it is cut off, but joins again, so its entities would run beside their successors.
+//
+// The commands behind a held one are held too, because the region ignores a command that was overtaken.
+type promotion struct{ held []heldCommand }
+
+type heldCommand struct {
+	from    member.ID
+	command protocol.Command
+}
+
+// hold reports whether a command must wait, and keeps it if so.
+func (p *promotion) hold(view *member.View, from member.ID, command protocol.Command) (mustWait bool) {
+	_, startsShards := command.(protocol.HostShards)
+	mustWait = (startsShards || len(p.held) > 0) && !hasBeenUp(view)
+	if mustWait && len(p.held) < maxHeld {
+		p.held = append(p.held, heldCommand{from, command})
+	}
+	return mustWait
+}
+
+// release returns the held commands in their order, once the node has been Up.
+func (p *promotion) release(view *member.View) (released []heldCommand) {
+	if hasBeenUp(view) {
+		released, p.held = p.held, nil
+	}
+	return released
+}
