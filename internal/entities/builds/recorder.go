@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/basics/timing"
@@ -202,16 +203,20 @@ func (r *Recorder) start() {
 	})
 }
 
-// awaitService waits until the node may have hosted entities, and reports false if it ends first. A node that leaves
-// counts too, because it may have been up too briefly for this goroutine to see that.
-func (r *Recorder) awaitService(ctx context.Context) (mayHaveServed bool) {
+// awaitUp waits until the node is up or leaves, and reports whether it has been up. That may have been too brief for
+// this goroutine to see it.
+func (r *Recorder) awaitUp(ctx context.Context) (hasBeenUp bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
 		defer cancel()
 		wake.Await(ctx, r.leaving)
 	}()
-	return r.node.WhenUp(ctx) == nil || wake.IsClosed(r.leaving)
+	if r.node.WhenUp(ctx) == nil {
+		return true
+	}
+	self, isMember := r.node.View().SelfMember()
+	return wake.IsClosed(r.leaving) && isMember && self.UpNumber != member.NeverUp
 }
 
 // awaitChange waits for a change, and then for a pause in which further ones may follow. A node that leaves skips the
@@ -231,7 +236,7 @@ func (r *Recorder) awaitChange(ctx context.Context, pause time.Duration) (hasCha
 // run records the build until the node leaves or ends. The first write does not wait, because only a record protects the
 // node's fields. The pause then grows with each write, so a node that joins many types one by one writes only a few times.
 func (r *Recorder) run(ctx context.Context) {
-	if !r.awaitService(ctx) {
+	if !r.awaitUp(ctx) {
 		return
 	}
 	self, _ := r.node.View().SelfMember()
