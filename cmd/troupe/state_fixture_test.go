@@ -44,6 +44,7 @@ type customers struct {
 }
 
 func newCustomers(indexed bool, options ...entity.Option) *customers {
+	options = append(options, entity.StrictFind()) // which Cassandra demands of a type with an index
 	k := &customers{Type: entity.Stored[customer]("customer", options...)}
 	k.register = entity.Method(k.Type, "register", func(s *customer, c entity.Ctx, email string) (string, error) {
 		s.Email = email
