@@ -43,13 +43,18 @@ func keepLedger(t *testing.T, b backend) {
 	}
 }
 
+func (s site) migrate() {
+	s.t.Helper()
+	if out, err := exec.CommandContext(s.t.Context(), program(s.t, current, "troupe"), "migrate", s.url).CombinedOutput(); err != nil {
+		s.t.Fatalf("troupe migrate: %v\n%s", err, out)
+	}
+}
+
 // convertLedger converts a keyspace that release 0.2.0 has written, which had only the basic mode. Nodes refuse it until then.
 func convertLedger(s site) {
 	t := s.t
 	s.wantRefusal(current, "-generation 2", "troupe migrate")
-	if out, err := exec.CommandContext(t.Context(), program(t, current, "troupe"), "migrate", s.url).CombinedOutput(); err != nil {
-		t.Fatalf("troupe migrate: %v\n%s", err, out)
-	}
+	s.migrate()
 	db, err := cassandra.Open(t.Context(), cassandra.Config{URL: s.url})
 	if err != nil {
 		t.Fatal(err)

@@ -42,6 +42,9 @@ func TestCassandraCopyOfReleasedData(t *testing.T) {
 
 // moved returns the site after a copy to a new keyspace. The application's tables stay in its directory.
 func (b backend) moved(from site) site {
+	if from.backend == onPostgres { // the copy demands the current schema
+		from.migrate()
+	}
 	to := b.siteLike(from)
 	wantMove(current, from, to, "", "copied and verified")
 	return to
