@@ -65,6 +65,17 @@ func (sim *simulation) failedIn(p period, layers layer, nodes ...int) (failed bo
 	return failed
 }
 
+// lacksStoreAt reports whether a fault of one node kept it from the database at a time.
+func (sim *simulation) lacksStoreAt(at time.Time, node int) (lost bool) {
+	sim.locked(func() {
+		lost = slices.ContainsFunc(sim.failures, func(f failure) bool {
+			lasts := !f.from.After(at) && f.to.After(at)
+			return f.layer&database != 0 && f.node == node && lasts
+		})
+	})
+	return lost
+}
+
 type period struct{ from, to time.Time }
 
 func since(t time.Time) period { return period{t, time.Now()} }

@@ -168,7 +168,11 @@ func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 	// A second cluster announces no removal of the members that it replaces; see guarantee 13.
 	replaced := slices.ContainsFunc(e.holders, func(other permit) bool {
 		inOtherCluster := other.of.node.View().Cluster != p.node.View().Cluster
-		return inOtherCluster && v.failedIn(period{attempt.began, e.at}, network, p.index)
+		running := period{attempt.began, e.at}
+		lostLinks := v.failedIn(running, network, p.index)
+		// A partition is recorded for only one of its sides, which may be that of the second cluster.
+		leftBehind := v.failedIn(running, network, other.of.index) && v.lacksStoreAt(e.at, p.index)
+		return inOtherCluster && (lostLinks || leftBehind)
 	})
 	return hasFailed && (removed || replaced && endedSoon)
 }
