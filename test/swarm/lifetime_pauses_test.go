@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"testing/synctest"
 	"time"
 
@@ -56,7 +57,12 @@ func (l *lifetime) pause(d time.Duration, meanwhile func()) {
 func (l *lifetime) backUpOrRestore() {
 	if l.backup == nil {
 		l.eventf("", "BACKUP")
-		l.locked(func() { l.backup = &backup{l.db.Memory, l.expected} })
+		l.locked(func() {
+			l.backup = &backup{l.db.Memory, l.expected}
+			for _, o := range l.orders {
+				o.attemptedAtBackup = slices.Clone(o.attempted)
+			}
+		})
 		detach(reflect.ValueOf(l.backup).Elem())
 		return
 	}
@@ -67,6 +73,7 @@ func (l *lifetime) backUpOrRestore() {
 		l.indexBuilt = false
 		for _, o := range l.orders {
 			o.started = false
+			o.attempted = slices.Clone(o.attemptedAtBackup)
 			o.unchecked = o.operated || o.trouble != "" || l.on[renames] // the run may now take another path
 		}
 	})

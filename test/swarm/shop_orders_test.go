@@ -31,6 +31,15 @@ type order struct {
 	announced                            map[string]bool // the stored steps that confirmed previews have listed
 	unstored                             string          // the name of a charge that may not be stored yet
 	renamedInFlight                      int             // how often another name has followed such a charge
+	attempted                            []string        // the effects whose steps have reached the bank; a restore takes this back
+	attemptedAtBackup                    []string
+}
+
+// forgot reports whether the store can have no record of an effect. The bank has such an effect only if its step began
+// after a backup that was then restored, and the run has not reached that step again. A run that is cancelled before it
+// gets there cannot know of the effect. The debit is in the store, and so goes back with it.
+func (o *order) forgot(effect string) bool {
+	return effect != "debit" && !slices.Contains(o.attempted, effect)
 }
 
 // A Receipt is the result of a step. That of a bad release cannot be encoded.
@@ -125,6 +134,9 @@ func (s *shop) callBank(ctx context.Context, o *order, name, effect string) erro
 	var isNew, unchecked bool
 	l.locked(func() {
 		isNew, unchecked = l.bank.book(entity.TaskKey(ctx), o.id, effect), o.unchecked
+		if !slices.Contains(o.attempted, effect) {
+			o.attempted = append(o.attempted, effect)
+		}
 		if effect == "charge" && isNew {
 			if o.unstored != "" && o.unstored != name { // a replay knows only stored steps
 				o.renamedInFlight++
@@ -203,8 +215,9 @@ func (l *lifetime) checkOrders(s *shop) {
 }
 
 func (l *lifetime) checkEffect(o *order, status workflow.Status, effect string, b balance) {
-	repeats := 0
+	repeats, forgotten := 0, false
 	l.locked(func() {
+		forgotten = o.forgot(effect)
 		for step := range o.announced {
 			if strings.HasPrefix(step, effect) {
 				repeats++
@@ -221,7 +234,7 @@ func (l *lifetime) checkEffect(o *order, status workflow.Status, effect string, 
 		l.failf("twice: %s has had its %s %d times, and previews have announced %d repeats", o.id, effect, b.made, repeats)
 	case status == workflow.Succeeded && b.standing() == 0:
 		l.failf("lost: %s has succeeded without its %s: %+v", o.id, effect, b)
-	case compensated && b.standing() > repeats:
+	case compensated && !forgotten && b.standing() > repeats:
 		l.failf("refund: %s is %s, but its %s stands: %+v", o.id, status, effect, b)
 	}
 }
