@@ -146,6 +146,8 @@ func (r *refRun) rewind() (options []workflow.RestartOption, answer string) {
 		options = nil
 	}
 	switch usable := c.name != "" && c.done && r.pinned <= r.deployed; {
+	case r.status == "" && r.stalled == nil: // only a run that has ended or stalled can be restarted
+		return []workflow.RestartOption{workflow.FromBeginning()}, "cannot restart"
 	case usable && r.undone < c.undos:
 		return options, "cannot restart"
 	case !usable || r.compensated || r.failing && c.undos > 0:

@@ -26,7 +26,7 @@ func TestBugsInTheSourceOfTransactionsAreFound(t *testing.T) {
 		{"an entity handles messages during its loan", "txn/loan.go", "p.manager.workers.run(s)", earlyGiveBack, histories, "Illegal"},
 		{"concurrent calls interleave", "txn/dispatch.go", "queue.overtaken(m)", "false", histories, "Illegal"},
 		{"a Find is not checked", "txn/group.go", "send(g.writes, g.of.reads)", "send(g.writes, nil)", serializable, "Illegal"},
-		{"a batch has a read and its change", "engine/claims.go", "return w.Tenure.Shard.Type == r.Type", "return false", "./entity -run ShareNoBatch", "--- FAIL"},
+		{"a batch has a read and its change", "engine/claims.go", "return w.Ownership.Shard.Type == r.Type", "return false", "./entity -run ShareNoBatch", "--- FAIL"},
 		{"a change keeps its promise", "engine/promise.go", "result != r.Result", "result == Digest{}", serializable, "not serializable"},
 		{"a chain has a read and its change", "engine/chain.go", "earlier.mayOutdate(all[i].Reads)", "false", "./internal/entities/txn -run ChecksFind", "seats sold"},
 		{"a failed chain is not undone", "engine/branch.go", "e.image.seq != lost[0].before.seq", "len(lost) == 1", serializable, "Illegal"},
