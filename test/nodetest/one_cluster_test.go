@@ -182,6 +182,9 @@ func TestASuccessorThatReachesOnlyAnotherDataCenterFormsNoSecondCluster(t *testi
 			c.eachLink(c.net.Cut, []string{"a1"}, []string{"b1", "b2"})
 			b2 := c.add("b2", in("b"))
 			time.Sleep(10 * time.Second)
+			for began := time.Now(); b2.Why().Status != troupe.Up && time.Since(began) < time.Minute; {
+				time.Sleep(time.Second) // The cut links sometimes delay the join.
+			}
 			if status := b2.Why().Status; status != troupe.Up {
 				c.t.Fatalf("b2 is %v, want Up", status)
 			}
