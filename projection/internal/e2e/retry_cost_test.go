@@ -129,6 +129,8 @@ func TestARecoveringBacklogDoesNotDelayOlderFailures(t *testing.T) {
 	})
 }
 
+// One attempt at each of the 200 failing shards takes 58 s with its pauses. That varies by about a second, with the order
+// of the shards in the queue. Extra attempts outside the pauses would make it 65 s, so the limit lies between the two.
 func TestNewQuickFailuresDoNotDelayOlderOnesUnderTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRefuser(250*time.Millisecond, newTally(t).handle)
@@ -139,8 +141,8 @@ func TestNewQuickFailuresDoNotDelayOlderOnesUnderTraffic(t *testing.T) {
 			c.sell(c.newShop("new"), 1)
 			c.sellSteadily(busy, 4, 700*time.Millisecond)
 		}
-		if gap := r.takeLongestGap(); gap == 0 || gap > time.Minute {
-			t.Errorf("an older failure waited %v for its next attempt, want at most a minute", gap)
+		if gap := r.takeLongestGap(); gap == 0 || gap > 62*time.Second {
+			t.Errorf("an older failure waited %v for its next attempt, want at most 62 s", gap)
 		}
 	})
 }
