@@ -334,12 +334,13 @@ func TestAMessageWithAKeyIsNotRetriedBeyondItsDerivedKey(t *testing.T) {
 		bubble(t, ttl.String(), func(t *testing.T) {
 			p := newPayroll(t, ttl, ttl)
 			p.start(1)
-			recovery, paid := time.Now().Add(90*time.Minute), 0
+			recovery := time.Now().Add(90 * time.Minute)
+			var paid atomic.Int64
 			p.afterCredit = func(entity.Ctx) error {
 				if time.Now().Before(recovery) {
 					return entity.ErrTemporary
 				}
-				paid++
+				paid.Add(1)
 				return nil
 			}
 			equal(t, waysToPay["durable message with a key"](p, "ann", 0), nil)
@@ -352,7 +353,7 @@ func TestAMessageWithAKeyIsNotRetriedBeyondItsDerivedKey(t *testing.T) {
 				equal(t, deliver.Retry(t.Context(), p.Node(0), letter.ID), nil)
 			}
 			time.Sleep(time.Minute)
-			equal(t, paid, 1)
+			equal(t, paid.Load(), 1)
 		})
 	}
 }
