@@ -242,3 +242,26 @@ func (x *trouble) next(w *world, r *rand.Rand) {
 		*x = troubleOver
 	}
 }
+
+// Other nodes may still have the state of a cluster that its founder has given up. A new cluster
+// with the same ID would accept their gossip, and share their verdict log.
+func TestFormerClusterIsNotBootstrappedAgain(t *testing.T) {
+	w := newWorld(t, 1)
+	w.cfg.MinMembers = 3
+	a, b := w.boot(0, w.cfg), w.boot(1, w.cfg)
+	w.do(a, JoinContacts{})
+	w.do(a, Found{7})
+	w.do(b, JoinAddress{addr(0)})
+	w.within(10*time.Second, "b has joined", b.Joined)
+	w.crash(b)
+	w.do(a, Down{addr(1)})
+	w.within(time.Second, "a starts over", func() bool { return !a.Joined() })
+
+	w.do(a, Found{7})
+	w.run(time.Second)
+	if a.Joined() {
+		t.Fatalf("a has bootstrapped its former cluster again:\n%s", a.Describe())
+	}
+	w.do(a, Found{9})
+	w.within(time.Second, "a bootstraps a new cluster", func() bool { return a.Joined() && a.View().Cluster == 9 })
+}

@@ -90,7 +90,7 @@ func (j *joiner) handle(now time.Time, in Input) joinResult {
 	case JoinContacts:
 		return j.joinContacts(now, in)
 	case Found: // Any member whose Welcome is still awaited has gone, or the store would list it.
-		if j.phase != idle && in.ID != 0 {
+		if j.phase != idle && in.ID != 0 && in.ID != j.former.id {
 			return bootstrap{cluster: in.ID}
 		}
 	case SeedRefused:

@@ -53,6 +53,7 @@ type registration struct {
 	began      time.Time         // of the quick search
 	cautious   bool              // another node was registered or configured, or the store has failed
 	wasMember  bool              // this node has joined, and has not started over since
+	submitted  bool              // the membership has been told to bootstrap the cluster with the ID own
 	slow       bool              // this node was let found the cluster, and did not register in time
 
 	silentSince time.Time // since when members are registered, and none answers
@@ -279,7 +280,13 @@ func (e *registration) find(ctx context.Context) ([]driver.LiveRunner, error) {
 
 // found asks the store to let this node found the cluster. Its row is there
 // before the cluster is, so that no other node can be told the same.
+//
+// Each ID is used for one bootstrap only. A node can give up its new cluster before step has seen it
+// as a member, and other nodes may still have that cluster's state.
 func (e *registration) found(ctx context.Context) error {
+	if e.submitted {
+		return e.startOver(ctx)
+	}
 	sent, ttl := time.Now(), quickFoundFor
 	if e.slow {
 		ttl = e.n.rowTTL()
@@ -300,6 +307,7 @@ func (e *registration) found(ctx context.Context) error {
 	if took := time.Since(sent); took > e.n.rowTTL()/2 {
 		return fmt.Errorf("it took %v to let this node found the cluster, which may be too late: it asks again", took)
 	}
+	e.submitted = true
 	return e.n.Submit(ctx, gossip.Found{ID: e.own})
 }
 
