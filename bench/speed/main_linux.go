@@ -18,7 +18,7 @@ var (
 	limit    = flag.Duration("limit", 15*time.Minute, "start no further round that would end after this time")
 	duration = flag.Duration("for", 2*time.Second, "length of each measurement")
 	only     = flag.String("only", "", "regular expression that selects rows")
-	release  = flag.String("release", "0.11.0", "version or commit to compare with, from 0.3.0 on; empty for none")
+	release  = flag.String("release", "0.12.0", "version or commit to compare with; empty for none")
 	usePekko = flag.Bool("pekko", true, "compare with Pekko")
 	with     = flag.String("with", "", "in place of the table, run this package with the server's -url; further arguments go to it")
 	settings = flag.String("settings", "", "of the server, as NAME=VALUE with spaces between them")
@@ -81,17 +81,16 @@ func run(ctx context.Context) error {
 // The directories of the programs that build makes.
 const current, released = "current", "released"
 
-// build compiles today's benchmarks against this tree and against the release.
+// build compiles the benchmarks of this tree and those of the release. Each has its own copy of them,
+// because they use the contract of a store, which may change between releases.
 func build(ctx context.Context, dir string) error {
 	const script = `
 cd bench
 go build -o "$1/current/" ./durable ./messages
 [ -n "$2" ] || exit 0
 ../.ci/released "$2" "$1/source"
-cp go.mod go.sum "$1"
-export GOWORK=off
-go mod edit -replace "github.com/troupe-go/troupe=$1/source" "$1/go.mod"
-go build -trimpath -mod=mod -modfile "$1/go.mod" -o "$1/released/" ./durable ./messages`
+cd "$1/source/bench"
+go build -trimpath -o "$1/released/" ./durable ./messages`
 	if out, err := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script, "build", dir, *release).CombinedOutput(); err != nil {
 		return fmt.Errorf("build the benchmarks: %w\n%s", err, out)
 	}
