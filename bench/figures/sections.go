@@ -37,13 +37,18 @@ const (
 	needJDK25 = `"$JAVA_HOME/bin/java" -version 2>&1 | grep 'version "25' || { echo 'point JAVA_HOME at JDK 25' >&2; exit 1; }; `
 
 	sockets       = "go test -tags full ./gateway/internal/sockets -run '^$' "
+	briefFeatures = "-rounds 1 -accounts 50 -warm 10 -for 400ms -webhook 100ms"
 	briefEveryday = "-accounts 300 -for 500ms"
 	briefVersus   = "-rounds 1 -for 2s -warm 20 -crash=false"
 )
 
 // sections lists the short ones first, so that a mistake shows early.
 var sections = []section{
-	{"features", 1, []step{{command: onLargeServer + "./bench/features --", trial: "-rounds 1 -accounts 50 -warm 10 -for 400ms -webhook 100ms"}}},
+	{"features", 1, []step{
+		{command: onLargeServer + "./bench/features --", trial: briefFeatures},
+		// These ratios differ more between two runs than between the rounds of one, so their ranges need a second run.
+		{command: onLargeServer + "./bench/features -- -only 'distant (steps|webhook|calls)'", trial: briefFeatures},
+	}},
 	{"workflows", 1, []step{{command: onServer + "./bench/workflows -- -only rate -steps 3 -callers 64", trial: "-rounds 1 -for 200ms"}}},
 	{"sockets", minRounds, []step{
 		{command: sockets + "-bench IdleSockets -benchtime 1x", read: readSockets},
