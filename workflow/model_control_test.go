@@ -153,8 +153,29 @@ func (r *refRun) rewind() (options []workflow.RestartOption, answer string) {
 	case !usable || r.compensated || r.failing && c.undos > 0:
 		from, options = modelBeginning, []workflow.RestartOption{workflow.FromBeginning()}
 	}
+	if r.stalled != nil || r.status == workflow.Terminated {
+		if answer := r.mayGoBack(r.checkpoints[max(from, 0)]); answer != "ok" {
+			return options, answer
+		}
+	}
 	r.restart(from, r.input).execute()
 	return options, "ok"
+}
+
+// mayGoBack answers the restart of a stalled or terminated run from a checkpoint. Its function has not returned, so
+// the restart is refused if an effect is under way, if a compensation has begun, or if one would be dropped. It
+// returns no answer if that depends on what the engine has stored while the run was halted.
+func (r *refRun) mayGoBack(c refCheckpoint) (answer string) {
+	hasPendingEffect := slices.ContainsFunc(r.branches, func(b *refBranch) bool { return b.op != nil && b.op.hasEffect })
+	switch {
+	case r.compensated || len(r.undos) > c.undos:
+		return "cannot restart"
+	case !hasPendingEffect:
+		return "ok"
+	case len(r.backlog) == 0 && (len(r.begun) > 0 || len(r.openChildren()) > 0):
+		return "cannot restart"
+	}
+	return ""
 }
 
 // entangled reports whether a restart would repeat a child that others may want, one that compensates by itself,

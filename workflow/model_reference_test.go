@@ -78,6 +78,8 @@ type refOp struct {
 	suspend func() // when its node goes back to older code
 	child   string // its ID
 
+	hasEffect bool // it is a step, a request or a child, and has begun
+
 	done  bool
 	value any
 	err   error
@@ -312,7 +314,10 @@ func (b *refBranch) bug(key string) {
 }
 
 func (b *refBranch) step(name, key string, s modelStep) error {
-	_, err := b.perform(-1, func(o *refOp) { b.attempt(o, key, s, 0) })
+	_, err := b.perform(-1, func(o *refOp) {
+		o.hasEffect = true
+		b.attempt(o, key, s, 0)
+	})
 	b.begun = withoutStep(b.begun, key)
 	// A restart may have interrupted the step, and the engine then runs it in spite of a cancellation.
 	mayHaveBegun := b.restarted == b.minute && b.minute > 0 || slices.Contains(b.begunEarlier, withoutLife(key))
@@ -413,7 +418,7 @@ func (b *refBranch) wait(_, key string, signal int, timeout bool) (int, error) {
 // request has an effect that cannot be taken back, and is answered in the same minute.
 func (b *refBranch) request(effect func()) error {
 	_, err := b.perform(-1, func(o *refOp) {
-		o.cancel = nil
+		o.hasEffect, o.cancel = true, nil
 		b.soon(func() {
 			effect()
 			b.happen(func() { o.end(nil, nil) })
@@ -436,7 +441,7 @@ func (b *refBranch) detach(_, key string, in modelInput) error {
 
 func (b *refBranch) child(_, id string, in modelInput) (string, error) {
 	value, err := b.perform(-1, func(o *refOp) {
-		o.child, b.sharing = id, b.sharing || id == modelShared
+		o.hasEffect, o.child, b.sharing = true, id, b.sharing || id == modelShared
 		o.cancel = func() { b.soon(func() { b.find(id).leave(o, false) }) }
 		b.soon(func() { b.attach(refParent{b.refRun, o, in}) })
 	})
