@@ -59,6 +59,9 @@ var quoteVersions = map[string]func(t *testing.T, l *lab, where string, options 
 	},
 }
 
+// quotePlaces are the places from which a run of deployQuote can get its quote.
+var quotePlaces = []string{"input", "send or start", "step", "call", "child", "signal"}
+
 // deployQuote deploys a workflow that gets a quote from somewhere, waits for a day, and then bills it. It starts
 // the run "a" unless that exists.
 func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(Q) int, options []workflow.Option) *workflow.Manager {
@@ -88,7 +91,11 @@ func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(
 		if where == "input" {
 			input = value
 		}
-		check(runs.Start(t.Context(), "a", input))
+		if where == "send or start" {
+			check(quoted.SendOrStart(t.Context(), runs, "a", value, input))
+		} else {
+			check(runs.Start(t.Context(), "a", input))
+		}
 		check(quoted.Send(t.Context(), runs, "a", value))
 	}
 	time.Sleep(time.Minute)
@@ -97,7 +104,7 @@ func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(
 
 func TestARenamedFieldStallsItsRun(t *testing.T) {
 	for codecName, codec := range map[string]wire.Codec{"cbor": wire.CBOR, "json": wire.JSON, "encrypted": newRotating()} {
-		for _, where := range []string{"input", "step", "call", "child", "signal"} {
+		for _, where := range quotePlaces {
 			for version, deploy := range quoteVersions {
 				if version == "renamed and kept" && codecName == "json" { // wire.Unknown needs CBOR
 					continue
@@ -199,9 +206,8 @@ func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
 		Cents int
 		Tax   int `cbor:",omitempty"`
 	}
-	var value quote
-	check(wire.CBOR.Decode(ok(wire.CBOR.Append(nil, map[string]int{"Cents": 250, "Tip": 10})), &value))
-	for _, where := range []string{"input", "step"} {
+	value := decodedAs[quote](tippedQuote)
+	for _, where := range quotePlaces {
 		t.Run(where, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
 				runs := deployQuote(t, l, where, value, func(q quote) int { return q.Cents }, nil)
@@ -213,7 +219,121 @@ func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
 	}
 }
 
-// The node that receives a SendOrStart stores its own keys, although an older build may have encoded the input.
+func TestARenameBesideAKeptFieldStallsItsRun(t *testing.T) {
+	for _, where := range quotePlaces {
+		t.Run(where, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				{
+					type quote struct {
+						wire.Unknown
+						Cents, Tax int `cbor:",omitempty"`
+					}
+					deployQuote(t, l, where, decodedAs[quote](tippedQuote), func(q quote) int { return q.Cents }, nil)
+				}
+				type quote struct {
+					wire.Unknown
+					Amount, Tax int `cbor:",omitempty"`
+				}
+				runs := deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount }, nil)
+				time.Sleep(25 * time.Hour)
+				contains(t, ok(runs.Status(t.Context(), "a")).Error, "quote.Cents")
+				equal(t, fmt.Sprint(l.executed()), "[]")
+			})
+		})
+	}
+}
+
+// tippedQuote is what a build with the field Tip has written.
+var tippedQuote = map[string]int{"Cents": 250, "Tip": 10}
+
+func decodedAs[T any](written any) (value T) {
+	check(wire.CBOR.Decode(ok(wire.CBOR.Append(nil, written)), &value))
+	return value
+}
+
+func TestANestedKeptFieldStallsNoRun(t *testing.T) {
+	type line struct {
+		wire.Unknown
+		Cents  int
+		Tax    int      `cbor:",omitempty"`
+		Labels []string `cbor:",omitempty"`
+	}
+	type quote struct {
+		Note  []byte
+		Lines map[string][]line
+	}
+	kept := decodedAs[line](tippedQuote)
+	kept.Labels = []string{}
+	value := quote{Note: []byte{0x41, 0xa0}, Lines: map[string][]line{"a": {{Labels: []string{}}, {}, kept}}}
+	for _, where := range quotePlaces {
+		t.Run(where, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				deployQuote(t, l, where, value, func(q quote) int {
+					lines := q.Lines["a"]
+					equal(t, string(q.Note), string(value.Note))
+					equal(t, lines[2].Unknown, kept.Unknown)
+					if where == "signal" { // a signal keeps its empty lists
+						equal(t, fmt.Sprint(lines[0].Labels == nil, lines[1].Labels == nil, lines[2].Labels == nil), "false true false")
+					}
+					return lines[2].Cents
+				}, nil)
+				time.Sleep(25 * time.Hour)
+				equal(t, fmt.Sprint(l.executed()), "[bill 250]")
+			})
+		})
+	}
+}
+
+// A nullable tells an explicit null from an absent field.
+type nullable struct{ IsSet bool }
+
+func (nullable) MarshalCBOR() ([]byte, error) { return []byte{0xf6}, nil }
+
+func (n *nullable) UnmarshalCBOR([]byte) error {
+	n.IsSet = true
+	return nil
+}
+
+func TestAKeptFieldSetsNoOmittedField(t *testing.T) {
+	type quote struct {
+		wire.Unknown
+		Cents  int
+		Coupon nullable `cbor:",omitzero"`
+	}
+	inLab(t, func(t *testing.T, l *lab) {
+		shops := entity.Stored[int]("shop")
+		ask := entity.Method(shops, "ask", func(*int, entity.Ctx, int) (quote, error) { return decodedAs[quote](tippedQuote), nil })
+		equal(t, ok(ask(t.Context(), ok(shops.In(l.sandbox)), "a", 0)), decodedAs[quote](tippedQuote))
+	})
+}
+
+func TestARetriedSignalMatchesInABuildThatOnlyKeepsAField(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		{
+			type quote struct {
+				Cents, Tax, Tip int `cbor:",omitempty"`
+			}
+			sendQuoteOnce(t, l, decodedAs[quote](tippedQuote))
+		}
+		type quote struct {
+			wire.Unknown
+			Cents, Tax int `cbor:",omitempty"`
+		}
+		sendQuoteOnce(t, l, decodedAs[quote](tippedQuote))
+	})
+}
+
+// sendQuoteOnce deploys a workflow, and sends a quote in both ways, each with a fixed idempotency key.
+func sendQuoteOnce[Q any](t *testing.T, l *lab, value Q) {
+	quoted := workflow.NewSignal[Q]("quoted")
+	runs := ok(workflow.New("billing", func(w workflow.Ctx, _ Q) (int, error) { return 0, sleepsADay(w) }).In(l.sandbox))
+	l.sandbox.Restart()
+	check(quoted.SendOrStart(entity.WithKey(t.Context(), "first"), runs, "a", value, value))
+	check(quoted.Send(entity.WithKey(t.Context(), "second"), runs, "a", value))
+	equal(t, ok(runs.Status(t.Context(), "a")).Untaken, 2)
+}
+
+// A SendOrStart that an older release has stored has no keys, and those of the receiving node must not hide a rename.
 func TestARenamedFieldInTheInputOfSendOrStartStallsItsRun(t *testing.T) {
 	type quote struct{ Amount int }
 	inLab(t, func(t *testing.T, l *lab) {

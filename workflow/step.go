@@ -356,7 +356,7 @@ func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, i
 	if m == nil {
 		return runlog.ErrNotJoined
 	}
-	e := runlog.SignalMessage{Name: s.name, Value: data, Empties: s.values.Empties(v)}
+	e := runlog.SignalMessage{Name: s.name, Value: data, Empties: s.values.Additions(data, v)}
 	if input != nil {
 		return joinedOf(m).SignalOrStart(ctx, id, e, *input)
 	}
