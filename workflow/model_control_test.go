@@ -179,13 +179,13 @@ func (r *refRun) mayGoBack(c refCheckpoint) (answer string) {
 }
 
 // entangled reports whether a restart would repeat a child that others may want, one that compensates by itself,
-// or one whose earlier turns have taken signals.
+// one that was terminated, or one whose earlier turns have taken signals.
 func (r *refRun) entangled() bool {
 	return slices.ContainsFunc(r.runs, func(other *refRun) bool {
 		descendant := strings.HasPrefix(other.id, r.id+"/")
 		busy := other.status == "" && (other.failing && !other.abandoned || other.halted())
 		tookSignals := len(other.checkpoints) > 0 && slices.Contains(slices.Collect(maps.Values(other.checkpoints[0].taken)), true)
-		return (other == r || descendant) && other.sharing || descendant && (busy || tookSignals || other.foreign)
+		return (other == r || descendant) && other.sharing || descendant && (busy || other.status == workflow.Terminated || tookSignals || other.foreign)
 	})
 }
 

@@ -204,7 +204,8 @@ func (m *modelWorld) act(a modelAction) {
 	case "start":
 		err = runs.Start(ctx, a.run, modelInput{Program: m.script.root})
 	case "rewind":
-		_, err = runs.Restart(ctx, a.run, a.options...)
+		// The model keeps the key of a step in doubt, and the caller must say so.
+		_, err = runs.Restart(ctx, a.run, append(slices.Clip(a.options), workflow.NewKeys())...)
 	case "retry":
 		err = runs.Retry(ctx, a.run)
 	case "wake":
