@@ -323,6 +323,25 @@ func TestARetriedSignalMatchesInABuildThatOnlyKeepsAField(t *testing.T) {
 	})
 }
 
+func TestARetriedEncryptedSignalMatchesInABuildThatOnlyKeepsAField(t *testing.T) {
+	type declaring struct {
+		Cents, Tax, Tip int `cbor:",omitempty"`
+	}
+	type keeping struct {
+		wire.Unknown
+		Cents, Tax int `cbor:",omitempty"`
+	}
+	inLab(t, func(t *testing.T, l *lab) {
+		sleeps := func(w workflow.Ctx, _ int) (int, error) { return 0, sleepsADay(w) }
+		runs := ok(workflow.New("billing", sleeps, workflow.Codec(newRotating())).In(l.sandbox))
+		check(runs.Start(t.Context(), "a", 1))
+		ctx := entity.WithKey(t.Context(), "once")
+		check(workflow.NewSignal[declaring]("tipped").Send(ctx, runs, "a", decodedAs[declaring](tippedQuote)))
+		check(workflow.NewSignal[keeping]("tipped").Send(ctx, runs, "a", decodedAs[keeping](tippedQuote)))
+		equal(t, ok(runs.Status(t.Context(), "a")).Untaken, 1)
+	})
+}
+
 // sendQuoteOnce deploys a workflow, and sends a quote in both ways, each with a fixed idempotency key.
 func sendQuoteOnce[Q any](t *testing.T, l *lab, value Q) {
 	quoted := workflow.NewSignal[Q]("quoted")
