@@ -120,20 +120,24 @@ func TestAMoveTakesEffectWithoutRebalancing(t *testing.T) {
 func TestWithoutRebalancingAShardDoesNotReturnToItsPin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 4, entity.Sharding{RebalanceEvery: -1}, nil)
+		// The shards of a leaving node are placed in the order in which they stop, which varies. This shard
+		// must not go to the coordinator's node, because it would move to its pin when that node leaves.
+		must(t, shard.Drain(t.Context(), f.Node(0), f.Node(0).ID()))
+		time.Sleep(time.Second)
 		f.callAll()
-		shard := f.hosted(1)[0]
-		must(t, f.move(shard, 2))
+		pinned := f.hosted(1)[0]
+		must(t, f.move(pinned, 2))
 		time.Sleep(time.Second)
 		must(t, f.Leave(2))
 		must(t, f.Restart(2))
 		time.Sleep(10 * time.Second)
-		if slices.Contains(f.hosted(0), shard) {
-			t.Fatalf("shard %s must be on a node that stays", shard)
+		if !slices.Contains(f.hosted(1), pinned) && !slices.Contains(f.hosted(3), pinned) {
+			t.Fatalf("shard %s must be on a node that stays", pinned)
 		}
 		must(t, f.Leave(0))
 		time.Sleep(time.Minute)
-		if slices.Contains(f.hosted(2), shard) {
-			t.Errorf("shard %s has moved back", shard)
+		if slices.Contains(f.hosted(2), pinned) {
+			t.Errorf("shard %s has moved back", pinned)
 		}
 	})
 }
