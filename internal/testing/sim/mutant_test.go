@@ -27,6 +27,16 @@ func state(change func(from member.ID, p *gossip.Packed)) func(from, to member.I
 	}
 }
 
+// mixStrategies gives the nodes two downing strategies, so that both sides of a partition can win.
+func mixStrategies(w *World) {
+	w.Downing = func(place int) downing.Settings {
+		if place%2 == 0 {
+			return downing.Settings{Strategy: downing.KeepOldest{}}
+		}
+		return downing.Settings{Strategy: downing.KeepMajority{}}
+	}
+}
+
 // mutants are clusters with a planted fault, and what the check that must
 // notice it says.
 var mutants = []struct {
@@ -67,18 +77,19 @@ var mutants = []struct {
 		})
 	}, "has seen a version with"},
 
-	{"two strategies", func(w *World) {
-		w.Downing = func(place int) downing.Settings {
-			if place%2 == 0 {
-				return downing.Settings{Strategy: downing.KeepOldest{}}
-			}
-			return downing.Settings{Strategy: downing.KeepMajority{}}
-		}
-	}, "which has taken over from it"},
+	{"two strategies", mixStrategies, "which has taken over from it"},
 
+	// On a very lossy network the takeover margin is not checked, so the split itself must be noticed.
+	{"two strategies without the check of the margin", func(w *World) {
+		mixStrategies(w)
+		w.dirty = true
+	}, "each has given the other up"},
+
+	// The takeover margin equals StableAfter. Without it, a member's work starts elsewhere as soon as
+	// the member is removed, which can be before it has learned of the decision.
 	{"nobody waits until it is stable", func(w *World) {
 		w.Downing = settings(downing.Settings{StableAfter: -1})
-	}, "each has given the other up"},
+	}, "which has taken over from it"},
 
 	{"states get lost after the storm", func(w *World) {
 		w.Tamper = func(_, _ member.ID, m gossip.Message) gossip.Message {
