@@ -136,7 +136,7 @@ func (c Codec) mayHold(t *Type, value []byte) bool {
 		t = t.Elem
 	}
 	_, isMap, isComposite := c.split(value)
-	isText, isBool := value[0]>>5 == cborText, value[0] == 0xf5 // false is no data
+	isText, isBool := value[0]&0xe0 == cborText, value[0] == 0xf5 // false is no data
 	if c == JSON {
 		isText, isBool = value[0] == '"', value[0] == 't'
 	}
