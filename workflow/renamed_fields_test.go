@@ -62,6 +62,9 @@ var quoteVersions = map[string]func(t *testing.T, l *lab, where string, options 
 // quotePlaces are the places from which a run of deployQuote can get its quote.
 var quotePlaces = []string{"input", "send or start", "step", "call", "child", "signal"}
 
+// keyedPlaces are those of them that store the keys of the build that has written the quote.
+var keyedPlaces = quotePlaces[:3]
+
 // deployQuote deploys a workflow that gets a quote from somewhere, waits for a day, and then bills it. It starts
 // the run "a" unless that exists.
 func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(Q) int, options []workflow.Option) *workflow.Manager {
@@ -207,7 +210,7 @@ func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
 		Tax   int `cbor:",omitempty"`
 	}
 	value := decodedAs[quote](tippedQuote)
-	for _, where := range quotePlaces {
+	for _, where := range keyedPlaces {
 		t.Run(where, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
 				runs := deployQuote(t, l, where, value, func(q quote) int { return q.Cents }, nil)
@@ -220,7 +223,7 @@ func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
 }
 
 func TestARenameBesideAKeptFieldStallsItsRun(t *testing.T) {
-	for _, where := range quotePlaces {
+	for _, where := range keyedPlaces {
 		t.Run(where, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
 				{
@@ -251,60 +254,42 @@ func decodedAs[T any](written any) (value T) {
 	return value
 }
 
-func TestANestedKeptFieldStallsNoRun(t *testing.T) {
-	type line struct {
-		wire.Unknown
-		Cents  int
-		Tax    int      `cbor:",omitempty"`
-		Labels []string `cbor:",omitempty"`
+// An omitted field can be the new name of a stored one only if it could hold its data.
+func TestAnOmittedFieldIsComparedWithStoredText(t *testing.T) {
+	type before struct {
+		Cents int
+		Email string `cbor:",omitempty"`
 	}
-	type quote struct {
-		Note  []byte
-		Lines map[string][]line
-	}
-	kept := decodedAs[line](tippedQuote)
-	kept.Labels = []string{}
-	value := quote{Note: []byte{0x41, 0xa0}, Lines: map[string][]line{"a": {{Labels: []string{}}, {}, kept}}}
 	for _, where := range quotePlaces {
-		t.Run(where, func(t *testing.T) {
+		deployBefore := func(t *testing.T, l *lab) {
+			deployQuote(t, l, where, before{250, "ann@example.com"}, func(q before) int { return q.Cents }, nil)
+		}
+		t.Run("renamed/"+where, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
-				deployQuote(t, l, where, value, func(q quote) int {
-					lines := q.Lines["a"]
-					equal(t, string(q.Note), string(value.Note))
-					equal(t, lines[2].Unknown, kept.Unknown)
-					if where == "signal" { // a signal keeps its empty lists
-						equal(t, fmt.Sprint(lines[0].Labels == nil, lines[1].Labels == nil, lines[2].Labels == nil), "false true false")
-					}
-					return lines[2].Cents
-				}, nil)
+				deployBefore(t, l)
+				type quote struct {
+					Cents   int
+					Address string `cbor:",omitempty"`
+				}
+				runs := deployQuote(t, l, where, quote{}, func(q quote) int { return q.Cents }, nil)
+				time.Sleep(25 * time.Hour)
+				contains(t, ok(runs.Status(t.Context(), "a")).Error, "quote.Email")
+				equal(t, fmt.Sprint(l.executed()), "[]")
+			})
+		})
+		t.Run("removed beside a number/"+where, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				deployBefore(t, l)
+				type quote struct {
+					Cents int
+					Tax   int `cbor:",omitempty"`
+				}
+				deployQuote(t, l, where, quote{}, func(q quote) int { return q.Cents }, nil)
 				time.Sleep(25 * time.Hour)
 				equal(t, fmt.Sprint(l.executed()), "[bill 250]")
 			})
 		})
 	}
-}
-
-// A nullable tells an explicit null from an absent field.
-type nullable struct{ IsSet bool }
-
-func (nullable) MarshalCBOR() ([]byte, error) { return []byte{0xf6}, nil }
-
-func (n *nullable) UnmarshalCBOR([]byte) error {
-	n.IsSet = true
-	return nil
-}
-
-func TestAKeptFieldSetsNoOmittedField(t *testing.T) {
-	type quote struct {
-		wire.Unknown
-		Cents  int
-		Coupon nullable `cbor:",omitzero"`
-	}
-	inLab(t, func(t *testing.T, l *lab) {
-		shops := entity.Stored[int]("shop")
-		ask := entity.Method(shops, "ask", func(*int, entity.Ctx, int) (quote, error) { return decodedAs[quote](tippedQuote), nil })
-		equal(t, ok(ask(t.Context(), ok(shops.In(l.sandbox)), "a", 0)), decodedAs[quote](tippedQuote))
-	})
 }
 
 func TestARetriedSignalMatchesInABuildThatOnlyKeepsAField(t *testing.T) {
@@ -320,25 +305,6 @@ func TestARetriedSignalMatchesInABuildThatOnlyKeepsAField(t *testing.T) {
 			Cents, Tax int `cbor:",omitempty"`
 		}
 		sendQuoteOnce(t, l, decodedAs[quote](tippedQuote))
-	})
-}
-
-func TestARetriedEncryptedSignalMatchesInABuildThatOnlyKeepsAField(t *testing.T) {
-	type declaring struct {
-		Cents, Tax, Tip int `cbor:",omitempty"`
-	}
-	type keeping struct {
-		wire.Unknown
-		Cents, Tax int `cbor:",omitempty"`
-	}
-	inLab(t, func(t *testing.T, l *lab) {
-		sleeps := func(w workflow.Ctx, _ int) (int, error) { return 0, sleepsADay(w) }
-		runs := ok(workflow.New("billing", sleeps, workflow.Codec(newRotating())).In(l.sandbox))
-		check(runs.Start(t.Context(), "a", 1))
-		ctx := entity.WithKey(t.Context(), "once")
-		check(workflow.NewSignal[declaring]("tipped").Send(ctx, runs, "a", decodedAs[declaring](tippedQuote)))
-		check(workflow.NewSignal[keeping]("tipped").Send(ctx, runs, "a", decodedAs[keeping](tippedQuote)))
-		equal(t, ok(runs.Status(t.Context(), "a")).Untaken, 1)
 	})
 }
 

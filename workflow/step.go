@@ -357,10 +357,6 @@ func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, i
 		return runlog.ErrNotJoined
 	}
 	e := runlog.SignalMessage{Name: s.name, Value: data, Empties: s.values.Empties(v)}
-	// An encrypted signal has its additions inside its fingerprint, where a retry from another build would not match them.
-	if joinedOf(m).Declared().Sealer == nil {
-		e.Empties = s.values.Additions(data, v)
-	}
 	if input != nil {
 		return joinedOf(m).SignalOrStart(ctx, id, e, *input)
 	}

@@ -44,7 +44,6 @@ type Codec struct {
 
 	empties func() func(reflect.Value) []byte
 	keys    atomic.Value // the result of KeysIfOmitting
-	holder  reflect.Type // the type, if it can contain a wire.Unknown
 }
 
 // KeysIfOmitting returns [structure.Schema.KeysIfOmitting], which it computes once.
@@ -72,35 +71,6 @@ func (c *Codec) Empties(from any) []byte {
 // Exact adds its empties to data, the encoding of what from points to. Use it only for bytes that
 // are never compared with those of another release.
 func (c *Codec) Exact(data []byte, from any) []byte { return structure.Restore(data, c.Empties(from)) }
-
-// SpellOut is [structure.Schema.SpellOut], for a value that a workflow may check for renamed fields. It
-// returns data itself if the result would decode to another value, as it can with an UnmarshalCBOR method.
-func (c *Codec) SpellOut(data []byte) []byte {
-	if c.holder == nil {
-		return data
-	}
-	full := c.Fields().SpellOut(data)
-	if bytes.Equal(full, data) {
-		return data
-	}
-	before, after := reflect.New(c.holder).Interface(), reflect.New(c.holder).Interface()
-	_, errBefore := c.Decode(data, before)
-	_, errAfter := c.Decode(full, after)
-	if errBefore != nil || errAfter != nil || !reflect.DeepEqual(before, after) {
-		return data
-	}
-	return full
-}
-
-// Additions is [Codec.Empties] together with the fields that [Codec.SpellOut] adds to data, the
-// CBOR of what from points to.
-func (c *Codec) Additions(data []byte, from any) []byte {
-	empties := c.Empties(from)
-	if c.holder == nil {
-		return empties
-	}
-	return structure.Additions(data, c.SpellOut(structure.Restore(data, empties)))
-}
 
 // EncodeExact is [Codec.Append] followed by [Codec.Exact], in one pass where that is possible.
 func (c *Codec) EncodeExact(from any) ([]byte, error) {
@@ -131,14 +101,6 @@ func emptiesOf(f Format, t reflect.Type) func() func(reflect.Value) []byte {
 	})
 }
 
-//go:noinline
-func holderOf(t reflect.Type) reflect.Type {
-	if !structure.CanHold(t) {
-		return nil
-	}
-	return t
-}
-
 // TypeFor returns the Type of T.
 //
 //go:noinline
@@ -155,7 +117,6 @@ func NewCodec[T any](name string, c wire.Codec) (*Codec, error) {
 	return &Codec{
 		Format:  v,
 		empties: emptiesOf(v, pointee((*T)(nil))),
-		holder:  holderOf(pointee((*T)(nil))),
 		Append:  func(dst []byte, from any) ([]byte, error) { return v.Append(dst, from.(*T)) },
 		Decode: func(data []byte, into any) (bool, error) {
 			x, unknownFields, err := v.Decode(data)

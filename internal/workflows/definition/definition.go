@@ -140,13 +140,6 @@ func (d *Definition) EncodeInput(input any) ([]byte, error) {
 	return d.Inputs.Fields().Compact(data), err // so that a version with more fields sends the same bytes
 }
 
-// EncodeRunResult encodes the result of a run. A parent stores it without the keys of this build, so it is spelled out.
-func (d *Definition) EncodeRunResult(result any) ([]byte, error) {
-	data, err := d.Results.Append(nil, result)
-	data = d.Results.SpellOut(data)
-	return data, cmp.Or(err, checkSize("result", data))
-}
-
 // Encode encodes a value, and checks that it fits into an event. what names it in the error.
 func Encode(c *erased.Codec, what string, from any) ([]byte, error) {
 	data, err := c.Append(nil, from)
@@ -359,7 +352,7 @@ func (d *Definition) PlainInputs(input []byte) (all [][]byte, _ error) {
 
 // SameResult reports whether two encoded results have the same value.
 func (d *Definition) SameResult(a, b []byte) bool {
-	same := bytes.Equal(a, b) || bytes.Equal(d.Results.SpellOut(a), d.Results.SpellOut(b)) // older releases spell nothing out
+	same := bytes.Equal(a, b)
 	if !same && d.Sealer != nil {
 		same, _ = seal.Same(d.result, d.Results, a, b) // one that cannot be decoded differs
 	}
