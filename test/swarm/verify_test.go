@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
@@ -16,6 +17,10 @@ import (
 
 // settleTimeout is how long anything may take once the faults have ended.
 const settleTimeout = 2 * time.Minute
+
+// backlogWindow is the last part of settleTimeout. A backlog of jobs in this part earns more time, even if
+// it is gone at the deadline, because the runs that were queued last still have their later steps to do.
+const backlogWindow = 30 * time.Second
 
 // A verifier compares the final logs with the plan.
 type verifier struct {
@@ -47,10 +52,10 @@ func (sim *simulation) verify() {
 		return len(open) == 0
 	}
 	for range 2 {
-		done := sim.await(settleTimeout, time.Second, settled)
-		for extensions := 0; !done && extensions < 2 && v.isSlowByPlan(open); extensions++ {
+		done, samples := v.awaitSettled(settled)
+		for extensions := 0; !done && extensions < 2 && isSlowByPlan(open, samples); extensions++ {
 			sim.count("extensions of the time to settle")
-			done = sim.await(settleTimeout, time.Second, settled)
+			done, samples = v.awaitSettled(settled)
 		}
 		if !done {
 			sim.failf("stuck: %.600v; %s", fmt.Sprint(open), sim.why())
@@ -80,20 +85,65 @@ func (sim *simulation) verify() {
 
 var queuedJobs = regexp.MustCompile(`running and [1-9]\d* (is|are) queued|in the cluster [23] hold a permit`)
 
+// A jobSample is the state of the jobs at one moment.
+type jobSample struct {
+	at     time.Duration // since the wait began
+	queued bool          // whether a node reports jobs that wait for a slot or a permit
+	begun  int64         // the number of attempts so far
+}
+
+// awaitSettled waits up to settleTimeout for all work to end, and samples the jobs during backlogWindow.
+func (v *verifier) awaitSettled(settled func() bool) (done bool, samples []jobSample) {
+	start := time.Now()
+	done = v.await(settleTimeout, time.Second, func() bool {
+		if at := time.Since(start); at >= settleTimeout-backlogWindow {
+			samples = append(samples, jobSample{at, queuedJobs.MatchString(v.why()), v.jobsBegun.Load()})
+		}
+		return settled()
+	})
+	return done, samples
+}
+
+// backlogAdvanced reports whether jobs were queued at some moment, and five began in the next ten seconds.
+// One sample cannot tell, because a node reports its queue only while a slow attempt is running.
+func backlogAdvanced(samples []jobSample) bool {
+	for i, from := range samples {
+		for _, to := range samples[i:] {
+			if from.queued && to.at-from.at <= 10*time.Second && to.begun >= from.begun+5 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func TestOnlyABacklogThatAdvancesEarnsMoreTime(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		samples []jobSample
+		want    bool
+	}{
+		"a queue that is gone at the deadline": {[]jobSample{{114 * s, true, 251}, {116 * s, false, 262}, {120 * s, false, 270}}, true},
+		"a queue that stands still":            {[]jobSample{{100 * s, true, 20}, {110 * s, true, 20}, {120 * s, true, 20}}, false},
+		"a queue that advances too slowly":     {[]jobSample{{100 * s, true, 20}, {110 * s, true, 24}, {120 * s, true, 28}}, false},
+		"a queue that forms after a burst":     {[]jobSample{{100 * s, false, 20}, {105 * s, true, 40}, {110 * s, true, 40}}, false},
+		"retries without a queue":              {[]jobSample{{100 * s, false, 20}, {110 * s, false, 40}, {120 * s, false, 60}}, false},
+	} {
+		if got := backlogAdvanced(c.samples); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 // isSlowByPlan reports whether the open work needs more than settleTimeout although nothing is stuck. There are two such cases.
 // A message that always panics has its remaining attempts 30 s apart if it has first met temporary errors. And a plan can have
 // more jobs than the slots and permits let through in that time; jobs then queue, and keep starting.
-func (v *verifier) isSlowByPlan(open []string) bool {
+func isSlowByPlan(open []string, samples []jobSample) bool {
 	onlyBroken := !slices.ContainsFunc(open, func(row string) bool { return !strings.HasPrefix(row, tallyType+"/"+broken+" ") })
 	if onlyBroken {
 		return strings.Contains(open[0], "[troupe spared=") && strings.Contains(open[0], "a planned panic")
 	}
-	if !queuedJobs.MatchString(v.why()) {
-		return false
-	}
-	before := v.jobsBegun.Load()
-	time.Sleep(10 * time.Second)
-	return v.jobsBegun.Load() >= before+5
+	return backlogAdvanced(samples)
 }
 
 // rows describes the stored messages and reminders, except those of the schedule.
