@@ -95,7 +95,7 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 	p.node = n
 	n.Events(func(e troupe.Event) {
 		sim.countDecision(e)
-		sim.noteRemoval(e)
+		sim.noteRemoval(e, p.index)
 	})
 	sim.background.Go(func() {
 		<-n.Done()
@@ -128,9 +128,9 @@ func (sim *simulation) countDecision(e troupe.Event) {
 	sim.count("downing decisions")
 }
 
-func (sim *simulation) noteRemoval(e troupe.Event) {
+func (sim *simulation) noteRemoval(e troupe.Event, seenBy int) {
 	if removed, isRemoval := e.(troupe.MemberRemoved); isRemoval {
-		sim.locked(func() { sim.removals = append(sim.removals, removal{removed.Member.ID, time.Now()}) })
+		sim.locked(func() { sim.removals = append(sim.removals, removal{removed.Member.ID, time.Now(), seenBy}) })
 	}
 }
 

@@ -75,6 +75,7 @@ func (sim *simulation) inject(s fault, end time.Time) {
 		sim.interruptProtocol(s)
 	case "freeze":
 		sim.locked(func() { a.frozen = timing.Later(a.frozen, end) }) // freezes may overlap
+		sim.noteFailure(suspension, s.node, end)
 		a.conn.Freeze(sim.prolong(fmt.Sprint("freeze ", a.node.ID()), end))
 		sim.disturbNetwork(s)
 	case "partition", "split", "oneWay", "reset", "slowNet":
@@ -127,7 +128,10 @@ func (sim *simulation) partition(s fault) {
 	for _, node := range side {
 		sim.noteFailure(network, node, time.Now().Add(s.lasts))
 	}
-	sim.locked(func() { sim.partitions[s] = side })
+	sim.locked(func() {
+		sim.partitions[s] = side
+		sim.separations = append(sim.separations, separation{period{time.Now(), time.Now().Add(s.lasts)}, side})
+	})
 	sim.cluster.Partition(side...)
 	time.Sleep(s.lasts)
 	sim.locked(func() {
@@ -190,6 +194,8 @@ func (sim *simulation) disturbNetwork(s fault) {
 	case "freeze", "partition", "split", "isolation":
 		sim.partition(s)
 	case "oneWay":
+		lasts := period{time.Now(), time.Now().Add(s.lasts)}
+		sim.locked(func() { sim.separations = append(sim.separations, separation{lasts, []int{s.node}}) })
 		net.Cut(self, other)
 		time.Sleep(s.lasts)
 		net.Heal(self, other)

@@ -16,6 +16,7 @@ const (
 	network layer = 1 << iota // a node's links, or its whole process
 	database
 	application // callbacks and codecs
+	suspension  // a freeze of a process, which is also recorded as a failure of its links
 
 	anyLayer = network | database | application
 )
@@ -30,11 +31,22 @@ type failure struct {
 	node  int
 }
 
+// A separation is a period in which the nodes of one side could not reach the other nodes. If the side is allNodes,
+// no node could reach any other. Unlike a failure of the network layer, it is never recorded for the end of a process.
+type separation struct {
+	period
+	side []int
+}
+
 func (sim *simulation) noteFailure(l layer, node int, until time.Time) {
-	if sim.on[relayed] && l == database {
-		l |= network
-	}
-	sim.locked(func() { sim.failures = append(sim.failures, failure{period{time.Now(), until}, l, node}) })
+	lasts := period{time.Now(), until}
+	sim.locked(func() {
+		if sim.on[relayed] && l == database { // the links go through the database
+			l |= network
+			sim.separations = append(sim.separations, separation{lasts, []int{node}})
+		}
+		sim.failures = append(sim.failures, failure{lasts, l, node})
+	})
 }
 
 var (
@@ -58,24 +70,44 @@ func (sim *simulation) failedIn(p period, layers layer, nodes ...int) (failed bo
 	sim.locked(func() {
 		failed = slices.ContainsFunc(sim.failures, func(f failure) bool {
 			concerns := len(nodes) == 0 || f.node == allNodes || slices.Contains(nodes, f.node)
-			overlaps := !f.from.After(p.to) && f.to.Add(aftermath).After(p.from)
-			return f.layer&layers != 0 && concerns && overlaps
+			return f.layer&layers != 0 && concerns && f.affects(p)
 		})
 	})
 	return failed
 }
 
-// lacksStoreAt reports whether a fault of one node kept it from the database at a time.
-func (sim *simulation) lacksStoreAt(at time.Time, node int) (lost bool) {
+// separatedIn reports whether a separation of two nodes, or its aftermath, overlaps a period.
+func (sim *simulation) separatedIn(p period, a, b int) (separated bool) {
 	sim.locked(func() {
-		lost = slices.ContainsFunc(sim.failures, func(f failure) bool {
-			lasts := !f.from.After(at) && f.to.After(at)
-			return f.layer&database != 0 && f.node == node && lasts
+		separated = slices.ContainsFunc(sim.separations, func(s separation) bool {
+			areApart := slices.Contains(s.side, allNodes) || slices.Contains(s.side, a) != slices.Contains(s.side, b)
+			return areApart && s.affects(p)
 		})
 	})
-	return lost
+	return separated
+}
+
+// registrationLost returns the first failure of the layers that may have left a node's registration in the store expired
+// during a period. The failure must have lasted long enough for that, and its effect ends with the next renewal.
+func (sim *simulation) registrationLost(p period, layers layer, node int) (first failure, lost bool) {
+	const expiry, renewal = 18 * time.Second, 4 * time.Second
+	sim.locked(func() {
+		i := slices.IndexFunc(sim.failures, func(f failure) bool {
+			hasExpired := min(p.to.Sub(f.from), f.to.Sub(f.from)) >= expiry-renewal
+			return f.layer&layers != 0 && f.node == node && hasExpired && p.from.Sub(f.to) <= renewal
+		})
+		if i >= 0 {
+			first, lost = sim.failures[i], true
+		}
+	})
+	return first, lost
 }
 
 type period struct{ from, to time.Time }
+
+// affects reports whether the period of a fault, or its aftermath, overlaps another period.
+func (p period) affects(other period) bool {
+	return !p.from.After(other.to) && p.to.Add(aftermath).After(other.from)
+}
 
 func since(t time.Time) period { return period{t, time.Now()} }

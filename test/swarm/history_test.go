@@ -29,6 +29,7 @@ type history struct {
 	dropped      [][]byte            // the arguments of the plain messages that nodes have reported as dropped
 
 	failures       []failure
+	separations    []separation
 	removals       []removal
 	handlings      map[string][]handling // of each message to a probe
 	lastSaid       map[string]handling   // of each room
@@ -50,6 +51,7 @@ func newHistory() history {
 type removal struct {
 	member troupe.ID
 	at     time.Time
+	seenBy int // the node that reported it
 }
 
 // A handling says where and when an in-memory entity has handled a message.

@@ -64,20 +64,13 @@ func (a *app) isLeftBehind() bool { return !a.leftBehindAt().IsZero() }
 
 // leftBehindAt returns when a process that is left behind lost the store, and zero for any other process.
 func (a *app) leftBehindAt() time.Time {
-	const expiry, renewal = 18 * time.Second, 4 * time.Second
-	var cutOff []failure
-	a.locked(func() {
-		cutOff = slices.DeleteFunc(slices.Clone(a.failures), func(f failure) bool {
-			hasExpired := min(time.Since(f.from), f.to.Sub(f.from)) >= expiry-renewal
-			return f.layer&database == 0 || f.node != a.index || !hasExpired || time.Since(f.to) > renewal
-		})
-	})
-	if len(cutOff) == 0 || !a.failedIn(cutOff[0].period, network) {
+	outage, lost := a.registrationLost(since(time.Now()), database, a.index)
+	if !lost || !a.failedIn(outage.period, network) {
 		return time.Time{}
 	}
 	for i := range a.nodes {
 		if id := a.cluster.App(i).node.View().Cluster; id != 0 && id != a.node.View().Cluster {
-			return cutOff[0].from
+			return outage.from
 		}
 	}
 	return time.Time{}

@@ -150,7 +150,7 @@ func (v *verifier) checkLimit() {
 }
 
 // mayExceedLimit reports whether an attempt that took part in an excess is excepted from guarantee 56. Its node must
-// have been removed or replaced while it was frozen or cut off, and must have stopped since. An attempt that was already
+// have been separated from a node that removed or replaced it, and must have stopped since. An attempt that was already
 // running at the removal has no time limit, because the node may learn of that only when the fault ends.
 func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 	p := attempt.of
@@ -163,16 +163,14 @@ func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 	removed := slices.ContainsFunc(removals, func(r removal) bool {
 		wasRemoved := r.member == p.node.ID() && !r.at.After(e.at)
 		wasRunning := !attempt.began.After(r.at)
-		return wasRemoved && (wasRunning || endedSoon) && v.failedIn(period{r.at, r.at}, network, p.index)
+		return wasRemoved && (wasRunning || endedSoon) && v.separatedIn(period{r.at, r.at}, p.index, r.seenBy)
 	})
-	// A second cluster announces no removal of the members that it replaces; see guarantee 13.
-	replaced := slices.ContainsFunc(e.holders, func(other permit) bool {
+	// A second cluster announces no removal. It replaces only members whose registrations have expired; see guarantee 13.
+	running := period{attempt.began, e.at}
+	_, hasExpired := v.registrationLost(running, database|suspension, p.index)
+	replaced := hasExpired && slices.ContainsFunc(e.holders, func(other permit) bool {
 		inOtherCluster := other.of.node.View().Cluster != p.node.View().Cluster
-		running := period{attempt.began, e.at}
-		lostLinks := v.failedIn(running, network, p.index)
-		// A partition is recorded for only one of its sides, which may be that of the second cluster.
-		leftBehind := v.failedIn(running, network, other.of.index) && v.lacksStoreAt(e.at, p.index)
-		return inOtherCluster && (lostLinks || leftBehind)
+		return inOtherCluster && v.separatedIn(running, p.index, other.of.index)
 	})
 	return hasFailed && (removed || replaced && endedSoon)
 }
