@@ -331,7 +331,12 @@ func (c Config) checkRoles(found *problems.List) {
 }
 
 // resolver returns the settings of the split brain resolver.
-func (c Config) resolver() downing.Settings { return extension.Open(c.Downing).ForResolver(c.Downing) }
+func (c Config) resolver() downing.Settings {
+	resolver := extension.Open(c.Downing).ForResolver(c.Downing)
+	times := c.Times.WithDefaults()
+	resolver.Detection = times.Heartbeat + times.AcceptablePause + times.Reaper
+	return resolver
+}
 
 // checkDowning checks what decides that a member is dead.
 func (c Config) checkDowning(found *problems.List) {

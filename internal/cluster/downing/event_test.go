@@ -198,7 +198,7 @@ func TestTimesOfTheLease(t *testing.T) {
 			t.Errorf("%d members: margin %v, want %v", n, s.Margin(n), want)
 		}
 	}
-	if got := (Settings{}).Margin(5); got != 7*time.Second {
-		t.Errorf("without a lease: margin %v, want 7s", got)
+	if got := (Settings{}).Margin(5); got != 12*time.Second {
+		t.Errorf("without a lease: margin %v, want 12s", got)
 	}
 }

@@ -15,6 +15,10 @@ type Settings struct {
 	StableAfter         time.Duration
 	DownAllWhenUnstable time.Duration
 	DryRun              bool
+
+	// Detection is how long the failure detector takes to mark a silent member as unreachable. Zero
+	// means 5 s, as with the default intervals.
+	Detection time.Duration
 }
 
 // maxWait is where a wait for stability is no wait any more: members that are
@@ -49,7 +53,14 @@ const AskWithin = 5 * time.Second
 
 // Margin is how long a losing side may outlive the decision, in a cluster of the given size. Its
 // work must not start elsewhere before then.
-func (s Settings) Margin(members int) time.Duration { return s.stableAfter(members) + s.asking() }
+//
+// That side may have heard the winners just before the decision. It then has to detect their silence
+// again, and to wait for StableAfter. With the verdict log, the time for its own request does not add
+// to that: it either reads the decision meanwhile, or lacks the store and can write nothing.
+func (s Settings) Margin(members int) time.Duration {
+	detection := cmp.Or(s.Detection, 5*time.Second)
+	return s.stableAfter(members) + max(detection, s.asking())
+}
 
 // asking is how long it may take to be denied the lease; 0 without one.
 func (s Settings) asking() time.Duration {
