@@ -106,7 +106,7 @@ func TestInstanceStartsElsewhereAfterACrash(t *testing.T) {
 		cfg           troupe.Config
 		least, atMost time.Duration
 	}{
-		{"without a store", troupe.Config{}, 14 * time.Second, 22 * time.Second},
+		{"without a store", troupe.Config{}, 19 * time.Second, 27 * time.Second},
 		{"with a store", troupe.Config{Store: store.NewMemory()}, 21 * time.Second, 30 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
