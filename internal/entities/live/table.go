@@ -207,10 +207,11 @@ func (t *table) empty() *Snapshot {
 	return snapshot
 }
 
-// restore replaces the sessions by those of another node's table.
+// restore replaces the sessions by those of another node's table. A run of the presence function
+// that is due here stays due, because the other node may not have found the entity's marker.
 func (t *table) restore(now time.Time, snapshot *Snapshot) {
-	t.empty()
-	t.admits, t.arrivals = snapshot.Admits, snapshot.Admits
+	t.drop(func(*session) bool { return true })
+	t.admits, t.arrivals, t.search = snapshot.Admits, snapshot.Admits, search{}
 	for _, state := range snapshot.Sessions {
 		t.sessions = append(t.sessions, newSession(state, now))
 		for _, c := range state.Connections {

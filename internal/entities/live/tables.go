@@ -291,10 +291,11 @@ func (t *Tables) Deleted(id string) {
 	t.update(t.find(id), func(e *entry, _ time.Time) { e.endAll() })
 }
 
-// Adopt has the presence function run for an entity that has a marker, unless it has connections.
+// Adopt has the presence function run for an entity that has a marker, unless it has admitted
+// connections. One that waits for admission does not count, because its refusal causes no run.
 func (t *Tables) Adopt(id string) {
 	t.create(id, func(e *entry, now time.Time) {
-		if e.connections() == 0 && !e.changed() {
+		if !e.has(isPresent) && !e.changed() {
 			e.awaitReports(now)
 		}
 	})
