@@ -3,11 +3,13 @@ package swarm
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -163,7 +165,7 @@ func (a *app) checkDecides() {
 	if len(unreachable) == 0 && !a.mayBeReplaced() {
 		a.locked(func() { a.lastSettled = now })
 	}
-	excused := a.halted() || a.failedIn(since(now), database)
+	excused := a.halted() || a.failedIn(since(now), database) || len(unreachable) > 0 && a.isJoiningAgain()
 	waitsSince := map[troupe.ID]time.Time{}
 	for _, id := range unreachable {
 		waitsSince[id] = a.unreachableSince[id]
@@ -175,6 +177,19 @@ func (a *app) checkDecides() {
 		}
 	}
 	a.unreachableSince = waitsSince
+}
+
+// isJoiningAgain reports whether a node that has never been Up has given up its cluster and asks to
+// be admitted again. It decides nothing, and keeps its last view until a member admits it.
+func (a *app) isJoiningAgain() bool {
+	self, isMember := a.node.View().SelfMember()
+	if !isMember || self.Status != troupe.Joining && self.Status != troupe.WeaklyUp {
+		return false
+	}
+	return slices.ContainsFunc(a.node.Why().Waits, func(w troupe.Wait) bool {
+		// A member that only waits to become Up has a wait of the same kind, which begins with an address.
+		return w.What == member.WaitJoin && strings.HasPrefix(w.Why, "this node ")
+	})
 }
 
 // checkSameCluster fails if each of two working nodes has settled on a cluster without the other.
