@@ -176,7 +176,7 @@ func (f *nodeFlags) times() []setting {
 		{"join-retry", &t.JoinRetry, time.Second, "between questions to the seeds"},
 		{"isolation", &t.Isolation, 0, "time limit for the node's check of its own listener (default 500ms)"},
 		{"leave-within", &f.opts.house.Cluster.LeaveWithin, 28 * time.Second, "how long a graceful end may take in all"},
-		{"stable-after", &d.StableAfter, 0, "how long nothing changes before unreachable nodes are downed; also the margin before their Dads live elsewhere (default: by the size of the cluster, 7s up to 5 nodes)"},
+		{"stable-after", &d.StableAfter, 0, "how long nothing changes before unreachable nodes are downed; also a part of the margin before their Dads live elsewhere (default: by the size of the cluster, 7s up to 5 nodes)"},
 	}
 }
 
