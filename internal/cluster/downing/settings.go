@@ -55,8 +55,8 @@ const AskWithin = 5 * time.Second
 // work must not start elsewhere before then.
 //
 // That side may have heard the winners just before the decision. It then has to detect their silence
-// again, and to wait for StableAfter. With the verdict log, the time for its own request does not add
-// to that: it either reads the decision meanwhile, or lacks the store and can write nothing.
+// again, and to wait for StableAfter. With the verdict log it reads the decision meanwhile, so the
+// time for its own request is not added. If it lacks the store too, only fencing stops its writes.
 func (s Settings) Margin(members int) time.Duration {
 	detection := cmp.Or(s.Detection, 5*time.Second)
 	return s.stableAfter(members) + max(detection, s.asking())
