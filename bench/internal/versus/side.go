@@ -95,8 +95,9 @@ func (s *side) serverCPU() map[int]float64 {
 
 func (s *side) meters() Counts {
 	var statements, wal, buffers float64
-	exitOn(s.admin.QueryRow(context.Background(), `SELECT sum(calls), sum(wal_bytes), sum(shared_blks_hit + shared_blks_read) FROM pg_stat_statements(false)
-		WHERE dbid = (SELECT oid FROM pg_database WHERE datname = $1)`, s.name).Scan(&statements, &wal, &buffers))
+	// The server counts the work of a portal twice: for its statement, and for the command that runs it.
+	exitOn(s.admin.QueryRow(context.Background(), `SELECT sum(calls), sum(wal_bytes), sum(shared_blks_hit + shared_blks_read) FROM pg_stat_statements
+		WHERE dbid = (SELECT oid FROM pg_database WHERE datname = $1) AND query !~ '^\s*(FETCH|MOVE) ALL IN '`, s.name).Scan(&statements, &wal, &buffers))
 	c := ask(s.processes, command{}).Counts
 	c["statements"], c["wal"], c["buffers"] = statements, wal, buffers
 	return c
