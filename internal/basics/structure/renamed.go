@@ -143,6 +143,8 @@ func (c Codec) mayHold(t *Type, value []byte) bool {
 	switch {
 	case t.Kind == Struct || t.Kind == Map:
 		return isMap
+	case isArray(t.Name) && c == CBOR && value[0]&0xe0 == cborBytes: // the form of a [16]byte
+		return true
 	case t.Kind == List || t.Kind == Tuple:
 		return isComposite && !isMap
 	case t.Name == "string":
