@@ -170,6 +170,7 @@ func (c *Core) commanded(now time.Time, from member.ID, command protocol.Command
 	}
 	switch n.registration.judge(now, from, command, &n.out) {
 	case obeyNewTerm:
+		c.promotion.beginTerm(command.Head().Term)
 		isProxy := n.isProxy()
 		for _, s := range c.shards.sorted {
 			s.beginTerm(isProxy)

@@ -35,6 +35,12 @@ func (p *promotion) hold(view *member.View, from member.ID, command protocol.Com
 	return mustWait
 }
 
+// beginTerm drops the held commands of earlier terms. The region would refuse them on their release and name
+// the new term, which would end that term if the same coordinator has begun it.
+func (p *promotion) beginTerm(term uint64) {
+	p.held = slices.DeleteFunc(p.held, func(h heldCommand) bool { return h.command.Head().Term < term })
+}
+
 // release returns the held commands in their order, once the node no longer waits for its promotion.
 func (p *promotion) release(view *member.View) (released []heldCommand) {
 	if !awaitsUp(view) {

@@ -54,3 +54,16 @@ func TestANodeThatLeavesBeforeItsPromotionRefusesItsShards(t *testing.T) {
 	r.does()
 	r.says(a, protocol.GracefulShutdown{}, protocol.ShardsStopped{Shards: []protocol.Tenure{at(1, 1)}}, protocol.GracefulShutdown{})
 }
+
+// A coordinator ends its term when a region refuses a command and names that term, even if it is its own.
+func TestAHeldCommandOfAnEarlierTermDoesNotEndTheCurrentOne(t *testing.T) {
+	r := registeredJoiner(t)
+	r.host(at(1, 1), member.ID{})
+	r.claim(a, 2)
+	r.from(a, protocol.Registered{Header: r.head(2)})
+	r.host(at(2, 1), member.ID{})
+
+	r.view("a Up", "b Up", "c Up")
+	r.does(Host{Shard: at(2, 1).Shard, Epoch: epoch(2, 1)})
+	r.says(a, protocol.ShardsStarted{Shards: []protocol.Tenure{at(2, 1)}})
+}
