@@ -93,7 +93,7 @@
 //
 //   - The bank has each charge once, or as often as confirmed previews have announced. A compensated
 //     order is refunded, apart from steps that a restore has erased and the run has not reached again.
-//     Nothing is shipped without a reservation.
+//     A compensation that the run has registered again must run. Nothing is shipped without a reservation.
 //   - An erased person leaves nothing, and one who has returned loses nothing.
 //   - All stored work ends without new traffic, unless the simulation blocks it, as with a bad release.
 //   - /why names the type of all blocked work, and is not empty while other work waits for a minute.

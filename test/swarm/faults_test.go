@@ -130,7 +130,7 @@ func (sim *simulation) partition(s fault) {
 	}
 	sim.locked(func() {
 		sim.partitions[s] = side
-		sim.separations = append(sim.separations, separation{period{time.Now(), time.Now().Add(s.lasts)}, side})
+		sim.separations = append(sim.separations, separation{period: period{time.Now(), time.Now().Add(s.lasts)}, side: side})
 	})
 	sim.cluster.Partition(side...)
 	time.Sleep(s.lasts)
@@ -160,9 +160,11 @@ func (sim *simulation) crash(a *app, s fault) {
 	sim.others(s.node, net.Heal)
 }
 
-// peerOf returns the second node of a fault that involves two.
+// peerIndexOf returns the second node of a fault that involves two.
+func (sim *simulation) peerIndexOf(s fault) int { return (s.node + 1 + s.n%(sim.nodes-1)) % sim.nodes }
+
 func (sim *simulation) peerOf(s fault) troupe.Address {
-	return sim.cluster.Node((s.node + 1 + s.n%(sim.nodes-1)) % sim.nodes).ID().Address
+	return sim.cluster.Node(sim.peerIndexOf(s)).ID().Address
 }
 
 // rollOut replaces nodes one at a time, unless another rollout is in progress. A deployment switches
@@ -194,8 +196,7 @@ func (sim *simulation) disturbNetwork(s fault) {
 	case "freeze", "partition", "split", "isolation":
 		sim.partition(s)
 	case "oneWay":
-		lasts := period{time.Now(), time.Now().Add(s.lasts)}
-		sim.locked(func() { sim.separations = append(sim.separations, separation{lasts, []int{s.node}}) })
+		sim.noteCutLink(period{time.Now(), time.Now().Add(s.lasts)}, s.node, sim.peerIndexOf(s))
 		net.Cut(self, other)
 		time.Sleep(s.lasts)
 		net.Heal(self, other)

@@ -10,7 +10,7 @@ func seconds(from, to int64) period { return period{time.Unix(from, 0), time.Uni
 
 func TestOnlyNodesOnDifferentSidesAreSeparated(t *testing.T) {
 	sim := new(simulation)
-	sim.separations = []separation{{seconds(10, 20), []int{2, 3}}, {seconds(200, 210), []int{allNodes}}}
+	sim.separations = []separation{{period: seconds(10, 20), side: []int{2, 3}}, {period: seconds(200, 210), side: []int{allNodes}}}
 	sim.failures = []failure{{seconds(100, 100), network, 2}}
 	for _, c := range []struct {
 		name string
@@ -53,6 +53,26 @@ func TestOnlyALongOutageOfANodeCostsItsRegistration(t *testing.T) {
 		sim := new(simulation)
 		sim.failures = []failure{c.failure}
 		if _, got := sim.registrationLost(c.during, database, 1); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestACutLinkCutsOffOnlyItsEnds(t *testing.T) {
+	sim := new(simulation)
+	sim.noteCutLink(seconds(10, 20), 0, 1)
+	for _, c := range []struct {
+		name       string
+		node, from int
+		want       bool
+	}{
+		{"the sender from the recipient", 0, 1, true},
+		{"the recipient from the sender", 1, 0, true},
+		{"the sender, whose removal a third node reports", 0, 2, true},
+		{"a third node, whose removal the sender reports", 2, 0, false},
+		{"two other nodes", 2, 3, false},
+	} {
+		if got := sim.separatedIn(seconds(15, 15), c.node, c.from); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}

@@ -36,6 +36,7 @@ type failure struct {
 type separation struct {
 	period
 	side []int
+	link []int // the two ends, if only one link of the side was cut; the other nodes were then not cut off
 }
 
 func (sim *simulation) noteFailure(l layer, node int, until time.Time) {
@@ -43,10 +44,15 @@ func (sim *simulation) noteFailure(l layer, node int, until time.Time) {
 	sim.locked(func() {
 		if sim.on[relayed] && l == database { // the links go through the database
 			l |= network
-			sim.separations = append(sim.separations, separation{lasts, []int{node}})
+			sim.separations = append(sim.separations, separation{period: lasts, side: []int{node}})
 		}
 		sim.failures = append(sim.failures, failure{lasts, l, node})
 	})
+}
+
+// noteCutLink records that one node cannot send to another.
+func (sim *simulation) noteCutLink(lasts period, from, to int) {
+	sim.locked(func() { sim.separations = append(sim.separations, separation{lasts, []int{from}, []int{from, to}}) })
 }
 
 var (
@@ -76,12 +82,13 @@ func (sim *simulation) failedIn(p period, layers layer, nodes ...int) (failed bo
 	return failed
 }
 
-// separatedIn reports whether a separation of two nodes, or its aftermath, overlaps a period.
+// separatedIn reports whether a separation that cut off node a from node b, or its aftermath, overlaps a period.
 func (sim *simulation) separatedIn(p period, a, b int) (separated bool) {
 	sim.locked(func() {
 		separated = slices.ContainsFunc(sim.separations, func(s separation) bool {
 			areApart := slices.Contains(s.side, allNodes) || slices.Contains(s.side, a) != slices.Contains(s.side, b)
-			return areApart && s.affects(p)
+			isCutOff := s.link == nil || slices.Contains(s.link, a)
+			return areApart && isCutOff && s.affects(p)
 		})
 	})
 	return separated

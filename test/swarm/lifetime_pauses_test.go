@@ -60,7 +60,7 @@ func (l *lifetime) backUpOrRestore() {
 		l.locked(func() {
 			l.backup = &backup{l.db.Memory, l.expected}
 			for _, o := range l.orders {
-				o.attemptedAtBackup = slices.Clone(o.attempted)
+				o.reachedAtBackup = slices.Clone(o.reached)
 			}
 		})
 		detach(reflect.ValueOf(l.backup).Elem())
@@ -73,7 +73,7 @@ func (l *lifetime) backUpOrRestore() {
 		l.indexBuilt = false
 		for _, o := range l.orders {
 			o.started = false
-			o.attempted = slices.Clone(o.attemptedAtBackup)
+			o.reached = slices.Clone(o.reachedAtBackup)
 			o.unchecked = o.operated || o.trouble != "" || l.on[renames] // the run may now take another path
 		}
 	})

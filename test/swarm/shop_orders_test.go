@@ -31,15 +31,23 @@ type order struct {
 	announced                            map[string]bool // the stored steps that confirmed previews have listed
 	unstored                             string          // the name of a charge that may not be stored yet
 	renamedInFlight                      int             // how often another name has followed such a charge
-	attempted                            []string        // the effects whose steps have reached the bank; a restore takes this back
-	attemptedAtBackup                    []string
+	reached                              []string        // see reach; a restore takes this back
+	reachedAtBackup                      []string
 }
 
-// forgot reports whether the store can have no record of an effect. The bank has such an effect only if its step began
-// after a backup that was then restored, and the run has not reached that step again. A run that is cancelled before it
-// gets there cannot know of the effect. The debit is in the store, and so goes back with it.
+// reach records that the run knows of an effect: its step has called the bank, or the run has registered its
+// compensation ahead of the step. The caller holds the simulation's mutex.
+func (o *order) reach(effect string) {
+	if !slices.Contains(o.reached, effect) {
+		o.reached = append(o.reached, effect)
+	}
+}
+
+// forgot reports whether the run cannot know of an effect. The bank has such an effect only if its step began after a
+// backup that was then restored, and the run has not reached that step again. The debit is in the store, and so goes
+// back with it.
 func (o *order) forgot(effect string) bool {
-	return effect != "debit" && !slices.Contains(o.attempted, effect)
+	return effect != "debit" && !slices.Contains(o.reached, effect)
 }
 
 // A Receipt is the result of a step. That of a bad release cannot be encoded.
@@ -80,6 +88,9 @@ func (s *shop) checkout(w workflow.Ctx, id string) (none, error) {
 			}
 			return err
 		})
+		if when == "before" {
+			s.life.locked(func() { o.reach(effects[0]) })
+		}
 	}
 	for _, effect := range undoable {
 		register("before", effect)
@@ -134,9 +145,7 @@ func (s *shop) callBank(ctx context.Context, o *order, name, effect string) erro
 	var isNew, unchecked bool
 	l.locked(func() {
 		isNew, unchecked = l.bank.book(entity.TaskKey(ctx), o.id, effect), o.unchecked
-		if !slices.Contains(o.attempted, effect) {
-			o.attempted = append(o.attempted, effect)
-		}
+		o.reach(effect)
 		if effect == "charge" && isNew {
 			if o.unstored != "" && o.unstored != name { // a replay knows only stored steps
 				o.renamedInFlight++
