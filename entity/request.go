@@ -209,8 +209,8 @@ func (r request) subject() work.Subject {
 }
 
 // result returns the message that takes a value in the named codec, or an error, to the caller.
-func (r request) result(codec string, value []byte, err error) Message {
-	e := encodedResult{ID: r.ID, Codec: codec, Value: value}
+func (r request) result(codec string, value work.RawResult, err error) Message {
+	e := encodedResult{ID: r.ID, Codec: codec, Value: value.Data, Keys: value.Keys}
 	if err != nil {
 		e = encodedResult{ID: r.ID, Error: wire.AppendError(nil, err)}
 	}
@@ -218,7 +218,7 @@ func (r request) result(codec string, value []byte, err error) Message {
 }
 
 // answer is result in its stored form.
-func (r request) answer(codec string, value []byte, err error) driver.Message {
+func (r request) answer(codec string, value work.RawResult, err error) driver.Message {
 	return r.stored(r.result(codec, value, err))
 }
 
@@ -244,6 +244,6 @@ func answerDeadLetter(dead driver.Message) (_ driver.Message, ok bool) {
 		return driver.Message{}, false
 	}
 	cause := inbox.CauseOf(&dead)
-	answer := r.answer("", nil, fmt.Errorf("%.0wthe callee has given the request up after %d attempts: %w", deliver.ErrDeadLetter, dead.Attempts, cause))
+	answer := r.answer("", work.RawResult{}, fmt.Errorf("%.0wthe callee has given the request up after %d attempts: %w", deliver.ErrDeadLetter, dead.Attempts, cause))
 	return answer, answer.Check() == nil
 }

@@ -117,7 +117,7 @@ func (c *resultCodec) decode(data []byte, into any) (unknownFields bool, err err
 		return false, nil
 	}
 	if raw, ok := value.(*work.RawResult); ok {
-		*raw = e.Value
+		*raw = work.RawResult{Data: e.Value, Keys: e.Keys}
 		return false, nil
 	}
 	v, err := c.value(e.Codec)

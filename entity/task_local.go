@@ -149,7 +149,7 @@ func (a *localAttempt) conclude(ctx context.Context, r *report) {
 // deliver gives the result to the caller, or to the task's entity if the caller cannot take it now.
 func (a *localAttempt) deliver(ctx context.Context, r report) {
 	e, handedOver := a.all.e, false
-	result := a.Request.result(codecName(e.kind.codec), r.Value, nil)
+	result := a.Request.result(codecName(e.kind.codec), work.RawResult{Data: r.Value}, nil)
 	a.all.inbox.DeliverHere(ctx, result.MessageName(), a.Request.stored(result), a.hold.Recall(), func() {
 		handedOver = true
 		a.handOver()

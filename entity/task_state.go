@@ -249,7 +249,7 @@ func (t taskCall) conclude(value []byte, failure error) error {
 	if failure != nil {
 		t.AfterCommit(func(context.Context) { t.monitor.GaveUp() })
 	}
-	err := messagesOf(r.Type).Post(outbox, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
+	err := messagesOf(r.Type).Post(outbox, string(r.Entity), r.result(codecName(t.kind.codec), work.RawResult{Data: value}, failure))
 	t.call.tx.AskReceipt(&driver.Receipt{Order: true})
 	return err
 }

@@ -62,9 +62,6 @@ var quoteVersions = map[string]func(t *testing.T, l *lab, where string, options 
 // quotePlaces are the places from which a run of deployQuote can get its quote.
 var quotePlaces = []string{"input", "send or start", "step", "call", "child", "signal"}
 
-// keyedPlaces are those of them that store the keys of the build that has written the quote.
-var keyedPlaces = quotePlaces[:3]
-
 // deployQuote deploys a workflow that gets a quote from somewhere, waits for a day, and then bills it. It starts
 // the run "a" unless that exists.
 func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(Q) int, options []workflow.Option) *workflow.Manager {
@@ -210,40 +207,137 @@ func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
 		Tax   int `cbor:",omitempty"`
 	}
 	value := decodedAs[quote](tippedQuote)
-	for _, where := range keyedPlaces {
+	inEachPlace(t, func(t *testing.T, l *lab, where string, options []workflow.Option) {
+		runs := deployQuote(t, l, where, value, func(q quote) int { return q.Cents }, options)
+		check(runs.Check(t.Context(), "a"))
+		l.sandbox.Restart()
+		time.Sleep(25 * time.Hour)
+		equal(t, ok(runs.Status(t.Context(), "a")).Error, "")
+		equal(t, fmt.Sprint(l.executed()), "[bill 250]")
+	})
+}
+
+// inEachPlace runs a test for each of the quotePlaces, with the default codec and with one that encrypts.
+func inEachPlace(t *testing.T, test func(t *testing.T, l *lab, where string, options []workflow.Option)) {
+	for name, codec := range map[string]wire.Codec{"cbor": wire.CBOR, "encrypted": newRotating()} {
+		for _, where := range quotePlaces {
+			t.Run(name+"/"+where, func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) { test(t, l, where, []workflow.Option{workflow.Codec(codec)}) })
+			})
+		}
+	}
+}
+
+// A call's large result also lacks its zero fields that have no omitempty.
+func TestANestedKeptFieldInALargeValueStallsNoRun(t *testing.T) {
+	type line struct {
+		wire.Unknown
+		Cents, Tax int
+	}
+	type quote struct {
+		Note  string
+		Lines map[string][]line
+	}
+	kept := decodedAs[line](tippedQuote)
+	value := quote{Note: strings.Repeat("n", entity.MaxTaskData-200), Lines: map[string][]line{"a": {{}, kept}}}
+	for _, where := range []string{"call", "child", "signal"} {
 		t.Run(where, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
-				runs := deployQuote(t, l, where, value, func(q quote) int { return q.Cents }, nil)
+				deployQuote(t, l, where, value, func(q quote) int {
+					equal(t, q.Lines["a"][1], kept)
+					return q.Lines["a"][1].Cents
+				}, nil)
 				time.Sleep(25 * time.Hour)
-				equal(t, ok(runs.Status(t.Context(), "a")).Error, "")
 				equal(t, fmt.Sprint(l.executed()), "[bill 250]")
 			})
 		})
 	}
 }
 
-func TestARenameBesideAKeptFieldStallsItsRun(t *testing.T) {
-	for _, where := range keyedPlaces {
-		t.Run(where, func(t *testing.T) {
-			inLab(t, func(t *testing.T, l *lab) {
-				{
-					type quote struct {
-						wire.Unknown
-						Cents, Tax int `cbor:",omitempty"`
-					}
-					deployQuote(t, l, where, decodedAs[quote](tippedQuote), func(q quote) int { return q.Cents }, nil)
-				}
-				type quote struct {
-					wire.Unknown
-					Amount, Tax int `cbor:",omitempty"`
-				}
-				runs := deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount }, nil)
-				time.Sleep(25 * time.Hour)
-				contains(t, ok(runs.Status(t.Context(), "a")).Error, "quote.Cents")
-				equal(t, fmt.Sprint(l.executed()), "[]")
-			})
-		})
+// These values reach their run by other routes than those of deployQuote.
+func TestAKeptFieldStallsNoRunOnAnyRoute(t *testing.T) {
+	type quote struct {
+		wire.Unknown
+		Cents int
+		Tax   int `cbor:",omitempty"`
 	}
+	value := decodedAs[quote](tippedQuote)
+	inLab(t, func(t *testing.T, l *lab) {
+		ctx, quoted := t.Context(), workflow.NewSignal[quote]("kept-quote")
+		codec := entity.Codec(newRotating())
+		shops := entity.Stored[int]("shop", codec)
+		returns := func(*int, entity.Ctx, int) (quote, error) { return value, nil }
+		encrypted, atomic := entity.Method(shops, "ask", returns), entity.Transaction(shops, "reserve", returns)
+		ok(shops.In(l.sandbox))
+		child := workflow.New("child", func(workflow.Ctx, int) (quote, error) { return value, nil })
+		children := ok(child.In(l.sandbox))
+		runs := ok(workflow.New("billing", func(w workflow.Ctx, turn int) (int, error) {
+			if turn == 0 { // the signals wait for the next turn
+				check(sleepsADay(w))
+				return 0, workflow.Continue(w, 1)
+			}
+			return 0, l.do(w, fmt.Sprint("bill ",
+				ok(quoted.Wait(w, "with the start", entity.Forever)).Cents,
+				ok(quoted.Wait(w, "from a method", entity.Forever)).Cents,
+				ok(workflow.Call(w, "encrypted", encrypted, "shop", 0)).Cents,
+				ok(workflow.Call(w, "transaction", atomic, "shop", 0)).Cents,
+				ok(workflow.Child(w, "finished before", child, "c", 0)).Cents))
+		}).In(l.sandbox))
+		senders := entity.Stored[int]("sender")
+		send := entity.Method(senders, "send", func(_ *int, c entity.Ctx, _ int) (int, error) { return 0, quoted.Send(c, runs, "a", value) })
+
+		check(children.Start(ctx, "c", 0))
+		check(quoted.SendOrStart(ctx, runs, "a", 0, value))
+		ok(send(ctx, ok(senders.In(l.sandbox)), "a", 0))
+		time.Sleep(time.Minute)
+		equal(t, ok(runs.Status(ctx, "a")).Untaken, 2)
+		check(runs.Check(ctx, "a"))
+		l.sandbox.Restart()
+		time.Sleep(25 * time.Hour)
+		equal(t, ok(runs.Status(ctx, "a")).Error, "")
+		equal(t, fmt.Sprint(l.executed()), "[bill 250 250 250 250 250]")
+	})
+}
+
+func TestARenameBesideAKeptFieldStallsItsRun(t *testing.T) {
+	inEachPlace(t, func(t *testing.T, l *lab, where string, options []workflow.Option) {
+		{
+			type quote struct {
+				wire.Unknown
+				Cents, Tax int `cbor:",omitempty"`
+			}
+			deployQuote(t, l, where, decodedAs[quote](tippedQuote), func(q quote) int { return q.Cents }, options)
+		}
+		type quote struct {
+			wire.Unknown
+			Amount, Tax int `cbor:",omitempty"`
+		}
+		runs := deployQuote(t, l, where, quote{}, func(q quote) int { return q.Amount }, options)
+		time.Sleep(25 * time.Hour)
+		contains(t, ok(runs.Status(t.Context(), "a")).Error, "quote.Cents")
+		equal(t, fmt.Sprint(l.executed()), "[]")
+	})
+}
+
+// The keys of the build that takes a signal must not pass for those of its sender.
+func TestARenameBeforeASignalWithAKeptFieldIsTakenStallsItsRun(t *testing.T) {
+	type quote struct {
+		wire.Unknown
+		Amount int `cbor:",omitempty"`
+	}
+	quoted := workflow.NewSignal[quote]("renamed-quote")
+	inLab(t, func(t *testing.T, l *lab) {
+		runs := ok(workflow.New("billing", func(w workflow.Ctx, _ int) (quote, error) {
+			return quoted.Wait(w, "quote", entity.Forever)
+		}).In(l.sandbox))
+		type quote struct {
+			wire.Unknown
+			Cents int `cbor:",omitempty"`
+		}
+		check(workflow.NewSignal[quote]("renamed-quote").SendOrStart(t.Context(), runs, "a", 0, decodedAs[quote](tippedQuote)))
+		time.Sleep(time.Minute)
+		contains(t, ok(runs.Status(t.Context(), "a")).Error, "quote.Cents")
+	})
 }
 
 // tippedQuote is what a build with the field Tip has written.
@@ -293,27 +387,33 @@ func TestAnOmittedFieldIsComparedWithStoredText(t *testing.T) {
 }
 
 func TestARetriedSignalMatchesInABuildThatOnlyKeepsAField(t *testing.T) {
-	inLab(t, func(t *testing.T, l *lab) {
-		{
-			type quote struct {
-				Cents, Tax, Tip int `cbor:",omitempty"`
+	for _, codec := range []wire.Codec{wire.CBOR, newRotating()} {
+		inLab(t, func(t *testing.T, l *lab) {
+			{
+				type quote struct {
+					Cents, Tax, Tip int `cbor:",omitempty"`
+				}
+				sendQuoteOnce(t, l, codec, decodedAs[quote](tippedQuote))
 			}
-			sendQuoteOnce(t, l, decodedAs[quote](tippedQuote))
-		}
-		type quote struct {
-			wire.Unknown
-			Cents, Tax int `cbor:",omitempty"`
-		}
-		sendQuoteOnce(t, l, decodedAs[quote](tippedQuote))
-	})
+			type quote struct {
+				wire.Unknown
+				Cents, Tax int `cbor:",omitempty"`
+			}
+			sendQuoteOnce(t, l, codec, decodedAs[quote](tippedQuote))
+		})
+	}
 }
 
 // sendQuoteOnce deploys a workflow, and sends a quote in both ways, each with a fixed idempotency key.
-func sendQuoteOnce[Q any](t *testing.T, l *lab, value Q) {
+func sendQuoteOnce[Q any](t *testing.T, l *lab, codec wire.Codec, value Q) {
 	quoted := workflow.NewSignal[Q]("quoted")
-	runs := ok(workflow.New("billing", func(w workflow.Ctx, _ Q) (int, error) { return 0, sleepsADay(w) }).In(l.sandbox))
+	runs := ok(workflow.New("billing", func(w workflow.Ctx, _ Q) (int, error) { return 0, sleepsADay(w) }, workflow.Codec(codec)).In(l.sandbox))
 	l.sandbox.Restart()
-	check(quoted.SendOrStart(entity.WithKey(t.Context(), "first"), runs, "a", value, value))
+	var input Q
+	if codec == wire.CBOR { // the digest of an encrypted input has only the declared fields
+		input = value
+	}
+	check(quoted.SendOrStart(entity.WithKey(t.Context(), "first"), runs, "a", input, value))
 	check(quoted.Send(entity.WithKey(t.Context(), "second"), runs, "a", value))
 	equal(t, ok(runs.Status(t.Context(), "a")).Untaken, 2)
 }

@@ -157,7 +157,7 @@ func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string,
 			call, decode, err = entityhook.Encode(method, arg)
 		} else {
 			var decoded R
-			err = decode(*result, &decoded)
+			err = decode(result.Data, &decoded)
 			r = decoded
 		}
 		return call, err
@@ -356,7 +356,7 @@ func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, i
 	if m == nil {
 		return runlog.ErrNotJoined
 	}
-	e := runlog.SignalMessage{Name: s.name, Value: data, Empties: s.values.Empties(v)}
+	e := runlog.SignalMessage{Name: s.name, Value: data, Empties: s.values.Empties(v), Keys: s.values.KeysIfKeeping(v)}
 	if input != nil {
 		return joinedOf(m).SignalOrStart(ctx, id, e, *input)
 	}

@@ -43,14 +43,57 @@ type Codec struct {
 	Decode func(data []byte, into any) (unknownFields bool, err error)
 
 	empties func() func(reflect.Value) []byte
-	keys    atomic.Value // the result of KeysIfOmitting
+	keys    atomic.Value  // the result of KeysIfOmitting
+	keeper  func() keeper // nil unless the type can contain a wire.Unknown
+}
+
+// A keeper describes a type that can contain a wire.Unknown.
+type keeper struct {
+	schema  *structure.Schema // in CBOR, because an application's codec keeps fields only if it wraps that
+	keys    string
+	hasKept func(reflect.Value) bool // may be nil
+}
+
+// CanKeep reports whether the type can contain a wire.Unknown.
+func (c *Codec) CanKeep() bool { return c.keeper != nil }
+
+// HasKept reports whether what from points to has a field that a wire.Unknown has kept.
+func (c *Codec) HasKept(from any) bool {
+	return c.CanKeep() && c.keeper().hasKept != nil && c.keeper().hasKept(reflect.ValueOf(from).Elem())
+}
+
+// Keys returns the type's [structure.Keys]. Under an application's codec, only a type that can
+// contain a wire.Unknown has any.
+func (c *Codec) Keys() string {
+	if c.CanKeep() {
+		return c.keeper().keys
+	}
+	return string(c.Fields().Keys())
+}
+
+// KeysIfKeeping returns [Codec.Keys] if what from points to has a kept field. A workflow that gets
+// the value needs them, because it would otherwise take that field for the old name of one that the
+// encoding has left out.
+func (c *Codec) KeysIfKeeping(from any) string {
+	if !c.HasKept(from) {
+		return ""
+	}
+	return c.Keys()
+}
+
+// keyed returns the schema that has the type's keys.
+func (c *Codec) keyed() *structure.Schema {
+	if c.CanKeep() {
+		return c.keeper().schema
+	}
+	return c.Fields()
 }
 
 // KeysIfOmitting returns [structure.Schema.KeysIfOmitting], which it computes once.
 func (c *Codec) KeysIfOmitting() string {
 	keys, isKnown := c.keys.Load().(string)
 	if !isKnown {
-		keys = string(c.Fields().KeysIfOmitting())
+		keys = string(c.keyed().KeysIfOmitting())
 		c.keys.Store(keys)
 	}
 	return keys
@@ -101,6 +144,20 @@ func emptiesOf(f Format, t reflect.Type) func() func(reflect.Value) []byte {
 	})
 }
 
+//go:noinline
+func keeperOf(f Format, t reflect.Type) func() keeper {
+	if !structure.CanHold(t) {
+		return nil
+	}
+	return sync.OnceValue(func() keeper {
+		s := f.Fields()
+		if s.AsCBOR != nil {
+			s = s.AsCBOR()
+		}
+		return keeper{s, string(s.Keys()), s.KeptFinder(t)}
+	})
+}
+
 // TypeFor returns the Type of T.
 //
 //go:noinline
@@ -117,6 +174,7 @@ func NewCodec[T any](name string, c wire.Codec) (*Codec, error) {
 	return &Codec{
 		Format:  v,
 		empties: emptiesOf(v, pointee((*T)(nil))),
+		keeper:  keeperOf(v, pointee((*T)(nil))),
 		Append:  func(dst []byte, from any) ([]byte, error) { return v.Append(dst, from.(*T)) },
 		Decode: func(data []byte, into any) (bool, error) {
 			x, unknownFields, err := v.Decode(data)

@@ -25,6 +25,54 @@ func TestDecodeReplacesTheWholeValue(t *testing.T) {
 	}
 }
 
+// A wrapper is an application's codec, which allows a recursive type.
+type wrapper struct{ wire.Codec }
+
+func (wrapper) Name() string { return "wrapper" }
+
+type leaf struct {
+	wire.Unknown
+	Cents int
+}
+
+type tree struct {
+	leaf
+	Pointer  *leaf
+	List     []leaf
+	Map      map[string]leaf
+	Children []*tree
+	Parent   *tree `json:"-"`
+}
+
+func TestOnlyAValueWithAKeptFieldHasKeys(t *testing.T) {
+	c, err := erased.NewCodec[tree]("tree", wrapper{wire.CBOR})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var kept leaf
+	if err := wire.CBOR.Decode([]byte("\xa1\x63Tip\x01"), &kept); err != nil {
+		t.Fatal(err)
+	}
+	want := string(c.Fields().AsCBOR().Keys())
+	for name, value := range map[string]tree{
+		"embedded":  {leaf: kept},
+		"pointer":   {Pointer: &kept},
+		"list":      {List: []leaf{{}, kept}},
+		"map":       {Map: map[string]leaf{"a": {}, "b": kept}},
+		"recursive": {Children: []*tree{nil, {Children: []*tree{{leaf: kept}}}}},
+	} {
+		if got := c.KeysIfKeeping(&value); got == "" || got != want {
+			t.Errorf("%s: got the keys %q, want %q", name, got, want)
+		}
+	}
+	plain := &tree{Pointer: new(leaf), List: []leaf{{Cents: 1}}}
+	plain.Children, plain.Parent = []*tree{{Parent: plain}}, &tree{leaf: kept} // no parent is encoded
+	var got string
+	if allocations := testing.AllocsPerRun(100, func() { got = c.KeysIfKeeping(plain) }); got != "" || allocations != 0 {
+		t.Errorf("a value without a kept field has the keys %q after %v allocations, want none of either", got, allocations)
+	}
+}
+
 func TestTypedDecodeAllocatesNothing(t *testing.T) {
 	c, err := erased.NewCodec[point]("point", nil)
 	if err != nil {

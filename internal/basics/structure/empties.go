@@ -183,7 +183,7 @@ func (b finderBuilder) ofFields(t *Type, goType reflect.Type) finder {
 func (b finderBuilder) ofField(f Field, of reflect.Type) finder {
 	for other := range of.Fields() {
 		if other.Tag.Get("empties") == f.Name && b.codec == CBOR {
-			return func(v reflect.Value) []byte { return embed(v.FieldByIndex(other.Index).Bytes()) }
+			return func(v reflect.Value) []byte { return embed(bytesIn(v.FieldByIndex(other.Index))) }
 		}
 	}
 	goField, ok := b.goField(f, of)
@@ -204,6 +204,14 @@ func (b finderBuilder) ofField(f Field, of reflect.Type) finder {
 		}
 		return nil
 	}
+}
+
+// bytesIn returns the value of a []byte, or of a pointer to one, which may be nil.
+func bytesIn(v reflect.Value) []byte {
+	if v.IsNil() {
+		return nil
+	}
+	return reflect.Indirect(v).Bytes()
 }
 
 // goField finds a field by its name and its key, because embedded structs may use a name twice. It

@@ -57,6 +57,9 @@ func (s *Schema) KeysIfOmitting() Keys {
 func (s *Schema) mayOmit(f Field) bool { return f.Zero == nil || !s.Codec.blank(f.Zero, 0) }
 
 func (k Keys) has(t *Type, key string) bool {
+	if k == "" {
+		return false
+	}
 	hash := hashOfKey(t, key)
 	for ; len(k) >= keySize; k = k[keySize:] {
 		if string(k[:keySize]) == hash {
@@ -69,10 +72,10 @@ func (k Keys) has(t *Type, key string) bool {
 // A Writer says how a value was encoded.
 type Writer struct {
 	Compacts bool // it has called [Schema.Compact]
-	Keys     Keys // empty if they are not known
-	// HasEncoded means that Keys are those of the build that has encoded the value, and not of one that has
-	// received it. That build may have kept a key of another build in a wire.Unknown, which Keys then lack.
-	HasEncoded bool
+	Keys     Keys // of a build that has encoded or received the value; empty if they are not known
+	// Declared are the keys of the build that has encoded the value, if they are known. None of them is
+	// a new name, even if the value also has a key of another build that a wire.Unknown has kept.
+	Declared Keys
 }
 
 // Renamed returns, as Type.key, the keys with data whose fields the schema's type seems to have renamed.
@@ -115,7 +118,7 @@ func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool
 		var isNew bool
 		switch mayBeLeftOut := w.Compacts || s.mayOmit(*f); {
 		case itemOf(fields, f) != nil:
-		case w.HasEncoded && w.Keys.has(t, f.Key):
+		case w.Declared.has(t, f.Key):
 		case knowsKeys:
 			isNew = !w.Keys.has(t, f.Key)
 		case mayBeLeftOut:

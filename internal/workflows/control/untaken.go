@@ -25,7 +25,7 @@ func (c Client) CheckUntaken(ctx context.Context, h *runlog.History) (problem er
 		if err != nil {
 			return fmt.Errorf("decrypt the untaken signal %q: %w", e.Name, err)
 		}
-		err = checkSignal(e.Name, data, h.Start.IgnoredFields)
+		err = checkSignal(e, data, h.Start.IgnoredFields)
 		if err != nil && !errors.Is(err, runlog.ErrIgnoresField) {
 			return err
 		}
@@ -36,9 +36,9 @@ func (c Client) CheckUntaken(ctx context.Context, h *runlog.History) (problem er
 
 // checkSignal returns nil if one of the types that are declared under a name fits the data. The
 // others may belong to other workflows.
-func checkSignal(name string, data []byte, ignored []string) (problem error) {
-	for _, s := range declaredSignals(name) {
-		err := s.check(name, data, ignored)
+func checkSignal(e *runlog.Signalled, data []byte, ignored []string) (problem error) {
+	for _, s := range declaredSignals(e.Name) {
+		err := s.check(e.Name, data, structure.Writer{Declared: structure.Keys(e.Keys)}, ignored)
 		if err == nil {
 			return nil
 		}
@@ -47,12 +47,12 @@ func checkSignal(name string, data []byte, ignored []string) (problem error) {
 	return problem
 }
 
-func (s signalType) check(name string, data []byte, ignored []string) error {
+func (s signalType) check(name string, data []byte, w structure.Writer, ignored []string) error {
 	hasUnknown, err := s.codec.Decode(data, nil)
 	if err != nil {
 		return fmt.Errorf("decode the untaken signal %q: %w", name, err)
 	}
-	renamed, _ := s.codec.Fields().Renamed(data, structure.Writer{}, ignored) // only an application's codec can fail
+	renamed, _ := s.codec.Fields().Renamed(data, w, ignored) // only an application's codec can fail
 	if len(renamed) > 0 {
 		return fmt.Errorf("the untaken signal %q has data in the fields %.200q, which the code seems to have renamed", name, renamed)
 	}

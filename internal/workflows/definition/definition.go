@@ -170,7 +170,7 @@ func (d *Definition) StartRequest(input any) (runlog.StartRequest, error) {
 func (d *Definition) InputKeys() string {
 	keys, isKnown := d.inputKeys.Load().(string)
 	if !isKnown {
-		keys = string(d.Inputs.Fields().Keys())
+		keys = d.Inputs.Keys()
 		d.inputKeys.Store(keys)
 	}
 	return keys
@@ -232,7 +232,7 @@ func (d *Definition) SealSignal(e runlog.SignalMessage) (runlog.SignalMessage, e
 		return e, err
 	}
 	data, err := d.Sealer.Seal(structure.Restore(e.Value, e.Empties))
-	return runlog.SignalMessage{Name: e.Name, Codec: d.Sealer.Name(), Value: data}, cmp.Or(err, checkSize("signal", data))
+	return runlog.SignalMessage{Name: e.Name, Codec: d.Sealer.Name(), Value: data, Keys: e.Keys}, cmp.Or(err, checkSize("signal", data))
 }
 
 // EncodeAnyInput encodes an empty input, which shows whether the codec encrypts.

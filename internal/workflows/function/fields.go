@@ -18,12 +18,7 @@ import (
 // nil for the run's input.
 func (w Ctx) checkFields(s *runlog.Step, schema *structure.Schema, data []byte) {
 	f, start := w.f, w.f.History.Start
-	var writer structure.Writer
-	if s == nil {
-		writer = structure.Writer{Compacts: true, Keys: structure.Keys(start.Keys), HasEncoded: true}
-	} else {
-		writer = structure.Writer{Keys: structure.Keys(s.End.Keys), HasEncoded: s.Kind == runlog.KindStep}
-	}
+	writer := writerOf(start, s)
 	var renamed []string
 	// The value has been decoded, so an error other than an outage means that the codec has its own format.
 	err := f.AwaitCodec(w.b, func() (err error) {
@@ -44,6 +39,23 @@ func (w Ctx) checkFields(s *runlog.Step, schema *structure.Schema, data []byte) 
 	f.check.find(fmt.Sprintf("%s has data in the fields %.80q, which the code seems to have renamed", value, renamed[:min(len(renamed), maxNamed)]), fieldAdvice)
 	f.Fail(f.check.stall()) // unlike Stall, this also applies in a compensation that has ended
 	f.Block(w.b, &scheduler.Op{})
+}
+
+// writerOf returns what a run knows of the encoding of a step's result, or of its input if s is nil.
+// A signal, a call and a child bring keys only with a kept field. Those keys only rule out new
+// names, so that a kept field never makes the check stricter.
+func writerOf(start *runlog.Started, s *runlog.Step) structure.Writer {
+	if s == nil {
+		return structure.Writer{Compacts: true, Keys: structure.Keys(start.Keys), Declared: structure.Keys(start.Keys)}
+	}
+	stored := structure.Keys(s.End.Keys)
+	switch {
+	case s.Signal != nil:
+		return structure.Writer{Keys: stored, Declared: structure.Keys(s.Signal.Keys)}
+	case s.Kind == runlog.KindStep:
+		return structure.Writer{Keys: stored, Declared: stored}
+	}
+	return structure.Writer{Declared: stored}
 }
 
 // checkCallResult looks at the fields of a call's stored result. It can do so only if the node has

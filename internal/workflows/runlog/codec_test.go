@@ -97,6 +97,8 @@ func randomStored(t *testing.T, random *rand.Rand) (s StoredEvent, buffers [][]b
 		case field.Type == reflect.TypeFor[[]byte]():
 			value.SetBytes([]byte(text))
 			buffers = append(buffers, value.Bytes())
+		case field.Type == reflect.TypeFor[*[]byte]():
+			value.Set(reflect.ValueOf(new([]byte(text))))
 		default:
 			t.Fatalf("detach does not know the type of %s", field.Name)
 		}
