@@ -36,7 +36,8 @@ type Settings struct {
 	// DownAllWhenUnstable is how much longer than StableAfter reachability may
 	// keep changing before everybody is downed: the sides of a network that
 	// flaps never agree. Zero is 3/4 of StableAfter, at least 4 s; negative
-	// never does it.
+	// never does it. The survivors wait this much longer before they take over
+	// the work of a removed member, because that member may still be deciding.
 	DownAllWhenUnstable time.Duration
 	// DryRun reports decisions without applying them, so failed members must be downed manually.
 	// Nodes may differ; the deciding node's setting applies.

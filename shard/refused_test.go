@@ -82,8 +82,9 @@ func outliveRefusal(t *testing.T, right, wrong declared, crash bool) {
 	}
 	stop := func(i int) {
 		if crash {
+			margin := c.Node(i).DowningMargin(6)
 			c.Kill(i)
-			time.Sleep(30 * time.Second)
+			time.Sleep(20*time.Second + margin) // It is removed within 20 s.
 		} else if err := c.Leave(i); err != nil {
 			t.Fatal(i, err)
 		}
@@ -91,6 +92,9 @@ func outliveRefusal(t *testing.T, right, wrong declared, crash bool) {
 	}
 	stop(0)
 	on = append(on, right.join(t, c.Node(5)))
+	if crash { // The late host may be the oldest. It has not seen the removal, so it waits as if that had just happened.
+		time.Sleep(c.Node(5).DowningMargin(5))
+	}
 	wantShardCount(t, 8, nil, on[3:]...)
 	wantShardCount(t, 0, shard.ErrDisagree, on[1:3]...)
 	stop(3)

@@ -28,7 +28,7 @@ func TestSNG01FastRepeatedRestartsOnOneAddress(t *testing.T) {
 			oldest = w.start(9000)
 			w.join(oldest, singleton.Type[msg]{})
 		}
-		time.Sleep(2*(20+5)*time.Second + 5*time.Second) // A replaced member gets two margins.
+		time.Sleep(oldest.DowningMargin(3) + 5*time.Second)
 		if got := w.lives(); got == "nowhere" {
 			t.Errorf("no instance: %+v", all[2].Why())
 		}

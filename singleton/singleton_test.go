@@ -106,8 +106,8 @@ func TestInstanceStartsElsewhereAfterACrash(t *testing.T) {
 		cfg           troupe.Config
 		least, atMost time.Duration
 	}{
-		{"without a store", troupe.Config{}, 19 * time.Second, 27 * time.Second},
-		{"with a store", troupe.Config{Store: store.NewMemory()}, 21 * time.Second, 30 * time.Second},
+		{"without a store", troupe.Config{}, 29 * time.Second, 34 * time.Second},
+		{"with a store", troupe.Config{Store: store.NewMemory()}, 31 * time.Second, 36 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, tt.cfg, func(w *world) {

@@ -69,7 +69,7 @@ func (a Action) String() string {
 type Decision struct {
 	Strategy            string
 	Action              Action
-	Down                []member.ID // who is to be downed, in order; nobody of status Down or Exiting
+	Down                []member.ID // who is to be downed, in order; nobody of status Down, and of the Exiting only this node
 	IndirectlyConnected []member.ID // in order
 	FellBack            bool        // no connected rest could be found, so everybody goes
 	Reason              string      // the part of the rule that decided, in words

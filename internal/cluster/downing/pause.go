@@ -40,14 +40,16 @@ func (r *Resolver) isLarger() bool {
 	return r.pause.allowed && len(members) > 0 && s.majority(here, there, members[0]).action == DownUnreachable
 }
 
-// overdueAt returns when this node must pause or give up, or zero. That is never later than it would
-// have downed itself without a store, so [Settings.Margin] covers it.
+// overdueAt returns when this node must pause or give up, or zero. [Settings.Margin] must cover that,
+// so a request that began late does not get its full time.
 func (r *Resolver) overdueAt() time.Time {
 	switch p := r.pause; {
 	case !p.allowed || !p.since.IsZero() || r.down || r.unreached.downable == 0:
 		return time.Time{}
-	case r.pending != nil:
+	case r.pending != nil && r.unstable.IsZero():
 		return p.deadline
+	case r.pending != nil:
+		return timing.Earliest(p.deadline, r.unstable.Add(r.settings.stopWithin(r.size())))
 	case p.needless:
 		return time.Time{}
 	}

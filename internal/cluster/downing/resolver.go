@@ -30,6 +30,7 @@ type Resolver struct {
 
 	changed  time.Time // when stability was disturbed last
 	unstable time.Time // when reachability began to change; zero while it has come to rest
+	stranded time.Time // since when this node is Exiting and may be cut off; zero otherwise
 	settled  bool      // nothing to do for this situation: the last decision downed nobody
 	again    time.Time // when to see whether a member that was silent at the time of decision has spoken
 	pending  *Decision // waits for its lease
@@ -56,6 +57,7 @@ func (r *Resolver) Step(now time.Time, in Input) Output {
 		out = r.leaseReply(now, in.Acquired)
 	default:
 		r.learn(now, in)
+		r.followExit(now)
 		r.settled, r.pause.needless = false, false
 		if r.unreached.downable == 0 {
 			r.pause.since = time.Time{}
@@ -173,6 +175,9 @@ func (r *Resolver) tick(now time.Time, awaiting bool) Output {
 	switch {
 	case giveUp:
 		return r.carryOut(now, r.waited(now, r.decision(DownSelf, "this is the smaller side, and the store has not let it stay in time")))
+	case timing.Due(r.exitOverdueAt(), now):
+		r.stranded = time.Time{}
+		return r.carryOut(now, r.waited(now, r.abandonExit()))
 	case r.idle():
 		return Output{}
 	case r.orphaned():
@@ -326,7 +331,7 @@ func (r *Resolver) decision(a Action, reason string) Decision {
 }
 
 func (r *Resolver) wake() time.Time {
-	wake := r.overdueAt()
+	wake := timing.Earliest(r.overdueAt(), r.exitOverdueAt())
 	if !r.down && r.wasIn && r.hasNews() {
 		wake = timing.Earliest(wake, r.watch.next)
 	}

@@ -17,7 +17,7 @@ type Settings struct {
 	DryRun              bool
 
 	// Detection is how long the failure detector takes to mark a silent member as unreachable. Zero
-	// means 5 s, as with the default intervals.
+	// means 6 s, as with the default intervals.
 	Detection time.Duration
 }
 
@@ -51,15 +51,21 @@ func (s Settings) Validate() error {
 // [Resolver.AllowPause].
 const AskWithin = 5 * time.Second
 
-// Margin is how long a losing side may outlive the decision, in a cluster of the given size. Its
-// work must not start elsewhere before then.
+// Margin is how long a removed member may go on, in a cluster of the given size. Its work must not
+// start elsewhere before then.
 //
-// That side may have heard the winners just before the decision. It then has to detect their silence
-// again, and to wait for StableAfter. With the verdict log it reads the decision meanwhile, so the
-// time for its own request is not added. If it lacks the store too, only fencing stops its writes.
-func (s Settings) Margin(members int) time.Duration {
-	detection := cmp.Or(s.Detection, 5*time.Second)
-	return s.stableAfter(members) + max(detection, s.asking())
+// The member may have heard the others until they removed it, so all of its time may still lie ahead:
+// it has to detect their silence, and then to stop or pause.
+func (s Settings) Margin(members int) time.Duration { return s.detection() + s.stopWithin(members) }
+
+func (s Settings) detection() time.Duration { return cmp.Or(s.Detection, 6*time.Second) }
+
+// stopWithin is how long a node of the losing side runs on after it has first missed a member,
+// whatever fails meanwhile. If DownAllWhenUnstable is off, it holds only on a network that settles.
+func (s Settings) stopWithin(members int) time.Duration {
+	s.DownAllWhenUnstable = max(0, s.DownAllWhenUnstable)
+	unstable, _ := s.unstableAfter(members)
+	return max(unstable, s.stableAfter(members)+s.asking())
 }
 
 // asking is how long it may take to be denied the lease; 0 without one.

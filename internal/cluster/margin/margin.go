@@ -1,11 +1,11 @@
 // Package margin remembers the members that were removed from a cluster for as long
 // as they may go on, not knowing it: until then nobody may start what they hosted.
 //
-// A member that has exited gets no margin. One that was downed gets one, in which it notices what its
-// side has decided. One that was removed before it could have come to a decision gets more: twice the
-// margin if it fell silent as it left or was replaced by a successor, and one and a half if it was
-// evicted. Fast failover waives the last. A node that has not watched for long enough does not know
-// when others were removed, and waits as if it had been just before it came, unless all of them have ended.
+// A member that has exited gets no margin. One that was downed, evicted or replaced by a successor gets
+// one, in which it misses the others and stops. Fast failover waives the margin of an evicted member.
+// One that fell silent as it left gets half as much again, because its links stay open for a while after
+// its removal. A node that has not watched for long enough does not know when others were removed, and
+// waits as if it had been just before it came, unless all of them have ended.
 //
 // It is pure: time is an argument, and a [Watch] belongs to one goroutine.
 package margin
@@ -78,15 +78,12 @@ func (w *Watch) remember(now time.Time, before, after *member.View) {
 // marginOf returns how long a member that a view no longer has may go on.
 func (w *Watch) marginOf(m member.Member, after *member.View, margin time.Duration) time.Duration {
 	end, _ := after.End(m.ID)
-	_, replaced := after.At(m.Address)
 	switch {
 	case end == member.Exited, end == member.Crashed && w.FastFailover:
 		return 0
-	case end == member.Crashed:
+	case end == member.Silent:
 		return margin + margin/2
-	case end == member.Silent, replaced: // An address can move while its process runs on.
-		return 2 * margin
-	default:
+	default: // A replaced member counts too, because an address can move while its process runs on.
 		return margin
 	}
 }

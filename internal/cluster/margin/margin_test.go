@@ -43,7 +43,7 @@ func gone(w *Watch) (ids []int) {
 // How a member went says whether it gets a margin, whichever views were looked at.
 func TestWhoHasEndedGetsNoMargin(t *testing.T) {
 	for end, want := range map[member.End]time.Duration{
-		member.Silent: 10 * time.Second, member.Downed: 5 * time.Second, member.Exited: 0, member.Crashed: 7500 * time.Millisecond,
+		member.Silent: 7500 * time.Millisecond, member.Downed: 5 * time.Second, member.Exited: 0, member.Crashed: 5 * time.Second,
 	} {
 		w := NewWatch(func(int) time.Duration { return 5 * time.Second })
 		w.See(start, nil, view(2, 1, 2))

@@ -85,10 +85,10 @@ var mutants = []struct {
 		w.dirty = true
 	}, "each has given the other up"},
 
-	// The takeover margin is StableAfter plus the detection time. Without them, a member's work starts elsewhere as soon as
+	// Without the times that make up the takeover margin, a member's work starts elsewhere as soon as
 	// the member is removed, which can be before it has learned of the decision.
 	{"nobody waits until it is stable", func(w *World) {
-		w.Downing = settings(downing.Settings{StableAfter: -1, Detection: 1})
+		w.Downing = settings(downing.Settings{StableAfter: -1, DownAllWhenUnstable: 1, Detection: 1})
 	}, "which has taken over from it"},
 
 	{"states get lost after the storm", func(w *World) {

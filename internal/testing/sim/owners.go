@@ -37,7 +37,7 @@ func (w *World) plansTakeover(by *node, was member.Member) {
 func (w *World) margin(place int) func(members int) time.Duration { return w.Downing(place).Margin }
 
 // longestMargin is how long a node that is cut off may take to miss the others and to give up.
-func (w *World) longestMargin() time.Duration { return 2 * w.margin(0)(len(w.nodes)) }
+func (w *World) longestMargin() time.Duration { return w.margin(0)(len(w.nodes)) * 3 / 2 }
 
 // tolerated is the weather in which nobody ever serves beside its successor. In
 // worse weather who is heard of changes so late and so differently that only

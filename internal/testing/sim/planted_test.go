@@ -174,9 +174,9 @@ var rules = []planted{
 		"l.recent.compare(a); changed && false {",
 	},
 	{
-		"a replaced member gets one margin", "internal/cluster/margin/margin.go",
-		"return 2 * margin",
-		"return margin",
+		"the margin is only the wait for stability", "internal/cluster/downing/settings.go",
+		"return s.detection() + s.stopWithin(members)",
+		"return s.stableAfter(members)",
 	},
 	{
 		"a node resumes without reading the log", "internal/cluster/membership/confirm.go",

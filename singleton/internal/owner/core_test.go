@@ -110,8 +110,8 @@ func TestStartWaitsForAllThatMayRunIt(t *testing.T) {
 			r.view("a Up", "b Up", "c Removed downed")
 			r.wait(5 * time.Second)
 		}, true},
-		{"it was evicted a margin ago", func(r *rig) { r.view("a Up", "b Up", "c Removed crashed"); r.wait(5 * time.Second) }, false},
-		{"it was evicted long ago", func(r *rig) { r.view("a Up", "b Up", "c Removed crashed"); r.wait(8 * time.Second) }, true},
+		{"it was just evicted", func(r *rig) { r.view("a Up", "b Up", "c Removed crashed"); r.wait(4 * time.Second) }, false},
+		{"it was evicted a margin ago", func(r *rig) { r.view("a Up", "b Up", "c Removed crashed"); r.wait(5 * time.Second) }, true},
 		{"it has left", func(r *rig) { r.view("a Up", "b Up", "c Exiting"); r.view("a Up", "b Up", "c Removed exited") }, true},
 		{"it has left, while nobody looked", func(r *rig) { r.view("a Up", "b Up", "c Removed exited") }, true},
 		{"it exited, as far as others could tell", func(r *rig) { r.view("a Up", "b Up", "c Exiting"); r.view("a Up", "b Up") }, false},
