@@ -65,6 +65,7 @@ func joinRuns(node *troupe.Node) (subjects []subject) {
 	check(slots.Join(node, sharding))
 	check(diary.Join(node, sharding))
 	children = must(child.Join(node, sharding))
+	must(keptChild.Join(node, sharding))
 	management = must(manage.Handler(node, manage.Options{Token: token, RequireToken: true}))
 	orderRuns = must(orders.Join(node, sharding))
 	for _, c := range slices.Concat(runCases, refundCases, renewedCases, sweepCases) {

@@ -49,6 +49,7 @@ var runCases = []runCase{
 		name: "skipped", since: 13, body: diverge, leave: skipDivergence, finish: sendBothWords,
 		want: "greet first second", attempts: map[string]int{"skipped": 1, "greet": 1},
 	},
+	{name: "kept-fields", since: 13, body: addKeptQuotes, leave: sendKeptQuote, finish: repeatKeptQuote, want: "500"},
 	{
 		name: "retried-now", since: 7, body: backOffForDecades, leave: retryNow,
 		want: "pay", attempts: map[string]int{"pay": 3}, repeated: []string{"pay"},
