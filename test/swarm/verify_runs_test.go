@@ -123,7 +123,7 @@ func (v *verifier) checkLimit() {
 	for _, e := range v.excesses {
 		counted := slices.DeleteFunc(slices.Clone(e.holders), func(p permit) bool { return v.mayExceedLimit(p, e) })
 		if exceedsLimit(counted, e.key) {
-			v.failf("limit: %d attempts ran at %v", len(e.holders), e.at.Sub(v.began))
+			v.failf("limit: %d attempts ran at %v, and these have no excuse: %s", len(e.holders), e.at.Sub(v.began), v.describeAttempts(counted))
 		}
 	}
 	if !v.on["limits"] || !v.on["flows"] || v.on["tight"] {
@@ -147,6 +147,14 @@ func (v *verifier) checkLimit() {
 	if time.Since(began) >= 2*probeTakes {
 		v.failf("permit: %d steps of %v have taken %v; %s", totalPermits, probeTakes, time.Since(began), v.why())
 	}
+}
+
+func (v *verifier) describeAttempts(attempts []permit) string {
+	var all []string
+	for _, a := range attempts {
+		all = append(all, fmt.Sprintf("key %q on node %d (%v) since %v", a.key, a.of.index, a.of.node.ID(), a.began.Sub(v.began)))
+	}
+	return strings.Join(all, "; ")
 }
 
 // mayExceedLimit reports whether an attempt that took part in an excess is excepted from guarantee 56. Its node must

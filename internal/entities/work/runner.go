@@ -194,16 +194,25 @@ func (r *Runner) Start() error {
 		if err := r.cluster.OnLeave("work of "+r.config.Type, r.leave); err != nil {
 			return err
 		}
+		if err := r.cluster.OnEnd("work of "+r.config.Type, r.end); err != nil {
+			return err
+		}
 		r.finder.followMembers(r.cluster)
 	}
 	go r.finder.run(r.working)
 	go func() {
 		<-r.config.Node.Done()
-		r.stop()
-		r.interrupt(ErrStopping)
-		r.abandon()
+		r.end() // a sandbox has no OnEnd
 	}()
 	return nil
+}
+
+// end interrupts all work, and gives up its results. It must not wait until the node has stopped, which can take
+// seconds: other nodes get a downed node's permits at once, and a new cluster may form once it has left the store.
+func (r *Runner) end() {
+	r.stop()
+	r.interrupt(ErrStopping)
+	r.abandon()
 }
 
 // Observer returns the shard.Type.Observe of the entities. It also calls next, which may be nil.
