@@ -91,7 +91,7 @@ func (s *Schema) Renamed(data []byte, w Writer, ignored []string) (renamed []str
 	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
 		for _, it := range fields {
 			isRead := it.field != nil && (!it.retagged || s.Codec.mayHold(it.field.Type, it.value))
-			if isRead || len(renamed) == 16 || s.Codec.blank(it.value, 0) {
+			if isRead || len(renamed) == 16 || it.retagged && s.Codec.blank(it.value, 0) {
 				continue
 			}
 			name := lineOf(t.Name + "." + string(s.Codec.keyText(it.key)))
@@ -113,11 +113,13 @@ func lineOf(name string) string {
 // hasNewName reports whether a struct's type has a field that may have taken the place of an unknown item.
 func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool {
 	knowsKeys := w.Keys.has(t, string(s.Codec.keyText(unknown.key))) // not so if the struct was renamed too
+	isBlank := s.Codec.blank(unknown.value, 0)
 	for i := range t.Fields {
 		f := &t.Fields[i]
 		var isNew bool
 		switch mayBeLeftOut := w.Compacts || s.mayOmit(*f); {
 		case itemOf(fields, f) != nil:
+		case isBlank && !s.Codec.blankIsData(f.Type, unknown.value):
 		case w.Declared.has(t, f.Key):
 		case knowsKeys:
 			isNew = !w.Keys.has(t, f.Key)
@@ -133,15 +135,35 @@ func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool
 	return false
 }
 
+// blankIsData reports whether a value that looks like zero would be more than that in a type, as false
+// is in a *bool. Blank values are of limited depth, so the recursion is too.
+func (c Codec) blankIsData(t *Type, value []byte) bool {
+	items, isMap, _ := c.split(value)
+	switch {
+	case string(value) == string(c.null()) || !c.mayHold(t, value):
+		return false
+	case t.Kind == Pointer:
+		return true
+	case t.Kind == Map:
+		return len(items) > 0
+	case t.Kind == Struct && isMap:
+		return slices.ContainsFunc(items, func(it item) bool {
+			key := string(c.keyText(it.key))
+			return slices.ContainsFunc(t.Fields, func(f Field) bool { return f.Key == key && c.blankIsData(f.Type, it.value) })
+		})
+	}
+	return false
+}
+
 // mayHold reports whether an encoded value has the general form of a type. It reports true if in doubt.
 func (c Codec) mayHold(t *Type, value []byte) bool {
 	for t.Kind == Pointer {
 		t = t.Elem
 	}
 	_, isMap, isComposite := c.split(value)
-	isText, isBool := value[0]&0xe0 == cborText, value[0] == 0xf5 // false is no data
+	isText, isBool := value[0]&0xe0 == cborText, value[0] == 0xf4 || value[0] == 0xf5
 	if c == JSON {
-		isText, isBool = value[0] == '"', value[0] == 't'
+		isText, isBool = value[0] == '"', value[0] == 't' || value[0] == 'f'
 	}
 	switch {
 	case t.Kind == Struct || t.Kind == Map:

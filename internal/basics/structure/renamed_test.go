@@ -69,6 +69,44 @@ func TestAFieldOfAnyTypeCanHoldItsOwnData(t *testing.T) {
 	checkRename(t, netip.MustParseAddr("192.0.2.1"))
 }
 
+// These values look like zero when their type is not known, and would be read as nil.
+func TestARenamedValueThatOnlyLooksLikeZeroIsFound(t *testing.T) {
+	type consent struct{ Given *bool }
+	checkRename(t, new(false))
+	checkRename(t, new(0))
+	checkRename(t, new(0.0))
+	checkRename(t, new(""))
+	checkRename(t, &struct{ N int }{})
+	checkRename(t, consent{new(false)})
+	checkRename(t, map[string]int{"a": 0})
+}
+
+func TestAZeroValueIsNoRename(t *testing.T) {
+	type consent struct {
+		Given *bool
+		Count int
+	}
+	type stored struct {
+		Flag    bool
+		Limit   *int
+		Consent consent
+	}
+	type current struct {
+		Enabled  bool
+		Maximum  *int
+		Approval consent
+	}
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON} {
+		data, err := codec.Append(nil, &stored{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := renamedIn[current](t, codec, data); len(got) != 0 {
+			t.Errorf("%s: got %q, want no rename", codec.Name(), got)
+		}
+	}
+}
+
 func TestRemovedBytesAreNoRenameBesideAList(t *testing.T) {
 	type stored struct{ Hash []byte }
 	type current struct {
