@@ -1,11 +1,14 @@
 package structure
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // This file tells a renamed field from one that was only added or only removed. After a rename, an
@@ -140,7 +143,7 @@ func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool
 func (c Codec) blankIsData(t *Type, value []byte) bool {
 	items, isMap, _ := c.split(value)
 	switch {
-	case string(value) == string(c.null()) || !c.mayHold(t, value):
+	case string(value) == string(c.null()) || !c.mayHoldBlank(t, value):
 		return false
 	case t.Kind == Pointer:
 		return true
@@ -155,29 +158,63 @@ func (c Codec) blankIsData(t *Type, value []byte) bool {
 	return false
 }
 
+// mayHoldBlank is a stricter mayHold for a value that looks like zero. Applications usually stop
+// setting a field before they remove it, so such a value must not match a field of another type.
+func (c Codec) mayHoldBlank(t *Type, value []byte) bool {
+	for t.Kind == Pointer || t.Outer != nil {
+		t = cmp.Or(t.Outer, t.Elem)
+	}
+	items, _, _ := c.split(value)
+	switch {
+	case string(value) == string(c.null()):
+		return true
+	case !c.mayHold(t, value):
+		return false
+	case t.Kind == Struct:
+		return len(items) == 0 || slices.ContainsFunc(items, func(it item) bool {
+			key := string(c.keyText(it.key))
+			return slices.ContainsFunc(t.Fields, func(f Field) bool { return f.Key == key || f.answersTo(key) })
+		})
+	case t.Kind == Map:
+		return !slices.ContainsFunc(items, func(it item) bool { return !c.mayHoldBlank(t.Elem, it.value) })
+	case t.IsText || t.Name == "bytes":
+		return c.isText(value) || c.isBytes(value)
+	case t.Name == "Time": // CBOR writes the zero time as null
+		return string(value) == zeroTimeJSON
+	}
+	return true
+}
+
+func (c Codec) isText(value []byte) bool {
+	return c == JSON && value[0] == '"' || c == CBOR && value[0]&0xe0 == cborText
+}
+
+func (c Codec) isBytes(value []byte) bool { return c == CBOR && value[0]&0xe0 == cborBytes }
+
 // mayHold reports whether an encoded value has the general form of a type. It reports true if in doubt.
 func (c Codec) mayHold(t *Type, value []byte) bool {
 	for t.Kind == Pointer {
 		t = t.Elem
 	}
 	_, isMap, isComposite := c.split(value)
-	isText, isBool := value[0]&0xe0 == cborText, value[0] == 0xf4 || value[0] == 0xf5
+	isBool := value[0] == 0xf4 || value[0] == 0xf5
 	if c == JSON {
-		isText, isBool = value[0] == '"', value[0] == 't' || value[0] == 'f'
+		isBool = value[0] == 't' || value[0] == 'f'
 	}
 	switch {
 	case t.Kind == Struct || t.Kind == Map:
 		return isMap
-	case isArray(t.Name) && c == CBOR && value[0]&0xe0 == cborBytes: // the form of a [16]byte
-		return true
+	case isArray(t.Name) && c.isBytes(value): // the form of a [16]byte
+		_, length, _, _ := fields.CutHead(value)
+		return t.Name == fmt.Sprintf("list of %d", length)
 	case t.Kind == List || t.Kind == Tuple:
 		return isComposite && !isMap
 	case t.Name == "string":
-		return isText
+		return c.isText(value)
 	case t.Name == "bool":
 		return isBool
 	case slices.Contains([]string{"int", "uint", "float"}, strings.TrimRight(t.Name, "0123456789")):
-		return !isComposite && !isText && !isBool
+		return !isComposite && !c.isText(value) && !c.isBytes(value) && !isBool
 	}
 	return true
 }

@@ -2,6 +2,7 @@ package structure_test
 
 import (
 	"log/slog"
+	"net"
 	"net/netip"
 	"testing"
 	"time"
@@ -79,6 +80,13 @@ func TestARenamedValueThatOnlyLooksLikeZeroIsFound(t *testing.T) {
 	checkRename(t, &struct{ N int }{})
 	checkRename(t, consent{new(false)})
 	checkRename(t, map[string]int{"a": 0})
+	checkRename(t, map[string]*int{"a": nil})
+	checkRename(t, map[string]consent{"a": {}})
+	checkRename(t, &struct{}{})
+	checkRename(t, new([]byte{}))
+	checkRename(t, new([16]byte{}))
+	checkRename(t, new(netip.Addr{}))
+	checkRename(t, new(net.IP{}))
 }
 
 func TestAZeroValueIsNoRename(t *testing.T) {
@@ -118,5 +126,49 @@ func TestRemovedBytesAreNoRenameBesideAList(t *testing.T) {
 	}
 	if got := renamedIn[current](t, wire.CBOR, data); len(got) != 0 {
 		t.Errorf("got %q, want no rename", got)
+	}
+}
+
+// checkRemoval stores a value in a field, and reads it with a type that has only an omitted field of the type Other.
+func checkRemoval[Other, T any](t *testing.T, value T) {
+	type stored struct{ Removed T }
+	type current struct {
+		Other Other `json:",omitzero"`
+	}
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON} {
+		data, err := codec.Append(nil, &stored{value})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := renamedIn[current](t, codec, data); len(got) != 0 {
+			t.Errorf("%s: a removed %T beside a %T gives %q, want no rename", codec.Name(), value, *new(Other), got)
+		}
+	}
+}
+
+func TestARemovedValueIsNoRenameBesideAFieldThatCannotHaveStoredIt(t *testing.T) {
+	type address struct {
+		Street string
+		Zip    int
+	}
+	checkRemoval[*time.Time](t, false)
+	checkRemoval[*time.Time](t, 0)
+	checkRemoval[*time.Time](t, "")
+	checkRemoval[*time.Time](t, address{})
+	checkRemoval[*net.IP](t, false)
+	checkRemoval[*[]byte](t, 0)
+	checkRemoval[*struct{ Number string }](t, address{})
+	checkRemoval[map[string]string](t, address{})
+	checkRemoval[*int](t, [16]byte{})
+	checkRemoval[[16]byte](t, []byte("abc"))
+}
+
+// CBOR writes the zero time as null, so only JSON can tell this pointer from nil.
+func TestARenamedPointerToTheZeroTimeIsFound(t *testing.T) {
+	type current struct {
+		New *time.Time `json:",omitzero"`
+	}
+	if got := renamedIn[current](t, wire.JSON, []byte(`{"Old":"0001-01-01T00:00:00Z"}`)); len(got) != 1 {
+		t.Errorf("got %q, want the old name", got)
 	}
 }

@@ -213,4 +213,6 @@ func (c Codec) blank(data []byte, depth int) bool {
 
 const maxDepth = 16
 
-var blankJSON = []string{`0`, `""`, `"0"`, `false`, `null`, `"0001-01-01T00:00:00Z"`, `"00000000-0000-0000-0000-000000000000"`}
+const zeroTimeJSON = `"0001-01-01T00:00:00Z"`
+
+var blankJSON = []string{`0`, `""`, `"0"`, `false`, `null`, zeroTimeJSON, `"00000000-0000-0000-0000-000000000000"`}
