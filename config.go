@@ -333,8 +333,7 @@ func (c Config) checkRoles(found *problems.List) {
 // resolver returns the settings of the split brain resolver.
 func (c Config) resolver() downing.Settings {
 	resolver := extension.Open(c.Downing).ForResolver(c.Downing)
-	times := c.Times.WithDefaults()
-	resolver.Detection = times.Heartbeat + times.AcceptablePause + detectionDeviations*times.MinStdDeviation + times.Reaper
+	resolver.Detection = gossip.Detection(c.Times.WithDefaults())
 	return resolver
 }
 
@@ -353,9 +352,6 @@ const (
 	minPhiThreshold = 8
 	maxPhiThreshold = 16
 )
-
-// detectionDeviations covers the highest threshold, with some room for irregular heartbeats.
-const detectionDeviations = 10
 
 // checkPhiThreshold keeps the downing margin sufficient. The losing side of a partition may have the
 // highest threshold and the winning side the lowest, so the loser may notice the partition almost two

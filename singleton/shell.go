@@ -372,18 +372,26 @@ func (s *shell[M]) drop(p parcel, why Drop, err error) {
 	s.node.Home().System().Drop(letter)
 }
 
+// patience returns how long a message may wait. By default that outlasts the takeover after a crash: detecting
+// the crash and deciding on it take less than one margin, and the successor waits for at most one and a half.
+func (s *shell[M]) patience() time.Duration {
+	takeover := 3 * s.node.DowningMargin(len(s.node.View().Members))
+	return cmp.Or(s.typ.Patience, max(defaultPatience, takeover))
+}
+
 // expire drops what has waited for too long.
 func (s *shell[M]) expire(now time.Time) {
 	if now.Before(s.expireAt) {
 		return
 	}
-	s.expireAt = now.Add(min(time.Second, s.typ.Patience))
+	patience := s.patience()
+	s.expireAt = now.Add(min(time.Second, patience))
 	for _, q := range s.queues() {
 		q.remove(func(p parcel) bool {
 			switch {
 			case s.abandoned(&p, now):
 				s.drop(p, DropExpired, context.DeadlineExceeded)
-			case now.Sub(p.since) >= s.typ.Patience && !s.takes():
+			case now.Sub(p.since) >= patience && !s.takes():
 				s.drop(p, DropPatience, ErrNoOwner)
 			default:
 				return false

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -135,6 +136,16 @@ func TestInstanceStartsElsewhereAfterACrash(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestMessagesOutwaitALongDowningMargin(t *testing.T) {
+	inWorld(t, troupe.Config{Downing: sbr.Settings{DownAllWhenUnstable: 2 * time.Minute}}, func(w *world) {
+		all := w.cluster(3, singleton.Type[msg]{})
+		w.at(all[2], w.nodes[0], time.Second)
+		w.nodes[0].Kill()
+		time.Sleep(20 * time.Second)
+		w.at(all[2], w.nodes[1], 3*time.Minute)
+	})
 }
 
 func TestInstanceThatFailsStartsAgain(t *testing.T) {

@@ -58,7 +58,7 @@ type Type[M any] struct {
 	Buffer int
 	// BufferBytes limits the encoded size of those messages in the same way. Default 256 MiB.
 	BufferBytes int
-	// Patience is how long a message may wait there. Default 1 min.
+	// Patience is how long a message may wait there. Default 1 min, or three downing margins if that is longer.
 	Patience time.Duration
 	// Mailbox is how many messages may wait in the instance's mailbox. Default: the node's.
 	Mailbox int
@@ -90,7 +90,6 @@ func (t Type[M]) withDefaults() (Type[M], error) {
 	t.LeaseTTL = cmp.Or(t.LeaseTTL, defaultLeaseTTL)
 	t.Buffer = cmp.Or(t.Buffer, defaultBuffer)
 	t.BufferBytes = cmp.Or(t.BufferBytes, defaultBufferBytes)
-	t.Patience = cmp.Or(t.Patience, defaultPatience)
 	t.Retry = cmp.Or(t.Retry, defaultRetry)
 	if t.Mailbox > 0 {
 		t.Options = append(t.Options[:len(t.Options):len(t.Options)], actor.Mailbox(t.Mailbox))

@@ -14,9 +14,15 @@ import (
 // The others remove an Exiting member as soon as they cannot reach it, and take over after the margin.
 // Its handoff must not go on beside them, however much time LeaveWithin gives it.
 func TestALeavingNodeThatIsCutOffStopsWithinTheMargin(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		w.change = func(cfg *troupe.Config) { cfg.LeaveWithin = 10 * time.Minute }
-		nodes := w.startAll(3)
+	for _, l := range []layout{{noStore: true}, {}, {fastFailover: true}} {
+		cutOffALeavingNode(t, l)
+	}
+}
+
+func cutOffALeavingNode(t *testing.T, l layout) {
+	inWatchedCluster(t, l.String(), l, func(w *watchedCluster) {
+		t := w.t
+		nodes := w.form(3, func(cfg *troupe.Config) { cfg.LeaveWithin = 10 * time.Minute })
 		rest, leaver := nodes[:2], nodes[2]
 		stopped, left := make(chan struct{}), make(chan error, 1)
 		err := leaver.OnLeave("slow", func(ctx context.Context) error {
@@ -33,7 +39,7 @@ func TestALeavingNodeThatIsCutOffStopsWithinTheMargin(t *testing.T) {
 			return self.Status == troupe.Exiting
 		})
 
-		w.part(rest, nodes[2:])
+		w.vanish(nodes[2:], rest)
 		w.sees(time.Minute, rest, rest)
 		select {
 		case <-stopped:

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/transport"
@@ -23,6 +24,7 @@ type proxyNetwork struct {
 
 // A proxyHost is one node's attachment to the network, and its listener.
 type proxyHost struct {
+	heldUntil atomic.Int64 // in Unix nanoseconds
 	at        netip.AddrPort
 	backlog   chan net.Conn
 	closed    chan struct{}
@@ -52,6 +54,14 @@ func (p *proxyNetwork) unplug(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hosts[netip.MustParseAddr(address)].unplugged.Store(true)
+}
+
+// hold delays a host's bytes in both directions, and returns when they flow again.
+func (p *proxyNetwork) hold(address string, d time.Duration) {
+	p.mu.Lock()
+	p.hosts[netip.MustParseAddr(address)].heldUntil.Store(time.Now().Add(d).UnixNano())
+	p.mu.Unlock()
+	time.Sleep(d)
 }
 
 // hide makes a host look crashed to its peers, whose connections are closed and refused. The host only notices silence.
@@ -104,6 +114,7 @@ func (p *proxyNetwork) dial(ctx context.Context, from *proxyHost, address netip.
 func forwardBytes(source, destination net.Conn, from, to *proxyHost) {
 	buffer := make([]byte, 32<<10)
 	for n, err := source.Read(buffer); err == nil; n, err = source.Read(buffer) {
+		time.Sleep(time.Until(time.Unix(0, max(from.heldUntil.Load(), to.heldUntil.Load()))))
 		if !separated(from, to) {
 			_, _ = destination.Write(buffer[:n])
 		}

@@ -27,9 +27,10 @@ func (r *Resolver) followExit(now time.Time) {
 	}
 }
 
-// exitOverdueAt returns when this Exiting node must down itself, or zero. A paused node may wait.
+// exitOverdueAt returns when this Exiting node must down itself, or zero. A pause is not enough,
+// because the tasks of its handoff would run on.
 func (r *Resolver) exitOverdueAt() time.Time {
-	if r.stranded.IsZero() || r.settings.DryRun || !r.pause.since.IsZero() {
+	if r.stranded.IsZero() || r.settings.DryRun {
 		return time.Time{}
 	}
 	return r.stranded.Add(r.settings.stopWithin(r.size()))

@@ -270,6 +270,26 @@ func TestFD01PausedNodeBlamesEveryone(t *testing.T) {
 	}
 }
 
+// A node keeps acting after such a stall. If each one postponed its suspicions and its resolver, it could
+// act for ever after the others have removed it.
+func TestAStallWithinTheAcceptablePausePostponesNothing(t *testing.T) {
+	w := newWorld(t, 11)
+	w.cfg.Times.AcceptablePause = 6 * time.Second
+	nodes := w.cluster(3)
+	slow := nodes[2]
+	seen := len(slow.events)
+	for range 10 {
+		slow.paused = w.now.Add(5 * time.Second)
+		w.run(7300 * time.Millisecond)
+	}
+	for _, e := range slow.events[seen:] {
+		switch e.(type) {
+		case Stalled, UnreachableMember:
+			t.Fatalf("got the event %#v", e)
+		}
+	}
+}
+
 func TestFD02SlowStartUpCountsAsMissedHeartbeats(t *testing.T) {
 	w := newWorld(t, 12)
 	nodes := w.cluster(3)

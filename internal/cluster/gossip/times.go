@@ -34,6 +34,14 @@ type Times struct {
 	Isolation time.Duration // 500 ms: to find out whether an address refuses connections; at least 100 ms
 }
 
+// Detection returns how long a node takes at most to miss a member whose heartbeats were regular.
+func Detection(t Times) time.Duration {
+	return t.longestRegularInterval() + t.AcceptablePause + t.Reaper
+}
+
+// longestRegularInterval covers the highest threshold, with some room for irregular heartbeats.
+func (t Times) longestRegularInterval() time.Duration { return t.Heartbeat + 10*t.MinStdDeviation }
+
 // leastIsolation leaves time for a connection attempt.
 const leastIsolation = 100 * time.Millisecond
 
