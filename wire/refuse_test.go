@@ -93,6 +93,10 @@ func TestNewProtocolRefusesWhatCannotTravel(t *testing.T) {
 			tellable
 			T tree
 		}{}), ".T.Children[]: wire_test.tree contains itself"},
+		{"a recursive map in JSON", wire.Message("m", struct {
+			tellable
+			N nestedMap
+		}{}, wire.With(wire.JSON)), ".N[]: wire_test.nestedMap contains itself"},
 		{"depth", wire.Message("m", struct {
 			tellable
 			D [][][][][][][][][][][][][][][][]int
@@ -187,3 +191,5 @@ func TestMustProtocolPanics(t *testing.T) {
 	}()
 	wire.MustProtocol[Msg](wire.Message("", open{}))
 }
+
+type nestedMap map[string]nestedMap

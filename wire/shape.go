@@ -72,7 +72,7 @@ type walk struct {
 	rules rules
 	// name gives the name of a struct and records its fields under it.
 	name  func(t reflect.Type, fields []string) string
-	path  []reflect.Type // the structs that the walk is in
+	path  []reflect.Type // the types that the walk is in
 	depth int
 	// addressable: the value that the codec encodes is, so that it finds
 	// methods with a pointer receiver.
@@ -96,6 +96,11 @@ func (w *walk) whole(t reflect.Type, where string) (string, error) {
 		}
 		return t.String() + " in its own form", nil
 	}
+	if t.Name() != "" && slices.Contains(w.path, t) { // Only a named type can refer to itself.
+		return "", fmt.Errorf("%s: %v contains itself, so a value may be endless: send ids instead, or give the type a form of its own", where, t)
+	}
+	w.path = append(w.path, t)
+	defer func() { w.path = w.path[:len(w.path)-1] }()
 	switch k := t.Kind(); k {
 	case reflect.Pointer:
 		return w.around("*", t.Elem(), where, true)
@@ -169,12 +174,6 @@ func refused(t reflect.Type, where string) error {
 // structFields describes the fields of a struct, "key type", sorted by key; in
 // order if the codec writes them without keys.
 func (w *walk) structFields(t reflect.Type, where string) ([]string, error) {
-	if slices.Contains(w.path, t) {
-		return nil, fmt.Errorf("%s: %v contains itself, so a value may be endless: send ids instead, or give the type a form of its own", where, t)
-	}
-	w.path = append(w.path, t)
-	defer func() { w.path = w.path[:len(w.path)-1] }()
-
 	var fields []string
 	if err := w.collect(t, where, map[string]bool{}, &fields); err != nil {
 		return nil, err

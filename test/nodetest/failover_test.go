@@ -70,7 +70,7 @@ func (f *fleet) callDurable(from int) time.Duration {
 
 func (f *fleet) callVolatile(from int) time.Duration {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Second) // A move without fast failover takes 33 s.
+	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Second) // A move without fast failover takes 34 s.
 	defer cancel()
 	for id := range 16 {
 		if _, err := addVolatile(ctx, f.volatile[from], string(rune('a'+id)), 1); err != nil {

@@ -13,7 +13,7 @@ import (
 
 // Gaps that are too short for a suspicion teach the failure detectors to wait longer. A member that is
 // replaced right after it has last heard the others then needs longer to miss them.
-func TestIrregularHeartbeatsLengthenTheMargin(t *testing.T) {
+func TestTheMarginHoldsAfterIrregularHeartbeats(t *testing.T) {
 	for _, l := range []layout{{noStore: true}, {}} {
 		inWatchedCluster(t, l.String(), l, func(c *watchedCluster) {
 			var proxy proxyNetwork

@@ -1,16 +1,11 @@
 package member
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // A Departure is a member that was removed, and how it went.
 type Departure struct {
 	ID
 	End End
-	// Lag is how much longer than usual it may need to miss the others, because heartbeats were irregular.
-	Lag time.Duration
 }
 
 // An End tells how a member went.

@@ -193,12 +193,12 @@ func TestSettingsThatCannotBeMeant(t *testing.T) {
 // A side that is denied the lease is gone before the other one takes over what it had.
 func TestTimesOfTheLease(t *testing.T) {
 	s := Settings{Strategy: LeaseMajority{AcquireDelay: 2 * time.Second}}
-	for n, want := range map[int]time.Duration{2: 20 * time.Second, 5: 20 * time.Second, 10: 23500 * time.Millisecond, 100: 41 * time.Second} {
+	for n, want := range map[int]time.Duration{2: 21 * time.Second, 5: 21 * time.Second, 10: 24500 * time.Millisecond, 100: 42 * time.Second} {
 		if s.Margin(n) != want {
 			t.Errorf("%d members: margin %v, want %v", n, s.Margin(n), want)
 		}
 	}
-	if got := (Settings{}).Margin(5); got != 18250*time.Millisecond {
-		t.Errorf("without a lease: margin %v, want 18.25s", got)
+	if got := (Settings{}).Margin(5); got != 19250*time.Millisecond {
+		t.Errorf("without a lease: margin %v, want 19.25s", got)
 	}
 }

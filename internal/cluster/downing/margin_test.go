@@ -112,6 +112,18 @@ func checkLoser(t *testing.T, settings Settings, seed uint64) {
 	}
 }
 
+// While the node was not running, its leader may have resolved the failure. It must keep the margin, but
+// must not take the cluster with it.
+func TestANodeThatWakesAfterItsDeadlineDownsOnlyItself(t *testing.T) {
+	r := NewResolver(nodeID(1), "default", Settings{})
+	v := viewOf(1, 5, 4)
+	v.Leader = nodeID(0)
+	r.Step(at(0), ViewChanged{v})
+	if out := r.Step(at(14), Tick{Late: true}); !slices.Equal(out.Down, []member.ID{nodeID(1)}) {
+		t.Errorf("it downs %v, want only itself", out.Down)
+	}
+}
+
 // The limit for an exiting member must not end a long handoff to members that have survived.
 func TestAnExitingMemberGoesOnOnceItsSideHasRecovered(t *testing.T) {
 	exiting := func(unreachable ...int) *member.View {

@@ -52,7 +52,7 @@ func (r *Resolver) Step(now time.Time, in Input) Output {
 	var out Output
 	switch in := in.(type) {
 	case Tick:
-		out = r.tick(now, in.Awaiting)
+		out = r.tick(now, in)
 	case LeaseReply:
 		out = r.leaseReply(now, in.Acquired)
 	default:
@@ -170,7 +170,7 @@ func (r *Resolver) find(id member.ID) (int, bool) {
 	return slices.BinarySearchFunc(r.members, id, func(m member.Member, id member.ID) int { return m.ID.Compare(id) })
 }
 
-func (r *Resolver) tick(now time.Time, awaiting bool) Output {
+func (r *Resolver) tick(now time.Time, in Tick) Output {
 	giveUp := r.pauseIfOverdue(now)
 	switch {
 	case giveUp:
@@ -183,9 +183,9 @@ func (r *Resolver) tick(now time.Time, awaiting bool) Output {
 	case r.orphaned():
 		return r.carryOut(now, r.waited(now, r.downSelf()))
 	case r.tooLongUnstable(now):
-		return r.carryOut(now, r.waited(now, r.downEverybody(now)))
+		return r.carryOut(now, r.waited(now, r.giveUpOnStability(now, in.Late)))
 	case !r.responsible() || now.Before(r.stableAt()):
-	case awaiting && now.Before(r.awaitsUntil()):
+	case in.Awaiting && now.Before(r.awaitsUntil()):
 		r.again = timing.Earliest(now.Add(awaitedFor/6), r.awaitsUntil())
 	default:
 		d := r.waited(now, Decide(r.settings.Strategy, r.situation()))
@@ -308,7 +308,12 @@ func (r *Resolver) tooLongUnstable(now time.Time) bool {
 	return !until.IsZero() && now.After(until)
 }
 
-func (r *Resolver) downEverybody(now time.Time) Decision {
+// giveUpOnStability ends a wait that has lasted for too long. A node whose tick is late may not have read
+// the decision that ended it for the others, so it downs only itself. Each of them has its own deadline.
+func (r *Resolver) giveUpOnStability(now time.Time, isLate bool) Decision {
+	if isLate {
+		return r.decision(DownSelf, "this node was not running when the time for a decision ran out")
+	}
 	return r.decision(DownEverybody, fmt.Sprintf("reachability has kept changing for %v, so that the sides cannot agree", now.Sub(r.unstable)))
 }
 

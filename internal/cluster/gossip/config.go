@@ -57,5 +57,6 @@ func (c Config) detector() phi.Settings {
 		MinStdDeviation: c.Times.MinStdDeviation,
 		AcceptablePause: c.Times.AcceptablePause,
 		FirstEstimate:   c.Times.Heartbeat,
+		LongestSilence:  c.Times.longestSilence(),
 	}
 }

@@ -111,10 +111,10 @@ func finalRemovals(s *State, events []Event) (removals []MemberRemoved) {
 }
 
 // recordRemovals remembers the ends of the removed members, for readers that skip views.
-func (d *departures) recordRemovals(before, after *State, removals []MemberRemoved, lag func() time.Duration) {
+func (d *departures) recordRemovals(before, after *State, removals []MemberRemoved) {
 	for _, e := range removals {
 		id := e.Member.ID
-		d.removed = append(d.removed, member.Departure{ID: id, End: d.observedEnd(before, after, id), Lag: lag()})
+		d.removed = append(d.removed, member.Departure{ID: id, End: d.observedEnd(before, after, id)})
 		d.exited = d.exited.without(id)
 	}
 	if len(removals) > 0 {

@@ -36,8 +36,6 @@ type firstResponse struct {
 const (
 	monitoredBy = 9    // neighbors that monitor each member
 	maxSamples  = 1000 // heartbeat intervals that a detector remembers
-
-	deviationsAtMaxThreshold = 7.1 // by how much a heartbeat is overdue when phi reaches 16
 )
 
 func newHeartbeats(cfg *Config, out *outbox) heartbeats {
@@ -120,21 +118,16 @@ func (h *heartbeats) silent(now time.Time, s *State) []member.ID {
 	})
 }
 
-// lag estimates how much longer than [Detection] a member may need to miss this node. Heartbeats are
-// round trips, so the member's detectors have learned the same irregular intervals as those of this node.
-func (h *heartbeats) lag() time.Duration {
-	return max(0, h.watch.LongestInterval(deviationsAtMaxThreshold)-h.cfg.Times.longestRegularInterval())
-}
-
-// detectStall suspends the verdicts if a timer is far overdue. This node has then not been listening,
-// and must not blame the others for their silence (Dadgar et al., "Lifeguard", 2018).
+// detectStall suspends the verdicts if a timer is overdue and the last step was long ago. This node has then
+// not been listening, and must not blame the others for their silence (Dadgar et al., "Lifeguard", 2018).
 //
-// A stall within AcceptablePause causes no suspicion, and does not pause the node. It must postpone
+// A gap within AcceptablePause causes no suspicion, and does not pause the node. It must postpone
 // nothing, or a node that stalls often could go on acting after its removal.
-func (h *heartbeats) detectStall(now, timer time.Time) {
-	if late := now.Sub(timer); !timer.IsZero() && late > h.cfg.Times.AcceptablePause {
+func (h *heartbeats) detectStall(now, lastStep, timer time.Time) {
+	isOverdue := !timer.IsZero() && now.After(timer)
+	if gap := now.Sub(lastStep); isOverdue && gap > h.cfg.Times.AcceptablePause {
 		h.suspend(now)
-		h.out.note(Stalled{late})
+		h.out.note(Stalled{gap})
 	}
 }
 

@@ -34,13 +34,15 @@ type Times struct {
 	Isolation time.Duration // 500 ms: to find out whether an address refuses connections; at least 100 ms
 }
 
-// Detection returns how long a node takes at most to miss a member whose heartbeats were regular.
-func Detection(t Times) time.Duration {
-	return t.longestRegularInterval() + t.AcceptablePause + t.Reaper
-}
+// Detection returns how long a node takes at most to miss a member that it monitors.
+func Detection(t Times) time.Duration { return t.longestSilence() + t.Reaper }
 
-// longestRegularInterval covers the highest threshold, with some room for irregular heartbeats.
-func (t Times) longestRegularInterval() time.Duration { return t.Heartbeat + 10*t.MinStdDeviation }
+// longestSilence limits what a failure detector can learn from irregular heartbeats. The downing margin needs
+// such a limit, because the survivors do not know what the detectors of a removed member have learned. Ten
+// deviations are beyond the highest threshold, so the limit never affects regular heartbeats.
+func (t Times) longestSilence() time.Duration {
+	return t.Heartbeat + t.AcceptablePause + max(2*t.Heartbeat, 10*t.MinStdDeviation)
+}
 
 // leastIsolation leaves time for a connection attempt.
 const leastIsolation = 100 * time.Millisecond

@@ -4,10 +4,8 @@
 // A member that has exited gets no margin. One that was downed, evicted or replaced by a successor gets
 // one, in which it misses the others and stops. Fast failover waives the margin of an evicted member.
 // One that fell silent as it left gets half as much again, so that a handoff of the default length has ended
-// anyway. Irregular heartbeats lengthen each margin, since they slow the member's failure detector.
-//
-// A node that has not watched for long enough does not know when others were removed, and waits as if it
-// had been just before it came, unless all of them have ended.
+// anyway. A node that has not watched for long enough does not know when others were removed, and waits as
+// if it had been just before it came, unless all of them have ended.
 //
 // It is pure: time is an argument, and a [Watch] belongs to one goroutine.
 package margin
@@ -58,7 +56,7 @@ func (w *Watch) See(now time.Time, before, after *member.View) {
 	case ok && self.UpNumber == 1 && len(after.Departed) == 0:
 		w.since, w.blind = now, now
 	case ok && w.blind.IsZero():
-		w.since, w.blind = now, now.Add(w.of(len(after.Members))+longestLag(after))
+		w.since, w.blind = now, now.Add(w.of(len(after.Members)))
 	}
 	w.ended = after.AllEnded && (w.FastFailover || len(after.Evicted) == 0)
 }
@@ -72,7 +70,7 @@ func (w *Watch) remember(now time.Time, before, after *member.View) {
 		if _, still := after.Member(m.ID); still {
 			continue
 		}
-		until := now.Add(w.marginOf(m, after, margin+lagOf(after, m.ID)))
+		until := now.Add(w.marginOf(m, after, margin))
 		w.gone = append(w.gone, Departure{Member: m, Since: now, Until: until})
 	}
 }
@@ -88,22 +86,6 @@ func (w *Watch) marginOf(m member.Member, after *member.View, margin time.Durati
 	default: // A replaced member counts too, because an address can move while its process runs on.
 		return margin
 	}
-}
-
-func lagOf(v *member.View, id member.ID) time.Duration {
-	for _, d := range v.Departed {
-		if d.ID == id {
-			return d.Lag
-		}
-	}
-	return 0
-}
-
-func longestLag(v *member.View) (lag time.Duration) {
-	for _, d := range v.Departed {
-		lag = max(lag, d.Lag)
-	}
-	return lag
 }
 
 // waiveEvicted ends the margin of a member whose eviction became known after its removal.

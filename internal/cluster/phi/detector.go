@@ -9,6 +9,7 @@ type Settings struct {
 	MinStdDeviation time.Duration // lower limit of the deviation, for very regular heartbeats
 	AcceptablePause time.Duration // silence that is no reason for suspicion
 	FirstEstimate   time.Duration // guess of the interval, made up at the first heartbeat
+	LongestSilence  time.Duration // after which a peer is unavailable, whatever was learned; zero for no limit
 }
 
 // Detector judges one peer by the intervals between its heartbeats. Before the
@@ -42,8 +43,12 @@ func (d *Detector) Heartbeat(now time.Time) {
 // Monitoring tells whether there was a heartbeat yet.
 func (d *Detector) Monitoring() bool { return !d.last.IsZero() }
 
-// Available tells whether the suspicion is below the threshold.
-func (d *Detector) Available(now time.Time) bool { return d.Phi(now) < d.settings.Threshold }
+// Available tells whether the suspicion is below the threshold, and the silence below its limit.
+func (d *Detector) Available(now time.Time) bool {
+	limit := d.settings.LongestSilence
+	isOverLimit := limit > 0 && d.Silence(now) >= limit
+	return !isOverLimit && d.Phi(now) < d.settings.Threshold
+}
 
 // Silence is how long ago the last heartbeat was; 0 before the first.
 func (d *Detector) Silence(now time.Time) time.Duration {

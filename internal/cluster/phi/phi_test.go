@@ -60,6 +60,23 @@ func TestSilenceIsNoticed(t *testing.T) {
 	}
 }
 
+func TestIrregularHeartbeatsDoNotLengthenTheLongestSilence(t *testing.T) {
+	for limit, want := range map[time.Duration]bool{0: true, 6 * time.Second: false} {
+		d := NewDetector(Settings{Threshold: 8, MaxSamples: 100, AcceptablePause: 3 * time.Second, FirstEstimate: time.Second, LongestSilence: limit})
+		now := time.Unix(0, 0)
+		for i := range 50 {
+			now = now.Add(time.Duration(1+i%2*3) * time.Second)
+			d.Heartbeat(now)
+		}
+		if !d.Available(now.Add(6*time.Second - 1)) {
+			t.Errorf("limit %v: the detector has learned nothing", limit)
+		}
+		if got := d.Available(now.Add(6 * time.Second)); got != want {
+			t.Errorf("limit %v: available after 6 s is %v, want %v", limit, got, want)
+		}
+	}
+}
+
 func TestHistoryBoundsSamples(t *testing.T) {
 	h := NewHistory(0)
 	for _, ms := range []int64{-5, 1 << 62} {

@@ -57,17 +57,6 @@ func (r *Registry) Phi(peer member.ID, now time.Time) float64 {
 	return r.entries[i].detector.Phi(now)
 }
 
-// LongestInterval returns the greatest mean interval plus so many standard deviations that a detector has
-// learned. It returns zero without detectors.
-func (r *Registry) LongestInterval(deviations float64) (longest time.Duration) {
-	for _, e := range r.entries {
-		h := &e.detector.history
-		ms := h.Mean() + deviations*h.StdDeviation()
-		longest = max(longest, time.Duration(ms)*time.Millisecond)
-	}
-	return longest
-}
-
 // Remove forgets the peer and its history.
 func (r *Registry) Remove(peer member.ID) {
 	if i, ok := r.find(peer); ok {

@@ -65,7 +65,7 @@ var plants = []planted{
 	},
 	{
 		"nobody is ever suspected", "internal/cluster/phi/detector.go",
-		"return d.Phi(now) < d.settings.Threshold", "return true",
+		"return !isOverLimit && d.Phi(now) < d.settings.Threshold", "return isOverLimit || true",
 	},
 	{
 		"a tie leaves both sides", "internal/cluster/downing/majority.go",
