@@ -105,9 +105,8 @@ type Config struct {
 	Downing sbr.Settings
 	// PhiThreshold is the level of [Node.Suspicion] at which this node marks a member as
 	// unreachable: 8 to 16, default 8. Use 12 where heartbeats arrive unevenly, as on cloud
-	// networks. Nodes may differ. Above 8, Downing.StableAfter must be at least 7 s, as it is by
-	// default, and longer with slow Times; Start names the minimum. The threshold does not delay
-	// fast failover, which follows Times.AcceptablePause.
+	// networks. Nodes may differ. The threshold does not delay fast failover, which follows
+	// Times.AcceptablePause.
 	PhiThreshold float64
 	// NoCrashDetection draws no conclusion from refused or reset connections. Set it on all nodes if
 	// a proxy or sidecar accepts connections for absent nodes, and so keeps the first seed from
@@ -353,27 +352,9 @@ const (
 	maxPhiThreshold = 16
 )
 
-// checkPhiThreshold keeps the downing margin sufficient. The losing side of a partition may have the
-// highest threshold and the winning side the lowest, so the loser may notice the partition almost two
-// standard deviations later, rounded up to its next check. That delay may use at most a quarter of
-// StableAfter. A margin below the default has no time to spare, because the loser must also stop.
 func (c Config) checkPhiThreshold(found *problems.List) {
-	if c.PhiThreshold == 0 || c.PhiThreshold == minPhiThreshold {
-		return
-	}
-	inRange := c.PhiThreshold > minPhiThreshold && c.PhiThreshold <= maxPhiThreshold // false for NaN
-	if !inRange {
-		found.Addf("PhiThreshold is %v: use %d to %d", c.PhiThreshold, minPhiThreshold, maxPhiThreshold)
-		return
-	}
-	times := c.Times.WithDefaults()
-	deviation := max(times.MinStdDeviation, times.Heartbeat/4) // the detector's first estimate
-	delay := 2*deviation + times.Reaper
-	least := max(4*delay, sbr.StableAfter(1))
-	stableAfter := cmp.Or(c.Downing.StableAfter, sbr.StableAfter(1))
-	found.Check(stableAfter >= least,
-		"PhiThreshold %v can delay the detection of a partition by %v, which the downing margin must cover: set Downing.StableAfter to at least %v",
-		c.PhiThreshold, delay, least)
+	inRange := c.PhiThreshold >= minPhiThreshold && c.PhiThreshold <= maxPhiThreshold // false for NaN
+	found.Check(c.PhiThreshold == 0 || inRange, "PhiThreshold is %v: use %d to %d", c.PhiThreshold, minPhiThreshold, maxPhiThreshold)
 }
 
 // resolveContacts checks the ways to find the cluster against each other.
@@ -426,6 +407,8 @@ func (s settings) agreement() []gossip.Setting {
 		{Name: "Times.Isolation", Value: times.Isolation.String()},
 		{Name: "Times.Heartbeat", Value: times.Heartbeat.String()},
 		{Name: "Times.AcceptablePause", Value: times.AcceptablePause.String()},
+		{Name: "Times.MinStdDeviation", Value: times.MinStdDeviation.String()},
+		{Name: "Times.Reaper", Value: times.Reaper.String()},
 	}
 }
 

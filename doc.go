@@ -50,7 +50,7 @@
 //     connect to each other, set Transport to [transport.Relay] instead.
 //   - Without a Store, set Seeds or Contacts so that the nodes find each other.
 //   - All nodes must agree on Name, the database, the kind of Transport, MaxFrame, Downing, NoCrashDetection, and the
-//     Heartbeat, AcceptablePause and Isolation of [Times].
+//     Heartbeat, AcceptablePause, MinStdDeviation, Reaper and Isolation of [Times].
 //   - Each node has its own Roles, AppVersion, LeaveWithin, Log and Interceptors. With CallOnly, it hosts nothing.
 //
 // # Concurrency

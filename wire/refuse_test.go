@@ -97,6 +97,10 @@ func TestNewProtocolRefusesWhatCannotTravel(t *testing.T) {
 			tellable
 			N nestedMap
 		}{}, wire.With(wire.JSON)), ".N[]: wire_test.nestedMap contains itself"},
+		{"recursion through an embedded struct in JSON", wire.Message("m", struct {
+			tellable
+			C Comment
+		}{}, wire.With(wire.JSON)), "contains itself"},
 		{"depth", wire.Message("m", struct {
 			tellable
 			D [][][][][][][][][][][][][][][][]int
@@ -193,3 +197,5 @@ func TestMustProtocolPanics(t *testing.T) {
 }
 
 type nestedMap map[string]nestedMap
+
+type Comment struct{ Replies []struct{ Comment } }

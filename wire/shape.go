@@ -96,7 +96,7 @@ func (w *walk) whole(t reflect.Type, where string) (string, error) {
 		}
 		return t.String() + " in its own form", nil
 	}
-	if t.Name() != "" && slices.Contains(w.path, t) { // Only a named type can refer to itself.
+	if slices.Contains(w.path, t) {
 		return "", fmt.Errorf("%s: %v contains itself, so a value may be endless: send ids instead, or give the type a form of its own", where, t)
 	}
 	w.path = append(w.path, t)

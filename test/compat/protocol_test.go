@@ -65,7 +65,7 @@ func TestSettingsComparedAtJoin(t *testing.T) {
 			frames.wantStrings(t, "troupe.membership",
 				"Downing.Strategy", "Downing.StableAfter", "Downing.DownAllWhenUnstable",
 				"NoCrashDetection", "false", "Times.Isolation", "500ms",
-				"Times.Heartbeat", "1s", "Times.AcceptablePause", "3s")
+				"Times.Heartbeat", "1s", "Times.AcceptablePause", "3s", "Times.MinStdDeviation", "100ms", "Times.Reaper", "1s")
 		})
 	}
 }

@@ -20,9 +20,6 @@ func TestUnsafePhiThresholdsAreRefused(t *testing.T) {
 		"is 7.9: use 8 to 16":  {PhiThreshold: 7.9},
 		"is 16.1: use 8 to 16": {PhiThreshold: 16.1},
 		"is NaN: use 8 to 16":  {PhiThreshold: math.NaN()},
-		"to at least 7s":       {PhiThreshold: 12, Downing: sbr.Settings{StableAfter: 6 * time.Second}},
-		"by 1.5s":              {PhiThreshold: 12, Downing: sbr.Settings{StableAfter: -1}},
-		"to at least 12s":      {PhiThreshold: 12, Times: troupe.Times{MinStdDeviation: time.Second}},
 	} {
 		err := c.Validate()
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -58,6 +55,9 @@ func TestACutOffNodeStopsBeforeItsShardsMoveAtAnyPhiThreshold(t *testing.T) {
 		"lease":    func(c *troupe.Config) { c.NoFastFailover = true },
 		"shortest margin": func(c *troupe.Config) {
 			c.Downing.Strategy = sbr.KeepMajority{}
+		},
+		"short wait for stability": func(c *troupe.Config) {
+			c.Downing = sbr.Settings{Strategy: sbr.KeepMajority{}, StableAfter: time.Second}
 		},
 		"largest deviation": func(c *troupe.Config) {
 			c.Downing.Strategy, c.Times.MinStdDeviation = sbr.KeepMajority{}, 375*time.Millisecond

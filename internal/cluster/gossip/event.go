@@ -60,7 +60,7 @@ type (
 
 	// Stalled tells that this node itself was not running for a while; its
 	// failure detector gives no verdicts until it has listened again. By is
-	// how late the timers were.
+	// the time since its last step.
 	Stalled struct{ By time.Duration }
 	// Rejoining reports that this node, which has never been Up, has lost the members that could
 	// promote it, and asks to be admitted again.
