@@ -311,7 +311,7 @@ func TestWatchOfAnInMemoryEntity(t *testing.T) {
 		cluster := troupetest.New(t, 3, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n, entity.Sharding{Shards: 1}) })
 		moveRoom(t, cluster.App(2), cluster.Node(2))
 		send := func(n int) { equal(t, set.Tell(t.Context(), cluster.App(0), "a", n), nil) }
-		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second) // Without a store, a crash takes 32 s.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Without a store, a crash takes 35 s.
 		defer cancel()
 		next, stop := iter.Pull2(get.Watch(ctx, cluster.App(0), "a", entity.None{}, 1<<62))
 		defer stop()

@@ -41,7 +41,7 @@ type Type[S any] definition
 
 // InMemory declares entities that lose their state when they move, fail or are passivated; but see [KeepOnMove].
 //
-// If their node freezes or is cut off, they do not answer for 24 to 34 s, until it has been removed and the downing margin has passed.
+// If their node freezes or is cut off, they do not answer for 27 to 37 s, until it has been removed and the downing margin has passed.
 // On a cluster with a store, set FastFailover in their [Sharding] to reduce that to about 4 s.
 func InMemory[S any](name string, options ...Option) *Type[S] {
 	return (*Type[S])(define(name, erased.TypeFor[S](), false, options))

@@ -40,7 +40,7 @@ type Type[M any] struct {
 	// Ring places shards by a hash ring and locks in the store. Set it on all nodes or none.
 	// Default: a coordinator on the oldest node that has the type places them.
 	Ring *Ring
-	// FastFailover moves the shards of a silent host after about 4 s instead of 34 s, by evicting
+	// FastFailover moves the shards of a silent host after about 4 s instead of 37 s, by evicting
 	// it: see [troupe.Node.EnableFastFailover]. Handlers that were already running there may
 	// overlap their successors. It requires a store and has no effect with a Ring.
 	FastFailover bool

@@ -107,8 +107,8 @@ func TestInstanceStartsElsewhereAfterACrash(t *testing.T) {
 		cfg           troupe.Config
 		least, atMost time.Duration
 	}{
-		{"without a store", troupe.Config{}, 30 * time.Second, 35 * time.Second},
-		{"with a store", troupe.Config{Store: store.NewMemory()}, 32 * time.Second, 37 * time.Second},
+		{"without a store", troupe.Config{}, 33 * time.Second, 38 * time.Second},
+		{"with a store", troupe.Config{Store: store.NewMemory()}, 35 * time.Second, 40 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, tt.cfg, func(w *world) {

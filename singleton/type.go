@@ -58,7 +58,7 @@ type Type[M any] struct {
 	Buffer int
 	// BufferBytes limits the encoded size of those messages in the same way. Default 256 MiB.
 	BufferBytes int
-	// Patience is how long a message may wait there. Default 1 min, or three downing margins if that is longer.
+	// Patience is how long a message may wait there. Default three downing margins, and at least 1 min.
 	Patience time.Duration
 	// Mailbox is how many messages may wait in the instance's mailbox. Default: the node's.
 	Mailbox int

@@ -13,23 +13,20 @@ import (
 func TestAnotherDataCenterDoesNotCutAHandoffShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := startInDataCenters(t, "east", "east", "west", "west")
-		err := nodes[1].OnLeave("slow", func(ctx context.Context) error {
-			select {
-			case <-time.After(15 * time.Second):
-			case <-ctx.Done():
+		for i, n := range nodes[:2] { // Only the other data center can remove the second.
+			err := n.OnLeave("slow", func(ctx context.Context) error {
+				select {
+				case <-time.After(15 * time.Second):
+				case <-ctx.Done():
+				}
+				return ctx.Err()
+			})
+			if err != nil {
+				t.Fatal(err)
 			}
-			return ctx.Err()
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := nodes[1].Leave(t.Context()); err != nil {
-			t.Errorf("leave: %v", err)
-		}
-
-		// Only the other data center can remove the last member.
-		if err := nodes[0].Leave(t.Context()); err != nil {
-			t.Errorf("leave of the last member: %v", err)
+			if err := n.Leave(t.Context()); err != nil {
+				t.Errorf("leave of node %d: %v", i, err)
+			}
 		}
 		time.Sleep(30 * time.Second)
 		if got := nodes[2].View().Members; len(got) != 2 {

@@ -286,4 +286,4 @@ func TestSingletonOfARoleMovesToTheOtherNodeWithIt(t *testing.T) {
 }
 
 // removedWithin covers the failure detector, the resolver and the downing margin.
-const removedWithin = 40 * time.Second
+const removedWithin = 45 * time.Second

@@ -70,7 +70,7 @@ func (f *fleet) callDurable(from int) time.Duration {
 
 func (f *fleet) callVolatile(from int) time.Duration {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Second) // A move without fast failover takes 34 s.
+	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second) // A move without fast failover takes 37 s.
 	defer cancel()
 	for id := range 16 {
 		if _, err := addVolatile(ctx, f.volatile[from], string(rune('a'+id)), 1); err != nil {
@@ -141,7 +141,7 @@ func TestOtherTypesWaitUntilAnEvictedNodeHasStopped(t *testing.T) {
 		f := w.startFleet(3, false, defaults)
 		f.stores[2].Set(storetest.Hang)
 		f.isolate(2)
-		if took := f.callVolatile(0); f.nodes[2].Err() == nil || took > 27*time.Second {
+		if took := f.callVolatile(0); f.nodes[2].Err() == nil || took > 30*time.Second {
 			t.Errorf("moved after %v, when the old host had ended with %v", took, f.nodes[2].Err())
 		}
 	})

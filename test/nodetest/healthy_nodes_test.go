@@ -129,8 +129,8 @@ func TestASilentHostIsReplacedInEveryLayout(t *testing.T) {
 		{layout{ring: true}, 5 * time.Second},
 		{layout{relay: true, ring: true}, 6 * time.Second},
 		{layout{relay: true, fastFailover: true}, 6 * time.Second},
-		{layout{}, 37 * time.Second},
-		{layout{noStore: true}, 35 * time.Second},
+		{layout{}, 40 * time.Second},
+		{layout{noStore: true}, 38 * time.Second},
 	} {
 		for _, lost := range []int{0, 2} {
 			inWatchedCluster(t, fmt.Sprintf("%v, node %d", tt.layout, lost), tt.layout, func(c *watchedCluster) {

@@ -193,12 +193,12 @@ func TestSettingsThatCannotBeMeant(t *testing.T) {
 // A side that is denied the lease is gone before the other one takes over what it had.
 func TestTimesOfTheLease(t *testing.T) {
 	s := Settings{Strategy: LeaseMajority{AcquireDelay: 2 * time.Second}}
-	for n, want := range map[int]time.Duration{2: 21 * time.Second, 5: 21 * time.Second, 10: 24500 * time.Millisecond, 100: 42 * time.Second} {
+	for n, want := range map[int]time.Duration{2: 24 * time.Second, 5: 24 * time.Second, 10: 27500 * time.Millisecond, 100: 45 * time.Second} {
 		if s.Margin(n) != want {
 			t.Errorf("%d members: margin %v, want %v", n, s.Margin(n), want)
 		}
 	}
-	if got := (Settings{}).Margin(5); got != 19250*time.Millisecond {
-		t.Errorf("without a lease: margin %v, want 19.25s", got)
+	if got := (Settings{}).Margin(5); got != 22250*time.Millisecond {
+		t.Errorf("without a lease: margin %v, want 22.25s", got)
 	}
 }

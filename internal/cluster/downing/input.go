@@ -39,7 +39,7 @@ type (
 	// harmless. Decisions are taken on ticks only. Awaiting says that a member
 	// that counts as reachable has been silent for a while: the strategy's
 	// decision waits a little for what becomes of it. Late says that this node
-	// was not running at the time of Output.Wake.
+	// has just missed a timer, and so may have unread messages.
 	Tick struct{ Awaiting, Late bool }
 	// LeaseReply answers Output.Acquire. A reply that did not come in time is
 	// no denial: ask the lease store again before stepping this. When all who

@@ -312,7 +312,7 @@ func (r *Resolver) tooLongUnstable(now time.Time) bool {
 // the decision that ended it for the others, so it downs only itself. Each of them has its own deadline.
 func (r *Resolver) giveUpOnStability(now time.Time, isLate bool) Decision {
 	if isLate {
-		return r.decision(DownSelf, "this node was not running when the time for a decision ran out")
+		return r.decision(DownSelf, "the time for a decision has run out, and this node has stalled meanwhile")
 	}
 	return r.decision(DownEverybody, fmt.Sprintf("reachability has kept changing for %v, so that the sides cannot agree", now.Sub(r.unstable)))
 }

@@ -17,7 +17,7 @@ type Settings struct {
 	DryRun              bool
 
 	// Detection is how long the failure detector takes to mark a silent member as unreachable. Zero
-	// means 7 s, as with the default intervals.
+	// means 10 s, as with the default intervals.
 	Detection time.Duration
 }
 
@@ -58,7 +58,7 @@ const AskWithin = 5 * time.Second
 // it has to detect their silence, and then to stop or pause.
 func (s Settings) Margin(members int) time.Duration { return s.detection() + s.stopWithin(members) }
 
-func (s Settings) detection() time.Duration { return cmp.Or(s.Detection, 7*time.Second) }
+func (s Settings) detection() time.Duration { return cmp.Or(s.Detection, 10*time.Second) }
 
 // stopWithin is how long a node of the losing side runs on after it has first missed a member,
 // whatever fails meanwhile. If DownAllWhenUnstable is off, it holds only on a network that settles.

@@ -22,7 +22,6 @@ type heartbeats struct {
 	seq            uint64          // of the last round
 	awaited        []firstResponse // earliest first
 	suspendedUntil time.Time
-	catchUp        timing.CatchUp // of the review
 
 	sendAt   time.Time
 	reviewAt time.Time
@@ -47,12 +46,10 @@ func (h *heartbeats) start(at time.Time) { h.sendAt, h.reviewAt = at, at }
 
 func (h *heartbeats) nextTimer() time.Time {
 	if len(h.awaited) > 0 {
-		return timing.Earliest(h.sendAt, h.nextReview(), h.awaited[0].at)
+		return timing.Earliest(h.sendAt, h.reviewAt, h.awaited[0].at)
 	}
-	return timing.Earliest(h.sendAt, h.nextReview())
+	return timing.Earliest(h.sendAt, h.reviewAt)
 }
-
-func (h *heartbeats) nextReview() time.Time { return h.catchUp.Postpone(h.reviewAt) }
 
 // tick sends a round of heartbeats if one is due.
 func (h *heartbeats) tick(now time.Time) {
@@ -124,10 +121,9 @@ func (h *heartbeats) silent(now time.Time, s *State) []member.ID {
 // detectStall suspends the verdicts if a timer is far overdue. This node has then not been listening,
 // and must not blame the others for their silence (Dadgar et al., "Lifeguard", 2018).
 //
-// A gap within AcceptablePause does not pause the node. It only lets the queued responses go first, or a
-// node that stalls often could go on acting after its removal.
+// A gap within AcceptablePause does not pause the node. It must postpone nothing, or a node that stalls often
+// could go on acting after its removal.
 func (h *heartbeats) detectStall(now, lastStep, timer time.Time) {
-	h.catchUp.Notice(timer, now)
 	isOverdue := !timer.IsZero() && now.Sub(timer) > 2*h.cfg.Times.Heartbeat
 	if gap := now.Sub(lastStep); isOverdue && gap > h.cfg.Times.AcceptablePause {
 		h.suspend(now)

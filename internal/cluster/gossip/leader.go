@@ -81,8 +81,8 @@ func unmetMinimums(cfg *Config, p Perspective) (unmet []string) {
 }
 
 // removable returns the Down and Exiting members that have confirmed their exit, are unreachable, or
-// are in another data center, which this one does not monitor. An Exiting member there may still be handing
-// off, so it is left to its own data center, unless no member remains there to remove it.
+// are Down in another data center, which this one does not monitor. An Exiting member there may still be
+// handing off.
 func removable(p, published Perspective, exited ids) []member.ID {
 	unreachable := p.Table.against(p.local)
 	return member.SelectIDs(p.Members, func(m member.Member) bool {
@@ -93,9 +93,8 @@ func removable(p, published Perspective, exited ids) []member.ID {
 			return false // Subscribers must see the crash before the removal.
 		}
 		hasExited := m.Status == member.Exiting && exited.has(m.ID)
-		isNeighbor := func(other member.Member) bool { return other.DataCenter == m.DataCenter && settled(other.Status) }
-		isForeign := m.DataCenter != p.DataCenter && (m.Status == member.Down || !slices.ContainsFunc(p.Members, isNeighbor))
-		return hasExited || unreachable.has(m.ID) || isForeign
+		isDownElsewhere := m.DataCenter != p.DataCenter && m.Status == member.Down
+		return hasExited || unreachable.has(m.ID) || isDownElsewhere
 	})
 }
 

@@ -34,8 +34,9 @@ type Times struct {
 	Isolation time.Duration // 500 ms: to find out whether an address refuses connections; at least 100 ms
 }
 
-// Detection returns how long a node takes at most to miss a member that it monitors.
-func Detection(t Times) time.Duration { return t.longestSilence() + t.Reaper }
+// Detection returns how long a node takes at most to miss a member that it monitors. The review of its
+// detectors can be late by a stall that is too short to pause the node.
+func Detection(t Times) time.Duration { return t.longestSilence() + t.Reaper + t.AcceptablePause }
 
 // longestSilence limits what a failure detector can learn from irregular heartbeats. The downing margin needs
 // such a limit, because the survivors do not know what the detectors of a removed member have learned. Ten
