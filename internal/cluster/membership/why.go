@@ -245,6 +245,9 @@ func (h *history) departures(v *member.View) []member.Wait {
 		case member.Exiting:
 			w.Why = who + " is removed once it has handed over and all have seen that"
 			w.On = []member.Blocker{{Node: m.ID, Why: "must say that it has handed over"}}
+			if m.DataCenter != v.DataCenter { // This data center does not monitor it.
+				w.Act = "down it if it has stopped"
+			}
 		case member.Down:
 			w.Why = who + " was downed and is removed once the others agree"
 		default:
