@@ -77,7 +77,16 @@ var mutants = []struct {
 		})
 	}, "has seen a version with"},
 
-	{"two strategies", mixStrategies, "which has taken over from it"},
+	// With the default margin, the check of the split itself would come before the takeover.
+	{"two strategies", func(w *World) {
+		mixStrategies(w)
+		mixed := w.Downing
+		w.Downing = func(place int) downing.Settings {
+			s := mixed(place)
+			s.Detection = 5 * time.Second
+			return s
+		}
+	}, "which has taken over from it"},
 
 	// On a very lossy network the takeover margin is not checked, so the split itself must be noticed.
 	{"two strategies without the check of the margin", func(w *World) {
