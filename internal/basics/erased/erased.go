@@ -43,30 +43,30 @@ type Codec struct {
 	Decode func(data []byte, into any) (unknownFields bool, err error)
 
 	empties func() func(reflect.Value) []byte
-	keys    atomic.Value  // the result of KeysIfOmitting
-	keeper  func() keeper // nil unless the type can contain a wire.Unknown
+	keys    atomic.Value          // the result of KeysIfOmitting
+	unknown func() unknownSupport // nil unless the type can contain a wire.Unknown
 }
 
-// A keeper describes a type that can contain a wire.Unknown.
-type keeper struct {
+// unknownSupport has what a codec needs to find the kept fields of a type that can contain a wire.Unknown.
+type unknownSupport struct {
 	schema  *structure.Schema // in CBOR, because an application's codec keeps fields only if it wraps that
 	keys    string
 	hasKept func(reflect.Value) bool // may be nil
 }
 
 // CanKeep reports whether the type can contain a wire.Unknown.
-func (c *Codec) CanKeep() bool { return c.keeper != nil }
+func (c *Codec) CanKeep() bool { return c.unknown != nil }
 
 // HasKept reports whether what from points to has a field that a wire.Unknown has kept.
 func (c *Codec) HasKept(from any) bool {
-	return c.CanKeep() && c.keeper().hasKept != nil && c.keeper().hasKept(reflect.ValueOf(from).Elem())
+	return c.CanKeep() && c.unknown().hasKept != nil && c.unknown().hasKept(reflect.ValueOf(from).Elem())
 }
 
 // Keys returns the type's [structure.Keys]. Under an application's codec, only a type that can
 // contain a wire.Unknown has any.
 func (c *Codec) Keys() string {
 	if c.CanKeep() {
-		return c.keeper().keys
+		return c.unknown().keys
 	}
 	return string(c.Fields().Keys())
 }
@@ -84,7 +84,7 @@ func (c *Codec) KeysIfKeeping(from any) string {
 // keyed returns the schema that has the type's keys.
 func (c *Codec) keyed() *structure.Schema {
 	if c.CanKeep() {
-		return c.keeper().schema
+		return c.unknown().schema
 	}
 	return c.Fields()
 }
@@ -145,16 +145,16 @@ func emptiesOf(f Format, t reflect.Type) func() func(reflect.Value) []byte {
 }
 
 //go:noinline
-func keeperOf(f Format, t reflect.Type) func() keeper {
+func unknownSupportOf(f Format, t reflect.Type) func() unknownSupport {
 	if !structure.CanHold(t) {
 		return nil
 	}
-	return sync.OnceValue(func() keeper {
+	return sync.OnceValue(func() unknownSupport {
 		s := f.Fields()
 		if s.AsCBOR != nil {
 			s = s.AsCBOR()
 		}
-		return keeper{s, string(s.Keys()), s.KeptFinder(t)}
+		return unknownSupport{s, string(s.Keys()), s.KeptFinder(t)}
 	})
 }
 
@@ -174,7 +174,7 @@ func NewCodec[T any](name string, c wire.Codec) (*Codec, error) {
 	return &Codec{
 		Format:  v,
 		empties: emptiesOf(v, pointee((*T)(nil))),
-		keeper:  keeperOf(v, pointee((*T)(nil))),
+		unknown: unknownSupportOf(v, pointee((*T)(nil))),
 		Append:  func(dst []byte, from any) ([]byte, error) { return v.Append(dst, from.(*T)) },
 		Decode: func(data []byte, into any) (bool, error) {
 			x, unknownFields, err := v.Decode(data)

@@ -43,7 +43,7 @@ func (d *Detector) Heartbeat(now time.Time) {
 // Monitoring tells whether there was a heartbeat yet.
 func (d *Detector) Monitoring() bool { return !d.last.IsZero() }
 
-// Available tells whether the suspicion is below the threshold, and the silence below its limit.
+// Available reports whether the suspicion is below the threshold, and the silence below its limit.
 func (d *Detector) Available(now time.Time) bool {
 	limit := d.settings.LongestSilence
 	isOverLimit := limit > 0 && d.Silence(now) >= limit
