@@ -182,7 +182,7 @@ release-check: ## what a release must pass besides .ci/run; JOBS='NAME...' runs 
 	set -f; .ci/run -release $(JOBS)
 
 .PHONY: bench-speed bench-steady
-bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.12.0 (Linux, 10 minutes)
+bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.13.0 (Linux, 10 minutes)
 	$(GO) run ./bench/speed
 
 .PHONY: bench-overload

@@ -22,5 +22,5 @@ func ExampleMember_release() {
 	for _, m := range node.View().Members {
 		fmt.Println(m.Release)
 	}
-	// Output: 0.13.0
+	// Output: 0.14.0
 }

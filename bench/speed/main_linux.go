@@ -18,7 +18,7 @@ var (
 	limit    = flag.Duration("limit", 15*time.Minute, "start no further round that would end after this time")
 	duration = flag.Duration("for", 2*time.Second, "length of each measurement")
 	only     = flag.String("only", "", "regular expression that selects rows")
-	release  = flag.String("release", "0.12.0", "version or commit to compare with; empty for none")
+	release  = flag.String("release", "0.13.0", "version or commit to compare with; empty for none")
 	usePekko = flag.Bool("pekko", true, "compare with Pekko")
 	with     = flag.String("with", "", "in place of the table, run this package with the server's -url; further arguments go to it")
 	settings = flag.String("settings", "", "of the server, as NAME=VALUE with spaces between them")

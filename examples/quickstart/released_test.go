@@ -13,7 +13,7 @@ import (
 
 const (
 	// promisedRelease is the one whose docs show the programs that must keep working.
-	promisedRelease = "0.12.0"
+	promisedRelease = "0.13.0"
 
 	libraryModule = "github.com/troupe-go/troupe"
 	// docsModule is not part of the library's, so its programs can use only the public API.
@@ -27,8 +27,17 @@ var (
 	exampleImport = regexp.MustCompile(`"` + regexp.QuoteMeta(libraryModule) + `/(examples/[^"]+)"`)
 )
 
-// entityHelpers replaces a test file that the Examples of package entity use, but that imports internal packages.
-const entityHelpers = `package entity_test
+// testHelpers replaces a test file that the Examples of the packages entity and workflow use, but that imports internal
+// packages or has other tests. It lacks its package clause.
+const testHelpers = `
+import "testing"
+
+func equal[T comparable](t *testing.T, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
 
 func ok[T any](v T, err error) T {
 	if err != nil {
@@ -70,7 +79,8 @@ func TestReleasedDocsQuotedCode(t *testing.T) {
 	for _, file := range quoted {
 		r.copyQuoted(file)
 	}
-	r.save("entity/helpers_test.go", entityHelpers)
+	r.save("entity/helpers_test.go", "package entity_test\n"+testHelpers)
+	r.save("workflow/helpers_test.go", "package workflow_test\n"+testHelpers)
 	r.copyFile("entity/entitytest/testdata/wallet.json")
 	r.copyFile("go.mod")
 	r.copyFile("go.sum")

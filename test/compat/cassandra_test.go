@@ -24,6 +24,7 @@ func TestCassandraAcrossReleases(t *testing.T) {
 		"no feeds":     projectWithoutFeeds,
 		"deferred":     finishDeferredFeeds,
 		"builds":       compareBuilds,
+		"fields":       protectFields,
 		"outcomes":     undoByOutcome,
 		"full stop":    upgradeAndRollBack,
 	} {
@@ -41,7 +42,7 @@ func resolveTransactions(t *testing.T, b backend) {
 			t.Errorf("%s %s: got %q, want %q", version, flags, got, want)
 		}
 	}
-	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted", "0.10.0/interrupted", "0.11.0/interrupted", "0.12.0/interrupted"} {
+	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted", "0.7.0/interrupted", "0.8.0/interrupted", "0.9.0/interrupted", "0.10.0/interrupted", "0.11.0/interrupted", "0.12.0/interrupted", "0.13.0/interrupted"} {
 		wantHeads(b.restore(t, name), current, "-heads")
 		wantHeads(b.restore(t, name), current, "-index -heads")
 	}
@@ -52,7 +53,7 @@ func resolveTransactions(t *testing.T, b backend) {
 
 // projectWithoutFeeds adds a projection after a rollback, to a type whose events were not published.
 func projectWithoutFeeds(t *testing.T, b backend) {
-	for _, release := range []string{"0.10.0", "0.11.0", "0.12.0"} {
+	for _, release := range []string{"0.10.0", "0.11.0", "0.12.0", "0.13.0"} {
 		inParallel(t, release, func(t *testing.T) { projectAfterMigration(t, b.restore(t, release+"/no-feeds")) })
 	}
 }

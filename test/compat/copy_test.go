@@ -15,7 +15,7 @@ import (
 func TestAcceptanceCopyOfReleasedFiles(t *testing.T) {
 	t.Parallel()
 	inParallel(t, "0.1.0", func(t *testing.T) { depositAgain(copyRecording(t, "0.1.0/coordinator"), "") })
-	for release, flags := range map[string]string{"0.2.0": "", "0.3.0": "", "0.4.0": "-tables-in-file", "0.5.0": "-tables-in-file", "0.6.0": "-tables-in-file", "0.7.0": "-tables-in-file", "0.8.0": "-tables-in-file", "0.9.0": "-tables-in-file", "0.10.0": "-tables-in-file", "0.11.0": "-tables-in-file", "0.12.0": "-tables-in-file"} {
+	for release, flags := range map[string]string{"0.2.0": "", "0.3.0": "", "0.4.0": "-tables-in-file", "0.5.0": "-tables-in-file", "0.6.0": "-tables-in-file", "0.7.0": "-tables-in-file", "0.8.0": "-tables-in-file", "0.9.0": "-tables-in-file", "0.10.0": "-tables-in-file", "0.11.0": "-tables-in-file", "0.12.0": "-tables-in-file", "0.13.0": "-tables-in-file"} {
 		inParallel(t, release, func(t *testing.T) { copyRecording(t, release+"/first").run(current, "-generation 2 "+flags) })
 	}
 }

@@ -20,7 +20,7 @@ func resolveFailingMessages(t *testing.T, b backend) {
 	for i, version := range []string{current, previous, current} {
 		s.run(version, fmt.Sprint("-letters -generation ", i+2))
 	}
-	for _, name := range []string{"0.6.0/letters", "0.7.0/letters", "0.8.0/letters", "0.9.0/letters", "0.10.0/letters", "0.11.0/letters", "0.12.0/letters"} { // there, that release has added the failing messages
+	for _, name := range []string{"0.6.0/letters", "0.7.0/letters", "0.8.0/letters", "0.9.0/letters", "0.10.0/letters", "0.11.0/letters", "0.12.0/letters", "0.13.0/letters"} { // there, that release has added the failing messages
 		s = b.restore(t, name)
 		s.run(current, "-letters -generation 3")
 		s.run(current, "-letters -generation 4")

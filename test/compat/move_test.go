@@ -15,7 +15,7 @@ import (
 func TestCassandraCopyOfReleasedData(t *testing.T) {
 	b := backend{"cassandra", servertest.StartCassandra(t).Address}
 	inParallel(t, "0.2.0", func(t *testing.T) { b.moved(onSQLite.restore(t, "0.2.0/first")).run(current, "-generation 2") })
-	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"} {
+	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"} {
 		inParallel(t, release, func(t *testing.T) {
 			b.moved(onSQLite.restore(t, release+"/first")).run(current, "-generation 2 -last")
 		})
@@ -29,13 +29,13 @@ func TestCassandraCopyOfReleasedData(t *testing.T) {
 		b.moved(onPostgres.restore(t, "0.10.0/unawaited")).run(current, "-unawaited -generation 2")
 	})
 	inParallel(t, "taking turns", func(t *testing.T) {
-		s := b.moved(onSQLite.restore(t, "0.12.0/first"))
+		s := b.moved(onSQLite.restore(t, "0.13.0/first"))
 		s.run(current, "-generation 2 -ticking")
 		s.run(previous, "-generation 3 -ticking")
 		s.run(current, "-generation 4 -ticking -last")
 	})
 	inParallel(t, "opened by the previous release", func(t *testing.T) { openWithThePrevious(t, b) })
-	for _, release := range []string{"0.11.0", "0.12.0"} {
+	for _, release := range []string{"0.11.0", "0.12.0", "0.13.0"} {
 		inParallel(t, "made by "+release, func(t *testing.T) { b.restore(t, release+"/copied").run(current, "-generation 2") })
 	}
 }
@@ -61,9 +61,6 @@ func wantMove(version string, from, to site, parameters, want string) {
 	t.Helper()
 	if from.backend == onSQLite {
 		source = "sqlite:" + source
-	}
-	if version == previous {
-		parameters += "&features=all"
 	}
 	var out []byte
 	eventually(t, "stopped", func() string { // the registrations of the recording may not have expired

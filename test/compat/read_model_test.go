@@ -15,7 +15,7 @@ func TestAcceptanceAReadModelOutlastsARollback(t *testing.T) {
 		for i, version := range []string{current, previous, current} {
 			s.run(version, fmt.Sprint("-read-model -generation ", i+1))
 		}
-		for _, name := range []string{"0.11.0/read-model", "0.12.0/read-model"} {
+		for _, name := range []string{"0.11.0/read-model", "0.12.0/read-model", "0.13.0/read-model"} {
 			b.restore(t, name).run(current, "-read-model -generation 2")
 		}
 	})

@@ -25,7 +25,7 @@ func TestAcceptanceReshardedDataOfReleases(t *testing.T) {
 }
 
 func reshardRecordings(t *testing.T, b backend) {
-	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"} {
+	for _, release := range []string{"0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0", "0.13.0"} {
 		inParallel(t, release, func(t *testing.T) {
 			s := b.restore(t, release+"/first")
 			url := s.url

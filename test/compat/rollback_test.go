@@ -25,7 +25,7 @@ func finishOpenWork(t *testing.T, b backend) {
 		"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last",
 		"0.5.0/first": "-generation 2 -last", "0.6.0/first": "-generation 2 -last", "0.7.0/first": "-generation 2 -last",
 		"0.8.0/first": "-generation 2 -last", "0.9.0/first": "-generation 2 -last", "0.10.0/first": "-generation 2 -last",
-		"0.11.0/first": "-generation 2 -last",
+		"0.11.0/first": "-generation 2 -last", "0.12.0/first": "-generation 2 -last",
 	} {
 		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
@@ -59,7 +59,7 @@ func TestAcceptanceRunsWithUndosOutlastARollback(t *testing.T) {
 	}
 	onSQLite.restore(t, "0.10.0/undos").run(current, "-undos -generation 3")
 	onSQL(t, func(t *testing.T, b backend) {
-		for _, name := range []string{"0.11.0/undos", "0.12.0/undos"} {
+		for _, name := range []string{"0.11.0/undos", "0.12.0/undos", "0.13.0/undos"} {
 			recorded := b.restore(t, name)
 			recorded.run(current, "-undos -generation 2")
 			recorded.run(current, "-undos -generation 3")
@@ -73,7 +73,18 @@ func TestAcceptanceRecordedBuildsAcrossReleases(t *testing.T) {
 	onSQL(t, compareBuilds)
 }
 
-func compareBuilds(t *testing.T, b backend) { takeTurns(b.restore(t, "0.12.0/builds"), "-builds") }
+func compareBuilds(t *testing.T, b backend) {
+	takeTurns(b.restore(t, "0.12.0/builds"), "-builds")
+	takeTurns(b.restore(t, "0.13.0/builds"), "-builds")
+}
+
+// Each version refuses a build that drops a field which release 0.13.0 has stored.
+func TestAcceptanceRecordedFieldsStayProtected(t *testing.T) {
+	t.Parallel()
+	onSQL(t, protectFields)
+}
+
+func protectFields(t *testing.T, b backend) { takeTurns(b.restore(t, "0.13.0/fields"), "-fields") }
 
 // An undo gets the outcome of a step that the other version has stored.
 func TestAcceptanceOutcomesOfStepsAcrossReleases(t *testing.T) {
@@ -81,7 +92,10 @@ func TestAcceptanceOutcomesOfStepsAcrossReleases(t *testing.T) {
 	onSQL(t, undoByOutcome)
 }
 
-func undoByOutcome(t *testing.T, b backend) { takeTurns(b.restore(t, "0.12.0/outcomes"), "-outcomes") }
+func undoByOutcome(t *testing.T, b backend) {
+	takeTurns(b.restore(t, "0.12.0/outcomes"), "-outcomes")
+	takeTurns(b.restore(t, "0.13.0/outcomes"), "-outcomes")
+}
 
 // takeTurns continues a recording with an upgrade and a rollback.
 func takeTurns(s site, flags string) {

@@ -1,4 +1,4 @@
 package release
 
-// V014 lets tests close the gate with releases that can share a cluster.
-var V014 = Number{0, 14}
+// Next lets tests close the gate with releases that can share a cluster.
+var Next = Number{0, 15}

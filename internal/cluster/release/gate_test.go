@@ -21,7 +21,7 @@ func wantGates(t *testing.T, c *cluster, when string, want bool) {
 	t.Helper()
 	time.Sleep(10 * time.Second)
 	for i := range c.Size() {
-		if got := c.App(i).AllHave(release.V014); c.Running(i) && got != want {
+		if got := c.App(i).AllHave(release.Next); c.Running(i) && got != want {
 			t.Errorf("%s: the gate of node %d is open: %v, want %v; members: %+v", when, i, got, want, c.Node(i).View().Members)
 		}
 	}
@@ -64,7 +64,7 @@ func TestGateIsClosedBeforeJoining(t *testing.T) {
 		}
 		defer n.Kill()
 		time.Sleep(time.Minute)
-		if release.GateOf(n).AllHave(release.V013) {
+		if release.GateOf(n).AllHave(release.FirstOfProtocol) {
 			t.Error("the gate of a node that has not joined is open")
 		}
 	})
@@ -73,7 +73,7 @@ func TestGateIsClosedBeforeJoining(t *testing.T) {
 func TestGateDoesNotAllocate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := troupetest.New(t, 2, gateOf, releasetest.NextOn(1)).App(0)
-		if n := testing.AllocsPerRun(100, func() { gate.AllHave(release.V014) }); n != 0 {
+		if n := testing.AllocsPerRun(100, func() { gate.AllHave(release.Next) }); n != 0 {
 			t.Errorf("AllHave allocates %v times, want 0", n)
 		}
 	})

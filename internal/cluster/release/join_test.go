@@ -54,9 +54,9 @@ func TestTooDistantReleaseIsRefused(t *testing.T) {
 	}{
 		{"upgrade", []string{"0.6.0", "0.6.1"}, "0.7.0", ""},
 		{"rollback", []string{"0.7.0", "0.7.0"}, "0.6.0", ""},
-		{"major version", []string{"0.13.0"}, "1.0.0", ""},
-		{"upgrade to 0.13.0", []string{"0.12.0", "0.12.1"}, "0.13.0", release.FullStopAdvice},
-		{"rollback from 0.13.0", []string{"0.13.0", "0.13.0"}, "0.12.0", release.FullStopAdvice},
+		{"major version", []string{"0.14.0"}, "1.0.0", ""},
+		{"upgrade to 0.14.0", []string{"0.13.0", "0.13.1"}, "0.14.0", release.FullStopAdvice},
+		{"rollback from 0.14.0", []string{"0.14.0", "0.14.0"}, "0.13.0", release.FullStopAdvice},
 		{"too new", []string{"0.5.0"}, "0.7.0", "upgrade the cluster through"},
 		{"too old", []string{"0.7.0"}, "0.5.0", "upgrade this node"},
 		{"too new for a seed without a release", []string{""}, "0.6.0", "upgrade the cluster through"},
@@ -160,7 +160,7 @@ func TestDistantReleasesJoinASmallClusterAtOnce(t *testing.T) {
 // github.com/cockroachdb/cockroach/issues/66468: a node that is long gone blocks it for ever.
 func TestUnreachableOldMemberClosesTheGateUntilItIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startReleases(t, []string{"0.14.0", "0.14.0", "0.13.0"})
+		c := startReleases(t, []string{"0.15.0", "0.15.0", "0.14.0"})
 		old := c.Node(2).ID()
 		c.Partition(2)
 		wasUnreachable := false
@@ -170,7 +170,7 @@ func TestUnreachableOldMemberClosesTheGateUntilItIsRemoved(t *testing.T) {
 			view := c.Node(0).View()
 			_, member := view.Member(old)
 			wasUnreachable = wasUnreachable || slices.Contains(view.Unreachable, old)
-			if open := c.App(0).AllHave(release.V014); open == member {
+			if open := c.App(0).AllHave(release.Next); open == member {
 				t.Fatalf("the gate is open: %v, with the members %+v", open, view.Members)
 			}
 		}
@@ -184,13 +184,13 @@ func TestUnreachableOldMemberClosesTheGateUntilItIsRemoved(t *testing.T) {
 // github.com/cockroachdb/cockroach/issues/24670: an old node joins just as the upgrade is finalized.
 func TestGatesCloseBeforeAnOldNodeIsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startReleases(t, slices.Repeat([]string{"0.14.0"}, 7))
-		old := join(t, c, 6, "0.13.0")
+		c := startReleases(t, slices.Repeat([]string{"0.15.0"}, 7))
+		old := join(t, c, 6, "0.14.0")
 		for !isUp(old) && old.Err() == nil {
 			time.Sleep(time.Millisecond)
 		}
 		for i := range c.Size() {
-			if c.App(i).AllHave(release.V014) {
+			if c.App(i).AllHave(release.Next) {
 				t.Errorf("the gate of node %d is open; the old node has the error %v", i, old.Err())
 			}
 		}
@@ -200,13 +200,13 @@ func TestGatesCloseBeforeAnOldNodeIsUp(t *testing.T) {
 // github.com/apache/cassandra/pull/2968: a patch upgrade is taken for one from the last major version.
 func TestGateStaysOpenInALaterUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		releases := slices.Repeat([]string{"0.14.0"}, 4)
+		releases := slices.Repeat([]string{"0.15.0"}, 4)
 		c := startReleases(t, releases)
-		for _, next := range []string{"0.14.1", "0.15.0"} {
+		for _, next := range []string{"0.15.1", "0.16.0"} {
 			for i := range releases {
 				witness := (i + 1) % len(releases)
 				stop := c.Node(witness).Subscribe(func(v *troupe.View) {
-					if !c.App(witness).AllHave(release.V014) {
+					if !c.App(witness).AllHave(release.Next) {
 						t.Errorf("the gate has closed, with the members %+v", v.Members)
 					}
 				})
@@ -223,7 +223,7 @@ func TestFullStopSkipsReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, releases := store.NewMemory(), []string{"", "", ""}
 		c := startReleases(t, releases, func(_ int, cfg *troupe.Config) { cfg.Store, cfg.Seeds = db, nil })
-		for _, next := range []string{"0.16.0", "0.14.0"} {
+		for _, next := range []string{"0.17.0", "0.15.0"} {
 			for i := range releases {
 				c.Kill(i)
 				releases[i] = next
@@ -239,10 +239,10 @@ func TestFullStopSkipsReleases(t *testing.T) {
 // github.com/elastic/cloud-on-k8s/issues/1792: the last old node has crashed, and the upgrade is stuck.
 func TestCrashedMemberDoesNotRefuseItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		releases := []string{"0.14.0", "0.14.0", "0.13.0"}
+		releases := []string{"0.15.0", "0.15.0", "0.14.0"}
 		c := startReleases(t, releases, func(_ int, cfg *troupe.Config) { cfg.NoCrashDetection = true })
 		c.Kill(2)
-		releases[2] = "0.15.0"
+		releases[2] = "0.16.0"
 		restart(t, c, 2)
 	})
 }

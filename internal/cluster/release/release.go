@@ -12,25 +12,25 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.13.0"
+const Current = "0.14.0"
 
 // FullStopAdvice tells an operator how to change between two releases that cannot share a cluster.
 const FullStopAdvice = "stop all nodes, then start the new release; a rollback also needs a full stop"
 
-// Every node since release 0.13.0 sends this setting with its first request to a member. It is how a
-// member recognizes an older node before that node has named its release.
+// A node sends this setting with its first request to a member. It is how a member recognizes an
+// older node before that node has named its release. Raise the value together with [FirstOfProtocol].
 const (
 	ProtocolSetting = "Protocol"
-	Protocol        = "2"
+	Protocol        = "3"
 )
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
 
 var (
-	// V013 is release 0.13.0. Its nodes remove members in another way than older ones, so a cluster
-	// with both could split.
-	V013 = Number{0, 13}
+	// FirstOfProtocol is the oldest release that can share a cluster with this one. Older nodes
+	// remove members and take over their work by other rules, so a mixed cluster could split.
+	FirstOfProtocol = Number{0, 14}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}
@@ -58,10 +58,10 @@ func (n Number) precedes(next Number) bool {
 // Label names a member's release in tables, metrics and errors.
 func Label(text string) string { return cmp.Or(text, "<=0.4.0") }
 
-// CheckProtocol returns an error with advice if only one of a node and a member is older than [V013].
+// CheckProtocol returns an error with advice if only one of a node and a member is older than [FirstOfProtocol].
 // The node may then neither join nor call that member.
 func CheckProtocol(node, member string) error {
-	isOld := func(text string) bool { return parse(text).compare(V013) < 0 }
+	isOld := func(text string) bool { return parse(text).compare(FirstOfProtocol) < 0 }
 	if isOld(node) == isOld(member) {
 		return nil
 	}

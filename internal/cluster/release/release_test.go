@@ -19,14 +19,14 @@ func TestCheckJoin(t *testing.T) {
 		{"0.5.0", "0.6.9", true},
 		{"0.5.9", "0.6.0-rc1", true},
 		{"0.9.0", "0.10.0", true},
-		{"0.13.0", "0.14.0", true},
-		{"0.13.0", "1.0.0", true},
+		{"0.14.0", "0.15.0", true},
+		{"0.14.0", "1.0.0", true},
 		{"1.0.0", "1.1.0", true},
 		{"", "0.6.0", false},
 		{"nonsense", "0.6.0", false},
 		{"0.5.9", "0.7.0", false},
 		{"0.20.0", "0.200.0", false},
-		{"0.13.0", "1.1.0", false},
+		{"0.14.0", "1.1.0", false},
 		{"0.15.0", "1.15.0", false},
 		{"1.9.0", "3.0.0", false},
 	} {
@@ -45,9 +45,9 @@ func TestCheckJoin(t *testing.T) {
 	}
 }
 
-func TestReleasesBefore013NeedAFullStop(t *testing.T) {
-	for _, older := range []string{"", "0.11.0", "0.12.0", "0.12.9"} {
-		for _, newer := range []string{"0.13.0", "0.14.0", "1.0.0"} {
+func TestReleasesOfAnOlderProtocolNeedAFullStop(t *testing.T) {
+	for _, older := range []string{"", "0.11.0", "0.13.0", "0.13.9"} {
+		for _, newer := range []string{"0.14.0", "0.15.0", "1.0.0"} {
 			for _, err := range []error{CheckJoin(older, newer), CheckJoin(newer, older)} {
 				if err == nil || !strings.Contains(err.Error(), FullStopAdvice) {
 					t.Errorf("%q and %q: got %v, want %q", older, newer, err, FullStopAdvice)

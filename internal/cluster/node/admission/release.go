@@ -8,8 +8,8 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/release"
 )
 
-// This file makes a node of release 0.12.0 or older stop with the advice to upgrade with a full stop.
-// Such a node does not send its release with its first request, so it is recognized by a missing setting.
+// This file makes a node of an older protocol stop with the advice to upgrade with a full stop.
+// A node does not send its release with its first request, so it is recognized by a setting.
 
 // A refuser is an endpoint that can tell a peer why it is quarantined. All of Troupe's transports have one.
 type refuser interface {
@@ -17,12 +17,12 @@ type refuser interface {
 }
 
 func isFromOldRelease(request gossip.InitJoin) bool {
-	return !slices.ContainsFunc(request.Settings, func(s gossip.Setting) bool { return s.Name == release.ProtocolSetting })
+	return !slices.Contains(request.Settings, gossip.Setting{Name: release.ProtocolSetting, Value: release.Protocol})
 }
 
 // refuseOldRelease handles the first request of an old node to this member.
 func (g *Gate) refuseOldRelease(in gossip.Received, request gossip.InitJoin) {
-	isCallOnly := len(request.Settings) == 0
+	isCallOnly := len(request.Settings) <= 1 // it sends no setting beside the protocol
 	if isCallOnly {
 		g.stopOldCaller(in.From)
 		return
@@ -41,5 +41,5 @@ func (g *Gate) stopOldCaller(id member.ID) {
 		g.env.Endpoint.Quarantine(id)
 		return
 	}
-	endpoint.QuarantineWithReason(id, "a call-only node of Troupe 0.12.0 or older cannot call members of a later release: "+release.FullStopAdvice)
+	endpoint.QuarantineWithReason(id, "a call-only node of another release cannot call members of Troupe "+release.Current+": "+release.FullStopAdvice)
 }

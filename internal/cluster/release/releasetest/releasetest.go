@@ -9,9 +9,9 @@ import (
 
 const (
 	// Previous is the release before [release.Current]. The two cannot share a cluster.
-	Previous = "0.12.0"
+	Previous = "0.13.0"
 	// Next is the release after [release.Current]. The two can share a cluster.
-	Next = "0.14.0"
+	Next = "0.15.0"
 )
 
 // Publish makes the node publish a release such as "0.7.0". Call it after cfg.Transport is set.

@@ -16,8 +16,7 @@ func init() {
 	})
 }
 
-// playCounts continues two durable maps, in which generation 1 has removed a key and counted again. Generation 2 may refuse the
-// map of GCounters, but must not misread it.
+// playCounts continues two durable maps, in which generation 1 has removed a key and counted again.
 func playCounts(ctx context.Context, node *troupe.Node) {
 	type (
 		stock  = crdt.PNCounterMap[string]
@@ -32,10 +31,8 @@ func playCounts(ctx context.Context, node *troupe.Node) {
 			return m.Update(w, "home", add).Remove(w, "home").Update(w, "home", add)
 		}))
 	}
-	if m, err := pages.Get(ctx, replica.Majority); err == nil || *generation != 2 {
-		home, _ := must(m, err).Get("home")
-		equal("visits", home.Value(), 3)
-	}
+	home, _ := must(pages.Get(ctx, replica.Majority)).Get("home")
+	equal("visits", home.Value(), 3)
 	check(stocks.Update(ctx, replica.Majority, func(w *crdt.Writer, m stock) stock { return m.Add(w, "pen", 1) }))
 	equal("pens", must(stocks.Get(ctx, replica.Majority)).Get("pen"), int64(*generation))
 }

@@ -31,7 +31,7 @@ func playOutcomes(ctx context.Context, node *troupe.Node) {
 		})
 		_, _ = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, failures[i] }, entity.Attempts(1))
 		return word.Wait(w, "confirmation", entity.Forever)
-	}, strictReplay()...).Join(node, sharding))
+	}).Join(node, sharding))
 	runOf := func(from, i int) run { return run{runs, ctx, fmt.Sprint("payment-", from, "-", i), from} }
 	for i, outcome := range outcomes {
 		if *generation > 1 {

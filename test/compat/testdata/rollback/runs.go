@@ -49,6 +49,14 @@ var runCases = []runCase{
 		name: "skipped", since: 13, body: diverge, leave: skipDivergence, finish: sendBothWords,
 		want: "greet first second", attempts: map[string]int{"skipped": 1, "greet": 1},
 	},
+	{
+		name: "stalled", since: 13, body: diverge, leave: awaitStall, finish: skipAndSendBothWords,
+		want: "greet first second", attempts: map[string]int{"skipped": 1, "greet": 1},
+	},
+	{
+		name: "shielded", since: 13, body: billWithoutCancel, leave: cancelAtFirstWord, finish: func(r run) { r.send("first") },
+		wantErr: workflow.ErrCancelled, attempts: map[string]int{"bill": 1},
+	},
 	{name: "kept-fields", since: 13, body: addKeptQuotes, leave: sendKeptQuote, finish: repeatKeptQuote, want: "500"},
 	{
 		name: "retried-now", since: 7, body: backOffForDecades, leave: retryNow,
@@ -159,15 +167,47 @@ func awaitDivergence(r run) {
 	equal("the divergence of "+r.id+" is stored", bytes.Contains(must(r.Export(r.ctx, r.id)), []byte(`"kind": "diverged"`)), true)
 }
 
-// skipDivergence uses the management API, because the program must also build with releases that have no Skip.
-func skipDivergence(r run) {
+func awaitStall(r run) {
 	r.awaitStatus(workflow.Waiting)
 	r.send("first")
 	r.awaitStatus(workflow.Stalled)
-	await(r.ctx, "status of Skip", http.StatusOK, func() any {
-		return request(http.MethodPut, "/workflows/skipped/run?id="+r.id, "operation=Skip").Code
+}
+
+func skip(r run) {
+	await(r.ctx, "the error of Skip", nil, func() any {
+		_, err := r.Skip(r.ctx, r.id)
+		return err
 	})
 	r.awaitStep("second")
+}
+
+func skipDivergence(r run) {
+	awaitStall(r)
+	skip(r)
+}
+
+func skipAndSendBothWords(r run) {
+	skip(r)
+	sendBothWords(r)
+}
+
+// billWithoutCancel is cancelled while it waits past its point of no return.
+func billWithoutCancel(w workflow.Ctx, _ int) (string, error) {
+	_, err := workflow.WithoutCancel(w, func(w workflow.Ctx) (string, error) {
+		if _, err := word.Wait(w, "first", decades); err != nil {
+			return "", err
+		}
+		return step(w, "bill", nil)
+	})
+	if err != nil {
+		return "", err
+	}
+	return word.Wait(w, "second", decades)
+}
+
+func cancelAtFirstWord(r run) {
+	r.awaitStep("first")
+	check(r.Cancel(r.ctx, r.id))
 }
 
 // backOffForDecades fails once. Its second attempt lasts until the crash, so the next generation

@@ -30,7 +30,7 @@ func playUndos(ctx context.Context, node *troupe.Node) {
 			return "", err
 		}
 		return word.Wait(w, "confirmation", entity.Forever)
-	}, append(strictReplay(), workflow.Version(*generation%2))...).Join(node, sharding))
+	}, workflow.Version(*generation%2)).Join(node, sharding))
 	for _, id := range []string{"cancelled", "rewritten"} {
 		r := run{runs, ctx, id, 1}
 		switch *generation {
