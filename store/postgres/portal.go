@@ -4,13 +4,14 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
 // A portal is a statement with its parameters, which is bound just before a query. Binding runs nothing and locks no table.
-// The query runs the portal and commits at its end, so the server needs no Sync.
+// The query runs the portal and commits at its end. See also [framing].
 type portal struct {
 	name, sql string
 	values    [][]byte // nil for NULL
@@ -91,23 +92,34 @@ func parameterText(value any) []byte {
 	}
 }
 
-// queuePortals puts portals in front of the connection's next query. It returns how many statements the server
-// completes before that query.
-func queuePortals(server *pgconn.PgConn, portals []portal) (statements int) {
+// queuePortals puts portals in front of the connection's next query. It returns how many statements the server completes
+// before that query, and how many BindComplete and ReadyForQuery messages it sends before it.
+func queuePortals(server *pgconn.PgConn, f framing, portals []portal) (statements, acknowledgements int) {
 	// Binding takes a snapshot, after which the isolation level cannot change.
 	first := []string{`SET transaction_isolation = 'read committed'`}
 	if client := server.ParameterStatus("client_encoding"); client == "" || client != server.ParameterStatus("server_encoding") {
 		first = append(first, `SELECT `+noConversion) // the server would convert the parameters
 	}
 	out := server.Frontend()
+	if f == inTransactionBlock {
+		// Pgpool-II sends a query of several statements only to the primary. A lone BEGIN would reach a standby too.
+		out.SendQuery(&pgproto3.Query{String: `BEGIN; ` + strings.Join(first, "; ")})
+		bindPortals(out, portals)
+		out.SendSync(&pgproto3.Sync{})
+		return 1 + len(first), len(portals) + 2 // the first query and the Sync each get a ReadyForQuery
+	}
 	for _, sql := range first {
 		out.SendParse(&pgproto3.Parse{Query: sql})
 		out.SendBind(&pgproto3.Bind{})
 		out.SendExecute(&pgproto3.Execute{})
 	}
+	bindPortals(out, portals)
+	return len(first), len(first) + len(portals)
+}
+
+func bindPortals(out *pgproto3.Frontend, portals []portal) {
 	for _, p := range portals {
 		out.SendParse(&pgproto3.Parse{Query: p.sql})
 		out.SendBind(&pgproto3.Bind{DestinationPortal: p.name, ParameterFormatCodes: p.formats, Parameters: p.values})
 	}
-	return len(first)
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"io"
 
 	"github.com/jackc/pgx/v5"
@@ -17,7 +18,7 @@ type reply struct {
 	types   *pgtype.Map
 	pending []*result // of the statements that have not completed
 	ignored int       // statements that precede the script, and have not completed
-	unbound int       // statements and portals that the server has not bound yet
+	awaited int       // acknowledgements of what precedes the query; see queuePortals
 	copy    io.Writer
 	fields  []pgconn.FieldDescription // of the current statement's columns that are scanned
 }
@@ -29,8 +30,8 @@ func (r *reply) take(message pgproto3.BackendMessage) error {
 		current = new(result)
 	}
 	switch m := message.(type) {
-	case *pgproto3.BindComplete:
-		r.unbound--
+	case *pgproto3.BindComplete, *pgproto3.ReadyForQuery:
+		r.awaited--
 	case *pgproto3.RowDescription:
 		r.fields = r.fields[:0]
 		for _, f := range m.Fields[:min(len(current.dest), len(m.Fields))] {
@@ -54,6 +55,16 @@ func (r *reply) take(message pgproto3.BackendMessage) error {
 		return pgxconfirm.CheckNotice(m)
 	}
 	return nil
+}
+
+// abandon skips the rest of the reply after an error. If the query has not begun, that takes a new connection: the server either waits
+// for a Sync, or sends more ReadyForQuery messages than pgx expects.
+func (r *reply) abandon(ctx context.Context, conn *pgx.Conn, rest *pgconn.MultiResultReader) {
+	if r.awaited > 0 {
+		_ = conn.PgConn().Conn().Close() // ends the wait of rest.Close
+		defer discard(ctx, conn)
+	}
+	_ = rest.Close() // the caller has the first error, which is the cause
 }
 
 // row scans the leading columns of a row into its result.

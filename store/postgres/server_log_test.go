@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
 	"os"
@@ -19,8 +20,8 @@ import (
 const secret = "s3cret"
 
 // secretCalls returns calls of each form, whose IDs, keys and data contain the secret.
-func secretCalls(t *testing.T, s *Store) map[string]func() error {
-	ctx, data, number := t.Context(), []byte(secret), int64(0)
+func secretCalls(ctx context.Context, s *Store) map[string]func() error {
+	data, number := []byte(secret), int64(0)
 	commit := func(writes ...driver.Write) error {
 		number++
 		return s.Commit(ctx, driver.Batch{Writer: "w", Number: number, Writes: writes, Timeout: time.Second})
@@ -79,7 +80,7 @@ func TestTheServersLogGetsNoValue(t *testing.T) {
 			execute(t, admin, `ALTER ROLE postgres SET log_statement = 'all'`)
 			s := opened(t, Config{URL: url, Schema: name, Timeout: time.Second})
 			must(t, s.Claim(t.Context(), owner))
-			calls := secretCalls(t, s)
+			calls := secretCalls(t.Context(), s)
 			for range 3 {
 				for _, call := range calls {
 					must(t, call())

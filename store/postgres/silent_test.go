@@ -85,7 +85,7 @@ SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'silent
 	must(t, s.Claim(ctx, owner))
 	must(t, errOf(s.Put(ctx, owner, "k", 1, nil)))
 	must(t, errOf(s.Delete(ctx, owner, "k", 2)))
-	for name, call := range secretCalls(t, s) {
+	for name, call := range secretCalls(t.Context(), s) {
 		if name != "put" { // the key's revision is no longer the first
 			must(t, call())
 			must(t, call())

@@ -28,7 +28,7 @@ func asSingleWrite(a *attempt) *singleWrite {
 	return nil
 }
 
-// addTo appends the statement. Migration 28 describes its arguments.
+// addTo appends the statement. Migration 29 describes its arguments.
 func (s *singleWrite) addTo(q *script) {
 	w, plan := &s.batch.Writes[0], &s.plans[0]
 	writer := argumentList{s.batch.Writer, number(s.previous), number(s.batch.Number), s.expectedFence(), number(plan.shard.binding.id)}

@@ -1,5 +1,5 @@
 -- One request serves all types of a node: journal_apply_all commits, journal_read_all reads, and journal_claim_all claims
--- shards. Migration 28 defines journal_apply_all.
+-- shards. Migration 29 defines journal_apply_all.
 --
 -- THE ORDER OF LOCKS
 --
@@ -323,23 +323,6 @@ BEGIN
 		SELECT _cluster, type, entity, name, substr(payload, key_at, key_len), false, substr(payload, at, len) FROM unnest(plain_keys);
 	END IF;
 	RETURN NULL;
-END
-$$;
-
--- Is journal_apply_all for a request that may take lock 2 out of order. If a shard or fence is busy, it rolls back, waits
--- for locks 1 and 2, and starts again.
-CREATE FUNCTION journal_apply_all_or_wait(
-	_cluster text, payload bytea, parts journal_part[], bound bigint[], events journal_typed_event[], results journal_typed_result[], r journal_request
-) RETURNS SETOF journal_finding LANGUAGE plpgsql AS $$
-DECLARE
-	setting text := journal_plan();
-BEGIN
-	RETURN QUERY SELECT * FROM journal_apply_all(_cluster, payload, parts, bound, events, results, r);
-EXCEPTION WHEN SQLSTATE 'TR008' THEN
-	PERFORM journal_lock_indexes(r.indexes);
-	PERFORM journal_await_shards(_cluster, r.locks || r.bindings || ARRAY(
-		SELECT ROW(type, shard, term, n, true, writer)::journal_shard_lock FROM shards WHERE id = ANY (bound) AND type IN (SELECT type FROM unnest(r.prunings))));
-	RETURN QUERY SELECT * FROM journal_apply_all(_cluster, payload, parts, bound, events, results, r);
 END
 $$;
 

@@ -1,3 +1,6 @@
+-- +goose Up
+
+-- +goose StatementBegin
 -- The functions that commit. They take locks in the order of migration 25, and raise the errors of migration 17.
 --
 -- The server logs the detail of an error, and that of a violated constraint has the key or the row. So both functions raise
@@ -331,3 +334,4 @@ BEGIN
 	END IF;
 END
 $$;
+-- +goose StatementEnd
