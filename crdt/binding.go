@@ -66,6 +66,13 @@ func bindCustom[T any]() (Binding[T], error) {
 		Check: func(data string) error { _, err := decode[T](data); return err },
 		Merge: func(a, b string) string { return encode(any(read(a)).(Value[T]).Merge(read(b))) },
 	}
+	if canHoldStates(t) {
+		f.Rewrite = func(data string, change func(lattice.State) lattice.State) string {
+			v := read(data)
+			rewriteStates(reflect.ValueOf(&v).Elem(), change)
+			return encode(v)
+		}
+	}
 	if _, ok := any(zero).(Pruner[T]); ok {
 		pruner := func(data string) Pruner[T] { return any(read(data)).(Pruner[T]) }
 		f.Nodes = func(data string) []Node { return pruner(data).Nodes() }

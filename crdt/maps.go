@@ -83,7 +83,7 @@ func (m ORMap[K, V]) Update(w *Writer, k K, f func(V) V) ORMap[K, V] {
 }
 
 // Put sets the value of k. Replicas merge v with the value that they have, so prefer Update for an
-// existing key, and for an application's type that has counters. It returns [ErrReplaceSet] if k holds an ORSet.
+// existing key. It returns [ErrReplaceSet] if k holds an ORSet.
 func (m ORMap[K, V]) Put(w *Writer, k K, v V) (ORMap[K, V], error) {
 	inner, err := must(bind[V]()).Unwrap(v)
 	if err != nil {

@@ -58,6 +58,13 @@ func TestNoIncrementAfterARemovalIsLost(t *testing.T) {
 	t.Run("Put", put.test)
 	t.Run("ORMap of PNCounterMap", inORMap(direct.add, direct.get).test)
 	t.Run("ORMap of ORMap", inORMap(growing.add, growing.get).test)
+	putPage := inORMap(nil, func(p page) int64 { return p.Views.Value() })
+	putPage.add = func(m crdt.ORMap[string, page], w writer, n int64) crdt.ORMap[string, page] {
+		p, _ := m.Get("k")
+		m, _ = m.Put(w, "k", page{p.Views.Add(w, n)}) // it fails only for sets
+		return m
+	}
+	t.Run("Put of a struct", putPage.test)
 	t.Run("ORMap of a struct", inORMap(func(p page, w writer, n int64) page { return page{p.Views.Add(w, n)} }, func(p page) int64 { return p.Views.Value() }).test)
 }
 
@@ -227,6 +234,66 @@ func TestANestedCountFallsOnlyAfterItsOwnRemoval(t *testing.T) {
 	} {
 		if got, _ := m.Merge(c.next).Get("best"); got.Get("x") != c.want {
 			t.Errorf("%s: the count is %d, want %d", name, got.Get("x"), c.want)
+		}
+	}
+}
+
+// A site has counters at each kind of place in an application's type.
+type site struct {
+	page
+	Hits   *crdt.GCounter
+	Pages  map[string]page
+	Weeks  []page
+	Nested crdt.ORMap[string, page]
+}
+
+func newSite(w writer, n int64) site {
+	p := page{crdt.PNCounter{}.Add(w, n)}
+	nested, _ := crdt.ORMap[string, page]{}.Put(w, "p", p) // it fails only for sets
+	return site{p, new(crdt.GCounter{}.Add(w, uint64(n))), map[string]page{"p": p}, []page{p}, nested}
+}
+
+func (s site) Merge(o site) site {
+	if s.Hits == nil {
+		return o
+	} else if o.Hits == nil {
+		return s
+	}
+	pages, weeks := map[string]page{"p": s.Pages["p"].Merge(o.Pages["p"])}, []page{s.Weeks[0].Merge(o.Weeks[0])}
+	return site{s.page.Merge(o.page), new(s.Hits.Merge(*o.Hits)), pages, weeks, s.Nested.Merge(o.Nested)}
+}
+
+func (s site) counts() [5]int64 {
+	nested, _ := s.Nested.Get("p")
+	return [5]int64{s.Views.Value(), int64(s.Hits.Value()), s.Pages["p"].Views.Value(), s.Weeks[0].Views.Value(), nested.Views.Value()}
+}
+
+func TestAStructThatReplacesARemovedOneKeepsItsCounts(t *testing.T) {
+	type sites = crdt.ORMap[string, site]
+	w := writerOf(1)
+	put := func(m sites, key string, n int64) sites {
+		m, err := m.Put(w, key, newSite(w, n))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	old, prebuilt := put(put(sites{}, "k", 10), "other", 1), newSite(w, 3)
+	again := put(old.Remove(w, "k"), "k", 3)
+	for name, c := range map[string]struct {
+		got  sites
+		want int64
+	}{
+		"Put":                        {again, 3},
+		"Update":                     {old.Remove(w, "k").Update(w, "k", func(site) site { return prebuilt }), 3},
+		"a second Put":               {put(again, "k", 7).Merge(again), 7},
+		"a second removal":           {put(again.Remove(w, "k"), "k", 2).Merge(again), 2},
+		"the removal of another key": {put(old.Remove(w, "other"), "k", 3), 10},
+	} {
+		merged, _ := reencoded(t, old.Merge(c.got))
+		got, _ := merged.Get("k")
+		if n := c.want; got.counts() != [5]int64{n, n, n, n, n} {
+			t.Errorf("%s: the counts are %v, want %d each", name, got.counts(), n)
 		}
 	}
 }

@@ -94,7 +94,7 @@ func (c PNCounter) Add(w *Writer, n int64) Value {
 
 // withoutFall returns the value to store in place of old, which may be nil. Only a removal lets a count start again, so the
 // versions in v must not let a smaller count replace one in old. They may come from another key. The writer's own counts get
-// its current version. It cannot reach the counts in a Custom.
+// its current version.
 func withoutFall(v, old State, w *Writer) State {
 	if w.countVersion == 0 {
 		return v
@@ -118,8 +118,59 @@ func withoutFall(v, old State, w *Writer) State {
 		}
 		v.values = v.values.rewrite(func(k string, inner State) (State, bool) { return withoutFall(inner, o.Get(k), w), true })
 		return v
+	case Custom:
+		return customWithoutFall(v, old, w)
 	}
 	return v
+}
+
+// customWithoutFall is withoutFall for an application's type. Only its Merge knows which counters of two values correspond.
+// So the writer's counts get the same version in both, after which Merge keeps the greater ones.
+func customWithoutFall(v Custom, old State, w *Writer) State {
+	if v.Funcs.Rewrite == nil {
+		return v
+	}
+	hasInnerRemoval := false
+	versioned := rewriteAll(v, func(s State) State {
+		m, isMap := s.(Map)
+		hasInnerRemoval = hasInnerRemoval || isMap && m.hasHadRemoval()
+		return withOwnVersion(s, w)
+	})
+	if old == nil || hasInnerRemoval { // its counts may have started again
+		return versioned
+	}
+	return versioned.Merge(rewriteAll(old, func(s State) State { return withOwnVersion(s, w) }))
+}
+
+// rewriteAll replaces s and each state within it by the result of f.
+func rewriteAll(s State, f func(State) State) State {
+	switch s := s.(type) {
+	case Map:
+		s.values = s.values.rewrite(func(_ string, inner State) (State, bool) { return rewriteAll(inner, f), true })
+		return f(s)
+	case Custom:
+		if s.Funcs.Rewrite != nil {
+			s.Data = s.Funcs.Rewrite(s.Data, func(inner State) State { return rewriteAll(inner, f) })
+		}
+		return f(s)
+	}
+	return f(s)
+}
+
+// withOwnVersion gives the writer's count the writer's current version, if s is a counter with such a count.
+func withOwnVersion(s State, w *Writer) State {
+	hasCount := func(c Counter) bool { return Vector(c).At(w.Node) > 0 }
+	switch c := s.(type) {
+	case Counter:
+		if hasCount(c) {
+			return c.merge(c.raised(w, 0))
+		}
+	case PNCounter:
+		if hasCount(c.Up) || hasCount(c.Down) {
+			return c.Merge(c.raised(w, 0, 0))
+		}
+	}
+	return s
 }
 
 func (c Counter) withVersionsOf(o Counter) Counter {

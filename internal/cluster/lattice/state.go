@@ -92,6 +92,9 @@ type Funcs struct {
 	Check func(data string) error
 	Merge func(a, b string) string
 
+	// Rewrite replaces each built-in state within a value by the result of f. It is nil if the type can have none.
+	Rewrite func(data string, f func(State) State) string
+
 	// These are nil if the type cannot be pruned.
 	Nodes  func(data string) []Node
 	Prune  func(data string, from Node, into *Writer) string
