@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -89,6 +90,61 @@ func TestIndexAndExpiryFollowTheStateWhereverTheCodecFails(t *testing.T) {
 		time.Sleep(3 * time.Hour) // a restart just after a change can double the time
 		for id, err := range client.IDs(ctx, "") {
 			t.Errorf("%s has not expired (%v)", id, err)
+		}
+	})
+}
+
+// A chain can be cyclic in each way that a codec follows. Only an application's codec accepts its type.
+type chain struct {
+	Next   *chain
+	List   []chain
+	Map    map[string]chain
+	Any    any
+	Parent *chain `cbor:"-"`
+}
+
+func TestAValueThatNestsWithoutEndFailsItsCall(t *testing.T) {
+	changes := map[string]func(*chain){
+		"a pointer":    func(c *chain) { c.Next = new(chain); c.Next.Next = c.Next },
+		"a list":       func(c *chain) { c.List = make([]chain, 2); c.List[0].List, c.List[1].List = c.List, c.List },
+		"a map":        func(c *chain) { c.Map = map[string]chain{}; c.Map["a"] = chain{Map: c.Map} },
+		"an interface": func(c *chain) { c.Any = &c.Any },
+		"more levels than the decoder reads": func(c *chain) {
+			for range 20 {
+				c.Next = &chain{Next: c.Next}
+			}
+		},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		typ := entity.Stored[chain]("chain", entity.Codec(new(intermittentCodec)))
+		change := entity.Method(typ, "change", func(c *chain, _ entity.Ctx, how string) (int, error) {
+			changes[how](c)
+			return 0, nil
+		})
+		grow := entity.Method(typ, "grow", func(c *chain, _ entity.Ctx, _ chain) (int, error) {
+			c.List = append(c.List, chain{Parent: c}) // this cycle is not encoded
+			return len(c.List), nil
+		})
+		result := entity.Method(typ, "result", func(_ *chain, _ entity.Ctx, how string) (c chain, _ error) {
+			changes[how](&c)
+			return c, nil
+		})
+		ctx, sandbox := t.Context(), entity.NewStrictSandbox()
+		defer sandbox.Close()
+		client := ok(typ.In(sandbox))
+		for how, apply := range changes {
+			var arg chain
+			apply(&arg)
+			ok(grow(ctx, client, how, chain{}))
+			_, inState := change(ctx, client, how, how)
+			_, inArgument := grow(ctx, client, how, arg)
+			_, inResult := result(ctx, client, how, how)
+			for where, err := range map[string]error{"state": inState, "argument": inArgument, "result": inResult} {
+				if !strings.Contains(fmt.Sprint(err), "nest") {
+					t.Errorf("%s in the %s: got %v, want an error about the nesting", how, where, err)
+				}
+			}
+			equal(t, ok(grow(ctx, client, how, chain{})), 2)
 		}
 	})
 }
