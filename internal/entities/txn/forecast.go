@@ -8,10 +8,10 @@ import (
 // Each irregular execution adds missPenalty to a forecast's penalty, and each regular one takes 1
 // off. Guesses therefore go on while fewer than about one in missPenalty would be wrong.
 const (
-	missPenalty  = 24
-	guessBelow   = 4 * missPenalty
-	maxPenalty   = 16 * missPenalty
-	stallPenalty = 1024 // see course.stalled
+	missPenalty  = 16
+	guessBelow   = 16 * missPenalty // so that a few wrong guesses which come together by chance do not end the guessing
+	maxPenalty   = 32 * missPenalty
+	stallPenalty = guessBelow + 1024 // see course.stalled
 )
 
 // unchainFindFor is how long a method's Find stays out of chains after it has aborted one.
@@ -63,6 +63,7 @@ type course struct {
 	fit      bool // for a hand-over, soon after the last of them
 	sealed   bool
 	stalled  bool // it was sealed, and has then kept its chain waiting
+	undone   bool // it was aborted because of an earlier execution in its chain
 	outdated bool // it has used Find, and its commit was aborted as outdated
 	collided bool // its concurrent calls have depended on each other
 }
@@ -76,6 +77,7 @@ func (f *forecast) learn(c course) {
 	switch {
 	case c.stalled:
 		f.penalty = stallPenalty
+	case c.undone: // its repeats would make the wrong guesses seem rarer than they are
 	case c.fit && c.calls == f.calls:
 		f.penalty = max(f.penalty-1, 0)
 	case (c.misguessed() || reachedGuess) && f.penalty < maxPenalty:

@@ -5,6 +5,7 @@ package txn_test
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,17 +16,24 @@ import (
 	"github.com/troupe-go/troupe/troupetest"
 )
 
-// paymentRate has 64 customers pay one shop in virtual time, over links of 0.25 ms. A payment is declined after the shop's call.
-func paymentRate(t *testing.T, shopType string, declinedPercent int64) (rate float64) {
+func paymentRate(t *testing.T, shopType string, declinedPercent int64) float64 {
+	rate, _ := paymentRateWith(t, shopType, func(n int64) bool { return n%100 < declinedPercent })
+	t.Logf("%s with %d%% declined: %.0f a second", shopType, declinedPercent, rate)
+	return rate
+}
+
+// paymentRateWith has 64 customers pay one shop in virtual time, over links of 0.25 ms. A payment is declined after the shop's call.
+func paymentRateWith(t *testing.T, shopType string, isDeclined func(n int64) bool) (rate, executionsEach float64) {
 	onMarket(t, shopType, func(m *market) {
 		m.start()
 		for i := range 9 {
 			m.Network().Delay(m.Address(i/3), m.Address(i%3), 250*time.Microsecond)
 		}
-		var begun, paid atomic.Int64
+		var begun, paid, executions atomic.Int64
 		pay := func(customer int) {
-			declined := begun.Add(1)%100 < declinedPercent
+			declined := isDeclined(begun.Add(1))
 			_, err := m.run(customer, func(a *account, c entity.Ctx) (int, error) {
+				executions.Add(1)
 				a.Cents--
 				n, err := m.add(c, m.shops.On(c), "main", 1)
 				if declined {
@@ -40,15 +48,28 @@ func paymentRate(t *testing.T, shopType string, declinedPercent int64) (rate flo
 		repeat(64, 150*time.Millisecond, pay)
 		rate = repeat(64, tier.Size(250*time.Millisecond, 2*time.Second), pay)
 		m.equal("takings", m.call(m.add, "main", 0), paid.Load())
+		executionsEach = float64(executions.Load()) / float64(begun.Load())
 	})
-	t.Logf("%s with %d%% declined: %.0f a second", shopType, declinedPercent, rate)
-	return rate
+	return rate, executionsEach
 }
 
 func TestAHotEntityKeepsItsRate(t *testing.T) {
 	full, renamed, declined := paymentRate(t, "merchant", 0), paymentRate(t, "business", 0), paymentRate(t, "merchant", 1)
 	if full < 8000 || renamed < 0.85*full || declined < full/2 {
 		t.Error("want 8,000 a second, about the same with any name, and half of it with declined payments")
+	}
+}
+
+// Each declined payment undoes those behind it. If that made them seniors, the rate would at random fall to a tenth.
+func TestAFewDeclinedPaymentsNeverCollapseTheRate(t *testing.T) {
+	const withoutGuesses = 2000 // a second, since each payment then holds the lock for a round trip
+	for seed := range uint64(tier.Size(3, 20)) {
+		for _, oneIn := range []uint64{50, 33} {
+			isDeclined := func(n int64) bool { return rand.New(rand.NewPCG(seed, uint64(n))).Uint64N(oneIn) == 0 }
+			if rate, executions := paymentRateWith(t, "merchant", isDeclined); rate < 1.6*withoutGuesses || executions > 2.5 {
+				t.Errorf("seed %d, one in %d declined: %.0f payments a second, with %.1f executions each", seed, oneIn, rate, executions)
+			}
+		}
 	}
 }
 

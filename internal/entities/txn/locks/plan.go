@@ -5,6 +5,9 @@ import "slices"
 // seniorAfter is the number of executions after which a transaction is a senior.
 const seniorAfter = 3
 
+// maxExcused bounds the executions that do not count towards seniorAfter, so that no transaction starves.
+const maxExcused = 32
+
 // A Plan is what an initiator knows of its transaction's locks, over all executions.
 type Plan struct {
 	known      []Key // in order
@@ -13,6 +16,7 @@ type Plan struct {
 	order      Order
 	began      Rank
 	executions int
+	excused    int
 }
 
 // NewPlan begins with the initiator's own entity. If began is 0, the transaction never becomes a senior.
@@ -73,9 +77,13 @@ func (p *Plan) Changes(k Key) {
 	}
 }
 
+// Excuse notes that the execution was undone with its chain, although it had all its locks. Being a senior would not have
+// helped it. A senior commits by itself, so if one broken chain made many of them, a hot entity would stay slow.
+func (p *Plan) Excuse() { p.excused = min(p.excused+1, maxExcused) }
+
 // Rank returns that of the current execution.
 func (p *Plan) Rank() Rank {
-	if p.executions > seniorAfter {
+	if p.executions-p.excused > seniorAfter {
 		return p.began
 	}
 	return 0
