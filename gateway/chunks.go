@@ -12,8 +12,8 @@ import (
 )
 
 // Stream exposes the stream of a run or a task as a GET, which always answers with server-sent events.
-// Last-Event-ID resumes it, on any node. An unknown run gets 404. If the next chunks were dropped, the problem has
-// the status 410; the query from=oldest begins at the oldest that is kept.
+// Last-Event-ID or the query parameter lastEventId resumes it, on any node. An unknown run gets 404. If the next
+// chunks were dropped, the problem has the status 410; the query from=oldest begins at the oldest that is kept.
 //
 // An unnamed event has a chunk as JSON. The event "step" names the step of the chunks that follow it, and
 // "reset" one whose chunks so far are void. The last event is "end" or "problem".

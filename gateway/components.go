@@ -28,6 +28,9 @@ func newComponents(routes []*route) *components {
 	c := &components{open: map[reflect.Type]bool{}}
 	c.collect(problemSchema, true)
 	for _, r := range routes {
+		for _, name := range r.fromPath {
+			c.collect(r.pathField(name).schema, false)
+		}
 		if isRead(r) {
 			for _, f := range r.argument.fields {
 				c.collect(f.schema, false)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -107,19 +106,76 @@ func TestDeclaredChecksAreEnforcedAndValuesKept(t *testing.T) {
 	})
 }
 
-func TestDeclarationsWithoutEffectAreLogged(t *testing.T) {
-	var log strings.Builder
-	api := gateway.New(gateway.AllowAll)
-	api.Log = slog.New(slog.NewTextHandler(&log, nil))
-	gateway.Post(api, "/quiet", nil, saveBicycle, gateway.FixedID("a"), gateway.OnError(errLocked, 409), gateway.OnError(errRegistered, 409))
-	gateway.Post(api, "/tenants/{t}", nil, saveUnenforced, gateway.FixedID("a"))
-	want := []string{"optional[", "colour.Enum", "gateway_test.streets", "unenforced.Remarks", "FixedID"}
-	for _, text := range want {
-		if !strings.Contains(log.String(), text) {
-			t.Errorf("no warning has %s", text)
+// panicOf returns the text of the panic with which a new API refuses some routes, or "<nil>".
+func panicOf(add func(*gateway.API)) (text string) {
+	defer func() { text = fmt.Sprint(recover()) }()
+	add(gateway.New(gateway.AllowAll))
+	return ""
+}
+
+type deposit struct {
+	Misspelt  int    `json:"misspelt" jsonschema:"min=1"`
+	Described int    `json:"described" jsonschema:"The amount,positive=true"`
+	InProse   int    `json:"inProse" jsonschema:"The amount; min=1"`
+	Mistyped  int    `json:"mistyped" jsonschema:"minLength=1"`
+	Host      string `json:"host" jsonschema:"format=hostname"`
+	Pattern   string `json:"pattern" jsonschema:"pattern=("`
+}
+
+var (
+	saveDeposit  = entity.Method(bicycles, "deposit", func(*int, entity.Ctx, []*deposit) (int, error) { return 0, nil })
+	quoteDeposit = entity.View(bicycles, "quote", func(*int, deposit) (int, error) { return 0, nil })
+	lastDeposit  = entity.View(bicycles, "last", func(*int, entity.None) (deposit, error) { return deposit{}, nil })
+)
+
+func TestACheckThatIsNotEnforcedRefusesItsRoute(t *testing.T) {
+	box := entity.NewStrictSandbox()
+	defer box.Close()
+	client, err := bicycles.In(box)
+	check(err)
+	inDeposit := []string{"deposit.Misspelt: min=1", "deposit.Described", "deposit.InProse", "deposit.Mistyped", "deposit.Host", "deposit.Pattern", "Unchecked"}
+	for name, c := range map[string]struct {
+		add  func(*gateway.API)
+		want []string
+	}{
+		"a body":  {func(a *gateway.API) { gateway.Post(a, "/b/{id}", client, saveDeposit) }, inDeposit},
+		"a query": {func(a *gateway.API) { gateway.Get(a, "/b/{id}", client, quoteDeposit) }, inDeposit},
+		"a socket": {func(a *gateway.API) {
+			gateway.Socket(a, "/b/{id}", client, []entity.Operation[int]{saveDeposit})
+		}, inDeposit},
+		"types that decode themselves": {func(a *gateway.API) { gateway.Post(a, "/b/{id}", client, saveUnenforced) },
+			[]string{"optional[", "colour.Enum", "gateway_test.streets", "unenforced.Remarks"}},
+		"a result": {func(a *gateway.API) { gateway.Get(a, "/b/{id}", client, lastDeposit) }, []string{"<nil>"}},
+		"only enforced checks": {func(a *gateway.API) {
+			gateway.Post(a, "/b", client, saveBicycle, gateway.FixedID("a"), gateway.OnError(errLocked, 409), gateway.OnError(errRegistered, 409))
+		}, []string{"<nil>"}},
+	} {
+		got := panicOf(c.add)
+		for _, want := range c.want {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s: got the panic %s, want %s", name, got, want)
+			}
 		}
 	}
-	if strings.Count(log.String(), "\n") != len(want) {
-		t.Errorf("want %d warnings, got\n%s", len(want), &log)
+}
+
+func TestAWildcardThatMisleadsRefusesItsRoute(t *testing.T) {
+	for _, c := range []struct {
+		first, second, want string
+		options             []gateway.Option
+	}{
+		{first: "/carts/{id}", second: "/carts/{id}/items/{item}", want: "FromPath"},
+		{first: "/carts/{id}/items/{item}", second: "/carts/{id}", want: "FromPath"},
+		{first: "/carts/{id}/items/{item}", second: "/tenants/{tenant}/carts/{id}", want: "in another order"},
+		{first: "/carts/{id}", second: "/tenants/{tenant}/budget", want: "IDFrom", options: []gateway.Option{gateway.FixedID("a")}},
+		{first: "/carts/{id}", second: "/baskets/{name}", want: "<nil>"},
+	} {
+		got := panicOf(func(a *gateway.API) {
+			gateway.Post(a, c.first, nil, saveBicycle)
+			gateway.Put(a, c.second, nil, saveBicycle, c.options...)
+		})
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s and %s: got the panic %s, want %s", c.first, c.second, got, c.want)
+		}
 	}
 }

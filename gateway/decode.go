@@ -43,7 +43,7 @@ func (x *exchange) readBody() ([]byte, error) {
 	}
 }
 
-var gzipMagic = []byte{0x1f, 0x8b}
+var gzipMagic, byteOrderMark = []byte{0x1f, 0x8b}, []byte("\uFEFF")
 
 func (x *exchange) unsupportedCoding(detail string) error {
 	x.w.Header().Set("Accept-Encoding", "gzip")
@@ -93,7 +93,7 @@ func decode(data []byte, s *schema, arg any) (err error) {
 			err = fmt.Errorf("%w: the check of %v has panicked: %v\n%s", wire.ErrUndecodable, s.typ, p, debug.Stack())
 		}
 	}()
-	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+	data = bytes.TrimPrefix(data, byteOrderMark)
 	if len(bytes.TrimSpace(data)) == 0 {
 		if s.form != structForm {
 			return invalid("the body is empty; it must be a JSON %s", cmp.Or(s.form.jsonType(), "value"))
@@ -161,9 +161,20 @@ func causesOf(err error) (texts []string) {
 
 // fitsQuery reports whether a schema is of a struct of scalars.
 func fitsQuery(s *schema) bool {
-	return s.form == structForm && !slices.ContainsFunc(s.fields, func(f *field) bool {
-		return slices.Contains([]form{anyForm, listForm, mapForm, structForm}, f.schema.target().form)
-	})
+	return s.form == structForm && !slices.ContainsFunc(s.fields, func(f *field) bool { return !isScalar(f.schema) })
+}
+
+func isScalar(s *schema) bool {
+	return !slices.Contains([]form{anyForm, listForm, mapForm, structForm}, s.target().form)
+}
+
+// scalarJSON returns the JSON for which the text of a wildcard stands. Text that does not fit becomes a string, which decode refuses.
+func scalarJSON(text string, s *schema) json.RawMessage {
+	if s.target().form.jsonType() != "string" && json.Valid([]byte(text)) && parse([]byte(text)) != nil {
+		return json.RawMessage(text)
+	}
+	quoted, _ := json.Marshal(text) // a string always has a JSON form
+	return quoted
 }
 
 // queryAsJSON returns the parameters that a schema names as an object. The others may be a middleware's.

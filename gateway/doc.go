@@ -21,7 +21,8 @@
 //   - [Socket] serves the methods, views and pushes of one entity on a WebSocket. The API then also
 //     serves a JavaScript client at /troupe.mjs.
 //
-// A path's wildcard is the ID of the entity or run. Several wildcards are joined by entity.JoinID.
+// A path's wildcard is the ID of the entity or run. Several wildcards are joined by entity.JoinID,
+// and all routes of a type must have as many. [FromPath] makes one a part of the argument instead.
 // Like http.ServeMux, these functions panic if a route is invalid or overlaps another.
 //
 // # Which options apply where
@@ -31,6 +32,7 @@
 //   - Every route takes [OnError], which sets the status of one of your errors. It also takes [Name],
 //     [Summary] and [Security], which change only the OpenAPI document.
 //   - Every route of one entity or run takes [FixedID] or [IDFrom], in place of a wildcard.
+//   - Routes with an argument take [FromPath]. They and Socket take [Unchecked].
 //   - Routes with a body, and Socket, take [AllowUnknownFields].
 //   - Post, Put, Patch and Delete of a durable entity, and Run, take [IgnoreAsync].
 //   - Get, Status, Stream and Socket need [Reauthorize] or [AuthorizeOnce], unless they admit everyone.

@@ -127,7 +127,6 @@ func (e *edge) addRoutes(api *gateway.API) {
 	gateway.Get(api, "/rooms/{id}", e.rooms, heard, gateway.Reauthorize())
 	gateway.Get(api, "/rooms/{id}/mine", e.rooms, mine, gateway.Reauthorize())
 	gateway.Post(api, "/rooms/{id}/now", e.rooms, say, gateway.IgnoreAsync())
-	gateway.Post(api, "/tenants/{t}/rooms/{id}", e.rooms, say)
 	gateway.Post(api, "/lobby", e.rooms, say, gateway.FixedID("lobby"))
 	gateway.Post(api, "/me", e.rooms, say, gateway.IDFrom(func(r *http.Request, _ string) string { return nameIn(r.Context()) }))
 	gateway.Get(api, "/me", e.rooms, heard, gateway.IDFrom(func(r *http.Request, _ entity.None) string { return nameIn(r.Context()) }), gateway.Reauthorize())
@@ -140,6 +139,12 @@ func (e *edge) addRoutes(api *gateway.API) {
 	gateway.Run(api, "/reports/{id}/patiently", e.reports, gateway.Wait(2*time.Hour), gateway.IgnoreAsync(), gateway.OnError(errLocked, http.StatusLocked))
 	gateway.Cancel(api, "/reports/{id}/cancel", e.reports)
 	gateway.SignalOrStart(api, "/reports/{id}/vote", e.reports, voted, func(string) string { return "votes" })
+}
+
+// addTenantRoutes needs an API of its own, because its IDs have two wildcards.
+func (e *edge) addTenantRoutes(api *gateway.API) {
+	gateway.Post(api, "/tenants/{t}/rooms/{id}", e.rooms, say)
+	status := func(run workflow.Run, _ string) workflow.Status { return run.Status }
 	gateway.Status(api, "/tenants/{t}/reports/{id}", e.reports, status, gateway.Reauthorize())
 	gateway.Start(api, "/tenants/{t}/reports/{id}", e.reports)
 	gateway.Run(api, "/report", e.reports, gateway.IDFrom(func(r *http.Request, kind string) string { return entity.JoinID(nameIn(r.Context()), kind) }))
@@ -159,12 +164,16 @@ func onEdge(t *testing.T, authenticate func(*http.Request, gateway.Call) (login,
 			api := gateway.Authenticated(authenticate)
 			api.Log = e.Log
 			e.addRoutes(api)
+			tenants := gateway.Authenticated(authenticate)
+			e.addTenantRoutes(tenants)
 			e.API, edges[e.server] = api, e
 			mux := http.NewServeMux()
 			mux.Handle("/v1/", http.StripPrefix("/v1", api))
 			e.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if strings.HasPrefix(r.URL.Path, "/v1/") {
 					mux.ServeHTTP(w, r)
+				} else if strings.HasPrefix(r.URL.Path, "/tenants/") || r.URL.Path == "/report" {
+					tenants.ServeHTTP(w, r)
 				} else {
 					api.ServeHTTP(w, r)
 				}
@@ -323,7 +332,6 @@ func TestDifferentWildcardsGiveDifferentIDs(t *testing.T) {
 				s.t.Errorf("SplitID(%q) = %q", id, parts)
 			}
 		}
-		s.want(400, "several wildcards", "POST /rooms/a%2Fb", `"x"`) // it would be room b of tenant a
 		s.want(200, `"a/b/c [:x]"`, "POST /rooms/a%2Fb%2Fc", `"x"`)
 		s.want(400, "UTF-8", "POST /tenants/%FF/rooms/a", `"x"`)
 		s.want(404, "no-route", "POST /tenants//rooms/a", `"x"`)
@@ -491,8 +499,8 @@ func TestMistakesInNewKindsOfRoutesPanic(t *testing.T) {
 		"add a Status route":     func(a *gateway.API) { gateway.Run(a, "/a/{id}", reports) },
 		"function for the input": func(a *gateway.API) { gateway.SignalOrStart(a, "/a/{id}", reports, voted, nil) },
 		"in another order": func(a *gateway.API) {
-			gateway.Post(a, "/t/{tenant}/r/{room}", nil, say)
-			gateway.Get(a, "/r/{room}/t/{tenant}", nil, heard, gateway.Reauthorize())
+			gateway.Start(a, "/t/{tenant}/r/{report}", reports)
+			gateway.Cancel(a, "/r/{report}/t/{tenant}", reports)
 		},
 		"restricted.ReadOnly": func(*gateway.API) {
 			gateway.Authenticated(func(*http.Request, gateway.Call) (restricted, error) { return restricted{}, nil })

@@ -104,8 +104,8 @@ func (x *exchange) prefersAsync() bool {
 // query parameters fill. With a client from WithMaxAge, the node's cache answers authorized requests.
 //
 // A client that accepts text/event-stream gets the view's result after each change,
-// as an event whose id is the entity's Seq. Last-Event-ID resumes the stream, on any node. Because of
-// those streams, the route needs [Reauthorize] or [AuthorizeOnce].
+// as an event whose id is the entity's Seq. The header Last-Event-ID or the query parameter lastEventId
+// resumes the stream, on any node. Because of those streams, the route needs [Reauthorize] or [AuthorizeOnce].
 func Get[S, A, R any](api *API, path string, to *entity.Client[S], view entity.ViewOp[S, A, R], options ...Option) {
 	api.addView(path, bind(to, entity.Op[S, A, R](view)), options, func(ctx context.Context, id string, arg any, after int64, yield func(update) bool) {
 		for u, err := range view.Watch(ctx, to, id, *arg.(*A), after) {
@@ -125,7 +125,7 @@ func (a *API) addView(path string, view operation, options []Option, watch watch
 	reportTo(a, view.client)
 	r.serveRead(view, watch)
 	a.add(http.MethodGet, path, r, options)
-	if !fitsQuery(r.argument) {
+	if !fitsQuery(r.argument) && !r.isAllFromPath() {
 		r.refuse("the view's argument must be entity.None, or a struct of strings, numbers and booleans")
 	}
 	return r
@@ -144,7 +144,7 @@ func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *ex
 		defer meter.release()
 		if body, err := meter.readBody(x); err != nil {
 			return err
-		} else if err := decode(body, r.argument, arg); err != nil {
+		} else if err := x.decodeArgument(body, arg); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(x.traced(), x.api.Timeout)
@@ -168,7 +168,7 @@ func (r *route) serveRead(view operation, watch watcher) {
 		arg := reflect.New(view.argument).Interface()
 		if query, err := queryAsJSON(x.r.URL.RawQuery, r.argument); err != nil {
 			return err
-		} else if err := decode(query, r.argument, arg); err != nil {
+		} else if err := x.decodeArgument(query, arg); err != nil {
 			return err
 		}
 		if err := x.identifyBy(arg); err != nil {

@@ -59,8 +59,7 @@ type API struct {
 
 	authorize func(*exchange, Call) error // returns a problem
 	allowsAll bool                        // the authorization function is AllowAll
-	shapes    map[shape]bool
-	statuses  map[string][]*route // by type
+	statuses  map[string][]*route         // by type
 	paths     []*path
 	warnings  func() *drops.Log
 	document  func() ([]byte, error)
@@ -131,7 +130,7 @@ func newAPI(authorize func(*exchange, Call) error) *API {
 	a := &API{
 		Title: "API", Version: "1", Timeout: 10 * time.Second, MaxBody: 256 << 10, MaxRequests: 4096, MaxStreams: 2048,
 		Log: slog.Default(), CrossOrigin: http.NewCrossOriginProtection(), authorize: authorize,
-		shapes: map[shape]bool{}, statuses: map[string][]*route{}, shutdowns: map[*http.Server]chan struct{}{},
+		statuses: map[string][]*route{}, shutdowns: map[*http.Server]chan struct{}{},
 		sockets: map[*http.Server]*upgraded.Set{}, feeds: feeds{shared: map[feedKey]*feed{}},
 	}
 	a.warnings = sync.OnceValue(func() *drops.Log { return drops.NewLog(a.Log) })

@@ -243,6 +243,9 @@ func TestAStreamFollowsItsEntity(t *testing.T) {
 		events.want(first)
 		s.stream("/notes/a", "Last-Event-ID: 1").want(": keep-alive")
 		s.stream("/notes/a", "Last-Event-ID: 99").want(first)
+		s.stream("/notes/a?lastEventId=1").want(": keep-alive")
+		s.stream("/notes/a?lastEventId=0", "Last-Event-ID: 1").want(": keep-alive") // as when an EventSource connects again
+		s.want(400, "lastEventId", "GET /notes/a?lastEventId=x", "", acceptStream)
 
 		faulty := s.stream("/notes/a/show?from=1", "Last-Event-ID: 99")
 		faulty.await(`id: 1|event: problem|data: {"title":"Internal Server Error"`)
@@ -367,7 +370,7 @@ func TestTheDocumentListsEachRoute(t *testing.T) {
 			"post /notes/{id}/write": "note.write [{id} {Idempotency-Key}] body 1 0",
 			"put /notes/{id}":        "note.write#2 [{id} {Idempotency-Key}] body 1 0 locked",
 			"delete /notes/{id}":     "note.erase [{id} {Idempotency-Key}] 1 0",
-			"get /notes/{id}/show":   "note.show [{id} {from} {suffix} {Last-Event-ID}] 2 0",
+			"get /notes/{id}/show":   "note.show [{id} {from} {suffix} {Last-Event-ID} {lastEventId}] 2 0",
 			"post /counters/{id}":    "counter.count [{id}] body 1 0",
 			"post /polls/{id}":       "workflow.poll.start [{id}] body 0 1",
 		} {

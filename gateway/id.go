@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -13,8 +12,8 @@ import (
 	"github.com/troupe-go/troupe/entity"
 )
 
-// FixedID makes all requests of a route reach one entity or run. Its path then needs no wildcard. One that
-// it has does not select the entity, so adding the route logs a warning.
+// FixedID makes all requests of a route reach one entity or run. Except for a [List], its path must have no
+// wildcard but those of [FromPath]. For one entity for each tenant, use a wildcard or [IDFrom] instead.
 func FixedID(id string) Option {
 	return func(r *route) {
 		if id == "" || r.ownID() {
@@ -46,20 +45,42 @@ func deriveID(argument reflect.Type, derive func(*http.Request, any) string) Opt
 	}
 }
 
-// checkID finds the paths that seem to name another ID than they reach.
+// checkID refuses a path that seems to name another ID than it reaches.
 func (a *API) checkID(r *route) {
-	names := r.path.wildcards
+	names := r.idWildcards()
 	if r.call.ID != "" && len(names) > 0 && !r.lists {
-		a.Log.Warn("gateway sends all values of a route's wildcards to its FixedID; for an ID of each, use IDFrom", slog.String("route", r.pattern))
+		r.refuse("with FixedID, all values of {" + names[0] + "} would share one ID; for an ID of each, use gateway.IDFrom or remove FixedID")
+	}
+	if !r.idFromPath() {
+		return
+	}
+	if len(names) == 0 {
+		r.refuse("the path needs a wildcard for the ID, or the option FixedID or IDFrom")
 	}
 	for _, other := range a.allRoutes() {
-		if other.call.Type != r.call.Type || !r.idFromPath() || !other.idFromPath() || slices.Equal(names, other.path.wildcards) {
-			continue
+		if other.call.Type == r.call.Type && other.idFromPath() {
+			r.checkSameIDs(other)
 		}
-		if slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(other.path.wildcards))) {
+	}
+}
+
+// checkSameIDs refuses a route whose wildcards make other IDs than those of another route of its type.
+func (r *route) checkSameIDs(other *route) {
+	names, others := r.idWildcards(), other.idWildcards()
+	if len(names) != len(others) {
+		r.refuse(fmt.Sprintf("its ID is made of the wildcards %v, but that of %s of %v, so they would reach different entities; "+
+			"pass a wildcard that belongs to the argument to gateway.FromPath, or choose the ID with gateway.IDFrom", names, other.pattern, others))
+	}
+	for i, name := range names {
+		if name != others[i] && slices.Contains(others, name) {
 			r.refuse("it has the wildcards of " + other.pattern + " in another order, so it would reach other IDs")
 		}
 	}
+}
+
+// idWildcards returns the names of the wildcards that are no part of the argument.
+func (r *route) idWildcards() []string {
+	return slices.DeleteFunc(slices.Clone(r.path.wildcards), func(name string) bool { return slices.Contains(r.fromPath, name) })
 }
 
 // ownID reports whether the route's ID is not made of its wildcards.
@@ -78,36 +99,24 @@ func joinID(values []string) string {
 // identify sets the ID that the path gives, and the request's path values.
 func (x *exchange) identify(values []string) error {
 	r := x.route
+	parts := make([]string, 0, len(values)) // of the ID
 	for i, name := range r.path.wildcards {
 		if !utf8.ValidString(values[i]) {
-			return invalid("the ID is not UTF-8")
+			return invalid("the path is not UTF-8")
 		}
 		// With one wildcard, Call.ID has its value, and an outer router may use the same name.
 		if len(values) > 1 || !r.idFromPath() || x.r.PathValue(name) == "" {
 			x.r.SetPathValue(name, values[i])
 		}
+		if !slices.Contains(r.fromPath, name) {
+			parts = append(parts, values[i])
+		}
 	}
-	if r.ownID() || len(values) == 0 {
-		x.id = r.call.ID
-		return nil
-	}
-	x.id = joinID(values)
-	if len(values) == 1 && !r.lists && x.api.joined(r.call.Type, x.id) {
-		return invalid("the ID has slashes, and belongs to a route with several wildcards")
+	x.id = r.call.ID
+	if !r.ownID() && len(parts) > 0 {
+		x.id = joinID(parts)
 	}
 	return nil
-}
-
-// A shape is a number of wildcards from which a route builds the IDs of a type.
-type shape struct {
-	typ   string
-	parts int
-}
-
-// joined reports whether a route with several wildcards could give an ID.
-func (a *API) joined(typ, id string) bool {
-	parts := strings.Count(id, "/") + 1
-	return parts > 1 && a.shapes[shape{typ, parts}]
 }
 
 // identifyBy sets the ID of a route with [IDFrom]. arg is a pointer.
@@ -132,7 +141,7 @@ func (x *exchange) valuesFor(to *route) (values []string, ok bool) {
 		}
 		ok = to.call.ID == x.id || to.deriveID != nil && x.route.deriveID != nil
 	case len(names) == 1:
-		values, ok = []string{x.id}, !x.api.joined(to.call.Type, x.id)
+		values, ok = []string{x.id}, true
 	default:
 		values = entity.SplitID(x.id)
 		ok = len(values) == len(names) && joinID(values) == x.id

@@ -3,7 +3,6 @@ package gateway
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"regexp"
 	"slices"
@@ -50,19 +49,12 @@ func Name(operationID string) Option {
 // Summary describes a route in the OpenAPI document, and so in the comments of generated clients.
 func Summary(text string) Option { return func(r *route) { r.doc.summary = text } }
 
-// checkDocument refuses a new route whose name is taken, and logs the checks that its argument declares in vain.
+// checkDocument refuses a new route whose name is taken.
 func (a *API) checkDocument(r *route) {
 	for _, other := range a.allRoutes() {
 		if r.doc.name != "" && foldName(r.doc.name) == foldName(other.doc.name) {
 			r.refuse("its Name is that of " + other.pattern)
 		}
-	}
-	a.warnOfChecks(r, r.argument)
-}
-
-func (a *API) warnOfChecks(r *route, argument *schema) {
-	for _, ignored := range argument.ignored {
-		a.Log.Warn("gateway does not enforce a declared check", slog.String("route", r.pattern), slog.String("check", ignored))
 	}
 }
 
@@ -132,14 +124,32 @@ func (a *API) describe() ([]byte, error) {
 func isRead(r *route) bool { return strings.HasPrefix(r.pattern, http.MethodGet) }
 
 func hasBody(r *route) bool {
-	return !isRead(r) && (r.argument.form != structForm || len(r.argument.fields) > 0)
+	return !isRead(r) && !r.isAllFromPath() && (r.argument.form != structForm || len(r.sentFields()) > 0)
+}
+
+// describeBody leaves out the fields that are in the path. Such a body is not the component of its type.
+func (r *route) describeBody(c *components) object {
+	if len(r.fromPath) == 0 {
+		return c.use(r.argument)
+	}
+	sent := *r.argument
+	sent.fields = r.sentFields()
+	return c.describe(&sent)
+}
+
+func (r *route) describeWildcard(c *components, name string) object {
+	if !slices.Contains(r.fromPath, name) {
+		return object{"type": "string", "minLength": 1}
+	}
+	f := r.pathField(name)
+	return c.describeField(f, f.schema.target())
 }
 
 func (r *route) describe(c *components) object {
 	operation := object{"tags": []string{r.call.Type}, "parameters": r.parameters(c), "responses": r.responses(c)}
 	if hasBody(r) {
-		required := r.argument.form != structForm || slices.ContainsFunc(r.argument.fields, func(f *field) bool { return f.required })
-		operation["requestBody"] = object{"required": required, "content": content(jsonType, c.use(r.argument))}
+		required := r.argument.form != structForm || slices.ContainsFunc(r.sentFields(), func(f *field) bool { return f.required })
+		operation["requestBody"] = object{"required": required, "content": content(jsonType, r.describeBody(c))}
 	}
 	if r.doc.summary != "" {
 		operation["summary"] = r.doc.summary
@@ -157,10 +167,10 @@ func (r *route) describe(c *components) object {
 func (r *route) parameters(c *components) []object {
 	all := []object{}
 	for _, wildcard := range r.path.wildcards {
-		all = append(all, object{"name": wildcard, "in": "path", "required": true, "schema": object{"type": "string", "minLength": 1}})
+		all = append(all, object{"name": wildcard, "in": "path", "required": true, "schema": r.describeWildcard(c, wildcard)})
 	}
 	if isRead(r) {
-		for _, f := range r.argument.fields {
+		for _, f := range r.sentFields() {
 			all = append(all, object{"name": f.name, "in": "query", "required": f.required, "schema": c.describeField(f, f.schema.target())})
 		}
 	}
@@ -172,6 +182,10 @@ func (r *route) parameters(c *components) []object {
 	}
 	if r.streams {
 		header("Last-Event-ID", "Resumes a stream after the event with this id.", object{"type": "string"})
+	}
+	if r.takesCursorParameter() {
+		const description = "Resumes a stream like Last-Event-ID, which a new EventSource cannot send. The header takes precedence."
+		all = append(all, object{"name": cursorParameter, "in": "query", "description": description, "schema": object{"type": "string"}})
 	}
 	return all
 }

@@ -29,6 +29,9 @@ type route struct {
 	wait     time.Duration                   // see Wait
 	doc      routeDoc
 
+	fromPath  []string // the wildcards that are a part of the argument; see FromPath
+	unchecked []string // see Unchecked
+
 	argument *schema
 	result   *schema // nil if the route only answers 202
 	streams  bool
@@ -88,14 +91,13 @@ func (a *API) add(verb, text string, r *route, options []Option) {
 	}
 	a.checkRenewal(r)
 	a.checkDocument(r)
+	r.refuseIgnoredChecks()
 	r.path = a.pathFor(r, verb, text)
+	r.checkFromPath()
 	a.checkID(r)
 	r.path.routes[verb] = r
 	if a.record != nil {
 		r.series = a.record.Series(outcomes.Route, r.call.Type, r.pattern)
-	}
-	if r.idFromPath() {
-		a.shapes[shape{r.call.Type, len(r.path.wildcards)}] = true
 	}
 }
 
@@ -109,9 +111,7 @@ func (a *API) pathFor(r *route, verb, text string) *path {
 			p.wildcards = append(p.wildcards, name)
 		}
 	}
-	if len(p.wildcards) == 0 && r.idFromPath() {
-		r.refuse("the path needs a wildcard for the ID, or the option FixedID or IDFrom")
-	} else if p.overlaps([]string{documentPath[1:]}) {
+	if p.overlaps([]string{documentPath[1:]}) {
 		r.refuse("it overlaps " + documentPath)
 	}
 	for _, other := range a.paths {

@@ -68,7 +68,7 @@ func (a *API) addRun(path string, w waitable, options []Option) {
 	})
 	a.add(http.MethodPost, path, r, options)
 	fits := func(status *route) bool {
-		return r.ownID() || !status.ownID() && len(status.path.wildcards) == len(r.path.wildcards)
+		return r.ownID() || !status.ownID() && len(status.idWildcards()) == len(r.idWildcards())
 	}
 	if !slices.ContainsFunc(a.statuses[r.call.Type], fits) {
 		r.refuse("first add a Status route of the workflow with as many wildcards, to which a slow run's 202 can point")

@@ -25,8 +25,8 @@ type schema struct {
 	keys     []reflect.Value   // the values of a map's key type, if it lists them
 
 	// Only the outermost schema has these.
-	lenient bool     // unknown fields are ignored at every level
-	ignored []string // the declared checks that have no effect, each with its cause
+	lenient bool // unknown fields are ignored at every level
+	ignored []ignoredCheck
 
 	inexact map[json.Number]bool // the numbers of one call that its client may have rounded
 }
@@ -101,7 +101,7 @@ func schemaOf(t reflect.Type) *schema {
 type schemaBuilder struct {
 	built   map[reflect.Type]*schema
 	tagged  []taggedField
-	ignored []string
+	ignored []ignoredCheck
 }
 
 type taggedField struct {
@@ -240,7 +240,7 @@ func (b *schemaBuilder) readTags() {
 		f.tag, ignored = parseTag(f.text, f.schema)
 		f.required = f.required || f.tag.required
 		for _, err := range ignored {
-			b.ignored = append(b.ignored, f.where+": "+err.Error())
+			b.ignored = append(b.ignored, ignoredCheck{f.where, err.Error()})
 		}
 	}
 }
@@ -248,14 +248,14 @@ func (b *schemaBuilder) readTags() {
 // ignoreWithin notes the keywords and enums at any depth of a type that decodes itself, whose JSON
 // may have any shape. Unexported fields count, because an optional value keeps its content in one.
 func (b *schemaBuilder) ignoreWithin(outer reflect.Type) {
-	note := func(check string) {
-		b.ignored = append(b.ignored, fmt.Sprintf("%s: it is within %v, which decodes itself", check, outer))
+	note := func(where, check string) {
+		b.ignored = append(b.ignored, ignoredCheck{where, fmt.Sprintf("%s: it is within %v, which decodes itself", check, outer)})
 	}
 	types := []reflect.Type{outer}
 	for i := 0; i < len(types); i++ {
 		t := types[i]
 		if t != outer && listedValues(t) != nil {
-			note(t.String() + ".Enum")
+			note(t.Name()+".Enum", "its values")
 		}
 		var parts []reflect.Type
 		switch t.Kind() {
@@ -267,7 +267,7 @@ func (b *schemaBuilder) ignoreWithin(outer reflect.Type) {
 			for f := range t.Fields() {
 				parts = append(parts, f.Type)
 				if text := f.Tag.Get("jsonschema"); declaresCheck(text) {
-					note(t.Name() + "." + f.Name + ": " + text)
+					note(t.Name()+"."+f.Name, text)
 				}
 			}
 		default:

@@ -54,12 +54,34 @@ func (x *exchange) shutdown() <-chan struct{} {
 	return closing
 }
 
+// cursorParameter resumes the stream of a new EventSource, which cannot set a header.
+const cursorParameter = "lastEventId"
+
+// takesCursorParameter is false for a view that has a field of that name.
+func (r *route) takesCursorParameter() bool {
+	return r.streams && r.argument.byName[cursorParameter] == nil
+}
+
+// cursor returns the id of the event after which a stream begins, or 0. The header comes first, because an EventSource
+// that connects again has its first URL and its latest id.
+func (x *exchange) cursor() (uint64, error) {
+	name, text := "Last-Event-ID", x.r.Header.Get("Last-Event-ID")
+	if text == "" && x.route.takesCursorParameter() {
+		name, text = cursorParameter, x.r.URL.Query().Get(cursorParameter)
+	}
+	after, err := strconv.ParseUint(cmp.Or(text, "0"), 10, 63)
+	if err != nil {
+		return 0, invalid("%s must be the id of an event", name)
+	}
+	return after, nil
+}
+
 // stream sends server-sent events. An EventSource gives up after any status but 200, so an outage or a
 // shutdown is an empty stream, after which it connects again.
 func (x *exchange) stream(watch source) error {
-	after, err := strconv.ParseUint(cmp.Or(x.r.Header.Get("Last-Event-ID"), "0"), 10, 63)
+	after, err := x.cursor()
 	if err != nil {
-		return invalid("Last-Event-ID must be the id of an event")
+		return err
 	} else if err := admitStream(x); err != nil {
 		return err
 	}

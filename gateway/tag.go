@@ -36,9 +36,9 @@ var (
 	// keywordList recognizes a tag of the form "minLength=1,maxLength=80" or "required".
 	keywordList = regexp.MustCompile(`^\S*=|^(required|uniqueItems)($|,\S|, *\w+=)`)
 	// describedList recognizes one of the form "The name,minLength=1". Any other is a description.
-	describedList = regexp.MustCompile(`, *` + checkNames + `=|,(required|uniqueItems)(,|$)`)
-	// strayCheck finds a keyword in a description.
-	strayCheck = regexp.MustCompile(`\b` + checkNames + ` *=`)
+	describedList = regexp.MustCompile(`, *` + checkNames + `=|,\w+=|,(required|uniqueItems)(,|$)`)
+	// strayCheck finds a keyword in a description, also one of those that other validators have.
+	strayCheck = regexp.MustCompile(`\b(` + checkNames + `|min|max|len|[gl]te?|oneof) *=`)
 )
 
 // declaresCheck reports whether a tag is meant to constrain its field.
@@ -177,7 +177,7 @@ func scalarRule(keywords object, name, value string, s *schema) (rule, error) {
 		}
 		return textRule(keywords, name, value)
 	}
-	return nil, errors.New("the gateway does not know this keyword")
+	return nil, errors.New("the gateway does not know this keyword; its bounds are minimum, maximum, minLength, maxLength, minItems and maxItems")
 }
 
 func textRule(keywords object, name, value string) (rule, error) {
@@ -186,7 +186,7 @@ func textRule(keywords object, name, value string) (rule, error) {
 	case "format":
 		if valid == nil {
 			keywords[name] = value
-			return nil, errors.New("this format is documented, but not checked")
+			return nil, errors.New("the gateway does not know this format")
 		}
 	case "pattern":
 		pattern, err := regexp.Compile(value)

@@ -102,7 +102,9 @@ func routes(wallets *entity.Client[Wallet], runs *workflow.Runs[entity.None, int
 	gateway.Status(api, "/full/{id}", runs, fullKinds)
 	gateway.Status(api, "/zero/{id}", runs, func(workflow.Run, int) (zero Kinds) { return zero })
 	gateway.Run(api, "/tenants/{tenant}/runs", runs, gateway.Name("run"))
-	gateway.Cancel(api, "/tenants/{tenant}/runs/{id}/cancel", runs)
+	gateway.Cancel(api, "/tenants/{tenant}/runs/{id}/cancel", runs, gateway.IDFrom(func(r *http.Request, _ entity.None) string {
+		return entity.JoinID(r.PathValue("tenant"), r.PathValue("id"))
+	}))
 	return api
 }
 
