@@ -159,7 +159,7 @@ func findStart(n *troupe.Node, typeName string) (*console.Type, console.Method, 
 // decodeArgument accepts an empty body only for an argument that has no content.
 func decodeArgument(body []byte, into any) error {
 	if len(bytes.TrimSpace(body)) > 0 {
-		return strictjson.Decode(body, into)
+		return strictjson.DecodeInput(body, into)
 	} else if reflect.TypeOf(into).Elem().Size() == 0 {
 		return nil
 	}

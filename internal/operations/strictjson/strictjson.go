@@ -5,6 +5,7 @@ package strictjson
 import (
 	"bytes"
 	"cmp"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,8 +18,15 @@ import (
 )
 
 // Decode is json.Unmarshal that also refuses invalid Unicode, unknown and repeated fields, null for
-// a type that has no nil, and an array of the wrong length. It ignores a byte order mark.
-func Decode(data []byte, into any) error {
+// a type that has no nil, an array of the wrong length, and base64 for a list that encoding/json writes as
+// an array. It ignores a byte order mark.
+func Decode(data []byte, into any) error { return decode(data, into, false) }
+
+// DecodeInput is Decode for an argument or a signal. As the gateway does, it also refuses base64 that
+// would bypass an element's own decoder or its method Enum. A stored value may need that form.
+func DecodeInput(data []byte, into any) error { return decode(data, into, true) }
+
+func decode(data []byte, into any, isInput bool) error {
 	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 	if at := InvalidText(data); at >= 0 && data[at] == '\\' {
 		return fmt.Errorf("half a surrogate pair at byte %d", at)
@@ -35,7 +43,7 @@ func Decode(data []byte, into any) error {
 	}
 	d = json.NewDecoder(bytes.NewReader(data))
 	d.UseNumber()
-	if err := check(d, reflect.TypeOf(into).Elem()); err != nil {
+	if err := check(tokens{d, isInput}, reflect.TypeOf(into).Elem()); err != nil {
 		return fmt.Errorf("%w, before byte %d", err, d.InputOffset())
 	}
 	return nil
@@ -80,8 +88,14 @@ func explain(err error) error {
 
 var anyType = reflect.TypeFor[any]()
 
+// tokens are those of a value that is being checked.
+type tokens struct {
+	*json.Decoder
+	isInput bool // see DecodeInput
+}
+
 // check reads one value, which encoding/json has accepted for t.
-func check(d *json.Decoder, t reflect.Type) error {
+func check(d tokens, t reflect.Type) error {
 	token, err := d.Token()
 	if err != nil {
 		return err
@@ -89,8 +103,11 @@ func check(d *json.Decoder, t reflect.Type) error {
 	for token != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+	if implements[json.Unmarshaler](t) {
 		t = anyType
+	}
+	if text, isText := token.(string); isText && t.Kind() == reflect.Slice && !implements[encoding.TextUnmarshaler](t) {
+		return checkBase64(text, t, d.isInput)
 	}
 	switch kind := t.Kind(); {
 	case token == json.Delim('{'):
@@ -103,7 +120,7 @@ func check(d *json.Decoder, t reflect.Type) error {
 	return nil
 }
 
-func checkArray(d *json.Decoder, t reflect.Type) error {
+func checkArray(d tokens, t reflect.Type) error {
 	element, n := anyType, 0
 	if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
 		element = t.Elem()
@@ -120,7 +137,7 @@ func checkArray(d *json.Decoder, t reflect.Type) error {
 	return err
 }
 
-func checkObject(d *json.Decoder, t reflect.Type) error {
+func checkObject(d tokens, t reflect.Type) error {
 	for seen := map[string]bool{}; d.More(); {
 		token, err := d.Token()
 		if err != nil {

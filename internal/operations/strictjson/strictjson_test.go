@@ -47,6 +47,39 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+// Each of these is an enum of 8 bits.
+type (
+	named  uint8
+	parsed uint8
+	listed uint8
+)
+
+func (named) MarshalText() ([]byte, error) { return []byte("name"), nil }
+func (*named) UnmarshalText([]byte) error  { return nil }
+func (*parsed) UnmarshalJSON([]byte) error { return nil }
+func (listed) Enum() []listed              { return []listed{1, 2} }
+
+func TestBase64BypassesNoEnum(t *testing.T) {
+	type lists struct {
+		Named  *[]named
+		Parsed []parsed
+		Listed []listed
+		Bytes  []byte
+	}
+	for data, want := range map[string][2]bool{ // whether Decode and DecodeInput accept it
+		`{"Named":"AQ=="}`:  {false, false},
+		`{"Parsed":"AQ=="}`: {true, false},
+		`{"Listed":"CQ=="}`: {true, false},
+		`{"Listed":"AQI="}`: {true, true},
+		`{"Bytes":"CQ==","Named":["name"],"Parsed":[1],"Listed":[1]}`: {true, true},
+	} {
+		stored, input := strictjson.Decode([]byte(data), new(lists)), strictjson.DecodeInput([]byte(data), new(lists))
+		if [2]bool{stored == nil, input == nil} != want {
+			t.Errorf("%s: got %v and %v, want the acceptance %v", data, stored, input, want)
+		}
+	}
+}
+
 func FuzzDecodeAgreesWithUnmarshal(f *testing.F) {
 	for data := range cases {
 		f.Add(data)

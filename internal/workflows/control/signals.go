@@ -80,7 +80,7 @@ func encodeSignal(name, text string, types []signalType) (m runlog.SignalMessage
 	for i, s := range types {
 		value := s.value.New()
 		if text != "" || s.value.Type.Size() > 0 {
-			if err := strictjson.Decode([]byte(text), value); err != nil {
+			if err := strictjson.DecodeInput([]byte(text), value); err != nil {
 				return m, fmt.Errorf("signal %q takes a %v as JSON: %w%.0w", name, s.value.Type, err, store.ErrBadArgument)
 			}
 		}
