@@ -57,7 +57,7 @@ func Join(ctx context.Context, host entity.Host, db *sql.DB, sharding ...entity.
 	if err != nil {
 		return nil, err
 	}
-	if err := r.table.db.WarnIfUnchecked(ctx, n.Log()); err != nil {
+	if err := r.table.db.CheckDriver(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.joinEntity(host, n, sharding); err != nil {

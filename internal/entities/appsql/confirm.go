@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
-	"log/slog"
 	"reflect"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
@@ -52,27 +51,39 @@ func Text(value string) string {
 	return `convert_from(` + Bytes([]byte(value)) + `, pg_client_encoding())`
 }
 
-// WarnIfUnchecked logs a warning if Confirm cannot see a cancelled wait for a standby with the pool's driver.
-func (db DB) WarnIfUnchecked(ctx context.Context, log *slog.Logger) error {
+// uncheckedDriver refuses a pool on which a cancelled wait for a standby looks like a confirmed commit.
+const uncheckedDriver = "the database has synchronous standbys, and this driver cannot see a cancelled wait for one, " +
+	"so a failover could undo a confirmed commit: use the driver of pgx v5, and import sqlstep/pgxstep, outbox/pgxoutbox or store/postgres"
+
+// refuseStandbys fails if the server has synchronous standbys.
+const refuseStandbys = `DO $$ BEGIN IF ` + Replicated + ` THEN RAISE '` + uncheckedDriver + `'; END IF; END $$`
+
+// CheckDriver returns an error if Confirm cannot work with the pool's driver.
+func (db DB) CheckDriver(ctx context.Context) error {
 	if !db.Postgres {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	available, err := db.withAdapter(ctx, func(drivers.ReplicatedExec) error { return nil })
-	if err == nil && !available {
-		log.Warn("a cancelled wait for a synchronous standby cannot be detected, so a failover could undo a confirmed commit",
-			slog.String("driver", fmt.Sprintf("%T", db.Driver())),
-			slog.String("remedy", "if the database has such a standby, use the driver of pgx v5, and import sqlstep/pgxstep, outbox/pgxoutbox or store/postgres"))
+	if err != nil || available {
+		return err
 	}
-	return err
+	if _, err := db.ExecContext(ctx, refuseStandbys); err != nil {
+		return fmt.Errorf("check the driver %T: %w", db.Driver(), err)
+	}
+	return nil
 }
 
-// execReplicated executes a statement. With an adapter, it fails if the commit's wait for a standby is cancelled.
+// execReplicated executes a statement, and fails if the commit's wait for a standby is cancelled. Without an adapter it
+// fails if the server has standbys, which may have been added since CheckDriver.
 func (db DB) execReplicated(ctx context.Context, statement string) error {
 	available, err := db.withAdapter(ctx, func(exec drivers.ReplicatedExec) error { return exec(ctx, statement) })
 	if err == nil && !available {
-		_, err = db.ExecContext(ctx, statement)
+		_, err = db.ExecContext(ctx, refuseStandbys)
+		if err == nil {
+			_, err = db.ExecContext(ctx, statement)
+		}
 	}
 	if err != nil {
 		return err

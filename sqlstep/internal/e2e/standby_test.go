@@ -6,8 +6,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -22,6 +22,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/appsql"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/sqlstep"
@@ -50,9 +51,9 @@ type outage struct {
 }
 
 var outages = map[string]outage{
-	"stopped, another driver": {adapter: withSQL, wrap: func(c driver.Connector, _ *database) driver.Connector { return opaqueConnector{c} }},
-	"frozen, wrapped pgx":     {frozen: true, adapter: withSQL, wrap: func(c driver.Connector, d *database) driver.Connector { return faultyConnector{c, d} }},
-	"frozen, PgBouncer":       {frozen: true, pooled: true, adapter: withPgx},
+	"stopped":             {adapter: withSQL},
+	"frozen, wrapped pgx": {frozen: true, adapter: withSQL, wrap: func(c driver.Connector, d *database) driver.Connector { return faultyConnector{c, d} }},
+	"frozen, PgBouncer":   {frozen: true, pooled: true, adapter: withPgx},
 }
 
 // An opaqueConnector stands for a driver other than pgx.
@@ -213,34 +214,41 @@ func TestStepEndsOnlyWithWhatAFailoverKeeps(t *testing.T) {
 	})
 }
 
-// uncheckedWarnings counts the log lines about the missing check.
-type uncheckedWarnings struct{ atomic.Int32 }
-
-func (w *uncheckedWarnings) Write(line []byte) (int, error) {
-	if strings.Contains(string(line), "standby cannot be detected") {
-		w.Add(1)
-	}
-	return len(line), nil
-}
-
-func TestJoinWarnsIfItCannotSeeACancelledWait(t *testing.T) {
+func TestJoinRefusesADriverThatCannotSeeACancelledWait(t *testing.T) {
 	native := stdlib.GetConnector(*must(pgx.ParseConfig(pgtest.New(t).URL())))
-	for name, tt := range map[string]struct {
-		connector driver.Connector
-		want      int32
-	}{
-		"pgx":            {native, 0},
-		"wrapped pgx":    {faultyConnector{native, new(database)}, 0},
-		"another driver": {opaqueConnector{native}, 2},
-	} {
-		t.Run(name, func(t *testing.T) {
-			db, warnings := sql.OpenDB(tt.connector), new(uncheckedWarnings)
+	admin := sql.OpenDB(native)
+	t.Cleanup(func() { check(admin.Close()) })
+	join := func(connector driver.Connector) (steps, relay error) {
+		t.Run("join", func(t *testing.T) {
+			db := sql.OpenDB(connector)
 			t.Cleanup(func() { check(db.Close()) })
-			troupetest.New(t, 1, func(n *troupe.Node) (*outbox.Relay, error) {
-				check(sqlstep.Join(t.Context(), n, db))
-				return outbox.Join(t.Context(), n, db)
-			}, withStore(store.NewMemory()), func(_ int, c *troupe.Config) { c.Log = slog.New(slog.NewTextHandler(warnings, nil)) })
-			equal(t, "warnings of sqlstep and outbox", warnings.Load(), tt.want)
+			troupetest.New(t, 1, func(n *troupe.Node) (int, error) {
+				steps = sqlstep.Join(t.Context(), n, db)
+				_, relay = outbox.Join(t.Context(), n, db)
+				return 0, nil
+			}, withStore(store.NewMemory()))
 		})
+		return steps, relay
+	}
+	check(errors.Join(join(opaqueConnector{native})))
+	early := appsql.DB{DB: sql.OpenDB(opaqueConnector{native}), Postgres: true}
+	t.Cleanup(func() { check(early.Close()) })
+	check(early.Confirm(t.Context(), "true"))
+
+	// With this synchronous_commit, the commits of Join need no standby.
+	for _, statement := range []string{`ALTER SYSTEM SET synchronous_commit = local`, `ALTER SYSTEM SET synchronous_standby_names = 'absent'`, `SELECT pg_reload_conf()`} {
+		must(admin.ExecContext(t.Context(), statement))
+	}
+	eventually(t, "the new setting", func() (replicated bool) {
+		check(admin.QueryRowContext(t.Context(), `SELECT `+appsql.Replicated).Scan(&replicated))
+		return replicated
+	})
+	check(errors.Join(join(native)))
+	check(errors.Join(join(faultyConnector{native, new(database)})))
+	steps, relay := join(opaqueConnector{native})
+	for name, err := range map[string]error{"sqlstep.Join": steps, "outbox.Join": relay, "a pool that has joined earlier": early.Confirm(t.Context(), "true")} {
+		if !strings.Contains(fmt.Sprint(err), "use the driver of pgx") {
+			t.Errorf("%s: got %v, want a refusal that names pgx", name, err)
+		}
 	}
 }

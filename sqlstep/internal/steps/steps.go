@@ -56,7 +56,7 @@ func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 	if err := bindTables(ctx, n, db); err != nil {
 		return err
 	}
-	if err := db.WarnIfUnchecked(ctx, n.Log()); err != nil {
+	if err := db.CheckDriver(ctx); err != nil {
 		return err
 	}
 	p := newPool(db)
