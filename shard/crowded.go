@@ -24,6 +24,10 @@ const (
 	crowdedScore   = 10
 	maxScore       = 60
 
+	// An idle entity stays crowded for this long after its last late call. Callers that time out together often return
+	// together, and the entity is idle in between.
+	crowdedWhileIdle = 6 * time.Second
+
 	maxCrowded = 256    // entities whose scores are kept
 	maxCounted = 10_000 // messages of one mailbox, which is locked meanwhile
 )
@@ -71,17 +75,19 @@ func (all *expiries) crowded(now time.Time) map[string]expiredCalls {
 	return found
 }
 
-// Crowded returns a wait for each busy entity whose callers keep giving up. Package manage finds this method and the
+// Crowded returns a wait for each entity whose callers keep giving up. Package manage finds this method and the
 // next by a type assertion.
 func (m *monitor) Crowded() (waits []troupe.Wait) {
 	found := m.expiries.crowded(time.Now())
 	for _, id := range sorting.Keys(found) {
-		cell := m.busyCell(id)
-		if cell == nil { // it has caught up
+		queued := 0
+		if cell := m.busyCell(id); cell != nil {
+			queued = cell.Queued()
+		} else if time.Since(found[id].last) > crowdedWhileIdle { // it has caught up
 			continue
 		}
 		waits = append(waits, troupe.Wait{
-			What: observe.WaitOverload, Since: found[id].first, About: member.About{Type: m.r.typ.Name, ID: id, Held: cell.Queued(), Group: "mailbox " + id},
+			What: observe.WaitOverload, Since: found[id].first, About: member.About{Type: m.r.typ.Name, ID: id, Held: queued, Group: "mailbox " + id},
 			Why: fmt.Sprintf("%s/%s gets more calls than it can answer in time; %d callers have given up or waited for over half of their time",
 				m.r.typ.Name, printable.ID(id), found[id].count),
 			Act: "make its methods quicker, move slow work to a task, or split the entity",

@@ -103,7 +103,7 @@ func TestAnEntityThatLosesSomeCallersIsAProblem(t *testing.T) {
 
 func TestACrowdedEntityIsALastingProblem(t *testing.T) {
 	withParcels(t, func(s *parcels) {
-		for _, takes := range []time.Duration{25 * time.Millisecond, 3 * time.Second} {
+		for _, takes := range []time.Duration{25 * time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond, 3 * time.Second} {
 			stop := s.crowd(takes)
 			for range 25 {
 				s.want(overviewPath, `"what":"overload"[^}]*"type":"merchant","queryId":"Acme\+Ltd"`, 1)
@@ -113,6 +113,33 @@ func TestACrowdedEntityIsALastingProblem(t *testing.T) {
 			stop()
 			s.want(overviewPath, `"problems"`, 0)
 		}
+	})
+}
+
+// Callers that time out together come back together, so the entity is idle between their attempts.
+func TestAnEntityThatIsCrowdedInWavesIsOneProblem(t *testing.T) {
+	withParcels(t, func(s *parcels) {
+		var callers sync.WaitGroup
+		const waves = 6
+		for i := range 300 {
+			callers.Go(func() {
+				for range waves {
+					next := time.After(8 * time.Second)
+					ctx, cancel := context.WithTimeout(s.App(i%3).ctx, 5*time.Second)
+					_, _ = s.bill(ctx, s.merchants.From(ctx), "Acme Ltd", 100*time.Millisecond) // most time out
+					cancel()
+					<-next
+				}
+			})
+		}
+		time.Sleep(16 * time.Second)
+		for range 25 {
+			s.want(overviewPath, `"what":"overload"[^}]*"type":"merchant"`, 1)
+			time.Sleep(time.Second)
+		}
+		callers.Wait()
+		time.Sleep(10 * time.Second)
+		s.want(overviewPath, `"problems"`, 0)
 	})
 }
 
