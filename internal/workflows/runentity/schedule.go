@@ -34,6 +34,7 @@ import (
 const (
 	scheduleID       = "troupe.schedule" // of the entity with the reminder; it never changes, so it is not listed
 	scheduleReminder = "schedule"
+	ensureMethod     = "ensure-schedule"
 	hasSchedule      = "has-schedule" // a method name that only nodes with the option declare
 )
 
@@ -51,6 +52,12 @@ func onEnsureSchedule(c command, proposed definition.Occurrence) (definition.Occ
 		setOccurrence(c, wanted, wanted.Due)
 	}
 	return wanted, nil
+}
+
+// ensuresSchedule reports whether a message is the call of keepSchedule. Its loss loses nothing, because each start repeats it.
+func ensuresSchedule(message any) bool {
+	m, ok := message.(entity.Message)
+	return ok && m.Method == ensureMethod
 }
 
 // occurrenceOf decodes the result of reading the schedule's reminder. It returns the zero value if there is none.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -114,6 +115,30 @@ func TestScheduleFollowsDeployments(t *testing.T) {
 			equal(t, m.Entity == "troupe.schedule", false)
 		}
 	})
+}
+
+// The next start sets the schedule again, so nothing is lost with a request to set it.
+func TestACleanStopWithAScheduleWarnsOfNoDrop(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		for _, after := range []time.Duration{0, 4900 * time.Millisecond, 59900 * time.Millisecond} {
+			var log strings.Builder
+			synctest.Test(t, func(t *testing.T) {
+				db, logger := store.NewMemory(), slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+				c := troupetest.New(t, nodes, func(n *troupe.Node) (context.Context, error) {
+					return entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, reports(t, onCron("* * * * *", "")))
+				}, func(_ int, c *troupe.Config) { c.Store, c.Log = db, logger })
+				time.Sleep(after)
+				var all sync.WaitGroup
+				for i := range nodes {
+					all.Go(func() { check(c.Leave(i)) })
+				}
+				all.Wait()
+			})
+			if strings.Contains(log.String(), "troupe.schedule") || strings.Contains(log.String(), "may be lost") {
+				t.Errorf("%d nodes stop after %v, and log:\n%s", nodes, after, &log)
+			}
+		}
+	}
 }
 
 func TestScheduleAcrossClockChanges(t *testing.T) {
