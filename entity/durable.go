@@ -33,18 +33,12 @@ func newDurableMessage(ctx context.Context, t *definition, c *client, id string,
 	case !t.durable:
 		return d, fmt.Errorf("%w: %s", ErrNotDurable, t.name)
 	}
-	return storable(ctx, from, c, m, options...), nil
-}
-
-// storable takes a message that its client has prepared.
-func storable(ctx context.Context, from *call, c *client, m Message, options ...deliver.Option) durableMessage {
-	t := c.of
 	if m.Key == "" || len(m.Arg)+len(m.Empties)+len(m.Caller) > driver.MaxValue-messageOverhead {
 		m = t.compact(m)
 	}
 	m.HTTP = ctx.Value(extension.HTTPKey{}) != nil
 	options, m.Key = append(options, deliver.Key(m.Key)), ""
-	return durableMessage{deliveryOf(t), c.inbox, from, m, options, c.timeout}
+	return durableMessage{deliveryOf(t), c.inbox, from, m, options, c.timeout}, nil
 }
 
 func (d durableMessage) send(ctx context.Context, id string) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -55,6 +56,16 @@ func isTransaction(t *definition, name string) bool {
 	_, bare := splitMethod(name)
 	m := cmp.Or(t.method(name), t.method(bare))
 	return m != nil && m.transaction
+}
+
+// refuseTransaction returns an error if a plain message would run a transaction. Nobody would repeat it when it gives way.
+// If it were stored instead, its sender's next call could overtake it.
+func refuseTransaction(t *definition, method string) error {
+	if !isTransaction(t, method) {
+		return nil
+	}
+	const remedy = "use SendDurable, whose message later calls can overtake, or call the transaction"
+	return withOutcome(fmt.Errorf("%w: %s of %s is a transaction, and cannot be a plain message: %s", store.ErrBadArgument, method, t.name, remedy), NotHandled)
 }
 
 // admitTransactions begins the transaction of such a message. Before any other, it serves those that wait for the entity.

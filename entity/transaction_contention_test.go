@@ -48,35 +48,27 @@ func allAtOnce(n int, f func(i int)) time.Duration {
 	return time.Since(began)
 }
 
-func TestTransactionIsNotOvertakenByItsSender(t *testing.T) {
+// A transaction must be stored to be repeated, and a later call would overtake a stored message.
+func TestTransactionIsRefusedAsAPlainMessage(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
-		note := func(p *pouch, c entity.Ctx, text string) (int, error) {
-			b.change(p, c, p.Email+text)
-			return 0, nil
-		}
-		method, transaction := b.method(note), b.transaction(note)
-		read := entity.View(b.typ, "read", func(p *pouch, _ entity.None) (string, error) { return p.Email, nil })
-		relays := entity.InMemory[int]("relay")
-		sendAll := func(ctx context.Context, to *entity.Client[pouch], id string) {
-			for i, op := range []script{method, transaction, method, method, transaction, method, transaction} {
-				equal(t, op.Tell(ctx, to, id, fmt.Sprint(i)), nil)
+		tell := func(ctx context.Context, to *entity.Client[pouch]) {
+			err := b.transfer.Tell(ctx, to, "ann", remittance{"bob", 100})
+			if entity.OutcomeOf(err) != entity.NotHandled || !strings.Contains(fmt.Sprint(err), "SendDurable") {
+				t.Errorf("Tell = %v, want a refusal that names SendDurable", err)
 			}
 		}
-		relay := entity.Method(relays, "relay", func(_ *int, c entity.Ctx, id string) (int, error) {
-			sendAll(c, b.typ.On(c), id)
-			return 0, nil
+		relays := entity.InMemory[int]("relay")
+		relay := entity.Method(relays, "relay", func(_ *int, c entity.Ctx, _ int) (int, error) {
+			tell(c, b.typ.On(c))
+			return 0, b.transfer.SendDurable(c, b.typ.On(c), "ann", remittance{"bob", 1})
 		})
-		viaRelay := b.method(func(_ *pouch, c entity.Ctx, id string) (int, error) { return relay(c, relays.On(c), "r", id) })
+		viaRelay := b.method(func(_ *pouch, c entity.Ctx, _ string) (int, error) { return relay(c, relays.On(c), "r", 0) })
 		b.others = append(b.others, relays)
 		b.start()
-		for i := range 20 {
-			id := fmt.Sprint("a", i)
-			sendAll(t.Context(), b.App(0), id)
-			ok(b.run(method, id, "!"))
-			ok(b.run(viaRelay, "ann", id))
-			time.Sleep(200 * time.Millisecond)
-			equal(t, ok(read(t.Context(), b.App(0), id, entity.None{})), "0123456!0123456")
-		}
+		tell(t.Context(), b.App(0))
+		ok(b.run(viaRelay, "cy", ""))
+		time.Sleep(time.Second)
+		equal(t, b.balances("ann", "bob"), "999 1001")
 	})
 }
 
@@ -84,7 +76,7 @@ func TestTransactionThatWasSentAndKeepsFailingStopsNoCall(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		failing := b.transaction(func(*pouch, entity.Ctx, string) (int, error) { return 0, entity.ErrTemporary })
 		b.start()
-		equal(t, failing.Tell(t.Context(), b.App(0), "ann", ""), nil)
+		equal(t, failing.SendDurable(t.Context(), b.App(0), "ann", ""), nil)
 		took := allAtOnce(1, func(int) {
 			equal(t, b.add.Tell(t.Context(), b.App(0), "ann", 1), nil)
 			equal(t, b.balances("ann"), "1001")

@@ -61,7 +61,7 @@ func TestTransactionWaitsForAParticipantsNewMethod(t *testing.T) {
 		cluster, r, coins := startHalfDeployed(t)
 		_, err := r.pay(t.Context(), r.client.WithTimeout(3*time.Second), "ann", "bob")
 		equal(t, entity.OutcomeOf(err), entity.NotHandled)
-		equal(t, r.pay.Tell(t.Context(), r.client, "ann", "bob"), nil)
+		equal(t, r.pay.SendDurable(t.Context(), r.client, "ann", "bob"), nil)
 		time.Sleep(4 * time.Minute) // longer than all its attempts would take
 		equal(t, strings.Contains(fmt.Sprint(cluster.Node(0).Why()), `unknown method: "tip"`), true)
 		equal(t, strings.Contains(fmt.Sprintf("%#v", cluster.Node(0).Why()), "finish the deployment"), true)
@@ -75,8 +75,8 @@ func TestTransactionWaitsForAParticipantsNewMethod(t *testing.T) {
 func TestTransactionUsesItsAttemptsBeyondRollOut(t *testing.T) {
 	bubble(t, "stuck", func(t *testing.T) {
 		cluster, r, coins := startHalfDeployed(t, entity.Attempts(10))
-		equal(t, r.pay.Tell(t.Context(), r.client, "ann", "bob"), nil)
-		equal(t, r.pay.Tell(t.Context(), r.client, "ann", "bob"), nil)
+		equal(t, r.pay.SendDurable(t.Context(), r.client, "ann", "bob"), nil)
+		equal(t, r.pay.SendDurable(t.Context(), r.client, "ann", "bob"), nil)
 		time.Sleep(12 * time.Minute)
 		letters := ok(deliver.DeadLetters(t.Context(), cluster.Node(0), 0, 10))
 		equal(t, len(letters), 2)

@@ -81,7 +81,7 @@ func TestTransactionUsesNoAttemptsBehindAStuckCommit(t *testing.T) {
 		b.db.stuck.Store(true)
 		equal(t, b.add.Tell(t.Context(), b.App(0), "bob", 1), nil)
 		time.Sleep(time.Second)
-		equal(t, b.transfer.Tell(t.Context(), b.App(0), "ann", remittance{"bob", 100}), nil)
+		equal(t, b.transfer.SendDurable(t.Context(), b.App(0), "ann", remittance{"bob", 100}), nil)
 		time.Sleep(time.Minute)
 		b.expectWait(1, "waits for pouch/bob")
 		equal(t, observe.Of(b.Node(1)).Meter("pouch").Redeliveries.Load(), 0)
@@ -154,7 +154,7 @@ func TestTransactionsIntoOneEntityNeverFailDuringLeaves(t *testing.T) {
 			from := fmt.Sprint("az"[i%2:][:1], i) // below and above bob
 			callers.Go(func() {
 				for range 20 {
-					equal(t, b.transfer.Tell(t.Context(), b.App(0), from, remittance{"bob", 1}), nil)
+					equal(t, b.transfer.SendDurable(t.Context(), b.App(0), from, remittance{"bob", 1}), nil)
 					_, err := b.pay("", from, "bob", 1)
 					equal(t, err, nil)
 					time.Sleep(time.Duration(i) * 100 * time.Millisecond)

@@ -71,7 +71,7 @@ func TestTransactionGivesWayToACallAfterACommit(t *testing.T) {
 		pause := b.declarePause()
 		b.start()
 		pause()
-		equal(t, calling.Tell(t.Context(), b.App(0), "cy", "ann"), nil)
+		equal(t, calling.SendDurable(t.Context(), b.App(0), "cy", "ann"), nil)
 		time.Sleep(50 * time.Millisecond)
 		equal(t, ok(b.transfer(t.Context(), b.App(0).WithTimeout(2*time.Second), "ann", remittance{"bob", 1})), 999)
 	})
@@ -106,11 +106,14 @@ func TestTransactionIsSentOnlyIfAnInMemoryMethodSucceeds(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		typ := entity.InMemory[int]("memory")
 		send := entity.Method(typ, "send", func(_ *int, c entity.Ctx, cents int) (int, error) {
-			err := b.transfer.Send(c, b.typ.On(c), "ann", remittance{"bob", cents})
+			pouches := b.typ.On(c)
+			c.AfterCommit(func(ctx context.Context) {
+				equal(t, b.transfer.SendDurable(ctx, pouches, "ann", remittance{"bob", cents}), nil)
+			})
 			if cents > 1 {
-				err = ErrFunds
+				return 0, ErrFunds
 			}
-			return 0, err
+			return 0, nil
 		})
 		b.start()
 		senders := ok(typ.Join(b.Node(0)))
@@ -130,7 +133,7 @@ func TestTransactionWithABrokenParticipantBecomesADeadLetter(t *testing.T) {
 		touching := b.transaction(func(_ *pouch, c entity.Ctx, id string) (int, error) { return touch(c, typ.On(c), id, 0) })
 		b.others = append(b.others, typ)
 		b.start()
-		equal(t, touching.Tell(t.Context(), b.App(0), "ann", "a"), nil)
+		equal(t, touching.SendDurable(t.Context(), b.App(0), "ann", "a"), nil)
 		equal(t, ok(b.add.CallDurable(t.Context(), b.App(0).WithTimeout(10*time.Minute), "ann", 1)), 1001)
 		equal(t, b.deadLetters(), 1)
 	})
@@ -186,7 +189,7 @@ func TestTransactionGivesWayToOnActivateAfterAnotherTransaction(t *testing.T) {
 		ok(pause(t.Context(), client, "1", 0))
 		equal(t, pause.Tell(t.Context(), client, "1", 0), nil)
 		time.Sleep(50 * time.Millisecond)
-		equal(t, book.Tell(t.Context(), b.App(0), "cy", "1"), nil) // it creates the seat while ann's request waits
+		equal(t, book.SendDurable(t.Context(), b.App(0), "cy", "1"), nil) // it creates the seat while ann's request waits
 		time.Sleep(50 * time.Millisecond)
 		n, err := book(t.Context(), b.App(0).WithTimeout(2*time.Second), "ann", "1")
 		equal(t, err, nil)
@@ -224,7 +227,7 @@ func TestTransactionHoldsNoLockWhileItsEntityIsActivatedAgain(t *testing.T) {
 			ok(tills.Join(b.Node(2)))
 			time.Sleep(time.Second)
 			ok(count(t.Context(), client, "1", 1))
-			equal(t, holding.Tell(t.Context(), b.App(0), "ann", ""), nil)
+			equal(t, holding.SendDurable(t.Context(), b.App(0), "ann", ""), nil)
 			time.Sleep(50 * time.Millisecond)
 			sales := 1
 			if undone == "another transaction" {
@@ -248,7 +251,7 @@ func TestTransactionGivesWayToACallAfterACommitOfItsOwnEntity(t *testing.T) {
 		calling := b.transaction(func(_ *pouch, c entity.Ctx, id string) (int, error) { return callLater(c, b.typ.On(c), "cy", id) })
 		b.start()
 		b.balances("boss")
-		equal(t, holding.Tell(t.Context(), b.App(0), "ann", ""), nil)
+		equal(t, holding.SendDurable(t.Context(), b.App(0), "ann", ""), nil)
 		time.Sleep(50 * time.Millisecond)
 		time.AfterFunc(50*time.Millisecond, func() { ok(b.run(calling, "boss", "bob")) }) // while cy waits for bob's lock
 		_, err := b.transfer(t.Context(), b.App(0).WithTimeout(2*time.Second), "cy", remittance{"bob", 1})

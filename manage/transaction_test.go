@@ -45,7 +45,7 @@ func TestWhyOfAnEntityNamesItsTransactions(t *testing.T) {
 		}, func(_ int, c *troupe.Config) { c.Store = db })
 		time.Sleep(5 * time.Second)
 		for _, order := range [][2]string{{"ann", "held slow"}, {"bob", "held"}, {"cy", "held"}} {
-			if err := buy.Tell(t.Context(), c.App(0).shops, order[0], order[1]); err != nil {
+			if err := buy.SendDurable(t.Context(), c.App(0).shops, order[0], order[1]); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(300 * time.Millisecond)

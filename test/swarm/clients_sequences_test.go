@@ -179,7 +179,7 @@ func (a *app) attempt(ctx context.Context, s *sequence, m *numbered) (err error)
 	case "send":
 		err = method.Tell(ctx, client, s.to, m.Mark)
 	case "transaction":
-		err = a.markInTxn.Tell(ctx, client, s.to, m.Mark)
+		pos, err = a.markInTxn(ctx, client, s.to, m.Mark)
 	case "call":
 		pos, err = method(ctx, client, s.to, m.Mark)
 	case "keyed call":

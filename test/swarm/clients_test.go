@@ -127,7 +127,11 @@ func (sim *simulation) request(ctx context.Context, a *app, o *op) (err error) {
 			sim.locked(func() { a.cached[o.n] = max(a.cached[o.n], r.Pos) })
 		}
 	case "tell":
-		err = a.method(o.effect).Tell(ctx, k.client, id, Arg{Effect: o.effect.id})
+		send := a.method(o.effect).Tell
+		if o.effect.txn { // Tell refuses it
+			send = a.method(o.effect).SendDurable
+		}
+		err = send(ctx, k.client, id, Arg{Effect: o.effect.id})
 	case "send":
 		err = a.method(o.effect).SendDurable(entity.WithKey(ctx, o.effect.id), k.client, id, Arg{Effect: o.effect.id})
 	case "start":

@@ -57,7 +57,7 @@
 //     still have an instance that was replaced, and a paused one must not give it new messages. So may a node
 //     that has lost its ring lease, once the lease's margin has passed and while a callback misbehaves.
 //   - 2: The database accepts no write of a former owner once a new one has read the entity.
-//   - 5 to 8: A plain message is first handled in the order sent, also after a sent transaction. It is
+//   - 5 to 8: A plain message is first handled in the order sent. It is
 //     lost only if that is reported or its sender fails, and a graceful move never repeats it.
 //   - 8, 36, 102: What OutcomeOf, a gateway's status and UndoOutcome report agrees with the entity's log.
 //   - 13: A second cluster forms only beside members that have lost both their links and the store.

@@ -63,9 +63,6 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "ring lease lost") {
 		j.locked(func() { j.process.leasesLost = append(j.process.leasesLost, time.Now()) })
 	}
-	if strings.HasPrefix(r.Message, "a message has overtaken a sent transaction") {
-		j.overtaken.Store(true)
-	}
 	mayDiverge := !j.on[renames] && r.Message == "run stalled"
 	restarts := r.Message == "actor failed"
 	violates := strings.HasPrefix(r.Message, "invariant violated")

@@ -70,7 +70,6 @@ var swarmMutants = []mutant{
 	{"nested-messages-come-first", anySymptom, "internal/entities/txn/calls.go", "func (m *method) messages(own []driver.Message) (all []sentMessage) {", "$0 for i := range m.nested { if ON { m.nested[i].after = 0 } }"},
 	{"overlapping-calls-change-places", anySymptom, "internal/entities/txn/calls.go", "func (q *callQueue) overtaken(m *method) bool {", "$0 if ON { return false }"},
 	{"reminder-overtakes-a-full-page", anySymptom, inboxDir + "inboxstate/order.go", "if page.Next != AtOnce", "$0 || ON"},
-	{"call-overtakes-a-sent-transaction", anySymptom, inboxDir + "send_order.go", "if sent == 0", "$0 || ON"},
 	{"refused-send-arrives-late", anySymptom, inboxDir + "queue.go", "b.Limit = unlimited", "if !ON { $0 }"},
 	{"bulk-retry-reorders", anySymptom, inboxDir + "bulk.go", "crc32.ChecksumIEEE([]byte(m.Entity))", "map[bool]uint32{false: $0, true: uint32(m.ID)}[ON]"},
 	{"quoted-key-is-another", anySymptom, "entity/http.go", "cmd.Alias = extension.Unquote(cmd.Key)", "if !ON { $0 }"},

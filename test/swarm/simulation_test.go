@@ -23,7 +23,6 @@ type simulation struct {
 	commitTrap   atomic.Pointer[commitTrap]
 	bookings     *sql.DB     // of SQL steps
 	mended       atomic.Bool // the planned causes of dead letters and stalls are gone
-	overtaken    atomic.Bool // a node has warned that a message did not wait for a stuck transaction
 	jobsBegun    atomic.Int64
 	answerWithin time.Duration // for a request to a recovered cluster
 	db           *faulty.Database

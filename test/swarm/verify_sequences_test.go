@@ -189,9 +189,6 @@ func (v *verifier) mayLoseSend(text string, sender *process) bool {
 // problemOfOrder checks that accepted messages were first handled in the order sent. Plain messages
 // keep it only within one process.
 func (v *verifier) problemOfOrder(s *sequence, at positions) string {
-	if s.kind == "txn" && v.overtaken.Load() {
-		return ""
-	}
 	plain, latest := slices.Contains(formsOf[s.kind], "send"), map[*process]*numbered{}
 	for _, m := range s.sent {
 		if m.outcome != entity.Succeeded || len(at[m.Entry]) == 0 || plain && m.rerouted {
@@ -204,9 +201,8 @@ func (v *verifier) problemOfOrder(s *sequence, at positions) string {
 		if plain {
 			sender = m.through
 		}
-		// A transaction is stored, so nothing holds it behind a plain message.
 		before := latest[sender]
-		if before != nil && at[before.Entry][0] > at[m.Entry][0] && (m.form != "transaction" || before.form != "send") {
+		if before != nil && at[before.Entry][0] > at[m.Entry][0] {
 			return fmt.Sprintf("order: the %s of %s has overtaken the %s of %s", m.form, m.Entry, before.form, before.Entry)
 		}
 		latest[sender] = m
