@@ -41,6 +41,9 @@ type Config struct {
 	// Name of the cluster; nodes of another name are refused. Letters, digits,
 	// - and _. Default "troupe".
 	Name string
+	// NewCluster allows the cluster of that name to be created in a Store that has other clusters. Without
+	// it, Start refuses that, because a changed Name would otherwise hide all stored data.
+	NewCluster string
 	// Scheme of the addresses that tools see, SCHEME://NAME@host:port.
 	// Default "troupe".
 	Scheme string

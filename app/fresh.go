@@ -1,11 +1,9 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/storage/startup"
@@ -60,20 +58,9 @@ func (d Database) storeBeside(ctx context.Context, own string) string {
 	return ""
 }
 
-// checkNewCluster refuses to add a cluster to a store that has others, unless NewCluster names it.
-func (p *process) checkNewCluster(ctx context.Context) error {
-	name, list := cmp.Or(p.Node.Name, "troupe"), startup.Of(p.Node.Store).Clusters
-	if list == nil || p.NewCluster == name {
-		return nil
-	}
-	names, err := list(ctx, name)
-	if err != nil && p.store != nil { // a store of the program's own may not have connected yet
-		return fmt.Errorf("-store: look for the cluster %q: %w", name, err)
-	}
-	if len(names) == 0 || len(names) >= startup.MaxClusters || slices.Contains(names, name) {
-		return nil
-	}
+// newClusterError gives a node's refusal of a new cluster the names of the flags.
+func newClusterError(e *startup.NewClusterError) error {
 	return UsageError{fmt.Errorf("-cluster: %q would start empty, because the store has only the data of %.80q, as after a change of Service.Name; pass one of:\n"+
 		"\t-cluster %s  to use that data\n"+
-		"\t-new-cluster %[1]s  to add a cluster", name, names, names[0])}
+		"\t-new-cluster %[1]s  to add a cluster", e.Name, e.Others, e.Others[0])}
 }

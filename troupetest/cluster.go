@@ -5,6 +5,7 @@
 package troupetest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -238,6 +239,7 @@ func (c *Cluster[A]) start(i int) error {
 	if cfg.CallOnly && cfg.Store == nil && cfg.Contacts == nil {
 		cfg.Seeds = append(cfg.Seeds, later...)
 	}
+	cfg.NewCluster = cmp.Or(cfg.NewCluster, cfg.Name, "troupe") // tests may share a database, and have no data that a new name could hide
 	node, err := troupe.Start(context.Background(), cfg)
 	if err != nil {
 		return fmt.Errorf("troupetest: start node %d: %w", i, err)

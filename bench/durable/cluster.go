@@ -23,10 +23,10 @@ func joinCluster(db store.Store, roles []string, seeds ...string) *system {
 	const quick = 100 * time.Millisecond
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node := must(troupe.Start(ctx, troupe.Config{
+	node := must(troupe.Start(ctx, besideOthers(troupe.Config{
 		Name: "cluster", Store: db, Roles: roles, Seeds: seeds, Log: slog.New(slog.DiscardHandler),
 		Times: troupe.Times{InitialDelay: quick, Gossip: quick, LeaderActions: quick, JoinRetry: quick},
-	}))
+	})))
 	check(node.WhenUp(ctx))
 	s := &system{node: node, client: must(counters.Join(node, entity.Sharding{Shards: *shards, Idle: -1, Role: hostRole}))}
 	must(emit(ctx, s.client, node.ID().String(), 1)) // the coordinator now knows this node

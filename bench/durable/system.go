@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"runtime"
 	"strconv"
 	"strings"
@@ -60,8 +61,17 @@ type system struct {
 
 func newSystem(db store.Store) *system { return newNamedSystem("bench", db) }
 
+// besideOthers lets the clusters of this program share a database. Package speed also builds the program with a release
+// that lacks the setting.
+func besideOthers(c troupe.Config) troupe.Config {
+	if setting := reflect.ValueOf(&c).Elem().FieldByName("NewCluster"); setting.IsValid() {
+		setting.SetString(c.Name)
+	}
+	return c
+}
+
 func newNamedSystem(cluster string, db store.Store) *system {
-	node := must(troupe.Start(context.Background(), troupe.Config{Name: cluster, Store: db, Log: slog.New(slog.DiscardHandler)}))
+	node := must(troupe.Start(context.Background(), besideOthers(troupe.Config{Name: cluster, Store: db, Log: slog.New(slog.DiscardHandler)})))
 	sharding := entity.Sharding{Shards: *shards, Idle: -1}
 	return &system{node: node, client: must(counters.Join(node, sharding)), records: must(records.Join(node, sharding))}
 }

@@ -31,7 +31,7 @@ func idOf(i int) string { return "e" + strconv.Itoa(i) }
 // startNode joins the cluster. With the URL of a database, the counters are stored there.
 func startNode(ctx context.Context, url string, roles []string, seeds ...string) (_ *node, err error) {
 	n := new(node)
-	config, join := troupe.Config{Roles: roles, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}, n.joinInMemory
+	config, join := troupe.Config{NewCluster: "troupe", Roles: roles, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}, n.joinInMemory
 	if url != "" {
 		config.Seeds, join = nil, n.joinStored
 		if config.Store, err = postgres.Open(ctx, postgres.Config{URL: url}); err != nil {

@@ -113,7 +113,7 @@ func (s *service) startNodes(ctx context.Context, side, url string) {
 	var all []*troupe.Node
 	for range *nodes {
 		db := must(postgres.Open(ctx, postgres.Config{URL: url}))
-		n := must(troupe.Start(ctx, troupe.Config{Store: meteredStore{db, &s.scans}, MinMembers: *nodes, Log: log}))
+		n := must(troupe.Start(ctx, troupe.Config{NewCluster: "troupe", Store: meteredStore{db, &s.scans}, MinMembers: *nodes, Log: log}))
 		all, s.stops = append(all, n), append(s.stops, n.Kill, func() { check(db.Close()) })
 		client := must(typ.Join(n, sharding))
 		if side == "projected" {

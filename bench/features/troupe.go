@@ -115,7 +115,7 @@ func (p plan) onTroupe(join func(*troupe.Node, client) (run func())) side {
 	return func(url string) instance {
 		db := must(postgres.Open(bg, postgres.Config{URL: url}))
 		log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))
-		node := must(troupe.Start(bg, troupe.Config{Store: db, MinMembers: p.nodes, Log: log}))
+		node := must(troupe.Start(bg, troupe.Config{NewCluster: "troupe", Store: db, MinMembers: p.nodes, Log: log}))
 		check(mail.Join(node, sendMail))
 		c := must(accounts.Join(node, entity.Sharding{Idle: -1}))
 		return instance{

@@ -43,7 +43,7 @@ func check(err error) {
 
 // host starts a node. locate asks an entity for the address of its host.
 func host(ctx context.Context, cluster string, seeds ...string) (address string, locate func(id string) (string, error)) {
-	config, typ := troupe.Config{Name: cluster, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}, entity.InMemory[int]("echo")
+	config, typ := troupe.Config{Name: cluster, NewCluster: cluster, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}, entity.InMemory[int]("echo")
 	if *url != "" {
 		config.Store, typ = must(postgres.Open(ctx, postgres.Config{URL: *url})), entity.Stored[int]("echo")
 	}

@@ -97,7 +97,7 @@ func open(ctx context.Context) *postgres.Store {
 
 // start starts a node. Without seeds it has the role that hosts entities.
 func start(ctx context.Context, name string, db store.Store, seeds ...string) (_ *troupe.Node, stop func()) {
-	config := troupe.Config{Name: name, Store: db, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}
+	config := troupe.Config{Name: name, NewCluster: name, Store: db, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}
 	if len(seeds) == 0 {
 		config.Roles = []string{hostRole}
 	}

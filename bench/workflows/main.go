@@ -98,7 +98,7 @@ func start(ctx context.Context, name string) (_ *troupe.Node, stop func()) {
 // startNode returns once s.Nodes members are up.
 func (s setup) startNode(ctx context.Context, name string) (_ *troupe.Node, stop func()) {
 	db := must(postgres.Open(ctx, postgres.Config{URL: s.URL, Schema: s.Schema}))
-	node := must(troupe.Start(ctx, troupe.Config{Name: name, Store: db, MinMembers: s.Nodes, Log: slog.New(slog.DiscardHandler)}))
+	node := must(troupe.Start(ctx, troupe.Config{Name: name, NewCluster: name, Store: db, MinMembers: s.Nodes, Log: slog.New(slog.DiscardHandler)}))
 	check(node.WhenUp(ctx))
 	return node, func() {
 		node.Kill()

@@ -45,7 +45,7 @@ func TestCassandra(t *testing.T) {
 		(&cluster{t: t}).want("migrate "+url, 0, "up to date")
 		mendBadRecords(repairClusterOn(t, url), 20)
 	})
-	t.Run("NewClusterIsWarned", func(t *testing.T) { newClusterIsWarned(t, url) })
+	t.Run("NewClusterIsRefused", func(t *testing.T) { newClusterIsRefused(t, url) })
 }
 
 func migrateCountsTheEntities(t *testing.T, url string) {
@@ -95,7 +95,7 @@ func namesTheFeedsThatItTurnsOn(t *testing.T, address string) {
 	}
 }
 
-func newClusterIsWarned(t *testing.T, url string) {
+func newClusterIsRefused(t *testing.T, url string) {
 	db, err := cassandra.Open(t.Context(), cassandra.Config{URL: url})
 	if err != nil {
 		t.Fatal(err)
@@ -104,11 +104,10 @@ func newClusterIsWarned(t *testing.T, url string) {
 	if _, err := db.Bootstrap(t.Context(), "former", "1", time.Second); err != nil {
 		t.Fatal(err)
 	}
-	for name, warned := range map[string]bool{"former": false, "renamed": true} {
-		var log strings.Builder
-		err := startup.Check(t.Context(), db, name, slog.New(slog.NewTextHandler(&log, nil)))
-		if err != nil || strings.Contains(log.String(), "former") != warned {
-			t.Errorf("cluster %s: %v, with the log %q; want a warning: %v", name, err, &log, warned)
+	for name, refused := range map[string]bool{"former": false, "renamed": true} {
+		err := startup.Check(t.Context(), db, name, false, slog.New(slog.DiscardHandler))
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "former") {
+			t.Errorf("cluster %s: %v; want a refusal that names the other: %v", name, err, refused)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func exactlyOnceOnCassandra(t *testing.T, url string) {
 		return db
 	}
 	startAndTick := func(db store.Store) (*troupe.Node, *projection.Projection) {
-		n, err := troupe.Start(ctx, troupe.Config{Name: "projected", Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)})
+		n, err := troupe.Start(ctx, troupe.Config{Name: "projected", NewCluster: "projected", Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)})
 		check(err)
 		t.Cleanup(n.Kill)
 		client, err := clocks.Join(n)

@@ -90,7 +90,7 @@ func (r *resharding) startOn(db store.Store) *troupe.Node {
 	r.Helper()
 	const quick = 20 * time.Millisecond
 	n, err := troupe.Start(r.ctx, troupe.Config{
-		Name: r.name, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler),
+		Name: r.name, NewCluster: r.name, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler),
 		Times: troupe.Times{InitialDelay: quick, LeaderActions: quick, Gossip: 5 * quick, JoinRetry: 5 * quick, AcceptablePause: time.Minute},
 	})
 	r.check(err)

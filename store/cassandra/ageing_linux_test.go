@@ -130,7 +130,7 @@ func (a *agedKeyspace) passMessages(n int) {
 // expireRuns returns once the runs have ended, and their retention too.
 func (a *agedKeyspace) expireRuns(round, n int) {
 	ctx := a.Context()
-	node := must(troupe.Start(ctx, troupe.Config{Name: a.ring.Cluster, Store: a.db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	node := must(troupe.Start(ctx, besideOthers(troupe.Config{Name: a.ring.Cluster, Store: a.db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)})))
 	defer node.Kill()
 	runs := must(workflow.New("brief", func(_ workflow.Ctx, n int) (int, error) { return n, nil }, workflow.Retention(5*time.Second)).Join(node))
 	var next atomic.Int64

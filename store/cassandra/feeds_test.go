@@ -353,7 +353,7 @@ func (k keyspace) largeState(t *testing.T) {
 			}
 			return len(*s), nil
 		})
-		node := must(troupe.Start(ctx, troupe.Config{Name: cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+		node := must(troupe.Start(ctx, besideOthers(troupe.Config{Name: cluster, Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)})))
 		t.Cleanup(node.Kill)
 		size := must(grow(ctx, must(texts.Join(node, entity.Sharding{Shards: 1})), "a", start.emitted))
 		must(0, node.Leave(ctx))

@@ -4,6 +4,7 @@ package cassandra_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/storage/paging"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
@@ -43,6 +45,12 @@ func (k keyspace) openWith(t testing.TB, configure func(*gocql.ClusterConfig)) *
 }
 
 func (k keyspace) open(t testing.TB) *cassandra.Store { return k.openWith(t, nil) }
+
+// besideOthers lets a cluster start in a keyspace that the tests share.
+func besideOthers(c troupe.Config) troupe.Config {
+	c.NewCluster = cmp.Or(c.Name, "troupe")
+	return c
+}
 
 // openFaulty returns a store whose writes pass through faults.
 func (k keyspace) openFaulty(t testing.TB, faults servertest.CQLFaults) *cassandra.Store {

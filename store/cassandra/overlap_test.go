@@ -31,7 +31,7 @@ func (h answerHook) ObserveBatch(_ context.Context, b gocql.ObservedBatch) { h(b
 
 func (k keyspace) hookedLogs(t testing.TB, shards int, hook answerHook) (_ *entity.Client[int], stop func()) {
 	db := k.openWith(t, func(c *gocql.ClusterConfig) { c.QueryObserver, c.BatchObserver = hook, hook })
-	n := must(troupe.Start(t.Context(), troupe.Config{Name: rand.Text(), Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	n := must(troupe.Start(t.Context(), besideOthers(troupe.Config{Name: rand.Text(), Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)})))
 	t.Cleanup(n.Kill)
 	return must(logs.Join(n, entity.Sharding{Shards: shards})), n.Kill
 }

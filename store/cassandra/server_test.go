@@ -37,7 +37,7 @@ func startServer(t testing.TB) keyspace {
 }
 
 func (k keyspace) node(t testing.TB) *troupe.Node {
-	n := must(troupe.Start(t.Context(), troupe.Config{Store: k.open(t), Log: slog.New(slog.DiscardHandler)}))
+	n := must(troupe.Start(t.Context(), besideOthers(troupe.Config{Store: k.open(t), Log: slog.New(slog.DiscardHandler)})))
 	t.Cleanup(n.Kill)
 	return n
 }

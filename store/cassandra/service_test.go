@@ -19,7 +19,7 @@ func (s secureServer) nodeOnAnotherKeyspace(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	start := func(k keyspace, seeds ...string) *troupe.Node {
-		n := must(troupe.Start(ctx, troupe.Config{Name: "admission", Store: k.open(t), Seeds: seeds, Log: slog.New(slog.DiscardHandler)}))
+		n := must(troupe.Start(ctx, besideOthers(troupe.Config{Name: "admission", Store: k.open(t), Seeds: seeds, Log: slog.New(slog.DiscardHandler)})))
 		t.Cleanup(n.Kill)
 		return n
 	}

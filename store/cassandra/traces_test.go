@@ -71,7 +71,7 @@ func (k keyspace) delayedRepeat(t *testing.T) {
 	for ttl, codec := range map[time.Duration]wire.Codec{time.Hour: wire.CBOR, 24 * time.Hour: saltedCodec{wire.CBOR}, 100 * time.Hour: wire.CBOR} {
 		f, wallets := newFixture(t, k.open(t)), entity.Stored[int]("wallet", entity.Codec(codec), entity.KeyTTL(ttl))
 		pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
-		node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: hastyStore{f.db}, Log: slog.New(slog.DiscardHandler)}))
+		node := must(troupe.Start(t.Context(), besideOthers(troupe.Config{Name: "c" + rand.Text(), Store: hastyStore{f.db}, Log: slog.New(slog.DiscardHandler)})))
 		t.Cleanup(node.Kill)
 		client := must(wallets.Join(node, entity.Sharding{Shards: 1})).WithTimeout(time.Minute)
 		later := func(key string, amount int) {
@@ -106,7 +106,7 @@ func (s *futureStore) Enqueue(ctx context.Context, b driver.MessageBatch) error 
 func (k keyspace) reusedKey(t *testing.T) {
 	db, wallets := &futureStore{Store: k.open(t)}, entity.Stored[int]("wallet", entity.Codec(saltedCodec{wire.CBOR}), entity.KeyTTL(time.Hour))
 	pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
-	node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: db, Log: slog.New(slog.DiscardHandler)}))
+	node := must(troupe.Start(t.Context(), besideOthers(troupe.Config{Name: "c" + rand.Text(), Store: db, Log: slog.New(slog.DiscardHandler)})))
 	t.Cleanup(node.Kill)
 	client, keyed := must(wallets.Join(node, entity.Sharding{Shards: 1})).WithTimeout(time.Minute), entity.WithKey(t.Context(), "rent")
 	must(pay(keyed, client, "ann", 1))
@@ -172,7 +172,7 @@ func (k keyspace) reusedKeyThatNeverExpires(t *testing.T) {
 		db, wallets := &futureStore{Store: k.open(t)}, entity.Stored[int]("wallet", entity.KeyTTL(ttl))
 		pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) { *paid += amount; return *paid, nil })
 		shortLived := &shortLivedStore{futureStore: db}
-		node := must(troupe.Start(t.Context(), troupe.Config{Name: "c" + rand.Text(), Store: shortLived, Log: slog.New(slog.DiscardHandler)}))
+		node := must(troupe.Start(t.Context(), besideOthers(troupe.Config{Name: "c" + rand.Text(), Store: shortLived, Log: slog.New(slog.DiscardHandler)})))
 		t.Cleanup(node.Kill)
 		client, keyed := must(wallets.Join(node, entity.Sharding{Shards: 1})).WithTimeout(time.Minute), entity.WithKey(t.Context(), "rent")
 		must(pay(keyed, client, "ann", 1))

@@ -22,7 +22,7 @@ import (
 func (k keyspace) fullNode(t *testing.T) (context.Context, *troupe.Node) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
-	n := must(troupe.Start(ctx, troupe.Config{Name: rand.Text(), Store: k.open(t), NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	n := must(troupe.Start(ctx, besideOthers(troupe.Config{Name: rand.Text(), Store: k.open(t), NoFastFailover: true, Log: slog.New(slog.DiscardHandler)})))
 	t.Cleanup(n.Kill)
 	return ctx, n
 }
@@ -114,7 +114,7 @@ func (k keyspace) removedWorkflow(t *testing.T) {
 		must(0, db.RecordFailure(ctx, ring.Cluster, must(db.Receive(ctx, ring, []string{id}, 1))[0].Messages[0], true, 0))
 	}
 
-	n := must(troupe.Start(ctx, troupe.Config{Name: old.Name(), Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	n := must(troupe.Start(ctx, besideOthers(troupe.Config{Name: old.Name(), Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)})))
 	t.Cleanup(n.Kill)
 	must(workflow.New("new", wait).Join(n))
 	reported := func() bool {

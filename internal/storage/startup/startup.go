@@ -4,6 +4,7 @@ package startup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -47,8 +48,20 @@ func Of(s store.Store) Database {
 	return Database{}
 }
 
-// Check returns an error if a node of the cluster must not use the store.
-func Check(ctx context.Context, s store.Store, cluster string, log *slog.Logger) error {
+// A NewClusterError refuses a cluster that would start empty beside others. Such a service looks healthy, and its new data is
+// hard to merge with the old.
+type NewClusterError struct {
+	Name   string
+	Others []string
+}
+
+func (e *NewClusterError) Error() string {
+	return fmt.Sprintf("the cluster %q would start empty, because the store has only the data of %.80q: "+
+		"set Config.Name to %q to use that data, or Config.NewCluster to %[1]q to add a cluster", e.Name, e.Others, e.Others[0])
+}
+
+// Check returns an error if a node of the cluster must not use the store. mayAdd allows a new cluster beside others.
+func Check(ctx context.Context, s store.Store, cluster string, mayAdd bool, log *slog.Logger) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
 	db := Of(s)
@@ -60,22 +73,25 @@ func Check(ctx context.Context, s store.Store, cluster string, log *slog.Logger)
 	if db.Created != "" {
 		log.Info("created a new, empty store", slog.String("store", db.Created))
 	}
-	if db.Clusters != nil {
-		names, _ := db.Clusters(ctx, cluster) // discovery reports a store that fails
-		logOtherClusters(log, cluster, names)
+	if db.Clusters == nil || mayAdd {
+		return nil
 	}
-	return nil
+	names, err := db.Clusters(ctx, cluster)
+	if err != nil {
+		return fmt.Errorf("%w: look for the cluster %q: %w", ErrUnchecked, cluster, err)
+	}
+	return checkName(cluster, names, log)
 }
 
-func logOtherClusters(log *slog.Logger, cluster string, names []string) {
+// checkName takes the names of a database's clusters.
+func checkName(cluster string, names []string, log *slog.Logger) error {
 	others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == cluster })
-	isNew := len(others) == len(names) && len(names) < MaxClusters
-	switch {
-	case len(others) == 0:
-	case isNew:
-		log.Warn("this cluster is new, and does not see the data of the database's other clusters; to use that data, set Config.Name or -cluster to its name",
-			slog.String("cluster", cluster), slog.Any("others", others))
-	default:
-		log.Info("the database also has the data of other clusters", slog.String("cluster", cluster), slog.Any("others", others))
+	if len(others) == 0 {
+		return nil
 	}
+	if isNew := len(others) == len(names) && len(names) < MaxClusters; isNew {
+		return &NewClusterError{cluster, others}
+	}
+	log.Info("the database also has the data of other clusters", slog.String("cluster", cluster), slog.Any("others", others))
+	return nil
 }

@@ -61,7 +61,8 @@ func RunOutage(t *testing.T, database store.Store) {
 	}
 	db, wallets := &expiringStore{Store: database}, entity.Stored[int]("wallet")
 	pay, upload, mended := declareOutage(wallets, db)
-	node, err := troupe.Start(ctx, troupe.Config{Name: "c" + rand.Text(), Store: db, Log: slog.New(slog.DiscardHandler)})
+	name := "c" + rand.Text()
+	node, err := troupe.Start(ctx, troupe.Config{Name: name, NewCluster: name, Store: db, Log: slog.New(slog.DiscardHandler)})
 	is(err, nil)
 	defer node.Kill()
 	client, err := wallets.Join(node, entity.Sharding{Shards: 2})

@@ -45,7 +45,7 @@ func TestOnlyANewStoreIsLoggedAsCreated(t *testing.T) {
 		db, err := sqlite.Open(t.Context(), sqlite.Config{Path: path})
 		must(t, err)
 		var log bytes.Buffer
-		must(t, startup.Check(t.Context(), db, "c", slog.New(slog.NewTextHandler(&log, nil))))
+		must(t, startup.Check(t.Context(), db, "c", false, slog.New(slog.NewTextHandler(&log, nil))))
 		must(t, db.Close())
 		if strings.Contains(log.String(), "created a new, empty store") != isNew {
 			t.Errorf("the store is new: %v; the log: %q", isNew, &log)

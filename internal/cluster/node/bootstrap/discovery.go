@@ -83,7 +83,7 @@ func (n *Discovery) start(look func(context.Context) (pause time.Duration)) {
 // awaitCheck returns once the node may use its database, or ctx has ended.
 func (n *Discovery) awaitCheck(ctx context.Context) {
 	for n.cfg.Unchecked && ctx.Err() == nil {
-		switch err := startup.Check(ctx, n.cfg.Store, n.cfg.Name, n.Log); {
+		switch err := startup.Check(ctx, n.cfg.Store, n.cfg.Name, n.cfg.MayAddCluster, n.Log); {
 		case err == nil:
 			n.failure.Store(nil)
 			return
@@ -286,6 +286,7 @@ type Config struct {
 	Answering        func() member.ClusterID // the cluster whose members answer this joining node, or zero
 	CallOnly         *callonly.Contacts      // if set, it gets the addresses, and the node does not join
 	Unchecked        bool                    // see startup.ErrUnchecked
+	MayAddCluster    bool                    // see startup.Check
 }
 
 // Start begins to join. The membership loop's inbox must have room for one input.

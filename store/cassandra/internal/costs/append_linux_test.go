@@ -98,8 +98,8 @@ func startForContenders(b *testing.B) *servertest.Cassandra {
 }
 
 func troupeOn(server *servertest.Cassandra, nodes int, feeds string) []string {
-	url := "cassandra://" + server.Address + "/test?replication=1"
-	return []string{filepath.Join(*programs, "feeds"), "-serve", "-store", url, "-cluster", rand.Text(), "-nodes", strconv.Itoa(nodes), "-feeds", feeds}
+	url := "cassandra://" + server.Address + "/k" + strings.ToLower(rand.Text()) + "?replication=1" // the contenders share no data
+	return []string{filepath.Join(*programs, "feeds"), "-serve", "-store", url, "-nodes", strconv.Itoa(nodes), "-feeds", feeds}
 }
 
 func compare(b *testing.B, server *servertest.Cassandra, all []*contender) {
