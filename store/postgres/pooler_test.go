@@ -78,7 +78,8 @@ sr_check_user = 'postgres'
 		defer kill.Stop()
 		_ = cmd.Wait()
 		_ = log.Close()
-		if text, _ := os.ReadFile(log.Name()); t.Failed() {
+		if t.Failed() {
+			text, _ := os.ReadFile(log.Name())
 			t.Logf("the log of Pgpool-II ends with:\n%s", text[max(len(text)-3000, 0):])
 		}
 	})
