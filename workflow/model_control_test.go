@@ -158,6 +158,8 @@ func (r *refRun) rewind() (options []workflow.RestartOption, answer string) {
 			return options, answer
 		}
 	}
+	r.cover("default restart", options == nil)
+	r.cover("terminated child", slices.ContainsFunc(r.descendants(), func(d *refRun) bool { return d.status == workflow.Terminated }))
 	r.restart(from, r.input).execute()
 	return options, "ok"
 }
@@ -179,14 +181,19 @@ func (r *refRun) mayGoBack(c refCheckpoint) (answer string) {
 }
 
 // entangled reports whether a restart would repeat a child that others may want, one that compensates by itself,
-// one that was terminated, or one whose earlier turns have taken signals.
+// one that was terminated and cannot go back, or one whose earlier turns have taken signals.
 func (r *refRun) entangled() bool {
 	return slices.ContainsFunc(r.runs, func(other *refRun) bool {
 		descendant := strings.HasPrefix(other.id, r.id+"/")
 		busy := other.status == "" && (other.failing && !other.abandoned || other.halted())
 		tookSignals := len(other.checkpoints) > 0 && slices.Contains(slices.Collect(maps.Values(other.checkpoints[0].taken)), true)
-		return (other == r || descendant) && other.sharing || descendant && (busy || other.status == workflow.Terminated || tookSignals || other.foreign)
+		cannotGoBack := other.status == workflow.Terminated && (other.failing || other.mayGoBack(refCheckpoint{}) != "ok")
+		return (other == r || descendant) && other.sharing || descendant && (busy || cannotGoBack || tookSignals || other.foreign)
 	})
+}
+
+func (r *refRun) descendants() []*refRun {
+	return slices.DeleteFunc(slices.Clone(r.runs), func(other *refRun) bool { return !strings.HasPrefix(other.id, r.id+"/") })
 }
 
 // restart replaces the run by one that keeps the ops before from. With another input it keeps no turn.

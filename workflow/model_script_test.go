@@ -49,10 +49,15 @@ type modelAction struct {
 	signal  refSignal
 	version int
 	options []workflow.RestartOption
+
+	followsCompensation bool // it restarts a run in whose family a compensation has begun
 }
 
 // modelSubjects are rare in scripts with one right outcome, so each seed asks for one.
-var modelSubjects = []string{"", "restart from a step", "new run", "two parents", "wait for a permit", "dropped chunk", "repeated child", "abandoned child"}
+var modelSubjects = []string{
+	"", "restart from a step", "new run", "two parents", "wait for a permit", "dropped chunk", "repeated child", "abandoned child",
+	"default restart", "terminated child",
+}
 
 // newModelScript returns the first script of a seed that has only one right outcome, and the seed's subject.
 func newModelScript(seed uint64) *modelScript {
@@ -229,6 +234,7 @@ func (s *modelScript) act(kind string, r *refRun) {
 		r.delete()
 		s.later(func() { s.act(s.pick("start upsert"), r) })
 	case kind == "rewind":
+		a.followsCompensation = r.compensated || slices.ContainsFunc(r.descendants(), func(d *refRun) bool { return d.compensated })
 		a.options, answer = r.rewind()
 		if answer == "" {
 			return

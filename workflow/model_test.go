@@ -29,7 +29,7 @@ import (
 )
 
 var (
-	modelSeeds     = flag.Int("seeds", tier.Size(2, 16), "the number of generated workflows in TestAgainstModel")
+	modelSeeds     = flag.Int("seeds", tier.Size(2, 20), "the number of generated workflows in TestAgainstModel")
 	modelFirstSeed = flag.Int("first-seed", 0, "the first seed of TestAgainstModel")
 )
 
@@ -204,8 +204,11 @@ func (m *modelWorld) act(a modelAction) {
 	case "start":
 		err = runs.Start(ctx, a.run, modelInput{Program: m.script.root})
 	case "rewind":
-		// The model keeps the key of a step in doubt, and the caller must say so.
-		_, err = runs.Restart(ctx, a.run, append(slices.Clip(a.options), workflow.NewKeys())...)
+		_, err = runs.Restart(ctx, a.run, a.options...)
+		// The model keeps the key of a step in doubt. The caller must say so, but only after a compensation.
+		if a.followsCompensation && strings.Contains(fmt.Sprint(err), "NewKeys") {
+			_, err = runs.Restart(ctx, a.run, append(slices.Clip(a.options), workflow.NewKeys())...)
+		}
 	case "retry":
 		err = runs.Retry(ctx, a.run)
 	case "wake":

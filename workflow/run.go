@@ -101,11 +101,15 @@ type StepInfo struct {
 	//
 	//   - "may be undone": the step is kept, although an OnFailure or a Finally has run.
 	//   - "signal put back": the wait is repeated, and so takes its old signal again.
+	//   - "passed over": the step's outcome is unknown, and this node's code no longer reaches it. The
+	//     restarted run will diverge.
 	//
 	// Skip sets it to one of these:
 	//
 	//   - "passed over": the replay has not reached the step. The code may reach it after its new
 	//     steps, or may do its work again under another name.
+	//   - "cancellation deferred": as "passed over", but the run is cancelled. It still executes the new
+	//     steps, until it has got back to its compensations.
 	//   - "may stay uncompensated": a cancelled run passes over a call or a child whose result it has
 	//     not seen. It ends at its first new step, without an OnFailure that follows the request.
 	//   - "may stay unfinished": a cancelled run passes over the step at which a [WithoutCancel]
@@ -118,7 +122,8 @@ type StepInfo struct {
 	Warning string `json:"warning,omitempty"`
 
 	// Undo is only set by Inspect, for a step with a [Ctx.Undo]. It is "done" once that has run, "owed" if it runs
-	// when the function fails, and "not needed" if the step has had no effect or the run has succeeded.
+	// when the function fails, and "not needed" if the step has had no effect or the run has succeeded. It is "skipped"
+	// if [Manager.Skip] has given the undo up.
 	Undo string `json:"undo,omitempty"`
 }
 
@@ -285,6 +290,8 @@ type Detail struct {
 	// Owed has the compensations that a stalled or terminated run has not finished, with the latest
 	// registration first. Its children are runs of their own, and have their own lists.
 	Owed []Compensation
+	// Skipped has the compensations that [Manager.Skip] has given up. They never run.
+	Skipped []Compensation
 }
 
 // A Compensation is one that a run has registered.
@@ -344,6 +351,8 @@ func codecOf(host *runentity.Host, s *runlog.Step) string {
 // undoOf returns [StepInfo.Undo].
 func undoOf(h *runlog.History, s *runlog.Step) string {
 	switch undo := h.Compensations[runlog.UndoName(s.Step)]; {
+	case undo == nil && h.Waived[runlog.UndoName(s.Step)] != nil:
+		return "skipped"
 	case undo == nil:
 		return ""
 	case h.Undone(s):
@@ -355,11 +364,15 @@ func undoOf(h *runlog.History, s *runlog.Step) string {
 }
 
 // owedBy returns [Detail.Owed].
-func owedBy(host *runentity.Host, id string, h *runlog.History) (all []Compensation) {
+func owedBy(host *runentity.Host, id string, h *runlog.History) []Compensation {
 	if h.Status != runlog.StatusStalled && h.Status != runlog.StatusTerminated {
 		return nil
 	}
-	for _, e := range h.Owed() {
+	return compensationsOf(host, id, h, h.Owed())
+}
+
+func compensationsOf(host *runentity.Host, id string, h *runlog.History, registered []*runlog.Registered) (all []Compensation) {
+	for _, e := range registered {
 		step, paired := e.Undoes()
 		c := Compensation{Kind: "OnFailure", Name: step}
 		if paired {
@@ -367,7 +380,7 @@ func owedBy(host *runentity.Host, id string, h *runlog.History) (all []Compensat
 		} else if e.Always {
 			c.Kind = "Finally"
 		}
-		if paired && h.Steps[step].Kind == runlog.KindStep {
+		if s := h.Steps[step]; paired && s != nil && s.Kind == runlog.KindStep {
 			c.Key = runlog.StepKey(host.Node.Name(), host.Type.TypeName, id, h, step)
 		}
 		all = append(all, c)
@@ -415,6 +428,7 @@ func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 	}
 	codec := j.Type.CodecName()
 	d := Detail{Input: Payload{h.Start.Input, codec}, Result: Payload{Codec: codec}, Owed: owedBy(j.Host, id, h)}
+	d.Skipped = compensationsOf(j.Host, id, h, h.WaivedCompensations())
 	if h.Outcome != nil {
 		d.Result.Data = h.Outcome.Result
 	}

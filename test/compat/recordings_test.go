@@ -80,6 +80,8 @@ var recordings = map[string]recording{
 	"0.10.0/deferred":    {program: "feeds", stores: "cassandra"},
 	"0.10.0/undos":       {program: "rollback", stores: "sqlite"}, // after 0.11.0
 
+	"0.10.0/refunded-twice": {program: "rollback", stores: "sqlite"},
+
 	"0.11.0/first":       {program: "rollback", stores: allStores},
 	"0.11.0/interrupted": {program: "interrupt", stores: "cassandra"},
 	"0.11.0/lanes":       {program: "rollback", stores: "cassandra"},

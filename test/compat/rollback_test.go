@@ -67,6 +67,12 @@ func TestAcceptanceRunsWithUndosOutlastARollback(t *testing.T) {
 	})
 }
 
+// Release 0.10.0 has left terminated runs whose request for a second refund was taken back.
+func TestAcceptanceARestartDoesNotTakeTheFirstRefundForTheSecond(t *testing.T) {
+	t.Parallel()
+	onSQLite.restore(t, "0.10.0/refunded-twice").run(current, "-refunded-twice -generation 2")
+}
+
 // The check of each version compares a build with the one that the other has recorded.
 func TestAcceptanceRecordedBuildsAcrossReleases(t *testing.T) {
 	t.Parallel()

@@ -144,11 +144,18 @@ func (s *site) play() {
 	time.Sleep(15 * sec)
 	for _, o := range s.orders {
 		all.Go(func() {
-			if err := s.App(0).runsOf(o).Check(s.t.Context(), o.id); err != nil && !errors.Is(err, workflow.ErrNotFound) && s.deploy != "unversioned" {
+			if err := s.App(0).runsOf(o).Check(s.t.Context(), o.id); err != nil && !errors.Is(err, workflow.ErrNotFound) && !s.mayDiverge(o, err.Error()) {
 				s.t.Errorf("Check has a finding for %s, although its code fits: %v", o.id, err)
 			}
 		})
 	}
+}
+
+// mayDiverge reports whether the deployment explains a divergence. A versioned one does only if a restart from the
+// beginning has moved the run to code that has renamed or removed a step with an unknown outcome.
+func (s *site) mayDiverge(o *order, problem string) bool {
+	dropsUnknownStep := !o.adds && strings.Contains(problem, "may have had their effects before the restart")
+	return s.deploy == "unversioned" || s.deploy == "versioned" && dropsUnknownStep
 }
 
 // followAdvice does what the error of each stalled run says, until none has stalled for some minutes.
@@ -180,7 +187,7 @@ func (s *site) free(m *workflow.Manager, id string) {
 		s.must(m.Retry(s.t.Context(), id))
 		return
 	}
-	if s.deploy != "unversioned" {
+	if !s.mayDiverge(o, run.Error) {
 		s.t.Errorf("%s has diverged, although its code fits: %s", id, run.Error)
 	}
 	accepted, err := m.Skip(s.t.Context(), id)

@@ -50,6 +50,14 @@ func (e *Executor) Check(ctx context.Context, id string, h *runlog.History) erro
 	return function.Check(ctx, e.Code.Load(), e.host.Node, id, h)
 }
 
+// PassedOver is [function.PassedOver] with this node's code. It returns none if that must not execute the run.
+func (e *Executor) PassedOver(ctx context.Context, id string, h *runlog.History) ([]string, error) {
+	if e.host.Type.Retired || e.host.Blocker(h) != "" {
+		return nil, nil
+	}
+	return function.PassedOver(ctx, e.Code.Load(), e.host.Node, id, h)
+}
+
 // Execute executes a run. o is nil unless the run is being created.
 func (e *Executor) Execute(run work.Run, o *runentity.Opening) {
 	stack.Grow()

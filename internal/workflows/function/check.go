@@ -49,17 +49,10 @@ func Check(ctx context.Context, def *Code, node work.Node, id string, h *runlog.
 		}
 		return fmt.Errorf("the function has reached no step for %d s", seconds)
 	}
-	// An execution passes a new Now at once, and so does this replay.
-	clock := func(b *scheduler.Branch) *runlog.Step {
-		if b.Waiting.Kind != runlog.KindNow {
-			return nil
-		}
-		return &runlog.Step{End: &runlog.Ended{Began: runlog.Now()}}
-	}
 	checked := *def
 	checked.details = new(Details) // not the caller's, because an abandoned replay may still change it
 	f := &Function{Def: &checked, Node: node, ID: id}
-	err := f.try(ctx, h, limited, clock, func(trial *Function) {
+	err := f.try(ctx, h, limited, passNow, func(trial *Function) {
 		problem = checked.details.judge(trial)
 		if wanted, ok := ctx.Value(DetailsKey{}).(*Details); ok {
 			*wanted = *checked.details
@@ -68,7 +61,23 @@ func Check(ctx context.Context, def *Code, node work.Node, id string, h *runlog.
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
-	return problem
+	mayFit := problem == nil || errors.Is(problem, runlog.ErrIgnoresField)
+	if !mayFit || h.Status.Finished() {
+		return problem
+	}
+	names, err := PassedOver(ctx, def, node, id, h)
+	if err == nil && len(names) > 0 {
+		return errors.New("the replay has diverged: " + describeUnsettled(names))
+	}
+	return cmp.Or(err, problem)
+}
+
+// passNow answers a new workflow.Now in a trial, because an execution passes that at once too.
+func passNow(b *scheduler.Branch) *runlog.Step {
+	if b.Waiting.Kind != runlog.KindNow {
+		return nil
+	}
+	return &runlog.Step{End: &runlog.Ended{Began: runlog.Now()}}
 }
 
 // noteRead takes a stored value that the function has decoded. d is nil outside a check.

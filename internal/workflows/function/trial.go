@@ -3,7 +3,6 @@ package function
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"math"
 
@@ -72,7 +71,7 @@ func (f *Function) FindBegun(ctx context.Context, slow scheduler.Watchdog) (prob
 	limited := func(b *scheduler.Branch, seconds int) error {
 		secondsLeft--
 		if secondsLeft == 0 {
-			return errors.New("the function or its codec hangs with the earlier results")
+			return errHangs
 		}
 		return slow(b, seconds)
 	}

@@ -25,7 +25,7 @@ const never = math.MaxInt
 func complete(p Plan) (Plan, error) {
 	h := p.History
 	if h.Status == runlog.StatusTerminated && !p.Chosen && !p.All {
-		return Resume(h), nil
+		return Resume(h, false), nil
 	}
 	if err := p.checkStatus(); err != nil {
 		return p, err
@@ -129,7 +129,7 @@ func (p *Plan) divide(origins []*runlog.Step, isCause func(*runlog.Step) bool) {
 	dependencies := newDependencies(p.History, isCause)
 	stopped := firstStops(origins)
 	var failedPages endsByItem
-	p.dropped = map[*runlog.Step]bool{}
+	p.dropped, p.childHasEffects = map[*runlog.Step]bool{}, map[*runlog.Step]bool{}
 	for _, s := range steps {
 		if !s.Done() {
 			p.dropped[s] = !s.Kind.IsRequest() || s.Cancelling != nil

@@ -42,12 +42,19 @@ func (k Skip) Accepted() (all []RepeatedStep) {
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: NotReplayed})
 		case isChanged(s.Step):
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: Changed})
+		case k.history.DefersCancel() && !s.Compensating && riskOf(s) != runlog.RiskUnfinished:
+			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: CancelDeferred})
 		case riskOf(s) == runlog.RiskUncompensated:
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: MayStayUncompensated})
 		case riskOf(s) == runlog.RiskUnfinished:
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: MayStayUnfinished})
 		default:
 			all = append(all, RepeatedStep{Step: s, Name: s.Step, Warning: PassedOver})
+		}
+	}
+	for _, name := range k.history.Unsettled() {
+		if isChanged(name) {
+			all = append(all, RepeatedStep{Name: name, Warning: PassedOver})
 		}
 	}
 	isUnregistered := k.report.Unregistered.Matcher()
@@ -67,11 +74,26 @@ func (k Skip) Log() []runlog.Event {
 	h, start := k.history, *k.history.Start
 	start.IgnoredFields = slices.Concat(start.IgnoredFields, k.report.Fields)
 	isUnregistered, forgotten := k.report.Unregistered.Matcher(), map[runlog.Event]bool{}
-	for name, e := range h.Compensations {
-		forgotten[e] = isUnregistered(name)
+	var waived []runlog.Event
+	for _, e := range h.Owed() {
+		if isUnregistered(e.Compensation) {
+			forgotten[e] = true
+			waived = append(waived, &runlog.Waived{Header: runlog.Header{At: h.Stall.At}, Compensation: e.Compensation, Always: e.Always})
+		}
 	}
 	log := without(h, start, forgotten, false, noStep, nil)
 	differs := k.report.Selector()
 	runlog.UncheckSteps(log, func(name string) bool { return h.Steps[name] != nil && differs(h.Steps[name]) })
-	return append(log, h.Sweeps.Events()...)
+	k.settle(log)
+	return withRetry(h, slices.Concat(log, waived, h.Sweeps.Events()))
+}
+
+// settle takes the markers from the dropped steps that the code passes over.
+func (k Skip) settle(log []runlog.Event) {
+	isPassedOver := k.report.Changed.Matcher()
+	for _, e := range log {
+		if former, ok := e.(*runlog.Former); ok && isPassedOver(former.Step) {
+			former.Unknown = false
+		}
+	}
 }

@@ -104,3 +104,11 @@ func (h *History) SkipRisks() func(*Step) SkipRisk {
 		return NoRisk
 	}
 }
+
+// DefersCancel reports whether a cancelled run will execute new steps if its stalling divergence is
+// skipped. It does so to get back to its compensations. Without a report that rules this out, any
+// compensation counts.
+func (h *History) DefersCancel() bool {
+	report := h.StallingDivergence()
+	return h.Cancel != nil && report != nil && !report.ObeysCancel && len(h.Compensations) > 0
+}

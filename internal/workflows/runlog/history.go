@@ -45,6 +45,8 @@ type turn struct {
 	Resets        map[string]*Reset
 	Dropped       map[string]*Dropped // nil while it is empty
 	Unsearched    bool                // some of them are Unsure
+	Former        map[string]*Former  // nil while it is empty
+	Waived        map[string]*Waived  // likewise
 	Sweeps        SweepStates
 	Failure       *Failing
 	excused       map[string]*Diverged // the reports that excuse steps from the check; see divergence.go
@@ -138,7 +140,7 @@ func (h *History) fold(e Event) {
 		x.end(e.Complete)
 	case *Finished:
 		h.Status, h.Stall, h.Outcome = e.Status, nil, e
-		x.end(false)
+		x.end(x.Claim == nil) // without an execution, no step can have begun unseen
 	case *retried:
 		h.resume()
 		h.dropFailedUndoSteps()
@@ -165,6 +167,10 @@ func (h *History) fold(e Event) {
 		h.addToSweep(e)
 	case *Reset:
 		h.Resets[e.Step] = e
+	case *Former:
+		h.addFormer(e)
+	case *Waived:
+		h.addWaived(e)
 	case *Dropped:
 		h.addDropped(e)
 	case *Searched:
@@ -371,6 +377,9 @@ func (h *History) Cancellation() error {
 	}
 	return ErrCancelled
 }
+
+// OnlyCompensates reports whether the run's cancellation is [Cancelled.Final].
+func (h *History) OnlyCompensates() bool { return h.Cancel != nil && h.Cancel.Final }
 
 // PassedUpTo returns the order of the last event that an execution has stored in the current turn, or 0. The
 // function runs as far as it can before each commit, so it has seen the results up to there.

@@ -27,6 +27,8 @@ type Step struct {
 	Returned   *Returned
 	Moment     Moment      // of its result
 	Sweep      *SweepState // of a page that has stored a checkpoint
+	// Invented means that a trial replay passes a new step, as if it had succeeded with the zero value.
+	Invented bool
 }
 
 // Done reports whether the step has its result or its final error.

@@ -1,0 +1,133 @@
+package runlog
+
+import (
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/sorting"
+)
+
+// This file has what a rewritten log remembers of the steps and compensations that it has dropped.
+//
+// Both events are stored as the Reset of a name that no step has. Release 0.13.0 would refuse a run
+// with an unknown kind of event, but it ignores these.
+
+const (
+	formerPrefix = "troupe.former "
+	waivedPrefix = "troupe.waived "
+	unknownMark  = "unknown"
+)
+
+// Former is the result that a step had before a restart dropped it.
+//
+// A restart stores one for each step whose outcome is unknown. Only that step's idempotency key keeps
+// its effect from happening twice, so the code must still reach it. The restart also stores the
+// results that have led to the step, because the repeated steps may lead correct code elsewhere.
+type Former struct {
+	Header
+	Step          string
+	Kind          StepKind
+	Unknown       bool // it may have had an effect, which a step of another name would repeat
+	Result, Error []byte
+	Began         int64  // of KindNow
+	Winner        int    // of a race or a select
+	Codec         string // of a signal
+	Keys          string // see Ended
+	Version       int    // of the run at that time
+}
+
+// FormerOf returns the result of a step that has ended.
+func (h *History) FormerOf(s *Step, unknown bool) *Former {
+	end := s.End
+	e := &Former{Step: s.Step, Kind: s.Kind, Unknown: unknown, Result: s.Result(), Error: end.Error, Began: end.Began, Winner: end.Winner, Keys: end.Keys}
+	e.At, e.Version = end.At, h.Start.Version
+	if s.Signal != nil {
+		e.Codec = s.Signal.Codec
+	}
+	return e
+}
+
+// AsStep returns the step with its former result, or nil unless it was of a kind. e may be nil.
+func (e *Former) AsStep(kind StepKind) *Step {
+	if e == nil || e.Kind != kind {
+		return nil
+	}
+	end := &Ended{Began: e.Began, Result: e.Result, Error: e.Error, Winner: e.Winner, Keys: e.Keys}
+	s := &Step{StepInfo: StepInfo{Step: e.Step, Kind: kind}, End: end}
+	if kind == KindSignal && e.Error == nil {
+		s.Signal = &Signalled{Value: e.Result, Codec: e.Codec}
+	}
+	return s
+}
+
+// Unsettled returns the sorted names of the steps that a restart has dropped with an unknown outcome,
+// and that the run has not stored again.
+func (h *History) Unsettled() (names []string) {
+	for name, e := range h.Former {
+		if e.Unknown && h.Steps[name] == nil {
+			names = append(names, name)
+		}
+	}
+	sorting.Ascending(names)
+	return names
+}
+
+// Waived means that a skip has given up a compensation which the run owed.
+type Waived struct {
+	Header
+	Compensation string
+	Always       bool // see Registered
+}
+
+// WaivedCompensations returns those that a skip has given up, and that the function has not registered
+// again. They are in the order of their names.
+func (h *History) WaivedCompensations() (all []*Registered) {
+	for _, name := range sorting.Keys(h.Waived) {
+		if h.Compensations[name] == nil {
+			all = append(all, &Registered{Compensation: name, Always: h.Waived[name].Always})
+		}
+	}
+	return all
+}
+
+func (h *History) addFormer(e *Former) {
+	if h.Former == nil {
+		h.Former = map[string]*Former{}
+	}
+	h.Former[e.Step] = e
+}
+
+func (h *History) addWaived(e *Waived) {
+	if h.Waived == nil {
+		h.Waived = map[string]*Waived{}
+	}
+	h.Waived[e.Compensation] = e
+}
+
+func (e *Former) encode() StoredEvent {
+	s := StoredEvent{
+		Kind: "reset", Step: formerPrefix + e.Step, StepKind: e.Kind, Data: e.Result, Error: e.Error,
+		Began: e.Began, Turn: e.Winner, Type: e.Codec, Entity: bytesOf(e.Keys), Due: int64(e.Version),
+	}
+	if e.Unknown {
+		s.Name = unknownMark
+	}
+	return s
+}
+
+func (e *Waived) encode() StoredEvent {
+	return StoredEvent{Kind: "reset", Step: waivedPrefix + e.Compensation, Undo: e.Always}
+}
+
+// reset decodes the three events that are stored with that kind.
+func (s *StoredEvent) reset() Event {
+	if step, isFormer := strings.CutPrefix(s.Step, formerPrefix); isFormer {
+		return &Former{
+			Step: step, Kind: s.StepKind, Unknown: s.Name == unknownMark, Result: s.Data, Error: s.Error,
+			Began: s.Began, Winner: s.Turn, Codec: s.Type, Keys: string(s.Entity), Version: int(s.Due),
+		}
+	}
+	if name, isWaived := strings.CutPrefix(s.Step, waivedPrefix); isWaived {
+		return &Waived{Compensation: name, Always: s.Undo}
+	}
+	return &Reset{Step: s.Step, KeyChanges: s.Token, Repeats: s.Number, Detached: s.Undo, Whole: s.Clean, Strict: s.Name == strict}
+}

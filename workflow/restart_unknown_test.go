@@ -1,0 +1,267 @@
+//go:build full || acceptance
+
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// A muteBank takes the money once for each idempotency key, and loses its answers until it is mended.
+type muteBank struct {
+	mended  atomic.Bool
+	charges sync.Map
+}
+
+func (b *muteBank) charge(name string) body {
+	return func(w workflow.Ctx) error {
+		return writing(w, name, func(ctx context.Context) error {
+			b.charges.Store(entity.TaskKey(ctx), true)
+			if !b.mended.Load() {
+				return errors.New("no answer")
+			}
+			return nil
+		}, entity.Attempts(2))
+	}
+}
+
+func (b *muteBank) count() (n int) {
+	for range b.charges.Range {
+		n++
+	}
+	return n
+}
+
+func (l *lab) awaitStatus(want workflow.Status) workflow.Run {
+	l.t.Helper()
+	time.Sleep(time.Hour)
+	run := ok(l.Status(l.t.Context(), "a"))
+	if run.Status != want {
+		l.t.Fatalf("the run is %+v, want %s", run, want)
+	}
+	return run
+}
+
+func sleepsASecond(w workflow.Ctx) error { return workflow.Sleep(w, "second", time.Second) }
+
+// Each shape returns a function whose charge has the given name.
+var chargeShapes = map[string]func(l *lab, b *muteBank, name string) body{
+	"alone":               func(_ *lab, b *muteBank, name string) body { return b.charge(name) },
+	"after a kept step":   func(l *lab, b *muteBank, name string) body { return inOrder(l.doing("quote"), b.charge(name)) },
+	"after an undone one": func(l *lab, b *muteBank, name string) body { return inOrder(l.paired("reserve"), b.charge(name)) },
+	"after repeated waits": func(l *lab, b *muteBank, name string) body {
+		now := func(w workflow.Ctx) error { workflow.Now(w, "now"); return nil }
+		return inOrder(l.paired("reserve"), now, sleepsASecond, waitsForPing, b.charge(name))
+	},
+	"after a repeated race": func(l *lab, b *muteBank, name string) body {
+		race := func(w workflow.Ctx) error {
+			workflow.Race(w, "race", sleepIn(w, "long", time.Hour), sleepIn(w, "short", time.Second))
+			return nil
+		}
+		return inOrder(l.paired("reserve"), race, b.charge(name))
+	},
+	"in the items of Each": func(l *lab, b *muteBank, name string) body {
+		return func(w workflow.Ctx) error {
+			_, err := workflow.Each(w, "items", []int{0, 1}, 2, func(w workflow.Ctx, _ int) (int, error) {
+				return 0, inOrder(l.paired("reserve"), b.charge(name))(w)
+			})
+			return err
+		}
+	},
+	"as a child": func(l *lab, b *muteBank, name string) body { return l.childOf(name, b.charge("pay")) },
+}
+
+func TestARestartDoesNotRepeatARenamedStepWhoseOutcomeIsUnknown(t *testing.T) {
+	for shape, order := range chargeShapes {
+		for _, choice := range []string{"the old name", "a skip"} {
+			t.Run(shape+", then "+choice, func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					b := new(muteBank)
+					l.deploy(asFunction(order(l, b, "charge")))
+					check(ping.SendOrStart(t.Context(), l.Runs, "a", none, 0))
+					l.awaitStatus(workflow.Failed)
+					charged := b.count()
+					b.mended.Store(true)
+					equal(t, fmt.Sprint(passedOverBy(l)), "[]")
+
+					l.deploy(asFunction(order(l, b, "debit")))
+					equal(t, len(passedOverBy(l)), charged)
+					ok(l.Restart(t.Context(), "a"))
+					contains(t, l.awaitStatus(workflow.Stalled).Divergence, `charge"`)
+					contains(t, l.Check(t.Context(), "a"), "diverged")
+					contains(t, l.differences(), "charge passed over}")
+					equal(t, b.count(), charged)
+
+					if choice == "a skip" {
+						ok(l.Skip(t.Context(), "a"))
+						charged *= 2
+					} else {
+						l.deploy(asFunction(order(l, b, "charge")))
+						check(l.Retry(t.Context(), "a"))
+					}
+					l.awaitStatus(workflow.Succeeded)
+					equal(t, b.count(), charged)
+				})
+			})
+		}
+	}
+}
+
+// passedOverBy returns the steps that the dry run of a restart lists as passed over.
+func passedOverBy(l *lab) (names []string) {
+	for _, s := range ok(l.Restart(l.t.Context(), "a", workflow.DryRun())) {
+		if s.Warning == "passed over" {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+func TestAStepWhoseOutcomeIsUnknownStaysProtectedUntilItIsRepeated(t *testing.T) {
+	for _, between := range []string{"a deployment", "a failure", "a cancellation"} {
+		t.Run(between, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				b, soldOut := new(muteBank), new(atomic.Bool)
+				order := func(charge string) function {
+					reserve := func(w workflow.Ctx) error { return l.try(w, "reserve", soldOut) }
+					pack := func(w workflow.Ctx) error { return workflow.Sleep(w, "pack", 10*time.Minute) }
+					return asFunction(inOrder(l.undoOf("reserve"), reserve, pack, b.charge(charge)))
+				}
+				l.start(order("charge"))
+				l.awaitStatus(workflow.Failed)
+				b.mended.Store(true)
+				soldOut.Store(between == "a failure")
+				ok(l.Restart(t.Context(), "a"))
+				time.Sleep(time.Minute)
+				if between == "a cancellation" {
+					check(l.Cancel(t.Context(), "a"))
+					time.Sleep(time.Minute)
+				}
+				soldOut.Store(false)
+				l.deploy(order("debit"))
+				if between != "a deployment" {
+					ok(l.Restart(t.Context(), "a"))
+				}
+				l.awaitStatus(workflow.Stalled)
+				equal(t, b.count(), 1)
+			})
+		})
+	}
+}
+
+func TestUnchangedCodeMayTakeAnotherPathAfterARestart(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		b, soldOut := new(muteBank), new(atomic.Bool)
+		l.start(func(w workflow.Ctx) (string, error) {
+			w.Undo("reserve", l.doing("release"))
+			if l.try(w, "reserve", soldOut) != nil {
+				return "", l.do(w, "apologize")
+			}
+			return "", b.charge("charge")(w)
+		})
+		l.awaitStatus(workflow.Failed)
+		soldOut.Store(true)
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Succeeded, "reserve release !reserve apologize")
+	})
+}
+
+func TestANewVersionMayAddStepsBeforeAnUnknownOutcomeButNotRenameIt(t *testing.T) {
+	for name, want := range map[string]workflow.Status{"charge": workflow.Succeeded, "debit": workflow.Stalled} {
+		inLab(t, func(t *testing.T, l *lab) {
+			b := new(muteBank)
+			ok(Stocks.In(l.sandbox))
+			reserve := func(w workflow.Ctx) error {
+				_, err := workflow.Call(w, "reserve", Reserve, "bolt", 1)
+				return err
+			}
+			added := inOrder(l.paired("validate"), reserve, sleepsASecond, waitsForPing, l.childOf("score", inOrder()))
+			l.start(asFunction(b.charge("charge")))
+			l.awaitStatus(workflow.Failed)
+			b.mended.Store(true)
+			l.deploy(func(w workflow.Ctx) (string, error) {
+				if w.Version() == 0 {
+					return "", b.charge("charge")(w)
+				}
+				return "", inOrder(added, b.charge(name))(w)
+			}, workflow.Version(1))
+			ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
+			l.signal(0)
+			l.awaitStatus(want)
+			equal(t, b.count(), 1)
+		})
+	}
+}
+
+func TestAStepOrAChildThatWasRefusedMayBeRenamedBeforeARestart(t *testing.T) {
+	for _, isChild := range []bool{false, true} {
+		inLab(t, func(t *testing.T, l *lab) {
+			refused := func(w workflow.Ctx) error { return l.try(w, "charge", set()) }
+			if isChild {
+				refused = l.childOf("pay", refused)
+			}
+			l.start(asFunction(refused))
+			l.deploy(asFunction(l.doing("invoice")))
+			ok(l.Restart(t.Context(), "a"))
+			l.expect(workflow.Succeeded, "!charge invoice")
+		})
+	}
+}
+
+func TestARunThatWasTerminatedWhileItWaitedCanGoBack(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(asFunction(inOrder(l.doing("quote"), sleepsADay)))
+		check(l.Terminate(t.Context(), "a", ""))
+		ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
+		l.expect(workflow.Waiting, "quote quote")
+	})
+}
+
+func TestTheRestartOfATerminatedRunTriesItsFailedUndoAgain(t *testing.T) {
+	for _, isChild := range []bool{false, true} {
+		inLab(t, func(t *testing.T, l *lab) {
+			broken := set()
+			order := func(w workflow.Ctx) error {
+				w.Undo("charge", func(w workflow.Ctx) error { return l.try(w, "refund", broken) })
+				return inOrder(l.doing("charge"), declines)(w)
+			}
+			if isChild {
+				order = l.childOf("order", order)
+			}
+			l.start(asFunction(order))
+			check(l.Terminate(t.Context(), "a", ""))
+			time.Sleep(time.Minute)
+			broken.Store(false)
+			ok(l.Restart(t.Context(), "a"))
+			l.expect(workflow.Failed, "charge !refund refund")
+		})
+	}
+}
+
+func TestASkipSaysThatACancelledRunWillExecuteNewSteps(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		var key atomic.Value
+		charge := func(w workflow.Ctx) error {
+			return writing(w, "charge", func(ctx context.Context) error { key.Store(entity.TaskKey(ctx)); return nil })
+		}
+		l.start(asFunction(inOrder(l.undoOf("charge"), charge, waitsForPing)))
+		l.deploy(asFunction(inOrder(l.paired("pay"), waitsForPing)))
+		check(l.Cancel(t.Context(), "a"))
+		contains(t, l.expect(workflow.Stalled, "").Error, "execute the new steps although it is cancelled")
+		contains(t, l.differences(), "{charge cancellation deferred}")
+		l.skip("")
+		l.skip("pay")
+		l.expect(workflow.Cancelled, "pay -pay")
+		detail := ok(l.Inspect(t.Context(), "a"))
+		equal(t, detail.Steps[0].Name+": "+detail.Steps[0].Undo, "charge: skipped")
+		equal(t, fmt.Sprint(detail.Skipped), fmt.Sprintf("[{Undo charge %s}]", key.Load()))
+	})
+}
