@@ -47,6 +47,10 @@ type shownOverview struct {
 	BusyKeys []console.BusyKey `json:"busyKeys,omitempty"`
 	Versions map[string]string `json:"versions,omitempty"`      // of the members' programs, by address
 	Uptimes  map[string]int64  `json:"uptimeSeconds,omitempty"` // of the members that have reported one
+	// Unchecked has the kinds of problem for which some member has not looked since its start.
+	Unchecked []string `json:"unchecked,omitempty"`
+	// Repairable has the types whose entities this node can repair and erase.
+	Repairable []string `json:"repairable,omitempty"`
 }
 
 // NodeOverview describes one member.
@@ -105,6 +109,7 @@ func gathererOf(n *troupe.Node) *gatherer {
 		n.Events(g.activity.keepIfLeaving)
 		n.Events(func(e troupe.Event) { g.timeline.record(n.View(), e) })
 		n.Events(g.crashes.record)
+		undeclaredProjectionsOf(n) // starts its search, so that the first visitor need not wait for a verdict
 		go g.crashes.recall(n)
 		go g.timeline.watchIncidents(n)
 		if err := serveReports(n, g); err != nil {
@@ -178,6 +183,7 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 	}
 	for i, m := range members {
 		doc.add(view, m, reports[i])
+		doc.Unchecked = union(doc.Unchecked, reports[i].Unchecked, func(subject string) string { return subject })
 		doc.Versions[m.Address.String()] = m.AppVersion
 		if r := reports[i]; !r.Started.IsZero() {
 			doc.Uptimes[m.Address.String()] = int64(r.At.Sub(r.Started).Seconds())
@@ -188,6 +194,7 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 	}
 	g.activity.addSpreadProblems(ctx, view, reports, &doc.Overview)
 	doc.Timeline = append(doc.Timeline, entriesOf(stored)...)
+	doc.Repairable = repairableTypes(g.node)
 	doc.BusyKeys = busiestKeys(doc.Limits, reports)
 	addOverrides(context.WithoutCancel(ctx), g.node, doc.Limits) // a silent member may have used up ctx
 	sorting.Stable(doc.Timeline, func(a, b adminjson.TimelineEntry) int { return a.At.Compare(b.At) })

@@ -39,7 +39,7 @@ func undeclaredProjectionsOf(n *troupe.Node) *undeclaredProjections {
 
 func (u *undeclaredProjections) run() {
 	var checked []troupe.Member
-	jobs.Job{Every: undeclaredEvery, ForCalls: true}.Run(u.node, func(*jobs.Pass) {
+	jobs.Job{Finds: "undeclared projections", Every: undeclaredEvery, ForCalls: true}.Run(u.node, func(*jobs.Pass) {
 		members := u.node.View().Members
 		if slices.EqualFunc(members, checked, func(a, b troupe.Member) bool { return a.ID == b.ID }) {
 			return

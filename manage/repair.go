@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -98,6 +99,21 @@ func repairStatus(err error) int {
 // ownTypes begin the names of Troupe's own entity types.
 var ownTypes = []string{workflow.TypePrefix, "task.", "limit.", "stream.", "troupe."}
 
+func isOwnType(name string) bool {
+	return slices.ContainsFunc(ownTypes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// repairableTypes returns the names of the application's durable types that a node has joined.
+func repairableTypes(n *troupe.Node) (names []string) {
+	for _, region := range shard.Regions(n) {
+		name := region.TypeName()
+		if typ := console.Find(n.Component, name); typ != nil && typ.Repairer != nil && !isOwnType(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 func (rr repairRoutes) parse(w http.ResponseWriter, r *http.Request) (p repair, err error) {
 	q, err := url.ParseQuery(r.URL.RawQuery)
 	for name, values := range q { // a misspelt seq must not erase unconditionally
@@ -110,7 +126,7 @@ func (rr repairRoutes) parse(w http.ResponseWriter, r *http.Request) (p repair, 
 	switch {
 	case err != nil || name == "" || q.Get("id") == "":
 		return p, badRequest("type and id are required, in a valid query")
-	case slices.ContainsFunc(ownTypes, func(prefix string) bool { return strings.HasPrefix(name, prefix) }):
+	case isOwnType(name):
 		return p, badRequest("workflows, tasks, limits and streams are internal; to delete a run, use: troupe workflows delete")
 	case typ == nil || typ.Repairer == nil:
 		return p, badRequest("this node has no durable type %.80q of package entity", name)

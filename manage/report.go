@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/adminjson"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
@@ -55,6 +56,8 @@ type report struct {
 	Activity    *activityReport            `json:",omitempty"`
 	Suspects    []outcomes.Suspect         `json:",omitempty"`
 	Recent      map[string]outcomes.Recent `json:",omitempty"`
+
+	Unchecked []string `json:",omitempty"` // see jobs.Unchecked
 
 	Retired     []string // the workflows among Types that it has joined only for their stored runs
 	RetireError string
@@ -160,7 +163,8 @@ func sendReport(ctx context.Context, q reportRequest, r report) error {
 }
 
 func reportOf(n *troupe.Node, slow map[string][]adminjson.SlowEntity, entity string) report {
-	r := report{Drained: shardhook.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
+	unchecked := jobs.Unchecked(n) // first, so that a check which ends meanwhile has its problems in the report
+	r := report{Unchecked: unchecked, Drained: shardhook.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
 	r.BusyKeys = map[string][]work.BusyKey{}
 	for _, l := range r.Limits {
 		r.BusyKeys[l.Name] = work.Busiest(work.EndpointOf(n.Component, l.Name).BusyKeys(), maxBusyKeys)

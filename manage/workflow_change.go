@@ -27,6 +27,8 @@ type restartAnswer struct {
 	adminjson.RunRestart
 	MayBeUndone []string `json:"mayBeUndone,omitempty"` // steps that are kept
 	PutBack     []string `json:"putBack,omitempty"`     // waits that take their old signals again
+	PassedOver  []string `json:"passedOver,omitempty"`  // steps with an unknown outcome that the code no longer reaches
+	Resumes     string   `json:"resumes,omitempty"`     // how a terminated run goes on
 	Revision    string   `json:"revision,omitempty"`    // of a dry run
 }
 
@@ -43,6 +45,7 @@ type runChange struct {
 	operation, reason, from string
 	signal, value, key      string
 	fromBeginning, dryRun   bool
+	asCancelled             bool
 	newKeys                 []string        // nil unless the keys are chosen
 	expect                  workflow.Status // the run must have it; empty for a request that names one run
 	revision                string          // the run must have it, unless it is empty
@@ -65,6 +68,9 @@ func parseRunChange(form func(string) string) (runChange, error) {
 			return c, errors.New("newKeys must be a JSON array of the names of steps, which may be empty")
 		}
 	}
+	if c.operation == "restartascancelled" {
+		c.operation, c.asCancelled = "restart", true
+	}
 	var beginningErr, dryErr error
 	c.fromBeginning, beginningErr = strconv.ParseBool(cmp.Or(form("fromBeginning"), "false"))
 	c.dryRun, dryErr = strconv.ParseBool(cmp.Or(form("dryRun"), "false"))
@@ -73,7 +79,7 @@ func parseRunChange(form func(string) string) (runChange, error) {
 		return c, errors.New("fromBeginning and dryRun must be true or false")
 	case c.newKeys == nil && form("newKeys") != "":
 		return c, errors.New("only RestartWithKeys takes newKeys")
-	case c.operation != "restart" && (c.from != "" || c.fromBeginning):
+	case (c.operation != "restart" || c.asCancelled) && (c.from != "" || c.fromBeginning):
 		return c, errors.New("only Restart takes from and fromBeginning")
 	case c.operation != "restart" && c.operation != "skip" && c.dryRun:
 		return c, errors.New("only Restart and Skip take dryRun")
@@ -145,10 +151,10 @@ func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manage
 	case "delete":
 		return done("The run is deleted", m.Delete(ctx, id))
 	}
-	return c.restart(ctx, m, id, revision)
+	return c.restart(ctx, host, m, id, revision)
 }
 
-func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revision string) (restartAnswer, error) {
+func (c runChange) restart(ctx context.Context, host *runentity.Host, m *workflow.Manager, id, revision string) (restartAnswer, error) {
 	var options []workflow.RestartOption
 	if c.from != "" {
 		options = append(options, workflow.From(c.from))
@@ -156,10 +162,17 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revisio
 	if c.fromBeginning {
 		options = append(options, workflow.FromBeginning())
 	}
+	if c.asCancelled {
+		options = append(options, workflow.AsCancelled())
+	}
 	if c.newKeys != nil {
 		options = append(options, workflow.NewKeys(c.newKeys...))
 	}
 	steps, err := m.Restart(ctx, id, append(options, workflow.DryRun())...)
+	if err != nil {
+		return restartAnswer{}, err
+	}
+	h, err := control.Client{Host: host}.History(ctx, id)
 	if err != nil {
 		return restartAnswer{}, err
 	}
@@ -172,6 +185,7 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revisio
 		return restartAnswer{}, runentity.ErrChanged
 	}
 	answer, err := c.review(steps)
+	answer.Resumes = c.resumption(h)
 	if err != nil || c.dryRun {
 		answer.Message, answer.Revision = "The run can be restarted; nothing was changed", withPlan
 		return answer, err
@@ -180,6 +194,23 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revisio
 	_, err = m.Restart(ctx, id, options...)
 	return answer, err
 }
+
+// resumption says what a terminated run does after the restart. It returns "" if the run goes back to a step instead.
+func (c runChange) resumption(h *runlog.History) string {
+	switch {
+	case h.Status != runlog.StatusTerminated || c.from != "" || c.fromBeginning:
+		return ""
+	case h.Failure != nil:
+		return "The run goes on with its compensations, and tries a failed one again."
+	case c.asCancelled || h.OnlyCompensates():
+		return "The run executes no further step. Only its compensations run, and those of its children."
+	case h.Cancel != nil:
+		return "The run goes on with its cancellation: it finishes the steps that had begun, and then runs its compensations. " + toUndoOnly
+	}
+	return "The run goes on where it was terminated: it finishes the steps that had begun, and executes the later ones. " + toUndoOnly
+}
+
+const toUndoOnly = "To run only its compensations, restart it as cancelled."
 
 func (c runChange) skip(ctx context.Context, m *workflow.Manager, id, revision string) (skipAnswer, error) {
 	answer := skipAnswer{Message: "The run goes on with the current code"}
@@ -204,6 +235,8 @@ func (c runChange) review(steps []workflow.StepInfo) (a restartAnswer, _ error) 
 			a.MayBeUndone = append(a.MayBeUndone, s.Name)
 		case s.Warning == restart.SignalPutBack:
 			a.PutBack = append(a.PutBack, s.Name)
+		case s.Warning == restart.PassedOver:
+			a.PassedOver = append(a.PassedOver, s.Name)
 		case s.Key != "":
 			doubts = append(doubts, s)
 		default:

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -131,14 +132,18 @@ func (wr workflowRoutes) show(r *http.Request) (any, error) {
 	if payloads || len(executing) == 0 {
 		detail = withHostView(ctx, m, q.Get("id"), detail)
 	}
-	if def := host.Declared(); payloads && !def.Retired { // a stored input lacks its fields with zero values
-		detail.Input.Data = def.Inputs.Fields().Expand(detail.Input.Data)
+	isWhole := true
+	if start := doc.history.Start; payloads && bytes.Equal(start.Input, detail.Input.Data) { // the run may have continued meanwhile
+		detail.Input.Data, isWhole = host.Declared().InputAsSent(start)
 	}
 	view := runView{payloads: payloads, troubled: q.Get("steps") == "troubled", after: after, limit: limit}
 	if q.Get("undos") == "grouped" {
 		view.undoneBy = doc.history.UndoneBy()
 	}
 	doc.Run = view.of(detail, executing, time.Now())
+	doc.InputLacksZeros = !isWhole
+	doc.Children, doc.MoreChildren = owedByChildren(ctx, wr.node, detail)
+	doc.Compensating = doc.history.Failure != nil && !detail.Status.Finished()
 	doc.Undoes = view.undosAmong(doc.Steps)
 	return doc, nil
 }

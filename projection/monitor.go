@@ -79,7 +79,7 @@ func (m *monitor) expectChange() {
 
 func (m *monitor) run(n *troupe.Node, db driver.Projections) {
 	var members []troupe.Member
-	jobs.Job{Name: "projections", Every: pollEvery}.Run(n, func(p *jobs.Pass) {
+	jobs.Job{Name: "projections", Finds: "projections that are held up", Every: pollEvery}.Run(n, func(p *jobs.Pass) {
 		view, began := n.View(), time.Now()
 		sameMembers := slices.EqualFunc(members, view.Members, func(a, b troupe.Member) bool { return a.ID == b.ID })
 		members = view.Members

@@ -124,7 +124,7 @@ func (s bulkSummary) String() string {
 	if s.DryRun {
 		return fmt.Sprintf("dry run: would %s %d of %d runs; nothing was changed", s.Operation, s.Done, s.Selected)
 	}
-	return fmt.Sprintf("%s: %d of %d runs done, %d skipped, %d failed", s.Operation, s.Done, s.Selected, s.Skipped, s.Failed)
+	return fmt.Sprintf("%s: %d of %d runs done, %d left alone because they have changed, %d failed", s.Operation, s.Done, s.Selected, s.Skipped, s.Failed)
 }
 
 // A bulkOutcome is what happened to one run.
@@ -246,11 +246,13 @@ func (s *bulkSummary) record(t *terminal, o bulkOutcome) {
 			Repeated    []workflow.StepInfo `json:"repeated,omitempty"`
 			MayBeUndone []string            `json:"mayBeUndone,omitempty"`
 			Accepted    []workflow.StepInfo `json:"accepted,omitempty"`
-		}{o.id, o.answer.Repeated, o.answer.MayBeUndone, o.answer.Accepted})
+			PassedOver  []string            `json:"passedOver,omitempty"`
+			Resumes     string              `json:"resumes,omitempty"`
+		}{o.id, o.answer.Repeated, o.answer.MayBeUndone, o.answer.Accepted, o.answer.PassedOver, o.answer.Resumes})
 	case s.DryRun:
 		s.Done++
 		t.line("%s", o.id)
-		if o.answer.Total+len(o.answer.MayBeUndone) > 0 {
+		if o.answer.Total+len(o.answer.MayBeUndone)+len(o.answer.PassedOver) > 0 || o.answer.Resumes != "" {
 			printPreview(func(format string, args ...any) { t.line("  "+format, args...) }, o.answer)
 		}
 	default:

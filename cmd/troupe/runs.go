@@ -46,6 +46,7 @@ type runChange struct {
 	search                url.Values // see addSearchFlags
 	reason, from          string
 	fromBeginning, dryRun bool
+	asCancelled           bool
 	newKeys               []string
 	sameKeys              bool   // for the steps in doubt that are not in newKeys, which implies it
 	revision              string // that the run must have, or ""
@@ -56,6 +57,8 @@ type runAnswer struct {
 	adminjson.RunRestart
 	MayBeUndone []string            `json:"mayBeUndone,omitempty"`
 	PutBack     []string            `json:"putBack,omitempty"`
+	PassedOver  []string            `json:"passedOver,omitempty"`
+	Resumes     string              `json:"resumes,omitempty"`
 	Revision    string              `json:"revision,omitempty"`
 	Accepted    []workflow.StepInfo `json:"accepted,omitempty"` // by a skip
 }
@@ -70,6 +73,9 @@ func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 			}
 		}
 		c.filter.name = args[0]
+		if c.asCancelled {
+			c.statuses, c.warning = []workflow.Status{workflow.Terminated}, "A run will execute its compensations, and no further step."
+		}
 		if err := c.checkUsage(len(args) == 2); err != nil {
 			return err
 		}
@@ -89,6 +95,7 @@ func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 	case "restart":
 		flags.StringVar(&c.from, "from", "", "repeat this `step` and those after it; by default, the one that has failed")
 		flags.BoolVar(&c.fromBeginning, "from-beginning", false, "keep no step")
+		flags.BoolVar(&c.asCancelled, "as-cancelled", false, "run only the compensations of a terminated run")
 		flags.StringArrayVar(&c.newKeys, "new-key", nil, "a compensation has undone this `step`, whose outcome is unknown; can be repeated")
 		flags.StringVar(&c.revision, "revision", "", "restart only if the run is as in the dry run that has printed this `text`")
 		flags.BoolVar(&c.sameKeys, "same-keys", false, "no compensation has undone a step whose outcome is unknown")
@@ -106,6 +113,8 @@ func (c *runChange) checkUsage(hasID bool) error {
 		return fail(exitUsage, "for %s, --status must be one of %v", c.name, c.statuses)
 	case c.from != "" && c.fromBeginning:
 		return fail(exitUsage, "give --from or --from-beginning, not both")
+	case c.asCancelled && (c.from != "" || c.fromBeginning || c.choosesKeys()):
+		return fail(exitUsage, "--as-cancelled repeats no step, so it takes neither a step nor keys")
 	case c.revision != "" && bulk:
 		return fail(exitUsage, "--revision needs an ID")
 	case c.dryRun && hasID && !c.hasPreview():
@@ -119,6 +128,9 @@ func (c *runChange) send(ctx context.Context, a *app, token, id string, more url
 	form := url.Values{"operation": {strings.ReplaceAll(c.name, "-", "")}, "reason": {c.reason}, "from": {c.from}, "fromBeginning": {fmt.Sprint(c.fromBeginning)}}
 	form.Set("revision", c.revision)
 	maps.Copy(form, more)
+	if c.asCancelled {
+		form.Set("operation", "RestartAsCancelled")
+	}
 	if c.choosesKeys() {
 		names, _ := json.Marshal(append([]string{}, c.newKeys...)) // strings
 		form["operation"], form["newKeys"] = []string{"RestartWithKeys"}, []string{string(names)}
@@ -208,6 +220,12 @@ func printPreview(line func(string, ...any), r runAnswer) {
 	if len(r.Accepted) > 0 {
 		printAccepted(line, r)
 		return
+	}
+	if r.Resumes != "" {
+		line("%s", printable.Text(r.Resumes))
+	}
+	for _, name := range r.PassedOver {
+		line("Its outcome is unknown, and the code no longer reaches it, so the run will stall: %s", printable.Quote(name))
 	}
 	line("Completed steps and calls to repeat: %d", r.Total)
 	for _, s := range r.Repeated {

@@ -205,7 +205,7 @@ func TestBulkChangesEachRunOnce(t *testing.T) {
 			{"restart bill --status failed -y", 0, 1010, "restart: 1010 of 1010 runs done"},
 			{"wake bill --status waiting -y", 0, 23, "wake: 23 of 23 runs done"},
 			{"restart bill --prefix a/ok --from reserve --dry-run", 0, 2, `step "reserve"`},
-			{"restart bill --prefix a/ok --from typo -y", exitFailure, 2, "0 of 2 runs done, 0 skipped, 2 failed"},
+			{"restart bill --prefix a/ok --from typo -y", exitFailure, 2, "0 of 2 runs done, 0 left alone because they have changed, 2 failed"},
 			{"cancel bill --prefix b/ -y --json", 0, 3, `"selected":3,"done":3`},
 			{"terminate bill --prefix a/ -y", 0, 20, "20 of 20"},
 			{"terminate bill --prefix a/ -y", 0, 0, "0 of 0"},
@@ -244,7 +244,7 @@ func TestBulkSkipsChangedRunsAndCanBeInterrupted(t *testing.T) {
 			time.Sleep(time.Second)
 		}), strings.NewReader("y\n"))
 		var out strings.Builder
-		if code := run(ctx, b, strings.Fields("workflows delete bill --status waiting --prefix w0"), stdin, &out, &out); code != 0 || !strings.Contains(out.String(), "1 skipped") {
+		if code := run(ctx, b, strings.Fields("workflows delete bill --status waiting --prefix w0"), stdin, &out, &out); code != 0 || !strings.Contains(out.String(), "1 left alone") {
 			t.Errorf("exit code %d: %s", code, &out)
 		}
 		b.want("workflows show bill w0", 0, "succeeded")
@@ -401,9 +401,9 @@ func TestAChangeAppliesOnlyToTheRunAsItWasPreviewed(t *testing.T) {
 	withBilling(t, fewShards, func(b *billing) {
 		for i, c := range []struct{ line, want string }{
 			{"restart bill %s0 --from-beginning", "has changed"},
-			{"restart bill --prefix %s --from-beginning", "1 of 2 runs done, 1 skipped"},
-			{"restart bill --prefix %s --error bug --from reserve", "1 of 2 runs done, 1 skipped"},
-			{"delete bill --prefix %s", "1 of 2 runs done, 1 skipped"},
+			{"restart bill --prefix %s --from-beginning", "1 of 2 runs done, 1 left alone because they have changed"},
+			{"restart bill --prefix %s --error bug --from reserve", "1 of 2 runs done, 1 left alone because they have changed"},
+			{"delete bill --prefix %s", "1 of 2 runs done, 1 left alone because they have changed"},
 			{"delete bill %s0", "has changed"},
 		} {
 			prefix := fmt.Sprint("p", i, "-")
@@ -490,5 +490,27 @@ func TestShowListsWhatATerminatedRunOwesAndItsWholeInput(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.check(runs.Terminate(c.t.Context(), "a", ""))
 		c.want("workflows show charging a", 0, `{"charger":"c5","connector":0}`, `Finally "unlock"`, fmt.Sprint(`Undo "hold", whose step has the idempotency key `, key.Load()))
+	})
+}
+
+func TestATerminatedParentListsAndRunsTheUndosOfItsChild(t *testing.T) {
+	payment := workflow.New("payment", func(w workflow.Ctx, _ int) (int, error) {
+		w.Undo("hold", func(workflow.Ctx) error { return nil })
+		return workflow.Step(w, "hold", func(context.Context) (int, error) { return 0, errors.New("no answer") })
+	})
+	booking := workflow.New("booking", func(w workflow.Ctx, _ int) (int, error) { return workflow.Child(w, "pay", payment, "p", 0) })
+	withCluster(t, 1, func(c *cluster) {
+		ctx, err := entity.Join(c.t.Context(), c.Node(0), fewShards, payment, booking)
+		c.check(err)
+		c.check(booking.From(ctx).Start(ctx, "a", 0))
+		time.Sleep(10 * time.Second)
+		c.check(booking.From(ctx).Terminate(ctx, "a", ""))
+		time.Sleep(time.Second)
+		c.want("workflows show booking a", 0, `payment "p" owes Undo "hold", whose step has the idempotency key`)
+		c.want("workflows restart booking a --dry-run", 0, "goes on where it was terminated", "restart it as cancelled")
+		c.want("workflows restart booking a --as-cancelled --from pay", exitUsage, "repeats no step")
+		c.want("workflows restart booking a --as-cancelled -y", 0, "is restarted", "no further step")
+		time.Sleep(10 * time.Second)
+		c.want("workflows show payment p", 0, "cancelled", "undo done")
 	})
 }

@@ -20,8 +20,9 @@ var differenceTexts = map[string]string{
 	"not replayed":   "this compensation has ended and has changed since, so later ones may read variables that it leaves unset",
 	"field ignored":  "the code goes on without the data in this field",
 
+	"cancellation deferred":  "the code has not reached this step; the run is cancelled, but WILL execute the new steps to get back to its compensations, so a renamed step does its work again",
 	"may stay uncompensated": "the code has not reached this call or child; the cancelled run ends at its first new step, and this effect then stays uncompensated",
-	"may stay unfinished":    "the code has not reached this step of a WithoutCancel; the cancelled run leaves that body unfinished if a new wait or child precedes it",
+	"may stay unfinished":    "the code has not reached this step of a WithoutCancel; the cancelled run executes the new steps before it, and leaves that body unfinished if a new wait or child precedes it",
 }
 
 func describeDifference(s workflow.StepInfo) string {

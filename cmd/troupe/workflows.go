@@ -165,6 +165,37 @@ func showRun(ctx context.Context, a *app, name, id string) error {
 	})
 }
 
+// printCompensations lists what a run and its descendants owe, and what a skip has given up.
+func printCompensations(t *terminal, run adminjson.Run) {
+	for _, c := range run.Owed {
+		t.line("owes:      %s", describeCompensation(c))
+	}
+	for _, child := range run.Children {
+		id, _ := url.QueryUnescape(child.QueryID) // the node has escaped it
+		name := strings.TrimPrefix(child.Type, workflow.TypePrefix) + " " + printable.Quote(id)
+		if child.Error != "" {
+			t.line("child:     %s may owe compensations, but cannot be read: %s", name, child.Error)
+		}
+		for _, c := range child.Owed {
+			t.line("child:     %s owes %s", name, describeCompensation(c))
+		}
+	}
+	if run.MoreChildren {
+		t.line("child:     further children were not read, and may owe compensations too")
+	}
+	for _, c := range run.Skipped {
+		t.line("skipped:   %s", describeCompensation(c))
+	}
+}
+
+func describeCompensation(c workflow.Compensation) string {
+	text := c.Kind + " " + printable.Quote(c.Name)
+	if c.Key != "" {
+		text += ", whose step has the idempotency key " + c.Key
+	}
+	return text
+}
+
 func printRun(t *terminal, name, id string, run adminjson.Run) {
 	status := string(run.Status)
 	if run.Failing {
@@ -193,13 +224,7 @@ func printRun(t *terminal, name, id string, run adminjson.Run) {
 			t.line("%-10s %s", field[0]+":", field[1])
 		}
 	}
-	for _, c := range run.Owed {
-		owed := c.Kind + " " + printable.Quote(c.Name)
-		if c.Key != "" {
-			owed += ", whose step has the idempotency key " + c.Key
-		}
-		t.line("owes:      %s", owed)
-	}
+	printCompensations(t, run)
 	for _, s := range run.Signals {
 		t.line("signal:    %s, sent %s and not taken %s", s.Name, localTime(s.Sent), excerptText(s.Value))
 	}

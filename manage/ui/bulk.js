@@ -13,8 +13,9 @@ import { changeRun, findRuns } from "./workflows.js";
 
 /**
  * @typedef {Map<string, string>} Revisions of runs, by their escaped IDs
- * @typedef {{done: Revisions, skipped: number, failed: number, repeated: number, doubts: Set<string>, accepted: Map<string, {name: string, warning?: string}>,
- *   mayBeUndone: Set<string>, putBack: Set<string>, errors: Map<string, {first: string, runs: number}>}} Summary
+ * @typedef {{done: Revisions, leftAlone: number, failed: number, repeated: number, doubts: Set<string>, accepted: Map<string, {name: string, warning?: string}>,
+ *   mayBeUndone: Set<string>, putBack: Set<string>, passedOver: Set<string>, resumes: Set<string>,
+ *   errors: Map<string, {first: string, runs: number}>}} Summary
  */
 
 const maxSelected = 100_000;
@@ -48,6 +49,16 @@ async function selectRuns({ signal, show }, workflow, filter, statuses) {
 const errorList = ({ errors }) =>
   [...errors].map(([text, { first, runs }]) => h("p", { class: "bad" }, `${unescapeId(first)}${runs > 1 ? ` and ${count(runs - 1)} more` : ""}: ${text}`));
 
+/** @param {Summary} summary */
+const leftAloneNote = ({ leftAlone }) => leftAlone > 0 &&
+  h("p", { class: "warn" }, `${plural(leftAlone, "run was left alone, because it has", "runs were left alone, because they have")} changed since the search.`);
+
+/** Returns what a preview has found besides the number of runs. @param {Summary} checked */
+const findings = (checked) => [
+  leftAloneNote(checked), ...errorList(checked), ...[...checked.resumes].map((text) => h("p", { class: "warn" }, `Terminated runs: ${text}`)),
+  ...differences([...checked.accepted.values()]), ...stepWarnings(checked), ...keyChoices(checked.doubts),
+];
+
 /** @param {Summary} summary @param {string} id @param {unknown} error */
 function addFailure(summary, id, error) {
   const { first, runs } = summary.errors.get(reason(error)) ?? { first: id, runs: 0 };
@@ -61,28 +72,34 @@ function addFailure(summary, id, error) {
  */
 async function changeRuns({ signal, show }, workflow, ids, form) {
   /** @type {Summary} */
-  const summary = { done: new Map(), skipped: 0, failed: 0, repeated: 0, doubts: new Set(), accepted: new Map(), mayBeUndone: new Set(), putBack: new Set(), errors: new Map() };
+  const summary = {
+    done: new Map(), leftAlone: 0, failed: 0, repeated: 0, doubts: new Set(), accepted: new Map(),
+    mayBeUndone: new Set(), putBack: new Set(), passedOver: new Set(), resumes: new Set(), errors: new Map(),
+  };
   const remaining = ids.entries();
   let stopped = false;
   const work = async () => {
     for (const [id, shown] of remaining) {
       if (signal.aborted || stopped) return;
       try {
-        const { total = 0, repeated = [], accepted = [], mayBeUndone = [], putBack = [], revision = shown } = await changeRun(workflow, id, { ...form, revision: shown });
+        const answer = await changeRun(workflow, id, { ...form, revision: shown });
+        const { total = 0, repeated = [], accepted = [], mayBeUndone = [], putBack = [], passedOver = [], resumes, revision = shown } = answer;
         for (const s of repeated) if (s.key) summary.doubts.add(s.name);
         for (const { name, warning } of accepted) summary.accepted.set(`${warning} ${name}`, { name, warning });
         for (const name of mayBeUndone) summary.mayBeUndone.add(name);
         for (const name of putBack) summary.putBack.add(name);
+        for (const name of passedOver) summary.passedOver.add(name);
+        if (resumes) summary.resumes.add(resumes);
         summary.done.set(id, revision);
         summary.repeated += total;
       } catch (error) {
         stopped ||= !(error instanceof Refused);
-        if (error instanceof Refused && error.status === 412) summary.skipped++;
+        if (error instanceof Refused && error.status === 412) summary.leftAlone++;
         else addFailure(summary, id, error);
       }
-      const { done, skipped, failed } = summary;
-      show(h("progress", { "aria-label": "Progress", max: ids.size, value: done.size + skipped + failed }),
-        h("p", {}, `${done.size} of ${ids.size} ${form.dryRun ? "checked" : "done"}, ${skipped} skipped, ${failed} failed`),
+      const { done, leftAlone, failed } = summary;
+      show(h("progress", { "aria-label": "Progress", max: ids.size, value: done.size + leftAlone + failed }),
+        h("p", {}, `${done.size} of ${ids.size} ${form.dryRun ? "checked" : "done"}, ${failed} failed`), leftAloneNote(summary),
         ...errorList(summary), stopped && h("p", {}, "Stopped. Repeat the action for the remaining runs."));
     }
   };
@@ -108,7 +125,7 @@ function bulkAction(workflow, filter, operation) {
       more && h("p", { class: "warn" }, "There are more: repeat the action afterwards, or narrow the filter."),
       checked && h("p", {}, label === "Skip" ? `${count(planned.size)} can go on with the current code.`
         : `${count(planned.size)} can be restarted from there. Completed steps and calls to repeat: ${count(checked.repeated)}.`),
-      ...(checked ? [...errorList(checked), ...differences([...checked.accepted.values()]), ...stepWarnings(checked.mayBeUndone, checked.putBack), ...keyChoices(checked.doubts)] : []));
+      ...(checked ? findings(checked) : []));
     return planned.size > 0 ? `${label} ${plural(planned.size, "run", "runs")}` : "";
   };
   return {

@@ -20,6 +20,12 @@ export const isOwnType = (name) => /^(task|limit|stream|projection|troupe)\./.te
 export const typesOf = (o) =>
   [...new Set(o.nodes.flatMap((n) => n.types ?? []).map((t) => t.name))].filter((name) => !isOwnType(name)).sort();
 
+/** Reports whether all members have answered, and none has joined a type. @param {Overview} o @param {string} type */
+export const isUnknown = ({ nodes }, type) => nodes.every((n) => !n.error && !n.types?.some((t) => t.name === type));
+
+/** @param {string} type */
+export const unknownNotice = (type) => h("p", { class: "notice bad" }, `There is no such type: no member has joined "${type}".`);
+
 /** Splits at spaces, except inside double quotes, where a backslash escapes the next character. @param {string} text */
 const partsOf = (text) => [...text.matchAll(/"((?:[^"\\]|\\.)*)"|\S+/g)].map((m) => m.at(1)?.replace(/\\(.)/g, "$1") ?? m[0]);
 
@@ -60,7 +66,7 @@ export function entitiesPage(given) {
       filters((values) => url("entities", values.type === type ? values : { type: values.type }),
         select("Type", "type", [...new Set([...types, type])], type), select("Browse by", "index", [["", "ID"], ...own], index),
         input(index ? "First parts of the key" : "ID begins with", "prefix", { value: prefix, "data-index": index, placeholder: index && 'ann "New York" 7' })),
-      tokenNotice("Stored entities"),
+      isUnknown(o, type) && unknownNotice(type), tokenNotice("Stored entities"),
       hasToken() && card({ id: "entities", title: type }, matches.show((page) => [results(fields, page), pager("entities", fields, page.next)])),
       indexCard(),
     ];

@@ -1,10 +1,11 @@
 // The page of one entity: where it is, what it waits for, and its inventory.
 /** @import {Child} from "./dom.js" */
 /** @import {Fields, Page} from "./route.js" */
-/** @import {Stored, Why} from "./types.js" */
+/** @import {Overview, Stored, Why} from "./types.js" */
 import { hasToken, json, put, remove } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
+import { isUnknown, unknownNotice } from "./entities.js";
 import { clock, hostPort, moment, plural } from "./format.js";
 import { letterTable } from "./letters.js";
 import { waitItem } from "./problems.js";
@@ -69,6 +70,19 @@ function inventory(of, s) {
   ];
 }
 
+/** @param {Stored} s */
+const hasData = (s) => s.seq > 0 || [s.reminders, s.messages, s.tasks ?? [], s.deadLetters ?? []].some((items) => items.length > 0);
+
+/** A type that a deployment has removed may have left data, which is still shown. @param {EntityId} of @param {Resource<Stored>} stored */
+function unknownType(of, stored) {
+  const left = hasToken() ? stored.read() : undefined;
+  return [
+    heading({ title: unescapeId(of.id), parent: link("Entities", url("entities")) }),
+    unknownNotice(of.type),
+    left && hasData(left) && h("div", { class: "loaded" }, ...inventory(of, left)),
+  ];
+}
+
 /** @param {Fields} fields @returns {Page} */
 export function entityPage({ type = "", id = "" }) {
   const [of, isRun] = [{ type, id }, type.startsWith(workflowPrefix)];
@@ -76,11 +90,13 @@ export function entityPage({ type = "", id = "" }) {
   const why = new Resource(() => json(`why?${query(of)}`));
   /** @type {Resource<Stored>} */
   const stored = new Resource(() => json(`entity?${query(of)}`));
-  const view = () => {
+  /** @param {Overview} o */
+  const view = (o) => {
+    if (!isRun && isUnknown(o, type)) return unknownType(of, stored);
     const at = why.read()?.at;
     const parent = isRun ? link("Show the steps", subjectUrl(type, id)) : link(`Entities / ${type}`, url("entities", { type }));
     return [
-      heading({ title: unescapeId(id), parent }, button("Refresh", reload), ...(isRun ? [] : repairButtons(of))),
+      heading({ title: unescapeId(id), parent }, button("Refresh", reload), ...(o.repairable?.includes(type) ? repairButtons(of) : [])),
       card({ id: "why", title: "Status", note: at && `as of ${clock(at)}` }, why.show((found) => explanation(found, hasToken() && !isRun ? ["dead letters"] : []))),
       !isRun && (hasToken() ? stored.show((s) => inventory(of, s)) : tokenNotice("The state, reminders, messages, tasks and dead letters")),
     ];

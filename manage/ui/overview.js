@@ -31,6 +31,7 @@ function verdict(o, failures) {
   const [problems, groups] = [problemsOf(o).length, failures.read()?.groups];
   if (problems > 0) return badge(plural(problems, "problem", "problems"), "bad");
   if (o.nodes.some((n) => n.error) || failures.error) return badge("Partial data", "warn");
+  if (o.unchecked) return h("span", { class: "badge", title: `Not yet checked: ${o.unchecked.join(", ")}` }, "Checking…");
   return groups && (groups.some((g) => !g.rejected) ? badge("Some runs have failed", "warn") : badge("Healthy", "good"));
 }
 

@@ -53,7 +53,7 @@ export function subjectOf({ what, about: { type = "", queryId, status, group } =
   if (family === "task.") return url("work", { task: name });
   if (family === "limit." || ["limit", "task", "projection"].includes(what)) return url("work");
   if (queryId) return subjectUrl(type, queryId);
-  if (family === "workflow.") return url("runs", { workflow: name, status });
+  if (family === "workflow.") return url("runs", { workflow: name, status, cause: /^cause (.*)/s.exec(group ?? "")?.[1] });
   return type ? url("entities", { type }) : url("cluster");
 }
 

@@ -2,7 +2,7 @@
 /** @import {Action, Job} from "./dialog.js" */
 /** @import {Operation} from "./operations.js" */
 /** @import {Fields, Page} from "./route.js" */
-/** @import {Run} from "./types.js" */
+/** @import {Compensation, Run} from "./types.js" */
 import { json, newKey } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
@@ -23,7 +23,7 @@ const pageSize = 40;
 /** The actions that fit a run's status. The others are in a menu. @type {Record<string, string[]>} */
 const mainActions = {
   running: ["Cancel"], waiting: ["Cancel"], failing: ["Retry now", "Cancel"], stalled: ["Retry"],
-  failed: ["Restart"], cancelled: ["Restart"], terminated: ["Restart"], succeeded: ["Delete"],
+  failed: ["Restart"], cancelled: ["Restart"], terminated: ["Restart", "Restart as cancelled"], succeeded: ["Delete"],
 };
 
 /** @param {Run} run */
@@ -41,15 +41,20 @@ function change({ workflow, id }, operation, run) {
   let revision = run?.revision ?? "";
   /** @param {Job} job */
   const preview = async (job) => {
-    const { repeated = [], accepted, total, mayBeUndone = [], putBack = [], revision: previewed = "" } = await changeRun(workflow, id, { ...formOf(operation, job.values), dryRun: "true" });
+    const answer = await changeRun(workflow, id, { ...formOf(operation, job.values), dryRun: "true" });
+    const { repeated = [], accepted, total, resumes, revision: previewed = "" } = answer;
     job.signal.throwIfAborted();
     revision = previewed;
     if (accepted) {
       job.show(h("b", {}, `Differences to accept: ${total}`), ...differences(accepted));
       return operation.label;
     }
+    if (resumes) {
+      job.show(h("p", { class: "warn" }, resumes), ...stepWarnings(answer));
+      return operation.label;
+    }
     job.show(h("b", {}, `Completed steps and calls to repeat: ${total}`), h("ul", {}, ...repeated.map((s) => h("li", {}, `${s.kind} ${s.name} ${s.target ?? ""}`))),
-      ...stepWarnings(mayBeUndone, putBack), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
+      ...stepWarnings(answer), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
     return operation.label;
   };
   return {
@@ -96,11 +101,27 @@ function divergence(of, run) {
   return card({ id: "divergence", title: "The replay has diverged from the stored steps", tools }, h("pre", { class: "failure warn" }, text), h("p", { class: "empty" }, ...advice));
 }
 
-/** @param {Run} run */
-function owed(run) {
-  const note = run.status === "terminated" ? "they run only after a Restart" : "they have not run yet";
-  return run.owed && card({ id: "owed", title: "Compensations owed", note }, table(["Compensation", "Name", "Idempotency key of the step"], run.owed.map((c) => [c.kind, c.name, c.key])));
+const compensationColumns = ["Compensation", "Name", "Idempotency key of the step"];
+
+/** @param {Compensation} c */
+const compensationCells = ({ kind, name, key }) => [kind, name, key];
+
+/** Lists what the run and its descendants owe. @param {Run} run */
+function owed({ status, owed: own = [], children = [], moreChildren }) {
+  if (own.length + children.length === 0 && !moreChildren) return undefined;
+  const ofChildren = children.flatMap(({ type, queryId, owed: all = [], error }) => {
+    const rows = error ? [["Unknown", errorText(error), ""]] : all.map(compensationCells);
+    return rows.map((cells) => [...cells, link(`${type}/${unescapeId(queryId)}`, subjectUrl(type, queryId))]);
+  });
+  const rows = [...own.map((c) => [...compensationCells(c), "This run"]), ...ofChildren];
+  return card({ id: "owed", title: "Compensations owed", note: "they have not run" }, table([...compensationColumns, "Owed by"], rows),
+    moreChildren && h("p", { class: "empty" }, "Further children were not read, and may owe compensations too."),
+    status === "terminated" && h("p", { class: "empty" }, "To run only these, choose Restart as cancelled. After Restart, the run goes on where it was terminated, with any steps that are left."));
 }
+
+/** @param {Run} run */
+const skipped = (run) => run.skipped &&
+  card({ id: "skipped", title: "Compensations skipped", note: "they never run, so undo these steps yourself" }, table(compensationColumns, run.skipped.map(compensationCells)));
 
 /** @param {RunId} of @param {Run} run */
 function summary({ workflow, id }, run) {
@@ -125,9 +146,13 @@ function stepPager(fields, run) {
 }
 
 /** @param {Run} run */
-const payloads = ({ input, progress, result, signals, queued }) => h("div", { class: "columns" },
-  ...Object.entries({ Input: input, Progress: progress, Result: result }).map(([title, value]) => value && card({ id: title.toLowerCase(), title }, excerpt(value))),
+const payloads = ({ input, inputLacksZeros, progress, result, signals, queued }) => h("div", { class: "columns" },
+  ...Object.entries({ Input: input, Progress: progress, Result: result }).map(([title, value]) => value &&
+    card({ id: title.toLowerCase(), title, note: title === "Input" && inputLacksZeros ? "fields with zero values are not shown" : undefined }, excerpt(value))),
   signals && card({ id: "signals", title: `Signals not taken (${count(queued)})` }, table(["Signal", "Sent", "Value"], signals.map((s) => [s.name, age(s.sent), excerpt(s.value, false)]))));
+
+/** A run's children are terminated in the background, and only then list what they owe. @param {Run} run */
+const mayStillStopChildren = (run) => run.status === "terminated" && Date.parse(run.at) - Date.parse(run.ended ?? run.at) < 30_000;
 
 /** @param {Fields} fields @returns {Page} */
 export function runPage(fields) {
@@ -137,7 +162,7 @@ export function runPage(fields) {
     /** @type {Run} */
     const run = await json(workflowPath(workflow, "run", { id, after, steps, undos: "grouped", limit: String(pageSize) }));
     return { ...run, sweeps: await readSweeps(fields) };
-  }, (run) => (run.ended ? 30 : 3));
+  }, (run) => (run.ended && !mayStillStopChildren(run) ? 30 : 3));
   /** The steps whose details are shown. @type {Set<string>} */
   const open = new Set();
   /** @param {string} step */
@@ -151,7 +176,7 @@ export function runPage(fields) {
     return [
       heading({ title: unescapeId(id), status, parent: link(`Runs / ${workflow}`, url("runs", { workflow })) }, ...buttons(of, run, stored.error)),
       stored.show((run) => [
-        summary(of, run), run.error && h("pre", { class: "failure bad" }, run.held && "The run is not executed: ", run.error), run.divergence && divergence(of, run), owed(run),
+        summary(of, run), run.error && h("pre", { class: "failure bad" }, run.held && "The run is not executed: ", run.error), run.divergence && divergence(of, run), owed(run), skipped(run),
         card({ id: "steps", title: "Steps", note: count(run.total) }, timeline(run, open, toggle), run.total > pageSize && stepPager(fields, run)),
         run.restarts && card({ id: "restarts", title: "Restarts and retries", note: "newest first" },
           table(["Time", "Status before", "Step", "Error"], run.restarts.map((r) => [moment(r.at), badge(r.status), r.step, errorText(r.error)]))),

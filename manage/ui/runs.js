@@ -69,7 +69,7 @@ export function runsPage(given) {
       heading({ title: "Runs" }), filterForm(fields, [...new Set([...all.map((w) => w.name), workflow])]), statusTabs(fields, counts),
       cause && chip(`Cause: ${cause}${step && step !== noStep ? `, in step ${step}` : ""}`, url("runs", { ...fields, cause: "", step: "", after: "" })),
       counts?.undeclared && h("p", { class: "notice bad" }, "No member declares this workflow. Declare it again, or terminate its runs."),
-      card({ id: "runs", title: workflow, note: "newest first", tools: bulkButtons(workflow, filter) }, runs.show((page) => runTable(fields, page))),
+      card({ id: "runs", title: workflow, note: "newest first", tools: counts ? bulkButtons(workflow, filter) : [] }, runs.show((page) => runTable(fields, page))),
     ];
   };
   return { title: "Runs", view };

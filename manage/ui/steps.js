@@ -111,6 +111,18 @@ function details(step, run) {
     step.result && excerpt(step.result));
 }
 
+/** Says what becomes of a step's undo. @param {Step} step @param {Run} run */
+function undoOf({ name, undo }, run) {
+  if (undo === "skipped") {
+    const key = run.skipped?.find((c) => c.kind === "Undo" && c.name === name)?.key;
+    return `skipped, so it never runs${key ? `; the step's idempotency key is ${key}` : ""}`;
+  }
+  if (undo !== "owed") return undo;
+  if (run.status === "terminated") return "owed, but the run was terminated";
+  if (run.compensating) return run.stalled ? "owed, but the run is stalled" : "owed, and the run is compensating";
+  return run.cancelling ? "runs once the cancellation has ended the function" : "runs if the function fails";
+}
+
 /** Links to a step's child or callee. @param {Step} step */
 function target({ target = "", targetType, targetQueryId, unhosted }) {
   if (!targetType || !targetQueryId) return undefined;
@@ -136,7 +148,7 @@ export function timeline(run, open, toggle) {
       h("small", { class: error && step.error ? "state bad" : "state" }, stateOf(step, run, bars[i][0])),
       target(step),
       undone !== undefined && h("p", { class: "target muted" }, `Undoes ${undone}`),
-      step.undo && h("p", { class: "target undo" }, `Undo: ${step.undo === "owed" ? "runs if the function fails" : step.undo}`),
+      step.undo && h("p", { class: "target undo" }, `Undo: ${undoOf(step, run)}`),
       open.has(step.name) ? details(step, run) : error && h("p", { class: step.error ? "error bad" : "error warn" }, failures + error.split("\n")[0]));
   }));
 }

@@ -24,7 +24,7 @@
  * @typedef {{cluster: string, self: string, at: string, nodes: Member[], problems?: Wait[],
  *   timeline?: Entry[], inbox?: {pending: number, oldest?: string, deadLetters: number}[],
  *   projections?: Projection[], limits?: Limit[], lost?: Wait[], busyKeys?: BusyKey[], versions?: Record<string, string>,
- *   uptimeSeconds?: Record<string, number>}} Overview
+ *   uptimeSeconds?: Record<string, number>, unchecked?: string[], repairable?: string[]}} Overview
  * @typedef {{id: number, type: string, entity: string, queryId: string, method?: string, argument?: Excerpt,
  *   sent: string, failed: string, attempts: number, error: string}} DeadLetter
  * @typedef {{type: string, method: string, cause: string, count: number, first: string, last: string}} LetterGroup
@@ -44,14 +44,17 @@
  *   failures?: number, error?: string, executing?: string, result?: Excerpt,
  *   key?: string, warning?: string, undo?: string, unhosted?: boolean, targetType?: string, targetQueryId?: string,
  *   retried?: {number: number, began: string, ended: string, retry: string, error: string}[]}} Step
+ * @typedef {{kind: string, name: string, key?: string}} Compensation
  * @typedef {{at: string, status: string, version: number, started: string, ended?: string, stalled?: string,
  *   cancelling?: boolean, error?: string, payloads: boolean, input?: Excerpt, result?: Excerpt,
  *   signals?: {name: string, sent: string, value?: Excerpt}[], queued: number,
  *   failing?: boolean, held?: boolean, progress?: Excerpt, deadline?: string, continued?: number, divergence?: string,
- *   owed?: {kind: string, name: string, key?: string}[],
+ *   owed?: Compensation[], skipped?: Compensation[], compensating?: boolean, inputLacksZeros?: boolean,
+ *   children?: {type: string, queryId: string, owed?: Compensation[], error?: string}[], moreChildren?: boolean,
  *   parent?: {type: string, queryId: string}, restarts?: {at: string, status: string, step?: string, error?: string}[],
  *   total: number, troubled: number, steps: Step[], undoes?: Record<string, string>, revision?: string}} Run
- * @typedef {{message: string, repeated?: Step[], accepted?: Step[], total?: number, mayBeUndone?: string[], putBack?: string[], revision?: string}} Changed
+ * @typedef {{message: string, repeated?: Step[], accepted?: Step[], total?: number, mayBeUndone?: string[], putBack?: string[],
+ *   passedOver?: string[], resumes?: string, revision?: string}} Changed
  * @typedef {{outcomes?: number[], durations?: number[], seconds?: number}} Tally outcomes are succeeded, rejected, refused, failed and timed out
  * @typedef {{kind: string, type: string, label: string, total: Tally, counts: number[], errors: number[], timed: number[], seconds: number[],
  *   nodes: {node: string, total: Tally, latest?: {at: string, text: string, queryId?: string}}[]}} WorkRow

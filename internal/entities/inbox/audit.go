@@ -30,6 +30,9 @@ const (
 	maxStoredTypes = 4096
 )
 
+// AuditFinds is the audit's entry in [jobs.Unchecked].
+const AuditFinds = "stored work without code"
+
 // An audit reads all stored messages and reports those that this version of the program cannot
 // handle, before they are due. Only a deployment changes that, so it runs when a type is opened and
 // when a member is removed. If the [auditRecord] shows no deployment, it reads at most the first messages.
@@ -94,7 +97,7 @@ func (a *audit) run() {
 	var scanned time.Time
 	var members, removed []int64
 	var rows int
-	jobs.Job{Name: "stored_work", Every: scanEvery, Rest: 19}.Run(a.service.node, func(p *jobs.Pass) {
+	jobs.Job{Name: "stored_work", Finds: AuditFinds, Every: scanEvery, Rest: 19}.Run(a.service.node, func(p *jobs.Pass) {
 		before := members
 		members = nil
 		for _, m := range a.service.link.node.View().Members {

@@ -49,9 +49,25 @@ type Run struct {
 	Deadline  time.Time `json:"deadline,omitzero"`
 	Continued int       `json:"continued,omitempty"` // how often
 
+	// InputLacksZeros means that Input may lack fields that had zero values, because its type may have changed.
+	InputLacksZeros bool `json:"inputLacksZeros,omitempty"`
+
 	Divergence string `json:"divergence,omitempty"` // how a replay has differed from the stored steps
 
 	Owed []workflow.Compensation `json:"owed,omitempty"` // by a stalled or terminated run
+	// Children has the descendants of such a run that owe compensations. MoreChildren means that some were not read.
+	Children     []OwingChild            `json:"children,omitempty"`
+	MoreChildren bool                    `json:"moreChildren,omitempty"`
+	Skipped      []workflow.Compensation `json:"skipped,omitempty"`      // the compensations that a skip has given up
+	Compensating bool                    `json:"compensating,omitempty"` // its function has failed, and it has not finished its compensations
+}
+
+// An OwingChild is a descendant of a [Run].
+type OwingChild struct {
+	Type    string                  `json:"type"`
+	QueryID string                  `json:"queryId"`
+	Owed    []workflow.Compensation `json:"owed,omitempty"`
+	Error   string                  `json:"error,omitempty"` // why it is not known what it owes
 }
 
 // A RunSignal is a signal that a [Run] has not taken.

@@ -52,6 +52,8 @@ type Job struct {
 	PerType bool
 	// ForCalls makes the job run on a node that only calls too. That node leaves all others to the members.
 	ForCalls bool
+	// Finds names the problems that the job looks for, if any. [Unchecked] lists it until a pass is complete.
+	Finds string
 }
 
 // Run repeats pass until the node ends.
@@ -59,7 +61,7 @@ func (j Job) Run(n Node, pass func(*Pass)) {
 	if observe.Of(n).Jobs.CallOnly && !j.ForCalls || observe.IsDryRun(n.Store()) {
 		return
 	}
-	ctx := wake.Context(n.Done())
+	ctx, checked := wake.Context(n.Done()), firstChecksOf(n).expect(j.Finds)
 	for pause := cmp.Or(j.First, j.Every); pace.Sleep(n, pause, n.Done()); {
 		if j.PerType {
 			select {
@@ -70,6 +72,9 @@ func (j Job) Run(n Node, pass func(*Pass)) {
 		}
 		p := j.Begin(ctx, n)
 		pass(p)
+		if !p.Incomplete {
+			checked()
+		}
 		pause = max(p.Next, p.rest)
 	}
 }
@@ -87,6 +92,8 @@ func (j Job) Begin(ctx context.Context, n Node) *Pass {
 type Pass struct {
 	Next time.Duration // the pause after this pass, which may change it
 	Rows int           // that its queries have returned or changed
+	// Incomplete means that it may have missed a problem. A query that fails sets it.
+	Incomplete bool
 
 	job   Job
 	node  Node
@@ -112,6 +119,7 @@ func (p *Pass) Query(request func(context.Context) (rows int, err error)) error 
 		p.meter.Add(rows, took, err)
 	}
 	p.Rows += rows
+	p.Incomplete = p.Incomplete || err != nil
 	p.rest = 0
 	if err == nil { // a timeout during an outage must not delay the recovery
 		p.rest = min(p.job.Rest*took, maxRest)

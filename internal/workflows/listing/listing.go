@@ -296,7 +296,8 @@ func (w *undeclaredWatch) run() {
 	var types []string // includes those of the workflows that may have unfinished runs
 	var audited, checked time.Time
 	var rows int // of the last check
-	jobs.Job{Name: "undeclared_workflows", Every: time.Second}.Run(w.node, func(p *jobs.Pass) {
+	jobs.Job{Name: "undeclared_workflows", Finds: "undeclared workflows", Every: time.Second}.Run(w.node, func(p *jobs.Pass) {
+		p.Incomplete = slices.Contains(jobs.Unchecked(w.node), inbox.AuditFinds)
 		if stored, at := w.inbox.StoredTypes(); !at.Equal(audited) {
 			types, audited, checked = slices.Clone(stored), at, time.Time{}
 		}

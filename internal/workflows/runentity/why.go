@@ -22,7 +22,6 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
-	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file reports on a workflow in metrics and in /why. Nothing here affects a run. Problems are
@@ -32,12 +31,6 @@ import (
 type Counters struct {
 	Started, Succeeded, Failed, Cancelled, Terminated, Missed atomic.Uint64
 	Stalled                                                   atomic.Pointer[stalledRuns]
-}
-
-type stalledRuns struct {
-	Count int
-	first listing.Entry
-	cause string // of first; empty if it could not be read
 }
 
 // count adds the start or the end of a run to the metrics, once it is committed.
@@ -93,51 +86,7 @@ func (host *Host) publish() {
 		return slices.Concat(host.stalledWaits(), host.scheduleWaits(), host.Outdated.waits(name), host.Blocked.waits(name),
 			host.suspects.waits(name), host.Slowed.waits(name), host.Outages.waits(name), host.Crowded.waits(name))
 	})
-	go jobs.Job{Name: "stalled_runs", Every: 5 * time.Second, PerType: true}.Run(host.Node, host.findStalled)
-}
-
-// findStalled reads the stalled runs, without activating any. If the store fails, the old result stays.
-func (host *Host) findStalled(p *jobs.Pass) {
-	var all []listing.Entry
-	name := host.Type.Name
-	counts, err := host.stalled.Read(p, "stalled/"+name, func(ctx context.Context) (_ map[string]int, err error) {
-		all, _, err = host.Page(ctx, runlog.StatusStalled, 0)
-		return map[string]int{name: len(all)}, err
-	})
-	for after := int64(0); err == nil && counts[name] > 0 && len(all) == 0 && after >= 0; { // a shared count names no run
-		err = p.Query(func(ctx context.Context) (_ int, err error) {
-			all, after, err = host.PageOf(ctx, runlog.StatusStalled, after, 4)
-			return len(all), err
-		})
-	}
-	if err != nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	found := new(stalledRuns)
-	if len(all) > 0 {
-		found.Count, found.first = counts[name], all[0]
-		if old := host.Counters.Stalled.Load(); old != nil && old.first == found.first && old.cause != "" {
-			found.cause = old.cause
-		} else if h, err := host.Peek(ctx, found.first.ID); err == nil && h.Stall != nil {
-			found.cause = printable.Text(runlog.ErrorText(h.Stall.Error))
-		}
-	}
-	host.Counters.Stalled.Store(found)
-}
-
-func (host *Host) stalledWaits() []troupe.Wait {
-	found := host.Counters.Stalled.Load()
-	if found == nil || found.Count == 0 {
-		return nil
-	}
-	count := listing.CountRuns(found.Count, driver.MaxPage, "stalled ")
-	return []troupe.Wait{{
-		About: member.About{Type: host.Type.TypeName, Status: string(runlog.StatusStalled), Held: found.Count, Group: "all", Actions: []string{"Retry"}},
-		What:  listing.WaitStalled, Since: found.first.Since, Act: "deploy a fix, and then run: troupe workflows retry " + host.Type.Name + " ID",
-		Why: fmt.Sprintf("workflow %q has %s; the first is %s: %s", host.Type.Name, count, printable.Quote(found.first.ID), found.cause),
-	}}
+	go jobs.Job{Name: "stalled_runs", Finds: "stalled runs", Every: 5 * time.Second, PerType: true}.Run(host.Node, host.findStalled)
 }
 
 const (

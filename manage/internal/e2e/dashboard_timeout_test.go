@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/troupetest"
@@ -19,7 +20,11 @@ func TestATimeoutIsExplainedInChromium(t *testing.T) {
 	t.Parallel()
 	p := browsertest.Open(t)
 	p.Offline.Store(true)
-	c := troupetest.New(t, 1, func(n *troupe.Node) (http.Handler, error) { return manage.Handler(n, manage.Options{}) })
+	c := troupetest.New(t, 1, func(n *troupe.Node) (http.Handler, error) {
+		_, err := entity.InMemory[int]("note").Join(n, entity.Sharding{Shards: 2})
+		p.Check(err)
+		return manage.Handler(n, manage.Options{})
+	})
 	mux := http.NewServeMux()
 	mux.Handle("/", c.App(0))
 	mux.HandleFunc("/why", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })

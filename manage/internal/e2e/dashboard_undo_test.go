@@ -56,7 +56,7 @@ func TestARunsPageShowsItsUndosInChromium(t *testing.T) {
 
 	p.Do(chromedp.Navigate(server.URL + "/ui/"))
 	p.Goto("workflow=pay&id=order")
-	p.Await(`text(".steps .undo") == "Undo: runs if the function fails,Undo: done"`)
+	p.Await(`text(".steps .undo") == "Undo: owed, and the run is compensating,Undo: done"`)
 	p.Await(`text(".steps .name button") == "reserve,undo reserve,settle reserve,charge,undo charge,settle charge,webhook,apology,apologize"`)
 	p.Await(`text(".steps .undoing .target") == "Undoes reserve,Undoes reserve,Undoes charge,Undoes charge"`)
 	p.InBothLayouts("undos")

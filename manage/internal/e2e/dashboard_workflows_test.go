@@ -137,7 +137,7 @@ func checkOperations(p *page) {
 	p.Await(`text("#outcome").includes("a step may be under way")`)
 	p.Fill("[name=start]", "failed")
 	p.Click("#dialog", "Preview")
-	p.Await(`text("#outcome").includes("to repeat: 0") && text(".heading .badge") == "terminated"`)
+	p.Await(`text("#outcome").includes("goes on where it was terminated") && text(".heading .badge") == "terminated"`)
 	p.Offline.Store(false)
 	p.Confirm("^Restart", "is restarted")
 	p.Await(`!["", "terminated"].includes(text(".heading .badge"))`)
@@ -148,7 +148,7 @@ func checkBulk(p *page) {
 	p.Enter("[name=prefix]", "other/")
 	p.Await(`all("#runs tbody tr").length == 3`)
 	p.Click("#runs", "^Restart") // they fail again
-	p.Confirm("^Restart 3 runs", "3 of 3 done, 0 skipped, 0 failed")
+	p.Confirm("^Restart 3 runs", "3 of 3 done, 0 failed")
 
 	p.Goto("/runs?workflow=order&prefix=acme/&until=2001-01-01T00:00:00Z")
 	p.Await(`text("#runs").includes("No run matches") && all("[name=to]")[0].value != ""`)
@@ -158,7 +158,7 @@ func checkBulk(p *page) {
 	p.Fill("[name=period]", "1h")
 	p.Click("main", "Apply")
 	p.Click("#runs", "^Delete")
-	p.Confirm("^Delete 12 runs", "12 of 12 done, 0 skipped, 0 failed")
+	p.Confirm("^Delete 12 runs", "12 of 12 done, 0 failed")
 	p.Goto("/runs?workflow=order&status=failed")
 	p.Await(`text("#runs td:first-child").split(",").sort().join() == "other/12,other/13,other/14"`)
 }
@@ -316,7 +316,7 @@ func TestOnlyWhatWasPreviewedIsConfirmedInChromium(t *testing.T) {
 	p.Await(offered)
 	colleagueRestarts()
 	p.HoldEnter(false)
-	p.Await(`text("#outcome").includes("1 of 2 done, 1 skipped")`)
+	p.Await(`/1 of 2 done.*1 run was left alone/s.test(text("#outcome"))`)
 	p.Click("#dialog footer", "Close")
 
 	p.Goto("/run?workflow=order&id=a")

@@ -1,0 +1,178 @@
+package runentity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store/driver"
+)
+
+// This file finds a workflow's stalled runs, and reports each of their causes in /why. The cause is only
+// in a run's log, so a node reads each run once, and a few in each pass.
+
+const (
+	stallsPerPass = 50 // runs whose logs one pass reads
+	maxCauses     = 5  // that have their own entries; the remaining runs share one
+)
+
+// stalledRuns is the result of one pass. It is not changed once it is published.
+type stalledRuns struct {
+	Count int
+
+	entries []listing.Entry // the oldest first
+	listed  time.Time
+	stalls  map[listing.Entry]stall // of the entries that have been read
+}
+
+// A stall is why one run has stalled.
+type stall struct {
+	cause    string // without its values, as a search for runs takes it
+	text     string
+	diverged bool
+}
+
+// findStalled reads the stalled runs, without activating any. If the store fails, the old result stays.
+func (host *Host) findStalled(p *jobs.Pass) {
+	old := host.Counters.Stalled.Load()
+	if old == nil {
+		old = new(stalledRuns)
+	}
+	found, err := host.listStalled(p, old)
+	if err != nil {
+		return
+	}
+	found.stalls = map[listing.Entry]stall{}
+	reads := stallsPerPass
+	for _, e := range found.entries {
+		s, isKnown := old.stalls[e]
+		if !isKnown && reads > 0 {
+			reads--
+			s, err = host.readStall(p, e.ID)
+			isKnown = s.text != ""
+		}
+		if err != nil { // the next reads would wait for the store too
+			reads = 0
+		}
+		if isKnown {
+			found.stalls[e] = s
+		}
+	}
+	host.Counters.Stalled.Store(found)
+}
+
+// listStalled counts and lists the stalled runs. The nodes share the count of many, and each lists those
+// again only if that count has changed, or after their interval.
+func (host *Host) listStalled(p *jobs.Pass, old *stalledRuns) (*stalledRuns, error) {
+	name, found := host.Type.Name, new(stalledRuns)
+	list := func(ctx context.Context) (_ int, err error) {
+		found.entries, _, err = host.Page(ctx, runlog.StatusStalled, 0)
+		found.listed = time.Now()
+		return len(found.entries), err
+	}
+	counts, err := host.stalled.Read(p, "stalled/"+name, func(ctx context.Context) (map[string]int, error) {
+		count, err := list(ctx)
+		return map[string]int{name: count}, err
+	})
+	found.Count = counts[name]
+	if err != nil || !found.listed.IsZero() {
+		return found, err
+	}
+	isCurrent := found.Count == old.Count && time.Since(old.listed) < jobs.Interval(found.Count, 0, time.Hour)
+	if isCurrent {
+		found.entries, found.listed = old.entries, old.listed
+		return found, nil
+	}
+	return found, p.Query(list)
+}
+
+// readStall returns the zero stall for a run that is no longer stalled.
+func (host *Host) readStall(p *jobs.Pass, id string) (s stall, _ error) {
+	err := p.Query(func(ctx context.Context) (int, error) {
+		h, err := host.Peek(ctx, id)
+		switch {
+		case errors.Is(err, persist.ErrUnreadable):
+			s.text = printable.Text(err.Error())
+		case errors.Is(err, runlog.ErrNotFound):
+		case err != nil:
+			return 0, err
+		case h.Stall != nil:
+			failure := listing.FailureOf(id, h)
+			s = stall{failure.Cause, printable.Text(failure.Error), h.StallingDivergence() != nil}
+		}
+		return 1, nil
+	})
+	return s, err
+}
+
+// A stallGroup is the stalled runs with one cause. That is empty for the remaining ones.
+type stallGroup struct {
+	stall // of the first
+	first listing.Entry
+	runs  int
+}
+
+// groups returns the causes in the order of their oldest runs. Divergences and other stalls need different
+// actions, so the first of each kind has a group beyond the limit.
+func (r *stalledRuns) groups() (groups []stallGroup) {
+	var rest stallGroup
+	for _, e := range r.entries {
+		s := r.stalls[e]
+		i := slices.IndexFunc(groups, func(g stallGroup) bool { return g.cause == s.cause })
+		isNewKind := !slices.ContainsFunc(groups, func(g stallGroup) bool { return g.diverged == s.diverged })
+		switch {
+		case i >= 0:
+			groups[i].runs++
+		case s.cause != "" && (len(groups) < maxCauses || isNewKind):
+			groups = append(groups, stallGroup{s, e, 1})
+		case rest.runs == 0:
+			rest = stallGroup{stall{text: s.text}, e, 1}
+		default:
+			rest.runs++
+		}
+	}
+	if rest.runs > 0 {
+		groups = append(groups, rest)
+	}
+	return groups
+}
+
+func (host *Host) stalledWaits() (waits []troupe.Wait) {
+	found := host.Counters.Stalled.Load()
+	if found == nil {
+		return nil
+	}
+	for _, g := range found.groups() {
+		waits = append(waits, host.stalledWait(g))
+	}
+	return waits
+}
+
+func (host *Host) stalledWait(g stallGroup) troupe.Wait {
+	name, count := host.Type.Name, listing.CountRuns(g.runs, driver.MaxPage, "stalled ")
+	w := troupe.Wait{
+		About: member.About{Type: host.Type.TypeName, Status: string(runlog.StatusStalled), Held: g.runs, Group: "others", Actions: []string{"Retry"}},
+		What:  listing.WaitStalled, Since: g.first.Since, Act: "deploy a fix, and then run: troupe workflows retry " + name + " ID",
+		Why: fmt.Sprintf("workflow %q has %s; the first is %s: %s", name, count, printable.Quote(g.first.ID), g.text),
+	}
+	if g.cause != "" {
+		w.About.Group = "cause " + g.cause
+	}
+	if g.text == "" {
+		w.Why = fmt.Sprintf("workflow %q has %s whose causes this node has yet to read; the first is %s", name, count, printable.Quote(g.first.ID))
+	}
+	if g.diverged {
+		w.About.Actions = []string{"Retry", "Skip"}
+		w.Act += "; or accept the difference with: troupe workflows skip " + name + " ID"
+	}
+	return w
+}
