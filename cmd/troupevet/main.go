@@ -15,7 +15,7 @@
 //   - an argument of a call or a child that has the order in which branches have run;
 //   - a method with a value receiver that assigns a field of an entity's state;
 //   - a discarded error of a step, and a discarded future of workflow.Go;
-//   - outside tests, a durable method that calls a durable entity's method without a transaction or a key.
+//   - outside tests, a durable method, a step or a task that calls a durable entity's method without a transaction or a key.
 //
 // To silence a finding, write "//troupevet:ignore REASON" at the end of its line, or alone on the line above.
 //

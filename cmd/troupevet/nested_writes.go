@@ -14,6 +14,56 @@ func (c *checker) checkNestedWrites(declaration *ast.CallExpr) {
 	}
 }
 
+// checkAttemptWrites takes a call that is given the function of a step, a sweep or a task, and reports the calls in
+// that function which would fail with entity.ErrKeyRequired.
+func (c *checker) checkAttemptWrites(declaration *ast.CallExpr) {
+	for _, function := range declaration.Args {
+		if takesContext(c.TypeOf(function)) {
+			c.searchAttempt(function, 0, map[*ast.BlockStmt]bool{})
+		}
+	}
+}
+
+// searchAttempt checks a function whose parameter at an index is a context without a key, and the functions of this
+// package to which it passes that context.
+func (c *checker) searchAttempt(function ast.Expr, index int, seen map[*ast.BlockStmt]bool) {
+	body := c.body(function)
+	if body == nil || seen[body] {
+		return
+	}
+	seen[body] = true
+	unkeyed := c.parameterOf(body, index)
+	each(body, func(call *ast.CallExpr) {
+		if c.callsDurableMethod(call) && !c.mayTolerateRepeats(call.Args[0], unkeyed) {
+			c.reportf(call, "a crash would repeat this call of %s, so its step or task fails; "+
+				"pass entity.WithKey(ctx, entity.TaskKey(ctx)), or entity.Repeatable(ctx) if a repeat is harmless", types.ExprString(call.Fun))
+		}
+		for i, argument := range call.Args {
+			if typeName(c.TypeOf(argument)) == "context.Context" && !c.mayTolerateRepeats(argument, unkeyed) {
+				c.searchAttempt(call.Fun, i, seen)
+			}
+		}
+	})
+}
+
+// parameterOf returns a parameter of the function that has a body, or nil if it has no name.
+func (c *checker) parameterOf(body *ast.BlockStmt, index int) types.Object {
+	for node, scope := range c.Scopes {
+		signature, isFunction := node.(*ast.FuncType)
+		if !isFunction || scope.End() != body.End() {
+			continue
+		}
+		var names []*ast.Ident
+		for _, field := range signature.Params.List {
+			names = append(names, field.Names...)
+		}
+		if index < len(names) {
+			return c.Defs[names[index]]
+		}
+	}
+	return nil
+}
+
 // searchWrites checks a body, which may be nil, and the functions of this package to which it passes its Ctx.
 func (c *checker) searchWrites(body *ast.BlockStmt, seen map[*ast.BlockStmt]bool) {
 	if body == nil || seen[body] {
@@ -39,16 +89,25 @@ func (c *checker) searchWrites(body *ast.BlockStmt, seen map[*ast.BlockStmt]bool
 func (c *checker) isMethodContext(e ast.Expr) bool { return typeName(c.TypeOf(e)) == entityPkg+".Ctx" }
 
 func (c *checker) isUnkeyedWrite(call *ast.CallExpr) bool {
+	return c.callsDurableMethod(call) && !c.mayTolerateRepeats(call.Args[0], nil)
+}
+
+func (c *checker) callsDurableMethod(call *ast.CallExpr) bool {
 	callsOp := typeName(c.TypeOf(call.Fun)) == entityPkg+".Op" && len(call.Args) == 4
-	return callsOp && c.isDurable(call.Args[1]) && !c.mayTolerateRepeats(call.Args[0])
+	return callsOp && c.isDurable(call.Args[1])
 }
 
 // mayTolerateRepeats reports whether a context may have a key or come from entity.Repeatable. It
-// passes one that comes from any function which is not known to add neither.
-func (c *checker) mayTolerateRepeats(ctx ast.Expr) bool {
+// passes one that comes from any function which is not known to add neither. unkeyed is a parameter
+// that is known to have neither, or nil.
+func (c *checker) mayTolerateRepeats(ctx ast.Expr, unkeyed types.Object) bool {
 	return reaches(ctx, func(e ast.Expr) (bool, []ast.Expr) {
 		if c.isMethodContext(e) {
 			return false, nil
+		}
+		if unkeyed != nil && c.object(e) == unkeyed {
+			isPassed := func(value ast.Expr) bool { return !unkeyed.Parent().Contains(value.Pos()) }
+			return false, slices.DeleteFunc(slices.Clone(c.values[unkeyed]), isPassed) // the function may assign it
 		}
 		call, ok := ast.Unparen(e).(*ast.CallExpr)
 		if !ok {

@@ -87,6 +87,9 @@ func (c *checker) check(n ast.Node) {
 }
 
 func (c *checker) checkCall(call *ast.CallExpr) {
+	if runsAttempts.MatchString(c.callee(call)) && !c.inTest(call) {
+		c.checkAttemptWrites(call)
+	}
 	switch name := c.callee(call); {
 	case name == entityPkg+".EventSourced" && len(call.Args) > 1:
 		c.checkApply(call.Args[1])

@@ -33,7 +33,7 @@ func deleteTenant(w workflow.Ctx, none entity.None) (entity.None, error) {
 // eraseChat first lets a running turn end, because the SQL step of a deleted run could still commit.
 func eraseChat(ctx context.Context, id string) error {
 	chats, none := Chats.From(ctx), entity.None{}
-	if _, err := Stop(ctx, chats, id, none); err != nil {
+	if _, err := Stop(entity.Repeatable(ctx), chats, id, none); err != nil {
 		return err
 	}
 	for u, err := range History.Watch(ctx, chats, id, none, 0) {
@@ -44,7 +44,7 @@ func eraseChat(ctx context.Context, id string) error {
 			break
 		}
 	}
-	_, err := Erase(ctx, chats, id, none)
+	_, err := Erase(entity.Repeatable(ctx), chats, id, none)
 	return err
 }
 
