@@ -153,7 +153,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.Var(&v.CallOnly, "call-only", "call the cluster without joining it or hosting anything; -listen then defaults to a free port")
 	f.Var(&v.Check, "check", "report whether this build fits the stored data, change nothing, and exit with 1 if it does not; -check=json prints JSON")
 	f.StringVar(&v.CheckSkip, "check-skip", "", "`types` that -check leaves out: cart,workflow.order")
-	f.StringVar(&v.CheckAccept, "check-accept", "", "`IDs` of the findings that neither fail the check nor refuse a start or a save, separated by commas")
+	f.StringVar(&v.CheckAccept, "check-accept", "", "`IDs` of the findings that neither fail the check nor refuse a start, a save or a call, separated by commas; on SQLite also \"all\"")
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
 	f.StringVar(&v.NewCluster, "new-cluster", "", "`name` of a cluster that may be created although the store has other clusters")

@@ -122,7 +122,7 @@ func (d *office) work(offices *entity.Client[int]) func(context.Context, string)
 		if err := d.attempts(ctx); err != nil {
 			return "", err
 		}
-		return d.note(ctx, offices, "shared", id+" task-call")
+		return d.note(entity.Repeatable(ctx), offices, "shared", id+" task-call")
 	}
 }
 

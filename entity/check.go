@@ -2,14 +2,16 @@ package entity
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // checkArgument returns why the method of a stored message would refuse its argument, or ignore data in it.
-func (t *definition) checkArgument(stored Message) error {
+func (t *definition) checkArgument(all components, stored Message) error {
 	prefix, name := splitMethod(stored.Method)
 	m := t.method(name)
 	// The marker of an open task or request names the method for its result, but is never delivered.
@@ -26,10 +28,12 @@ func (t *definition) checkArgument(stored Message) error {
 	}
 	data := stored.argument()
 	hasUnknown, err := m.args.Decode(data, m.argument.New())
+	var ignored []string
 	if err == nil && hasUnknown {
-		if fields := m.args.Dropped(data); len(fields) > 0 {
-			err = fmt.Errorf("%w: %.200q", wire.ErrUnknownFields, fields)
-		}
+		ignored, err = m.checkUnknown(context.Background(), all, "", data, time.Time{})
+	}
+	if len(ignored) > 0 {
+		err = fmt.Errorf("%w: %.200q", wire.ErrUnknownFields, ignored)
 	}
 	if err != nil {
 		return fmt.Errorf("the stored argument of %q: %w", name, err)

@@ -112,7 +112,7 @@ func TestJoinOfSeveralDeclarations(t *testing.T) {
 		limit, chunks := entity.NewLimit("limit"), entity.NewStream[int]("chunks")
 		flow := workflow.New("flow", func(w workflow.Ctx, n int) (int, error) {
 			return workflow.Step(w, "add", func(ctx context.Context) (int, error) {
-				sum, err := a.add(ctx, a.typ.From(ctx), "a", n)
+				sum, err := a.add(entity.WithKey(ctx, entity.TaskKey(ctx)), a.typ.From(ctx), "a", n)
 				return sum, errors.Join(err, chunks.Write(ctx, sum))
 			}, limit.For(""))
 		})

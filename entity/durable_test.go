@@ -148,7 +148,7 @@ func TestPER03UnreadableSnapshot(t *testing.T) {
 			old.start(1, nil)
 			old.expect("", 0, 25)
 			old.Close()
-			a := newApp(t, true, entity.StateName("state.v2"))
+			a := newApp(t, true, entity.StateName("state.v2"), entity.Removed("state:")) // with KeepEvents, Join would refuse it
 			a.db = old.db
 			a.start(1, nil)
 			a.expect("", 0, want)

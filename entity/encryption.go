@@ -23,6 +23,8 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 		c.Clear = !mayEncrypt(h, m, call.Arg)
 		c.Sealer, c.Names = h.sealer, append([]string{m.name}, namesOf(m.name, []version{h.versions.current})...)
 		c.Digest = func() ([]byte, error) { return seal.Digest(m.argument, m.args, call.Arg) }
+		c.Whole = func() (seal.Whole, error) { return seal.WholeOf(m.argument, m.args, call.Arg) }
+		c.CanKeep = m.args.CanKeep()
 	}
 	if c.Sealer == nil {
 		return nil

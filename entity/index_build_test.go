@@ -246,7 +246,7 @@ func TestIndexIsASourceOfASweepThatDeletesDuringARebuild(t *testing.T) {
 		}
 		runs := ok(workflow.New("erase", func(w workflow.Ctx, _ int) (int, error) {
 			return workflow.Sweep(w, "all", source, 4, func(ctx context.Context, e entity.IndexEntry[int]) error {
-				_, err := p.remove(ctx, p.Client, e.ID, entity.None{})
+				_, err := p.remove(entity.WithKey(ctx, entity.TaskKey(ctx)), p.Client, e.ID, entity.None{})
 				return err
 			})
 		}).Join(d.Node(0)))

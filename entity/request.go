@@ -75,7 +75,16 @@ func resultMethod(c *call, done *boundCall, sender wire.Codec) string {
 // newTaskID starts with the kind of task, which is empty for a request. The time that follows keeps
 // new IDs together in the database's indexes.
 func newTaskID(kind string) TaskID {
-	return TaskID(kind + ":" + strconv.FormatInt(time.Now().UnixMilli(), 36) + strings.ToLower(rand.Text()[:20]))
+	return TaskID(kind + ":" + strconv.FormatInt(time.Now().UnixMilli(), 36) + strings.ToLower(rand.Text()[:taskIDRandomness]))
+}
+
+const taskIDRandomness = 20 // characters at the end of an ID
+
+// created returns the time at which newTaskID has made the ID.
+func (id TaskID) created() time.Time {
+	_, rest, _ := strings.Cut(string(id), ":")
+	millis, _ := strconv.ParseInt(rest[:max(len(rest)-taskIDRandomness, 0)], 36, 64) // any other ID counts as very old
+	return time.UnixMilli(millis)
 }
 
 // variant replaces the last two characters of a new ID by a number below 1,024.
@@ -210,7 +219,7 @@ func (r request) subject() work.Subject {
 
 // result returns the message that takes a value in the named codec, or an error, to the caller.
 func (r request) result(codec string, value work.RawResult, err error) Message {
-	e := encodedResult{ID: r.ID, Codec: codec, Value: value.Data, Keys: value.Keys}
+	e := encodedResult{ID: r.ID, Codec: codec, Value: value.Data}
 	if err != nil {
 		e = encodedResult{ID: r.ID, Error: wire.AppendError(nil, err)}
 	}

@@ -117,7 +117,7 @@ func (c *resultCodec) decode(data []byte, into any) (unknownFields bool, err err
 		return false, nil
 	}
 	if raw, ok := value.(*work.RawResult); ok {
-		*raw = work.RawResult{Data: e.Value, Keys: e.Keys}
+		*raw = work.RawResult{Data: e.Value}
 		return false, nil
 	}
 	v, err := c.value(e.Codec)
@@ -131,6 +131,13 @@ func (c *resultCodec) Dropped(data []byte) []string {
 	e, _, _ := encodedResults.Decode(data) // Decode has succeeded
 	v, _ := c.value(e.Codec)
 	return v.Dropped(e.Value)
+}
+
+// valueOf returns the schema and the encoding of the value in a result that has been decoded.
+func (c *resultCodec) valueOf(data []byte) (*structure.Schema, []byte) {
+	e, _, _ := encodedResults.Decode(data)
+	v, _ := c.value(e.Codec)
+	return v.Fields(), e.Value
 }
 
 func (c *resultCodec) Schema() string {

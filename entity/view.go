@@ -89,6 +89,7 @@ func (v ViewOp[S, A, R]) Watch(ctx context.Context, to *Client[S], id string, ar
 
 // watch implements [ViewOp.Watch]. The value of an update is a pointer, or nil.
 func (b *boundCall) watch(ctx context.Context, to *client, id string, after int64, yield func(Update[any], error) bool) {
+	to.openGate(ctx)
 	err := b.err
 	if err == nil {
 		err = to.checkWatch(ctx, b.method.of)

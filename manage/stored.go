@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/adminjson"
 	"github.com/troupe-go/troupe/internal/operations/console"
@@ -101,7 +103,25 @@ func (s storedReader) addJournal(ctx context.Context, doc *adminjson.StoredEntit
 		}
 	}
 	s.addState(ctx, doc)
+	s.addUnread(ctx, doc)
 	return nil
+}
+
+// addUnread adds the data that the state as this build reads it lacks, so that an operator sees what an acceptance would erase.
+func (s storedReader) addUnread(ctx context.Context, doc *adminjson.StoredEntity) {
+	if s.typ == nil || s.typ.Repairer == nil {
+		return
+	}
+	values, _ := s.typ.Repairer.Unread(ctx, s.id) // addState reports an entity that does not load
+	for _, v := range values[:min(len(values), storedItems)] {
+		field := adminjson.UnreadField{
+			Field: printable.Text(v.Field()), In: printable.Text(fmt.Sprintf("%s %q", v.Role, v.Name)), Finding: builds.KeyID(s.ring.Type, v.Key),
+		}
+		if v.Encoded != "" {
+			field.Data = encodedExcerpt([]byte(v.Encoded), string(v.Codec), shortExcerpt)
+		}
+		doc.Unread = append(doc.Unread, field)
+	}
 }
 
 // addState replaces the snapshot by the current state, if that can be read and written as JSON.

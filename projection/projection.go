@@ -234,6 +234,7 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 	if p.sandbox != nil {
 		return p.sandbox.catchUp(ctx)
 	}
+	builds.Of(p.node).ClosedGate().Open() // the start function may be the caller
 	offsets, err := p.currentOffsets(ctx)
 	heads := headsOf(offsets)
 	for err == nil && slices.ContainsFunc(offsets, func(o driver.Offset) bool { return o.Position < heads[o.Shard] }) {

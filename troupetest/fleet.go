@@ -2,7 +2,9 @@ package troupetest
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,8 +63,25 @@ func (f *fleet) setUp(n *troupe.Node) (_ *process, err error) {
 	p.hooks.Crashed, p.hooks.LosesReply = p.crashed, f.exhaustion.losesReply
 	observe.Of(n).Simulation = &p.hooks
 	context.AfterFunc(f.ctx, n.Kill)
+	defer recoverFromOutage(&err)
 	p.app, err = (*p.setup)(n)
 	return p, err
+}
+
+// joinGaveUp is in the error of a Join that has waited for the store in vain. A panic may have only that text.
+const joinGaveUp = "start it again when the store answers"
+
+// recoverFromOutage takes the panic of a setup whose Join has met an injected outage for an error. A real process would
+// exit and be restarted too, so that is no fault of the application.
+func recoverFromOutage(err *error) {
+	p := recover()
+	if p == nil {
+		return
+	}
+	if !strings.Contains(fmt.Sprint(p), joinGaveUp) {
+		panic(p)
+	}
+	*err = fmt.Errorf("%v", p)
 }
 
 func (f *fleet) keep(i int) {

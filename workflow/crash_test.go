@@ -249,7 +249,7 @@ func TestWhyNamesAStalledRun(t *testing.T) {
 	})
 }
 
-func TestWhyNamesAnInputFieldThatTheCodeIgnores(t *testing.T) {
+func TestWhyNamesAnInputFieldThatTheCodeLacks(t *testing.T) {
 	type v1 struct{ N int }
 	type v2 struct{ N, VIP int }
 	synctest.Test(t, func(t *testing.T) {
@@ -263,7 +263,8 @@ func TestWhyNamesAnInputFieldThatTheCodeIgnores(t *testing.T) {
 		older := troupetest.New(t, 1, func(n *troupe.Node) (*workflow.Runs[v1, int], error) {
 			return workflow.New("w", func(w workflow.Ctx, in v1) (int, error) { return in.N, workflow.Sleep(w, "sleep", time.Hour) }).Join(n)
 		}, onStore)
-		equal(t, ok(older.App(0).Result(t.Context(), "a")), 3)
-		contains(t, older.Node(0).Why().Waits, `the input of type "workflow.w" has data in field "v1.VIP"`)
+		time.Sleep(2 * time.Hour)
+		equal(t, ok(older.App(0).Status(t.Context(), "a")).Status, workflow.Stalled)
+		contains(t, older.Node(0).Why().Waits, "the input has data in the field VIP")
 	})
 }

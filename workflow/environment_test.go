@@ -153,7 +153,7 @@ func TestDependenciesAndTypesThatAreJoinedLater(t *testing.T) {
 		l.start(func(w workflow.Ctx) (string, error) {
 			greeting := workflow.Get[string](w)
 			return workflow.Step(w, "call", func(ctx context.Context) (string, error) {
-				check(other.From(ctx).Start(ctx, "b", ok(echo(ctx, typ.From(ctx), "a", greeting))))
+				check(other.From(ctx).Start(ctx, "b", ok(echo(entity.Repeatable(ctx), typ.From(ctx), "a", greeting))))
 				return other.From(ctx).Result(ctx, "b")
 			}, entity.Attempts(1))
 		})

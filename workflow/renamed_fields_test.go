@@ -62,6 +62,9 @@ var quoteVersions = map[string]func(t *testing.T, l *lab, where string, options 
 // quotePlaces are the places from which a run of deployQuote can get its quote.
 var quotePlaces = []string{"input", "send or start", "step", "call", "child", "signal"}
 
+// undeclaredPlaces are those that no ledger covers. The tests of the others are in test/deploytest.
+var undeclaredPlaces = []string{"step", "signal"}
+
 // deployQuote deploys a workflow that gets a quote from somewhere, waits for a day, and then bills it. It starts
 // the run "a" unless that exists.
 func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(Q) int, options []workflow.Option) *workflow.Manager {
@@ -104,7 +107,7 @@ func deployQuote[Q any](t *testing.T, l *lab, where string, value Q, cents func(
 
 func TestARenamedFieldStallsItsRun(t *testing.T) {
 	for codecName, codec := range map[string]wire.Codec{"cbor": wire.CBOR, "json": wire.JSON, "encrypted": newRotating()} {
-		for _, where := range quotePlaces {
+		for _, where := range undeclaredPlaces {
 			for version, deploy := range quoteVersions {
 				if version == "renamed and kept" && codecName == "json" { // wire.Unknown needs CBOR
 					continue
@@ -129,6 +132,41 @@ func TestARenamedFieldStallsItsRun(t *testing.T) {
 	}
 }
 
+func TestAnInputWithDataThatTheCodeLacksStallsItsRun(t *testing.T) {
+	for codecName, codec := range map[string]wire.Codec{"cbor": wire.CBOR, "json": wire.JSON, "encrypted": newRotating()} {
+		for _, where := range []string{"input", "send or start"} {
+			for version, lacked := range map[string]string{"renamed": "Cents", "renamed with another type": "Cents", "removed": "Legacy", "tagged": "", "added": ""} {
+				t.Run(codecName+"/"+where+"/"+version, func(t *testing.T) {
+					inLab(t, func(t *testing.T, l *lab) {
+						quoteVersions["stored"](t, l, where, workflow.Codec(codec))
+						runs := quoteVersions[version](t, l, where, workflow.Codec(codec))
+						time.Sleep(24 * time.Hour)
+						if lacked != "" {
+							contains(t, ok(runs.Status(t.Context(), "a")).Error, "the input has data in the field "+lacked)
+							equal(t, fmt.Sprint(names(ok(runs.Skip(t.Context(), "a")))), "[quote."+lacked+"]")
+						}
+						time.Sleep(time.Minute)
+						equal(t, fmt.Sprint(l.executed()), map[bool]string{true: "[bill 0]", false: "[bill 250]"}[lacked == "Cents"])
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestRemovedNamesAFieldOfOneStepOrSignal(t *testing.T) {
+	for where, name := range map[string]string{"step": "quote", "signal": "quoted", "input": "billing"} {
+		for selector, want := range map[string]string{"Cents": "[bill 0]", name + ":Cents": "[bill 0]", "other:Cents": "[]"} {
+			inLab(t, func(t *testing.T, l *lab) {
+				quoteVersions["stored"](t, l, where)
+				quoteVersions["renamed"](t, l, where, workflow.Removed(selector))
+				time.Sleep(25 * time.Hour)
+				equal(t, where+" "+selector+" "+fmt.Sprint(l.executed()), where+" "+selector+" "+want)
+			})
+		}
+	}
+}
+
 func TestARetryGoesOnOnceARenamedFieldHasItsKeyAgain(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		quoteVersions["stored"](t, l, "step")
@@ -140,7 +178,7 @@ func TestARetryGoesOnOnceARenamedFieldHasItsKeyAgain(t *testing.T) {
 	})
 }
 
-// A signal that this program sent through the API would also declare its old type, and so would fit.
+// The stored values are written directly, so that the program declares only the new type.
 func TestACheckDecodesTheUntakenSignals(t *testing.T) {
 	type offer struct{ Amount int }
 	workflow.NewSignal[offer]("offer")
@@ -185,7 +223,7 @@ func TestAFieldThatIsRemovedBesideAnOmittedOneIsNoRename(t *testing.T) {
 		},
 	} {
 		for _, codec := range []wire.Codec{wire.CBOR, wire.JSON} {
-			for _, where := range []string{"input", "step", "signal"} {
+			for _, where := range undeclaredPlaces {
 				t.Run(codec.Name()+"/"+where+"/"+want, func(t *testing.T) {
 					inLab(t, func(t *testing.T, l *lab) {
 						stored(t, l, where, workflow.Codec(codec))
@@ -207,7 +245,7 @@ func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
 		Tax   int `cbor:",omitempty"`
 	}
 	value := decodedAs[quote](tippedQuote)
-	inEachPlace(t, func(t *testing.T, l *lab, where string, options []workflow.Option) {
+	inEachPlace(t, quotePlaces, func(t *testing.T, l *lab, where string, options []workflow.Option) {
 		runs := deployQuote(t, l, where, value, func(q quote) int { return q.Cents }, options)
 		check(runs.Check(t.Context(), "a"))
 		l.sandbox.Restart()
@@ -217,10 +255,10 @@ func TestAKeptFieldOfAnotherBuildStallsNoRun(t *testing.T) {
 	})
 }
 
-// inEachPlace runs a test for each of the quotePlaces, with the default codec and with one that encrypts.
-func inEachPlace(t *testing.T, test func(t *testing.T, l *lab, where string, options []workflow.Option)) {
+// inEachPlace runs a test for each place, with the default codec and with one that encrypts.
+func inEachPlace(t *testing.T, places []string, test func(t *testing.T, l *lab, where string, options []workflow.Option)) {
 	for name, codec := range map[string]wire.Codec{"cbor": wire.CBOR, "encrypted": newRotating()} {
-		for _, where := range quotePlaces {
+		for _, where := range places {
 			t.Run(name+"/"+where, func(t *testing.T) {
 				inLab(t, func(t *testing.T, l *lab) { test(t, l, where, []workflow.Option{workflow.Codec(codec)}) })
 			})
@@ -300,7 +338,7 @@ func TestAKeptFieldStallsNoRunOnAnyRoute(t *testing.T) {
 }
 
 func TestARenameBesideAKeptFieldStallsItsRun(t *testing.T) {
-	inEachPlace(t, func(t *testing.T, l *lab, where string, options []workflow.Option) {
+	inEachPlace(t, undeclaredPlaces, func(t *testing.T, l *lab, where string, options []workflow.Option) {
 		{
 			type quote struct {
 				wire.Unknown
@@ -354,7 +392,7 @@ func TestAnOmittedFieldIsComparedWithStoredText(t *testing.T) {
 		Cents int
 		Email string `cbor:",omitempty"`
 	}
-	for _, where := range quotePlaces {
+	for _, where := range undeclaredPlaces {
 		deployBefore := func(t *testing.T, l *lab) {
 			deployQuote(t, l, where, before{250, "ann@example.com"}, func(q before) int { return q.Cents }, nil)
 		}
@@ -409,16 +447,11 @@ func sendQuoteOnce[Q any](t *testing.T, l *lab, codec wire.Codec, value Q) {
 	quoted := workflow.NewSignal[Q]("quoted")
 	runs := ok(workflow.New("billing", func(w workflow.Ctx, _ Q) (int, error) { return 0, sleepsADay(w) }, workflow.Codec(codec)).In(l.sandbox))
 	l.sandbox.Restart()
-	var input Q
-	if codec == wire.CBOR { // the digest of an encrypted input has only the declared fields
-		input = value
-	}
-	check(quoted.SendOrStart(entity.WithKey(t.Context(), "first"), runs, "a", input, value))
+	check(quoted.SendOrStart(entity.WithKey(t.Context(), "first"), runs, "a", value, value))
 	check(quoted.Send(entity.WithKey(t.Context(), "second"), runs, "a", value))
 	equal(t, ok(runs.Status(t.Context(), "a")).Untaken, 2)
 }
 
-// A SendOrStart that an older release has stored has no keys, and those of the receiving node must not hide a rename.
 func TestARenamedFieldInTheInputOfSendOrStartStallsItsRun(t *testing.T) {
 	type quote struct{ Amount int }
 	inLab(t, func(t *testing.T, l *lab) {
@@ -429,6 +462,6 @@ func TestARenamedFieldInTheInputOfSendOrStartStallsItsRun(t *testing.T) {
 		request.Signal = signal.Encode()
 		ok(control.Send(t.Context(), host, host.Type.SignalOrStart, "a", request))
 		time.Sleep(time.Minute)
-		contains(t, ok(runs.Status(t.Context(), "a")).Error, "seems to have renamed")
+		contains(t, ok(runs.Status(t.Context(), "a")).Error, "the input has data in the field Cents")
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"log" //nolint:depguard // a Sandbox uses slog's default logger, whose output only this package can set and restore
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -283,19 +282,15 @@ func TestItemKeySurvivesRetriesCrashesAndKeyRotation(t *testing.T) {
 	})
 }
 
-func TestSandboxWarnsOfASharedKey(t *testing.T) {
-	defer log.SetOutput(log.Writer())
-	for warnings, key := range []func(context.Context) string{workflow.ItemKey, entity.TaskKey} {
-		var logged strings.Builder
-		log.SetOutput(&logged)
+func TestEachItemHasItsOwnKey(t *testing.T) {
+	for _, key := range []func(context.Context) string{workflow.ItemKey, entity.TaskKey} {
 		inLab(t, func(t *testing.T, l *lab) {
 			var keys []string
 			l.start(sweeping(numbersTo(2), 1, func(ctx context.Context, _ int) error { keys = append(keys, key(ctx)); return nil }))
 			l.result()
-			equal(t, keys[0] == keys[1], warnings == 1)
-			equal(t, keys[0] == "1847d2a0c7ed837c82f53a98ff91449e", warnings == 0) // outside services store it
+			equal(t, keys[0] == keys[1], false)
+			equal(t, keys[0], "1847d2a0c7ed837c82f53a98ff91449e") // outside services store it
 		})
-		equal(t, strings.Count(logged.String(), "use workflow.ItemKey"), warnings)
 	}
 }
 

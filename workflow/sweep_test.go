@@ -376,14 +376,14 @@ func TestSweepKeys(t *testing.T) {
 			equal(t, ok(Reserve(ctx, stocks, "lamp", 0)), n)
 		}
 		check(runs.Start(ctx, "a", 2))
-		want(5)
+		want(15) // five sweeps of three items
 		ok(runs.Restart(ctx, "a", workflow.From("all/0")))
-		want(5)
+		want(15)
 		ok(runs.Restart(ctx, "a", workflow.From("all")))
-		want(6)
+		want(18)
 		check(runs.Delete(ctx, "a"))
 		check(runs.Start(ctx, "a", 0))
-		want(7)
+		want(21)
 	})
 }
 

@@ -53,7 +53,7 @@ const messageTable = (of, s) => table(["Method", "Argument", "Sent", "Due", "Err
 
 /** @param {EntityId} of @param {Stored} s */
 function inventory(of, s) {
-  const { tasks = [], deadLetters = [] } = s;
+  const { tasks = [], deadLetters = [], unread = [] } = s;
   const none = s.deleted ? "The entity was deleted." : s.seq === 0 ? "No state is stored." : "The state cannot be shown as JSON.";
   /** @param {string} id @param {string} title @param {number} length @param {boolean | undefined} more @param {Child} content @param {Child[]} tools */
   const part = (id, title, length, more, content, ...tools) =>
@@ -61,6 +61,8 @@ function inventory(of, s) {
   return [
     card({ id: "state", title: "State", note: s.state && `at sequence number ${s.stateSeq}`, tools: [s.events.length > 0 && actionButton(earlierState(of))] },
       s.stateError && h("pre", { class: "failure bad" }, s.stateError), excerpt(s.state) ?? empty(none)),
+    unread.length > 0 && card({ id: "unread", title: "Data that this build lacks", note: "lost once its finding is accepted" },
+      table(["Field", "In", "Data", "Finding"], unread.map((u) => [u.field, u.in, excerpt(u.data, false) ?? "not shown", u.finding]))),
     part("reminders", "Reminders", s.reminders.length, s.moreReminders, reminderTable(of, s)),
     part("messages", "Pending and delayed messages", s.messages.length, s.moreMessages, messageTable(of, s)),
     part("tasks", "Tasks and requests", tasks.length, s.moreTasks, taskTable(tasks)),

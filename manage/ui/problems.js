@@ -23,7 +23,7 @@ const titles = {
   store: "The database is not available", "database rewound": "The database has lost commits", "old transaction": "An old transaction blocks vacuum",
   inbox: "Durable messages are held up", projection: "A projection is held up", host: "Shards wait for a node", member: "A member needs attention",
   "lost member": "A member was lost", convergence: "The members do not agree", "two clusters": "There are two clusters", pause: "A node is paused",
-  crashes: "Members keep crashing", snapshot: "% is too large for a snapshot", feed: "% has late events", "protected field": "% lacks a stored field",
+  crashes: "Members keep crashing", snapshot: "% is too large for a snapshot", feed: "% has late events", "protected field": "% lacks a field",
 };
 
 /** The kinds of problems that come from the record of outcomes. Their group is the label of the work. */

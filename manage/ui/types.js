@@ -35,6 +35,7 @@
  *   events: {seq: number, name: string, data?: Excerpt}[], moreReminders?: boolean, moreMessages?: boolean,
  *   tasks?: Task[], moreTasks?: boolean, deadLetters?: DeadLetter[], moreDeadLetters?: boolean,
  *   reminders: {name: string, method?: string, due: string, repeat?: string, attempts?: number, error?: string}[],
+ *   unread?: {field: string, in: string, finding: string, data?: Excerpt}[],
  *   messages: {method?: string, argument?: Excerpt, sent: string, due?: string, attempts?: number, error?: string}[]}} Stored
  * @typedef {{name: string, runs: Record<string, number>, undeclared?: boolean}} Workflow
  * @typedef {{id: string, queryId: string, status: string, since: string, started?: string, error?: string, cause?: string, step?: string, revision?: string}} FoundRun

@@ -161,7 +161,7 @@ func changes() map[string][]way {
 
 func TestEachChangeOfTheGuideIsDeployedAndRolledBack(t *testing.T) {
 	guide, all := string(must(os.ReadFile("../../docs/guides/changing-your-code.md"))), changes()
-	guide += string(must(os.ReadFile("../../docs/reference/changing-your-code.md")))
+	guide += string(must(os.ReadFile("../../docs/reference/checking-a-build.md")))
 	rows := regexp.MustCompile(`(?m)^\| ([^|]+) \| (?:1|2|1 or 2) \|`).FindAllStringSubmatch(guide, -1)
 	if len(rows) != len(all) {
 		t.Errorf("the guide has %d changes, and the test %d", len(rows), len(all))

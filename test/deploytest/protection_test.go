@@ -215,11 +215,10 @@ func TestANodeLearnsOfACanaryThatStartsAfterIt(t *testing.T) {
 
 func TestAFieldThatNoRecordDeclaresIsErased(t *testing.T) {
 	atSite(t, func(s *site) {
-		s.db.fails.Store(true)
 		unrecorded := host(s, cartsOf[giftCart]())
 		must(0, unrecorded.set("ann", giftCart{[]newLine{{"lamp", "A"}}, 1}))
 		unrecorded.stop()
-		s.db.fails.Store(false)
+		s.forgetBuilds()
 		must(0, host(s, cartsOf[plainCart]()).do("ann", addOne))
 	})
 }
@@ -284,10 +283,13 @@ func TestJoinAdmitsHealthyNodes(t *testing.T) {
 		_, err = entity.InMemory[giftCart]("cart").Join(s.node())
 		wantText(s.T, err, "was stored and is now in memory")
 
-		s.wantWarnings("the field Draft")
 		s.db.fails.Store(true)
-		must(cartsOf[total]().Join(s.node("carts"), entity.Sharding{Role: "carts"}))
-		s.wantWarnings("without a comparison")
+		_, err = cartsOf[total]().Join(s.node("carts"), entity.Sharding{Role: "carts"})
+		wantText(s.T, err, "the disk has failed")
+		s.wantWarnings("are not recorded") // by the caller above
+		must(cartsOf[total]().Join(s.node("web"), entity.Sharding{Role: "carts"}))
+		must(entity.InMemory[total]("lobby").Join(s.node()))
+		s.wantWarnings("without a comparison", "without a comparison")
 	})
 }
 
@@ -538,7 +540,7 @@ func TestOlderCodeStoresNoSnapshotWithoutAnEventsPointerToFalse(t *testing.T) {
 func TestJoinRefusesARenamedFieldInTheOldStructOfAnUpcast(t *testing.T) {
 	type renamed struct{ N, Tip int }
 	upcasting := func(options ...entity.Option) *entity.Type[renamed] {
-		return cartsOf[renamed](append(options, entity.StateName("state.v2"))...)
+		return cartsOf[renamed](append(options, entity.StateName("state.v2"), entity.Removed("view:Extra"))...)
 	}
 	wrong := entity.Upcast("state", func(old renamed) renamed { return old })
 	atSite(t, func(s *site) {

@@ -140,41 +140,22 @@ var (
 	cards          = holding("card", 1)
 )
 
-func TestANodeWarnsOnlyOfWhatItDrops(t *testing.T) {
-	atSite(t, func(s *site) {
-		for _, p := range []program{wallets, wallets, together(grownWallets, slowly(3*time.Second, cards)), wallets, together(wallets, cards)} {
-			s.start(p)()
-		}
-		s.start(together(wallets, slowly(3*time.Second, cards)))()
-		s.wantWarnings()
-		s.force(together(renamedWallets, cards))()
-		s.wantWarnings("wallet: the field cents")
-		s.start(together(renamedWallets, cards))()
-		s.wantWarnings()
-		s.start(renamedWallets)()
-		s.wantWarnings("card: its entities")
-	})
-}
-
 func TestTheCheckComparesWithTheBuildsThatRun(t *testing.T) {
 	atSite(t, func(s *site) {
-		s.start(taking(purse{}, false))
-		stopCanary := s.start(taking(purseRenamed{}, false))
-		if r := wantFinding(s.T, s.config(), taking(purse{}, false), "field balance is gone"); len(r.Compared) != 2 {
+		s.start(taking(wallet{}, false))
+		stopCanary := s.force(taking(walletRenamed{}, false))
+		if r := wantFinding(s.T, s.config(), taking(wallet{}, false), "field balance is gone"); len(r.Compared) != 2 {
 			t.Errorf("compared with %+v, want both builds", r.Compared)
 		}
 		stopCanary()
-		wantFinding(s.T, s.config(), taking(purse{}, false), "")
+		wantFinding(s.T, s.config(), taking(wallet{}, false), "")
 	})
 }
 
 func TestWithoutARecordTheCheckNamesTheKeptFields(t *testing.T) {
 	atSite(t, func(s *site) {
-		s.db.fails.Store(true)
-		stop := s.start(together(wallets, taking(entity.None{}, true)))
-		s.wantWarnings("without a comparison", "are not recorded")
-		stop()
-		s.db.fails.Store(false)
+		s.start(together(wallets, taking(entity.None{}, true)))()
+		s.forgetBuilds()
 		wantFinding(s.T, s.config(), together(renamedWallets, taking(entity.None{}, true)), "")
 		wantFinding(s.T, s.config(), together(renamedWallets, taking("sold", true)),
 			`(?s)stored argument of "bid".*keep the method's argument.*1 have data in "walletRenamed.cents".*No build of this service is recorded.*Findings: 1`)
@@ -183,8 +164,13 @@ func TestWithoutARecordTheCheckNamesTheKeptFields(t *testing.T) {
 
 func TestTheRecordOutlastsAnOutageAndThenCostsNothing(t *testing.T) {
 	atSite(t, func(s *site) {
-		s.db.fails.Store(true)
-		s.start(wallets)
+		s.start(func(n *app.Node) (func(context.Context), error) {
+			builds.Of(n.Node).Hold()
+			use, err := wallets(n) // Join needs the ledger
+			s.db.fails.Store(true)
+			return use, builds.Of(n.Node).Complete(err)
+		})
+		s.wantWarnings("without a comparison", "are not recorded")
 		s.db.fails.Store(false)
 		time.Sleep(3 * time.Minute)
 		before := s.db.requests.Load()
@@ -192,7 +178,9 @@ func TestTheRecordOutlastsAnOutageAndThenCostsNothing(t *testing.T) {
 		if idle := s.db.requests.Load() - before; idle > 0 {
 			t.Errorf("%d requests in an idle hour, want none", idle)
 		}
-		wantFinding(s.T, s.config(), renamedWallets, "field cents is gone")
+		if r := wantFinding(s.T, s.config(), renamedWallets, "field cents is gone"); len(r.Compared) != 1 {
+			t.Errorf("compared with %+v, want the recorded build", r.Compared)
+		}
 	})
 }
 
@@ -222,8 +210,8 @@ func TestNodesThatStartTogetherShareOneRecord(t *testing.T) {
 		name := cluster.Node(0).Name()
 		entries := recordsOf(s.T, s.db, name).Entries
 		rows := must(s.db.List(s.Context(), driver.Shard{Cluster: name, Type: "troupe.builds", ID: "builds"}, "", 100))
-		if len(entries) != 1 || len(entries[0].Nodes) != nodes || len(rows) != 2 {
-			t.Errorf("%d rows with the entries %+v, want the catalog and one build with %d nodes", len(rows), entries, nodes)
+		if len(entries) != 1 || len(entries[0].Nodes) != nodes || len(rows) != 4 {
+			t.Errorf("%d rows with the entries %+v, want the catalog, two ledgers and one build with %d nodes", len(rows), entries, nodes)
 		}
 	})
 }
@@ -362,11 +350,11 @@ func TestOtherChangesOfADeclaration(t *testing.T) {
 		"pointer":                 {from: holding("t", narrow{1}), to: holding("t", optional{new(int32(1))})},
 		"name of a Go type":       {from: taking(oldCode{"a"}, true), to: taking(newCode{oldCode{"a"}}, true)},
 		"first encrypted release": {from: wallets, to: holding("wallet", wallet{Cents: 1}, entity.Codec(adopting{wire.CBOR}))},
-		"unrelated arguments":     {from: taking(noted{}, false), to: taking(one{}, false)},
+		"unrelated arguments":     {from: taking(noted{}, false), to: taking(one{}, false), forward: "field Note is gone"},
 		"emptied and added":       {from: holding("t", emptied{N: 1}), to: holding("t", replaced{N: 1}, entity.Removed("Old"))},
 		"removed and kept":        {from: grownWallets, to: holding("wallet", wallet{Cents: 1}, entity.Removed("Limit"))},
 		"kept, but not declared":  {from: grownWallets, to: wallets, forward: "field Limit is gone"},
-		"renamed to another kind": {from: wallets, to: holding("wallet", spelled{Amount: "250"}), forward: "field cents is gone"},
+		"renamed to another kind": {from: wallets, to: holding("wallet", spelled{Amount: "250"}), forward: "field cents is gone", backward: "field Amount is gone"},
 		"integer to float":        {from: holding("t", one{1}), to: holding("t", struct{ N float64 }{1}), forward: "was int64", backward: "was float64"},
 		"silent codec":            {from: holding("t", purse{1}, bare), to: holding("t", purseRenamed{1}, bare), forward: "cents is gone", backward: "balance is gone"},
 		"no longer stored":        {from: holding("wallet", purse{1}), to: inMemory, forward: "was stored and is now in memory"},

@@ -47,8 +47,8 @@ func holding[S any](name string, state S, options ...entity.Option) program {
 }
 
 // taking has a method with an argument. With reminds, it leaves a reminder for that method.
-func taking[A any](arg A, reminds bool) program {
-	typ := entity.Stored[int]("auction")
+func taking[A any](arg A, reminds bool, options ...entity.Option) program {
+	typ := entity.Stored[int]("auction", options...)
 	bid := entity.Method(typ, "bid", func(*int, entity.Ctx, A) (int, error) { return 0, nil })
 	open := entity.Method(typ, "open", func(n *int, c entity.Ctx, _ entity.None) (int, error) {
 		if reminds {
@@ -155,6 +155,7 @@ func deployments() map[string]deployment {
 	plain, keeps := holding("wallet", purse{250}), holding("wallet", wallet{Cents: 250})
 	const oldGone, newGone, newKey = "field cents is gone", "field balance is gone", "stored the field balance"
 	const misread = `misread each other: method "bid": `
+	const refusesCalls = "would refuse those calls"
 	encrypted := entity.Codec(scrambled{wire.CBOR})
 	return map[string]deployment{
 		"renamed field":      {from: plain, to: holding("wallet", purseRenamed{250}), forward: `lose .*cents`, backward: newGone, obstacle: newKey},
@@ -183,13 +184,14 @@ func deployments() map[string]deployment {
 			forward: `(?s)stored argument of "bid".*` + misread, backward: `stored argument of "bid"`, obstacle: "misread",
 		},
 		"renamed field of an argument": {
-			from: taking(purse{}, false), to: taking(purseRenamed{}, false), forward: misread + oldGone, backward: misread + newGone, obstacle: "misread",
+			from: taking(purse{}, false), to: taking(purseRenamed{}, false), forward: `method "bid": ` + oldGone, obstacle: refusesCalls,
 		},
 		"renamed field of an argument/kept": {
-			from: taking(wallet{}, false), to: taking(walletRenamed{}, false), forward: misread + oldGone, backward: misread + newGone, obstacle: "misread",
+			from: taking(wallet{}, false), to: taking(walletRenamed{}, false), forward: `method "bid": ` + oldGone, backward: misread + newGone, obstacle: "misread",
 		},
-		"added field of an argument":    {from: taking(purse{1}, true), to: taking(purseGrown{Cents: 1}, true)},
-		"removed field of an argument":  {from: taking(purseGrown{Cents: 1}, true), to: taking(purse{1}, true)},
+		"added field of an argument":    {from: taking(purse{1}, true), to: taking(purseGrown{Cents: 1}, true), obstacle: refusesCalls},
+		"removed field of an argument":  {from: taking(purseGrown{Cents: 1}, true), to: taking(purse{1}, true), forward: "field Limit is gone"},
+		"named in Removed":              {from: taking(purseGrown{Limit: 1}, true), to: taking(purse{1}, true, entity.Removed("Limit"))},
 		"removed field that a call has": {from: taking(purseGrown{Limit: 1}, true), to: taking(purse{1}, true), forward: "stored argument.*Limit"},
 		"renamed projection": {
 			from: projecting(1, "sales"), to: projecting(1, "totals"),

@@ -108,8 +108,8 @@ func TestAFieldOfAStepsResultIsFound(t *testing.T) {
 }
 
 // calling has runs that call a method with a result. An entity also awaits each run.
-func calling[R any](result R) program {
-	hotels := entity.Stored[int]("hotel")
+func calling[R any](result R, options ...entity.Option) program {
+	hotels := entity.Stored[int]("hotel", options...)
 	book := entity.Method(hotels, "book", func(*int, entity.Ctx, int) (R, error) { return result, nil })
 	trip := workflow.New("trip", func(w workflow.Ctx, _ int) (int, error) {
 		must(workflow.Call(w, "book", book, "ritz", 0))
@@ -129,7 +129,9 @@ func calling[R any](result R) program {
 func TestAFieldOfACallsResultIsFound(t *testing.T) {
 	atSite(t, func(s *site) {
 		s.start(calling(struct{ ID, Note string }{ID: "b-1"}))
-		wantFinding(s.T, s.config(), calling(struct{ ID string }{}), "")
+		wantFinding(s.T, s.config(), calling(struct{ ID string }{}), `(?s)the result of "book": field Note is gone.*Findings: 1`)
+		wantFinding(s.T, s.config(), calling(struct{ ID string }{}, entity.Removed("Note")), "")
+		wantFinding(s.T, s.config(), calling(struct{ Note string }{}, entity.Removed("ID")), "")
 		wantFinding(s.T, s.config(), calling(struct{ Note string }{}), `1 of its open runs.*\n.*a call's result .*\.ID`)
 	})
 }

@@ -75,7 +75,7 @@ func TestAServiceRefusesOnlyANewBuildThatMisreadsItsData(t *testing.T) {
 	starts("an accepted finding", "bank", renamesField, "-check-accept", refused(renamesField, "field cents is gone"))
 	starts("a rollback", "bank", first)
 	starts("a restart without the acceptance", "bank", renamesField)
-	starts("a similar type that is joined first", "bank", together(holding("purse", walletRenamed{}), renamesField))
+	starts("a similar type that is joined first", "bank", together(holding("pouch", walletRenamed{}), renamesField))
 	starts("a second projection that is joined first", "bank", together(renamedWallets, projecting(1, "totals", "sales")))
 	starts("the removal of the old projection", "bank", together(renamedWallets, projecting(1, "totals")))
 	starts("a new mode of the program", "bank", carts)

@@ -62,6 +62,9 @@ func Run(ctx context.Context, cfg troupe.Config, o Options, join func(context.Co
 	if db == nil {
 		return nil, errors.New("it needs a store")
 	}
+	if err := builds.CheckAccepted(db, o.Accept); err != nil {
+		return nil, err
+	}
 	node, err := troupe.Start(ctx, troupe.Config{
 		Name: cfg.Name, Roles: cfg.Roles, DataCenter: cfg.DataCenter, MaxFrame: cfg.MaxFrame,
 		Store: &readOnly{Memory: store.NewMemory(), stored: db, abort: abort}, Transport: transport.NewMemory(), Log: slog.New(slog.DiscardHandler),
@@ -71,6 +74,7 @@ func Run(ctx context.Context, cfg troupe.Config, o Options, join func(context.Co
 	}
 	defer node.Kill()
 	builds.Of(node).SetName(o.Service)
+	builds.Of(node).BeginCheck(db, cfg.CallOnly)
 	if err := within(ctx, startLimit, func(context.Context) error { return join(ctx, node) }); err != nil {
 		return nil, fmt.Errorf("the start function, which must call no entity or workflow while Node.Checking is set: %w", err)
 	}
@@ -87,7 +91,7 @@ func Run(ctx context.Context, cfg troupe.Config, o Options, join func(context.Co
 	if err == nil {
 		err = c.checkRefusals(ctx, cfg.CallOnly)
 	}
-	c.report.accept(c.history.isAccepted)
+	c.report.accept(func(f *Finding) bool { return c.history.isAccepted(f, o.Accept) })
 	return &c.report, cmp.Or(context.Cause(ctx), err)
 }
 

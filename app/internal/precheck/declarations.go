@@ -54,25 +54,23 @@ func (c *checker) checkDeclarations(ctx context.Context) error {
 
 // judge reports a change if it has the evidence of harm.
 func (c *checker) judge(ctx context.Context, change builds.Change, old recorded) (err error) {
-	if c.skips(change.Type) || c.history.foreign[change.Type] || change.Harm == builds.IfLoadFails {
+	isShownElsewhere := change.Harm == builds.IfLoadFails || change.Harm == builds.IfCallHasData
+	if c.skips(change.Type) || c.history.foreign[change.Type] || isShownElsewhere {
 		return nil
 	}
 	isRollback := c.history.isRollback(old)
-	f := Finding{ID: change.ID, Kind: kindEntities, Type: change.Type, Cause: change.Problem, Remedy: change.Advice, key: change.Field}
+	f := Finding{ID: change.ID, Kind: kindEntities, Type: change.Type, Cause: change.Problem, Remedy: change.Advice}
 	if isRollback && change.Harm != builds.Always {
 		f.Remedy = rollbackRemedy
 	}
-	kept := c.takeKept(change.Type, change.Key)
 	switch {
-	case isRollback && change.IsReversible, c.wereEmptied(change, kept):
+	case isRollback && change.IsReversible:
 		return nil
 	case change.IsType && c.isOfAnotherMode(ctx, change.Type, old):
 		c.history.foreign[change.Type] = true
 	case change.Harm == builds.Always:
 		f.Kind, f.Cause = kindCalls, "the two builds would misread each other: "+f.Cause
-	case kept.Count > 0:
-		f.group = kept
-	case change.Harm == builds.IfTypeHasData, change.MayBeRenamed && builds.Of(c.node).HidesUnknownFields(change.Type):
+	default:
 		f.group, err = c.firstEntities(ctx, change.Type)
 	}
 	if f.Count > 0 || f.Kind == kindCalls {
@@ -99,25 +97,6 @@ func (c *checker) isOfAnotherMode(ctx context.Context, typ string, old recorded)
 		stored, _, _ := shardlayout.Read(ctx, c.db, driver.TypeID{Cluster: c.node.Name(), Type: name}) // checkShards reports a failure
 		return stored.Shards > 0
 	})
-}
-
-// wereEmptied reports whether the sample shows that a change's predecessors were removed, and not renamed.
-// None may have data. If the later field has data, they must also be stored with their zero values: without
-// their keys, the later build may have renamed one of them, and then have replaced every state.
-func (c *checker) wereEmptied(change builds.Change, kept group) bool {
-	at := slices.IndexFunc(c.report.Parts, func(p *Part) bool { return p.Kind == kindEntities && p.Type == change.Type })
-	if at < 0 || len(change.Predecessors) == 0 {
-		return false
-	}
-	part := c.report.Parts[at]
-	laterHasData := kept.Count > 0 || len(part.causes) > 0 // data that is not kept has caused a finding
-	for _, key := range change.Predecessors {
-		content := part.contents[key]
-		if isEmpty := content == structure.ZeroValue || content == structure.NoKey && !laterHasData; !isEmpty {
-			return false
-		}
-	}
-	return true
 }
 
 // takeKept returns the sampled entities that keep data under a key, and marks that field as judged.

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -16,7 +15,6 @@ const sampleSize = 5000
 // A journal is an *engine.Journal.
 type journal interface {
 	Check(ctx context.Context, id string) (kept []string, _ error)
-	Contents(ctx context.Context, id string) (map[string]structure.Content, error)
 }
 
 // checkEntities loads a uniform sample of those entities that it can list in time.
@@ -35,17 +33,12 @@ func (c *checker) checkEntities(ctx context.Context, typ string, j journal) erro
 		p.More = time.Since(began) > scanLimit
 		return !p.More
 	})
-	needsContents := c.history.hasPredecessors(typ)
 	c.each(ctx, p, sample, scanLimit, func(ctx context.Context, id string) outcome {
 		kept, err := j.Check(ctx, id)
 		if err != nil && !errors.Is(err, engine.ErrNotCompared) { // its owner may have deleted events between two reads
 			kept, err = j.Check(ctx, id)
 		}
-		o := outcome{problem: err, kept: kept}
-		if needsContents {
-			o.contents, _ = j.Contents(ctx, id) // without them, the change is reported
-		}
-		return o
+		return outcome{problem: err, kept: kept}
 	})
 	return err
 }

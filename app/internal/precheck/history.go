@@ -145,14 +145,6 @@ func (h *history) runs(condition func(*builds.Build) bool) bool {
 	return slices.ContainsFunc(h.previous, func(r recorded) bool { return r.RunsOn(h.Live) && condition(r.Build) })
 }
 
-// hasPredecessors reports whether a change of a type has [builds.Change.Predecessors].
-func (h *history) hasPredecessors(typ string) bool {
-	concerns := func(c builds.Change) bool { return c.Type == typ && len(c.Predecessors) > 0 }
-	return slices.ContainsFunc(h.previous, func(r recorded) bool {
-		return h.isRollback(r) && slices.ContainsFunc(h.candidate.Changes(r.Build, true), concerns)
-	})
-}
-
 func (h *history) isRecorded() bool {
 	_, found := h.Find(h.id)
 	return found

@@ -46,6 +46,7 @@ type Finding struct {
 	key         structure.Key // the stored field that the build lacks, if that is the cause
 	isExplained bool          // Cause names a change of the declarations
 	needsCode   bool          // see builds.Refusal.NeedsCode
+	isAccepted  bool          // by the key's ledger
 }
 
 // A group counts items, and has the first IDs.
@@ -87,8 +88,6 @@ type Part struct {
 
 	remedy string // unless remedies has one
 	causes map[string]*Finding
-	// contents has the greatest content of each field in the checked entities, if the check needs that.
-	contents map[string]structure.Content
 }
 
 type keptField struct {
@@ -101,8 +100,6 @@ type outcome struct {
 	problem error    // nil if the item fits
 	kept    []string // see Part.Kept
 	resumes bool     // see Part.Resumable
-
-	contents map[string]structure.Content // see Part.contents
 }
 
 const (
@@ -124,7 +121,6 @@ const argumentRemedy = "keep the method's argument until this work has ended, an
 
 func (r *Report) begin(kind, typ, remedy string) *Part {
 	p := &Part{Kind: kind, Type: typ, Kept: map[string]*keptField{}, remedy: remedy, causes: map[string]*Finding{}}
-	p.contents = map[string]structure.Content{}
 	r.Parts = append(r.Parts, p)
 	return p
 }
@@ -134,9 +130,6 @@ func (r *Report) add(p *Part, typ, id string, o outcome) {
 	p.Checked++
 	if o.resumes {
 		p.Resumable++
-	}
-	for key, content := range o.contents {
-		p.contents[key] = max(p.contents[key], content)
 	}
 	for _, field := range o.kept {
 		if p.Kept[field] == nil && len(p.Kept) < maxKept {
@@ -153,7 +146,14 @@ func (r *Report) add(p *Part, typ, id string, o outcome) {
 		return
 	}
 	if lost, isLoss := errors.AsType[*engine.FieldsError](o.problem); isLoss {
-		r.addLoss(p, typ, id, lost)
+		for _, k := range lost.Keys {
+			r.addLoss(p, id, Finding{Type: typ, Cause: lost.For(k).Error(), Remedy: remedyFor(lost, p), key: k})
+		}
+		return
+	}
+	if lost, isLoss := errors.AsType[*builds.LossError](o.problem); isLoss {
+		cause := fmt.Sprintf("the stored argument of %q has data in the field %s, which this build lacks", lost.Key.Name, lost.Key.Field())
+		r.addLoss(p, id, Finding{Type: typ, Cause: cause, Remedy: lost.Advice, key: lost.Key})
 		return
 	}
 	cause := fmt.Sprintf("%.600v", o.problem)
@@ -174,17 +174,14 @@ func (r *Report) hasOpenRuns(key string) bool {
 	return slices.ContainsFunc(r.Parts, func(p *Part) bool { return p.Kind == kindOpenRuns && p.causes[key] != nil })
 }
 
-// addLoss makes one finding of each field, under the ID with which a node would refuse its start or a save.
-func (r *Report) addLoss(p *Part, typ, id string, lost *engine.FieldsError) {
-	for _, k := range lost.Keys {
-		findingID := builds.KeyID(typ, k)
-		if p.causes[findingID] == nil && len(p.causes) < maxKept {
-			f := Finding{ID: findingID, Kind: p.Kind, Type: typ, Cause: lost.For(k).Error(), Remedy: remedyFor(lost, p), key: k}
-			p.causes[findingID] = r.find("", f)
-		}
-		if f := p.causes[findingID]; f != nil {
-			f.add(id)
-		}
+// addLoss counts an item for the finding of a field, which has the ID with which a node would refuse its start, a save or a call.
+func (r *Report) addLoss(p *Part, id string, loss Finding) {
+	loss.ID, loss.Kind = builds.KeyID(loss.Type, loss.key), p.Kind
+	if p.causes[loss.ID] == nil && len(p.causes) < maxKept {
+		p.causes[loss.ID] = r.find("", loss)
+	}
+	if f := p.causes[loss.ID]; f != nil {
+		f.add(id)
 	}
 }
 
@@ -204,6 +201,7 @@ func (r *Report) explain(change Finding) {
 	change.isExplained = true
 	f := r.find(change.Type+" "+change.Cause, change)
 	f.needsCode = f.needsCode || change.needsCode
+	f.isAccepted = change.isAccepted
 	if !f.isExplained {
 		f.Cause, f.Remedy, f.isExplained = change.Cause+"; "+f.Cause, change.Remedy, true
 	}

@@ -73,11 +73,11 @@ func payAcrossAnOutage(a *app, work string, send func(context.Context, intOp, in
 	charge := func(ctx context.Context, _ int) (_ int, err error) {
 		switch work {
 		case "method of a step":
-			_, err = byMethod(ctx, shops.From(ctx), "a", 0)
+			_, err = byMethod(entity.Repeatable(ctx), shops.From(ctx), "a", 0)
 		case "durable call of a step":
-			_, err = byMethod.CallDurable(ctx, shops.From(ctx), "a", 0)
+			_, err = byMethod.CallDurable(entity.Repeatable(ctx), shops.From(ctx), "a", 0)
 		case "transaction of a step":
-			_, err = byTransaction(ctx, shops.From(ctx), "a", 0)
+			_, err = byTransaction(entity.Repeatable(ctx), shops.From(ctx), "a", 0)
 		case "in-memory method of a step":
 			_, err = byTill(ctx, tills.From(ctx), "a", 0)
 		default:

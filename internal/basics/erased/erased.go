@@ -62,23 +62,14 @@ func (c *Codec) HasKept(from any) bool {
 	return c.CanKeep() && c.unknown().hasKept != nil && c.unknown().hasKept(reflect.ValueOf(from).Elem())
 }
 
-// Keys returns the type's [structure.Keys]. Under an application's codec, only a type that can
-// contain a wire.Unknown has any.
-func (c *Codec) Keys() string {
-	if c.CanKeep() {
-		return c.unknown().keys
-	}
-	return string(c.Fields().Keys())
-}
-
-// KeysIfKeeping returns [Codec.Keys] if what from points to has a kept field. A workflow that gets
+// KeysIfKeeping returns the type's [structure.Keys] if what from points to has a kept field. A workflow that gets
 // the value needs them, because it would otherwise take that field for the old name of one that the
 // encoding has left out.
 func (c *Codec) KeysIfKeeping(from any) string {
 	if !c.HasKept(from) {
 		return ""
 	}
-	return c.Keys()
+	return c.unknown().keys
 }
 
 // keyed returns the schema that has the type's keys.

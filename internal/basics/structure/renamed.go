@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -74,8 +75,7 @@ func (k Keys) has(t *Type, key string) bool {
 
 // A Writer says how a value was encoded.
 type Writer struct {
-	Compacts bool // it has called [Schema.Compact]
-	Keys     Keys // of a build that has encoded or received the value; empty if they are not known
+	Keys Keys // of a build that has encoded or received the value; empty if they are not known
 	// Declared are the keys of the build that has encoded the value, if they are known. None of them is
 	// a new name, even if the value also has a key of another build that a wire.Unknown has kept.
 	Declared Keys
@@ -89,7 +89,7 @@ func (s *Schema) Renamed(data []byte, w Writer, ignored []string) (renamed []str
 		if inner == nil {
 			return nil, err
 		}
-		s, data, w.Compacts = inner, plain, false
+		s, data = inner, plain
 	}
 	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
 		for _, it := range fields {
@@ -120,13 +120,13 @@ func (s *Schema) hasNewName(t *Type, fields []item, unknown item, w Writer) bool
 	for i := range t.Fields {
 		f := &t.Fields[i]
 		var isNew bool
-		switch mayBeLeftOut := w.Compacts || s.mayOmit(*f); {
+		switch {
 		case itemOf(fields, f) != nil:
 		case isBlank && !s.Codec.blankIsData(f.Type, unknown.value):
 		case w.Declared.has(t, f.Key):
 		case knowsKeys:
 			isNew = !w.Keys.has(t, f.Key)
-		case mayBeLeftOut:
+		case s.mayOmit(*f):
 			isNew = s.Codec.mayHold(f.Type, unknown.value)
 		default:
 			isNew = true
@@ -249,4 +249,17 @@ func (c *capture) UnmarshalCBOR(data []byte) error {
 func (c *capture) UnmarshalJSON(data []byte) error {
 	c.codec, c.data = JSON, slices.Clone(data)
 	return nil
+}
+
+// MayLackField reports whether a struct in data lacks a field that its type declares. It reports true if this package
+// cannot read the codec's data.
+func (s *Schema) MayLackField(data []byte) bool {
+	isPresent := map[string]bool{}
+	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
+		for i, f := range t.Fields {
+			isPresent[f.Key] = isPresent[f.Key] || itemOf(fields, &t.Fields[i]) != nil
+		}
+		return fields
+	})
+	return len(isPresent) == 0 || slices.Contains(slices.Collect(maps.Values(isPresent)), false)
 }

@@ -1,9 +1,11 @@
 // Package builds lets the store remember what each build of a service declares, so that a later
 // build can be compared with it.
 //
-// A [Recorder] collects a node's declarations and stores them in the background. A [Catalog] lists the
-// stored builds, and [Build.Changes] compares two of them. From the [History] of all builds, a node refuses a
-// declaration that would misread stored data, and a [Guard] refuses a save that would erase some.
+// Each type has a ledger of the keys under which its values may have data. [Recorder.Admit] refuses a declaration
+// that lacks one of them, and a [Guard] refuses a save or an argument that would lose data under one.
+//
+// A [Recorder] also stores all of a node's declarations as a [Build], in the background. A [Catalog] lists the stored
+// builds. They show renamed types and projections, and [Build.Changes] compares two of them for a check.
 package builds
 
 import (
@@ -45,7 +47,9 @@ type Type struct {
 	Removed     []string `json:"removed,omitempty"`
 	StartAtZero []string `json:"startAtZero,omitempty"`
 
-	views []string // the methods that only read; known only for the node's own build
+	// These are known only for the node's own build.
+	views   []string // the methods that only read
+	isModel bool     // see Joined
 }
 
 // A Projection has the settings that cannot change under a projection's name.

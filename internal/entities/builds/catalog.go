@@ -25,7 +25,6 @@ type Entry struct {
 	ID      string    `json:"id"`
 	Service Service   `json:"service"`
 	Number  int       `json:"number"` // orders the builds by their first starts
-	Known   int       `json:"known"`  // the highest Number at its latest start
 	Started time.Time `json:"started"`
 	Nodes   []int64   `json:"nodes,omitempty"` // the UIDs of the nodes that may still run it
 	// Starts counts the nodes that have entered it and not withdrawn. It is above 0.
@@ -121,7 +120,7 @@ func (c Catalog) with(s start, live Live) Catalog {
 		own.Number = highest + 1
 	}
 	own.Nodes = append(own.Nodes[max(len(own.Nodes)-maxNodes+1, 0):], s.node)
-	own.Known, own.Started = max(highest, own.Number), s.at.UTC()
+	own.Started = s.at.UTC()
 	own.Starts++
 	next.Entries = append(next.Entries, own)
 	return next.bounded(live)

@@ -18,18 +18,9 @@ type Change struct {
 	Harm            Harm
 	// Subject names what would not be read, such as `the field cents of state "state"`.
 	Subject string
-	// Field is a stored field that the reader lacks, and Key the last key of its path. Both may be zero.
-	Field structure.Key
-	Key   string
-	// MayBeRenamed means that the reader has a new field that could take the place of that one.
-	MayBeRenamed bool
-	// Predecessors is set in a rollback, and has the keys of those fields. The writer has either renamed one of
-	// them, or removed it after it was emptied. Only the data shows which.
-	Predecessors []string
 	// IsType means that the reader lacks the whole type.
 	IsType bool
-	// IsReversible means that the data survives the reader, and that the reader has no other use for it. That
-	// holds for the kept fields and the types that the writer has only added.
+	// IsReversible means that the data survives the reader, as that of a type which the writer has only added.
 	IsReversible bool
 }
 
@@ -38,10 +29,10 @@ type Harm int
 
 // The kinds of evidence.
 const (
-	// IfLoadFails is for changes that loading an entity reveals by itself, if they do any harm.
+	// IfLoadFails is for changes that a ledger or the load of an entity reveals by itself, if they do any harm.
 	IfLoadFails Harm = iota
-	// IfFieldHasData is for a stored field, which may have been emptied before its removal.
-	IfFieldHasData
+	// IfCallHasData is for a field of an argument, which a ledger or a stored message reveals likewise.
+	IfCallHasData
 	// IfTypeHasData is for changes that affect every entity, or that loading does not reveal.
 	IfTypeHasData
 	// Always is for calls, which leave no evidence in the store.
@@ -78,18 +69,12 @@ func (b *Build) addsEntities(to *Build) bool {
 
 func (t Type) changes(old Type, isRollback bool) (changes []Change) {
 	for _, b := range t.CompareWith(old.Record) {
-		c := Change{Type: t.Name, Problem: b.Problem, Advice: b.Advice, Subject: subjectOf(b), Harm: IfTypeHasData}
-		applies := true
-		switch {
-		case b.Kind == structure.OtherType:
+		harm, applies := t.harmOf(b, old, isRollback)
+		c := Change{Type: t.Name, Problem: b.Problem, Advice: b.Advice, Subject: subjectOf(b), Harm: harm}
+		if b.Kind == structure.OtherType {
 			c.ID = storageID(t.Name, t.Storage)
-		case (t.Codec == "") != (old.Codec == ""): // only the data shows what a codec of the application accepts
-			applies = false
-		case b.Role == structure.State || b.Role == structure.Event:
-			applies = old.Storage != structure.InMemory && !slices.Contains(old.Upcasts, b.Name) && !t.removes(b)
-			t.judgeStored(&c, old, b, isRollback)
-		case b.Role != structure.Index:
-			applies, c.Harm = t.isMisread(old, b, isRollback), Always
+		} else if b.Kind == structure.FieldGone {
+			c.ID = KeyID(t.Name, b.Key())
 		}
 		if applies {
 			changes = append(changes, c)
@@ -98,47 +83,46 @@ func (t Type) changes(old Type, isRollback bool) (changes []Change) {
 	return changes
 }
 
-// removes reports whether entity.Removed declares a break.
-func (t Type) removes(b structure.Break) bool {
-	return b.Kind == structure.FieldGone && b.Key().IsSelected(t.Removed)
+// harmOf returns the evidence that a break needs, and reports whether it can do any harm.
+func (t Type) harmOf(b structure.Break, old Type, isRollback bool) (_ Harm, applies bool) {
+	isFieldLost := b.Kind == structure.FieldGone && !b.Key().IsSelected(t.Removed) && !t.Keeps(b.Key())
+	// No node refuses a rollback, so only the check can say that it would undo an accepted rename.
+	undoesRename := b.Kind == structure.FieldGone && isRollback && !t.guardsArgument(b.Key()) && old.dropsKeyOf(t, b.Key())
+	switch {
+	case b.Kind == structure.OtherType:
+		return IfTypeHasData, true
+	case (t.Codec == "") != (old.Codec == ""): // only the data shows what a codec of the application accepts
+		return IfLoadFails, false
+	case isStored(b.Role) && !old.Stores(b.Role, b.Name):
+		return IfLoadFails, false
+	case undoesRename && isStored(b.Role):
+		return IfTypeHasData, true
+	case undoesRename:
+		return Always, true
+	case b.Kind == structure.FieldGone && b.Role == structure.Argument:
+		return IfCallHasData, isFieldLost
+	case b.Kind == structure.FieldGone: // a reader may ignore the fields of a result or a push
+		return IfLoadFails, isFieldLost && isStored(b.Role)
+	case b.Role == structure.Index && differsOnlyInKeys(t.Indexes[b.Name], old.Indexes[b.Name]):
+		return IfLoadFails, true
+	case isStored(b.Role) && (b.Kind != structure.OtherForm || slices.Contains(t.Upcasts, b.Name)):
+		return IfLoadFails, true
+	case isStored(b.Role) || b.Role == structure.Index:
+		return IfTypeHasData, true
+	case b.Kind == structure.NarrowerNumber: // widening it was no break
+		return Always, !isRollback
+	}
+	return Always, b.Kind == structure.OtherForm // the release before may have stopped using a removed method
 }
 
-// judgeStored completes the change for a break in a state or an event.
-func (t Type) judgeStored(c *Change, old Type, b structure.Break, isRollback bool) {
-	if b.Kind == structure.ValueGone || b.Kind == structure.NarrowerNumber || slices.Contains(t.Upcasts, b.Name) {
-		c.Harm = IfLoadFails
-		return
-	}
-	if b.Kind != structure.FieldGone {
-		return
-	}
-	c.ID, c.Field, c.Advice = KeyID(t.Name, b.Key()), b.Key(), AdviceFor(b.Key())
-	successors, isCertain := t.Successors(old.Record, b)
-	c.Key, c.MayBeRenamed = structure.KeyOf(b.Path), len(successors) > 0
-	if isRollback && !isCertain && b.Role == structure.State {
-		c.Predecessors = successors
-	}
-	c.IsReversible = !c.MayBeRenamed && t.Keeps(b)
-	// A state's field may have been emptied, and an unrelated one added. An event cannot be emptied. The
-	// earlier build's field is not a new one, and still has the data from before the rename.
-	isRename := isCertain || c.MayBeRenamed && (isRollback || b.Role == structure.Event)
-	if !isRename {
-		c.Harm = IfFieldHasData
-	}
+// dropsKeyOf reports whether t lacks a key that another build has in the value of k, without naming it in entity.Removed.
+func (t Type) dropsKeyOf(other Type, k structure.Key) bool {
+	return slices.ContainsFunc(other.Only(k).KeysNotIn(t.Record), func(lacked structure.Key) bool { return !lacked.IsSelected(t.Removed) })
 }
 
-// isMisread reports whether a break in an argument, a result or a push is harmful by itself. A method or
-// a field that is only removed is not: the release before may have stopped using it.
-func (t Type) isMisread(old Type, b structure.Break, isRollback bool) bool {
-	switch b.Kind {
-	case structure.FieldGone:
-		successors, _ := t.Successors(old.Record, b)
-		return len(successors) > 0
-	case structure.NarrowerNumber: // widening it was no break
-		return !isRollback
-	default:
-		return b.Kind == structure.OtherForm
-	}
+// differsOnlyInKeys reports whether each path that two summaries share has the same form in both.
+func differsOnlyInKeys(a, b map[string]string) bool {
+	return !slices.ContainsFunc(sorting.Keys(a), func(path string) bool { return b[path] != "" && b[path] != a[path] })
 }
 
 func subjectOf(b structure.Break) string {
@@ -176,6 +160,8 @@ func (b *Build) Obstacles(old *Build) (reasons []string) {
 	for _, c := range old.Changes(b, true) {
 		switch {
 		case c.IsReversible:
+		case c.Harm == IfCallHasData:
+			add(c.Type, "once this build has set %s, the previous one would refuse those calls", c.Subject)
 		case c.Harm == Always:
 			add(c.Type, "the two builds would misread %s in each other's calls", c.Subject)
 		default:

@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	// maxHold ends the wait of a projection for a start function, which may in turn wait for that projection.
+	// maxHold ends the wait of a type or a projection for a start function, which may in turn wait for that.
 	maxHold  = 20 * time.Second
 	holdPoll = 250 * time.Millisecond
 )
 
 // AwaitProjection holds back a projection that seems to be a renamed one until [Recorder.Complete] has judged the build.
-// It would otherwise repeat events before its node is refused. While it waits, it passes the reason to report. It
-// reports whether the projection may run.
-func (r *Recorder) AwaitProjection(ctx context.Context, name string, report func(reason error)) (mayRun bool) {
+// It would otherwise repeat events before its node is refused. It also waits for the [Gate] of the projection's source,
+// whose events it would read with a changed declaration. While it waits for the judgement, it passes the reason to
+// report. It reports whether the projection may run.
+func (r *Recorder) AwaitProjection(ctx context.Context, name, source string, report func(reason error)) (mayRun bool) {
 	for began := time.Now(); r.currentPhase() == starting && time.Since(began) < maxHold; {
 		was := r.replacedBy(name)
 		if was == "" {
@@ -29,7 +30,7 @@ func (r *Recorder) AwaitProjection(ctx context.Context, name string, report func
 			return false
 		}
 	}
-	return r.currentPhase() != refused
+	return r.GateOf(source).Await(ctx) == nil && r.currentPhase() != refused
 }
 
 // replacedBy returns the projection whose place one has taken among those that are joined so far, or "".

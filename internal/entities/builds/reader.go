@@ -31,7 +31,7 @@ func (s limitedStore) Live(ctx context.Context, cluster string) ([]driver.LiveRu
 // A reader keeps a node's copy of the [History], and makes one read at a time.
 type reader struct {
 	loader *loader                  // belongs to the holder of turn
-	given  atomic.Pointer[[]string] // see History.given
+	given  atomic.Pointer[[]string] // see acceptances.given
 	turn   chan struct{}
 	latest atomic.Pointer[reading]
 }

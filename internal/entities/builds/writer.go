@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
@@ -17,7 +16,6 @@ import (
 const (
 	longestPause = time.Minute
 	storeTimeout = 10 * time.Second
-	maxNamed     = 10 // dropped fields and types in a warning
 )
 
 // A writer stores the builds of one node. It belongs to the goroutine of [Recorder.run].
@@ -26,10 +24,7 @@ type writer struct {
 	node int64
 	log  *slog.Logger
 
-	before        *View             // the catalog before this node's first write; nil until it is read
-	previous      map[string]*Build // the current builds of the service in before, by ID; nil once they are compared
-	isProvisional bool              // the node's entry was made while it may still have been joining types
-	warned        map[string]bool
+	isProvisional bool // the node's entry was made while it may still have been joining types
 	hasFailed     bool
 }
 
@@ -59,69 +54,12 @@ func (w *writer) record(ctx context.Context, b *Build) error {
 		return err
 	}
 	v, err := w.View(ctx)
-	if err == nil && w.before == nil {
-		err = w.loadPrevious(ctx, v, b)
-	}
 	if err == nil {
 		s := start{node: w.node, id: id, service: b.Service, at: time.Now(), isCorrection: w.isProvisional}
 		err = w.replace(ctx, v, v.with(s, v.Live))
 	}
 	w.isProvisional = w.isProvisional || err == nil
 	return err
-}
-
-func (w *writer) loadPrevious(ctx context.Context, v View, b *Build) error {
-	previous, id := map[string]*Build{}, b.ID()
-	for _, e := range v.Current(v.Live, func(e Entry) bool { return e.Service.Is(b.Service) }) {
-		if e.ID == id {
-			continue
-		}
-		old, err := w.Load(ctx, e.ID)
-		if err != nil {
-			return err
-		} else if old != nil {
-			previous[e.ID] = old
-		}
-	}
-	w.before, w.previous, w.warned = &v, previous, map[string]bool{}
-	return nil
-}
-
-// warnOfDropped names the stored fields and the types of the previous builds that b lacks, each only once.
-// Unless b isComplete, it leaves out what a further Join could still make up for, or show to be a rollback.
-func (w *writer) warnOfDropped(b *Build, isComplete bool) {
-	var dropped []string
-	own, _ := w.before.Find(b.ID())
-	for _, e := range w.before.Entries {
-		if w.previous[e.ID] == nil {
-			continue
-		}
-		isRollback := w.before.IsRollback(own.ID, e)
-		// A restart drops no type: either the first start has warned of it, or it belongs to another mode.
-		isNewPair := own.Known < e.Number
-		for _, c := range b.Changes(w.previous[e.ID], isRollback) {
-			dropsField := c.Key != "" && (isComplete || !c.IsReversible)
-			dropsType := c.IsType && isComplete && isNewPair && !w.mayBeOfAnotherMode(b, w.previous[e.ID], c.Type)
-			isUndone := isRollback && c.IsReversible
-			if what := c.Type + ": " + c.Subject; (dropsField || dropsType) && !isUndone && !w.warned[what] {
-				w.warned[what], dropped = true, append(dropped, what)
-			}
-		}
-	}
-	if len(dropped) > 0 {
-		w.log.Warn("this build drops stored fields or types that the previous build declared", slog.String("dropped", printable.List(dropped, maxNamed)),
-			slog.String("advice", "nothing is wrong if they have no data; a save that would erase such a field is refused"))
-	}
-}
-
-// mayBeOfAnotherMode reports whether the program may still host a type of old that b lacks, in another mode.
-func (w *writer) mayBeOfAnotherMode(b, old *Build, typ string) bool {
-	for _, other := range w.previous {
-		if !other.Hosts(typ) { // there are several only if they all run
-			return true
-		}
-	}
-	return len(b.Added(old)) > 0 && !b.Renames(old, typ)
 }
 
 // logFailure logs only the first failure, and none that the node's end has caused.

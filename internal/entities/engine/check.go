@@ -35,7 +35,7 @@ func (e *FieldsError) Unwrap() error { return e.kind }
 // For returns the error for one of the keys.
 func (e *FieldsError) For(k structure.Key) error {
 	name := k.Field()
-	if i := slices.IndexFunc(e.names, func(name string) bool { return isNameOf(k, name) }); i >= 0 {
+	if i := slices.IndexFunc(e.names, k.HasName); i >= 0 {
 		name = e.names[i]
 	}
 	return &FieldsError{e.kind, []structure.Key{k}, []string{name}}
@@ -55,13 +55,18 @@ func (j *Journal) Check(ctx context.Context, id string) (kept []string, _ error)
 	return kept, err
 }
 
-// Contents returns the [structure.Schema.Contents] of an entity's stored state, or nil if that has another name.
-func (j *Journal) Contents(ctx context.Context, id string) (map[string]structure.Content, error) {
-	page, err := j.loadOne(ctx, driver.Query{Entity: store.EntityKey(id), Limit: 1, Snapshot: true})
-	if err != nil || j.model.state == nil || page.Snapshot.Name != j.model.StateName {
-		return nil, err
+// Unread returns the stored data of an entity that the code lacks, and that nobody has given up. It only reads.
+func (j *Journal) Unread(ctx context.Context, id string) (values []structure.SkippedValue, _ error) {
+	m := *j.model
+	m.dropped = func(_ string, _ []string, skipped []structure.SkippedValue) {
+		values = structure.WithSkipped(values, m.lostAmong(skipped)...)
 	}
-	return j.model.state.Fields().Contents(page.Snapshot.Data), nil
+	reader := &Journal{model: &m, db: j.db, ring: j.ring}
+	page, err := reader.loadOne(ctx, driver.Query{Entity: store.EntityKey(id), Limit: driver.MaxPage, Snapshot: true})
+	if err == nil {
+		_, _, err = reader.replayTo(ctx, id, page, page.Head)
+	}
+	return values, err
 }
 
 // checkedState returns nil instead of a state that is event-sourced or does not load.
@@ -70,8 +75,8 @@ func (j *Journal) checkedState(ctx context.Context, id string) (state any, _ err
 	var keys []structure.Key
 	m := *j.model
 	m.dropped = func(_ string, fields []string, skipped []structure.SkippedValue) {
-		for _, v := range skipped {
-			if !v.LooksZero() && !slices.Contains(keys, v.Key) {
+		for _, v := range m.lostAmong(skipped) {
+			if !slices.Contains(keys, v.Key) {
 				keys = append(keys, v.Key)
 			}
 		}

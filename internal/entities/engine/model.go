@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"log/slog"
 	"reflect"
 	"time"
 
@@ -232,18 +231,14 @@ func (m *model) declaration() structure.Declaration {
 // reportTo makes the model warn of stored fields that it drops.
 func (m *model) reportTo(n Node) {
 	observed := observe.Of(n)
-	m.dropped = func(in string, fields []string, _ []structure.SkippedValue) {
-		observed.Unknown.Add(n.Log(), m.Name, in, fields)
-	}
-	for _, field := range m.declaration().Hidden() {
-		n.Log().Warn(`a field with the tag json:"-" is not stored`,
-			slog.String("type", m.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
+	m.dropped = func(in string, fields []string, values []structure.SkippedValue) {
+		observed.Unknown.Add(n.Log(), m.Name, in, m.unexplained(fields, values))
 	}
 }
 
 var errChecksum = errors.New("checksum mismatch")
 
-// decodeEvent also returns the values of the fields that this version lacks, unless it has removed them.
+// decodeEvent also returns the values of the fields that this version lacks.
 func (m *model) decodeEvent(r driver.Record) (event any, skipped []structure.SkippedValue, err error) {
 	f, ok := m.events[r.Name]
 	if !ok {
@@ -266,7 +261,7 @@ func (m *model) decodeState(r driver.Record) (any, error) {
 	return state, err
 }
 
-// decodeSnapshot also returns the values of the fields that this version lacks, unless it has removed them. It is strict about
+// decodeSnapshot also returns the values of the fields that this version lacks. It is strict about
 // an event-sourced state, because replay can rebuild a renamed field. Where events are deleted, it accepts unknown fields
 // that are unset or removed.
 func (m *model) decodeSnapshot(r driver.Record) (state any, skipped []structure.SkippedValue, err error) {

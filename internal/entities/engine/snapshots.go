@@ -124,7 +124,7 @@ func saveInBackground(s *stream, w driver.Write) {
 // mayReplaceSnapshot reports whether a load may store its state. A mere read must take nothing from another version of the
 // code: neither fields that only that version knows, nor an upcast snapshot, whose events may be gone.
 func mayReplaceSnapshot(r *recovery) bool {
-	if len(r.skipped) > 0 {
+	if !r.model.areRemoved(r.skipped) {
 		return false
 	}
 	if r.rejected == nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/wire"
 )
 
 const maxDepth = 1000
@@ -49,6 +50,8 @@ func Same(t erased.Type, c *erased.Codec, a, b []byte) (bool, error) {
 type walker struct {
 	depth int
 	err   error
+	// withKept makes the fields that a wire.Unknown has kept count as if their struct declared them.
+	withKept bool
 }
 
 // text returns the canonical form of a value, which is empty if that is unset.
@@ -117,6 +120,9 @@ func (w *walker) fields(v reflect.Value) []byte {
 		if protobuf && !field.IsExported() || structure.IsHolder(field) {
 			continue
 		}
+		if w.withKept && field.Type == reflect.TypeFor[wire.Unknown]() {
+			entries = append(entries, w.keptEntries(value.Field(0).String())...)
+		}
 		key := keyOf(field)
 		for taken[key] {
 			key += "'"
@@ -128,6 +134,41 @@ func (w *walker) fields(v reflect.Value) []byte {
 		}
 	}
 	return sorted(entries)
+}
+
+// keptEntries takes the CBOR map of a wire.Unknown. The Go types of its fields are unknown, so the result is that of a
+// struct which declares them only for numbers, strings, booleans, and lists and structs of those.
+func (w *walker) keptEntries(held string) [][]byte {
+	var fields map[string]any
+	_ = wire.CBOR.Decode([]byte(held), &fields) // a digest without them matches nothing
+	return w.entriesOf(reflect.ValueOf(fields))
+}
+
+func (w *walker) entriesOf(fields reflect.Value) (entries [][]byte) {
+	for key, value := range fields.Seq2() {
+		if text := w.untyped(value.Interface()); len(text) > 0 {
+			entries = append(entries, framed([]byte(strings.ToLower(separators.Replace(fmt.Sprint(key)))), text))
+		}
+	}
+	return entries
+}
+
+// untyped is text for a decoded CBOR value, whose depth the decoder has limited.
+func (w *walker) untyped(value any) (out []byte) {
+	if list, isList := value.([]any); isList {
+		for _, element := range list {
+			out = framed(out, w.untyped(element))
+		}
+		return out
+	}
+	v := reflect.ValueOf(value)
+	if v.Kind() == reflect.Map {
+		return sorted(w.entriesOf(v))
+	}
+	if v.IsValid() {
+		out = w.text(v)
+	}
+	return out
 }
 
 var separators = strings.NewReplacer("_", "", "-", "")

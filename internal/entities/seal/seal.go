@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"errors"
-	"slices"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
@@ -183,38 +182,6 @@ func (s *Sealer) Open(sealed []byte) (plain []byte, err error) {
 	}
 	_, err = s.bytes.Decode(sealed, &plain)
 	return plain, err
-}
-
-// A Comparer implements persist.Comparer.
-type Comparer struct {
-	Sealer *Sealer
-	Names  []string // of the method: its own, and then its aliases
-	Digest func() ([]byte, error)
-	// Clear means that the codec does not encrypt. It needs no fingerprints, and may still read its earlier ones.
-	Clear bool
-}
-
-// Fingerprint returns the encrypted digest and name, or nil.
-func (c Comparer) Fingerprint() ([]byte, error) {
-	if c.Clear {
-		return nil, nil
-	}
-	digest, err := c.Digest()
-	if err != nil {
-		return nil, err
-	}
-	return c.Sealer.Seal(append(digest, c.Names[0]...))
-}
-
-// Matches reports whether a fingerprint is that of the same call.
-func (c Comparer) Matches(fingerprint []byte) (bool, error) {
-	digest, err := c.Digest()
-	if err != nil {
-		return false, err
-	}
-	plain, err := c.Sealer.Open(fingerprint)
-	name, same := bytes.CutPrefix(plain, digest)
-	return same && slices.Contains(c.Names, string(name)), err
 }
 
 // A Digester is a state whose methods' arguments have encrypted parts, although its own codec is built in.

@@ -12,5 +12,4 @@ type EncodedCall struct {
 // RawResult, as the value of an entity.Result, keeps a result of any type encoded.
 type RawResult struct {
 	Data []byte
-	Keys string // the callee's structure.Keys, if Data has a field that a wire.Unknown has kept
 }

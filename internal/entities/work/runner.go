@@ -136,10 +136,10 @@ func New(c Config) *Runner {
 	r := &Runner{config: c, known: map[string]entry{}, ends: map[string]chan struct{}{}, departures: newDepartures(c.Node, c.Type)}
 	r.cluster, _ = c.Node.(*troupe.Node)
 	r.suspects = suspectsOf(c.Node)
-	r.reporting, r.abandon = context.WithCancel(context.Background())
+	r.reporting, r.abandon = context.WithCancel(Unattended(context.Background()))
 	r.calling, r.endCalls = context.WithCancel(r.reporting)
 	r.started = time.Now().UnixMicro()
-	r.working, r.interrupt = context.WithCancelCause(context.Background())
+	r.working, r.interrupt = context.WithCancelCause(Unattended(context.Background()))
 	r.Permits = newPermits(r)
 	r.finder = finder{Config: c, db: c.Node.Store(), every: scanEvery, requested: make(chan struct{}, 1), found: r.found, members: r.members}
 	r.finder.isKnown, r.finder.claimants, r.finder.rerouted = r.isKnown, new(syncmap.Map), make(chan struct{}, 1)

@@ -88,7 +88,8 @@ type StoredEntity struct {
 	State         *Excerpt           `json:"state,omitempty"`
 	StateSeq      int64              `json:"stateSeq,omitempty"`
 	StateError    string             `json:"stateError,omitempty"` // why the events could not be applied
-	Events        []StoredEvent      `json:"events"`               // the latest, newest first
+	Unread        []UnreadField      `json:"unread,omitempty"`
+	Events        []StoredEvent      `json:"events"` // the latest, newest first
 	Reminders     []deliver.Reminder `json:"reminders"`
 	MoreReminders bool               `json:"moreReminders,omitempty"`
 	Messages      []PendingMessage   `json:"messages"` // the next to be delivered
@@ -110,4 +111,12 @@ type PendingMessage struct {
 	Due      time.Time `json:"due,omitzero"`
 	Attempts int       `json:"attempts,omitempty"` // that have failed
 	Error    string    `json:"error,omitempty"`
+}
+
+// An UnreadField is stored data of an entity that the node's build lacks, and that nobody has given up.
+type UnreadField struct {
+	Field   string   `json:"field"`   // its path
+	In      string   `json:"in"`      // the state or the event that has it
+	Finding string   `json:"finding"` // the ID with which an operator accepts its loss
+	Data    *Excerpt `json:"data,omitempty"`
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
 	"github.com/troupe-go/troupe/store/driver"
@@ -29,6 +30,8 @@ type Repairer interface {
 	PeekAt(ctx context.Context, id string, at int64) (state any, seq int64, err error)
 	RecordOf(state any) (driver.Record, error)
 	StateOf(driver.Record) (any, error)
+	// Unread is that of engine.Journal.
+	Unread(ctx context.Context, id string) ([]structure.SkippedValue, error)
 	// NewState returns nil if the type is event-sourced.
 	NewState() any
 	// Replace has the entity's owner commit a state, or a deletion if that is nil.

@@ -3,6 +3,8 @@ package control
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,6 +30,7 @@ var signalTypes struct {
 type signalType struct {
 	value erased.Type
 	codec *erased.Codec
+	id    string // a hash of its Go name and its fields
 }
 
 // DeclareSignal makes a signal known to [SignalFromJSON] and [Client.CheckUntaken].
@@ -40,8 +43,26 @@ func DeclareSignal(name string, value erased.Type, codec *erased.Codec) {
 	known := signalTypes.byName[name]
 	hasRoom := known != nil || len(signalTypes.byName) < maxSignalTypes
 	if hasRoom && !slices.ContainsFunc(known, func(s signalType) bool { return s.value.Type == value.Type }) {
-		signalTypes.byName[name] = append(known, signalType{value, codec})
+		sum := sha256.Sum256(fmt.Append(nil, value.String(), codec.Schema(), codec.CanKeep()))
+		signalTypes.byName[name] = append(known, signalType{value, codec, base64.RawStdEncoding.EncodeToString(sum[:6])})
 	}
+}
+
+// OtherSignalTypes returns the IDs of the other types that this program declares under a signal's name, and usually
+// none. The signal stores them after its keys, which have the same form. A check then knows that they belong to other workflows.
+func OtherSignalTypes(name string, value erased.Type) (ids string) {
+	const maxOthers = 128
+	declared := declaredSignals(name)
+	if len(declared) < 2 || len(declared) > maxOthers {
+		return ""
+	}
+	own := slices.IndexFunc(declared, func(s signalType) bool { return s.value.Type == value.Type })
+	for _, s := range declared {
+		if own >= 0 && s.id != declared[own].id {
+			ids += s.id
+		}
+	}
+	return ids
 }
 
 func declaredSignals(name string) []signalType {
@@ -88,7 +109,7 @@ func encodeSignal(name, text string, types []signalType) (m runlog.SignalMessage
 		if err != nil || i > 0 && !bytes.Equal(data, m.Value) {
 			return m, cmp.Or(err, fmt.Errorf("the program declares signal %q with several types%.0w", name, store.ErrBadArgument))
 		}
-		m = runlog.SignalMessage{Name: name, Value: data, Empties: s.codec.Empties(value)}
+		m = runlog.SignalMessage{Name: name, Value: data, Empties: s.codec.Empties(value), Keys: OtherSignalTypes(name, s.value)}
 	}
 	return m, nil
 }

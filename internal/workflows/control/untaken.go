@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/structure"
@@ -25,7 +27,7 @@ func (c Client) CheckUntaken(ctx context.Context, h *runlog.History) (problem er
 		if err != nil {
 			return fmt.Errorf("decrypt the untaken signal %q: %w", e.Name, err)
 		}
-		err = checkSignal(e, data, h.Start.IgnoredFields)
+		err = checkSignal(e, data, h.Start.IgnoredFields, c.Declared().RemovedFields())
 		if err != nil && !errors.Is(err, runlog.ErrIgnoresField) {
 			return err
 		}
@@ -34,29 +36,38 @@ func (c Client) CheckUntaken(ctx context.Context, h *runlog.History) (problem er
 	return problem
 }
 
-// checkSignal returns nil if one of the types that are declared under a name fits the data. The
-// others may belong to other workflows.
-func checkSignal(e *runlog.Signalled, data []byte, ignored []string) (problem error) {
-	for _, s := range declaredSignals(e.Name) {
-		err := s.check(e.Name, data, structure.Writer{Declared: structure.Keys(e.Keys)}, ignored)
-		if err == nil {
-			return nil
+// checkSignal returns nil if each type for which the run may wait fits the data. Only the function knows which one it
+// takes, so those are all that have the signal's name, except the ones that its sender has declared beside its own.
+func checkSignal(e *runlog.Signalled, data []byte, ignored, removed []string) (problem error) {
+	declared := declaredSignals(e.Name)
+	candidates := slices.DeleteFunc(slices.Clone(declared), func(s signalType) bool { return strings.Contains(e.Keys, s.id) })
+	if len(candidates) == 0 {
+		candidates = declared
+	}
+	for _, s := range candidates {
+		err := s.check(e.Name, data, structure.Writer{Declared: structure.Keys(e.Keys)}, ignored, removed)
+		if err != nil && len(candidates) > 1 {
+			err = fmt.Errorf("%w; the program has several signals of that name, and this applies if the run waits for a %v", err, s.value.Type)
+		}
+		if err != nil && !errors.Is(err, runlog.ErrIgnoresField) {
+			return err
 		}
 		problem = cmp.Or(problem, err)
 	}
 	return problem
 }
 
-func (s signalType) check(name string, data []byte, w structure.Writer, ignored []string) error {
+func (s signalType) check(name string, data []byte, w structure.Writer, ignored, removed []string) error {
 	hasUnknown, err := s.codec.Decode(data, nil)
 	if err != nil {
 		return fmt.Errorf("decode the untaken signal %q: %w", name, err)
 	}
 	renamed, _ := s.codec.Fields().Renamed(data, w, ignored) // only an application's codec can fail
-	if len(renamed) > 0 {
+	if renamed = s.codec.Fields().WithoutRemoved(renamed, data, name, removed); len(renamed) > 0 {
 		return fmt.Errorf("the untaken signal %q has data in the fields %.200q, which the code seems to have renamed", name, renamed)
 	}
-	if dropped := s.codec.Dropped(data); hasUnknown && len(dropped) > 0 {
+	dropped := s.codec.Fields().WithoutRemoved(s.codec.Dropped(data), data, name, removed)
+	if hasUnknown && len(dropped) > 0 {
 		return fmt.Errorf("%w: the untaken signal %q has the unknown fields %.200q", runlog.ErrIgnoresField, name, dropped)
 	}
 	return nil

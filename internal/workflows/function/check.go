@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -80,32 +79,26 @@ func passNow(b *scheduler.Branch) *runlog.Step {
 	return &runlog.Step{End: &runlog.Ended{Began: runlog.Now()}}
 }
 
-// noteRead takes a stored value that the function has decoded. d is nil outside a check.
-func (d *Details) noteRead(in string, c *erased.Codec, data []byte, into any, hasUnknown bool) {
-	if d == nil {
-		return
+// keptIn returns the fields that a wire.Unknown keeps in a stored value, if they may have been renamed. If the value has
+// all declared fields, the kept ones were added by a later build, or removed. into has the value's type.
+func keptIn(c *erased.Codec, data []byte, into any) []string {
+	t := reflect.TypeOf(into)
+	if !structure.CanHold(t) || !c.Fields().MayLackField(data) {
+		return nil
 	}
-	if hasUnknown {
-		d.ignore(in, c.Dropped(data))
-	}
-	// The input is left out, because the declarations show whether one of its fields was renamed.
-	if t := reflect.TypeOf(into); in != theInput && structure.CanHold(t) && mayLackField(c, data) {
-		scratch := reflect.New(t.Elem()).Interface()
-		_, _ = c.Decode(data, scratch) // the function gets the same error
-		_, kept := structure.DropHeld(scratch)
-		d.Kept = slices.Compact(slices.Sorted(slices.Values(append(kept, d.Kept...))))
-	}
+	scratch := reflect.New(t.Elem()).Interface()
+	_, _ = c.Decode(data, scratch) // it has been decoded before
+	_, kept := structure.DropHeld(scratch)
+	return kept
 }
 
-// mayLackField reports whether a stored value may lack a field that the code declares. If it has them all,
-// its kept fields were added by a later build, or removed, but not renamed.
-func mayLackField(c *erased.Codec, data []byte) bool {
-	contents := c.Fields().Contents(data)
-	return len(contents) == 0 || slices.Contains(slices.Collect(maps.Values(contents)), structure.NoKey)
+func (d *Details) noteKept(fields []string) {
+	d.Kept = slices.Compact(slices.Sorted(slices.Values(append(fields, d.Kept...))))
 }
 
+// ignore notes the fields of a stored value that the code lacks. d is nil outside a check.
 func (d *Details) ignore(in string, fields []string) {
-	if d.ignored == nil && len(fields) > 0 {
+	if d != nil && d.ignored == nil && len(fields) > 0 {
 		d.ignored = fmt.Errorf("%w: %s has the unknown fields %.200q", runlog.ErrIgnoresField, in, fields)
 	}
 }

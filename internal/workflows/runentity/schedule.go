@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/entityhook"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
@@ -118,7 +119,7 @@ func scheduledID(due int64) string { return runlog.TimeOf(due).Format(time.RFC33
 // findUnfinished returns the ID of a run that has not finished, or "". The start of the previous scheduled one may
 // still be in the inbox. It reads the store, so that it works while a run's node is down.
 func (host *Host) findUnfinished(previous int64) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), entity.DefaultTimeout)
+	ctx, cancel := context.WithTimeout(work.Unattended(context.Background()), entity.DefaultTimeout)
 	defer cancel()
 	waiting, _, err := host.Inbox.Service().Immediate(ctx, host.Inbox.typ, scheduledID(previous))
 	if err != nil || len(waiting) > 0 {
@@ -178,7 +179,7 @@ func (host *Host) keepSchedule(def *definition.Definition) {
 		if sameHost && !known.IsDue(time.Now()) {
 			continue
 		}
-		current, err := host.Type.ensureSchedule(context.Background(), host.Entities, scheduleID, proposed)
+		current, err := host.Type.ensureSchedule(work.Unattended(context.Background()), host.Entities, scheduleID, proposed)
 		host.reportSchedule(err)
 		ensuredOn = troupe.ID{}
 		if err == nil {

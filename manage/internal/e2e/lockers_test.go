@@ -44,6 +44,7 @@ var (
 	// inspect ends with an error of the application, or with one of Troupe's for a mistake in the code.
 	inspect = workflow.New("inspect", func(w workflow.Ctx, item string) (int, error) {
 		return workflow.Step(w, "open", func(ctx context.Context) (int, error) {
+			ctx = entity.Repeatable(ctx)
 			switch item {
 			case "heavy":
 				return weighLocker(ctx, lockerType.From(ctx), w.ID(), item)

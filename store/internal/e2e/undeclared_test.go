@@ -130,7 +130,7 @@ func TestSearchForUndeclaredWorkflowsIsQuiet(t *testing.T) {
 		join := func(n *troupe.Node) (*workflow.Runs[bool, int], error) { return approving(name).Join(n) }
 		c := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) { c.Store = db })
 		inTenMinutes := func() int64 {
-			time.Sleep(time.Minute)
+			time.Sleep(2 * time.Minute) // a start lists the stalled runs once, after a minute
 			db.listings.Store(0)
 			time.Sleep(10 * time.Minute)
 			return db.listings.Load()
