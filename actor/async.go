@@ -15,7 +15,7 @@ import (
 func (c *Ctx[M]) Go(f func(ctx context.Context) M) { cellOf(c).goAside(c, f) }
 
 func (c *Cell[M]) goAside(life *Ctx[M], f func(context.Context) M) { //nolint:unused // called through controls
-	c.beginBackground()
+	c.beginTask()
 	n := &note[M]{life: life, result: true}
 	if c.owner != nil && c.at != nil {
 		n.ask = track(c.at.m)

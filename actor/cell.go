@@ -316,7 +316,9 @@ func (c *Cell[M]) end(reason StopReason) {
 
 // endLocked asks for the end. The caller, once it has let go of mu, closes the scope and queues the cell if ready.
 func (c *Cell[M]) endLocked(reason StopReason) (s *scope, ready bool) {
-	c.closeLocked()
+	if reason != interrupted {
+		c.closeLocked()
+	}
 	if !c.ending.CompareAndSwap(uint32(Running), uint32(reason)) {
 		return nil, false
 	}

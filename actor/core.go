@@ -54,6 +54,8 @@ type core struct {
 	ending atomic.Uint32 // the StopReason once a stop was asked for; written under mu
 	reason StopReason    // why this incarnation ends; the runner's
 	busy   bool          // in the user's code; the runner's
+
+	activity activity
 }
 
 // runner is the typed part of a cell as the scheduler and its relatives see it.

@@ -121,7 +121,12 @@ func (c *Ctx[M]) Stop() { c.base.core.impl.end(Finished) }
 
 // Cleanup has f run when this incarnation ends, at the stop and before a restart, on the actor, last registered first. The context
 // is done by then, but Tell works. A panic in f is logged, and the other functions still run.
-func (c *Ctx[M]) Cleanup(f func()) { c.base.cell().addCleanup(f) }
+//
+// An entity with a cleanup function is restarted if its node may have been replaced: see troupe.Node.Paused.
+func (c *Ctx[M]) Cleanup(f func()) {
+	c.base.core.markOpen()
+	c.base.cell().addCleanup(f)
+}
 
 func (c *Cell[M]) addCleanup(f func()) {
 	o := c.owned()

@@ -60,7 +60,7 @@ func (c *Cell[M]) stashRequeued() {
 func (c *Ctx[M]) Background(f func() error) { c.base.core.background(f, c.EndBackground) }
 
 func (c *core) background(f func() error, end func(error)) {
-	c.beginBackground()
+	c.beginTask()
 	go func() {
 		var err error
 		returned := false

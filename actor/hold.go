@@ -67,6 +67,7 @@ func (c *core) pass() bool {
 // resume runs all below c for which something is due.
 func (c *core) resume() {
 	for _, child := range c.children() {
+		child.unpark()
 		child.impl.poke()
 		child.resume()
 	}
@@ -85,6 +86,7 @@ func (c *core) setAside() bool {
 		return false
 	}
 	c.queued = false
+	c.activity.isParked = true
 	return true
 }
 

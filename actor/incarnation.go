@@ -84,7 +84,7 @@ func (in *incarnation) stopping() StopReason {
 	if in.core.phase == unwinding {
 		return in.core.reason
 	}
-	return in.core.stopReason()
+	return in.core.stopReason().public()
 }
 
 // values returns what an [observer] has attached to the current message, or nil.

@@ -51,3 +51,15 @@ func (internals) DropFailed(actor Home, m any, err error) {
 
 // Requeue gives a deferred message to the actor's next incarnation.
 func (internals) Requeue(actor Home, m any, r extension.Receipt) { actor.parent.requeue(m, r) }
+
+// Interrupt ends the work of a paused system's managed cells. Call again at intervals while the pause lasts.
+func (internals) Interrupt(s *System) (again func()) {
+	in := s.interrupt()
+	return func() { in.look(true) }
+}
+
+// Finally is [Ctx.Cleanup] for a function that ends no work, and so is no reason for an interruption.
+func (internals) Finally(actor Home, f func()) { actor.parent.impl.(plainControls).addCleanup(f) }
+
+// MarkOpen makes an interruption end an actor's current incarnation.
+func (internals) MarkOpen(actor Home) { actor.parent.markOpen() }

@@ -193,7 +193,9 @@ func (c *Cell[M]) fetch() fetched {
 		return taken
 	case c.drainedLocked() || c.stopReason() != Running:
 		c.mu.Unlock()
-		c.end(Requested)
+		if c.stopReason() == Running {
+			c.end(Requested)
+		}
 		return drained
 	case c.phase == looping:
 		c.own.loop.waiting = c.own.loop.patient

@@ -2,10 +2,14 @@ package actor
 
 // leave begins the end of an incarnation: its context is done, what it waits for is taken back, its children end.
 func (c *Cell[M]) leave(reason StopReason) {
+	if reason == interrupted {
+		o := c.owned()
+		o.again, o.delay = true, 0
+	}
 	again := c.own != nil && c.own.again
 	c.mu.Lock()
 	c.phase = unwinding
-	c.reason = reason
+	c.reason = reason.public()
 	if !again {
 		c.closeLocked()
 		c.ending.CompareAndSwap(uint32(Running), uint32(reason))
@@ -33,7 +37,7 @@ func (c *Cell[M]) unwind() {
 	c.mu.Unlock()
 	switch {
 	case pending:
-	case c.own != nil && c.own.again && c.stopReason() == Running:
+	case c.own != nil && c.own.again && c.prepareRestart():
 		c.backOff()
 	default:
 		c.finish()

@@ -39,3 +39,14 @@ func Fated(err error, f actor.Fate) error { return actors.Fated(err, f) }
 // that get this option share one gate. The functions act like Shut and Gate of [actor.Config]. If gate returns false,
 // the paused actors can only be stopped; later ones consult shut again.
 func PauseGate(shut, gate func() bool) actor.Option { return actors.PauseGate(shut, gate) }
+
+// Interrupt restarts the entities and singletons of a paused system that could still have an effect: those
+// with a cleanup function, a child, or a running Go or Background function. They start again when the pause
+// ends. Until then, call again at intervals. It also interrupts the handlers that have not returned meanwhile.
+func Interrupt(s *actor.System) (again func()) { return actors.Interrupt(s) }
+
+// Finally is [actor.Ctx.Cleanup] for Troupe's own bookkeeping. [Interrupt] does not restart an actor for it.
+func Finally(a actor.Host, f func()) { actors.Finally(a.Home(), f) }
+
+// MarkOpen makes [Interrupt] end an actor's current incarnation, even if that is idle.
+func MarkOpen(a actor.Host) { actors.MarkOpen(a.Home()) }
