@@ -120,3 +120,29 @@ func TestShutdownIsNotLoggedAsAFailedLookup(t *testing.T) {
 		t.Errorf("the log has a cancellation:\n%s", log)
 	}
 }
+
+// An admission policy denies a request with 422 by default, and a webhook with 400.
+func TestAReadReportsThatLeasesCannotBeCreated(t *testing.T) {
+	for _, tt := range []struct {
+		create, update int
+		fails          bool
+	}{
+		{201, 201, false},
+		{409, 422, false}, // The lease exists.
+		{503, 503, false},
+		{201, 403, true},
+		{403, 403, true},
+		{422, 422, true},
+		{400, 400, true},
+	} {
+		config, stop := stubServer(func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(map[string]int{http.MethodGet: 404, http.MethodPost: tt.create, http.MethodPut: tt.update}[r.Method])
+			fmt.Fprint(w, `{"message":"denied by the policy"}`)
+		})
+		_, err := must(k8s.New(config)).Leases().Holder(t.Context(), "shop/downing")
+		if (err != nil) != tt.fails || tt.fails && !strings.Contains(err.Error(), "denied by the policy") {
+			t.Errorf("%+v: got %v", tt, err)
+		}
+		stop()
+	}
+}

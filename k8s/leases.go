@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -117,37 +118,55 @@ func (l *Leases) Release(ctx context.Context, name, owner string, token store.To
 	return err
 }
 
-// Holder implements [store.Leases]. It also fails if the service account may not write leases. A
-// node only reads the verdict log until a member fails, which is too late to find out.
+// Holder implements [store.Leases]. It also fails if the service account may not write leases, or if an
+// admission policy refuses them. A node only reads the verdict log until a member fails, which is too late
+// to find out.
 func (l *Leases) Holder(ctx context.Context, name string) (store.LeaseState, error) {
 	h, err := l.update(ctx, name, func(store.LeaseState, bool) (*store.LeaseState, error) { return nil, nil })
 	if err == nil && !l.writable.Load() {
-		if err := l.checkPermissions(ctx, objectName(name)); err != nil {
+		if err := l.checkWrites(ctx, name); err != nil {
 			return store.LeaseState{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
 		}
 	}
 	return h, err
 }
 
-// checkPermissions creates and updates a lease as a dry run. The server authorizes a request before
-// it compares versions, so only a 403 is a failure. Without a clear answer, the next call checks again.
-func (l *Leases) checkPermissions(ctx context.Context, object string) error {
+// checkWrites creates and updates a lease as a dry run, which passes through authorization and admission
+// policies. Without a clear answer, the next call checks again.
+func (l *Leases) checkWrites(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	body := fmt.Appendf(nil, `{"metadata":{"name":%q}}`, object)
+	object := objectName(name)
+	o := lease{Metadata: map[string]any{"name": object}}
+	if singleUse.MatchString(name) {
+		o.labelIfNew(singleUseLabel)
+	}
+	o.Spec.Holder, o.Spec.Seconds, o.Spec.Token, o.Spec.RenewTime = "troupe", 1, 1, time.Now().UTC().Format(microTime)
+	body, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
 	for _, r := range []request{
 		{method: http.MethodPost, verb: "create", api: leaseAPI, resource: "leases", suffix: "?dryRun=All", body: body},
 		{method: http.MethodPut, verb: "update", api: leaseAPI, resource: "leases", suffix: "/" + object + "?dryRun=All", body: body},
 	} {
 		switch err := l.client.try(ctx, r, new(lease)); {
-		case hasStatus(err, http.StatusForbidden):
+		case err == nil, hasStatus(err, http.StatusConflict):
+		case r.method == http.MethodPut && hasStatus(err, http.StatusUnprocessableEntity): // The lease exists, and the body has no version.
+		case isRefusal(err):
 			return err
-		case err != nil && !hasStatus(err, http.StatusConflict) && !hasStatus(err, http.StatusUnprocessableEntity):
+		default:
 			return nil
 		}
 	}
 	l.writable.Store(true)
 	return nil
+}
+
+// isRefusal reports whether the server's answer is one with which authorization, an admission policy or a webhook denies a request.
+func isRefusal(err error) bool {
+	denials := []int{http.StatusBadRequest, http.StatusForbidden, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}
+	return slices.ContainsFunc(denials, func(status int) bool { return hasStatus(err, status) })
 }
 
 // update reads a lease and writes what decide returns, if anything. It starts over on a conflict.
