@@ -116,8 +116,9 @@ type Config struct {
 	// bootstrapping. A cluster with a store then restarts about 20 s after a crash of all nodes,
 	// instead of a second. No running member is ever removed because of a refused connection.
 	NoCrashDetection bool
-	// NoFastFailover keeps this node from being evicted when it is silent for longer than
-	// Times.AcceptablePause; see [Node.EnableFastFailover]. Nodes may differ.
+	// NoFastFailover keeps the other members from evicting this node. With a Store or Leases, they
+	// otherwise do that once it has been silent for longer than Times.AcceptablePause, and at least 3 s.
+	// Its work then waits for the downing margin after a crash, so prefer to raise that time. Nodes may differ.
 	NoFastFailover bool
 	// Leases holds the verdict log instead of Store, and likewise makes [sbr.LeaseMajority] the
 	// default strategy. All nodes must use the same one. Package k8s has an implementation.

@@ -132,16 +132,3 @@ func (n *Node) ReportBusy(name string, since time.Time) { n.remote.ReportBusy(na
 // Blocked lists the singletons on this node that have spent more than 30 s on one message, and the
 // served actors that have held one remote request for that long. For entities see shard.Region.OverdueWaits.
 func (n *Node) Blocked() (waits []Wait) { return n.remote.Blocked() }
-
-// EnableFastFailover lets the other members evict this node once it has been silent for longer than
-// Times.AcceptablePause (at least 3 s), as after a crash, without waiting for the split brain resolver. The node
-// pauses before that can happen, and stops with [ErrDowned] when it learns of it. Joining a type
-// with FastFailover, such as a durable entity, calls it.
-//
-// It has no effect without a Store, with a strategy other than sbr.LeaseMajority, in a dry run, or
-// with Config.NoFastFailover.
-func (n *Node) EnableFastFailover() {
-	if !n.cfg.NoFastFailover {
-		n.failover.Enable()
-	}
-}

@@ -51,7 +51,6 @@ type admissionGate interface {
 
 // failoverMonitor is an *evict.Monitor.
 type failoverMonitor interface {
-	Enable()
 	Follow(v *View, named member.Set)
 	Close()
 }

@@ -98,7 +98,7 @@ const evictedWithin = 4 * time.Second
 
 func TestPresenceDropsACrashedNode(t *testing.T) {
 	keptAndStored(t, func(t *testing.T, a *chat) {
-		a.start(entity.Sharding{FastFailover: true})
+		a.start(entity.Sharding{})
 		ann, bob := a.join(0, "ann"), a.join(1, "bob")
 		a.Kill(1)
 		time.Sleep(evictedWithin + 2*time.Second)
@@ -115,7 +115,7 @@ func TestConnectionsSurviveTheirEntity(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			keptAndStored(t, func(t *testing.T, a *chat) {
-				a.start(entity.Sharding{FastFailover: true})
+				a.start(entity.Sharding{})
 				ann, bob := a.join(1, "ann"), a.join(0, "bob")
 				time.Sleep(time.Second)
 				fail(a)
@@ -311,7 +311,7 @@ func TestWatchOfAnInMemoryEntity(t *testing.T) {
 		cluster := troupetest.New(t, 3, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n, entity.Sharding{Shards: 1}) })
 		moveRoom(t, cluster.App(2), cluster.Node(2))
 		send := func(n int) { equal(t, set.Tell(t.Context(), cluster.App(0), "a", n), nil) }
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Without a store, a crash takes 35 s.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // Without a store, a crash takes up to 25 s.
 		defer cancel()
 		next, stop := iter.Pull2(get.Watch(ctx, cluster.App(0), "a", entity.None{}, 1<<62))
 		defer stop()

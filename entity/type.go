@@ -40,9 +40,6 @@ const DefaultTimeout = 30 * time.Second
 type Type[S any] definition
 
 // InMemory declares entities that lose their state when they move, fail or are passivated; but see [KeepOnMove].
-//
-// If their node freezes or is cut off, they do not answer for 27 to 37 s, until it has been removed and the downing margin has passed.
-// On a cluster with a store, set FastFailover in their [Sharding] to reduce that to about 4 s.
 func InMemory[S any](name string, options ...Option) *Type[S] {
 	return (*Type[S])(define(name, erased.TypeFor[S](), false, options))
 }
@@ -74,7 +71,6 @@ func EventSourced[S any](name string, apply func(state *S, event any), options .
 //	Ring               nil        places shards by a hash ring instead of a coordinator
 //	Strategy           balanced   how the coordinator allocates shards
 //	Replicated         false      the coordinator writes each allocation to a majority
-//	FastFailover       false      moves a silent node's shards after 4 s; always on for a durable type
 //	RebalanceEvery     10 s       the interval of rebalancing; negative for never
 //	RollOut            15 min     how long a rolling update may suspend rebalancing
 //	HandOffTimeout     60 s       how long a move waits for running methods

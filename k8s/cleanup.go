@@ -21,7 +21,7 @@ const (
 
 // singleUse matches the names of the slots of the verdict log, and of the liveness leases. Each contains a cluster's or
 // a node's random ID, and nothing is fenced with its token. All other leases must keep their tokens for ever.
-var singleUse = regexp.MustCompile(`^[\w-]+/(verdicts/[0-9a-f]{16}/\d+|alive/[^/]+:\d+#\d+)$`)
+var singleUse = regexp.MustCompile(`^[\w-]+/(verdicts/[0-9a-f]{16}/\d+|alive/[0-9a-f]{16}/[^/]+:\d+#\d+)$`)
 
 // A listedLease has the fields of a Lease that decide whether to delete it.
 type listedLease struct {

@@ -105,12 +105,12 @@ func (a api) cleanup(t *testing.T) {
 	a = a.inNamespace(t, "cleanup", "")
 	const never = 10000 * day
 	leases := map[string]struct{ ttl, deletedAfter time.Duration }{
-		"shop/verdicts/00000000000000ab/0": {30 * day, 37 * day},
-		"shop/alive/192.0.2.1:25520#7":     {30 * day, 37 * day},
-		"shop/alive/[2001:db8::1]:25520#8": {4 * time.Second, 7 * day},
-		"shop/downing/priority":            {time.Second, never},
-		"singleton/alive/clock":            {time.Second, never},
-		"shop/verdicts/2027/1":             {time.Second, never},
+		"shop/verdicts/00000000000000ab/0":                  {30 * day, 37 * day},
+		"shop/alive/00000000000000ab/192.0.2.1:25520#7":     {30 * day, 37 * day},
+		"shop/alive/00000000000000ab/[2001:db8::1]:25520#8": {4 * time.Second, 7 * day},
+		"shop/downing/priority":                             {time.Second, never},
+		"singleton/alive/clock":                             {time.Second, never},
+		"shop/verdicts/2027/1":                              {time.Second, never},
 	}
 	writer := a.client().Leases()
 	for name, l := range leases {
@@ -132,7 +132,7 @@ func (a api) cleanup(t *testing.T) {
 // cleanupRace renews a lease between the list and the deletion.
 func (a api) cleanupRace(t *testing.T) {
 	a = a.inNamespace(t, "race", "")
-	const name = "shop/alive/192.0.2.1:25520#7"
+	const name = "shop/alive/00000000000000ab/192.0.2.1:25520#7"
 	owner := a.client().Leases()
 	acquire(t, owner, name, "a", time.Hour, 1)
 	p := a.proxied(t, "race", 100*day, func(verb string) {

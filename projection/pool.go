@@ -54,7 +54,7 @@ func startPool(p *Projection) (*pool, error) {
 	observe.Of(p.node).Hints.Declare(name, func(any) bool { return true }) // a worker that starts reads the store
 	entities, err := shard.Join(p.node, shard.Type[signal]{
 		Name: name, Protocol: protocol, Role: p.config.Role,
-		Always: ids, Shards: len(ids), ShardOf: workerOf, FastFailover: true,
+		Always: ids, Shards: len(ids), ShardOf: workerOf,
 		Start: func(c *actor.Ctx[signal]) (actor.Behavior[signal], error) {
 			<-joined
 			return startWorker(c, p, workers)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/limit"
@@ -63,9 +64,9 @@ func (e *entity) cell() cell { return e.host.s.r.shell.cellOf(e) }
 
 // observe prepares the events of a starting incarnation. Its stop is reported only if started was called.
 // The first cleanup runs last, so that report follows everything else.
-func (e *entity) observe(cleanup func(func())) (started func()) {
+func (e *entity) observe(a actor.Host) (started func()) {
 	s, live := e.host.s, false
-	cleanup(func() {
+	actorhook.Finally(a, func() {
 		if live {
 			s.r.emit(Event{Kind: EntityStopped, Shard: s.shard, ID: e.id})
 		}

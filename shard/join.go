@@ -53,11 +53,7 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Entities[M], error) {
 	if err != nil {
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
 	}
-	entities, err := join(clusterNode{n, o}, t)
-	if err == nil && t.FastFailover && t.Ring == nil {
-		n.EnableFastFailover()
-	}
-	return entities, err
+	return join(clusterNode{n, o}, t)
 }
 
 // Entities is a node's handle on an entity type.
@@ -149,7 +145,7 @@ func (r *router) join(n node) error {
 		return nil
 	}
 	observe.Of(n).Placements.Add(observe.Placement{
-		Type: t.Name, Ring: t.Ring != nil, FastFailover: t.FastFailover, Peers: r.control.Peers, Waiting: r.budget.Len,
+		Type: t.Name, Ring: t.Ring != nil, Peers: r.control.Peers, Waiting: r.budget.Len,
 	})
 	n.Subscribe(r.control.SetView) // for as long as the node lives
 	r.warnOfSlowStrategy()
@@ -290,7 +286,7 @@ func (r *router) coordinator(ours agreement) *coordinator.Core {
 	t := r.typ
 	return coordinator.New(r.self, coordinator.Settings{
 		Role: t.Role, Agree: ours.text, Exists: ours.exists, Always: r.always.shards(), Strategy: t.Strategy, Retry: t.Retry,
-		HandOffTimeout: t.HandOffTimeout, ShardStartTimeout: t.ShardStartTimeout, FastFailover: t.FastFailover, Replicated: t.Replicated,
+		HandOffTimeout: t.HandOffTimeout, ShardStartTimeout: t.ShardStartTimeout, Replicated: t.Replicated,
 		RebalanceEvery: t.RebalanceEvery, RollOut: t.RollOut, Margin: r.node.DowningMargin, Stored: r.node.Store() != nil,
 	})
 }

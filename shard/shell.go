@@ -97,7 +97,7 @@ func newShell[M any](t Type[M]) *shell[M] {
 	s := &shell[M]{declared: t}
 	s.starter, s.boxes.New = s.start, func() any { return new(box[M]) }
 	s.router = &router{shell: s, typ: config{
-		Name: t.Name, Ring: t.Ring, FastFailover: t.FastFailover, Shards: t.Shards, ShardOf: t.ShardOf, Role: t.Role, Strategy: t.Strategy,
+		Name: t.Name, Ring: t.Ring, Shards: t.Shards, ShardOf: t.ShardOf, Role: t.Role, Strategy: t.Strategy,
 		Replicated: t.Replicated, Idle: t.Idle, Remember: t.Remember, Always: t.Always, RecoverRate: t.RecoverRate, RecoverOpen: t.RecoverOpen,
 		Limit: t.Limit, LimitBytes: t.LimitBytes, Evict: t.Evict, Pool: t.Pool, Buffer: t.Buffer, BufferBytes: t.BufferBytes,
 		Delivery: t.Delivery, DeliverWithin: t.DeliverWithin, OrderWithin: t.OrderWithin, Mailbox: t.Mailbox, Options: t.Options,
@@ -261,7 +261,7 @@ func (s *shell[M]) start(c *actor.Ctx[M]) (b actor.Behavior[M], err error) {
 	e := s.active.find(c.Name()) // it is in the directory from before its cell starts until that has ended
 	started := func() {}
 	if s.typ.Observe != nil {
-		started = e.observe(c.Cleanup)
+		started = e.observe(c)
 	}
 	if s.typ.hasStartSized {
 		b, err = s.declared.StartSized(c, e.resize)

@@ -17,7 +17,7 @@ func TestShellCopiesEverySetting(t *testing.T) {
 	all := Type[memo]{
 		Ring: new(Ring), Pool: new(Pool), ShardOf: placement.JavaHash, Strategy: placement.LeastShards{}, Always: []string{"a"},
 		Options: []actor.Option{actor.Mailbox(1)}, Backoff: Backoff{Min: 1}, Observe: func(Event) {},
-		FastFailover: true, Replicated: true, Remember: true,
+		Replicated: true, Remember: true,
 	}
 	for f, value := range reflect.ValueOf(all).Fields() {
 		if slices.Contains([]string{"Start", "StartSized", "Protocol", "Stop", "Order"}, f.Name) {

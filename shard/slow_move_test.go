@@ -115,6 +115,7 @@ func newDepot(t *testing.T, ring *shard.Ring, delivery shard.Delivery, edge []fu
 		return shard.Join(n, typ)
 	}, func(i int, c *troupe.Config) {
 		c.Store, c.DeadLetter = db, func(actor.DeadLetter) { d.dead.Add(1) }
+		c.NoFastFailover = true // An eviction would end the moves that are to last.
 		c.Transport = slowLinks{c.Transport}
 		if i < 2 {
 			c.Roles = []string{"host"}

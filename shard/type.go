@@ -40,10 +40,6 @@ type Type[M any] struct {
 	// Ring places shards by a hash ring and locks in the store. Set it on all nodes or none.
 	// Default: a coordinator on the oldest node that has the type places them.
 	Ring *Ring
-	// FastFailover moves the shards of a silent host after about 4 s instead of 37 s, by evicting
-	// it: see [troupe.Node.EnableFastFailover]. Handlers that were already running there may
-	// overlap their successors. It requires a store and has no effect with a Ring.
-	FastFailover bool
 	// Shards is the number of shards: about ten times the largest expected number of nodes. The
 	// default is the count of the type's stored state, if any (see [ErrLayout]); otherwise 1000, or
 	// 300 with a Ring. Once the type has stored state, Shards and ShardOf change only through the
@@ -169,19 +165,19 @@ var typeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 // A config is a [Type] without its message type. newShell copies the exported fields, and derives the
 // others from those that mention M.
 type config struct {
-	Name, Role                         string
-	Ring                               *Ring
-	FastFailover, Replicated, Remember bool
-	ShardOf                            placement.ShardFunc
-	Strategy                           placement.Strategy
-	Always                             []string
-	LimitBytes, BufferBytes            int64
-	Evict                              Eviction
-	Pool                               *Pool
-	Delivery                           Delivery
-	Options                            []actor.Option
-	Backoff                            Backoff
-	Observe                            func(Event)
+	Name, Role              string
+	Ring                    *Ring
+	Replicated, Remember    bool
+	ShardOf                 placement.ShardFunc
+	Strategy                placement.Strategy
+	Always                  []string
+	LimitBytes, BufferBytes int64
+	Evict                   Eviction
+	Pool                    *Pool
+	Delivery                Delivery
+	Options                 []actor.Option
+	Backoff                 Backoff
+	Observe                 func(Event)
 
 	Shards, RecoverRate, RecoverOpen, Limit, Buffer, Mailbox   int
 	Idle, DeliverWithin, OrderWithin, HandOffTimeout           time.Duration
@@ -435,9 +431,6 @@ func (t *config) memorable(id string) error {
 
 // needs tells what a node lacks that remembers entities.
 func (t config) needs(s store.Store) error {
-	if t.FastFailover && t.Role == "" && s == nil {
-		return errors.New("FastFailover needs a database that all nodes share: set troupe.Config.Store")
-	}
 	if t.Remember && !t.Replicated && t.Role == "" && s == nil {
 		return errors.New("entities cannot be remembered without a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), set Replicated, or leave Remember out")
 	}

@@ -90,12 +90,8 @@ func (s *shell[M]) start(term owner.Term) {
 		s.control.posts.Add(owner.Ended{Term: term})
 		return
 	}
-	start := s.typ.Start
-	if start == nil {
-		start = func(c *actor.Ctx[M]) (actor.Behavior[M], error) { return s.typ.StartLeased(c, s.keeper.lease.Held) }
-	}
 	cell, err := actor.NewCell(s.node, actor.CellConfig[M]{
-		Name: s.typ.Name, Start: start, Self: actor.NewRef[M](s, ""), Options: s.typ.Options,
+		Name: s.typ.Name, Start: s.startInstance, Self: actor.NewRef[M](s, ""), Options: s.typ.Options,
 		Ended: func(left []actor.Leftover[M], _ actor.StopReason, err error) { s.ended(term, left, err) },
 	})
 	if err != nil {
@@ -105,6 +101,16 @@ func (s *shell[M]) start(term owner.Term) {
 	}
 	s.here.cell, s.here.ending, s.here.told, s.here.stopBy = cell, false, false, time.Time{}
 	s.flush(time.Now())
+}
+
+// startInstance is the Start of the instance. A singleton exists for work that must not run twice, so it
+// ends whenever another node may take over, even if Troupe sees none of that work.
+func (s *shell[M]) startInstance(c *actor.Ctx[M]) (actor.Behavior[M], error) {
+	actorhook.MarkOpen(c)
+	if s.typ.Start == nil {
+		return s.typ.StartLeased(c, s.keeper.lease.Held)
+	}
+	return s.typ.Start(c)
 }
 
 // drain has the instance end once it has all that was sent to it.

@@ -107,8 +107,8 @@ func TestInstanceStartsElsewhereAfterACrash(t *testing.T) {
 		cfg           troupe.Config
 		least, atMost time.Duration
 	}{
-		{"without a store", troupe.Config{}, 33 * time.Second, 38 * time.Second},
-		{"with a store", troupe.Config{Store: store.NewMemory()}, 35 * time.Second, 40 * time.Second},
+		{"without a store", troupe.Config{}, 21 * time.Second, 25 * time.Second},
+		{"with a store", troupe.Config{Store: store.NewMemory()}, 3 * time.Second, 4500 * time.Millisecond},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			inWorld(t, tt.cfg, func(w *world) {

@@ -54,16 +54,16 @@ var comparisons = []comparison{
 		"recovery/in memory: killed", "recovery-pekko/kill-oldest", "seconds", " s", false,
 	},
 	{
-		"Recovery after kill -9, with a store", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko, in memory",
+		"Recovery after kill -9, with a store", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
 		"recovery/killed", "recovery-pekko/kill-oldest", "seconds", " s", false,
 	},
 	{
 		"Recovery after a host goes silent, without a store", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
-		"recovery/in memory: silent", "recovery-pekko/kill-silent", "seconds", " s", true,
+		"recovery/in memory: silent", "recovery-pekko/kill-silent", "seconds", " s", false,
 	},
 	{
-		"Recovery after a host goes silent, with a store", "Three nodes with default timeouts; Troupe's entities are durable", "performance.md#recovery", "Pekko, in memory",
-		"recovery/silent", "recovery-pekko/kill-silent", "seconds", " s", false,
+		"Recovery after a host goes silent, with a store", "Three nodes with default timeouts; entities in memory", "performance.md#recovery", "Pekko",
+		"recovery/silent", "recovery-pekko/kill-silent", "seconds", " s", true,
 	},
 	{
 		"Memory of an idle entity", "One of a million in memory", "performance.md#memory-of-an-entity", "Pekko",

@@ -26,7 +26,7 @@ import (
 
 var (
 	silent = flag.Bool("silent", false, "send SIGSTOP instead of SIGKILL")
-	url    = flag.String("url", "", "a PostgreSQL database; makes the entities durable")
+	url    = flag.String("url", "", "a PostgreSQL database for the cluster")
 	peerOf = flag.String("peer", "", "internal: run as a further process of this cluster")
 )
 
@@ -45,7 +45,7 @@ func check(err error) {
 func host(ctx context.Context, cluster string, seeds ...string) (address string, locate func(id string) (string, error)) {
 	config, typ := troupe.Config{Name: cluster, NewCluster: cluster, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}, entity.InMemory[int]("echo")
 	if *url != "" {
-		config.Store, typ = must(postgres.Open(ctx, postgres.Config{URL: *url})), entity.Stored[int]("echo")
+		config.Store = must(postgres.Open(ctx, postgres.Config{URL: *url}))
 	}
 	ping := entity.Method(typ, "ping", func(n *int, c entity.Ctx, _ entity.None) (string, error) {
 		*n++

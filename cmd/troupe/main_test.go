@@ -233,7 +233,7 @@ func TestDrillFrozenNode(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		c.Partition(2)
 		time.Sleep(12 * time.Second)
-		c.want("why", exitProblem, "their shards: session", node2+": was removed", "set FastFailover for session")
+		c.want("why", exitProblem, "their shards: session", node2+": was removed", "if it is evicted")
 		time.Sleep(time.Minute)
 		c.want("why", 0, "No current problems")
 	})

@@ -19,7 +19,6 @@ type service struct {
 }
 
 func (s *service) start(ctx context.Context, n *app.Node) (http.Handler, error) {
-	n.Sharding.FastFailover = true
 	err := s.join(ctx, n.Node, n.Sharding)
 	if err != nil {
 		return nil, err

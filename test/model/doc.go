@@ -1,7 +1,7 @@
 // Package model checks a model of how members are removed, by visiting all its states.
 //
 // The model has up to four nodes and a store. It covers the verdict log, joins and restarts, fencing
-// by witnesses, the downing margin, a store that loses its last slots, and two data centers. The tests
+// by witnesses, the downing margin from a removal or from the last answers, a store that loses its last slots, and two data centers. The tests
 // show that the invariants hold with all rules, and that removing any one rule breaks an invariant in
 // some scenario. Three rules are a second defense, and their scenarios also lack the first one. This
 // command prints a shortest trace for each removed rule:

@@ -36,11 +36,11 @@ func (x *explorer) expireLease(i int) {
 }
 
 // acknowledge lets witness w answer a ping of member j. The first answer makes it a witness of j.
-// Only an Up member pings, but its witness may still be joining.
+// A joining member pings too. The library chooses no joiner as a witness, but safety does not depend on that.
 func (x *explorer) acknowledge(w, j int) {
 	witness, member := &x.current.nodes[w], &x.current.nodes[j]
 	candidate := member.living().has(w) && !member.named.has(w)
-	pings := w != j && member.view[j] == up && (member.witnesses.has(w) || candidate)
+	pings := w != j && member.living().has(j) && (member.witnesses.has(w) || candidate)
 	refuses := witness.knowsRemoval(j) && x.has(stopAcknowledging)
 	if !pings || refuses || witness.resigned.has(j) {
 		return

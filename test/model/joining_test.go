@@ -49,7 +49,7 @@ func (x *explorer) admit(i, k int) {
 	if admitter.view[k] == unknown {
 		admitter.view[k], admitter.seen = joining, only(i)
 	}
-	s.nodes[k] = x.welcome(admitter)
+	s.nodes[k] = x.keepingWitnesses(x.welcome(admitter), s.nodes[k])
 	s.nodes[k].seen = only(i) | only(k)
 	s.admitted |= only(k)
 	x.stopIfNamed(s, k)
@@ -85,8 +85,16 @@ func (x *explorer) giveUpJoining(i int) {
 // discardState lets a joiner start over with the same ID, if the scenario includes that.
 func (x *explorer) discardState(s *state, i int) {
 	if x.rejoins {
-		s.nodes[i] = node{phase: outside}
+		s.nodes[i] = x.keepingWitnesses(node{phase: outside}, s.nodes[i])
 	} else {
 		s.stop(i)
 	}
+}
+
+// keepingWitnesses returns the next state of a joiner that starts over, or that is admitted again.
+func (x *explorer) keepingWitnesses(next, before node) node {
+	if x.has(joinerKeepsWitnesses) {
+		next.witnesses, next.acks, next.lease = before.witnesses, before.acks, before.lease
+	}
+	return next
 }

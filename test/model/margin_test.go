@@ -3,8 +3,47 @@ package model
 func (x *explorer) marginSteps(i int) {
 	x.resume(i)
 	for j := range x.size() {
-		x.endMargin(i, j)
+		if x.earlyMargin {
+			x.endEarlyMargin(i, j)
+		} else {
+			x.endMargin(i, j)
+		}
 	}
+	if x.earlyMargin {
+		x.outwait(i)
+	}
+}
+
+// outwait lets any nodes be silent for member j for a whole margin, whether or not they have removed it.
+// The timing assumption is that of endMargin.
+func (x *explorer) outwait(j int) {
+	for silent := set(1); silent <= firstNodes(x.size()); silent++ {
+		if silent.has(j) || x.current.outwaited[j] != 0 {
+			continue
+		}
+		s := x.begin()
+		member := &s.nodes[j]
+		member.paused = member.paused || silent&member.living() != 0
+		s.outwaited[j] = silent
+		x.commit(j, "gets no answer for a margin from", silent)
+	}
+}
+
+// endEarlyMargin lets node i move the work of the removed member j, if each survivor reports that its last
+// answer was a margin ago.
+func (x *explorer) endEarlyMargin(i, j int) {
+	s := &x.current
+	survivors := s.nodes[i].living()
+	allReport := survivors.within(s.outwaited[j])
+	for k := range x.size() {
+		allReport = allReport && (!survivors.has(k) || s.nodes[k].view[j] == removed)
+	}
+	areEnough := 2*survivors.size() >= x.members || !x.has(survivorsAreHalf)
+	if s.moved.has(j) || !allReport || !areEnough {
+		return
+	}
+	x.begin().moved |= only(j)
+	x.commit(i, "moves the work of", only(j))
 }
 
 // answering returns the nodes that would answer a heartbeat of node i, including itself.
@@ -88,6 +127,10 @@ func (x *explorer) resume(i int) {
 	if !majority && x.has(resumeWithMajority) {
 		return
 	}
-	x.begin().nodes[i].paused = false
+	s := x.begin()
+	s.nodes[i].paused = false
+	if x.has(confirmationIsAnswer) {
+		s.outwaited[i] &^= confirmers
+	}
 	x.commit(i, "resumes, confirmed by", confirmers)
 }

@@ -106,6 +106,12 @@ var (
 		allowed: budget{verdicts: 2, crashes: 1},
 		without: askAfterWaking,
 	}
+	earlyMarginOfThree = scenario{
+		name:    "the margin from the last answers, with three members that trust a stale failure detector",
+		members: 3, margin: true, earlyMargin: true, suspensions: true,
+		allowed: budget{verdicts: 2, crashes: 1},
+		without: askAfterWaking,
+	}
 )
 
 // The scenarios in which the store loses slots.
@@ -153,7 +159,7 @@ var (
 func TestInvariantsHold(t *testing.T) {
 	checkInvariants(t,
 		threeMembers, oneRejoiner, twoRejoiners, movedAddress, restartWithoutLog, newCenter,
-		twoWitnesses, threeWitnesses, joiningWitness, marginOfThree, marginWithJoiner, staleDetector,
+		twoWitnesses, threeWitnesses, joiningWitness, marginOfThree, marginWithJoiner, staleDetector, earlyMarginOfThree,
 		lossAfterReading, lossAfterHearing, lossWithoutRereading, lossAmongThree, lossOfTwoVerdicts)
 }
 
@@ -202,6 +208,7 @@ var necessities = []struct {
 	{"awaitAcknowledgement", awaitAcknowledgement, twoWitnesses, twoOwners},
 	{"takeLease", takeLease, twoWitnesses, twoOwners},
 	{"keepWitness", keepWitness, twoWitnesses, twoOwners},
+	{"joinerKeepsWitnesses", joinerKeepsWitnesses, joiningWitness, twoOwners},
 	{"resignForGood", resignForGood, twoWitnesses, twoOwners},
 	{"resignOnlyBeforeVerdict", resignOnlyBeforeVerdict, twoWitnesses, twoOwners},
 
@@ -211,6 +218,8 @@ var necessities = []struct {
 	{"askAfterWaking", askAfterWaking, marginOfThree, twoOwners},
 	{"resumeWithMajority", resumeWithMajority, staleDetector, twoOwners},
 	{"withholdConfirmation", withholdConfirmation, staleDetector, twoOwners},
+	{"survivorsAreHalf", survivorsAreHalf, earlyMarginOfThree, twoOwners},
+	{"confirmationIsAnswer", confirmationIsAnswer, earlyMarginOfThree, twoOwners},
 
 	{"closeLostSlots", closeLostSlots, lossWithoutRereading, lastingSplit},
 	{"rereadLastSlot", rereadLastSlot, lossOfTwoVerdicts, lastingSplit},

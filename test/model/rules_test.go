@@ -1,7 +1,7 @@
 package model
 
 // A rule is a part of the protocol that a scenario can remove. Rules combine as a bit set.
-type rule uint32
+type rule uint64
 
 // The rules are grouped by subject: the log, membership, data centers, fencing, the downing margin
 // and lost slots.
@@ -43,6 +43,8 @@ const (
 	takeLease
 	// A member forgets a witness only when the log names it, or when it resigns.
 	keepWitness
+	// That includes a joiner that starts over, and is admitted to the same cluster again.
+	joinerKeepsWitnesses
 	// A witness that has resigned never fences.
 	resignForGood
 	// A witness does not resign from a member whose verdict it has read, since it may have fenced it.
@@ -60,6 +62,10 @@ const (
 	resumeWithMajority
 	// A member does not confirm one that it knows to be Down or named.
 	withholdConfirmation
+	// The margin counts from the survivors' last answers only if they are at least half of the members.
+	survivorsAreHalf
+	// A confirmation counts as such an answer.
+	confirmationIsAnswer
 
 	// A member closes the free slots up to the highest position that it has heard of.
 	closeLostSlots

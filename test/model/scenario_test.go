@@ -34,6 +34,7 @@ type scenario struct {
 	fencing     bool // members have witnesses and liveness leases
 	resigning   bool // witnesses may resign
 	margin      bool // work moves after the downing margin
+	earlyMargin bool // that margin counts from the survivors' last answers instead
 	suspensions bool // a pause is a suspension, in which the failure detector notices nothing
 	lossTime    lossTime
 

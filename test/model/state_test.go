@@ -132,6 +132,9 @@ type state struct {
 	moved    set                 // the members whose work has started elsewhere
 	used     budget
 
+	// outwaited has, for each member, the nodes that have not answered it for a whole margin.
+	outwaited [maxNodes]set
+
 	upNumbers [maxNodes]uint8 // zero for the first members, and for nodes that were never promoted
 }
 

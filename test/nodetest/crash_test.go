@@ -45,9 +45,6 @@ func (w *world) startWithFastFailover(size int) []*troupe.Node {
 	db := store.NewMemory()
 	w.change = func(cfg *troupe.Config) { cfg.Store = db }
 	nodes := w.startAll(size)
-	for _, n := range nodes {
-		n.EnableFastFailover()
-	}
 	time.Sleep(10 * time.Second)
 	return nodes
 }
@@ -75,7 +72,6 @@ func TestANodeThatIsKilledAsSoonAsItIsUpIsEvicted(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		nodes := w.startWithFastFailover(2)
 		n := w.start("n3")
-		n.EnableFastFailover()
 		w.sees(time.Minute, append(nodes, n), append(nodes, n))
 		time.Sleep(time.Millisecond)
 		n.Kill()

@@ -14,7 +14,7 @@ import (
 // The others remove an Exiting member as soon as they cannot reach it, and take over after the margin.
 // Its handoff must not go on beside them, however much time LeaveWithin gives it.
 func TestALeavingNodeThatIsCutOffStopsWithinTheMargin(t *testing.T) {
-	for _, l := range []layout{{noStore: true}, {}, {fastFailover: true}} {
+	for _, l := range []layout{{noStore: true}, {unfenced: true}, {}} {
 		cutOffALeavingNode(t, l)
 	}
 }

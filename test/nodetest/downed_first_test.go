@@ -29,7 +29,7 @@ func TestShardsOfADownedSilentNodeSkipTheMargin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				f := w.startFleet(tt.size, true, defaults)
+				f := w.startFleet(tt.size, defaults)
 				silent, others := f.nodes[:tt.silent], f.nodes[tt.silent:]
 				setFault(f.stores, storetest.Hang)
 				f.part(silent, others)
@@ -90,7 +90,7 @@ func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				f := w.startFleet(tt.size, true, defaults)
+				f := w.startFleet(tt.size, defaults)
 				downed, others := f.nodes[:tt.downed], f.nodes[tt.downed:]
 				if tt.outage > 0 {
 					setFault(f.stores, storetest.Hang)
@@ -105,11 +105,7 @@ func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
 				if slices.ContainsFunc(downed, mayAct) {
 					t.Error("a downed node may still act after its shards have moved")
 				}
-				if tt.outage > 0 {
-					// The outage has expired the node's liveness lease, so the others may evict it before it renews.
-					// Its shards then move while it is paused, and it ends once it has read of its eviction.
-					time.Sleep(3 * time.Second)
-				}
+				time.Sleep(3 * time.Second) // An evicted node is paused when its shards move, and ends once it has read the log.
 				for _, n := range downed {
 					if !errors.Is(n.Err(), troupe.ErrDowned) {
 						t.Errorf("after its shards have moved, a downed node has the error %v, want ErrDowned", n.Err())
@@ -125,7 +121,7 @@ func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
 
 func TestADownByHandLeavesTheLeaseToTheResolver(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		f := w.startFleet(5, true, defaults)
+		f := w.startFleet(5, defaults)
 		smaller, larger := f.nodes[:2], f.nodes[2:]
 		f.part(smaller, larger)
 		downByHand(t, larger[2], smaller[1:])

@@ -35,13 +35,13 @@ type fleet struct {
 	rounds            int
 }
 
-func (w *world) startFleet(size int, volatileIsFast bool, change func(*troupe.Config)) *fleet {
+func (w *world) startFleet(size int, change func(*troupe.Config)) *fleet {
 	f, db := &fleet{world: w}, store.NewMemory()
 	for i := range size {
 		s := storetest.NewFaulty(db)
 		n := w.startWith(fmt.Sprintf("n%d", i+1), func(c *troupe.Config) { withStore(s)(c); change(c) })
 		d, err1 := durable.Join(n, entity.Sharding{Shards: 16})
-		v, err2 := volatile.Join(n, entity.Sharding{Shards: 16, FastFailover: volatileIsFast})
+		v, err2 := volatile.Join(n, entity.Sharding{Shards: 16})
 		if err := errors.Join(err1, err2, n.WhenUp(w.t.Context())); err != nil {
 			w.t.Fatal(err)
 		}
@@ -70,7 +70,7 @@ func (f *fleet) callDurable(from int) time.Duration {
 
 func (f *fleet) callVolatile(from int) time.Duration {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second) // A move without fast failover takes 37 s.
+	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Second) // A move without an eviction can take 37 s.
 	defer cancel()
 	for id := range 16 {
 		if _, err := addVolatile(ctx, f.volatile[from], string(rune('a'+id)), 1); err != nil {
@@ -97,7 +97,7 @@ func TestSilentHostIsReplacedWithinFiveSeconds(t *testing.T) {
 		{7, 0, storetest.None},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
-			f := w.startFleet(tt.size, true, defaults)
+			f := w.startFleet(tt.size, defaults)
 			lost := f.nodes[tt.lost]
 			w.net.Reset(lost.ID().Address, f.nodes[1].ID().Address) // a repaired link must not delay it
 			time.Sleep(2 * time.Second)
@@ -119,7 +119,7 @@ func TestSilentHostIsReplacedWithinFiveSeconds(t *testing.T) {
 
 func TestNoNodeIsEvictedFromAClusterThatShutsDown(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		f := w.startFleet(3, true, defaults)
+		f := w.startFleet(3, defaults)
 		if err := f.nodes[0].PrepareClusterShutdown(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -136,23 +136,12 @@ func TestNoNodeIsEvictedFromAClusterThatShutsDown(t *testing.T) {
 	})
 }
 
-func TestOtherTypesWaitUntilAnEvictedNodeHasStopped(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		f := w.startFleet(3, false, defaults)
-		f.stores[2].Set(storetest.Hang)
-		f.isolate(2)
-		if took := f.callVolatile(0); f.nodes[2].Err() == nil || took > 30*time.Second {
-			t.Errorf("moved after %v, when the old host had ended with %v", took, f.nodes[2].Err())
-		}
-	})
-}
-
 func TestFastFailoverAfterAKill(t *testing.T) {
 	const limit = 4 * time.Second
 	for _, mesh := range []bool{false, true} {
 		inWorld(t, func(t *testing.T, w *world) {
 			change := func(c *troupe.Config) { c.NoCrashDetection = mesh }
-			f := w.startFleet(3, false, change)
+			f := w.startFleet(3, change)
 			f.nodes[2].Kill()
 			f.nodes[2] = w.startWith("n3", func(c *troupe.Config) { withStore(f.stores[2])(c); change(c) })
 			if took := f.callDurable(0); took >= limit {
@@ -186,7 +175,7 @@ func TestToleratedFaultsEvictNobody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
-				f := w.startFleet(4, true, func(c *troupe.Config) { c.NoFastFailover = tt.off })
+				f := w.startFleet(4, func(c *troupe.Config) { c.NoFastFailover = tt.off })
 				heal := tt.fault(f)
 				time.Sleep(tt.lasts)
 				w.wantPaused(false, f.nodes)
@@ -201,7 +190,7 @@ func TestToleratedFaultsEvictNobody(t *testing.T) {
 func TestFastFailoverKeepsTheMajorityThroughAStoreOutage(t *testing.T) {
 	for _, outage := range []time.Duration{4 * time.Second, 10 * time.Second, 40 * time.Second} {
 		inWorld(t, func(_ *testing.T, w *world) {
-			f := w.startFleet(3, true, defaults)
+			f := w.startFleet(3, defaults)
 			for _, s := range f.stores {
 				s.Set(storetest.Hang)
 			}
@@ -222,7 +211,7 @@ func TestSlowMethodLetsNoStaleViewFollow(t *testing.T) {
 		add := entity.Method(typ, "add", increment)
 		read := entity.View(typ, "read", func(n *int, _ entity.None) (int, error) { return *n, nil })
 		wait := entity.Method(typ, "wait", func(*int, entity.Ctx, entity.None) (int, error) { <-release; return 0, nil })
-		f, ctx := w.startFleet(3, true, defaults), t.Context()
+		f, ctx := w.startFleet(3, defaults), t.Context()
 		check := func(_ any, err error) {
 			if err != nil {
 				t.Fatal(err)

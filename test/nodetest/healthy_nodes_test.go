@@ -41,7 +41,7 @@ func TestARemovedWitnessDoesNotStopAHealthyNode(t *testing.T) {
 	for _, fault := range []storetest.Fault{storetest.Hang, storetest.LoseRequest, storetest.Delay} {
 		for _, storeLostAfter := range []time.Duration{3 * time.Second, 5 * time.Second, 7 * time.Second} {
 			name := fmt.Sprintf("fault %d after %v", fault, storeLostAfter)
-			inWatchedCluster(t, name, layout{fastFailover: true}, func(c *watchedCluster) {
+			inWatchedCluster(t, name, layout{}, func(c *watchedCluster) {
 				nodes := c.form(2)
 				witness := c.host(nodes[1]).store
 				c.part(nodes[:1], nodes[1:])
@@ -64,7 +64,7 @@ func TestARemovedWitnessDoesNotStopAHealthyNode(t *testing.T) {
 // reach the store only when n1 no longer needs that lease.
 func TestADelayedRequestDoesNotStopAHealthyNode(t *testing.T) {
 	for _, witnessCrashes := range []bool{false, true} {
-		inWatchedCluster(t, fmt.Sprint("the witness crashes: ", witnessCrashes), layout{fastFailover: true}, func(c *watchedCluster) {
+		inWatchedCluster(t, fmt.Sprint("the witness crashes: ", witnessCrashes), layout{}, func(c *watchedCluster) {
 			nodes := c.form(4)
 			witness := c.host(nodes[1]).store
 			heal := c.part(nodes[:1], nodes[1:2])
@@ -96,7 +96,7 @@ func TestASilentHostIsReplacedAlthoughTheStoreIsSlow(t *testing.T) {
 			{900 * time.Millisecond, 12 * time.Second},
 			{3 * time.Second, 30 * time.Second},
 		} {
-			inWatchedCluster(t, fmt.Sprintf("%d nodes, %v", size, tt.roundTrip), layout{fastFailover: true}, func(c *watchedCluster) {
+			inWatchedCluster(t, fmt.Sprintf("%d nodes, %v", size, tt.roundTrip), layout{}, func(c *watchedCluster) {
 				nodes := c.form(size)
 				for _, n := range nodes {
 					c.host(n).store.roundTrip.Store(int64(tt.roundTrip))
@@ -114,7 +114,7 @@ func TestASilentHostIsReplacedAlthoughTheStoreIsSlow(t *testing.T) {
 func TestASilentHostIsReplacedWithinFourSeconds(t *testing.T) {
 	for _, size := range []int{2, 3, 7} {
 		for _, lost := range []int{0, size - 1} { // The first node runs the coordinator.
-			inWatchedCluster(t, fmt.Sprintf("node %d of %d", lost, size), layout{fastFailover: true}, func(c *watchedCluster) {
+			inWatchedCluster(t, fmt.Sprintf("node %d of %d", lost, size), layout{}, func(c *watchedCluster) {
 				c.replaceSilentHost(c.form(size), lost, 4*time.Second)
 			})
 		}
@@ -128,8 +128,8 @@ func TestASilentHostIsReplacedInEveryLayout(t *testing.T) {
 	}{
 		{layout{ring: true}, 5 * time.Second},
 		{layout{relay: true, ring: true}, 6 * time.Second},
-		{layout{relay: true, fastFailover: true}, 6 * time.Second},
-		{layout{}, 40 * time.Second},
+		{layout{relay: true}, 6 * time.Second},
+		{layout{unfenced: true}, 40 * time.Second},
 		{layout{noStore: true}, 38 * time.Second},
 	} {
 		for _, lost := range []int{0, 2} {
@@ -169,7 +169,7 @@ func TestAStoreOutageAlonePausesNoNode(t *testing.T) {
 
 // With links through the database, an outage makes all nodes silent for each other.
 func TestAStoreOutageRemovesNoNodeThatLinksThroughTheDatabase(t *testing.T) {
-	for _, l := range []layout{{relay: true, fastFailover: true}, {relay: true, ring: true}} {
+	for _, l := range []layout{{relay: true}, {relay: true, ring: true}} {
 		for _, outage := range []time.Duration{5 * time.Second, time.Minute} {
 			inWatchedCluster(t, fmt.Sprintf("%v, %v", l, outage), l, func(c *watchedCluster) {
 				nodes := c.form(3)
@@ -191,7 +191,7 @@ func TestAStoreOutageRemovesNoNodeThatLinksThroughTheDatabase(t *testing.T) {
 func TestAGracefulLeaveInAStoreOutagePausesNoNode(t *testing.T) {
 	for leaver := range 4 {
 		for seed := range uint64(4) {
-			inWatchedCluster(t, fmt.Sprintf("node %d, seed %d", leaver, seed), layout{fastFailover: true}, func(c *watchedCluster) {
+			inWatchedCluster(t, fmt.Sprintf("node %d, seed %d", leaver, seed), layout{}, func(c *watchedCluster) {
 				random := rand.New(rand.NewPCG(seed, uint64(leaver)))
 				wait := func() { time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond) }
 				nodes := c.form(4, func(*troupe.Config) { wait() }) // The nodes' timers are out of step, as on real hosts.
@@ -231,7 +231,7 @@ func TestTheMajorityOutlivesAHostAndThenTheLeader(t *testing.T) {
 // does. The address of a pod falls silent soon after its process has ended.
 func TestARollingUpdateWithASurgeOfTwoEvictsNoMember(t *testing.T) {
 	for seed := range uint64(tier.Size(12, 100)) {
-		inWatchedCluster(t, fmt.Sprint("seed ", seed), layout{fastFailover: true}, func(c *watchedCluster) {
+		inWatchedCluster(t, fmt.Sprint("seed ", seed), layout{}, func(c *watchedCluster) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			var names []string
 			for _, i := range random.Perm(16) {
@@ -290,7 +290,7 @@ func (c *watchedCluster) replace(old *troupe.Node, name string, hosts []string) 
 // Many witnesses notice the loss at once. Their requests must not multiply with the size of the cluster.
 func TestAThirdOfALargeClusterVanishes(t *testing.T) {
 	size := tier.Size(33, 99)
-	inWatchedCluster(t, fmt.Sprint(size, " nodes"), layout{}, func(c *watchedCluster) {
+	inWatchedCluster(t, fmt.Sprint(size, " nodes"), layout{unfenced: true}, func(c *watchedCluster) {
 		var nodes []*troupe.Node
 		for i := range size {
 			nodes = append(nodes, c.addIdle(fmt.Sprintf("n%02d", i)))
@@ -312,7 +312,7 @@ func TestAThirdOfALargeClusterVanishes(t *testing.T) {
 func TestMoreMembersAreDownedThanOneLeaseCanName(t *testing.T) {
 	tier.Need(t, tier.Long)
 	const survivors, lost = 3, 240
-	inWatchedCluster(t, "hosts of 253 bytes", layout{}, func(c *watchedCluster) {
+	inWatchedCluster(t, "hosts of 253 bytes", layout{unfenced: true}, func(c *watchedCluster) {
 		var nodes []*troupe.Node
 		for i := range survivors + lost {
 			nodes = append(nodes, c.addIdle(fmt.Sprintf("n%03d", i)+strings.Repeat("."+strings.Repeat("x", 61), 4)+"x"))

@@ -13,7 +13,7 @@ import (
 // its lease, and the resolver removes it. The witnesses then still fence it, so that its shards skip the margin.
 func TestAnEvictionThatAStoreFaultInterruptsFollowsTheResolver(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		f := w.startFleet(3, true, defaults)
+		f := w.startFleet(3, defaults)
 		witnesses := f.stores[:2]
 		set := func(fault storetest.Fault) {
 			for _, s := range witnesses {
@@ -32,7 +32,7 @@ func TestAnEvictionThatAStoreFaultInterruptsFollowsTheResolver(t *testing.T) {
 // The store returns only briefly. The witness needs 1.5 s with its own lease, and then three requests in a row.
 func TestAnEvictionNeedsTheStoreForOnlyThreeSeconds(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		f := w.startFleet(2, true, defaults)
+		f := w.startFleet(2, defaults)
 		witness := f.stores[0]
 		f.stores[1].Set(storetest.Hang)
 		f.isolate(1)

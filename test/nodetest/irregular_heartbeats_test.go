@@ -14,7 +14,7 @@ import (
 // Gaps that are too short for a suspicion teach the failure detectors to wait longer. A member that is
 // replaced right after it has last heard the others then needs longer to miss them.
 func TestTheMarginHoldsAfterIrregularHeartbeats(t *testing.T) {
-	for _, l := range []layout{{noStore: true}, {}} {
+	for _, l := range []layout{{noStore: true}, {unfenced: true}} {
 		inWatchedCluster(t, l.String(), l, func(c *watchedCluster) {
 			var proxy proxyNetwork
 			c.seeds = []string{"192.0.2.1:2552", "192.0.2.2:2552"}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ import (
 // Those two must not become a cluster beside the three members of which n2 has never heard.
 func TestAMemberThatRestartsThroughAStaleJoinerFormsNoSecondCluster(t *testing.T) {
 	eachDiscovery(t, func(_ *testing.T, s *staleJoin) {
-		c := s.watch(layout{})
+		c := s.watch(layout{unfenced: true})
 		members := s.grow()
 		for _, n := range append([]*troupe.Node{s.n1, s.n2}, members...) {
 			c.serve(n, nil)
@@ -43,7 +44,7 @@ func TestAMemberThatRestartsThroughAStaleJoinerFormsNoSecondCluster(t *testing.T
 func TestANodeThatLookedCrashedDoesNotWinThePartitionThatFollows(t *testing.T) {
 	for refused := 800 * time.Millisecond; refused <= time.Second; refused += 25 * time.Millisecond {
 		for _, connected := range []time.Duration{50 * time.Millisecond, 100 * time.Millisecond, 200 * time.Millisecond} {
-			inWatchedCluster(t, fmt.Sprintf("refused for %v, connected for %v", refused, connected), layout{}, func(c *watchedCluster) {
+			inWatchedCluster(t, fmt.Sprintf("refused for %v, connected for %v", refused, connected), layout{unfenced: true}, func(c *watchedCluster) {
 				nodes := c.form(3)
 				majority, suspect := nodes[:2], nodes[2]
 				for _, n := range majority {
@@ -71,7 +72,7 @@ type lostRenewals struct {
 }
 
 func (s lostRenewals) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
-	isOwnLease := name == "troupe/alive/"+owner
+	isOwnLease := strings.HasPrefix(name, "troupe/alive/") && strings.HasSuffix(name, "/"+owner)
 	if isOwnLease && s.losing.Load() {
 		return store.LeaseState{}, store.ErrUnknown
 	}
@@ -83,7 +84,7 @@ func (s lostRenewals) Acquire(ctx context.Context, name, owner string, ttl time.
 func TestHalvesWithJoinersLeaveAtMostOneClusterAfterAStoreOutage(t *testing.T) {
 	for _, size := range []int{2, 4} {
 		for _, outageAfter := range []time.Duration{3 * time.Second, 4 * time.Second, 5 * time.Second, 6 * time.Second} {
-			inWatchedCluster(t, fmt.Sprintf("%d nodes, outage after %v", size, outageAfter), layout{fastFailover: true}, func(c *watchedCluster) {
+			inWatchedCluster(t, fmt.Sprintf("%d nodes, outage after %v", size, outageAfter), layout{}, func(c *watchedCluster) {
 				var losing atomic.Bool
 				members := c.form(size, func(cfg *troupe.Config) { cfg.Store = lostRenewals{cfg.Store.(*hostStore), &losing} })
 				halves := slices.Collect(slices.Chunk(members, size/2))
@@ -140,7 +141,7 @@ func TestAProxyThatResetsOnlyThePeersEndsLeavesOneCluster(t *testing.T) {
 // no longer counted n5, they would be the half with the lowest address, while the other three are a majority.
 func TestAFalseCrashThatOnlyAMinorityHearsOfLeavesOneCluster(t *testing.T) {
 	keepMajority := func(cfg *troupe.Config) { cfg.Downing.Strategy = sbr.KeepMajority{} }
-	for _, l := range []layout{{noStore: true}, {}, {fastFailover: true}} {
+	for _, l := range []layout{{noStore: true}, {unfenced: true}, {}} {
 		for _, connected := range []time.Duration{50 * time.Millisecond, 150 * time.Millisecond, 300 * time.Millisecond} {
 			inWatchedCluster(t, fmt.Sprintf("%v, connected for %v", l, connected), l, func(c *watchedCluster) {
 				nodes := c.form(5, keepMajority)
@@ -172,7 +173,7 @@ func TestAFalseCrashThatOnlyAMinorityHearsOfLeavesOneCluster(t *testing.T) {
 // only a1, which takes b1 for the only member of its data center.
 func TestASuccessorThatReachesOnlyAnotherDataCenterFormsNoSecondCluster(t *testing.T) {
 	in := func(center string) option { return func(cfg *troupe.Config) { cfg.DataCenter = center } }
-	for _, l := range []layout{{}, {fastFailover: true}} {
+	for _, l := range []layout{{unfenced: true}, {}} {
 		inWatchedCluster(t, l.String(), l, func(c *watchedCluster) {
 			a1 := c.add("a1", in("a"))
 			c.wantOneCluster(time.Minute, []*troupe.Node{a1})

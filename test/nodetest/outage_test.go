@@ -129,10 +129,12 @@ func TestMajorityOutlivesRepeatedStoreOutages(t *testing.T) {
 	})
 }
 
+// A node that can be evicted waits for the store instead, because the silent node may be evicting it.
 func TestManualDownEndsThePause(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		db := storetest.NewFaulty(store.NewMemory())
-		nodes := w.startOn(db, db, db)
+		w.change = func(c *troupe.Config) { c.Store, c.NoFastFailover = db, true }
+		nodes := w.startAll(3)
 		db.Set(storetest.Hang)
 		w.part(nodes[:2], nodes[2:])
 		time.Sleep(30 * time.Second)

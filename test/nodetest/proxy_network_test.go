@@ -30,6 +30,7 @@ type proxyHost struct {
 	closed    chan struct{}
 	closeOnce sync.Once
 	unplugged atomic.Bool // nothing passes between the host and its peers
+	behind    atomic.Bool // it reaches only the other hosts that have this set
 	refusing  atomic.Bool // the proxy refuses connections to the host
 	peerEnds  []net.Conn  // the proxy's connections to the host's peers, guarded by proxyNetwork.mu
 }
@@ -56,6 +57,13 @@ func (p *proxyNetwork) unplug(address string) {
 	p.hosts[netip.MustParseAddr(address)].unplugged.Store(true)
 }
 
+// moveBehindPartition cuts a host off, together with those that were moved before.
+func (p *proxyNetwork) moveBehindPartition(address string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hosts[netip.MustParseAddr(address)].behind.Store(true)
+}
+
 // hold delays a host's bytes in both directions, and returns when they flow again.
 func (p *proxyNetwork) hold(address string, d time.Duration) {
 	p.mu.Lock()
@@ -76,7 +84,9 @@ func (p *proxyNetwork) hide(address string) {
 	}
 }
 
-func separated(a, b *proxyHost) bool { return a != b && (a.unplugged.Load() || b.unplugged.Load()) }
+func separated(a, b *proxyHost) bool {
+	return a != b && (a.unplugged.Load() || b.unplugged.Load() || a.behind.Load() != b.behind.Load())
+}
 
 func (p *proxyNetwork) dial(ctx context.Context, from *proxyHost, address netip.AddrPort) (net.Conn, error) {
 	p.mu.Lock()

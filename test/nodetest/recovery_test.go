@@ -42,7 +42,7 @@ func (w *world) awaitPromotion(leader *troupe.Node, members int) {
 type unfenceableStore struct{ store.Store }
 
 func (s unfenceableStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.LeaseState, error) {
-	if strings.Contains(name, "/alive/n1:") {
+	if strings.Contains(name, "/alive/") && strings.Contains(name, "/n1:") {
 		return store.LeaseState{}, store.ErrUnknown
 	}
 	return s.Store.Acquire(ctx, name, owner, ttl)
@@ -51,7 +51,7 @@ func (s unfenceableStore) Acquire(ctx context.Context, name, owner string, ttl t
 // The verdict comes after a few seconds of silence, long before the resolver of the silent node stops it.
 // Without a fence, only time keeps the two instances apart.
 func TestASingletonRunsOnceIfTheFenceFailsAfterAVerdict(t *testing.T) {
-	inWatchedCluster(t, "three nodes", layout{fastFailover: true}, func(c *watchedCluster) {
+	inWatchedCluster(t, "three nodes", layout{}, func(c *watchedCluster) {
 		nodes := c.form(3, func(cfg *troupe.Config) { cfg.Store = unfenceableStore{cfg.Store} })
 		c.vanish(nodes[:1], nodes[1:])
 		time.Sleep(6 * time.Second)
@@ -241,7 +241,7 @@ func TestTheSmallerSideOutlivesADeadMajorityWithALongAcquireDelay(t *testing.T) 
 }
 
 func TestAnotherMemberWritesTheVerdictIfOnlyTheLeaderLacksTheStore(t *testing.T) {
-	inWatchedCluster(t, "three nodes", layout{}, func(c *watchedCluster) {
+	inWatchedCluster(t, "three nodes", layout{unfenced: true}, func(c *watchedCluster) {
 		nodes := c.form(3)
 		c.setStoreFault(nodes[:1], storetest.Hang)
 		nodes[2].Kill()

@@ -23,8 +23,8 @@ func eachRejoin(t *testing.T, test func(c *watchedCluster, nodes []*troupe.Node,
 	}{
 		{"seeds", layout{noStore: true}, withSeeds(addresses...)},
 		{"contacts", layout{noStore: true}, withAll(withSeeds(), withContacts(discover.Static(addresses)))},
+		{"store without fast failover", layout{unfenced: true}, defaults},
 		{"store", layout{}, defaults},
-		{"store and fast failover", layout{fastFailover: true}, defaults},
 		{"store and ring", layout{ring: true}, defaults},
 	} {
 		for joiners := 1; joiners <= 2; joiners++ {

@@ -5,9 +5,12 @@ package nodetest
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -215,4 +218,39 @@ func TestNodesThatAreEachTheFirstSeedVote(t *testing.T) {
 		nodes := []*troupe.Node{w.startAt("192.0.2.1"), w.startAt("192.0.2.2")}
 		w.sees(time.Minute, nodes, nodes)
 	})
+}
+
+// Each connection to the load balancer goes to a random node.
+func TestNoClusterIsBootstrappedThroughALoadBalancer(t *testing.T) {
+	for seed := range uint64(12) {
+		onNamedNetwork(t, []string{"balancer:2552"}, func(t *testing.T, w *namedNetwork) {
+			w.name("balancer", []string{"198.51.100.7", "198.51.100.8"}[:1+seed%2]...)
+			var turn atomic.Uint64
+			behindBalancer := func(c *troupe.Config) {
+				tcp := c.Transport.(transport.TCP)
+				dial := tcp.DialTCP
+				tcp.DialTCP = func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+					if to.Addr().As4()[0] == 198 {
+						backend := rand.New(rand.NewPCG(seed, turn.Add(1))).IntN(3)
+						to = netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + backend)}), to.Port())
+					}
+					return dial(ctx, to)
+				}
+				c.Transport = tcp
+				if seed%3 == 0 {
+					c.Seeds, c.Contacts = nil, discover.Static(w.seeds)
+				}
+			}
+			nodes := []*troupe.Node{w.startAt("192.0.2.1", behindBalancer), w.startAt("192.0.2.2", behindBalancer), w.startAt("192.0.2.3", behindBalancer)}
+			time.Sleep(time.Minute)
+			for _, n := range nodes {
+				if why := n.Why().String(); len(n.View().Members) > 0 || !strings.Contains(why, "load balancer") {
+					t.Fatalf("seed %d: %v has the members %v, and says:\n%s", seed, n.ID(), n.View().Members, why)
+				}
+			}
+			nodes[0].Kill()
+			nodes[0] = w.startAt("192.0.2.1", withSeeds("192.0.2.1:2552"))
+			w.sees(2*time.Minute, nodes, nodes) // They still join through it.
+		})
+	}
 }

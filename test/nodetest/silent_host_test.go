@@ -108,7 +108,7 @@ func TestWhyNamesASilentHostUntilItsShardsHaveMoved(t *testing.T) {
 					}
 					var missed []string
 					whileOpen(done, func() {
-						if waits := hostWaits(caller); len(waits) != 1 || !advisesFastFailover(waits[0], id) {
+						if waits := hostWaits(caller); len(waits) != 1 || !explainsEviction(waits[0], id) {
 							missed = append(missed, caller.Why().String())
 						}
 					})
@@ -127,12 +127,12 @@ func TestWhyNamesASilentHostUntilItsShardsHaveMoved(t *testing.T) {
 	}
 }
 
-func advisesFastFailover(w troupe.Wait, silent troupe.ID) bool {
-	return w.On[0].Node == silent && strings.Contains(w.Why, "session") && strings.Contains(w.Act, "set FastFailover for session (")
+func explainsEviction(w troupe.Wait, silent troupe.ID) bool {
+	return w.On[0].Node == silent && strings.Contains(w.Why, "session") && strings.Contains(w.Act, "if it is evicted")
 }
 
-func TestWhyDoesNotAdviseFastFailoverWhereItAddsNothing(t *testing.T) {
-	for name, sharding := range map[string]entity.Sharding{"set": {FastFailover: true}, "ring": {Ring: &shard.Ring{Lease: 5 * time.Second}}} {
+func TestWhyExplainsEvictionOnlyForATypeWithACoordinator(t *testing.T) {
+	for name, sharding := range map[string]entity.Sharding{"coordinator": {}, "ring": {Ring: &shard.Ring{Lease: 5 * time.Second}}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				db := store.NewMemory()
@@ -140,7 +140,7 @@ func TestWhyDoesNotAdviseFastFailoverWhereItAddsNothing(t *testing.T) {
 				c.Partition(2)
 				time.Sleep(2100 * time.Millisecond)
 				waits := hostWaits(c.Node(1))
-				if len(waits) != 1 || waits[0].On[0].Node != c.Node(2).ID() || strings.Contains(waits[0].Act, "set FastFailover") {
+				if len(waits) != 1 || waits[0].On[0].Node != c.Node(2).ID() || strings.Contains(waits[0].Act, "evicted") != (sharding.Ring == nil) {
 					t.Errorf("got %+v", waits)
 				}
 				<-c.occupyAll(0)

@@ -69,7 +69,7 @@ func TestAShortPartitionEvictsNobodyWhileTheStoreIsSlow(t *testing.T) {
 	for seed := range uint64(20) {
 		inWorld(t, func(t *testing.T, w *world) {
 			slow := &slowness{random: rand.New(rand.NewPCG(seed, 1))}
-			f := w.startFleet(4, true, func(c *troupe.Config) { c.Store = slowLeases{c.Store.(*storetest.Faulty), slow} })
+			f := w.startFleet(4, func(c *troupe.Config) { c.Store = slowLeases{c.Store.(*storetest.Faulty), slow} })
 			slow.begin()
 			heal := w.part(f.nodes[:2], f.nodes[2:])
 			time.Sleep(6 * time.Second)

@@ -43,7 +43,10 @@ func newStaleJoin(w *world, discovery option) *staleJoin {
 
 // launch starts a node that gossips often, so that the members that grow adds are Up within its wait.
 func (s *staleJoin) launch(name string) *troupe.Node {
-	return s.startWith(name, withAll(s.discovery, func(cfg *troupe.Config) { cfg.Times.Gossip = 100 * time.Millisecond }))
+	return s.startWith(name, withAll(s.discovery, func(cfg *troupe.Config) {
+		cfg.Times.Gossip = 100 * time.Millisecond
+		cfg.NoFastFailover = true // The silent n2 would be evicted before it can do any harm.
+	}))
 }
 
 func (s *staleJoin) join(name string) *troupe.Node {
@@ -63,8 +66,8 @@ func (s *staleJoin) grow() []*troupe.Node {
 	amongThem(s.net.Heal)
 	time.Sleep(3 * time.Second)
 	for _, n := range later {
-		if status := n.Why().Status; status != troupe.Up {
-			s.t.Fatalf("%v is %v", n.ID(), status)
+		if m, _ := s.n1.View().Member(n.ID()); m.Status != troupe.Up { // With a store, n itself waits for the word of n2.
+			s.t.Fatalf("%v is %v", n.ID(), m.Status)
 		}
 	}
 	return later

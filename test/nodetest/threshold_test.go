@@ -32,7 +32,7 @@ func TestAMemberBecomesUnreachableAtThePhiThreshold(t *testing.T) {
 	for setting, want := range map[float64]float64{0: 8, 12: 12, 16: 16} {
 		inWorld(t, func(t *testing.T, w *world) {
 			const tick = 10 * time.Millisecond
-			f := w.startFleet(2, false, func(c *troupe.Config) {
+			f := w.startFleet(2, func(c *troupe.Config) {
 				c.PhiThreshold, c.NoFastFailover, c.Times.Reaper = setting, true, tick
 			})
 			f.isolate(1)
@@ -67,13 +67,17 @@ func TestACutOffNodeStopsBeforeItsShardsMoveAtAnyPhiThreshold(t *testing.T) {
 			t.Run(fmt.Sprint(name, thresholds), func(t *testing.T) {
 				inWorld(t, func(t *testing.T, w *world) {
 					started := 0
-					f := w.startFleet(3, false, func(c *troupe.Config) {
+					f := w.startFleet(3, func(c *troupe.Config) {
 						change(c)
 						c.PhiThreshold = thresholds[started]
 						started++
 					})
 					f.isolate(2)
 					took := f.callVolatile(0)
+					if name == "eviction" { // An evicted node has paused for good, and stops when it reads the log.
+						w.wantPaused(true, f.nodes[2:])
+						time.Sleep(4 * time.Second)
+					}
 					err := f.nodes[2].Err()
 					if !errors.Is(err, troupe.ErrDowned) {
 						t.Errorf("the shards moved after %v, when their host had the error %v, want ErrDowned", took, err)

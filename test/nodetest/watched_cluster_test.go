@@ -29,7 +29,7 @@ import (
 
 // A layout says how the nodes of a watched cluster are linked, and how they place their entities.
 type layout struct {
-	noStore, fastFailover, ring, relay bool
+	noStore, unfenced, ring, relay bool
 }
 
 func (l layout) String() string {
@@ -42,14 +42,14 @@ func (l layout) String() string {
 		return "links through the database"
 	case l.ring:
 		return "ring"
-	case l.fastFailover:
-		return "fast failover"
+	case l.unfenced:
+		return "without fast failover"
 	default:
 		return "coordinator"
 	}
 }
 
-var storeLayouts = []layout{{}, {fastFailover: true}, {ring: true}}
+var storeLayouts = []layout{{unfenced: true}, {}, {ring: true}}
 
 // A watchedCluster runs a singleton and an entity type on every node. It fails the test if, within one data center,
 // two instances of the singleton can act at once, or an entity answers after its successor has answered.
@@ -101,6 +101,7 @@ func (c *watchedCluster) add(name string, options ...option) *troupe.Node {
 		} else {
 			cfg.Store = s
 		}
+		cfg.NoFastFailover = c.layout.unfenced
 		if c.layout.relay {
 			cfg.Transport = transport.Relay{Store: s}
 		}
@@ -110,11 +111,10 @@ func (c *watchedCluster) add(name string, options ...option) *troupe.Node {
 	return n
 }
 
-// addIdle starts a node that has fast failover and hosts nothing, which keeps a large cluster cheap.
+// addIdle starts a node that hosts nothing, which keeps a large cluster cheap.
 func (c *watchedCluster) addIdle(name string) *troupe.Node {
 	s := &hostStore{Faulty: storetest.NewFaulty(c.db)}
 	n := c.startWith(name, withStore(s))
-	n.EnableFastFailover()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.hosts[n] = &watchedHost{store: s}
@@ -148,7 +148,7 @@ const watchedEntities = 40
 
 // serve joins the singleton and the entity type, and keeps calling entities from the node.
 func (c *watchedCluster) serve(n *troupe.Node, s *hostStore) {
-	sharding := entity.Sharding{Shards: 10, FastFailover: c.layout.fastFailover}
+	sharding := entity.Sharding{Shards: 10}
 	if c.layout.ring {
 		sharding.Ring = &shard.Ring{}
 	}

@@ -60,10 +60,10 @@ func (p *plan) chooseOptions() {
 	p.options = typeOptions{
 		changes: p.oneIn(2), snapshotEvery: pick(p.random, 1, 7, 20), keepEvents: pick(p.random, 0, 1, 3, 17),
 		sourcedTallies: p.oneIn(2), atMostOnce: p.oneIn(5),
-		fastBeacons: p.oneIn(2), spreadSingleton: p.oneIn(2), leasedSingleton: p.oneIn(3),
+		spreadSingleton: p.oneIn(2), leasedSingleton: p.oneIn(3),
 		projectionWorkers: pick(p.random, 1, 1, 4), admits: p.oneIn(2), shortTimeouts: p.oneIn(2),
 	}
-	p.options.noFastFailover = p.oneIn(2) && !p.options.fastBeacons && !p.on[relayed]
+	p.options.noFastFailover = p.oneIn(4) && !p.on[relayed]
 	if p.oneIn(4) && !p.on["ring"] {
 		p.options.placement = pick(p.random, placement.Together{}, byLastByte)
 	}

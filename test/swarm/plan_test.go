@@ -70,7 +70,7 @@ type typeOptions struct {
 	changes, sourcedTallies, atMostOnce bool
 	snapshotEvery, keepEvents           int
 
-	fastBeacons, spreadSingleton, leasedSingleton bool
+	spreadSingleton, leasedSingleton bool
 
 	placement         placement.Strategy // nil for the default, as is downing
 	downing           sbr.Strategy

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -81,16 +82,20 @@ func (l *crashLoop) handle(c entity.Ctx, text string) error {
 
 // count restarts each crashed node after a delay, until there has been no crash for two minutes.
 func (l *crashLoop) count(delay time.Duration) (crashes int) {
-	restart := make(chan int, 20)
+	var restarts sync.WaitGroup // A join can last until after the next crash.
+	defer restarts.Wait()
 	for crashes < 20 {
 		select {
 		case id := <-l.crashed:
 			crashes++
 			i := l.Index(id)
 			l.Kill(i)
-			time.AfterFunc(delay, func() { restart <- i })
-		case i := <-restart:
-			l.is(l.Restart(i), nil)
+			restarts.Go(func() {
+				time.Sleep(delay)
+				if err := l.Restart(i); err != nil && !errors.Is(err, troupe.ErrKilled) {
+					l.t.Error(err)
+				}
+			})
 		case <-time.After(2 * time.Minute):
 			return crashes
 		}

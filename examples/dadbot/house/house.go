@@ -96,7 +96,7 @@ func Join(n *troupe.Node, c Config) (*House, error) {
 	dads, inbox, err := join(c, n, shard.Type[dad.Msg]{
 		Name: TypeName, Start: start, Protocol: dad.Protocol,
 		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Replicated: c.Replicated,
-		Idle: idle(c.Dad), FastFailover: n.Store() != nil,
+		Idle: idle(c.Dad),
 	})
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func Join(n *troupe.Node, c Config) (*House, error) {
 func join(c Config, n *troupe.Node, typ shard.Type[dad.Msg]) (dads *shard.Entities[dad.Msg], inbox *deliver.Inbox[dad.Msg], err error) {
 	messages := deliver.Type[dad.Msg]{Name: typ.Name, Protocol: dad.Stored}
 	if c.Durable {
-		typ.FastFailover, typ.Backoff = true, shard.Backoff{Max: time.Second}
+		typ.Backoff = shard.Backoff{Max: time.Second}
 		if typ.Start, err = c.Dad.Durable(n, messages, c.Style); err != nil {
 			return nil, nil, err
 		}

@@ -103,7 +103,7 @@ func newServer(t *testing.T, n *troupe.Node, o setup) *server {
 	}
 	s := &server{API: gateway.Authenticated(o.authenticate), listener: listener{make(chan net.Conn), make(chan struct{})}, t: t, game: g}
 	s.Log = slog.New(slog.NewTextHandler(&s.log, nil))
-	s.rooms = must(g.Join(n, entity.Sharding{Role: "host", Shards: 2, FastFailover: true}))
+	s.rooms = must(g.Join(n, entity.Sharding{Role: "host", Shards: 2}))
 	s.http = &http.Server{Handler: s.API, ReadTimeout: time.Second, WriteTimeout: time.Minute}
 	common := []entity.Operation[room]{g.say, g.whisper, g.move, g.write, g.said}
 	gateway.Socket(s.API, "/{id}/chat", s.rooms, common, gateway.OnError(errBanned, 403), gateway.Reauthorize())

@@ -1,6 +1,9 @@
 package member
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // A Departure is a member that was removed, and how it went.
 type Departure struct {
@@ -44,3 +47,16 @@ func (v *View) Ended(id ID) bool {
 	end, _ := v.End(id)
 	return end == Exited || end == Crashed
 }
+
+// An Unended is a removed member that may still run, because it has neither exited nor been evicted.
+type Unended struct {
+	ID
+	Since time.Time // when its downing margin began
+}
+
+// UnendedIn lists, in order, the removed members that may still run. That includes removals from
+// before this node joined.
+func UnendedIn(v *View) []Unended { return v.unended }
+
+// SetUnended completes a view that has not been published yet.
+func SetUnended(v *View, list []Unended) { v.unended, v.AllEnded = list, len(list) == 0 }

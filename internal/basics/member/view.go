@@ -24,6 +24,8 @@ type View struct {
 	Leader       ID            // zero when there is none
 	Converged    bool          // all reachable members have seen this version
 	Blocking     []ID          // who holds up convergence, by being unreachable or not having seen this version
+
+	unended []Unended // see [UnendedIn]
 }
 
 // Member finds the member with exactly this identity.

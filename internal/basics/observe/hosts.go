@@ -18,10 +18,10 @@ const RemovalLag = 3 * time.Second
 
 // A Placement lists the other nodes that an entity type needs: its hosts and its coordinator.
 type Placement struct {
-	Type               string
-	Ring, FastFailover bool
-	Peers              func() []Peer // must not block
-	Waiting            func() int    // this node's messages that no host has confirmed
+	Type    string
+	Ring    bool
+	Peers   func() []Peer // must not block
+	Waiting func() int    // this node's messages that no host has confirmed
 }
 
 // A Peer is a node that a type needs.
@@ -68,9 +68,8 @@ func silence(now time.Time, view *member.View, late []member.ID, peer Peer, p Pl
 	m, isMember := view.Member(peer.ID)
 	_, removed := view.End(peer.ID)
 	ended := view.Ended(peer.ID) || slices.Contains(view.Crashed, peer.ID)
-	mayRun := !ended || !p.FastFailover && slices.Contains(view.Evicted, peer.ID)
 	switch {
-	case !mayRun, m.Status == member.Exiting:
+	case ended, m.Status == member.Exiting:
 		return ""
 	case removed && p.inMargin(now, peer):
 		return "was removed, and may still run its shards"
@@ -87,22 +86,15 @@ func silence(now time.Time, view *member.View, late []member.ID, peer Peer, p Pl
 
 // A silentHost collects the types that wait for one node.
 type silentHost struct {
-	state string
-	types []string
-	slow  []string // those with a coordinator and without FastFailover
-	fast  bool     // a type with a coordinator has FastFailover
-	until time.Time
+	state       string
+	types       []string
+	coordinated bool // some type has a coordinator
+	until       time.Time
 }
 
 func (h *silentHost) add(now time.Time, p Placement, peer Peer) {
 	h.types = append(h.types, p.Type)
-	switch {
-	case p.Ring:
-	case p.FastFailover:
-		h.fast = true
-	default:
-		h.slow = append(h.slow, p.Type)
-	}
+	h.coordinated = h.coordinated || !p.Ring
 	if peer.MarginEnd.After(now) && peer.MarginEnd.After(h.until) {
 		h.until = peer.MarginEnd
 	}
@@ -110,11 +102,9 @@ func (h *silentHost) add(now time.Time, p Placement, peer Peer) {
 
 func (h *silentHost) wait(id member.ID) member.Wait {
 	act := "check that node's process and network"
-	if len(h.slow) > 0 {
-		act += "; its shards move after its removal and the downing margin; to move them within seconds, set FastFailover for " +
-			typeList(h.slow) + " (it needs Config.Store)"
-	} else if h.fast {
-		act += "; FastFailover evicts it if the store is available, the strategy is LeaseMajority and NoFastFailover is not set"
+	if h.coordinated {
+		act += "; its shards move within seconds if it is evicted, which needs an available Config.Store or Config.Leases, " +
+			"the strategy LeaseMajority and no NoFastFailover; otherwise they move after its removal and the downing margin"
 	}
 	return member.Wait{
 		What: WaitHost, Until: h.until, Act: act,

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 )
 
 // situation is what the strategy decides by: all that is known, but for what
@@ -35,22 +36,33 @@ func (r *Resolver) othersDowned() []member.ID {
 	if r.unreached.downable == 0 {
 		return nil
 	}
-	return sorted(member.SelectIDs(r.downed, func(m member.Member) bool { return m.ID != r.self }))
+	return r.givenUp()
+}
+
+// givenUp returns, in order, the other members that were downed or replaced, and may not know it.
+func (r *Resolver) givenUp() []member.ID {
+	return sorted(member.SelectIDs(slices.Concat(r.downed, r.replaced), func(m member.Member) bool { return m.ID != r.self }))
 }
 
 // candidates returns the members, with those that have been downed as they were before. Until they
 // are removed, a member that is now unreachable may not have heard of that, and may count them for its
 // side. Two decisions in a row could otherwise turn a minority into a majority.
 func (r *Resolver) candidates() []member.Member {
-	members := slices.Clone(r.members)
 	if r.unreached.downable == 0 {
-		return members
+		return slices.Clone(r.members)
 	}
+	return r.withGivenUp()
+}
+
+// withGivenUp returns, in order, the members with the downed and replaced ones as they were before.
+func (r *Resolver) withGivenUp() []member.Member {
+	members := slices.Concat(r.members, r.replaced)
 	for _, was := range r.downed {
 		if i, ok := r.find(was.ID); ok {
 			members[i] = was
 		}
 	}
+	sorting.Func(members, func(a, b member.Member) int { return a.ID.Compare(b.ID) })
 	return members
 }
 

@@ -36,6 +36,8 @@ type Resolver struct {
 	pending  *Decision // waits for its lease
 	view     *member.View
 	downed   []member.Member // downed without the verdict log and not removed yet, as they were before
+	replaced []member.Member // removed by a successor without the verdict log, until all members have seen that
+	outvoted bool            // the replaced members may have survived together
 
 	rehearsed bool  // a dry run has decided about what has not changed since
 	watch     watch // what was told
@@ -137,12 +139,16 @@ func (r *Resolver) reachabilityChanged(now time.Time, m member.Member, reachable
 	if m.ID == r.self {
 		return
 	}
+	// A process that crashes in a loop must not postpone the decision on other members for ever.
+	isBesideTheDecision := m.UpNumber == member.NeverUp && r.unreached.downable > 0
 	r.put(m)
 	r.reach(m.ID, reachable)
 	if reachable && !r.pause.since.IsZero() { // A decision may wait long for the store, and must not name a member that is back.
 		r.pending = nil
 	}
-	r.disturbed(now)
+	if !isBesideTheDecision {
+		r.disturbed(now)
+	}
 	if r.unstable.IsZero() {
 		r.unstable = now
 	}
@@ -178,6 +184,9 @@ func (r *Resolver) tick(now time.Time, in Tick) Output {
 	case timing.Due(r.exitOverdueAt(), now):
 		r.stranded = time.Time{}
 		return r.carryOut(now, r.waited(now, r.abandonExit()))
+	case r.outvoted:
+		r.outvoted = false
+		return r.carryOut(now, r.waited(now, r.decision(DownSelf, "the members that were replaced at the same time may still run, and would survive together")))
 	case r.idle():
 		return Output{}
 	case r.orphaned():
@@ -336,6 +345,9 @@ func (r *Resolver) decision(a Action, reason string) Decision {
 }
 
 func (r *Resolver) wake() time.Time {
+	if r.outvoted {
+		return r.changed // at once
+	}
 	wake := timing.Earliest(r.overdueAt(), r.exitOverdueAt())
 	if !r.down && r.wasIn && r.hasNews() {
 		wake = timing.Earliest(wake, r.watch.next)

@@ -11,6 +11,7 @@ import (
 func (r *Resolver) observe(now time.Time, v *member.View) {
 	old := r.view
 	r.view = v
+	replaced := len(r.replaced)
 	if !same(old.Members, v.Members) {
 		r.observeMembers(now, old, v)
 	}
@@ -21,13 +22,18 @@ func (r *Resolver) observe(now time.Time, v *member.View) {
 	r.learn(now, LeaderChanged{Leader: v.Leader})
 	r.learn(now, Reachability{Observations: v.Observations})
 	r.learn(now, Seen{By: v.SeenBy})
+	r.reviewReplaced(len(r.replaced) > replaced, v.Converged)
 }
 
 func (r *Resolver) observeMembers(now time.Time, old, v *member.View) {
 	for _, m := range old.Members {
-		if _, ok := v.Member(m.ID); !ok {
-			r.learn(now, Removed{Members: []member.Member{m}})
+		if _, ok := v.Member(m.ID); ok {
+			continue
 		}
+		if _, hasSuccessor := v.At(m.Address); hasSuccessor && !v.Ended(m.ID) {
+			r.rememberReplaced(m)
+		}
+		r.learn(now, Removed{Members: []member.Member{m}})
 	}
 	for _, m := range v.Members {
 		if was, _ := old.Member(m.ID); was.Status != m.Status || was.UpNumber != m.UpNumber {

@@ -10,11 +10,12 @@ import (
 
 // A Request is one operation on a member's liveness lease.
 type Request struct {
-	Op     Op
-	Member member.ID
-	TTL    time.Duration // of Acquire and Renew
-	Token  int64         // of Renew
-	Sent   time.Time
+	Op      Op
+	Cluster member.ClusterID // each has its own leases
+	Member  member.ID
+	TTL     time.Duration // of Acquire and Renew
+	Token   int64         // of Renew
+	Sent    time.Time
 }
 
 // An Op is what a request does.

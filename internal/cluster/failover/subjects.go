@@ -10,7 +10,28 @@ import (
 // subjects are the members that ping this node, and for which it is a witness.
 type subjects struct {
 	all      []*subject
+	early    []earlyPing // oldest first
 	resigned bool
+}
+
+// An earlyPing has overtaken the news of its sender's join. It is answered when that arrives, so that a
+// new member has its witnesses within a few round trips.
+type earlyPing struct {
+	from member.ID
+	ping Ping
+}
+
+// maxEarly bounds the early pings. A sender whose ping is dropped repeats it in its next round.
+const maxEarly = 16
+
+func (ss *subjects) keepEarly(from member.ID, p Ping) {
+	ss.early = slices.DeleteFunc(ss.early, func(e earlyPing) bool { return e.from == from })
+	ss.early = append(ss.early[max(0, len(ss.early)-maxEarly+1):], earlyPing{from, p})
+}
+
+func (ss *subjects) takeEarly() (early []earlyPing) {
+	early, ss.early = ss.early, nil
+	return early
 }
 
 type subject struct {
@@ -18,7 +39,6 @@ type subject struct {
 	last     Ping
 	heard    time.Time
 	state    subjectState
-	isUrgent bool // this node had proposed it when the log named it
 	requests pacer
 }
 
@@ -57,7 +77,6 @@ func (ss *subjects) pinged(now time.Time, from member.ID, p Ping) (reply Message
 func (ss *subjects) markNamed(byLog member.Set) {
 	for _, s := range ss.all {
 		if s.state < named && byLog.Has(s.id) {
-			s.isUrgent = s.state == proposed
 			s.state, s.requests = named, pacer{}
 		}
 	}
@@ -106,10 +125,7 @@ func (s *subject) plan(now time.Time, v *member.View, mayPropose bool) (op Op, w
 		return 0, time.Time{}
 	case s.state == named:
 		op = Fence
-		// After a verdict of the resolver, the removal comes first. Types without fast failover would
-		// otherwise wait for the longer margin of an eviction.
-		isTime := s.isUrgent || member.Absent(v, s.id)
-		if !isTime || v.Ended(s.id) || slices.Contains(v.Crashed, s.id) {
+		if v.Ended(s.id) || slices.Contains(v.Crashed, s.id) {
 			return 0, time.Time{}
 		}
 	case !mayPropose, !mayFail(v, s.id):

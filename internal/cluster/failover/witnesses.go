@@ -38,11 +38,13 @@ func (ws *witnesses) deadline() (at time.Time) {
 	return at
 }
 
-// choose returns this node's two neighbors on each side in the order of UIDs, which is random.
+// choose returns this node's two neighbors on each side in the order of UIDs, which is random. It
+// skips joining members, which cannot propose a verdict, and may belong to a process that crashes in a loop.
 func (ws *witnesses) choose(v *member.View, byLog member.Set) []member.ID {
 	ring := member.SelectIDs(v.Members, func(m member.Member) bool {
 		stays := m.Status != member.Down && m.Status != member.Exiting && !byLog.Has(m.ID)
-		return stays && m.DataCenter == v.DataCenter && !slices.Contains(ws.excluded, m.ID)
+		mayWitness := m.UpNumber != member.NeverUp || m.ID == v.Self
+		return stays && mayWitness && m.DataCenter == v.DataCenter && !slices.Contains(ws.excluded, m.ID)
 	})
 	sorting.Stable(ring, func(a, b member.ID) int { return cmp.Compare(a.UID, b.UID) })
 	i := slices.Index(ring, v.Self)
@@ -56,20 +58,18 @@ func (ws *witnesses) choose(v *member.View, byLog member.Set) []member.ID {
 	return ring
 }
 
-// mayArm reports whether a witness answers. A node that has never been Up arms none, because it
-// forgets its witnesses if it starts over, and they would not forget it.
-func (ws *witnesses) mayArm(now time.Time, v *member.View, w *witness) bool {
-	self, _ := v.SelfMember()
-	answers := w.armed != 0 || missedNone(now, w.acked, ws.timeout)
-	return answers && self.UpNumber != member.NeverUp
+// mayArm reports whether a witness answers. A joining node arms its witnesses too, because the others
+// cannot tell whether it has become Up before it fell silent.
+func (ws *witnesses) mayArm(now time.Time, w *witness) bool {
+	return w.armed != 0 || missedNone(now, w.acked, ws.timeout)
 }
 
 // enlist pings ahead of the next round if that adds or arms a witness. A node that has none would
-// otherwise be left to the resolver if it failed within a second of becoming Up.
+// otherwise be left to the resolver if it failed within a second of its join.
 func (ws *witnesses) enlist(now time.Time, v *member.View, wanted []member.ID) []Packet {
 	gains := func(id member.ID) bool {
 		w := ws.find(id)
-		return w == nil || w.armed == 0 && ws.mayArm(now, v, w)
+		return w == nil || w.armed == 0 && ws.mayArm(now, w)
 	}
 	if !slices.ContainsFunc(wanted, gains) {
 		return nil
@@ -88,7 +88,7 @@ func (ws *witnesses) ping(now time.Time, v *member.View, wanted []member.ID) (se
 	}
 	for _, w := range ws.all {
 		p := Ping{Seq: ws.seq}
-		if ws.mayArm(now, v, w) && slices.Contains(wanted, w.id) {
+		if ws.mayArm(now, w) && slices.Contains(wanted, w.id) {
 			w.armed, p.Timeout = ws.seq, ws.timeout
 		}
 		if !member.Absent(v, w.id) {

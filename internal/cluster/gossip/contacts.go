@@ -29,6 +29,10 @@ type contacts struct {
 	abstains  bool      // a listed seed may be Up in a cluster that this node has given up
 	electedAt time.Time // since when this node has had enough votes; zero while it has not
 
+	// translated says that the first seed, or the only contact, may be a load balancer. Each node would
+	// then find other ones behind it, so this node neither bootstraps nor votes.
+	translated bool
+
 	inviteAt time.Time
 }
 
@@ -107,6 +111,7 @@ func (c *contacts) identified(in SeedIdentified) (isConfigured bool) {
 		}
 	}
 	first := c.configured[0].nodes
+	c.translated = c.translated || in.Translated && in.Seed == c.configured[0].Address
 	c.firstSeed = c.mode == bySeeds && len(first) == 1 && first[0] == c.cfg.Self.Address
 	return true
 }
@@ -116,7 +121,7 @@ func (c *contacts) identified(in SeedIdentified) (isConfigured bool) {
 func (c *contacts) hasConfiguredSeeds() bool { return c.mode == bySeeds || len(c.configured) > 0 }
 
 // awaitsJoiner reports whether this node is the first seed only through an address that it does not advertise, and no other
-// node has asked it yet. The name may lead each node to itself, as one for a loopback address or a load balancer does.
+// node has asked it yet. The name may lead each node to itself, as one for a loopback address does.
 func (c *contacts) awaitsJoiner() bool {
 	return c.isFirstByAlias() && c.configured[0].detour && !c.wasAsked
 }
@@ -143,6 +148,7 @@ func (c *contacts) discovered(in JoinContacts) {
 		unanimous:    in.Unanimous,
 		selfUnlisted: !slices.Contains(in.Contacts, c.cfg.Self.Address),
 	}
+	c.translated = c.translated || in.Translated
 	c.list(in.Contacts)
 }
 
@@ -241,7 +247,7 @@ func (c *contacts) anyLocked(now time.Time) bool {
 
 // choice returns this node's vote, or zero if there is no vote.
 func (c *contacts) choice(now time.Time) member.Address {
-	if c.rules.required == 0 || c.abstains {
+	if c.rules.required == 0 || c.abstains || c.translated {
 		return member.Address{}
 	}
 	lowest := c.cfg.Self.Address

@@ -28,6 +28,8 @@ type departures struct {
 	removed []member.Departure // the last removals, oldest first
 	sorted  []member.Departure // the same by ID; views share it, so it is never changed in place
 
+	probation probation
+
 	delayed      []delayedQuarantine // earliest first
 	quarantineAt time.Time
 }
@@ -129,12 +131,18 @@ func (d *departures) sortRemoved() {
 
 func newest[T any](list []T) []T { return list[max(0, len(list)-departuresKept):] }
 
-// allEnded reports whether no removed member can still run. Tombstones cover the time before the join.
-func (d *departures) allEnded(s *State) bool {
-	byTombstone := func(t Tombstone) bool { return mayStillRun(d.withEviction(t.Node, t.End)) }
-	byObservation := func(r member.Departure) bool { return mayStillRun(r.End) }
-	return !slices.ContainsFunc(s.Tombstones, byTombstone) && !slices.ContainsFunc(d.removed, byObservation)
+// recordedEnd returns how a member has ended that was removed lately.
+func (d *departures) recordedEnd(id member.ID) member.End {
+	end, _ := (&member.View{Departed: d.sorted}).End(id)
+	return end
 }
+
+// hasEnded reports whether this node has learned lately that a removed member can no longer run.
+func (d *departures) hasEnded(id member.ID) bool {
+	return !mayStillRun(d.withEviction(id, d.recordedEnd(id)))
+}
+
+func (d *departures) hasExited(id member.ID) bool { return d.recordedEnd(id) == member.Exited }
 
 // evictedIn lists, in order, the members that were evicted and have not also exited. Tombstones cover
 // the time before the join.

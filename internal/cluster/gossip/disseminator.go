@@ -151,6 +151,19 @@ func (d *disseminator) announceDown(now time.Time, p Perspective, downed []membe
 	}
 }
 
+// announceJoin informs the members that can be a joiner's witnesses. If it crashed before they knew it, none
+// could evict it. A large cluster leaves that to the rounds.
+func (d *disseminator) announceJoin(p Perspective, joiner member.ID) {
+	if len(p.Members) > maxFanout {
+		return
+	}
+	for _, to := range p.Targets(true, true, nil, 0) {
+		if to != joiner && p.cameUp(to) {
+			d.sendState(p.State, to)
+		}
+	}
+}
+
 // announceExiting informs members that they are Exiting, and those that take over from them.
 func (d *disseminator) announceExiting(p Perspective, exiting []member.ID) {
 	successors := ids(p.ExitingTargets(exiting))
@@ -240,8 +253,8 @@ func (d *disseminator) sendState(s *State, to member.ID) {
 	d.out.send(to, GossipEnvelope{Cluster: d.cfg.Cluster, To: to, Gossip: d.pack(s)})
 }
 
-func (d *disseminator) sendWelcome(s *State, to member.ID) {
-	d.out.send(to, Welcome{Cluster: d.cfg.Cluster, To: to, Gossip: d.pack(s)})
+func (d *disseminator) sendWelcome(s *State, to member.ID, ages []uint32) {
+	d.out.send(to, Welcome{Cluster: d.cfg.Cluster, To: to, Gossip: d.pack(s), Ages: ages})
 }
 
 func (d *disseminator) pack(s *State) Packed {

@@ -28,12 +28,13 @@ func samples(n *node) []Message {
 		},
 		InitJoinNack{Cluster: "test", Choice: addr(3)},
 		Join{Cluster: "test", Node: n.id, Roles: []string{"dad", "edge"}, DataCenter: "default", AppVersion: "1.2", ID: gossip.ID},
-		Welcome{Cluster: "test", To: n.id, Gossip: gossip},
+		Welcome{Cluster: "test", To: n.id, Gossip: gossip, Ages: []uint32{7}},
 		GossipStatus{Version: n.State().Version, Seen: digest(n.State().Seen), ID: gossip.ID},
 		GossipEnvelope{Cluster: "test", To: n.id, Gossip: gossip},
 		ExitingConfirmed{},
 		Heartbeat{Seq: 3},
 		HeartbeatRsp{Seq: 1},
+		LastAnswer{To: n.id, Ago: 1500},
 	}
 }
 

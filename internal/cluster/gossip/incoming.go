@@ -22,7 +22,7 @@ func validate(cfg *Config, now time.Time, in Received) *rejection {
 		return checkClusterName(cfg, msg.Cluster)
 	case GossipEnvelope:
 		return checkEnvelope(cfg, now, in.Arrived, msg)
-	case InitJoinNack, GossipStatus, ExitingConfirmed, Heartbeat, HeartbeatRsp:
+	case InitJoinNack, GossipStatus, ExitingConfirmed, Heartbeat, HeartbeatRsp, LastAnswer:
 		return nil
 	default:
 		return rejectf(Malformed, "unknown message %T", in.Msg)

@@ -31,6 +31,9 @@ type joiner struct {
 
 	former formerCluster // zero unless this node starts over
 
+	// isContested says that the earlier process at this address may have outlived the other members.
+	isContested bool
+
 	retryAt    time.Time
 	phaseEndAt time.Time
 	giveUpAt   time.Time
@@ -38,8 +41,15 @@ type joiner struct {
 
 // A formerCluster is what a node that starts over remembers.
 type formerCluster struct {
-	id member.ClusterID
-	up []member.ID // members that may be Up, and whose addresses have not answered otherwise
+	id    member.ClusterID
+	wasUp bool        // this node was Up in it, but not established
+	up    []member.ID // members that may be Up, and whose addresses have not answered otherwise
+}
+
+// isJustAsStranded reports whether an offer comes from a member of that cluster that has come no further
+// than this node. The two would admit each other for ever.
+func (f formerCluster) isJustAsStranded(offer InitJoinAck) bool {
+	return offer.ID == f.id && (!offer.CameUp || f.wasUp && !offer.Established)
 }
 
 type joinPhase uint8
@@ -72,6 +82,7 @@ type (
 	welcomed struct {
 		by    member.ID
 		state *State
+		ages  []uint32 // see Welcome
 	}
 )
 
@@ -91,7 +102,7 @@ func (j *joiner) handle(now time.Time, in Input) joinResult {
 		return j.joinContacts(now, in)
 	case Found: // Any member whose Welcome is still awaited has gone, or the store would list it.
 		if j.phase != idle && in.ID != 0 && in.ID != j.former.id {
-			return bootstrap{cluster: in.ID}
+			return j.unlessContested(bootstrap{cluster: in.ID})
 		}
 	case SeedRefused:
 		if j.phase == asking {
@@ -134,7 +145,7 @@ func (j *joiner) receive(now time.Time, in Received) joinResult {
 		if j.former.id == 0 || j.phase == waiting { // A cluster that it has given up must not wait for it.
 			j.out.send(in.From, HeartbeatRsp{msg.Seq})
 		}
-	case HeartbeatRsp:
+	case HeartbeatRsp, LastAnswer:
 		j.out.ignore(Late)
 	case GossipStatus:
 		j.askIfFormer(now, in.From, msg.ID)
@@ -237,7 +248,7 @@ func (j *joiner) joinContacts(now time.Time, in JoinContacts) joinResult {
 // a Welcome may bring back the very state that the node has given up.
 func (j *joiner) startOver(now time.Time, p Perspective, mayHaveBegun bool) {
 	j.begin(now)
-	j.former.id = p.ID
+	j.former.id, j.former.wasUp = p.ID, p.cameUp(p.Self)
 	j.former.up = member.SelectIDs(p.Members, func(m member.Member) bool {
 		mayBeUp := m.UpNumber != member.NeverUp || mayHaveBegun
 		return mayBeUp && !going(m.Status) && m.ID != p.Self
@@ -255,7 +266,9 @@ func (j *joiner) startOver(now time.Time, p Perspective, mayHaveBegun bool) {
 
 // mayBootstrap reports whether this node is the first seed, and has no sign of a running cluster.
 func (j *joiner) mayBootstrap(now time.Time) bool {
-	return j.contacts.firstSeed && !j.contacts.awaitsJoiner() && !j.contacts.anyLocked(now) && len(j.former.up) == 0
+	c := j.contacts
+	isCertainlyFirst := c.firstSeed && !c.awaitsJoiner() && !c.translated
+	return isCertainlyFirst && !c.anyLocked(now) && len(j.former.up) == 0
 }
 
 // begin prepares for a new order to join. Times.GiveUp counts from the first one.
@@ -318,8 +331,17 @@ func (j *joiner) phaseTimedOut(now time.Time) joinResult {
 }
 
 // newCluster draws a cluster ID, which is never zero.
-func (j *joiner) newCluster(quorum int) bootstrap {
-	return bootstrap{cluster: member.ClusterID(j.cfg.Rand.Uint64() | 1), quorum: quorum}
+func (j *joiner) newCluster(quorum int) joinResult {
+	return j.unlessContested(bootstrap{cluster: member.ClusterID(j.cfg.Rand.Uint64() | 1), quorum: quorum})
+}
+
+// unlessContested stops this node instead of letting it bootstrap a cluster beside its predecessor.
+func (j *joiner) unlessContested(b bootstrap) joinResult {
+	if j.isContested {
+		return stopf(JoinRefused, "the other members of cluster %q have stopped in favor of the earlier process at this address, "+
+			"which may still run: make sure that it has stopped, and restart this node; with Config.Store, the others survive", j.cfg.Cluster)
+	}
+	return b
 }
 
 // answerInitJoin answers another joiner. This node votes only while it knows of no cluster.
@@ -349,6 +371,7 @@ func (j *joiner) receiveNack(now time.Time, from member.ID, msg InitJoinNack) {
 		return
 	}
 	if msg.Declined != "" {
+		j.isContested = j.isContested || msg.Contested
 		j.contacts.recordDeclined(now, from.Address, msg.Declined)
 		return
 	}
@@ -369,7 +392,7 @@ func (j *joiner) receiveOffer(now time.Time, from member.ID, msg InitJoinAck, ot
 		j.out.ignore(Late)
 	case msg.ID == 0 || len(msg.Settings) > maxSettings:
 		j.out.reject(from, rejectf(Malformed, "answer of a seed: cluster %v, %d settings", msg.ID, len(msg.Settings)))
-	case msg.ID == j.former.id && !msg.CameUp: // It may be just as stranded.
+	case j.former.isJustAsStranded(msg):
 		j.out.ignore(Late)
 	case j.wanted != 0 && msg.ID != j.wanted:
 		// That cluster may just have replaced the wanted one, so the store gets time to list it.
@@ -413,7 +436,7 @@ func (j *joiner) receiveWelcome(from member.ID, msg Welcome) joinResult {
 	case j.target.cluster != 0 && s.ID != j.target.cluster:
 		j.out.otherCluster(from, s.ID)
 	default:
-		return welcomed{by: from, state: s}
+		return welcomed{by: from, state: s, ages: msg.Ages}
 	}
 	return nil
 }

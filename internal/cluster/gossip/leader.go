@@ -28,7 +28,8 @@ func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *depa
 	if p.joining() && slices.ContainsFunc(p.Members, isSenior) {
 		return next, nil
 	}
-	if up := promoted(cfg, p); len(up) > 0 {
+	onProbation := func(m member.Member) bool { return d.probation.holds(now, cfg, p, m.ID) }
+	if up := slices.DeleteFunc(promoted(cfg, p), onProbation); len(up) > 0 {
 		next = next.Update(up...)
 		next.Quorum = 0 // It only applies to the first members.
 	}

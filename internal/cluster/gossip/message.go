@@ -1,6 +1,8 @@
 package gossip
 
 import (
+	"time"
+
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/verdict"
 )
@@ -43,6 +45,9 @@ type (
 		Refusal string `cbor:"9,keyasint,omitempty"` // if set, this answers a [Join], and says why it is refused
 
 		CameUp bool `cbor:"10,keyasint,omitempty"` // the sender has been Up
+
+		// Established says that the sender is. It is set only for a node that has given up this cluster.
+		Established bool `cbor:"11,keyasint,omitempty"`
 	}
 
 	// InitJoinNack says that the seed is no member, or is about to be none.
@@ -52,6 +57,8 @@ type (
 
 		// Declined, if set, says why the sender cannot admit the node, although its cluster runs.
 		Declined string `cbor:"3,keyasint,omitempty"`
+		// Contested adds that the earlier process at the node's address may outlive the sender's side.
+		Contested bool `cbor:"4,keyasint,omitempty"`
 	}
 
 	// Join asks a member to add the sender to the cluster. It is sent again
@@ -75,6 +82,15 @@ type (
 		Gossip  Packed    `cbor:"3,keyasint"`
 
 		Verdicts verdict.Summary `cbor:"4,keyasint,omitzero"` // package membership sets and reads it
+
+		// Ages has an entry for each tombstone: the milliseconds since its downing margin began.
+		Ages []uint32 `cbor:"5,keyasint,omitempty"`
+	}
+
+	// LastAnswer says how long ago the sender last answered a member that it has since seen removed.
+	LastAnswer struct {
+		To  member.ID     `cbor:"1,keyasint"`
+		Ago time.Duration `cbor:"2,keyasint"`
 	}
 
 	// GossipStatus tells which version the sender has, so that the two find
@@ -153,6 +169,7 @@ func (GossipEnvelope) gossipMessage()   {}
 func (ExitingConfirmed) gossipMessage() {}
 func (Heartbeat) gossipMessage()        {}
 func (HeartbeatRsp) gossipMessage()     {}
+func (LastAnswer) gossipMessage()       {}
 
 // Messages lists the zero value of every message once, for those who make
 // codecs. The names on the wire are given where messages are put on it.
@@ -168,5 +185,6 @@ func Messages() []Message {
 		ExitingConfirmed{},
 		Heartbeat{},
 		HeartbeatRsp{},
+		LastAnswer{},
 	}
 }

@@ -94,15 +94,15 @@ func (w *world) randomInput(n *node) Input {
 	peer := mostly(w, oneOf(w, w.living()...), w.nodes...)
 	id, cluster := peer.id, mostly(w, peer.State().ID, 0, 7)
 	seeds := []member.Address{id.Address, addr(w.rand.IntN(6)), n.id.Address}[:w.rand.IntN(4)]
-	contacts := JoinContacts{seeds, w.rand.IntN(3), mostly(w, false, true), mostly(w, false, true), mostly(w, 0, cluster, 7)}
+	contacts := JoinContacts{seeds, w.rand.IntN(3), mostly(w, false, true), mostly(w, false, true), mostly(w, 0, cluster, 7), mostly(w, false, true)}
 	message := Received{id, w.randomMessage(peer, n), mostly(w, w.now, w.now.Add(-time.Minute)), mostly(w, "", "another database")}
 	common := oneOf[Input](w, message, message, message, JoinSeeds{seeds}, contacts, ExitDone{}, SeedRefused{id.Address, "no"}, SeedLocked{id.Address},
-		SeedIdentified{id.Address, append([]member.Address{id.Address}, seeds...), false})
+		SeedIdentified{id.Address, append([]member.Address{id.Address}, seeds...), false, mostly(w, false, true)})
 	if w.rand.IntN(20) == 0 {
 		n.Suspend(w.now)
 	}
 	return mostly[Input](w, common, JoinAddress{id.Address}, Found{cluster}, Leave{id.Address}, Down{id.Address},
-		Crashed{id}, Evicted{id}, Expelled{id}, LinkBroke{Peer: id}, Early{}, Void{"void"}, PrepareShutdown{})
+		Crashed{id}, Evicted{id}, Expelled{id}, LinkBroke{Peer: id}, Early{}, Contested{id, n.id}, Void{"void"}, PrepareShutdown{})
 }
 
 func (w *world) randomMessage(from, to *node) Message {
@@ -113,7 +113,7 @@ func (w *world) randomMessage(from, to *node) Message {
 	state.ID = cluster
 	return oneOf[Message](w,
 		InitJoin{name, settings, from.id.Address, mostly(w, 0, cluster), false},
-		InitJoinNack{name, to.id.Address, mostly(w, "", "not yet")},
+		InitJoinNack{name, to.id.Address, mostly(w, "", "not yet"), mostly(w, false, true)},
 		InitJoinAck{
 			Cluster: name, ID: cluster, Settings: settings, Check: mostly(w, Compatible, Incompatible),
 			Invitation: oneOf(w, false, true), Stage: oneOf(w, Incomplete, Complete, Begun), Refusal: mostly(w, "", "no"),
@@ -122,6 +122,7 @@ func (w *world) randomMessage(from, to *node) Message {
 		Join{Cluster: name, ID: cluster, Node: mostly(w, from.id, to.id), DataCenter: mostly(w, from.cfg.DataCenter, "", long), Release: mostly(w, from.cfg.Release, long)},
 		Welcome{Cluster: name, To: addressee, Gossip: state},
 		GossipEnvelope{name, addressee, state},
+		LastAnswer{To: addressee, Ago: mostly(w, time.Second, -time.Second)},
 		GossipStatus{Version: from.State().Version, ID: cluster},
 		ExitingConfirmed{}, Heartbeat{Seq: 1}, HeartbeatRsp{1}, nil,
 	)

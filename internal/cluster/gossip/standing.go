@@ -12,6 +12,7 @@ import (
 //	joining     -> Up           the leader promotes it
 //	joining     -> starts over  it is stranded or omitted, or its only Up member has a successor
 //	Up          -> established  the older members of its data center have seen it Up
+//	Up          -> starts over  the resolver gives up, and the verdict log is in use
 //	Up          -> stops        its only other Up member has a successor
 //
 // The leader promotes a member without waiting for the joining ones. So a member that is not

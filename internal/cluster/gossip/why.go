@@ -46,6 +46,9 @@ func offerWait(now time.Time, j *joiner) member.Wait {
 	case slices.ContainsFunc(c.seeds, func(s seed) bool { return s.declined != "" }):
 		w.Why = "an earlier process at this address is still a member, and the members that answer cannot remove it"
 		w.Act = "if it has stopped, and no member of its data center runs, down it by hand at a running member"
+	case c.translated:
+		w.Why += "; the first seed leads to a node through a load balancer or a translated address, so no cluster is bootstrapped through it"
+		w.Act = "list the address that one node advertises as the first seed of all nodes, or set Config.Store"
 	case c.firstSeed && len(j.former.up) > 0, c.abstains && c.rules.required > 0:
 		w.Why += "; it has lost the members of its cluster, and will not bootstrap another while they may run"
 		w.Act = "bring them back, or restart this node if they have all stopped"
@@ -97,7 +100,7 @@ func (s seed) answer() string {
 }
 
 // upWaits explains what keeps members from becoming Up.
-func upWaits(cfg *Config, s Summary) []member.Wait {
+func upWaits(cfg *Config, s Summary, onProbation func(member.Member) bool) []member.Wait {
 	const shown = 5
 	var joining []string
 	for _, m := range localMembers(s.Perspective, member.Joining, member.WeaklyUp) {
@@ -114,6 +117,9 @@ func upWaits(cfg *Config, s Summary) []member.Wait {
 		w.Why, w.Act = strings.Join(missing, "; "), "start more nodes"
 	case s.leader.IsZero():
 		w.Why = "no leader: no eligible member is reachable"
+	case slices.ContainsFunc(localMembers(s.Perspective, member.Joining, member.WeaklyUp), onProbation):
+		w.Why = fmt.Sprintf("new members have crashed lately, so each must first show that it runs, for up to %v", 2*cfg.Times.AcceptablePause)
+		w.Act = "repair the process that crashes"
 	case len(s.blocking) > 0:
 		w.Why = fmt.Sprintf("the leader %v moves them up once all agree: see convergence", s.leader.Address)
 		w.On = []member.Blocker{{Node: s.leader, Why: "leads"}}

@@ -234,6 +234,9 @@ func decode(data []byte, like Message) (Message, error) {
 	case Heartbeat:
 		err = cbor.Unmarshal(data, reset(&msg))
 		return msg, err
+	case LastAnswer:
+		err = cbor.Unmarshal(data, reset(&msg))
+		return msg, err
 	case HeartbeatRsp:
 		err = cbor.Unmarshal(data, reset(&msg))
 		return msg, err

@@ -1,11 +1,13 @@
 // Package margin remembers the members that were removed from a cluster for as long
 // as they may go on, not knowing it: until then nobody may start what they hosted.
 //
-// A member that has exited gets no margin. One that was downed, evicted or replaced by a successor gets
-// one, in which it misses the others and stops. Fast failover waives the margin of an evicted member.
-// One that fell silent as it left gets half as much again, so that a handoff of the default length has ended
-// anyway. A node that has not watched for long enough does not know when others were removed, and waits as
-// if it had been just before it came, unless all of them have ended.
+// A member that has exited or was evicted gets no margin. One that was downed or replaced by a successor,
+// and that no member could fence, gets one. In that time it misses the others and stops. One that fell
+// silent as it left gets half as much again, so that a handoff of the default length has ended anyway.
+// The view says when each margin has begun.
+//
+// A watch knows nothing else about the members that were removed before its first view. So all work
+// waits until their margins are over.
 //
 // It is pure: time is an argument, and a [Watch] belongs to one goroutine.
 package margin
@@ -15,6 +17,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // A Departure is a member that was removed and may still act until then.
@@ -22,19 +25,19 @@ type Departure struct {
 	member.Member
 	Since time.Time // when this node saw the removal
 	Until time.Time // when it was removed, of one that is known to have ended
+
+	length time.Duration // of its margin
 }
 
 // A Watch is what one node has seen of removals.
 type Watch struct {
-	// FastFailover waives the margin of an evicted member, which starts no new work but may still
-	// be running what it had begun.
-	FastFailover bool
+	of   func(members int) time.Duration
+	gone []Departure
+	seen member.Set // the members whose removal it has seen, while they may still run
 
-	of    func(members int) time.Duration
-	gone  []Departure
-	since time.Time // of the first view as a member
-	blind time.Time
-	ended bool // all who were ever removed, by the last view
+	since   time.Time // of the first view as a member
+	longest time.Time // when the margin of a removal just before that view ends
+	blind   time.Time // see BlindUntil
 }
 
 // NewWatch begins with nothing. The margin depends on how many members the cluster
@@ -46,19 +49,17 @@ func (w *Watch) See(now time.Time, before, after *member.View) {
 	if before != nil {
 		w.remember(now, before, after)
 	}
-	if w.FastFailover {
-		w.waiveEvicted(now, after)
-	}
-	// Who was removed just before the first view has left no time that counts here; but there was nobody
-	// before the first member of all, which gives itself the first rank. Its watch can begin long
-	// after that, when it joins a type late.
+	w.shorten(now, after)
+	w.seen = slices.DeleteFunc(w.seen, func(id member.ID) bool { return beginning(after, id).IsZero() })
+	// No member was removed before the first of all, which gives itself the first rank. Its watch can
+	// begin long after that, when it joins a type late.
 	switch self, ok := after.SelfMember(); {
 	case ok && self.UpNumber == 1 && len(after.Departed) == 0:
-		w.since, w.blind = now, now
-	case ok && w.blind.IsZero():
-		w.since, w.blind = now, now.Add(w.of(len(after.Members)))
+		w.since, w.longest = now, now
+	case ok && w.since.IsZero():
+		w.since, w.longest = now, now.Add(w.of(len(after.Members)))
 	}
-	w.ended = after.AllEnded && (w.FastFailover || len(after.Evicted) == 0)
+	w.blind = w.endOfUnseen(after)
 }
 
 func (w *Watch) remember(now time.Time, before, after *member.View) {
@@ -70,31 +71,77 @@ func (w *Watch) remember(now time.Time, before, after *member.View) {
 		if _, still := after.Member(m.ID); still {
 			continue
 		}
-		until := now.Add(w.marginOf(m, after, margin))
-		w.gone = append(w.gone, Departure{Member: m, Since: now, Until: until})
+		length := marginOf(m, after, margin)
+		w.gone = append(w.gone, Departure{Member: m, Since: now, Until: now.Add(length), length: length})
+		w.seen.Add(m.ID)
 	}
 }
 
 // marginOf returns how long a member that a view no longer has may go on.
-func (w *Watch) marginOf(m member.Member, after *member.View, margin time.Duration) time.Duration {
+func marginOf(m member.Member, after *member.View, margin time.Duration) time.Duration {
 	end, _ := after.End(m.ID)
-	switch {
-	case end == member.Exited, end == member.Crashed && w.FastFailover:
+	switch end {
+	case member.Exited, member.Crashed:
 		return 0
-	case end == member.Silent:
+	case member.Silent:
 		return margin + margin/2
 	default: // A replaced member counts too, because an address can move while its process runs on.
 		return margin
 	}
 }
 
-// waiveEvicted ends the margin of a member whose eviction became known after its removal.
-func (w *Watch) waiveEvicted(now time.Time, v *member.View) {
+// shorten takes what has become known since a removal: an eviction, or an earlier beginning of the margin.
+func (w *Watch) shorten(now time.Time, v *member.View) {
 	for i, d := range w.gone {
-		if now.Before(d.Until) && slices.Contains(v.Evicted, d.ID) {
-			w.gone[i].Until = now
+		until := d.Until
+		if began := beginning(v, d.ID); !began.IsZero() {
+			until = timing.Later(now, began.Add(d.length))
+		}
+		if slices.Contains(v.Evicted, d.ID) {
+			until = now
+		}
+		w.gone[i].Until = timing.Earliest(d.Until, until)
+	}
+}
+
+// beginning returns when the margin of a removed member began, or zero if the view does not say.
+func beginning(v *member.View, id member.ID) time.Time {
+	list := member.UnendedIn(v)
+	i, found := slices.BinarySearchFunc(list, id, func(u member.Unended, id member.ID) int { return u.Compare(id) })
+	if !found {
+		return time.Time{}
+	}
+	return list[i].Since
+}
+
+// endOfUnseen returns when the margins of the members end whose removal this watch has not seen. It
+// does not know how they went, so it assumes the longer margin.
+func (w *Watch) endOfUnseen(v *member.View) time.Time {
+	unended := member.UnendedIn(v)
+	timesAreUnknown := !v.AllEnded && len(unended) == 0
+	if w.since.IsZero() || timesAreUnknown {
+		return w.longest
+	}
+	end := w.since
+	for _, u := range unended {
+		if !w.seen.Has(u.ID) {
+			// The cluster may have been twice as large, if this is one of many that were removed together.
+			margin := w.of(len(v.Members) + min(len(unended), len(v.Members)))
+			end = timing.Later(end, u.Since.Add(margin+margin/2))
 		}
 	}
+	return timing.Earliest(end, w.longest)
+}
+
+// Known returns the members of a view, and the removed ones that have not been let go of.
+func (w *Watch) Known(v *member.View) (known member.Set) {
+	for _, m := range v.Members {
+		known.Add(m.ID)
+	}
+	for _, d := range w.gone {
+		known.Add(d.ID)
+	}
+	return known
 }
 
 // Settle lets go of those whose margin has passed, and lists them in the order of
@@ -114,7 +161,7 @@ func (w *Watch) Settle(now time.Time) (over []Departure) {
 // is not to be kept.
 func (w *Watch) Gone() []Departure { return w.gone }
 
-// Since is when the margin of a removed member began; zero for others.
+// Since is when this node saw the removal of a member; zero for others.
 func (w *Watch) Since(id member.ID) time.Time { return w.departure(id).Since }
 
 // Until is when the margin of a removed member ends; zero for others.
@@ -131,9 +178,4 @@ func (w *Watch) departure(id member.ID) Departure {
 
 // BlindUntil is when this node has watched for long enough to know of everybody
 // who may still act; zero before it is a member.
-func (w *Watch) BlindUntil() time.Time {
-	if w.ended {
-		return w.since
-	}
-	return w.blind
-}
+func (w *Watch) BlindUntil() time.Time { return w.blind }

@@ -43,7 +43,7 @@ func gone(w *Watch) (ids []int) {
 // How a member went says whether it gets a margin, whichever views were looked at.
 func TestWhoHasEndedGetsNoMargin(t *testing.T) {
 	for end, want := range map[member.End]time.Duration{
-		member.Silent: 7500 * time.Millisecond, member.Downed: 5 * time.Second, member.Exited: 0, member.Crashed: 5 * time.Second,
+		member.Silent: 7500 * time.Millisecond, member.Downed: 5 * time.Second, member.Exited: 0, member.Crashed: 0,
 	} {
 		w := NewWatch(func(int) time.Duration { return 5 * time.Second })
 		w.See(start, nil, view(2, 1, 2))
@@ -116,16 +116,42 @@ func TestNobodyIsBlindWhileAllWhoWentHaveEnded(t *testing.T) {
 	}
 }
 
-func TestLateNewsOfAnEvictionEndsOnlyAFastMargin(t *testing.T) {
-	for fast, want := range map[bool]time.Duration{true: time.Second, false: 5 * time.Second} {
-		w := NewWatch(func(int) time.Duration { return 5 * time.Second })
-		w.FastFailover = fast
-		removed, evicted := downed(view(2, 1), 2), view(2, 1)
-		evicted.Evicted = []member.ID{id(2)}
-		w.See(start, view(2, 1, 2), removed)
-		w.See(start.Add(time.Second), removed, evicted)
-		if got := w.Until(id(2)).Sub(start); got != want {
-			t.Errorf("FastFailover %v: the margin is %v, want %v", fast, got, want)
+func TestLateNewsOfAnEvictionEndsTheMargin(t *testing.T) {
+	w := NewWatch(func(int) time.Duration { return 5 * time.Second })
+	removed, evicted := downed(view(2, 1), 2), view(2, 1)
+	evicted.Evicted = []member.ID{id(2)}
+	w.See(start, view(2, 1, 2), removed)
+	w.See(start.Add(time.Second), removed, evicted)
+	if got := w.Until(id(2)).Sub(start); got != time.Second {
+		t.Errorf("the margin is %v, want 1s", got)
+	}
+}
+
+// unended adds that the margin of a removed member began some time before start.
+func unended(v *member.View, n int, ago time.Duration) *member.View {
+	member.SetUnended(v, []member.Unended{{ID: id(n), Since: start.Add(-ago)}})
+	return v
+}
+
+func TestAMarginBeginsWhenTheViewSays(t *testing.T) {
+	w := NewWatch(func(int) time.Duration { return 20 * time.Second })
+	removed := unended(downed(view(2, 1), 2), 2, 0)
+	w.See(start, view(2, 1, 2), removed)
+	w.See(start.Add(time.Second), removed, unended(downed(view(2, 1), 2), 2, 13*time.Second))
+	if got := w.Until(id(2)).Sub(start); got != 7*time.Second {
+		t.Errorf("the margin ends after %v, want 7s", got)
+	}
+	if w.BlindUntil().After(start) {
+		t.Errorf("the watch is blind until %v, although it has seen the only removal", w.BlindUntil())
+	}
+}
+
+func TestANewWatchWaitsOnlyForTheRestOfEarlierMargins(t *testing.T) {
+	for ago, want := range map[time.Duration]time.Duration{0: 20 * time.Second, 25 * time.Second: 5 * time.Second, time.Hour: 0} {
+		w := NewWatch(func(int) time.Duration { return 20 * time.Second })
+		w.See(start, nil, unended(view(2, 1, 3), 2, ago))
+		if got := w.BlindUntil().Sub(start); got != want {
+			t.Errorf("after a removal %v ago, the watch is blind for %v, want %v", ago, got, want)
 		}
 	}
 }

@@ -7,9 +7,14 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
-// Vouches reports whether this node may confirm to a paused node that it is still a member.
-func (c *Core) Vouches(id member.ID) bool {
-	return member.Lives(c.machine.View(), id) && !c.removals.names(id)
+// Vouch reports whether this node may confirm to a paused node that it is still a member. If so, that
+// node's downing margin cannot begin before now.
+func (c *Core) Vouch(now time.Time, id member.ID) bool {
+	vouches := member.Lives(c.machine.View(), id) && !c.removals.names(id)
+	if vouches {
+		c.machine.NoteAnswer(now, id)
+	}
+	return vouches
 }
 
 func majority(members int) int { return members/2 + 1 }

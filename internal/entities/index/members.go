@@ -34,7 +34,6 @@ func alone() *members {
 // follow calls changed whenever the list of members or a status has changed.
 func follow(n *troupe.Node, region shard.Region, changed func()) *members {
 	m := &members{callOnly: callonly.Is(n), self: n.ID(), region: region, view: new(troupe.View), removals: margin.NewWatch(n.DowningMargin)}
-	m.removals.FastFailover = true
 	var before *troupe.View
 	n.Subscribe(func(v *troupe.View) {
 		m.see(before, v)

@@ -26,6 +26,8 @@ var rank = [...]int{
 // checkView compares what a node sees now with what it saw before and with
 // what is.
 func (w *World) checkView(n *node, old *member.View) {
+	n.gone.See(n.local(w.now), old, n.view)
+	w.advanceTakeovers(n)
 	before, now := old.Members, n.view.Members
 	if len(before) != len(now) || len(now) > 0 && &before[0] != &now[0] {
 		w.checkMembers(n, old)
@@ -34,7 +36,6 @@ func (w *World) checkView(n *node, old *member.View) {
 }
 
 func (w *World) checkMembers(n *node, old *member.View) {
-	n.gone.See(n.local(w.now), old, n.view)
 	if old.Cluster != n.view.Cluster { // A joiner has started over. That removes no member of its former cluster.
 		old, n.removed = &member.View{}, map[member.ID]bool{}
 	}

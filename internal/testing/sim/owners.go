@@ -22,6 +22,7 @@ func (w *World) plansTakeover(by *node, was member.Member) {
 	if from == nil || from == by || was.DataCenter != by.view.DataCenter {
 		return
 	}
+	by.planned[was.ID] = by.gone.Until(was.ID)
 	at := by.global(by.gone.Until(was.ID))
 	w.after(at.Sub(w.now), func() {
 		if w.dirty && !by.view.Ended(was.ID) { // Only a margin depends on the weather.
@@ -31,6 +32,16 @@ func (w *World) plansTakeover(by *node, was member.Member) {
 		from.taken = append(from.taken, takeover{by, w.now})
 		w.checkServing(from)
 	})
+}
+
+// advanceTakeovers plans those takeovers again whose margins have turned out to end earlier.
+func (w *World) advanceTakeovers(by *node) {
+	for _, d := range by.gone.Gone() {
+		if d.Until.Before(by.planned[d.ID]) {
+			w.sometimes("a margin ends earlier")
+			w.plansTakeover(by, d.Member)
+		}
+	}
 }
 
 // margin is how long a downed member's work rests, as the shell has it.

@@ -135,8 +135,8 @@ var rules = []planted{
 	},
 	{
 		"a witness acknowledges a named member", "internal/cluster/failover/failover.go",
-		"\t\tif member.Absent(c.view, from) || c.named.Has(from) {\n",
-		"\t\tif c.named.Has(from) {\n\t\t\treturn Output{Send: []Packet{{from, Message{Ack: msg.Ping.Seq}}}}\n\t\t}\n\t\tif member.Absent(c.view, from) {\n",
+		"\tif c.named.Has(from) {\n\t\treturn nil\n",
+		"\tif c.named.Has(from) {\n\t\treturn []Packet{{from, Message{Ack: p.Seq}}}\n",
 	},
 	{
 		"a witness fences while its acknowledgement lasts", "internal/cluster/failover/subjects.go",

@@ -25,6 +25,7 @@ var splits = []fault{
 	{"slow store", (*World).slowStore},
 	{"no store", (*World).cutStoreOfSome},
 	{"down", (*World).killAndDown},
+	{"crash loop", (*World).crashInALoop},
 }
 
 // A divide is a partition into two sides. A place that is on neither reaches both.
@@ -373,4 +374,23 @@ func (w *World) downByHand(id member.ID, via *node) {
 func (w *World) leave(n *node) {
 	w.faultf("%s leaves", n.id)
 	w.order(n, gossip.Leave{Address: n.id.Address})
+}
+
+// crashInALoop starts a further process again and again, which dies soon after each start. A member may leave meanwhile.
+func (w *World) crashInALoop() (string, bool) {
+	place, lives, rests := w.claim(), w.between(0, 2*time.Second), w.between(0, 5*time.Second)
+	for i := range 2 + w.dice.IntN(5) {
+		w.later(time.Duration(i)*(lives+rests+time.Millisecond), func() {
+			if w.nodes[place].running() { // Another fault has started it.
+				return
+			}
+			w.boot(place, w.joining(place))
+			n := w.nodes[place]
+			w.after(lives, func() { w.dies(n) })
+		})
+	}
+	if n, ok := w.some(); ok && w.maybe(2) {
+		w.later(w.between(0, 10*time.Second), func() { w.order(n, gossip.Leave{Address: n.id.Address}) })
+	}
+	return fmt.Sprintf("%s lives for %v and rests for %v", placeAddress(place), lives, rests), true
 }

@@ -19,7 +19,7 @@ type Setup string
 
 // The setups. All but OnlyLeases need leases that are a [store.Store], and have stored entities.
 const (
-	Coordinator Setup = "coordinator" // with fast failover
+	Coordinator Setup = "coordinator"
 	Ring        Setup = "ring"
 	Relay       Setup = "relay"  // like Coordinator, with links through the database
 	OnlyLeases  Setup = "leases" // Config.Leases without a store, and in-memory entities
@@ -79,9 +79,7 @@ func testFailures(t *testing.T, open func(*testing.T) store.Leases, setup Setup,
 	c.expectServing(survivor)
 	delete(failed, c.Node(survivor).ID())
 	c.expectLogNames(failed)
-	if hasFastFailover := setup == Coordinator || setup == Relay; hasFastFailover {
-		c.await("node 0 is evicted", func() bool { return slices.Contains(c.Node(survivor).View().Evicted, c.Node(0).ID()) })
-	}
+	c.await("node 0 is evicted", func() bool { return slices.Contains(c.Node(survivor).View().Evicted, c.Node(0).ID()) })
 
 	// The successor starts while its predecessor is still a member.
 	replaced, newcomer := (survivor+1)%nodes, (survivor+2)%nodes

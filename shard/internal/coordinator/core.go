@@ -27,7 +27,6 @@ type Core struct {
 func New(self member.ID, set Settings) *Core {
 	c := &Core{self: self, set: set.withDefaults()}
 	c.members.removed = margin.NewWatch(c.set.Margin)
-	c.members.removed.FastFailover = set.FastFailover
 	c.candidacy = candidacy{self: self, set: &c.set}
 	c.out = outbox{members: &c.members}
 	return c

@@ -55,14 +55,14 @@ func TestMarginIsThatOfTheClusterBeforeTheRemovals(t *testing.T) {
 // removes it, also by the coordinator that succeeds it, and though views in between were
 // skipped.
 func TestShardsOfACrashedHostDoNotRest(t *testing.T) {
-	r := surveyed(t, Settings{Margin: seconds(5), FastFailover: true})
+	r := surveyed(t, Settings{Margin: seconds(5)})
 	r.place("1", "2", "3")
 	r.view("a Up", "b Up", "c Removed crashed")
 	if got := r.home("3"); got == c || got == nobody {
 		t.Errorf("after the removal shard 3 is on %q", got.Host)
 	}
 
-	r = &rig{t: t, core: New(a, Settings{Agree: "x", Margin: seconds(5), FastFailover: true}), now: time.Unix(0, 0)}
+	r = &rig{t: t, core: New(a, Settings{Agree: "x", Margin: seconds(5)}), now: time.Unix(0, 0)}
 	r.view("c Up", "a Up", "b Up")
 	r.wait(time.Minute) // it has seen all there was
 	r.view("c Down", "a Up", "b Up")

@@ -24,12 +24,28 @@ type regions struct {
 	// isRecovered says that every possible host has reported, or has certainly stopped. No host then
 	// obeys an older term, so a shard that none has reported has no owner.
 	isRecovered bool
+
+	// Recovery waits only for the suspects, so that a process that crashes in a loop cannot prolong it.
+	//
+	// A member becomes Up only after this node has seen it, and a later coordinator needs this node's
+	// report. So only the members that were known when the term began, the elders, can lead unnoticed.
+	// Any other member has shards only if an elder could still give it some after it had joined.
+	elders   member.Set
+	suspects member.Set
+	// elderMayLead is as of the last view, because the next one may skip the versions in which it did.
+	elderMayLead bool
+}
+
+func newRegions(set *Settings, m *members) regions {
+	elders := m.removed.Known(m.view)
+	return regions{set: set, members: m, byID: map[member.ID]*region{}, elders: elders, suspects: slices.Clone(elders)}
 }
 
 // A region is the state of one member.
 type region struct {
 	registration registration
 	isLeaving    bool // it is leaving or drained, so it hands off its shards and takes none
+	isJoining    bool // it has not seen itself Up yet, so it takes no shards
 	hasEnded     bool // it has reported, and has then ended its part while leaving
 
 	claimAt  time.Time // when it is next asked for a report
@@ -48,6 +64,9 @@ const (
 )
 
 func (r *region) hasReported() bool { return r.registration != awaited && r.registration != notJoined }
+
+// awaitsOffer reports whether the region's member is Up, and has yet to report that it knows so.
+func (r *region) awaitsOffer(m member.Member) bool { return r.isJoining && m.Status == member.Up }
 
 // isAbsent reports whether the region takes no part in the type, so that it sends no messages.
 func (r *region) isAbsent() bool { return r.registration == notJoined || r.hasEnded }
@@ -72,12 +91,18 @@ func (rs *regions) seeMembers(now time.Time) {
 		if r == nil {
 			r = &region{claimAt: now, claimGap: rs.set.tickInterval()}
 			rs.byID[m.ID] = r
+			if rs.elderMayLead {
+				rs.suspects.Add(m.ID)
+			}
 			if rs.members.retired.Has(m.ID) {
 				r.registration = notJoined
 			}
 		}
 		r.isLeaving = r.isLeaving || m.Status == member.Leaving || m.Status == member.Exiting
 	}
+	rs.elderMayLead = !rs.isRecovered && slices.ContainsFunc(rs.elders, func(id member.ID) bool {
+		return rs.members.lives(id) && rs.isUnreported(rs.members.get(id))
+	})
 }
 
 // remove forgets a member that has certainly stopped, and returns its region, or nil.
@@ -88,7 +113,7 @@ func (rs *regions) remove(id member.ID) *region {
 }
 
 // claim asks the regions that have not answered for their reports, at growing intervals. It also asks
-// the empty drained ones, in case the news of their resumption was lost.
+// the empty drained ones and the promoted ones, in case the news of their resumption or promotion was lost.
 func (rs *regions) claim(now time.Time, state *State, out *outbox) {
 	for _, m := range rs.members.view.Members {
 		r := rs.byID[m.ID]
@@ -96,7 +121,7 @@ func (rs *regions) claim(now time.Time, state *State, out *outbox) {
 			continue
 		}
 		longestGap := rs.set.Retry
-		if r.hasReported() {
+		if r.hasReported() && !r.awaitsOffer(m) {
 			isDrained := r.isLeaving && m.Status == member.Up && len(state.Shards(m.ID)) == 0
 			if !isDrained {
 				continue
@@ -115,8 +140,10 @@ func (rs *regions) register(now time.Time, id member.ID, report protocol.Report,
 	r.hasEnded = false
 	rs.setLeaving(now, id, report.Leaving)
 	if r.hasReported() {
+		r.isJoining = r.isJoining && report.Joining
 		return false
 	}
+	r.isJoining = report.Joining
 	switch agrees := report.Agree == rs.set.Agree; {
 	case agrees && report.Proxy:
 		r.registration = proxy
@@ -208,7 +235,8 @@ func (rs *regions) completeRecovery(now time.Time) bool {
 // isUnreported reports whether a member may host shards that this term does not know of.
 func (rs *regions) isUnreported(m member.Member) bool {
 	r := rs.byID[m.ID]
-	return rs.members.mayHost(m, rs.set.Role) && (r == nil || r.registration == awaited)
+	hasAnswered := r != nil && r.registration != awaited
+	return rs.suspects.Has(m.ID) && rs.members.mayHost(m, rs.set.Role) && !hasAnswered
 }
 
 func (rs *regions) hasReported(id member.ID) bool {
@@ -272,6 +300,8 @@ func (rs *regions) whyUnfit(id member.ID) string {
 		return "has not registered yet"
 	case r.isAbsent():
 		return "has not joined the type"
+	case r.isJoining:
+		return "has not seen itself Up yet"
 	case r.isProxy():
 		return "only routes"
 	case r.isLeaving:
@@ -295,7 +325,8 @@ func (rs *regions) anyMustGiveUp(state *State) bool {
 // needsTick reports whether a later tick may have to claim a region, or to hand off its shards.
 func (rs *regions) needsTick(state *State) bool {
 	for id, r := range rs.byID { // any order: the result does not depend on it
-		if r.isLeaving || r.registration == awaited && rs.members.lives(id) {
+		isAsked := r.registration == awaited && rs.members.lives(id) || r.awaitsOffer(rs.members.get(id))
+		if r.isLeaving || isAsked {
 			return true
 		}
 	}

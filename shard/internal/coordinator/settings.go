@@ -35,8 +35,6 @@ type Settings struct {
 	// Margin returns the downing margin for a cluster of this size. That is how long a removed node's
 	// shards stay without a home, so that the node has time to notice its removal. nil means none.
 	Margin func(members int) time.Duration
-	// FastFailover waives the margin of an evicted node.
-	FastFailover bool
 }
 
 func (s Settings) withDefaults() Settings {

@@ -42,7 +42,7 @@ type term struct {
 func newTerm(now time.Time, start termStart, self member.ID, set *Settings, m *members, out *outbox) *term {
 	t := &term{number: start.number, beganAt: now, set: set, members: m, out: out}
 	t.epochs = epochs{latest: protocol.Epoch{Term: start.number, N: start.firstCount}}
-	t.regions = regions{set: set, members: m, byID: map[member.ID]*region{}}
+	t.regions = newRegions(set, m)
 	t.shards = newAllocations(m, set.Retry)
 	t.mover = mover{
 		timeouts: handoff.Timeouts{Retry: set.Retry, Ack: set.AckTimeout, Stop: set.HandOffTimeout},
@@ -113,13 +113,14 @@ func (t *term) reported(now time.Time, from member.ID, report protocol.Report) {
 		t.out.send(from, protocol.Claim{Header: t.out.header()})
 		return
 	}
+	wasJoining := t.regions.byID[from].isJoining
 	isFirst := t.regions.register(now, from, report, t.out)
 	if isFirst {
 		t.adoptReport(now, from, report)
 		t.sendAllHomes(from)
 	}
 	t.regions.confirm(from, t.out)
-	if isFirst {
+	if isFirst || wasJoining {
 		t.completeRecovery(now)
 		t.placeAll(now)
 	}

@@ -164,6 +164,7 @@ func (m *Report) code(c *coder) {
 	c.text(&m.Agree)
 	c.flag(&m.Proxy)
 	c.flag(&m.Leaving)
+	c.flag(&m.Joining)
 	list(c, &m.Hosted, (*coder).hosted)
 	list(c, &m.Released, (*coder).tenure)
 	list(c, &m.Pins, (*coder).pin)

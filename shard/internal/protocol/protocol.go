@@ -176,6 +176,7 @@ type (
 		Agree       string    // the settings that all regions of a type must share, such as the shard count
 		Proxy       bool      // the region routes, but never hosts
 		Leaving     bool      // the region is leaving or drained, so it hands off its shards and takes none
+		Joining     bool      // the region's node has not seen itself Up, so it takes no shards yet
 		Hosted      []Hosted
 		Released    []Tenure // these have stopped here, and their backlogs wait for a new home
 		Pins        []Pin    // all that the region knows, sorted by shard

@@ -27,7 +27,7 @@ func every() []Message {
 		BeginHandOff{h, []Move{{t, id("a", 1), Epoch{7, 13}}}},
 		HandOff{h, []member.ID{id("a", 1), id("b", 2)}, []Attempt{{t, Epoch{7, 13}}}},
 		StopShards{h, []Tenure{t}},
-		Report{7, id("a", 1), "1000 shards", true, true, []Hosted{{t, true}, {t, false}}, []Tenure{t}, []Pin{{"320", id("a", 1).Address, Epoch{7, 14}}}},
+		Report{7, id("a", 1), "1000 shards", true, true, true, []Hosted{{t, true}, {t, false}}, []Tenure{t}, []Pin{{"320", id("a", 1).Address, Epoch{7, 14}}}},
 		Refused{9, id("a", 1)},
 		GetShardHomes{[]string{"320", "", "-1"}},
 		ShardsStarted{[]Tenure{t}},

@@ -14,8 +14,6 @@ type Core struct {
 	shards shardSet
 	pins   map[string]protocol.Pin // kept for the next coordinator
 
-	promotion promotion
-
 	isRemoved bool      // this node is downed or removed, so it owns nothing and ignores all inputs
 	tickAt    time.Time // the earliest time of the next tick
 }
@@ -88,6 +86,7 @@ func (c *Core) dispatch(now time.Time, in Input) {
 func (c *Core) viewChanged(now time.Time, v *member.View) {
 	n := &c.node
 	wasMember := member.StatusIn(n.members.view, n.self) != member.Removed
+	isPromoted := !hasBeenUp(n.members.view) && hasBeenUp(v)
 	crashed := n.members.see(v)
 	self, isMember := v.SelfMember()
 	if self.Status == member.Down || wasMember && !isMember {
@@ -106,8 +105,8 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 		s.shortenBacklogWait(now, n)
 	}
 	n.registration.see(now, v)
-	for _, held := range c.promotion.release(v) {
-		c.commanded(now, held.from, held.command)
+	if isPromoted && !n.registration.obeyed.IsZero() {
+		n.sendToAuthority(c.report())
 	}
 	c.tickAt = now // a report may be due, or this node may have become the last host
 }
@@ -165,12 +164,8 @@ func (c *Core) commanded(now time.Time, from member.ID, command protocol.Command
 		c.answerCoordinator(from, command)
 		return
 	}
-	if mustWait := c.promotion.hold(n.members.view, from, command); mustWait {
-		return
-	}
 	switch n.registration.judge(now, from, command, &n.out) {
 	case obeyNewTerm:
-		c.promotion.beginTerm(command.Head().Term)
 		isProxy := n.isProxy()
 		for _, s := range c.shards.sorted {
 			s.beginTerm(isProxy)
@@ -219,11 +214,16 @@ func (c *Core) obey(now time.Time, command protocol.Command) {
 }
 
 // report returns all that an authority must know of this region.
+//
+// The region offers to host only once its node has been Up in its own view, although the coordinator may
+// learn that first. A node that has never been Up does not stop if it is cut off, but joins again, so its
+// entities would run beside their successors.
 func (c *Core) report() protocol.Report {
 	n := &c.node
 	report := protocol.Report{
 		Term: n.registration.term, Coordinator: n.registration.obeyed, Agree: n.set.Agree,
-		Proxy: n.isProxy(), Leaving: n.departure.refusesShards(), Pins: protocol.ByShard(c.pins),
+		Proxy: n.isProxy(), Leaving: n.departure.refusesShards(), Joining: !hasBeenUp(n.members.view),
+		Pins: protocol.ByShard(c.pins),
 	}
 	for _, s := range c.shards.sorted {
 		switch {

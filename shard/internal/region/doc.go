@@ -15,7 +15,6 @@
 // fields and timers, and never calls the core. These parts exist once:
 //
 //	registration.go  which authority the region obeys, and in which term
-//	promotion.go     which commands wait until the node sees itself as Up
 //	departure.go     whether the node is serving, drained, resuming or leaving
 //
 // Each shard has its own state machine in shard.go, which combines two parts:

@@ -104,7 +104,6 @@ func (o *operator) configure() {
 		r.Moves, r.Groups = 2, []string{placement.DefaultGroup, "other"}
 	}
 	o.views.evicts = o.chance(0.5)
-	c.FastFailover = o.views.evicts && o.chance(0.7)
 	if o.who == byCoordinator && o.chance(0.7) {
 		o.db, c.Stored = newDatabase(o.world), true
 	}

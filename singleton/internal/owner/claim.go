@@ -12,6 +12,7 @@ type claim struct {
 	term    Term
 	since   time.Time
 	granted map[member.ID]bool
+	earlier member.Set // known when it began; any other node needs this one's grant before it starts
 	askAt   time.Time
 	gap     time.Duration
 
@@ -33,7 +34,7 @@ func (c *Core) advanceClaim(now time.Time) {
 		// is below the rank of age of a successor that nobody could tell of it.
 		c.top = max(c.top+1, uint64(self.UpNumber))
 		c.claim = &claim{
-			term: Term{c.top, c.self}, since: now, granted: map[member.ID]bool{},
+			term: Term{c.top, c.self}, since: now, granted: map[member.ID]bool{}, earlier: c.gone.Known(c.view),
 			askAt: now, gap: c.set.Retry / 8,
 		}
 	}
@@ -71,7 +72,10 @@ func (c *Core) abandon() {
 // members that have not granted the claim, downed ones until they are removed, and
 // removed ones until their margin has passed.
 func (c *Core) missing(now time.Time) []member.ID {
-	awaited := func(m member.Member) bool { return m.ID != c.self && c.mayHost(m) && !c.claim.granted[m.ID] }
+	awaited := func(m member.Member) bool {
+		mayRun := m.ID != c.self && c.claim.earlier.Has(m.ID) && c.mayHost(m)
+		return mayRun && !c.claim.granted[m.ID]
+	}
 	ids := member.SelectIDs(c.view.Members, awaited)
 	for _, d := range c.gone.Gone() {
 		if now.Before(d.Until) && awaited(d.Member) {

@@ -110,12 +110,11 @@ func TestStartWaitsForAllThatMayRunIt(t *testing.T) {
 			r.view("a Up", "b Up", "c Removed downed")
 			r.wait(5 * time.Second)
 		}, true},
-		{"it was just evicted", func(r *rig) { r.view("a Up", "b Up", "c Removed crashed"); r.wait(4 * time.Second) }, false},
-		{"it was evicted a margin ago", func(r *rig) { r.view("a Up", "b Up", "c Removed crashed"); r.wait(5 * time.Second) }, true},
+		{"it was just evicted", func(r *rig) { r.view("a Up", "b Up", "c Removed crashed") }, true},
 		{"it has left", func(r *rig) { r.view("a Up", "b Up", "c Exiting"); r.view("a Up", "b Up", "c Removed exited") }, true},
 		{"it has left, while nobody looked", func(r *rig) { r.view("a Up", "b Up", "c Removed exited") }, true},
 		{"it exited, as far as others could tell", func(r *rig) { r.view("a Up", "b Up", "c Exiting"); r.view("a Up", "b Up") }, false},
-		{"somebody new has not granted", func(r *rig) { r.view("a Up", "b Up", "c Up", "d Joining"); r.grant(c) }, false},
+		{"a later member needs this one's grant", func(r *rig) { r.view("a Up", "b Up", "c Up", "d Joining"); r.grant(c) }, true},
 		{"this node leaves", func(r *rig) { r.step(Leave{}); r.hear(c, Granted{Claim: Term{1, a}}) }, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

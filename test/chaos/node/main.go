@@ -53,7 +53,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.seeds, "seeds", "", "`addresses`, separated by commas")
 	f.StringVar(&o.downing, "downing", "keep-majority", "strategy, as sbr.Parse reads it")
 	f.IntVar(&o.minMembers, "min-members", 1, "how many must have joined before the first come up")
-	f.BoolVar(&o.fastFailover, "fast-failover", false, "evict silent nodes, if there is a store")
+	f.BoolVar(&o.fastFailover, "fast-failover", false, "evict silent nodes, if there is a store; otherwise the resolver decides")
 	f.BoolVar(&o.quic, "quic", false, "use QUIC")
 	f.DurationVar(&o.heartbeat, "heartbeat", 0, "0 for the default, as all times")
 	f.DurationVar(&o.pause, "acceptable-pause", 0, "")
@@ -75,7 +75,7 @@ func (o options) config(log *slog.Logger) (c troupe.Config, err error) {
 	if o.quic {
 		c.Transport = quic.Transport{}
 	}
-	c.SecretFile = o.secretFile
+	c.SecretFile, c.NoFastFailover = o.secretFile, !o.fastFailover
 	if c.Downing.Strategy, err = sbr.Parse(o.downing); err != nil {
 		return c, err
 	}
@@ -117,7 +117,7 @@ func run(ctx context.Context, args []string, log *slog.Logger) (err error) {
 	}
 	defer n.Kill() // in vain when it has ended
 	observe(n, w)
-	probes, err := startProbes(n, w, o.fastFailover && o.store != "")
+	probes, err := startProbes(n, w)
 	if err != nil {
 		return err
 	}

@@ -50,9 +50,9 @@ type probes struct {
 }
 
 // startProbes joins the type and asks until stop.
-func startProbes(n *troupe.Node, w *record.Writer, fastFailover bool) (*probes, error) {
+func startProbes(n *troupe.Node, w *record.Writer) (*probes, error) {
 	all, err := shard.Join(n, shard.Type[probe]{
-		Name: "probe", FastFailover: fastFailover, Start: entity(w), Protocol: protocol,
+		Name: "probe", Start: entity(w), Protocol: protocol,
 		Shards: entities, RebalanceEvery: time.Second, // so that each node soon hosts some
 	})
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -37,6 +38,8 @@ type aliases struct {
 	mu     sync.Mutex
 	listed []member.Address
 	behind map[member.Address][]member.Address // has each watched alias, with nil until a node has answered
+
+	translated member.Address // the last alias that has led to a node through a proxy or a translated address
 }
 
 // translate records the listed addresses, and returns them with the known aliases replaced.
@@ -111,7 +114,9 @@ func (n *Discovery) watchAlias(endpoint identifier, alias member.Address) {
 		cancel()
 		var nodes []member.Address
 		if answered, nodes = nodesBehind(found); len(answered) > 0 {
-			n.setAlias(ctx, gossip.SeedIdentified{Seed: alias, Nodes: nodes, Detour: isDetour(found, n.Self.Address)})
+			n.setAlias(ctx, gossip.SeedIdentified{
+				Seed: alias, Nodes: nodes, Detour: isDetour(found, n.Self.Address), Translated: isTranslated(found, n.Self.Address, isLocalIP),
+			})
 			n.lockUnlinked(ctx, answered)
 		}
 	}
@@ -173,12 +178,48 @@ func isDetour(found map[member.Address]member.Address, self member.Address) bool
 	return found[self] != self && slices.Contains(slices.Collect(maps.Values(found)), self)
 }
 
+// isTranslated reports whether some node has answered only through a proxy or a translated address.
+// isLocal reports whether an IP address belongs to this machine.
+//
+// This node may answer at any address of its machine. Of another node only the advertised address is known,
+// and a host name says nothing about that node's IP addresses.
+func isTranslated(found map[member.Address]member.Address, self member.Address, isLocal func(host string) bool) bool {
+	isDirect := map[member.Address]bool{}
+	for place, node := range found {
+		direct := place == node || member.IPFamily(node) == 0 && place.Port == node.Port
+		if node == self {
+			direct = place == self || place.Port == self.Port && isLocal(place.Host) && !isLoopback(self)
+		}
+		isDirect[node] = isDirect[node] || direct || node.IsZero()
+	}
+	return slices.Contains(slices.Collect(maps.Values(isDirect)), false)
+}
+
+func isLocalIP(host string) bool {
+	ip := net.ParseIP(host)
+	own, _ := net.InterfaceAddrs() // after an error, only loopback addresses count
+	return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, isIP := a.(*net.IPNet)
+		return isIP && network.IP.Equal(ip)
+	})
+}
+
+// onlyTranslated reports whether the only listed address leads to its nodes through a proxy or a translated address.
+func (a *aliases) onlyTranslated() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.listed) == 1 && a.listed[0] == a.translated
+}
+
 // setAlias tells the membership of a change. With a store or contacts, their next lookup does that.
 func (n *Discovery) setAlias(ctx context.Context, found gossip.SeedIdentified) {
 	a, alias, nodes := &n.aliases, found.Seed, found.Nodes
 	a.mu.Lock()
 	changed := !slices.Equal(a.behind[alias], nodes)
 	a.behind[alias] = nodes
+	if found.Translated {
+		a.translated = alias
+	}
 	a.mu.Unlock()
 	if changed {
 		n.Log.Info("a seed is known by another address", slog.Any("seed", alias), slog.Any("addresses", nodes))

@@ -118,6 +118,7 @@ func (n *Discovery) Close(ctx context.Context, crash bool) {
 func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 	found := n.listed(ctx)
 	in := gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts, DualStack: n.dynamic(), Unanimous: Complete(n.cfg.Contacts)}
+	in.Translated = n.aliases.onlyTranslated()
 	if in.Unanimous && n.lastError != "" { // an outdated list is good for joining only
 		in.Contacts = slices.DeleteFunc(slices.Clone(found), func(a member.Address) bool { return a == n.Self.Address })
 	}
