@@ -236,7 +236,7 @@ func TestDrillFrozenNode(t *testing.T) {
 		c.want("why", exitProblem, "their shards: session", node2+": was removed", "if it is evicted")
 		time.Sleep(time.Minute)
 		c.want("why", 0, "No current problems")
-	})
+	}, func(_ int, cfg *troupe.Config) { cfg.NoFastFailover = true }) // so that the shards wait for the margin
 }
 
 func TestDrillManyDeadLetters(t *testing.T) {

@@ -42,7 +42,7 @@ var rules = []rule{
 	{at: "internal/cluster/membership", pure: true, may: "internal/basics/timing internal/basics/member internal/cluster/phi internal/cluster/gossip internal/cluster/verdict internal/cluster/downing"},
 
 	{at: "internal/cluster/failover", pure: true, may: "internal/cluster/gossip internal/cluster/verdict internal/basics/timing internal/basics/member"},
-	{at: "internal/cluster/margin", pure: true, may: "internal/basics/member"},
+	{at: "internal/cluster/margin", pure: true, may: "internal/basics/timing internal/basics/member"},
 
 	{at: "internal/basics/layout"},
 	{at: "internal/storage/storeuse"},
@@ -120,7 +120,7 @@ var rules = []rule{
 	{at: "internal/cluster/node/sbrlease", may: "internal/cluster/verdict internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/basics/wake internal/cluster/downing store"},
 	{at: "internal/cluster/node/evict", may: "internal/cluster/peerlink internal/cluster/verdict internal/cluster/failover internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake store"},
 	{at: "internal/cluster/node/shutdown", may: "internal/basics/member"},
-	{at: "", may: "internal/basics/askstate internal/cluster/peerlink internal/basics/appversion internal/cluster/downing internal/basics/extension internal/basics/problems internal/basics/timing internal/storage/relay internal/cluster/node/callonly internal/storage/startup internal/storage/storeuse internal/cluster/release internal/storage/outage intercept internal/basics/observe actor discover internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/cluster/node/admission internal/cluster/node/bootstrap internal/cluster/node/evict internal/cluster/node/mux internal/cluster/node/pause internal/cluster/node/probe internal/cluster/node/remote internal/cluster/node/sbrlease internal/cluster/node/shutdown internal/basics/seldom internal/basics/wake placement sbr store transport wire"},
+	{at: "", may: "internal/basics/actorhook internal/basics/askstate internal/cluster/peerlink internal/basics/appversion internal/cluster/downing internal/basics/extension internal/basics/problems internal/basics/timing internal/storage/relay internal/cluster/node/callonly internal/storage/startup internal/storage/storeuse internal/cluster/release internal/storage/outage intercept internal/basics/observe actor discover internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/cluster/node/admission internal/cluster/node/bootstrap internal/cluster/node/evict internal/cluster/node/mux internal/cluster/node/pause internal/cluster/node/probe internal/cluster/node/remote internal/cluster/node/sbrlease internal/cluster/node/shutdown internal/basics/seldom internal/basics/wake placement sbr store transport wire"},
 
 	{at: "troupetest", may: "internal/basics/timing internal/basics/wake transport . intercept store internal/basics/extension internal/basics/observe internal/basics/printable internal/storage/faulty"},
 
