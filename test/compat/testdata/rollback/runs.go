@@ -57,6 +57,10 @@ var runCases = []runCase{
 		name: "shielded", since: 13, body: billWithoutCancel, leave: cancelAtFirstWord, finish: func(r run) { r.send("first") },
 		wantErr: workflow.ErrCancelled, attempts: map[string]int{"bill": 1},
 	},
+	{
+		name: "unsettled", since: 14, body: payWithoutAnswer, leave: restartUnknownPayment,
+		want: "pay", attempts: map[string]int{"reserve": 2, "release": 1}, repeated: []string{"pay"},
+	},
 	{name: "kept-fields", since: 13, body: addKeptQuotes, leave: sendKeptQuote, finish: repeatKeptQuote, want: "500"},
 	{
 		name: "retried-now", since: 7, body: backOffForDecades, leave: retryNow,
@@ -208,6 +212,40 @@ func billWithoutCancel(w workflow.Ctx, _ int) (string, error) {
 func cancelAtFirstWord(r run) {
 	r.awaitStep("first")
 	check(r.Cancel(r.ctx, r.id))
+}
+
+// payWithoutAnswer fails with an unknown outcome. Once restarted it hangs before the payment until the next
+// generation, which so finds the marker of that step.
+func payWithoutAnswer(w workflow.Ctx, from int) (string, error) {
+	id := w.ID()
+	w.Undo("reserve", func(w workflow.Ctx) error {
+		_, err := step(w, "release", nil)
+		return err
+	})
+	if _, err := step(w, "reserve", nil); err != nil {
+		return "", err
+	}
+	if _, err := step(w, "pack", func(ctx context.Context) error {
+		if recorded(id+" pay") == nil {
+			return nil
+		}
+		return hangIn(ctx, from)
+	}); err != nil {
+		return "", err
+	}
+	return step(w, "pay", func(context.Context) error {
+		if len(recorded(id+" pay")) == 1 {
+			return errors.New("no answer")
+		}
+		return nil
+	}, entity.Attempts(1))
+}
+
+func restartUnknownPayment(r run) {
+	r.awaitStatus(workflow.Failed)
+	must(r.Restart(r.ctx, r.id, workflow.From("reserve")))
+	r.awaitAttempts("pack", 2)
+	equal("the marker of "+r.id+" is stored", bytes.Contains(must(r.Export(r.ctx, r.id)), []byte("troupe.former pay")), true)
 }
 
 // backOffForDecades fails once. Its second attempt lasts until the crash, so the next generation
