@@ -76,6 +76,9 @@ type modelWorld struct {
 	cluster  *troupetest.Cluster[modelNode]
 	began    time.Time
 	deployed atomic.Int64
+	// hasMarker means that a restart has dropped a step with an unknown outcome. Later replays then check that
+	// step with the earlier results, also after the run has got new ones.
+	hasMarker atomic.Bool
 
 	children *workflow.Workflow[modelInput, string]
 	signals  []*workflow.Signal[int]
@@ -165,12 +168,14 @@ func (m *modelWorld) note(key, value string) {
 	}
 }
 
-// seenOnlyBeforeRestart reports whether the key has no value yet, and had this one in an earlier life of its run.
+// seenOnlyBeforeRestart reports whether the key had this value in an earlier life of its run, and a replay may
+// still get that.
 func (m *modelWorld) seenOnlyBeforeRestart(key, value string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	hadValue := func(earlier string) bool { return strings.HasPrefix(m.facts[earlier], value+" @") }
-	return m.facts[key] == "" && slices.ContainsFunc(earlierKeys(key), hadValue)
+	mayBeReplayed := m.facts[key] == "" || m.hasMarker.Load()
+	return mayBeReplayed && slices.ContainsFunc(earlierKeys(key), hadValue)
 }
 
 func (m *modelWorld) checkKey(step, key string) {
@@ -208,6 +213,9 @@ func (m *modelWorld) act(a modelAction) {
 		// The model keeps the key of a step in doubt. The caller must say so, but only after a compensation.
 		if a.followsCompensation && strings.Contains(fmt.Sprint(err), "NewKeys") {
 			_, err = runs.Restart(ctx, a.run, append(slices.Clip(a.options), workflow.NewKeys())...)
+		}
+		if err == nil && strings.Contains(string(ok(runs.Export(ctx, a.run))), "troupe.former ") {
+			m.hasMarker.Store(true)
 		}
 	case "retry":
 		err = runs.Retry(ctx, a.run)

@@ -225,7 +225,7 @@ func recoverByKeyboard(p *browsertest.Page) {
 	p.InBothLayouts("shop-refusal")
 	p.TabTo("^From", kb.ArrowDown) // the beginning
 	p.TabTo("^Preview", "\r")
-	confirm("^Restart 200 runs", "200 of 200 done, 0 skipped, 0 failed")
+	confirm("^Restart 200 runs", "200 of 200 done, 0 failed")
 	p.TabTo("^Dead letters", "\r")
 	p.TabTo("^Retry all", "\r")
 	confirm("^Retry 42 dead letters", "42 done")
