@@ -181,15 +181,27 @@ func (r *refRun) mayGoBack(c refCheckpoint) (answer string) {
 }
 
 // entangled reports whether a restart would repeat a child that others may want, one that compensates by itself,
-// one that was terminated and cannot go back, or one whose earlier turns have taken signals.
+// one that was terminated and cannot go back, one with a key in doubt, or one whose earlier turns have taken signals.
 func (r *refRun) entangled() bool {
 	return slices.ContainsFunc(r.runs, func(other *refRun) bool {
 		descendant := strings.HasPrefix(other.id, r.id+"/")
 		busy := other.status == "" && (other.failing && !other.abandoned || other.halted())
 		tookSignals := len(other.checkpoints) > 0 && slices.Contains(slices.Collect(maps.Values(other.checkpoints[0].taken)), true)
 		cannotGoBack := other.status == workflow.Terminated && (other.failing || other.mayGoBack(refCheckpoint{}) != "ok")
-		return (other == r || descendant) && other.sharing || descendant && (busy || cannotGoBack || tookSignals || other.foreign)
+		return (other == r || descendant) && other.sharing || descendant && (busy || cannotGoBack || other.hasKeyInDoubt() || tookSignals || other.foreign)
 	})
+}
+
+// hasKeyInDoubt reports whether a compensation may have undone a step whose outcome is unknown. Only the run's own
+// restart can choose that key.
+func (r *refRun) hasKeyInDoubt() bool {
+	for key, fact := range r.facts {
+		isUnknown := strings.HasPrefix(fact, "interrupted") || strings.HasPrefix(fact, "unavailable")
+		if r.compensated && isUnknown && strings.HasPrefix(key, r.id+"/") {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *refRun) descendants() []*refRun {
