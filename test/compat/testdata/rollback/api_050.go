@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"iter"
@@ -28,8 +30,23 @@ const lastItem = 10_050
 var sweepCases = []runCase{{
 	name: "sweeping", since: 5, body: sweepNumbers,
 	leave: func(r run) { r.awaitAttempts("last", 1) },
-	want:  fmt.Sprint(lastItem), attempts: map[string]int{"first": 1}, repeated: []string{"last"},
+	want:  fmt.Sprint(lastItem), attempts: map[string]int{"first": 1}, verify: wantOneItemKey,
 }}
+
+// wantOneItemKey expects the last item to have been repeated under one workflow.ItemKey. Up to release 0.13.0, its
+// attempts have recorded the entity.TaskKey that all items shared, from which the item's key derives.
+func wantOneItemKey(r run) {
+	keys, shared := recorded(r.id+" last"), recorded(r.id + " first")[0]
+	identity := sha256.Sum256(fmt.Append(nil, lastItem))
+	derived := sha256.Sum256(append([]byte(shared), identity[:]...))
+	for i, key := range keys {
+		if key == shared {
+			keys[i] = hex.EncodeToString(derived[:16])
+		}
+	}
+	equal(r.id+" last was repeated", len(keys) > 1, true)
+	equal("keys of "+r.id+" last", len(slices.Compact(keys)), 1)
+}
 
 // sweepNumbers is left at its last item, and with one that is being retried.
 func sweepNumbers(w workflow.Ctx, from int) (string, error) {
@@ -43,7 +60,7 @@ func sweepNumbers(w workflow.Ctx, from int) (string, error) {
 				return errors.New("not yet")
 			}
 		case lastItem:
-			attempt(ctx, id+" last")
+			record(id+" last", workflow.ItemKey(ctx))
 			return hangIn(ctx, from)
 		}
 		return nil

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/wire"
@@ -49,4 +50,11 @@ func repeatKeptQuote(r run) {
 	sendKeptQuote(r)
 	equal("untaken signals of "+r.id, must(r.Status(r.ctx, r.id)).Untaken, 1)
 	r.send("go")
+	// Release 0.13.0 needs the keys of a child's result, which later ones do not store. It takes the kept field
+	// for a renamed one and stalls, and a skip loses nothing.
+	if minorOf(*generation) == 13 && minorOf(r.from) > 13 {
+		r.awaitStatus(workflow.Stalled)
+		equal("the stall of "+r.id+" names the kept field", strings.Contains(must(r.Status(r.ctx, r.id)).Error, "keptQuote.Tip"), true)
+		must(r.Skip(r.ctx, r.id))
+	}
 }
