@@ -306,7 +306,7 @@ func TestAStepOrATaskNeedsAKeyForEachCall(t *testing.T) {
 					for i := range 2 {
 						_, _ = reserve(keys.of(ctx, i), stocks.From(ctx), id, false)
 					}
-					return 0, nil
+					return 0, ctx.Err() // it ignores the errors of the calls
 				}
 				task, starters := entity.NewTask[string, int]("reserve"), entity.Stored[string]("starter")
 				done := entity.Method(starters, "done", func(outcome *string, _ entity.Ctx, r entity.Result[int]) (int, error) {

@@ -37,7 +37,7 @@ var (
 	undeclared   = []string{"signal", "step result"}
 )
 
-func (v version) removing(fields string) version { return version{v.fields, fields} }
+func (v version) removingTip() version { return version{v.fields, "Tip"} }
 
 // A till is the site of one application.
 type till struct {
@@ -143,10 +143,10 @@ func TestARenamedFieldIsRefusedInARollingRelease(t *testing.T) {
 func TestARemovedFieldHoldsUpNothing(t *testing.T) {
 	forEachKind(t, nil, func(t till) {
 		t.deploy(tipping).storing(tipped).stop()
-		t.deploy(original.removing("Tip")).stop()
+		t.deploy(original.removingTip()).stop()
 		next := original // the ledger remembers the removal
 		if slices.Contains(undeclared, t.kind) {
-			next = withFees.removing("Tip")
+			next = withFees.removingTip()
 		}
 		in := t.deploy(next)
 		if got, err := in.using(); got.Cents != 250 || err != nil {
@@ -179,14 +179,14 @@ func TestARollbackReadsTheOldFieldsOfAnyOtherValue(t *testing.T) {
 }
 
 func TestAnOldRemovalDoesNotEraseAFeatureThatShipsAgain(t *testing.T) {
-	for name, again := range map[string]version{"unchanged": tipping, "beside its removal": tipping.removing("Tip"), "grown": widest} {
+	for name, again := range map[string]version{"unchanged": tipping, "beside its removal": tipping.removingTip(), "grown": widest} {
 		t.Run(name, func(t *testing.T) {
 			forEachKind(t, neverIgnored, func(t till) {
-				for _, v := range []version{original, tipping, original, original.removing("Tip")} {
+				for _, v := range []version{original, tipping, original, original.removingTip()} {
 					t.deploy(v).stop()
 				}
 				t.deploy(again).storing(tipped).stop()
-				old := t.deploy(original.removing("Tip"))
+				old := t.deploy(original.removingTip())
 				_, _ = old.using()
 				old.stop()
 				t.deploy(again).want(tipped)
@@ -198,9 +198,9 @@ func TestAnOldRemovalDoesNotEraseAFeatureThatShipsAgain(t *testing.T) {
 func TestARemovalCanBeRolledBackAndDeployedAgain(t *testing.T) {
 	forEachKind(t, neverIgnored, func(t till) {
 		t.deploy(tipping).stop()
-		t.deploy(original.removing("Tip")).stop()
+		t.deploy(original.removingTip()).stop()
 		t.deploy(tipping).storing(tipped).stop()
-		t.deploy(original.removing("Tip")).want(amounts{Cents: 250})
+		t.deploy(original.removingTip()).want(amounts{Cents: 250})
 	})
 }
 
