@@ -69,6 +69,9 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 		p.recycle()
 		return v, nil
 	}
+	if asker != nil {
+		awaitResume(ctx)
+	}
 	if p.requeued.Load() == ask {
 		err = afterRequeue(err)
 	}

@@ -72,6 +72,8 @@ type runner interface {
 	address() string
 	// monitored returns the monitor that counts its asks, or nil.
 	monitored() *askstate.Monitor
+	// base returns the untyped part.
+	base() *core
 	// converter returns the converter for its message type.
 	converter() any
 }

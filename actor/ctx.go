@@ -117,7 +117,7 @@ func (c *Ctx[M]) Become(b Behavior[M]) { cellOf(c).become(b) }
 func (c *Cell[M]) become(b Behavior[M]) { c.behavior = b } //nolint:unused // called through controls
 
 // Stop ends the actor after this message (reason Finished). It takes no more messages from here on.
-func (c *Ctx[M]) Stop() { c.base.core.impl.end(Finished) }
+func (c *Ctx[M]) Stop() { c.base.core.finishItself() }
 
 // Cleanup has f run when this incarnation ends, at the stop and before a restart, on the actor, last registered first. The context
 // is done by then, but Tell works. A panic in f is logged, and the other functions still run.

@@ -1,9 +1,12 @@
 package actor
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // A pause keeps an actor from taking messages, but not from running what it has begun. That is not
@@ -33,11 +36,12 @@ type activity struct {
 type managedCell interface {
 	Working() (message fmt.Stringer, since time.Time, ok bool)
 	Asking() (waiting bool, token uint32)
+	runsLoop() bool
 }
 
 // An interruption ends the work of a paused system's managed cells.
 type interruption struct {
-	busy []*core // they were in Start or in a handler at the last look
+	busy []*core // they were running the user's code at the last look
 }
 
 // interrupt looks at all managed cells for the first time.
@@ -50,17 +54,18 @@ func (s *System) interrupt() *interruption {
 
 // look interrupts the cells that have background work, children or open resources.
 //
-// Most handlers return within microseconds, so one is interrupted only if it is overdue, which means
-// that it was running at the last look too. One that waits for a reply has no effect meanwhile.
+// Most handlers return within microseconds, so running code is interrupted only if it is overdue, which
+// means that it was running at the last look too. Code that waits for a reply has no effect meanwhile, and
+// [awaitResume] keeps it so.
 func (in *interruption) look(isOverdue bool) {
 	in.busy = slices.DeleteFunc(in.busy, func(c *core) bool {
 		cell := c.impl.(managedCell)
-		message, _, isWorking := cell.Working()
-		isAsking, _ := cell.Asking()
 		hasWork, isParked := c.inspect()
-		isBusy := isWorking && !isParked
-		blocksInHandler := isOverdue && isBusy && message != nil && !isAsking
-		if hasWork || blocksInHandler {
+		message, _, isWorking := cell.Working()
+		isBusy := !isParked && (isWorking || cell.runsLoop())
+		isAsking, _ := cell.Asking()
+		mayHaveEffects := isBusy && !isAsking && !isFenced(message)
+		if hasWork || isOverdue && mayHaveEffects {
 			c.impl.end(interrupted)
 			return true
 		}
@@ -68,12 +73,45 @@ func (in *interruption) look(isOverdue bool) {
 	})
 }
 
+// isFenced reports whether the label of a message says that its only effects are writes to the store.
+func isFenced(label fmt.Stringer) bool {
+	l, ok := label.(interface{ IsFenced() bool })
+	return ok && l.IsFenced()
+}
+
+// runsLoop reports whether the function of a Loop is running, and does not wait for a message.
+func (c *Cell[M]) runsLoop() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.phase == looping && !c.own.loop.waiting
+}
+
+// awaitResume keeps the code of a managed cell from going on after a failed ask while its system is paused.
+// It returns early if the cell is to stop. ctx is that of the ask.
+func awaitResume(ctx context.Context) {
+	const pollEvery = 20 * time.Millisecond
+	c := extension.CurrentCell(ctx).(runner).base()
+	for c.stopReason() == Running && c.sys.hold.holds(c.sys) {
+		time.Sleep(pollEvery)
+	}
+}
+
+func (c *core) base() *core { return c }
+
 // inspect reports whether a cell has work that a pause does not stop, and whether it is parked.
 func (c *core) inspect() (hasWork, isParked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	runsTasks := c.activity.hasTasks && c.aside > 0
 	return c.activity.isOpen || runsTasks || !c.alone(), c.activity.isParked
+}
+
+// finishItself stops a cell at its own request. A handler may make that request because its context has ended. After an
+// interruption, that must not count as the end of the entity's work.
+func (c *core) finishItself() {
+	if c.stopReason() != interrupted {
+		c.impl.end(Finished)
+	}
 }
 
 // markOpen makes an interruption end this incarnation.

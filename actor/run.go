@@ -87,7 +87,8 @@ func (c *Cell[M]) begin() {
 	if !c.failed() {
 		c.makeBehavior()
 	}
-	if withdrawn := c.failed() && c.stopReason() != Running && errors.Is(c.own.failure, extension.ErrUnwanted); withdrawn {
+	withdrawn := c.failed() && c.stopReason() != Running && errors.Is(c.own.failure, extension.ErrUnwanted)
+	if withdrawn || c.failed() && c.stopReason() == interrupted {
 		c.own.failure = nil
 		c.leave(c.stopReason())
 		return

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 )
@@ -58,7 +59,7 @@ func forgetIfMissing(e *incarnation, a *actor.Ctx[Message], cell extension.Cell,
 func forgetUnlessUsed(e *incarnation, a *actor.Ctx[Message]) actor.Behavior[Message] {
 	cell, used := admission.CellOf(a), false // PassivateIf reads used only while the actor is idle
 	timer := time.AfterFunc(offersRepeatWithin, func() { cell.PassivateIf(func() bool { return !used }) })
-	a.Cleanup(func() { timer.Stop() })
+	actorhook.Finally(a, func() { timer.Stop() })
 	return func(a *actor.Ctx[Message], m Message) error {
 		if m.probe != nil {
 			return errNoLoan

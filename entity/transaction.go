@@ -68,6 +68,9 @@ func refuseTransaction(t *definition, method string) error {
 	return withOutcome(fmt.Errorf("%w: %s of %s is a transaction, and cannot be a plain message: %s", store.ErrBadArgument, method, t.name, remedy), NotHandled)
 }
 
+// IsFenced keeps a paused node from interrupting a transaction, whose only effects are writes to the store.
+func (m *method) IsFenced() bool { return m.transaction }
+
 // admitTransactions begins the transaction of such a message. Before any other, it serves those that wait for the entity.
 func admitTransactions(c *command, a *actor.Ctx[Message], m *Message) {
 	h := c.of.host

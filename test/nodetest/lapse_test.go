@@ -5,8 +5,11 @@ package nodetest
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -70,6 +73,10 @@ func (x *exclusiveWork) join(n *troupe.Node) (startAll func()) {
 			c.Cleanup(x.begin(c.Self().String(), n))
 			return answer(c)
 		},
+		"loop": actor.Loop(func(in *actor.Inbox[countInstances]) error { return x.run(in.Ctx, in.Self().String(), n) }),
+		"start": func(c ctx) (actor.Behavior[countInstances], error) {
+			return nil, errors.Join(x.run(c, c.Self().String(), n), c.Err())
+		},
 		"handler": func(c ctx) (actor.Behavior[countInstances], error) {
 			return func(c ctx, _ countInstances) error { return x.run(c, c.Self().String(), n) }, nil
 		},
@@ -128,8 +135,8 @@ func TestWorkEndsBeforeItsSuccessorStarts(t *testing.T) {
 					t.Errorf("%s still runs on the isolated node", name)
 				}
 			}
-			if len(x.running) != before || before != 2+4*8 {
-				t.Errorf("%d pieces of work ran before the failure, and %d run after it; want 34", before, len(x.running))
+			if len(x.running) != before || before != 4+6*8 {
+				t.Errorf("%d pieces of work ran before the failure, and %d run after it; want 52", before, len(x.running))
 			}
 		})
 	}
@@ -199,6 +206,163 @@ func TestAPauseKeepsTheStateOfAnEntityThatWaitsForAReply(t *testing.T) {
 		<-done
 		if got, err := add(t.Context(), client, "a", 0); got != 7 || err != nil {
 			t.Errorf("after the pause, the entity has %d and %v; want 7", got, err)
+		}
+	})
+}
+
+// briefLapse lets the permission of all nodes lapse, although none is replaced.
+func (f *fleet) briefLapse() {
+	setFault(f.stores, storetest.Hang)
+	heal := f.isolate(2)
+	time.Sleep(4 * time.Second)
+	f.wantPaused(true, f.nodes)
+	heal()
+	time.Sleep(2 * time.Second)
+	setFault(f.stores, storetest.None)
+}
+
+func TestAPauseThatEndsFailsNoCallOfADurableEntity(t *testing.T) {
+	type account struct {
+		Cents int
+		Notes string
+	}
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.startFleet(3, defaults)
+		typ := entity.Stored[account]("account")
+		add := entity.Method(typ, "add", func(a *account, _ entity.Ctx, cents int) (int, error) {
+			a.Cents, a.Notes = a.Cents+cents, strings.Repeat("A large state is counted towards the memory limit. ", 50)
+			return a.Cents, nil
+		})
+		pay := entity.Transaction(typ, "pay", func(a *account, c entity.Ctx, to string) (int, error) {
+			a.Cents--
+			return add(c, typ.On(c), to, 1)
+		})
+		client, err := typ.Join(f.nodes[0], entity.Sharding{Shards: 4})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var calls sync.WaitGroup
+		for i := range 20 {
+			from, to := "from"+strconv.Itoa(i), "to"+strconv.Itoa(i)
+			_, fromErr := add(t.Context(), client, from, 10)
+			_, toErr := add(t.Context(), client, to, 10)
+			calls.Go(func() {
+				time.Sleep(time.Duration(i) * 150 * time.Millisecond)
+				call := func() (int, error) { return add(t.Context(), client, to, 1) }
+				if i%2 == 0 {
+					call = func() (int, error) { return pay(t.Context(), client, from, to) }
+				}
+				if got, err := call(); got != 11 || errors.Join(fromErr, toErr, err) != nil {
+					t.Errorf("call %d = %d, %v; want 11", i, got, errors.Join(fromErr, toErr, err))
+				}
+			})
+		}
+		f.briefLapse()
+		calls.Wait()
+	})
+}
+
+func TestARememberedEntityThatStopsAtItsInterruptionStartsAgain(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.startFleet(3, defaults)
+		var starts atomic.Int64
+		jobs, err := shard.Join(f.nodes[0], shard.Type[countInstances]{
+			Name: "job", Shards: 1, Remember: true, Protocol: watchedProtocol,
+			Start: func(*actor.Ctx[countInstances]) (actor.Behavior[countInstances], error) {
+				starts.Add(1)
+				return func(c *actor.Ctx[countInstances], _ countInstances) error {
+					defer c.Stop()
+					<-c.Done()
+					return c.Err()
+				}, nil
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = actor.AskWithin(t.Context(), jobs.Ref("a"), countInstances{}, 5*time.Second) // It never replies.
+		f.briefLapse()
+		time.Sleep(20 * time.Second)
+		if got := starts.Load(); got != 2 {
+			t.Errorf("the entity has started %d times, want twice", got)
+		}
+	})
+}
+
+func TestAHandlerDoesNotGoOnAfterAnAskOnAReplacedNode(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.startFleet(3, defaults)
+		mute, muteErr := actor.Spawn(f.nodes[0], "mute", func(*actor.Ctx[countInstances]) (actor.Behavior[countInstances], error) {
+			return func(*actor.Ctx[countInstances], countInstances) error { return nil }, nil
+		})
+		var effects atomic.Int64
+		pollers, err := shard.Join(f.nodes[0], shard.Type[countInstances]{
+			Name: "poller", Shards: 1, Protocol: watchedProtocol,
+			Start: func(*actor.Ctx[countInstances]) (actor.Behavior[countInstances], error) {
+				return func(c *actor.Ctx[countInstances], _ countInstances) error {
+					for ; c.Err() == nil; effects.Add(1) {
+						_, _ = actor.AskWithin(c, mute, countInstances{}, time.Second)
+					}
+					return c.Err()
+				}, nil
+			},
+		})
+		if err := errors.Join(muteErr, err); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = actor.AskWithin(t.Context(), pollers.Ref("a"), countInstances{}, 5*time.Second) // It never replies.
+		f.stores[0].Set(storetest.Hang)
+		f.isolate(0)
+		time.Sleep(3 * time.Second)
+		before := effects.Load()
+		time.Sleep(10 * time.Second)
+		if after := effects.Load(); after != before || before == 0 {
+			t.Errorf("the handler had %d effects when its node's permission lapsed, and %d later", before, after)
+		}
+	})
+}
+
+func TestTheSurvivorOfTwoKillsDoesNotPause(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		f := w.startFleet(3, defaults)
+		f.nodes[1].Kill()
+		f.nodes[2].Kill()
+		w.wantNoPause(30*time.Second, f.nodes[:1])
+		w.sees(time.Second, f.nodes[:1], f.nodes[:1])
+	})
+}
+
+// stallingLog blocks the node's loop once, when that reports an unreachable member.
+type stallingLog struct {
+	slog.Handler
+	once sync.Once
+}
+
+func (*stallingLog) Enabled(context.Context, slog.Level) bool { return true }
+
+func (l *stallingLog) WithAttrs([]slog.Attr) slog.Handler { return l }
+
+func (l *stallingLog) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == "member unreachable" {
+		l.once.Do(func() { time.Sleep(12 * time.Second) })
+	}
+	return nil
+}
+
+// The stall restarts the resolver's wait, so the node stops only after the others' margin.
+func TestWithoutAStoreAStalledNodeEndsItsWorkInTime(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.change = func(c *troupe.Config) {
+			if c.Listen == "n1:2552" {
+				c.Log = slog.New(&stallingLog{Handler: slog.DiscardHandler})
+			}
+		}
+		f := &fleet{world: w, nodes: w.startAll(3)}
+		x, _ := f.joinExclusiveWork()
+		f.isolate(0)
+		time.Sleep(time.Minute)
+		if host := x.host("singleton background"); host != f.nodes[1] {
+			t.Error("the singleton has not moved")
 		}
 	})
 }

@@ -15,6 +15,9 @@ type label string
 
 func (l label) String() string { return string(l) }
 
+// IsFenced keeps a paused node from interrupting an entity that only holds a transaction's lock.
+func (label) IsFenced() bool { return true }
+
 // AddOfEntity registers a function for [Reporters.OfEntity]. It must not block.
 func (r *Reporters) AddOfEntity(report func(typ, id string) []member.Wait) {
 	r.ofEntity.Add(report)

@@ -39,6 +39,7 @@ type subject struct {
 	last     Ping
 	heard    time.Time
 	state    subjectState
+	lease    Result // what the last check since its last ping has found: Held or Free, or else Failed
 	requests pacer
 }
 
@@ -70,7 +71,7 @@ func (ss *subjects) pinged(now time.Time, from member.ID, p Ping) (reply Message
 	if s.state >= named || p.Seq <= s.last.Seq {
 		return Message{}, false
 	}
-	s.last, s.heard, s.state = p, now, heard
+	s.last, s.heard, s.state, s.lease = p, now, heard, Failed
 	return Message{Ack: p.Seq}, true
 }
 
@@ -149,6 +150,9 @@ func mayFail(v *member.View, id member.ID) bool {
 // checked takes a reading of the subject's lease. settled reports that a living subject has had time to get it.
 func (s *subject) checked(a Answer, settled bool) {
 	s.requests.pending = false
+	if a.Result != Failed {
+		s.lease = a.Result
+	}
 	wasSilent := a.Sent.Sub(s.heard) >= s.last.Timeout
 	switch {
 	case s.state >= named, a.Result == Failed:

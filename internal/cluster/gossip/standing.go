@@ -132,6 +132,17 @@ func (s *standing) checkReplacement(p Perspective, node member.ID) (reason strin
 	return "it has only just joined, and so cannot replace " + old.ID.String(), len(others) == 0
 }
 
+// mayMissFirstMember reports whether this member must leave a join to an established one. The joiner would be the
+// first of its data center in this view, which may lack the true first member. If that is the joiner's predecessor,
+// a merge would remove it without a decision, and the joiner could come Up beside the members that only it knows.
+func (s *standing) mayMissFirstMember(p Perspective, join Join) bool {
+	if s.established || p.Has(join.Node) || !mayMoveUp(s.cfg, p) {
+		return false
+	}
+	seniors := member.Select(p.Members, func(m member.Member) bool { return settled(m.Status) })
+	return len(seniors) > 0 && !slices.ContainsFunc(seniors, func(m member.Member) bool { return m.DataCenter == join.DataCenter })
+}
+
 // predecessor returns the earlier incarnation at a node's address, if that is still to be removed.
 func predecessor(p Perspective, node member.ID) (old member.Member, found bool) {
 	old, occupied := p.at(node.Address)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/headroom"
@@ -90,7 +91,7 @@ func (m *Memory) Resize(a Actor, f *Footprint, encoded int) {
 		return
 	}
 	if f.counted == 0 {
-		a.Cleanup(func() { m.excess.Add(-int64(f.counted)) })
+		actorhook.Finally(a, func() { m.excess.Add(-int64(f.counted)) })
 	}
 	excess := max(bytes-smallEntity, 1)
 	m.excess.Add(excess - int64(f.counted))
