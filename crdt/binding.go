@@ -69,7 +69,7 @@ func bindCustom[T any]() (Binding[T], error) {
 	if canHoldStates(t) {
 		f.Rewrite = func(data string, change func(lattice.State) lattice.State) string {
 			v := read(data)
-			rewriteStates(reflect.ValueOf(&v).Elem(), change)
+			rewriter{change: change}.rewrite(reflect.ValueOf(&v).Elem())
 			return encode(v)
 		}
 	}

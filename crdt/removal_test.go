@@ -297,3 +297,56 @@ func TestAStructThatReplacesARemovedOneKeepsItsCounts(t *testing.T) {
 		}
 	}
 }
+
+type unexportedCounter = crdt.PNCounter
+
+// An aliasedPage embeds its counter under an unexported name.
+type aliasedPage struct{ unexportedCounter }
+
+func (p aliasedPage) Merge(o aliasedPage) aliasedPage {
+	return aliasedPage{p.unexportedCounter.Merge(o.unexportedCounter)}
+}
+
+// A privatePage encodes its unexported counter itself. Once it is decoded, it also points to itself.
+type privatePage struct {
+	views crdt.PNCounter
+	self  *privatePage
+}
+
+func (p privatePage) Merge(o privatePage) privatePage {
+	return privatePage{views: p.views.Merge(o.views)}
+}
+
+func (p privatePage) MarshalBinary() ([]byte, error) { return p.views.MarshalBinary() }
+
+func (p *privatePage) UnmarshalBinary(data []byte) error {
+	p.self = p
+	return p.views.UnmarshalBinary(data)
+}
+
+// replaceRemoved removes a value whose count is 10, and puts one whose count is 3 in its place.
+func replaceRemoved[V crdt.Value[V]](t *testing.T, wrap func(crdt.PNCounter) V) V {
+	t.Helper()
+	w := writerOf(1)
+	put := func(m crdt.ORMap[string, V], v V) crdt.ORMap[string, V] {
+		m, err := m.Put(w, "k", v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	old := put(crdt.ORMap[string, V]{}, wrap(crdt.PNCounter{}.Add(w, 10)))
+	got, _ := old.Merge(put(old.Remove(w, "k"), wrap(crdt.PNCounter{}.Add(w, 3)))).Get("k")
+	return got
+}
+
+func TestAnUnexportedCounterThatReplacesARemovedOneKeepsItsCount(t *testing.T) {
+	private := replaceRemoved(t, func(c crdt.PNCounter) privatePage { return privatePage{views: c} })
+	if n := private.views.Value(); n != 3 {
+		t.Errorf("the count in an unexported field is %d, want 3", n)
+	}
+	aliased := replaceRemoved(t, func(c crdt.PNCounter) aliasedPage { return aliasedPage{c} })
+	if n := aliased.Value(); n != 3 {
+		t.Errorf("the count in an embedded field is %d, want 3", n)
+	}
+}
