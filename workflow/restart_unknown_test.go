@@ -265,3 +265,33 @@ func TestASkipSaysThatACancelledRunWillExecuteNewSteps(t *testing.T) {
 		equal(t, fmt.Sprint(detail.Skipped), fmt.Sprintf("[{Undo charge %s}]", key.Load()))
 	})
 }
+
+func TestUnchangedCodeMayTakeAnotherPathWithAChildsNewInput(t *testing.T) {
+	for name, want := range map[string]workflow.Status{"charge": workflow.Succeeded, "debit": workflow.Waiting} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				b := new(muteBank)
+				order := func(step string) function {
+					pay := workflow.New("pay", func(w workflow.Ctx, byInvoice bool) (int, error) {
+						if byInvoice {
+							return 0, l.do(w, "invoice")
+						}
+						return 0, b.charge(step)(w)
+					})
+					ok(pay.In(l.sandbox))
+					return func(w workflow.Ctx) (string, error) {
+						byInvoice, _ := workflow.Step(w, "choose", func(context.Context) (bool, error) { return b.mended.Load(), nil })
+						_, err := workflow.Child(w, "pay", pay, w.ChildID("pay"), byInvoice)
+						return "", err
+					}
+				}
+				l.start(order("charge"))
+				l.awaitStatus(workflow.Failed)
+				b.mended.Store(true)
+				l.deploy(order(name)) // a child that diverges keeps its parent waiting
+				ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
+				l.awaitStatus(want)
+			})
+		})
+	}
+}

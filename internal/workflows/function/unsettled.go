@@ -13,8 +13,8 @@ import (
 )
 
 // This file checks that the code still reaches the steps which a restart has dropped with an unknown
-// outcome. It replays the function with the results from before the restart. Unchanged code therefore
-// passes, even if the new results of the repeated steps lead it elsewhere.
+// outcome. It replays the function with the input and the results from before the restart. Unchanged code
+// therefore passes, even if the new results of the repeated steps lead it elsewhere.
 //
 // A restart from the beginning may give the run another version, whose code is free to add steps. The
 // replay then passes those as if they had succeeded with zero values.
@@ -37,6 +37,7 @@ func (f *Function) passedOver(ctx context.Context, slow scheduler.Watchdog) ([]s
 	}
 	h := f.copyOfHistory()
 	maps.DeleteFunc(h.Steps, func(name string, _ *runlog.Step) bool { return h.Former[name] != nil })
+	h.Start.Payload = h.InputBeforeRestart()
 	inventions := 0
 	if h.Former[missing[0]].Version != h.Start.Version {
 		inventions = maxInvented

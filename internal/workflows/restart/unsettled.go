@@ -14,7 +14,7 @@ import (
 // NoteChild records the own restart of a step's child, after its children have been noted. own has no
 // history if the child is no longer stored.
 func (p Plan) NoteChild(s *runlog.Step, own Plan) {
-	p.childHasEffects[s] = own.History != nil && (own.Resumes || len(own.Kept()) > 0 || len(own.formerEvents()) > 0)
+	p.childHasEffects[s] = own.History != nil && (own.Resumes || len(own.Kept()) > 0 || len(own.formerEvents(false)) > 0)
 }
 
 // renewsKey reports whether a dropped step gets a new key although its outcome may be unknown.
@@ -47,8 +47,9 @@ func (p Plan) staysUnsettled(e *runlog.Former) bool {
 	return e.Unknown && !p.undone && (s == nil || wasNotBegun)
 }
 
-// formerEvents returns the markers of the restarted run, and the dropped results that have led to them.
-func (p Plan) formerEvents() []runlog.Event {
+// formerEvents returns the markers of the restarted run, and the dropped results that have led to them. If the
+// restart changes the input, the former input is among those.
+func (p Plan) formerEvents(changesInput bool) []runlog.Event {
 	h, unsettled := p.History, p.unsettledSteps()
 	last := 0 // the order at which the last marked step has begun
 	for s := range unsettled {
@@ -65,6 +66,10 @@ func (p Plan) formerEvents() []runlog.Event {
 		if unsettled[s] || mayLeadToOne {
 			former[s.Step] = h.FormerOf(s, unsettled[s])
 		}
+	}
+	if changesInput && last > 0 {
+		input := h.FormerInput()
+		former[input.Step] = input
 	}
 	if last == never { // the results of the earlier restart are those that have led to its markers
 		for name, e := range h.Former {

@@ -15,6 +15,8 @@ const (
 	formerPrefix = "troupe.former "
 	waivedPrefix = "troupe.waived "
 	unknownMark  = "unknown"
+
+	kindInput StepKind = "input" // see History.FormerInput
 )
 
 // Former is the result that a step had before a restart dropped it.
@@ -32,6 +34,7 @@ type Former struct {
 	Winner        int    // of a race or a select
 	Codec         string // of a signal
 	Keys          string // see Ended
+	Empties       []byte // of an input; see Payload
 	Version       int    // of the run at that time
 }
 
@@ -44,6 +47,20 @@ func (h *History) FormerOf(s *Step, unknown bool) *Former {
 		e.Codec = s.Signal.Codec
 	}
 	return e
+}
+
+// FormerInput returns the run's input as the Former of a name and a kind that no step has. A restart stores
+// it beside its markers if it changes the input, which may lead correct code elsewhere too.
+func (h *History) FormerInput() *Former {
+	return &Former{Header: Header{At: h.Start.At}, Kind: kindInput, Result: h.Start.Input, Empties: h.Start.Empties}
+}
+
+// InputBeforeRestart returns the input that has led to the steps of [History.Unsettled].
+func (h *History) InputBeforeRestart() Payload {
+	if e := h.Former[""]; e != nil && e.Kind == kindInput {
+		return Payload{Input: e.Result, Empties: e.Empties}
+	}
+	return h.Start.Payload
 }
 
 // AsStep returns the step with its former result, or nil unless it was of a kind. e may be nil.
@@ -106,7 +123,7 @@ func (h *History) addWaived(e *Waived) {
 func (e *Former) encode() StoredEvent {
 	s := StoredEvent{
 		Kind: "reset", Step: formerPrefix + e.Step, StepKind: e.Kind, Data: e.Result, Error: e.Error,
-		Began: e.Began, Turn: e.Winner, Type: e.Codec, Entity: bytesOf(e.Keys), Due: int64(e.Version),
+		Began: e.Began, Turn: e.Winner, Type: e.Codec, Entity: bytesOf(e.Keys), Due: int64(e.Version), Digest: e.Empties,
 	}
 	if e.Unknown {
 		s.Name = unknownMark
@@ -123,7 +140,7 @@ func (s *StoredEvent) reset() Event {
 	if step, isFormer := strings.CutPrefix(s.Step, formerPrefix); isFormer {
 		return &Former{
 			Step: step, Kind: s.StepKind, Unknown: s.Name == unknownMark, Result: s.Data, Error: s.Error,
-			Began: s.Began, Winner: s.Turn, Codec: s.Type, Keys: string(s.Entity), Version: int(s.Due),
+			Began: s.Began, Winner: s.Turn, Codec: s.Type, Keys: string(s.Entity), Version: int(s.Due), Empties: s.Digest,
 		}
 	}
 	if name, isWaived := strings.CutPrefix(s.Step, waivedPrefix); isWaived {
