@@ -47,12 +47,23 @@ func (s *Store) transact(ctx context.Context, readOnly bool, f func(*session)) e
 		return err
 	}
 	q := session{ctx: ctx, tx: tx, prepared: map[string]*sql.Stmt{}}
+	defer q.closeStatements()
 	f(&q)
 	if q.err != nil {
 		_ = tx.Rollback() // the first error says more
 		return q.err
 	}
 	return tx.Commit()
+}
+
+// closeStatements closes what the transaction has missed. If its context ends during a preparation,
+// database/sql can leave that statement open, and SQLite then refuses to close the file.
+func (q *session) closeStatements() {
+	for _, stmt := range q.prepared {
+		if stmt != nil {
+			_ = stmt.Close() // It only repeats the error of the statement's last use.
+		}
+	}
 }
 
 // try runs f in a savepoint. If f fails, its changes are undone, and the session goes on.
