@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -157,6 +158,32 @@ func TestACheckThatIsNotEnforcedRefusesItsRoute(t *testing.T) {
 			}
 		}
 	}
+}
+
+type annotated struct {
+	Password string `jsonschema:"format=password,writeOnly=true"`
+	Count    *int64 `jsonschema:"format=int64,minimum=1,nullable"`
+	Token    []byte `jsonschema:"format=byte"`
+}
+
+func TestAnAnnotationDoesNotRefuseItsRoute(t *testing.T) {
+	method := entity.Method(entity.Stored[int]("user"), "login", func(*int, entity.Ctx, annotated) (int, error) { return 0, nil })
+	if got := panicOf(func(a *gateway.API) { gateway.Post(a, "/users/{id}", nil, method) }); got != "<nil>" {
+		t.Error(got)
+	}
+}
+
+func TestOneWildcardDoesNotReachAJoinedID(t *testing.T) {
+	onCluster(t, 1, setup{}, func(_ *testing.T, c *troupetest.Cluster[*server]) {
+		client, err := bicycles.Join(c.Node(0))
+		check(err)
+		s := c.App(0)
+		gateway.Post(s.API, "/bicycles/{id}", client, saveBicycle, gateway.IDFrom(func(r *http.Request, _ bicycle) string { return r.PathValue("id") }))
+		gateway.Post(s.API, "/teams/{team}/bicycles/{id}", client, saveBicycle)
+		s.want(200, "", "POST /teams/acme/bicycles/red", `{"owner":""}`)
+		s.want(200, "", "POST /bicycles/red", `{"owner":""}`)
+		s.want(400, "several wildcards", "POST /bicycles/acme%2Fred", `{"owner":""}`)
+	})
 }
 
 func TestAWildcardThatMisleadsRefusesItsRoute(t *testing.T) {

@@ -128,7 +128,23 @@ func (x *exchange) identifyBy(arg any) error {
 	if x.id == "" {
 		return invalid("the request does not say which ID it is for")
 	}
+	if x.bypassesJoinedRoute() {
+		return invalid("the ID has slashes, and belongs to a route with several wildcards")
+	}
 	return nil
+}
+
+// bypassesJoinedRoute reports whether one wildcard supplies a whole ID that another route builds from several.
+// The request would then reach that entity without the authorization of its parts.
+func (x *exchange) bypassesJoinedRoute() bool {
+	parts := strings.Count(x.id, "/") + 1
+	isWholeID := func(wildcard string) bool { return x.r.PathValue(wildcard) == x.id }
+	if parts == 1 || x.route.lists || !slices.ContainsFunc(x.route.path.wildcards, isWholeID) {
+		return false
+	}
+	return slices.ContainsFunc(x.api.allRoutes(), func(other *route) bool {
+		return other.call.Type == x.route.call.Type && other.idFromPath() && len(other.idWildcards()) == parts
+	})
 }
 
 // valuesFor returns the values of the wildcards with which a route reaches the exchange's ID.

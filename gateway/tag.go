@@ -92,7 +92,22 @@ func takesText(part string) bool {
 
 var errWrongType = errors.New("it does not apply to the field's type")
 
+// isAnnotation reports whether a keyword declares no check. Each of these formats admits all values of its type.
+func isAnnotation(name, value string, s *schema) bool {
+	harmless := map[form]string{stringForm: "password", integerForm: "int64", numberForm: "double", bytesForm: "byte"}
+	if name == "format" {
+		return value != "" && value == harmless[s.form]
+	}
+	return name == "writeOnly" || name == "nullable" && value != "false"
+}
+
 func (t *tag) add(name, value string, s *schema) error {
+	if isAnnotation(name, value, s) {
+		if name == "format" {
+			t.keywords[name] = value
+		}
+		return nil
+	}
 	switch name {
 	case "description", "title":
 		t.keywords[name] = value
