@@ -180,8 +180,9 @@ func TestOneWildcardDoesNotReachAJoinedID(t *testing.T) {
 		s := c.App(0)
 		gateway.Post(s.API, "/bicycles/{id}", client, saveBicycle, gateway.IDFrom(func(r *http.Request, _ bicycle) string { return r.PathValue("id") }))
 		gateway.Post(s.API, "/teams/{team}/bicycles/{id}", client, saveBicycle)
-		s.want(200, "", "POST /teams/acme/bicycles/red", `{"owner":""}`)
-		s.want(200, "", "POST /bicycles/red", `{"owner":""}`)
+		const saved = `"[] [] \u003cnil\u003e []"`
+		s.want(200, saved, "POST /teams/acme/bicycles/red", `{"owner":""}`)
+		s.want(200, saved, "POST /bicycles/red", `{"owner":""}`)
 		s.want(400, "several wildcards", "POST /bicycles/acme%2Fred", `{"owner":""}`)
 	})
 }
