@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -294,4 +295,82 @@ func TestUnchangedCodeMayTakeAnotherPathWithAChildsNewInput(t *testing.T) {
 			})
 		})
 	}
+}
+
+// payByMethod returns a function whose first step picks a payment method anew after each restart.
+// Each method has its own step. The step of the method renamed has another name.
+func payByMethod(l *lab, b *muteBank, method *atomic.Int32, renamed int32) function {
+	return func(w workflow.Ctx) (string, error) {
+		w.Undo("pick", l.doing("unpick"))
+		picked, _ := workflow.Step(w, "pick", func(context.Context) (int32, error) { return method.Load(), nil })
+		if picked == renamed {
+			return "", b.charge("debit")(w)
+		}
+		return "", b.charge(fmt.Sprint("charge ", picked))(w)
+	}
+}
+
+func TestRestartsMayLeaveUnknownOutcomesOnSeveralPaths(t *testing.T) {
+	const noMethod, methods = -1, 3
+	for renamed := int32(noMethod); renamed < methods; renamed++ {
+		t.Run(fmt.Sprint("renamed ", renamed), func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				b, method := new(muteBank), new(atomic.Int32)
+				l.start(payByMethod(l, b, method, noMethod))
+				l.awaitStatus(workflow.Failed)
+				for i := range int32(20) { // a path that is taken again must not use up the limit of paths
+					method.Store(1 + i%(methods-1))
+					ok(l.Restart(t.Context(), "a"))
+					l.awaitStatus(workflow.Failed)
+				}
+				b.mended.Store(true)
+				l.deploy(payByMethod(l, b, method, renamed))
+				ok(l.Restart(t.Context(), "a"))
+				if renamed != noMethod {
+					contains(t, l.awaitStatus(workflow.Stalled).Divergence, fmt.Sprintf(`["charge %d"]`, renamed))
+					l.deploy(payByMethod(l, b, method, noMethod))
+					check(l.Retry(t.Context(), "a"))
+				}
+				l.awaitStatus(workflow.Succeeded)
+				equal(t, b.count(), methods)
+			})
+		})
+	}
+}
+
+func TestAKeptResultStillLeadsToItsMarkerAfterALaterRestartDropsIt(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		b, method := new(muteBank), new(atomic.Int32)
+		l.start(func(w workflow.Ctx) (string, error) {
+			bank, _ := workflow.Step(w, "bank", func(context.Context) (int32, error) { return method.Load(), nil })
+			w.Undo("pick", l.doing("unpick"))
+			picked, _ := workflow.Step(w, "pick", func(context.Context) (int32, error) { return method.Load(), nil })
+			return "", b.charge(fmt.Sprint("charge ", bank, picked))(w)
+		})
+		for _, options := range [][]workflow.RestartOption{nil, {workflow.FromBeginning()}, nil} {
+			l.awaitStatus(workflow.Failed)
+			method.Add(1)
+			ok(l.Restart(t.Context(), "a", options...))
+		}
+		l.awaitStatus(workflow.Failed)
+		equal(t, b.count(), 4)
+	})
+}
+
+func TestARunWithUnknownOutcomesOnTooManyPathsKeepsEveryMarker(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		const maxPaths = 8
+		b, method := new(muteBank), new(atomic.Int32)
+		l.start(payByMethod(l, b, method, -1))
+		for i := range maxPaths + 3 {
+			l.awaitStatus(workflow.Failed)
+			method.Add(1)
+			ok(l.Restart(t.Context(), "a"))
+			if i >= maxPaths {
+				contains(t, l.awaitStatus(workflow.Stalled).Divergence, fmt.Sprintf(`["charge %d"]`, i))
+				equal(t, strings.Count(string(ok(l.Export(t.Context(), "a"))), "troupe.former pick"), maxPaths)
+				ok(l.Skip(t.Context(), "a"))
+			}
+		}
+	})
 }

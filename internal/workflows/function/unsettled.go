@@ -7,14 +7,15 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 )
 
 // This file checks that the code still reaches the steps which a restart has dropped with an unknown
-// outcome. It replays the function with the input and the results from before the restart. Unchanged code
-// therefore passes, even if the new results of the repeated steps lead it elsewhere.
+// outcome. For each such restart, it replays the function with the input and the results from before it.
+// Unchanged code therefore passes, even if the new results of the repeated steps lead it elsewhere.
 //
 // A restart from the beginning may give the run another version, whose code is free to add steps. The
 // replay then passes those as if they had succeeded with zero values.
@@ -30,21 +31,38 @@ func PassedOver(ctx context.Context, def *Code, node work.Node, id string, h *ru
 	return f.passedOver(ctx, func(*scheduler.Branch, int) error { return nil })
 }
 
-func (f *Function) passedOver(ctx context.Context, slow scheduler.Watchdog) ([]string, error) {
-	missing := f.History.Unsettled()
-	if len(missing) == 0 || f.History.Failure != nil { // a function that has failed begins no further step
+func (f *Function) passedOver(ctx context.Context, slow scheduler.Watchdog) (names []string, _ error) {
+	if f.History.Failure != nil { // a function that has failed begins no further step
+		return nil, nil
+	}
+	for _, key := range sorting.Keys(f.History.Former) {
+		missing, err := f.passedOverIn(ctx, slow, key)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, missing...)
+	}
+	sorting.Ascending(names)
+	return names, nil
+}
+
+// passedOverIn returns the marked steps of a set that the code does not reach with the set's results.
+func (f *Function) passedOverIn(ctx context.Context, slow scheduler.Watchdog, key int) ([]string, error) {
+	missing := f.History.UnsettledIn(f.History.Former[key])
+	if len(missing) == 0 {
 		return nil, nil
 	}
 	h := f.copyOfHistory()
-	maps.DeleteFunc(h.Steps, func(name string, _ *runlog.Step) bool { return h.Former[name] != nil })
-	h.Start.Payload = h.InputBeforeRestart()
+	set := h.Former[key]
+	maps.DeleteFunc(h.Steps, func(name string, _ *runlog.Step) bool { return set[name] != nil })
+	h.Start.Payload = set.Input(h.Start.Payload)
 	inventions := 0
-	if h.Former[missing[0]].Version != h.Start.Version {
+	if set[missing[0]].Version != h.Start.Version {
 		inventions = maxInvented
 	}
 	former := func(b *scheduler.Branch) *runlog.Step {
 		o := b.Waiting
-		s := h.Former[o.Name].AsStep(o.Kind)
+		s := set[o.Name].AsStep(o.Kind)
 		if i, isMissing := slices.BinarySearch(missing, o.Name); isMissing && s != nil {
 			missing = slices.Delete(missing, i, i+1)
 		}

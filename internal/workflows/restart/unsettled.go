@@ -1,10 +1,9 @@
 package restart
 
 import (
-	"maps"
 	"slices"
-	"strings"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 )
 
@@ -47,38 +46,78 @@ func (p Plan) staysUnsettled(e *runlog.Former) bool {
 	return e.Unknown && !p.undone && (s == nil || wasNotBegun)
 }
 
+// maxFormerSets bounds the stored copies of results, and the trial replays that check their markers.
+// Further markers join the last set. They still protect their steps, but that set's results may not
+// lead to them, and unchanged code then diverges.
+const maxFormerSets = 8
+
 // formerEvents returns the markers of the restarted run, and the dropped results that have led to them. If the
 // restart changes the input, the former input is among those.
-func (p Plan) formerEvents(changesInput bool) []runlog.Event {
-	h, unsettled := p.History, p.unsettledSteps()
-	last := 0 // the order at which the last marked step has begun
-	for s := range unsettled {
-		last = max(last, beginning(s))
+func (p Plan) formerEvents(changesInput bool) (events []runlog.Event) {
+	h, sets := p.History, p.earlierSets()
+	for _, set := range sets {
+		p.addResults(set, never, changesInput) // an earlier restart may have kept any of these results
 	}
-	former := map[string]*runlog.Former{}
-	for _, e := range h.Former {
-		if p.staysUnsettled(e) {
-			last = never // any result may have led to it
+
+	latest, last := runlog.FormerSet{}, 0 // last is the order at which the last marked step has begun
+	for s := range p.unsettledSteps() {
+		isMarked := func(set runlog.FormerSet) bool { return set[s.Step] != nil && set[s.Step].Unknown }
+		if !slices.ContainsFunc(sets, isMarked) {
+			latest[s.Step], last = h.FormerOf(s, true), max(last, beginning(s))
 		}
 	}
-	for _, s := range h.Steps {
-		mayLeadToOne := p.dropped[s] && s.Done() && !s.Compensating && s.End.Order < last
-		if unsettled[s] || mayLeadToOne {
-			former[s.Step] = h.FormerOf(s, unsettled[s])
+	if len(sets) >= maxFormerSets {
+		addMarkers(sets[len(sets)-1], latest)
+	} else if len(latest) > 0 {
+		p.addResults(latest, last, changesInput)
+		sets = append(sets, latest)
+	}
+
+	for i, set := range sets {
+		for _, name := range sorting.Keys(set) {
+			set[name].Set = i
+			events = append(events, set[name])
 		}
 	}
-	if changesInput && last > 0 {
-		input := h.FormerInput()
-		former[input.Step] = input
-	}
-	if last == never { // the results of the earlier restart are those that have led to its markers
-		for name, e := range h.Former {
-			earlier := *e
-			earlier.Unknown = p.staysUnsettled(e) || unsettled[h.Steps[name]]
-			former[name] = &earlier
-		}
-	}
-	return runlog.AppendSet(nil, slices.SortedFunc(maps.Values(former), byName)...)
+	return events
 }
 
-func byName(a, b *runlog.Former) int { return strings.Compare(a.Step, b.Step) }
+// earlierSets returns copies of the sets of earlier restarts in which a marker still applies, oldest first.
+func (p Plan) earlierSets() (sets []runlog.FormerSet) {
+	for _, key := range sorting.Keys(p.History.Former) {
+		set, hasMarker := runlog.FormerSet{}, false
+		for name, e := range p.History.Former[key] {
+			earlier := *e
+			earlier.Unknown = p.staysUnsettled(e)
+			set[name], hasMarker = &earlier, hasMarker || earlier.Unknown
+		}
+		if hasMarker {
+			sets = append(sets, set)
+		}
+	}
+	return sets
+}
+
+// addResults adds to a set the dropped results that were stored before an order, and the input if the
+// restart changes it. It replaces nothing that the set already has.
+func (p Plan) addResults(set runlog.FormerSet, before int, changesInput bool) {
+	h := p.History
+	for name, s := range h.Steps {
+		if set[name] == nil && p.dropped[s] && s.Done() && !s.Compensating && s.End.Order < before {
+			set[name] = h.FormerOf(s, false)
+		}
+	}
+	if input := h.FormerInput(); changesInput && set[input.Step] == nil {
+		set[input.Step] = input
+	}
+}
+
+// addMarkers marks steps in a set. It keeps the set's own results, which have led to its other markers.
+func addMarkers(set, markers runlog.FormerSet) {
+	for name, e := range markers {
+		if set[name] == nil {
+			set[name] = e
+		}
+		set[name].Unknown = true
+	}
+}

@@ -27,7 +27,9 @@ func (h *History) Needed() []Event {
 	events = AppendSet(AppendSet(events, h.Signals.All()...), h.Streams.events()...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.Compensations))...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.Resets))...)
-	events = AppendSet(events, slices.Collect(maps.Values(h.Former))...)
+	for _, set := range h.Former {
+		events = AppendSet(events, slices.Collect(maps.Values(set))...)
+	}
 	events = AppendSet(events, slices.Collect(maps.Values(h.Waived))...)
 	events = AppendSet(events, slices.Collect(maps.Values(h.NeededDropped()))...)
 	for _, s := range h.Steps {

@@ -36,7 +36,12 @@ type Former struct {
 	Keys          string // see Ended
 	Empties       []byte // of an input; see Payload
 	Version       int    // of the run at that time
+	Set           int    // the key of its FormerSet in the history
 }
+
+// A FormerSet has the markers of one restart and the results that have led to them, by step name.
+// Each restart has its own set, because the run may have taken another path before each of them.
+type FormerSet map[string]*Former
 
 // FormerOf returns the result of a step that has ended.
 func (h *History) FormerOf(s *Step, unknown bool) *Former {
@@ -55,12 +60,22 @@ func (h *History) FormerInput() *Former {
 	return &Former{Header: Header{At: h.Start.At}, Kind: kindInput, Result: h.Start.Input, Empties: h.Start.Empties}
 }
 
-// InputBeforeRestart returns the input that has led to the steps of [History.Unsettled].
-func (h *History) InputBeforeRestart() Payload {
-	if e := h.Former[""]; e != nil && e.Kind == kindInput {
+// Input returns the input that has led to the set's markers, given the run's current one.
+func (set FormerSet) Input(current Payload) Payload {
+	if e := set[""]; e != nil && e.Kind == kindInput {
 		return Payload{Input: e.Result, Empties: e.Empties}
 	}
-	return h.Start.Payload
+	return current
+}
+
+// HasFormer reports whether any set has the former result of a step.
+func (h *History) HasFormer(name string) bool {
+	for _, set := range h.Former {
+		if set[name] != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // AsStep returns the step with its former result, or nil unless it was of a kind. e may be nil.
@@ -79,7 +94,16 @@ func (e *Former) AsStep(kind StepKind) *Step {
 // Unsettled returns the sorted names of the steps that a restart has dropped with an unknown outcome,
 // and that the run has not stored again.
 func (h *History) Unsettled() (names []string) {
-	for name, e := range h.Former {
+	for _, set := range h.Former {
+		names = append(names, h.UnsettledIn(set)...)
+	}
+	sorting.Ascending(names)
+	return names
+}
+
+// UnsettledIn is [History.Unsettled] for the markers of one set.
+func (h *History) UnsettledIn(set FormerSet) (names []string) {
+	for name, e := range set {
 		if e.Unknown && h.Steps[name] == nil {
 			names = append(names, name)
 		}
@@ -108,9 +132,12 @@ func (h *History) WaivedCompensations() (all []*Registered) {
 
 func (h *History) addFormer(e *Former) {
 	if h.Former == nil {
-		h.Former = map[string]*Former{}
+		h.Former = map[int]FormerSet{}
 	}
-	h.Former[e.Step] = e
+	if h.Former[e.Set] == nil {
+		h.Former[e.Set] = FormerSet{}
+	}
+	h.Former[e.Set][e.Step] = e
 }
 
 func (h *History) addWaived(e *Waived) {
@@ -122,7 +149,7 @@ func (h *History) addWaived(e *Waived) {
 
 func (e *Former) encode() StoredEvent {
 	s := StoredEvent{
-		Kind: "reset", Step: formerPrefix + e.Step, StepKind: e.Kind, Data: e.Result, Error: e.Error,
+		Kind: "reset", Step: formerPrefix + e.Step, StepKind: e.Kind, Data: e.Result, Error: e.Error, Number: e.Set,
 		Began: e.Began, Turn: e.Winner, Type: e.Codec, Entity: bytesOf(e.Keys), Due: int64(e.Version), Digest: e.Empties,
 	}
 	if e.Unknown {
@@ -139,7 +166,7 @@ func (e *Waived) encode() StoredEvent {
 func (s *StoredEvent) reset() Event {
 	if step, isFormer := strings.CutPrefix(s.Step, formerPrefix); isFormer {
 		return &Former{
-			Step: step, Kind: s.StepKind, Unknown: s.Name == unknownMark, Result: s.Data, Error: s.Error,
+			Step: step, Kind: s.StepKind, Unknown: s.Name == unknownMark, Result: s.Data, Error: s.Error, Set: s.Number,
 			Began: s.Began, Winner: s.Turn, Codec: s.Type, Keys: string(s.Entity), Version: int(s.Due), Empties: s.Digest,
 		}
 	}

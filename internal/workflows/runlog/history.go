@@ -45,7 +45,7 @@ type turn struct {
 	Resets        map[string]*Reset
 	Dropped       map[string]*Dropped // nil while it is empty
 	Unsearched    bool                // some of them are Unsure
-	Former        map[string]*Former  // nil while it is empty
+	Former        map[int]FormerSet   // nil while it is empty
 	Waived        map[string]*Waived  // likewise
 	Sweeps        SweepStates
 	Failure       *Failing
