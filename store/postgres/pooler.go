@@ -23,42 +23,96 @@ const (
 	inTransactionBlock
 )
 
-// probeTimeout ends a probe that a pooler does not answer. A slow server can then get the costlier framing, which does no harm.
+// probeTimeout ends a probe that a pooler does not answer. It is extended for a slow pooler; see [pool.probe].
 const probeTimeout = 3 * time.Second
+
+var errNoAnswer = errors.New("no answer, although plain queries are answered")
 
 // chooseFraming finds the framing that reaches the server. It tries them, because no setting or process ID reveals every pooler.
 func chooseFraming(ctx context.Context, p pool) (framing, error) {
 	p.framing = withoutSync
-	first := p.probe(ctx, p.checkTransparency)
+	first, err := p.probe(ctx, p.checkTransparency)
 	if first == nil {
-		return withoutSync, nil
+		return withoutSync, err
 	}
 	p.framing = inTransactionBlock
-	second := p.probe(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+	second, err := p.probe(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := p.fetchProcessID(ctx, conn)
 		return err
 	})
-	if second == nil || ctx.Err() != nil {
-		return inTransactionBlock, second
+	if second == nil {
+		return inTransactionBlock, err
 	}
 	return 0, fmt.Errorf("a pooler or proxy does not let a query use the portals that were bound before it: "+
 		"use session or transaction pooling, or connect directly (without a transaction block: %w; within one: %w)", first, second)
 }
 
-// probe calls check with a connection, and discards that connection if check fails.
-func (p pool) probe(ctx context.Context, check func(context.Context, *pgx.Conn) error) error {
-	return p.withConn(ctx, func(conn *pgx.Conn) error {
-		limited, cancel := context.WithTimeout(ctx, probeTimeout)
+// probe calls check with a connection, and returns the reason why it fails as refusal. It returns err instead
+// if it cannot find out, because ctx has ended or the server cannot be reached.
+//
+// A pooler that is busy is as silent as one that never answers check. So after each timeout, probe measures how
+// long a plain query takes, and repeats check with more time. A timeout counts only if the plain query suggests
+// that check had enough time. Two must count, because the pooler may have recovered just after the first.
+func (p pool) probe(ctx context.Context, check func(context.Context, *pgx.Conn) error) (refusal, err error) {
+	const roundTrips = 4 // more than any check makes
+	limit := probeTimeout
+	for timeouts := 0; timeouts < 2; {
+		refusal, err = p.probeOnce(ctx, limit, check)
+		if !errors.Is(refusal, errNoAnswer) {
+			return refusal, err
+		}
+		delay, err := p.timePlainQuery(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("the server or its pooler has stopped answering: %w", err)
+		}
+		if roundTrips*delay < limit {
+			timeouts++
+		}
+		limit = probeTimeout + roundTrips*delay
+	}
+	return errNoAnswer, nil
+}
+
+// probeOnce is one attempt of probe. It discards the connection if check fails.
+func (p pool) probeOnce(ctx context.Context, limit time.Duration, check func(context.Context, *pgx.Conn) error) (refusal, err error) {
+	err = p.withConn(ctx, func(conn *pgx.Conn) error {
+		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		err := check(limited, conn)
+		failure := check(limited, conn)
+		if failure == nil {
+			return nil
+		}
+		discard(ctx, conn)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case limited.Err() != nil || isQueueTimeout(failure):
+			refusal = errNoAnswer
+		default:
+			refusal = failure
+		}
+		return nil
+	})
+	return refusal, err
+}
+
+// isQueueTimeout reports whether PgBouncer has given up waiting for a free server connection.
+func isQueueTimeout(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Message == "query_wait_timeout"
+}
+
+// timePlainQuery returns how long it takes to get the answer to a query that every pooler passes on.
+func (p pool) timePlainQuery(ctx context.Context) (time.Duration, error) {
+	began := time.Now()
+	err := p.withConn(ctx, func(conn *pgx.Conn) error {
+		err := roundTrip(ctx, conn.PgConn(), &pgproto3.Query{String: `SELECT 1`})
 		if err != nil {
 			discard(ctx, conn)
 		}
-		if err != nil && limited.Err() != nil && ctx.Err() == nil {
-			return fmt.Errorf("no answer within %v", probeTimeout)
-		}
 		return err
 	})
+	return time.Since(began), err
 }
 
 // discard closes a connection on which messages may still arrive, without waiting for them.

@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -267,5 +269,83 @@ func TestOpenRefusesAPoolerThatLosesPortals(t *testing.T) {
 			t.Errorf("%s: Open = %v, want a refusal that names the pooler", name, err)
 		}
 		cancel()
+	}
+}
+
+// busyFromFirstProbe returns filters that pass nothing on for some time, once a client has sent its first probe.
+func busyFromFirstProbe(d time.Duration) func() messageFilter {
+	var until atomic.Pointer[time.Time]
+	return func() messageFilter {
+		return func(message []byte) []byte {
+			if bytes.Contains(message, []byte("troupe_probe")) {
+				until.CompareAndSwap(nil, new(time.Now().Add(d)))
+			}
+			if end := until.Load(); end != nil {
+				time.Sleep(time.Until(*end))
+			}
+			return message
+		}
+	}
+}
+
+// slowToAnswer returns filters that delay each request.
+func slowToAnswer(d time.Duration) func() messageFilter {
+	return func() messageFilter {
+		return func(message []byte) []byte {
+			if kind := message[0]; kind == 'S' || kind == 'Q' || kind == 'F' {
+				time.Sleep(d)
+			}
+			return message
+		}
+	}
+}
+
+func TestASlowPoolerIsNotMistakenForAnotherKind(t *testing.T) {
+	pgtest.Require(t, errShared)
+	for name, url := range map[string]string{
+		"busy during one probe":             proxy(t, shared.URL(), busyFromFirstProbe(probeTimeout+100*time.Millisecond)),
+		"busy during several probes":        proxy(t, shared.URL(), busyFromFirstProbe(4*probeTimeout+time.Second)),
+		"busy, and allows no transactions":  proxy(t, shared.PgBouncer(t, "statement"), busyFromFirstProbe(probeTimeout+time.Second)),
+		"slower than a probe at every time": proxy(t, shared.URL(), slowToAnswer(probeTimeout+100*time.Millisecond)),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, cancel := context.WithTimeout(t.Context(), 2*patientTimeout)
+			defer cancel()
+			s, err := newStore(ctx, Config{URL: url, Timeout: patientTimeout})
+			must(t, err)
+			defer s.Close()
+			if s.data.framing != withoutSync {
+				t.Error("the store has chosen transaction blocks")
+			}
+		})
+	}
+}
+
+func TestAProbeOutlastsPgBouncersQueueTimeout(t *testing.T) {
+	t.Parallel()
+	server := pgtest.New(t)
+	url := server.PgBouncer(t, "transaction", "default_pool_size = 1", "query_wait_timeout = 1")
+	ctx, cancel := context.WithTimeout(t.Context(), patientTimeout)
+	defer cancel()
+	s, err := newStore(ctx, Config{URL: url})
+	must(t, err)
+	defer s.Close()
+	other, err := pgconn.Connect(ctx, url)
+	must(t, err)
+	defer other.Close(ctx)
+	must(t, other.Exec(ctx, `BEGIN`).Close()) // takes the only server connection
+
+	var failures []error
+	refusal, err := s.control.probe(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		err := s.control.checkTransparency(ctx, conn)
+		if err != nil {
+			failures = append(failures, err)
+			must(t, other.Exec(t.Context(), `COMMIT`).Close())
+		}
+		return err
+	})
+	if refusal != nil || err != nil || len(failures) == 0 {
+		t.Errorf("probe = %v, %v after the failures %v, want success after a failure", refusal, err, failures)
 	}
 }
