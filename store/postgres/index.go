@@ -40,7 +40,7 @@ func indexesOf(steps []string) (all []index) {
 // The catalog is the only record of progress, so any node can resume.
 type indexBuilder struct {
 	catalog pool
-	builds  *pgxpool.Pool
+	builds  pool
 	schema  string
 	indexes []index
 }
@@ -98,11 +98,52 @@ func (b indexBuilder) advance(ctx context.Context, x index) (done bool, err erro
 	if !state.exists {
 		statement = fmt.Sprintf("CREATE INDEX CONCURRENTLY IF NOT EXISTS %s ON %s %s", x.name, pgx.Identifier{b.schema, x.table}.Sanitize(), x.definition)
 	}
-	err = b.builds.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return withoutTimeouts(ctx, c.Conn().PgConn(), statement) })
+	err = b.run(ctx, statement)
 	if hasCode(err, "40P01") {
 		return false, nil // a deadlock with a node that started at the same moment
 	}
 	return false, err
+}
+
+// run runs a statement that builds or drops an index, and that no timeout may end.
+//
+// A pooler that needs transaction blocks may hold messages back until Sync, and would never answer
+// withoutTimeouts. An earlier Sync is no cure: if the statement failed, the pooler's next client would get
+// our settings. So behind such a pooler, the statement runs only if there is no timeout to turn off.
+func (b indexBuilder) run(ctx context.Context, statement string) error {
+	if b.builds.framing == inTransactionBlock {
+		timeouts, err := b.exec(ctx, `SELECT`+fromTimeouts+` AND setting <> '0'`)
+		if err != nil {
+			return err
+		}
+		if timeouts.RowsAffected() == 0 {
+			_, err = b.exec(ctx, statement)
+			return err
+		}
+		refusal, err := b.builds.probe(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+			return withoutTimeouts(ctx, conn.PgConn(), `SELECT 1`)
+		})
+		if err != nil {
+			return err
+		}
+		if refusal != nil {
+			return fmt.Errorf(`a pooler does not let the build turn off statement_timeout, lock_timeout and transaction_timeout: `+
+				`run "troupe migrate" with a URL that reaches the server directly (before a Sync: %w)`, refusal)
+		}
+	}
+	return b.builds.conns.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return withoutTimeouts(ctx, c.Conn().PgConn(), statement) })
+}
+
+// exec sends a statement as a plain query, with the session's own settings.
+func (b indexBuilder) exec(ctx context.Context, statement string) (tag pgconn.CommandTag, err error) {
+	err = b.builds.conns.AcquireFunc(ctx, func(c *pgxpool.Conn) error {
+		results, err := c.Conn().PgConn().Exec(ctx, statement).ReadAll()
+		if len(results) > 0 {
+			tag = results[0].CommandTag
+		}
+		return err
+	})
+	return tag, err
 }
 
 // withoutTimeouts runs a statement that cannot be part of a transaction, so SET LOCAL does not reach

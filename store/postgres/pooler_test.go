@@ -272,6 +272,37 @@ func TestOpenRefusesAPoolerThatLosesPortals(t *testing.T) {
 	}
 }
 
+func TestMigrateBuildsAnIndexBehindEveryPooler(t *testing.T) {
+	for name, start := range poolers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := pgtest.New(t)
+			must(t, Migrate(t.Context(), Config{URL: server.URL()}))
+			admin, index := session(t, Config{URL: server.URL(), Schema: "troupe"}), indexesOf(steps())[0].name
+			migrate := func(t *testing.T, url string) error {
+				execute(t, admin, `DROP INDEX IF EXISTS `+index)
+				ctx, cancel := context.WithTimeout(t.Context(), patientTimeout)
+				defer cancel()
+				err := Migrate(ctx, Config{URL: url})
+				if err == nil && !scalar[bool](t, admin, `SELECT indisvalid FROM pg_index WHERE indexrelid = '`+index+`'::regclass`) {
+					t.Error("the index is not valid")
+				}
+				return err
+			}
+			t.Run("without a timeout", func(t *testing.T) { must(t, migrate(t, start(t, server))) })
+			t.Run("with a timeout", func(t *testing.T) {
+				execute(t, admin, `ALTER ROLE postgres SET statement_timeout = '1h'`)
+				err := migrate(t, start(t, server))
+				if !strings.HasPrefix(name, "holds") {
+					must(t, err)
+				} else if err == nil || !strings.Contains(err.Error(), "reaches the server directly") {
+					t.Errorf("Migrate = %v, want the advice to connect directly", err)
+				}
+			})
+		})
+	}
+}
+
 // busyFromFirstProbe returns filters that pass nothing on for some time, once a client has sent its first probe.
 func busyFromFirstProbe(d time.Duration) func() messageFilter {
 	var until atomic.Pointer[time.Time]
