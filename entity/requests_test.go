@@ -261,7 +261,7 @@ func TestLocalAttemptKeepsTheRulesOfTasks(t *testing.T) {
 	bubble(t, "its result follows the messages that it has sent", func(t *testing.T) {
 		d := newDepot(t, 2, false)
 		d.setWork(func(ctx context.Context, n *troupe.Node) error {
-			other := d.App(1 - d.Index(n.ID()))
+			ctx, other := entity.Repeatable(ctx), d.App(1-d.Index(n.ID()))
 			return errors.Join(d.note.SendDurable(ctx, other, "a", "1"), d.note.SendDurable(ctx, other, "a", "2"))
 		})
 		d.start("a", 1)

@@ -181,7 +181,7 @@ func TestCallTakesOneTrip(t *testing.T) {
 		var o *office
 		o = newOffice(t, 3, false, func(w workflow.Ctx, ledger string) (string, error) {
 			_, err := workflow.Step(w, "send", func(ctx context.Context) (entity.None, error) {
-				to := o.App(0).ledgers
+				ctx, to := entity.Repeatable(ctx), o.App(0).ledgers
 				return none, errors.Join(book.SendDurable(ctx, to, ledger, "slow"), book.SendDurable(ctx, to, ledger, "sent"))
 			})
 			check(err)

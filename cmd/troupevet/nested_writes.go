@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/types"
 	"slices"
+	"strings"
 )
 
 // checkNestedWrites takes a call of entity.Method, and reports the calls in its function that would
@@ -34,7 +35,7 @@ func (c *checker) searchAttempt(function ast.Expr, index int, seen map[*ast.Bloc
 	seen[body] = true
 	unkeyed := c.parameterOf(body, index)
 	each(body, func(call *ast.CallExpr) {
-		if c.callsDurableMethod(call) && !c.mayTolerateRepeats(call.Args[0], unkeyed) {
+		if (c.callsDurableMethod(call) || c.sendsToDurableEntity(call)) && !c.mayTolerateRepeats(call.Args[0], unkeyed) {
 			c.reportf(call, "a crash would repeat this call of %s, so its step or task fails; "+
 				"pass entity.WithKey(ctx, entity.TaskKey(ctx)), or entity.Repeatable(ctx) if a repeat is harmless", types.ExprString(call.Fun))
 		}
@@ -95,6 +96,13 @@ func (c *checker) isUnkeyedWrite(call *ast.CallExpr) bool {
 func (c *checker) callsDurableMethod(call *ast.CallExpr) bool {
 	callsOp := typeName(c.TypeOf(call.Fun)) == entityPkg+".Op" && len(call.Args) == 4
 	return callsOp && c.isDurable(call.Args[1])
+}
+
+// sendsToDurableEntity reports whether a call is that of a method of entity.Op which takes any context and a client.
+func (c *checker) sendsToDurableEntity(call *ast.CallExpr) bool {
+	method, isOfOp := strings.CutPrefix(c.callee(call), entityPkg+".Op.")
+	sends := isOfOp && slices.Contains([]string{"Tell", "SendDurable", "SendAt", "CallDurable"}, method)
+	return sends && len(call.Args) >= 4 && c.isDurable(call.Args[1])
 }
 
 // mayTolerateRepeats reports whether a context may have a key or come from entity.Repeatable. It

@@ -344,6 +344,42 @@ func TestAStepOrATaskNeedsAKeyForEachCall(t *testing.T) {
 	}
 }
 
+func TestAStepNeedsAKeyForEachSend(t *testing.T) {
+	sends := map[string]func(context.Context) error{
+		"Tell":        func(ctx context.Context) error { return reserve.Tell(ctx, stocks.From(ctx), "a", false) },
+		"SendDurable": func(ctx context.Context) error { return reserve.SendDurable(ctx, stocks.From(ctx), "a", false) },
+		"SendAt":      func(ctx context.Context) error { return reserve.SendAt(ctx, stocks.From(ctx), "a", time.Now(), false) },
+	}
+	for name, send := range sends {
+		for key, want := range map[string]int{"": 0, "key": 1} {
+			t.Run(name+" "+key, func(t *testing.T) {
+				atSite(t, func(s *site) {
+					f := s.flow(func(w workflow.Ctx) error {
+						_, err := workflow.Step(w, "reserve", func(ctx context.Context) (int, error) {
+							_ = send(entity.WithKey(ctx, key)) // the step ignores a refusal
+							if entity.TaskAttempt(ctx) == 1 {
+								return 0, errors.New("the rest of the step has failed")
+							}
+							return 0, nil
+						})
+						return err
+					}, stocks).run("a")
+					if key == "" {
+						f.want("a", workflow.Stalled, string(entity.ErrKeyRequired))
+					} else {
+						f.want("a", workflow.Succeeded)
+					}
+					ctx := must(entity.Join(s.Context(), s.node(), fewShards, stocks))
+					time.Sleep(time.Minute)
+					if got := must(reserved(ctx, stocks.From(ctx), "a", 0)); got != want {
+						t.Errorf("the step has reserved %d, want %d", got, want)
+					}
+				})
+			})
+		}
+	}
+}
+
 func TestEachItemOfASweepHasItsOwnTaskKey(t *testing.T) {
 	atSite(t, func(s *site) {
 		var sent sync.Map

@@ -22,6 +22,8 @@ func rewards(w workflow.Ctx, n int) (int, error) {
 			return shop.Balance(ctx, shop.Wallets.From(ctx), "ann", 0)
 		case 2:
 			return shop.Say(ctx, shop.Rooms.From(ctx), "lobby", "hello")
+		case 3:
+			return 0, shop.Deposit.SendDurable(entity.WithKey(ctx, entity.TaskKey(ctx)), shop.Wallets.From(ctx), "ann", n)
 		}
 		return reward(entity.WithKey(ctx, entity.TaskKey(ctx)), n)
 	})

@@ -30,6 +30,19 @@ func reward(n int, ctx context.Context) (int, error) {
 	return shop.Deposit(ctx, shop.Wallets.From(ctx), "bob", n) // want `so its step or task fails`
 }
 
+var _ = entity.NewTask[int, int]("refund").Using(func(ctx context.Context, n int) (int, error) {
+	wallets := shop.Wallets.From(ctx)
+	switch n {
+	case 0:
+		return 0, shop.Deposit.Tell(ctx, wallets, "ann", n) // want `so its step or task fails`
+	case 1:
+		return 0, shop.Deposit.SendDurable(ctx, wallets, "ann", n) // want `so its step or task fails`
+	case 2:
+		return 0, shop.Deposit.SendAt(ctx, wallets, "ann", time.Now(), n) // want `so its step or task fails`
+	}
+	return shop.Deposit.CallDurable(ctx, wallets, "ann", n) // want `so its step or task fails`
+})
+
 func rewardsAll(w workflow.Ctx) error {
 	_, err := workflow.Sweep(w, "all", shop.Wallets.IDs(""), 4, func(ctx context.Context, id string) error {
 		_, err := shop.Deposit(ctx, shop.Wallets.From(ctx), id, 1) // want `so its step or task fails`
