@@ -25,7 +25,7 @@ func ExampleCtx_Alias() {
 	defer sandbox.Close()
 	capture := func(context.Context) (int, error) { return 100, nil }
 	before := workflow.New("pay", func(w workflow.Ctx, _ entity.None) (int, error) {
-		return workflow.Step(w, "charge", capture)
+		return workflow.Step(w, w.Alias("charge", "capture"), capture)
 	})
 	after := workflow.New("pay", func(w workflow.Ctx, _ entity.None) (int, error) {
 		return workflow.Step(w, w.Alias("capture", "charge"), capture)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -195,6 +196,20 @@ func TestAnOldRemovalDoesNotEraseAFeatureThatShipsAgain(t *testing.T) {
 	}
 }
 
+// The entries that were stored while the field was gone lack it, although their entities have the data.
+func TestAComputedFieldThatComesBackCountsAsNew(t *testing.T) {
+	forEachKind(t, []string{"index value"}, func(t till) {
+		t.deploy(tipping).stop()
+		t.deploy(original.removingTip()).storing(tipped).stop()
+		back, err := t.try(tipping.removingTip())
+		if err == nil {
+			back.want(tipped)
+		}
+		wantText(t.T, err, "field Tip is new")
+		t.deploy(tipping) // a rollback is not refused
+	})
+}
+
 func TestARemovalCanBeRolledBackAndDeployedAgain(t *testing.T) {
 	forEachKind(t, neverIgnored, func(t till) {
 		t.deploy(tipping).stop()
@@ -301,6 +316,36 @@ func TestWorkFromBeforeTheLedgerGoesOn(t *testing.T) {
 		t.deploy(original).stop()
 		t.replaceLedgers(nil)
 		t.deploy(original).want(amounts{Cents: 250})
+	})
+}
+
+// Release 0.13.0 admitted a build with a renamed field of an input, and stalled each run when it woke.
+func TestAnInputThatWasRenamedBeforeTheLedgerIsNotReadAsZero(t *testing.T) {
+	forEachKind(t, []string{"input"}, func(t till) {
+		t.deploy(tipping).storing(tipped).stop()
+		t.deploy(withFees).stop()
+		t.replaceLedgers(nil)
+		upgraded := t.deploy(withFees)
+		if got, err := upgraded.using(); !errors.Is(err, errPending) {
+			t.Errorf("the run has ended with %+v and the error %v", got, err)
+		}
+		upgraded.stop()
+		t.deploy(withFees.removingTip()).want(amounts{Cents: 250})
+	})
+}
+
+func TestTheAdviceRemovesAFieldASecondTime(t *testing.T) {
+	advised := regexp.MustCompile(`Removed\("([^"]+)"\)`)
+	forEachKind(t, neverIgnored, func(t till) {
+		var removed string
+		for _, next := range []string{"", "Fee"} {
+			running := t.deploy(version{"Tip", removed}).storing(tipped)
+			_, refusal := t.try(version{next, removed})
+			removed += " " + advised.FindStringSubmatch(refusal.Error())[1]
+			in := t.deploy(version{next, removed})
+			running.stop()
+			in.stop()
+		}
 	})
 }
 

@@ -9,13 +9,16 @@
 package builds
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"runtime/debug"
 	"slices"
+	"strings"
 
+	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
@@ -48,8 +51,31 @@ type Type struct {
 	StartAtZero []string `json:"startAtZero,omitempty"`
 
 	// These are known only for the node's own build.
-	views   []string // the methods that only read
-	isModel bool     // see Joined
+	views   []string          // the methods that only read
+	aliases map[string]string // see Joined
+	isModel bool              // see Joined
+}
+
+// namesOf returns a name, followed by the other names of the method that has it, if there is one.
+func (t Type) namesOf(name string) []string {
+	method := cmp.Or(t.aliases[name], name)
+	others := slices.DeleteFunc(sorting.Keys(t.aliases), func(alias string) bool { return t.aliases[alias] != method })
+	others = slices.DeleteFunc(append(others, method), func(other string) bool { return other == name })
+	return append([]string{name}, others...)
+}
+
+// withAliases repeats each selector that names a method for the other names of that method.
+func (t Type) withAliases(selectors []string) []string {
+	all := slices.Clone(selectors)
+	for _, selector := range selectors {
+		name, path, _ := strings.Cut(selector, ":")
+		for _, other := range t.namesOf(name)[1:] {
+			if path != "" && !slices.Contains(all, other+":"+path) {
+				all = append(all, other+":"+path)
+			}
+		}
+	}
+	return all
 }
 
 // A Projection has the settings that cannot change under a projection's name.

@@ -40,10 +40,22 @@ func (l *ledger) judge(t Type, v structure.SkippedValue) (structure.Key, verdict
 		return v.Key, found
 	case v.LooksZero():
 		return v.Key, unset
-	case slices.Contains(l.GivenUp, v.Folded()), v.IsSelected(t.Removed), l.accepted.covers(KeyID(t.Name, v.Key), time.Time{}):
+	case v.IsSelected(t.Removed), l.wasGivenUp(t, v.Key):
 		return v.Key, givenUp
 	}
 	return v.Key, unlisted
+}
+
+// wasGivenUp reports whether a key that no binding has was removed or accepted. An argument's method may have been renamed since.
+func (l *ledger) wasGivenUp(t Type, k structure.Key) bool {
+	names := []string{k.Name}
+	if k.Role == structure.Argument {
+		names = t.namesOf(k.Name)
+	}
+	return slices.ContainsFunc(names, func(name string) bool {
+		k.Name = name
+		return slices.Contains(l.GivenUp, k.Folded()) || l.accepted.covers(KeyID(t.Name, k), time.Time{})
+	})
 }
 
 // keysOf returns the keys of b under which a skipped value may be stored.

@@ -2,6 +2,7 @@ package builds
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
@@ -128,7 +129,20 @@ func (l *ledger) seed(hosts []host) {
 	for i, b := range l.Bindings {
 		l.Bindings[i].SavesOnly = l.precedes(b, last)
 	}
-	l.Bindings = slices.DeleteFunc(l.Bindings, func(b binding) bool { return b.SavesOnly && !isStored(b.Value.Role) })
+	l.Bindings = slices.DeleteFunc(l.Bindings, func(b binding) bool { return b.SavesOnly && !isStored(b.Value.Role) && !b.isRenamedInput(last) })
+}
+
+// isRenamedInput reports whether b is the input of a workflow, in which a struct has lost one key and gained another in t.
+// Release 0.13.0 stalled the runs that have data under the lost key, so they must not go on after an upgrade.
+func (b binding) isRenamedInput(t Type) bool {
+	if !t.isWorkflow() || b.Value.Role != structure.Argument {
+		return false
+	}
+	structOf := func(k structure.Key) string { return strings.TrimSuffix(k.Path, structure.KeyOf(k.Path)) }
+	gained := t.Only(b.Value).KeysNotIn(b.Record)
+	return slices.ContainsFunc(b.missingIn(t), func(lost structure.Key) bool {
+		return slices.ContainsFunc(gained, func(k structure.Key) bool { return structOf(k) == structOf(lost) })
+	})
 }
 
 // precedes reports whether t has replaced b in a deployment, as opposed to a rollback or an upcast.

@@ -168,11 +168,13 @@ func (l *ledger) gainedKeys(t Type, b binding) (refusals []Refusal) {
 	isSnapshot := b.Value.Role == structure.State && b.Record.Storage == structure.EventSourced && !l.WasPruned
 	isComputed := isSnapshot || b.Value.Role == structure.Index
 	latest, _ := l.latest(b.Value)
-	if !isComputed || b.Age != latest.Age || l.wasAdmitted(t, anyField(b.Value), true) {
+	if !isComputed || b.Age != latest.Age {
 		return nil
 	}
 	for _, k := range t.Only(b.Value).KeysNotIn(b.Record) {
-		if !k.IsSelected(t.StartAtZero) {
+		// A field that comes back beside its removal restores an old set of keys, but is no rollback.
+		comesBack := k.IsSelected(t.Removed) && !slices.Contains(l.Order, t.declarationID(k))
+		if !k.IsSelected(t.StartAtZero) && (comesBack || !l.wasAdmitted(t, k, true)) {
 			refusals = append(refusals, gainedKey(t, k))
 		}
 	}
@@ -203,12 +205,18 @@ func (t Type) adviceFor(keys []structure.Key) string {
 	if first.IsSelected(t.Removed) && slices.Contains(t.Removed, selectors[0]) { // that selector stood beside the field
 		selectors = nil
 		for _, k := range keys {
-			selectors = append(selectors, k.Name+":"+k.Field())
+			selector := k.Name + ":" + k.Field()
+			if slices.Contains(t.Removed, selector) {
+				selector = k.Field()
+			}
+			selectors = append(selectors, selector)
 		}
 	}
 	return fmt.Sprintf("if it was renamed or has a new tag, keep its key with the tag cbor:%q (json with the JSON codec); to remove it, add %s",
 		structure.KeyOf(first.Path), t.option("Removed", slices.Compact(selectors)...))
 }
+
+func (t Type) isWorkflow() bool { return strings.HasPrefix(t.Name, "workflow.") }
 
 // option returns how the program that declares t writes an option such as entity.Removed.
 func (t Type) option(name string, selectors ...string) string {
@@ -220,7 +228,7 @@ func (t Type) option(name string, selectors ...string) string {
 	switch {
 	case t.isModel:
 		return fmt.Sprintf("%s to the model's %s", list, name)
-	case strings.HasPrefix(t.Name, "workflow."):
+	case t.isWorkflow():
 		return fmt.Sprintf("the option workflow.%s(%s)", name, list)
 	}
 	return fmt.Sprintf("the option entity.%s(%s)", name, list)
