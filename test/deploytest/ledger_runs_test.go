@@ -198,6 +198,33 @@ func TestARemovedAndAnAddedFieldOfACalledStateStallNoRun(t *testing.T) {
 	})
 }
 
+// Release 0.13.0 admitted a build with a renamed field of a result, and stalled each run that had stored it.
+func TestAResultThatWasRenamedBeforeTheLedgerIsNotReadAsZero(t *testing.T) {
+	for name, deploy := range map[string][2]func(*site) flow{
+		"call":  {func(s *site) flow { return quoting(s, withTip{1, 10}) }, func(s *site) flow { return quoting(s, withFee{}) }},
+		"child": {func(s *site) flow { return delegating(s, withTip{1, 10}) }, func(s *site) flow { return delegating(s, withFee{}) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, func(s *site) {
+				deploy[0](s).run("a").stop()
+				s.forgetBuilds()
+				upgraded := deploy[1](s)
+				time.Sleep(2 * dueIn)
+				upgraded.want("a", workflow.Stalled, "Tip", "renamed")
+			})
+		})
+	}
+}
+
+// delegating has a child that returns a value.
+func delegating[R any](s *site, result R) flow {
+	quote := workflow.New("quote", func(workflow.Ctx, int) (R, error) { return result, nil })
+	return s.flow(func(w workflow.Ctx) error {
+		must(workflow.Child(w, "quote", quote, "q", 0))
+		return workflow.Sleep(w, "wait", dueIn)
+	}, quote)
+}
+
 func TestAHiddenFieldOfAStepsResultOrASignalIsRefused(t *testing.T) {
 	type login struct {
 		Token string `json:"-"`

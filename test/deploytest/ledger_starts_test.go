@@ -70,7 +70,7 @@ func TestAFailedStartRunsNoStoredWorkOfAChangedType(t *testing.T) {
 		time.Sleep(2 * dueIn)
 		n := t.node()
 		_ = startFunction(n, func() error {
-			must(keepers[""][t.kind](n, []string{"Tip"}))
+			must(applications[""][t.kind](n, []string{"Tip"}))
 			time.Sleep(15 * time.Second)
 			wantText(t.T, waitsOf(n), "its entities start when the start function has returned")
 			return errors.New("a later type is refused")
@@ -86,7 +86,7 @@ func TestAStartFunctionMayUseAChangedType(t *testing.T) {
 		t.deploy(original).stop()
 		n := t.node()
 		must(0, startFunction(n, func() error {
-			k := must(keepers["Tip"][t.kind](n, nil))
+			k := must(applications["Tip"][t.kind](n, nil))
 			must(0, n.WhenUp(t.Context()))
 			began := time.Now()
 			defer func() {
@@ -104,7 +104,7 @@ func TestATypeThatIsJoinedAfterTheStartIsProtected(t *testing.T) {
 		late := func(fields string) instance {
 			n := s.node()
 			must(0, startFunction(n, func() error { return nil }))
-			k := must(keepers[fields]["state"](n, nil))
+			k := must(applications[fields]["state"](n, nil))
 			time.Sleep(time.Minute)
 			return instance{till{s, "state"}, k, n}
 		}
@@ -131,10 +131,10 @@ func (m addition) WithReply(r actor.Reply[amounts]) addition {
 
 var additions = wire.MustProtocol[addition](wire.Request("add", addition{}))
 
-func inModel[V any](n *troupe.Node, removed ...string) (keeper, error) {
+func inModel[V any](n *troupe.Node, removed ...string) (application, error) {
 	journal, err := persist.Open(n, persist.Model[V]{Name: "till", Removed: removed})
 	if err != nil {
-		return keeper{}, err
+		return application{}, err
 	}
 	tills, err := shard.Join(n, shard.Type[addition]{Name: "till", Shards: 4, Protocol: additions, Start: func(c *actor.Ctx[addition]) (actor.Behavior[addition], error) {
 		e, err := persist.Recover(c, journal)
@@ -153,7 +153,7 @@ func inModel[V any](n *troupe.Node, removed ...string) (keeper, error) {
 
 func TestAModelOfPackagePersistIsProtected(t *testing.T) {
 	atSite(t, func(s *site) {
-		deploy := func(join func(*troupe.Node, ...string) (keeper, error), removed ...string) instance {
+		deploy := func(join func(*troupe.Node, ...string) (application, error), removed ...string) instance {
 			n := s.node()
 			return instance{till{site: s}, must(join(n, removed...)), n}
 		}

@@ -30,8 +30,8 @@ type version struct{ fields, removed string }
 var (
 	original, tipping, withFees, widest = version{}, version{fields: "Tip"}, version{fields: "Fee"}, version{fields: "Tip Fee"}
 
-	keepers = map[string]map[string]keepingFunc{
-		"": keepersOf[onlyCents](), "Tip": keepersOf[withTip](), "Fee": keepersOf[withFee](), "Tip Fee": keepersOf[withBoth](),
+	applications = map[string]map[string]applicationFunc{
+		"": applicationsOf[onlyCents](), "Tip": applicationsOf[withTip](), "Fee": applicationsOf[withFee](), "Tip Fee": applicationsOf[withBoth](),
 	}
 	// neverIgnored has the kinds of values whose new fields older code must not drop. Their readers may ignore those of the others.
 	neverIgnored = []string{"state", "event", "argument", "task", "input"}
@@ -49,13 +49,13 @@ type till struct {
 // An instance is a node of a till.
 type instance struct {
 	till
-	keeper
+	application
 	node *troupe.Node
 }
 
 func (t till) try(v version) (instance, error) {
 	n := t.node()
-	k, err := keepers[v.fields][t.kind](n, strings.Fields(v.removed))
+	k, err := applications[v.fields][t.kind](n, strings.Fields(v.removed))
 	if err != nil {
 		n.Kill()
 	} else {
@@ -102,7 +102,7 @@ func waitsOf(n *troupe.Node) (text string) {
 }
 
 func forEachKind(t *testing.T, kinds []string, test func(till)) {
-	for kind := range keepers[""] {
+	for kind := range applications[""] {
 		if kinds == nil || slices.Contains(kinds, kind) {
 			t.Run(kind, func(t *testing.T) { atSite(t, func(s *site) { test(till{s, kind}) }) })
 		}
@@ -256,7 +256,7 @@ func TestOfTwoRenamesThatStartTogetherOneIsRefused(t *testing.T) {
 			n := must(troupe.Start(s.Context(), config))
 			s.Cleanup(n.Kill)
 			starts.Go(func() {
-				if _, err := keepers[fields]["state"](n, nil); err != nil {
+				if _, err := applications[fields]["state"](n, nil); err != nil {
 					wantText(s.T, err, "is gone")
 					refused.Add(1)
 				}
@@ -355,7 +355,7 @@ func TestAnAcceptedRenameNeedsNoFurtherAcceptance(t *testing.T) {
 		_, refusal := t.try(withFees)
 		n := t.node()
 		builds.Of(n).Accept(acceptCommand.FindStringSubmatch(refusal.Error())[1:])
-		must(keepers["Fee"][t.kind](n, nil))
+		must(applications["Fee"][t.kind](n, nil))
 		time.Sleep(time.Minute)
 		running.stop()
 		must(0, n.Leave(t.Context()))

@@ -32,9 +32,9 @@ func converted[To any](from any) (to To) {
 	return to
 }
 
-// A keeper is an application on one node. get changes what it reads, where that is possible, so that it would erase a
+// An application runs on one node. get changes what it reads, where that is possible, so that it would erase a
 // field. It returns errPending while stored work has not run.
-type keeper struct {
+type application struct {
 	put func(ctx context.Context, id string, a amounts) error
 	get func(ctx context.Context, id string) (amounts, error)
 }
@@ -45,20 +45,20 @@ const (
 	dueIn = 15 * time.Minute
 )
 
-// A keepingFunc joins an application. removed has the paths for its option Removed.
-type keepingFunc func(n *troupe.Node, removed []string) (keeper, error)
+// An applicationFunc joins an application. removed has the paths for its option Removed.
+type applicationFunc func(n *troupe.Node, removed []string) (application, error)
 
 var fewShards = entity.Sharding{Shards: 4}
 
-func keepersOf[V any]() map[string]keepingFunc {
-	return map[string]keepingFunc{
+func applicationsOf[V any]() map[string]applicationFunc {
+	return map[string]applicationFunc{
 		"state": inState[V], "event": inEvent[V], "argument": inArgument[V], "task": inTask[V], "push": inPush[V], "index value": inIndex[V],
 		"input": inRun[V]("input"), "result": inRun[V]("result"), "child's result": inRun[V]("child"),
 		"signal": inRun[V]("signal"), "step result": inRun[V]("step"),
 	}
 }
 
-func inState[V any](n *troupe.Node, removed []string) (keeper, error) {
+func inState[V any](n *troupe.Node, removed []string) (application, error) {
 	typ := entity.Stored[V]("till", entity.Removed(removed...))
 	add := entity.Method(typ, "add", func(v *V, _ entity.Ctx, a amounts) (amounts, error) {
 		*v = converted[V](plus(converted[amounts](*v), a))
@@ -68,7 +68,7 @@ func inState[V any](n *troupe.Node, removed []string) (keeper, error) {
 	return adding(func(ctx context.Context, id string, a amounts) (amounts, error) { return add(ctx, client, id, a) }), err
 }
 
-func inEvent[V any](n *troupe.Node, removed []string) (keeper, error) {
+func inEvent[V any](n *troupe.Node, removed []string) (application, error) {
 	apply := func(sum *amounts, event any) { *sum = plus(*sum, converted[amounts](event)) }
 	typ := entity.EventSourced("till", apply, entity.Event[V]("paid"), entity.SnapshotEvery(2), entity.Removed(removed...))
 	add := entity.Method(typ, "add", func(sum *amounts, c entity.Ctx, a amounts) (amounts, error) {
@@ -81,12 +81,12 @@ func inEvent[V any](n *troupe.Node, removed []string) (keeper, error) {
 
 func plus(a, b amounts) amounts { return amounts{a.Cents + b.Cents, a.Tip + b.Tip, a.Fee + b.Fee} }
 
-func adding(add func(context.Context, string, amounts) (amounts, error)) keeper {
+func adding(add func(context.Context, string, amounts) (amounts, error)) application {
 	put := func(ctx context.Context, id string, a amounts) error {
 		_, err := add(ctx, id, a)
 		return err
 	}
-	return keeper{put, func(ctx context.Context, id string) (amounts, error) {
+	return application{put, func(ctx context.Context, id string) (amounts, error) {
 		if err := put(ctx, id, amounts{Cents: 1}); err != nil {
 			return amounts{}, err
 		}
@@ -100,10 +100,10 @@ type receipt struct {
 	Orders int
 }
 
-// receipts returns a type, and a function that joins it and returns a keeper. put runs in its method.
-func receipts(options ...entity.Option) (*entity.Type[receipt], func(*troupe.Node, func(entity.Ctx, amounts) error) (keeper, error)) {
+// receipts returns a type, and a function that joins it and returns an application. put runs in its method.
+func receipts(options ...entity.Option) (*entity.Type[receipt], func(*troupe.Node, func(entity.Ctx, amounts) error) (application, error)) {
 	typ := entity.Stored[receipt]("till", options...)
-	return typ, func(n *troupe.Node, put func(entity.Ctx, amounts) error) (keeper, error) {
+	return typ, func(n *troupe.Node, put func(entity.Ctx, amounts) error) (application, error) {
 		order := entity.Method(typ, "order", func(r *receipt, c entity.Ctx, a amounts) (int, error) { return raised(&r.Orders), put(c, a) })
 		paid := entity.View(typ, "paid", func(r *receipt, _ int) (amounts, error) {
 			if r.Paid == nil {
@@ -112,7 +112,7 @@ func receipts(options ...entity.Option) (*entity.Type[receipt], func(*troupe.Nod
 			return *r.Paid, nil
 		})
 		client, err := typ.Join(n, fewShards)
-		return keeper{
+		return application{
 			put: func(ctx context.Context, id string, a amounts) error {
 				_, err := order(ctx, client, id, a)
 				return err
@@ -122,7 +122,7 @@ func receipts(options ...entity.Option) (*entity.Type[receipt], func(*troupe.Nod
 	}
 }
 
-func inArgument[V any](n *troupe.Node, removed []string) (keeper, error) {
+func inArgument[V any](n *troupe.Node, removed []string) (application, error) {
 	typ, join := receipts(entity.Removed(removed...))
 	pay := entity.Method(typ, "pay", func(r *receipt, _ entity.Ctx, v V) (int, error) {
 		r.Paid = new(converted[amounts](v))
@@ -133,7 +133,7 @@ func inArgument[V any](n *troupe.Node, removed []string) (keeper, error) {
 	})
 }
 
-func inTask[V any](n *troupe.Node, removed []string) (keeper, error) {
+func inTask[V any](n *troupe.Node, removed []string) (application, error) {
 	typ, join := receipts()
 	task := entity.NewTask[V, amounts]("payout", entity.Attempts(3), entity.Removed(removed...))
 	done := entity.Method(typ, "done", func(r *receipt, _ entity.Ctx, result entity.Result[amounts]) (int, error) {
@@ -147,7 +147,7 @@ func inTask[V any](n *troupe.Node, removed []string) (keeper, error) {
 		return converted[amounts](v), nil
 	}, fewShards)
 	if err != nil {
-		return keeper{}, err
+		return application{}, err
 	}
 	return join(n, func(c entity.Ctx, a amounts) error {
 		entity.Start(c, task, converted[V](a), done)
@@ -155,7 +155,7 @@ func inTask[V any](n *troupe.Node, removed []string) (keeper, error) {
 	})
 }
 
-func inPush[V any](n *troupe.Node, removed []string) (keeper, error) {
+func inPush[V any](n *troupe.Node, removed []string) (application, error) {
 	typ := entity.Stored[amounts]("till", entity.Removed(removed...))
 	entity.Push[V](typ, "paid")
 	add := entity.Method(typ, "add", func(sum *amounts, _ entity.Ctx, a amounts) (amounts, error) {
@@ -166,7 +166,7 @@ func inPush[V any](n *troupe.Node, removed []string) (keeper, error) {
 	return adding(func(ctx context.Context, id string, a amounts) (amounts, error) { return add(ctx, client, id, a) }), err
 }
 
-func inIndex[V any](n *troupe.Node, removed []string) (keeper, error) {
+func inIndex[V any](n *troupe.Node, removed []string) (application, error) {
 	type state struct {
 		ID   string
 		Paid amounts
@@ -178,7 +178,7 @@ func inIndex[V any](n *troupe.Node, removed []string) (keeper, error) {
 		return 0, nil
 	})
 	client, err := typ.Join(n, fewShards)
-	return keeper{
+	return application{
 		put: func(ctx context.Context, id string, a amounts) error {
 			_, err := set(ctx, client, id, a)
 			return err
@@ -193,15 +193,15 @@ func inIndex[V any](n *troupe.Node, removed []string) (keeper, error) {
 }
 
 // inRun has a workflow that gets its value from somewhere, waits, and returns it.
-func inRun[V any](where string) keepingFunc {
-	return func(n *troupe.Node, removed []string) (keeper, error) {
+func inRun[V any](where string) applicationFunc {
+	return func(n *troupe.Node, removed []string) (application, error) {
 		option := workflow.Removed(removed...)
 		if where == "input" {
 			runs, err := workflow.New("bill", func(w workflow.Ctx, v V) (amounts, error) {
 				return converted[amounts](v), workflow.Sleep(w, "wait", dueIn)
 			}, option).Join(n, fewShards)
 			put := func(ctx context.Context, id string, a amounts) error { return runs.Start(ctx, id, converted[V](a)) }
-			return keeper{put, func(ctx context.Context, id string) (amounts, error) { return resultOf(ctx, runs, id) }}, err
+			return application{put, func(ctx context.Context, id string) (amounts, error) { return resultOf(ctx, runs, id) }}, err
 		}
 		shops, signal := entity.Stored[int]("shop", entity.Removed(removed...)), workflow.NewSignal[V]("quoted")
 		quote := entity.Method(shops, "quote", func(_ *int, _ entity.Ctx, a amounts) (V, error) { return converted[V](a), nil })
@@ -229,7 +229,7 @@ func inRun[V any](where string) keepingFunc {
 			}
 			return err
 		}
-		return keeper{put, func(ctx context.Context, id string) (amounts, error) { return resultOf(ctx, bill.From(joined), id) }}, err
+		return application{put, func(ctx context.Context, id string) (amounts, error) { return resultOf(ctx, bill.From(joined), id) }}, err
 	}
 }
 
