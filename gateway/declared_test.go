@@ -144,8 +144,10 @@ func TestACheckThatIsNotEnforcedRefusesItsRoute(t *testing.T) {
 		"a socket": {func(a *gateway.API) {
 			gateway.Socket(a, "/b/{id}", client, []entity.Operation[int]{saveDeposit})
 		}, inDeposit},
-		"types that decode themselves": {func(a *gateway.API) { gateway.Post(a, "/b/{id}", client, saveUnenforced) },
-			[]string{"optional[", "colour.Enum", "gateway_test.streets", "unenforced.Remarks"}},
+		"types that decode themselves": {
+			func(a *gateway.API) { gateway.Post(a, "/b/{id}", client, saveUnenforced) },
+			[]string{"optional[", "colour.Enum", "gateway_test.streets", "unenforced.Remarks"},
+		},
 		"a result": {func(a *gateway.API) { gateway.Get(a, "/b/{id}", client, lastDeposit) }, []string{"<nil>"}},
 		"only enforced checks": {func(a *gateway.API) {
 			gateway.Post(a, "/b", client, saveBicycle, gateway.FixedID("a"), gateway.OnError(errLocked, 409), gateway.OnError(errRegistered, 409))
