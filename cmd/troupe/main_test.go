@@ -232,8 +232,8 @@ func TestDrillFrozenNode(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		c.Partition(2)
-		time.Sleep(12 * time.Second)
-		c.want("why", exitProblem, "their shards: session", node2+": was removed", "if it is evicted")
+		time.Sleep(15 * time.Second) // It is removed after about 12 s, and its margin ends after 21 s.
+		c.want("why", exitProblem, "their shards: job, session", node2+": was removed", "if it is evicted")
 		time.Sleep(time.Minute)
 		c.want("why", 0, "No current problems")
 	}, func(_ int, cfg *troupe.Config) { cfg.NoFastFailover = true }) // so that the shards wait for the margin
