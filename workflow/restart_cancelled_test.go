@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package workflow_test
 
 import (
