@@ -365,10 +365,21 @@ func (w *World) killAndDownThrough(n, via *node) string {
 // makes sure that the node has the same member there.
 func (w *World) downByHand(id member.ID, via *node) {
 	w.afterOn(via, 0, func() {
-		if !member.Absent(via.view, id) {
+		if !member.Absent(via.view, id) && !w.hidesDataCenter(id, via) {
 			w.step(via, gossip.Down{Address: id.Address})
 		}
 	})
+}
+
+// hidesDataCenter reports whether a down would make a node take another data center for empty, although
+// members that it has never heard of run there. The manual tells the operator to rule that out.
+func (w *World) hidesDataCenter(id member.ID, via *node) bool {
+	downed, _ := via.view.Member(id)
+	there := slices.DeleteFunc(slices.Clone(w.processes()), func(n *node) bool {
+		return !n.running() || n.id == id || n.view.Cluster != via.view.Cluster || n.view.DataCenter != downed.DataCenter
+	})
+	isKnown := func(n *node) bool { return member.Lives(via.view, n.id) }
+	return downed.DataCenter != via.view.DataCenter && len(there) > 0 && !slices.ContainsFunc(there, isKnown)
 }
 
 func (w *World) leave(n *node) {
