@@ -101,7 +101,7 @@ func (s *server) serve(conn net.Conn) {
 	for err := client.Flush(); err == nil; {
 		message, _ := client.Receive()
 		switch m := message.(type) {
-		case *pgproto3.Parse, *pgproto3.Bind, *pgproto3.Execute:
+		case *pgproto3.Parse, *pgproto3.Bind, *pgproto3.Execute, *pgproto3.Close:
 			next.add(m)
 		case *pgproto3.Query:
 			next.add(m)

@@ -168,6 +168,18 @@ func witnessOf(status member.Status) (*Core, *member.View) {
 	return c, v
 }
 
+func TestAPingFromAnotherClusterAllowsNoFence(t *testing.T) {
+	c := New(timeout)
+	c.Follow(began, &member.View{Cluster: 2, Self: self, Members: []member.Member{{ID: self, Status: member.Up}}}, nil)
+	c.Receive(began, silent, Message{Ping: &Ping{Seq: 1, Timeout: timeout, Cluster: 1}})
+	joined := &member.View{Cluster: 2, Self: self, Members: []member.Member{{ID: self, Status: member.Up}, {ID: silent, Status: member.Up}}}
+	c.Follow(began, joined, nil)
+	c.Follow(began, joined, member.Set{silent})
+	if at := firstRequest(c, Fence); at != 0 {
+		t.Errorf("the member is fenced after %v, although it does not wait for this node", at)
+	}
+}
+
 // firstRequest returns when a core that reaches the store first sends a request, or zero within a minute.
 func firstRequest(c *Core, op Op) time.Duration {
 	for now := began; now.Sub(began) < time.Minute; {

@@ -87,7 +87,7 @@ func (ws *witnesses) ping(now time.Time, v *member.View, wanted []member.ID) (se
 		}
 	}
 	for _, w := range ws.all {
-		p := Ping{Seq: ws.seq}
+		p := Ping{Seq: ws.seq, Cluster: v.Cluster}
 		if ws.mayArm(now, w) && slices.Contains(wanted, w.id) {
 			w.armed, p.Timeout = ws.seq, ws.timeout
 		}

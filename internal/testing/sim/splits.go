@@ -357,7 +357,9 @@ func (w *World) killAndDown() (string, bool) {
 
 func (w *World) killAndDownThrough(n, via *node) string {
 	w.end(n, "stopped by the operator")
-	w.downByHand(n.id, via)
+	if !w.hidesDataCenter(n.id, via) {
+		w.downByHand(n.id, via)
+	}
 	return fmt.Sprintf("%s through %s", n.id, via.id)
 }
 
@@ -365,7 +367,7 @@ func (w *World) killAndDownThrough(n, via *node) string {
 // makes sure that the node has the same member there.
 func (w *World) downByHand(id member.ID, via *node) {
 	w.afterOn(via, 0, func() {
-		if !member.Absent(via.view, id) && !w.hidesDataCenter(id, via) {
+		if !member.Absent(via.view, id) {
 			w.step(via, gossip.Down{Address: id.Address})
 		}
 	})
@@ -374,7 +376,10 @@ func (w *World) downByHand(id member.ID, via *node) {
 // hidesDataCenter reports whether a down would make a node take another data center for empty, although
 // members that it has never heard of run there. The manual tells the operator to rule that out.
 func (w *World) hidesDataCenter(id member.ID, via *node) bool {
-	downed, _ := via.view.Member(id)
+	downed, isMember := via.view.Member(id)
+	if !isMember {
+		return false
+	}
 	there := slices.DeleteFunc(slices.Clone(w.processes()), func(n *node) bool {
 		return !n.running() || n.id == id || n.view.Cluster != via.view.Cluster || n.view.DataCenter != downed.DataCenter
 	})
