@@ -103,7 +103,7 @@ func (s *server) serve(conn net.Conn) {
 		switch m := message.(type) {
 		case *pgproto3.Parse, *pgproto3.Bind, *pgproto3.Execute, *pgproto3.Close:
 			next.add(m)
-		case *pgproto3.Query:
+		case *pgproto3.Query, *pgproto3.Sync:
 			next.add(m)
 			_, err = conn.Write(s.query(next))
 			next = request{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/builds"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -83,9 +84,11 @@ func TestFailuresWithOneCauseAreThrottled(t *testing.T) {
 				var lines failureLines
 				typ, db := entity.EventSourced("door", apply, entity.Event[opened]("opened")), store.NewMemory()
 				open := entity.Method(typ, "open", func(_ *int, c entity.Ctx, n int) (none, error) { c.Emit(opened{n}); return none{}, nil })
-				cluster := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n) }, func(_ int, c *troupe.Config) {
+				cluster := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) {
+					builds.Of(n).Accept([]string{"8d97090f"}) // Join would otherwise refuse the build without the event "opened".
+					return typ.Join(n)
+				}, func(_ int, c *troupe.Config) {
 					c.Store, c.Log = db, slog.New(slog.NewTextHandler(&lines, nil))
-					c.CheckAccept = []string{"8d97090f"} // Join would otherwise refuse the build without the event "opened".
 				})
 				each(t, 1000, 20, func(i int) error { return errOf(open(t.Context(), cluster.App(0), idOf(i), i)) })
 				typ = c.next()
