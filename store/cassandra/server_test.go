@@ -56,7 +56,11 @@ func TestCassandra(t *testing.T) {
 	t.Run("DeletedEntries", k.deletedEntries)
 	t.Run("LargestWrite", k.largestWrite)
 	t.Run("TooFewServers", k.tooFewServers)
-	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen(); ExampleOpen_feeds() })
+	t.Run("Example", func(t *testing.T) {
+		t.Setenv("CASSANDRA_URL", strings.Replace(string(k), "/test?", "/example?", 1)) // a keyspace without other clusters
+		ExampleOpen()
+		ExampleOpen_feeds()
+	})
 	t.Run("Features", server.featureTests)
 }
 
