@@ -135,8 +135,8 @@ var rules = []planted{
 	},
 	{
 		"a witness acknowledges a named member", "internal/cluster/failover/failover.go",
-		"\tif c.named.Has(from) {\n\t\treturn nil\n",
-		"\tif c.named.Has(from) {\n\t\treturn []Packet{{from, Message{Ack: p.Seq}}}\n",
+		"\tif c.named.Has(from) || p.Cluster != c.view.Cluster {\n\t\treturn nil\n",
+		"\tif c.named.Has(from) {\n\t\treturn []Packet{{from, Message{Ack: p.Seq}}}\n\t}\n\tif p.Cluster != c.view.Cluster {\n\t\treturn nil\n",
 	},
 	{
 		"a witness fences while its acknowledgement lasts", "internal/cluster/failover/subjects.go",
