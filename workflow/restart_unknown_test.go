@@ -297,7 +297,7 @@ func TestUnchangedCodeMayTakeAnotherPathWithAChildsNewInput(t *testing.T) {
 	}
 }
 
-// payByMethod returns a function whose first step picks a payment method anew after each restart.
+// payByMethod returns a function whose first step picks a payment method again after each restart.
 // Each method has its own step. The step of the method renamed has another name.
 func payByMethod(l *lab, b *muteBank, method *atomic.Int32, renamed int32) function {
 	return func(w workflow.Ctx) (string, error) {

@@ -36,11 +36,10 @@ func (w *World) checkRivals(a, b *node) {
 }
 
 // isClosed reports whether all peers of a node run and have the same peers. Such a cluster has no
-// reason to decide anything, unlike a removed member that has yet to miss the others, or one that is leaving.
+// reason to decide anything, unlike a removed member that has yet to miss the others.
 func (w *World) isClosed(n *node) bool {
 	own := peers(n.view)
-	isLeaving := member.StatusIn(n.view, n.id) == member.Leaving
-	return !isLeaving && !slices.ContainsFunc(own, func(id member.ID) bool {
+	return !slices.ContainsFunc(own, func(id member.ID) bool {
 		peer := w.process(id)
 		return peer == nil || !slices.Equal(peers(peer.view), own)
 	})

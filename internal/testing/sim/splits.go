@@ -357,9 +357,7 @@ func (w *World) killAndDown() (string, bool) {
 
 func (w *World) killAndDownThrough(n, via *node) string {
 	w.end(n, "stopped by the operator")
-	if !w.hidesDataCenter(n.id, via) {
-		w.downByHand(n.id, via)
-	}
+	w.downByHand(n.id, via)
 	return fmt.Sprintf("%s through %s", n.id, via.id)
 }
 
@@ -371,20 +369,6 @@ func (w *World) downByHand(id member.ID, via *node) {
 			w.step(via, gossip.Down{Address: id.Address})
 		}
 	})
-}
-
-// hidesDataCenter reports whether a down would make a node take another data center for empty, although
-// members that it has never heard of run there. The manual tells the operator to rule that out.
-func (w *World) hidesDataCenter(id member.ID, via *node) bool {
-	downed, isMember := via.view.Member(id)
-	if !isMember {
-		return false
-	}
-	there := slices.DeleteFunc(slices.Clone(w.processes()), func(n *node) bool {
-		return !n.running() || n.id == id || n.view.Cluster != via.view.Cluster || n.view.DataCenter != downed.DataCenter
-	})
-	isKnown := func(n *node) bool { return member.Lives(via.view, n.id) }
-	return downed.DataCenter != via.view.DataCenter && len(there) > 0 && !slices.ContainsFunc(there, isKnown)
 }
 
 func (w *World) leave(n *node) {
