@@ -37,8 +37,8 @@ func (c *Client[S]) Erase(ctx context.Context, id string) error { return erase(c
 
 // StateAt returns the state that an [EventSourced] entity had at a sequence number, without activating it. The error
 // wraps persist.ErrGap if [KeepEvents] or a deletion has removed the events for that.
-func StateAt[S any](ctx context.Context, c *Client[S], id string, seq int64) (state S, err error) {
-	err = stateAt(ctx, (*client)(c), id, seq, &state)
+func StateAt[S any](ctx context.Context, of Target[S], id string, seq int64) (state S, err error) {
+	err = stateAt(ctx, clientOf(ctx, of), id, seq, &state)
 	return state, err
 }
 

@@ -19,7 +19,7 @@ const ErrViewChanged = Error("entity: a view changed the state")
 const ErrViewPanicked = Error("entity: a view panicked")
 
 // A ViewOp reads an entity, and is called like an [Op]. It ignores idempotency keys.
-type ViewOp[S, A, R any] func(ctx context.Context, to *Client[S], id string, arg A) (R, error)
+type ViewOp[S, A, R any] func(ctx context.Context, to Target[S], id string, arg A) (R, error)
 
 // View declares an operation that only reads the state. Its cost does not depend on the state's size,
 // and its result never shows an uncommitted change. f must not change the state or block. A panic in
@@ -75,9 +75,9 @@ type Update[R any] struct {
 // including that of ctx, is the last.
 //
 //go:noinline
-func (v ViewOp[S, A, R]) Watch(ctx context.Context, to *Client[S], id string, arg A, after int64) iter.Seq2[Update[R], error] {
+func (v ViewOp[S, A, R]) Watch(ctx context.Context, to Target[S], id string, arg A, after int64) iter.Seq2[Update[R], error] {
 	return func(yield func(Update[R], error) bool) {
-		bind(ctx, v, arg).watch(ctx, (*client)(to), id, after, func(u Update[any], err error) bool {
+		bind(ctx, v, arg).watch(ctx, clientOf(ctx, to), id, after, func(u Update[any], err error) bool {
 			typed := Update[R]{Seq: u.Seq, Deleted: u.Deleted}
 			if u.Value != nil {
 				typed.Value = *u.Value.(*R)

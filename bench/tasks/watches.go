@@ -178,7 +178,7 @@ func views(ctx context.Context) {
 	client := must(documents.Join(node))
 	must(fill(ctx, client, "small", 1000))
 	must(fill(ctx, client, "large", 100_000))
-	cost := func(call func(context.Context, *entity.Client[document], string, entity.None) (int, error), id string) (microseconds float64) {
+	cost := func(call func(context.Context, entity.Target[document], string, entity.None) (int, error), id string) (microseconds float64) {
 		var rounds []float64
 		for range 5 {
 			began, calls := time.Now(), 0.0

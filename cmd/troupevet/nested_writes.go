@@ -132,14 +132,14 @@ func (c *checker) mayTolerateRepeats(ctx ast.Expr, unkeyed types.Object) bool {
 // derivesContext matches the functions whose result has only the key, if any, of their first argument.
 var derivesContext = anyOf(`context\.\w+`, `golang\.org/x/sync/errgroup\.WithContext`)
 
-// isDurable takes an *entity.Type or an *entity.Client. It is false for a state that is also used in
-// memory, since it cannot tell those types apart.
+// isDurable takes an *entity.Type, an *entity.Client or an entity.Target. It is false for a state
+// that is also used in memory, since it cannot tell those types apart.
 func (c *checker) isDurable(e ast.Expr) bool {
-	pointer, ok := types.Unalias(c.TypeOf(e)).(*types.Pointer)
-	if !ok {
-		return false
+	target := types.Unalias(c.TypeOf(e))
+	if pointer, ok := target.(*types.Pointer); ok {
+		target = types.Unalias(pointer.Elem())
 	}
-	named, ok := types.Unalias(pointer.Elem()).(*types.Named)
+	named, ok := target.(*types.Named)
 	if !ok || named.TypeArgs().Len() == 0 {
 		return false
 	}
