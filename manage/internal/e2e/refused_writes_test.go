@@ -111,7 +111,7 @@ func TestAMessageWhoseWriteIsRefusedBlocksNoOther(t *testing.T) {
 }
 
 func TestACallerLearnsThatItsWriteIsRefused(t *testing.T) {
-	inRun := func(ctx context.Context, _ *entity.Client[int], id string, times int) (int, error) {
+	inRun := func(ctx context.Context, _ entity.Target[int], id string, times int) (int, error) {
 		if err := tickInRun.From(ctx).Start(ctx, id, times); err != nil {
 			return 0, err
 		}
@@ -196,12 +196,12 @@ func addWord(words *[]string, c entity.Ctx, word string) (int, error) {
 
 func TestRefusedWritesNeitherLoseNorRepeatEffects(t *testing.T) {
 	const good = 20 // and as many bad ones
-	type sender = func(context.Context, *entity.Client[[]string], string, string) error
-	call := func(ctx context.Context, to *entity.Client[[]string], id, word string) error {
+	type sender = func(context.Context, entity.Target[[]string], string, string) error
+	call := func(ctx context.Context, to entity.Target[[]string], id, word string) error {
 		_, err := writeWord(ctx, to, id, word)
 		return err
 	}
-	cancelFirst := func(ctx context.Context, to *entity.Client[[]string], id, word string) error {
+	cancelFirst := func(ctx context.Context, to entity.Target[[]string], id, word string) error {
 		brief, cancel := context.WithTimeout(ctx, 3*time.Millisecond)
 		defer cancel()
 		_ = call(brief, to, id, word) // any outcome will do, since the key is the same
