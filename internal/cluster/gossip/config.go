@@ -30,6 +30,10 @@ type Config struct {
 	// JoinAnyway joins although they differ, instead of stopping.
 	JoinAnyway bool
 
+	// UsesLog says that a verdict log decides removals. Package membership sets it, and then
+	// reports what the log allows with [CaughtUp] and [Machine.FollowLog].
+	UsesLog bool
+
 	// CheckRelease returns an error if a node of one release must not join a member of another.
 	// JoinAnyway does not override it. The default accepts all.
 	CheckRelease func(joiner, member string) error

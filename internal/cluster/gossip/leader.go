@@ -18,10 +18,7 @@ import (
 //	PreparingForShutdown  -> ReadyForShutdown
 //	Exiting, Down         -> removed
 func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *departures) (next *State, exiting []member.ID) {
-	next = pruneTombstones(p.State, now.Add(-cfg.Times.TombstonesFor))
-	for _, id := range removable(p, published, d.exited) {
-		next = next.remove(id, now.UnixMilli(), d.endOf(next, id))
-	}
+	next = withoutRemovable(cfg, now, p, published, d)
 	// A joiner leads while members that are Down still suspect the settled ones. It only removes the
 	// former, because a settled member may become the leader meanwhile, and give other up-numbers.
 	isSenior := func(m member.Member) bool { return m.DataCenter == p.DataCenter && settled(m.Status) }
@@ -33,13 +30,25 @@ func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *depa
 		next = next.Update(up...)
 		next.Quorum = 0 // It only applies to the first members.
 	}
-	leaving := localMembers(p, member.Leaving)
+	// With the log, the leader leaves the step to any other member that still runs; see ownExit.mayExit.
+	leaving := slices.DeleteFunc(localMembers(p, member.Leaving), func(m member.Member) bool {
+		return cfg.UsesLog && m.ID != p.Self && !d.exited.has(m.ID)
+	})
 	next = withStatus(next, leaving, member.Exiting)
 	next = withStatus(next, localMembers(p, member.PreparingForShutdown), member.ReadyForShutdown)
 	for _, m := range leaving {
 		exiting = append(exiting, m.ID)
 	}
 	return next, exiting
+}
+
+// withoutRemovable returns the state without the members that may be removed, and without old tombstones.
+func withoutRemovable(cfg *Config, now time.Time, p, published Perspective, d *departures) *State {
+	next := pruneTombstones(p.State, now.Add(-cfg.Times.TombstonesFor))
+	for _, id := range removable(p, published, d.exited) {
+		next = next.remove(id, now.UnixMilli(), d.endOf(next, id))
+	}
+	return next
 }
 
 // promoted returns the new entries of the members that become Up. They get the next up-numbers in

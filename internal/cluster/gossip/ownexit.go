@@ -13,6 +13,8 @@ import (
 type ownExit struct {
 	cfg *Config
 
+	knowLeaving ids // the members that have seen a version in which this node is Leaving
+
 	handoffStarted bool
 	handoffDone    bool // it may be done before this node is Exiting
 
@@ -37,6 +39,8 @@ const maxDownTicks = 4
 // advance returns what this node must do in a state.
 func (e *ownExit) advance(s Summary) exitAction {
 	switch status := s.selfMember().Status; {
+	case status == member.Leaving:
+		e.knowLeaving = e.knowLeaving.union(s.Seen)
 	case status == member.Exiting && e.handoffDone:
 		return stopExited
 	case status == member.Exiting && !e.handoffStarted:
@@ -51,6 +55,21 @@ func (e *ownExit) advance(s Summary) exitAction {
 		e.waitingIn = s.State
 	}
 	return keepRunning
+}
+
+// mayExit reports whether this member may make itself Exiting, because all others know that it leaves.
+//
+// The others neither wait for an Exiting member nor need a verdict to remove it. A member that the
+// leader had made Exiting without its knowledge could therefore write a verdict on members that do not
+// miss it, or promote members that they do not know. So with the log, each member takes that step itself.
+// The leader does so in leaderActions, where it also promotes the joiners that must take over from it.
+func (e *ownExit) mayExit(s Summary, exited ids) bool {
+	if !e.cfg.UsesLog || s.selfMember().Status != member.Leaving || s.leader == s.Self {
+		return false
+	}
+	informed := s.Perspective
+	informed.State = s.withSeen(e.knowLeaving.union(s.Seen))
+	return informed.Converged(exited)
 }
 
 // seenByAllDowned reports whether all reachable members that are Down know it. A side that downs

@@ -11,7 +11,7 @@ import (
 //
 //	joining     -> Up           the leader promotes it
 //	joining     -> starts over  it is stranded or omitted, or its only Up member has a successor
-//	Up          -> established  the older members of its data center have seen it Up
+//	Up          -> established  the older members of its data center have seen it Up, and it has read the log
 //	Up          -> starts over  the resolver gives up, and the verdict log is in use
 //	Up          -> stops        its only other Up member has a successor
 //
@@ -22,7 +22,8 @@ type standing struct {
 	cfg *Config
 
 	established bool
-	knowUp      ids // the members that have seen a version in which this node is Up
+	isSeenUp    bool // by all older members; with the verdict log, it is established only at [CaughtUp]
+	knowUp      ids  // the members that have seen a version in which this node is Up
 
 	// mayHaveBegun says that this node has agreed to a version in which another could promote the
 	// first members. Any other joiner may then be Up, although the news has not come.
@@ -43,10 +44,11 @@ func (s *standing) establish(p Perspective) (justUp bool) {
 	justUp = len(s.knowUp) == 0
 	s.knowUp = s.knowUp.union(p.Seen).with(p.Self)
 	own := p.selfMember().UpNumber
-	s.established = !slices.ContainsFunc(p.Members, func(m member.Member) bool {
+	s.isSeenUp = !slices.ContainsFunc(p.Members, func(m member.Member) bool {
 		isElder := m.DataCenter == p.DataCenter && m.UpNumber <= own
 		return isElder && settled(m.Status) && !s.knowUp.has(m.ID)
 	})
+	s.established = s.isSeenUp && !s.cfg.UsesLog
 	return justUp
 }
 

@@ -14,6 +14,7 @@ import (
 const (
 	readAtRest    = 3 * time.Second
 	readInTrouble = time.Second
+	readToStart   = 250 * time.Millisecond // while a new member waits for verdicts
 
 	// evidenceLasts is how long a join, or a report of silence, counts unless it is repeated.
 	evidenceLasts = 1500 * time.Millisecond
@@ -31,6 +32,7 @@ type removals struct {
 	cluster member.ClusterID
 	self    member.ID
 	log     *verdict.Log
+	claim   claim
 
 	decision decision    // of the resolver
 	silent   []member.ID // by fast failover
@@ -55,7 +57,11 @@ type deadline struct {
 }
 
 func newRemovals(now time.Time, v *member.View, w gossip.Welcome) *removals {
-	return &removals{cluster: v.Cluster, self: v.Self, log: verdict.New(now, v.Self, w.Verdicts)}
+	r := &removals{cluster: v.Cluster, self: v.Self, log: verdict.New(now, v.Self, w.Verdicts), claim: claim{actUntil: now}}
+	for _, id := range w.Verdicts.Awaited {
+		r.noteUnlogged(id, now.Add(catchUpDelay(v)))
+	}
+	return r
 }
 
 // names reports whether the log names a member. r may be nil.
@@ -68,6 +74,8 @@ func (r *removals) ownRemoval() string {
 		return "the cluster has removed this node, because it was silent, unreachable, replaced or downed by hand: restart it to join again"
 	case r.log.Overruled():
 		return "the store has lost the verdict of this side of a partition, and has recorded that of the other: restart this node to join again"
+	case r.claim.superseded:
+		return "another node has started this data center again, because the other data centers list none of its members: restart this node to join again"
 	case r.log.Expired():
 		return "a verdict has expired before this node read it, so the cluster may have removed it: restart it to join again"
 	default:
@@ -85,6 +93,7 @@ func (r *removals) annotate(packets []gossip.Packet, v *member.View) {
 			}
 		case gossip.Welcome:
 			msg.Verdicts = r.log.Summarize(v.Members)
+			msg.Verdicts.Awaited = r.awaited()
 			packets[i].Msg = msg
 		default:
 		}
@@ -94,6 +103,7 @@ func (r *removals) annotate(packets []gossip.Packet, v *member.View) {
 // observe notes the members that gossip has taken out. The log must name each that has not exited.
 // Otherwise it could still write a verdict, and the members that it witnesses could never forget it.
 func (r *removals) observe(now time.Time, v *member.View, events []gossip.Event) {
+	r.claim.observe(v)
 	for _, e := range events {
 		switch e := e.(type) {
 		case gossip.MemberChanged:
@@ -107,6 +117,16 @@ func (r *removals) observe(now time.Time, v *member.View, events []gossip.Event)
 		default:
 		}
 	}
+}
+
+// awaited returns the members that gossip has taken out, and on which this node has read no verdict.
+func (r *removals) awaited() (ids []member.ID) {
+	for _, d := range r.unlogged {
+		if !r.names(d.id) {
+			ids = append(ids, d.id)
+		}
+	}
+	return ids
 }
 
 // catchUpDelay returns how long this node leaves a removal that the log lacks to the members before it.
@@ -200,11 +220,15 @@ func (r *removals) settle(now time.Time, v *member.View, established bool, apply
 func (r *removals) overdueAt() time.Time { return r.decision.giveUpAt }
 
 // requests returns the requests that are due, and when to call it again.
-func (r *removals) requests(now time.Time, v *member.View, established bool) ([]verdict.Request, time.Time) {
+func (r *removals) requests(now time.Time, v *member.View, established, awaitsVerdicts bool) ([]verdict.Request, time.Time) {
 	r.unlogged = slices.DeleteFunc(r.unlogged, func(d deadline) bool { return r.names(d.id) })
 	r.proposed = r.decision.wanted(now)
-	if established {
+	isOverruled := func(m member.Member) bool { return m.Status != member.Down && r.names(m.ID) }
+	switch {
+	case established:
 		r.proposed = append(r.proposed, r.evidence(now)...)
+	case awaitsVerdicts && !slices.ContainsFunc(v.Members, isOverruled): // No other member may be left to write them.
+		r.proposed = append(r.proposed, r.overdueVerdicts()...)
 	}
 	if len(r.proposed) == 0 {
 		r.proposedSince = time.Time{}
@@ -212,7 +236,10 @@ func (r *removals) requests(now time.Time, v *member.View, established bool) ([]
 		r.proposedSince = now
 	}
 	readEvery := readAtRest
-	if len(v.Unreachable) > 0 || len(r.unlogged) > 0 {
+	switch {
+	case awaitsVerdicts:
+		readEvery = readToStart
+	case len(v.Unreachable) > 0 || len(r.unlogged) > 0:
 		readEvery = readInTrouble
 	}
 	due, wake := r.log.Next(now, r.proposed, mayPropose(v), readEvery)
@@ -230,12 +257,17 @@ func (r *removals) evidence(now time.Time) (wanted []member.ID) {
 	for _, h := range r.joins {
 		wanted = append(wanted, h.predecessor)
 	}
+	return slices.DeleteFunc(append(wanted, r.overdueVerdicts()...), r.names)
+}
+
+// overdueVerdicts lists the members that are out by gossip, and that it is this node's turn to write to the log.
+func (r *removals) overdueVerdicts() (wanted []member.ID) {
 	for _, d := range r.unlogged {
 		if !r.log.CurrentAt().Before(d.at) { // Gossip is often ahead of this node's reading.
 			wanted = append(wanted, d.id)
 		}
 	}
-	return slices.DeleteFunc(wanted, r.names)
+	return wanted
 }
 
 // waits reports a proposal that the store has not taken yet. r may be nil.

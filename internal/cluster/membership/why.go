@@ -33,7 +33,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 			Act: "restore the store, or down the unreachable members if they have certainly stopped",
 		})
 	}
-	waits = append(waits, c.removals.waits()...)
+	waits = slices.Concat(waits, c.removals.waits(), c.promotionWaits(), c.claimWaits(now))
 	waits = append(waits, h.departures(v)...)
 	if c.closing {
 		waits = append(waits, h.shutdown(v))
