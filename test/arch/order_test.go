@@ -117,7 +117,7 @@ func lookupIn(files map[string]string) importer.Lookup {
 }
 
 var exportFiles = sync.OnceValues(func() (map[string]string, error) {
-	args := []string{"time", "math/rand/v2"}
+	args := []string{"sync", "time", "math/rand/v2"}
 	for _, r := range rules {
 		if _, err := os.Stat("../../" + r.at); r.pure && err == nil {
 			args = append(args, module+"/"+r.at)
