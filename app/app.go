@@ -75,8 +75,8 @@ type Service struct {
 }
 
 // A StartFunc joins the application's types and returns its handler, or nil if it has none. The
-// node may still be joining the cluster. The context ends when shutdown begins, so it suits
-// background work.
+// node may still be joining the cluster. The context carries the node, as that of each request
+// does, and ends when shutdown begins. Run background work with [Node.Go].
 type StartFunc func(ctx context.Context, n *Node) (http.Handler, error)
 
 // A UsageError is a mistake in the settings. Its text hides passwords in URLs.

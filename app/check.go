@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/app/internal/precheck"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/builds"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // Check reports whether this build fits the data in c's store, as the flag -check does. Call it before a
@@ -78,6 +79,7 @@ func (p *process) runCheck(ctx context.Context, start StartFunc) (*precheck.Repo
 	options := precheck.Options{Service: p.service, Skip: p.checkSkip, Accept: p.CheckAccept}
 	r, err := precheck.Run(ctx, p.Node, options, func(ctx context.Context, node *troupe.Node) error {
 		n.Node = node
+		ctx = work.WithComponents(ctx, node.Component)
 		_, err := start(context.WithValue(ctx, observe.DryRun{}, observe.DryRun{}), n)
 		return err
 	})

@@ -20,7 +20,8 @@ import (
 // Mount management at /_troupe/, or at the -manage-path. Only its health checks work without the token. Behind
 // the program's own authentication, -manage-require-token=false allows all reads.
 //
-// Call stop after the program's last request. It leaves the cluster, closes the store, and can be repeated.
+// Call stop after the program's last request. It waits for the functions of [Node.Go], leaves the
+// cluster, closes the store, and can be repeated.
 // If n.Done is closed before that, as when the node is downed, stop returns the reason and the program should exit.
 func Embed(ctx context.Context, s Service, flags ...string) (n *Node, management http.Handler, stop func() error, err error) {
 	if s.Start != nil {
@@ -40,8 +41,10 @@ func Embed(ctx context.Context, s Service, flags ...string) (n *Node, management
 		cancel()
 		return nil, nil, nil, errors.Join(err, p.close())
 	}
+	p.node.background.start(running, p.node.Node)
 	return p.node, management, sync.OnceValue(func() error {
 		cancel()
+		p.node.background.await(p.plan.drain)
 		err := p.leave(running)
 		return errors.Join(err, p.withinGrace("close", p.plan.closing(), p.close))
 	}), nil

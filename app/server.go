@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/accept"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
@@ -70,6 +71,7 @@ type server struct {
 
 	healthPaths []string          // exempt from the limits
 	statuses    *observe.Statuses // nil for the management port
+	components  work.Components   // of the node that requests carry; may be nil
 }
 
 // listen binds the address of a flag.
@@ -149,6 +151,9 @@ func (s *server) serve(h http.Handler, log *slog.Logger, failed func(error)) {
 }
 
 func (s *server) connContext(ctx context.Context, c net.Conn) context.Context {
+	if s.components != nil {
+		ctx = work.WithComponents(ctx, s.components)
+	}
 	host := upgraded.Host{Sockets: &s.sockets, Release: limited(c).release, Port: &limited(c).limiter.port}
 	return context.WithValue(markSurplus(ctx, c), upgraded.HostKey{}, host)
 }

@@ -32,7 +32,7 @@ type Identity interface {
 // MaxCaller is the size limit of an encoded caller, in bytes.
 const MaxCaller = 4 << 10
 
-// ErrNoCaller means that a [CallerView] was called without a caller of its type.
+// ErrNoCaller means that a [CallerView], or a method with [NeedsCaller], was called without a caller of its type.
 const ErrNoCaller = Error("entity: the call has no caller")
 
 // WithCaller sets the caller of the calls, sends and runs that are made with the returned context, and

@@ -28,8 +28,8 @@ func dependency[T any](all components) *atomic.Pointer[T] {
 // an earlier value of type T. Call it before Join, because stored messages may run at once.
 func Provide[T any](to Host, value T) { dependency[T](to.Component).Store(&value) }
 
-// Get returns the value that was provided for exactly the type T. ctx is that of a method, a task, a
-// workflow's step or an AfterCommit function, or derived from one.
+// Get returns the value that was provided for exactly the type T. ctx is any context that Troupe has
+// supplied or that [Join] has returned, or is derived from one.
 //
 // If there is no such value, Get does not return: the method or the task's attempt fails with
 // [ErrNotProvided]. On a goroutine of your own, it panics.
@@ -43,5 +43,8 @@ func Get[T any](ctx context.Context) T {
 		c.missing.Store(true)
 	}
 	err := fmt.Errorf("%w: call entity.Provide[%v] on every node before Join", ErrNotProvided, reflect.TypeFor[T]())
+	if !work.HasComponents(ctx) {
+		err = fmt.Errorf("%w: %v: %s", ErrNotProvided, reflect.TypeFor[T](), work.NoNode)
+	}
 	panic(work.Abort{Err: engine.Portable(err, true)})
 }

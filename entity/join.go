@@ -10,10 +10,11 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
-// A Joinable is a *[Type], a *[Stream], a *[Limit], a *workflow.Workflow, or the result of [Task.Using].
+// A Joinable is a *[Type], a *[Stream], a *[Limit], a *workflow.Workflow, a *gateway.API, or the
+// result of [Task.Using] or projection.Of.
 type Joinable interface {
 	// joins takes no arguments, because each generic declaration gets a wrapper that would copy them.
-	joins() joinFunc
+	joins() (join joinFunc, afterTypes bool)
 }
 
 // joiner lets a declaration embed a Joinable without an exported field.
@@ -22,14 +23,19 @@ type joiner = Joinable
 // A joinFunc implements [Joinable] through a pointer, which keeps declarations comparable.
 type joinFunc func(Host, Sharding) error
 
-func (f *joinFunc) joins() joinFunc { return *f }
+func (f *joinFunc) joins() (joinFunc, bool) { return *f, false }
+
+// A lateJoinFunc is a joinFunc that needs the clients of the other declarations.
+type lateJoinFunc joinFunc
+
+func (f *lateJoinFunc) joins() (joinFunc, bool) { return joinFunc(*f), true }
 
 // Join registers declarations on a *troupe.Node or a *[Sandbox], in order, as their own Join or In
-// would. A Sandbox uses only the Idle and Remember of the sharding. The error names each declaration that has failed; the
-// others stay joined.
+// would. Projections and APIs come last, wherever they are listed. A Sandbox uses only the Idle and
+// Remember of the sharding. The error names each declaration that has failed; the others stay joined.
 //
-// With the returned context, [Type.From] and workflow.Workflow.From return the clients, and [Get]
-// the provided values.
+// The returned context carries the node, so calls can name a declaration as their [Target], and [Get]
+// returns the provided values.
 func Join(ctx context.Context, to Host, sharding Sharding, declarations ...Joinable) (context.Context, error) {
 	node, _ := to.(*troupe.Node)
 	sandbox, _ := to.(*Sandbox)
@@ -37,14 +43,16 @@ func Join(ctx context.Context, to Host, sharding Sharding, declarations ...Joina
 		return ctx, fmt.Errorf("entity: Join needs a *troupe.Node or a *Sandbox that is not nil, and got a %T; of an app.Node, pass its field Node", to)
 	}
 	failures := make([]error, len(declarations))
-	for i, d := range declarations {
-		if isDeclared(d) {
-			failures[i] = d.joins()(to, sharding)
-		} else {
-			failures[i] = fmt.Errorf("entity: declaration %d of Join is nil or empty", i+1)
+	for _, late := range []bool{false, true} {
+		for i, d := range declarations {
+			if !isDeclared(d) {
+				failures[i] = fmt.Errorf("entity: declaration %d of Join is nil or empty", i+1)
+			} else if join, afterTypes := d.joins(); afterTypes == late {
+				failures[i] = join(to, sharding)
+			}
 		}
 	}
-	return context.WithValue(ctx, work.ComponentsKey{}, to.Component), errors.Join(failures...)
+	return work.WithComponents(ctx, to.Component), errors.Join(failures...)
 }
 
 func isDeclared(d Joinable) bool {

@@ -37,7 +37,7 @@ type streamCore interface {
 	read(ctx context.Context, from StreamSource, id string, after int64, yield func(Chunk[any], error) bool)
 }
 
-// A StreamSource is a *workflow.Runs, or the result of [Task.Streams].
+// A StreamSource is a *workflow.Workflow, a *workflow.Runs, or the result of [Task.Streams].
 type StreamSource interface{ stream.Source }
 
 // A Chunk is a value of a stream, or a reset.
@@ -80,7 +80,7 @@ func (s *Stream[V]) Write(ctx context.Context, chunk V) error { return s.kind.wr
 // the next one was dropped.
 func (s *Stream[V]) Read(ctx context.Context, from StreamSource, id string, after int64) iter.Seq2[Chunk[V], error] {
 	return func(yield func(Chunk[V], error) bool) {
-		s.kind.read(ctx, from, id, after, func(c Chunk[any], err error) bool {
+		s.kind.read(ctx, stream.From(ctx, from), id, after, func(c Chunk[any], err error) bool {
 			typed := Chunk[V]{Cursor: c.Cursor, Step: c.Step, Reset: c.Reset}
 			if c.Value != nil {
 				typed.Value = *c.Value.(*V)

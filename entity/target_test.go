@@ -3,6 +3,8 @@ package entity_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/troupe-go/troupe/entity"
@@ -73,4 +75,19 @@ func TestFindingTheClientOfADeclarationAllocatesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { to.From(ctx) }); n != 0 {
 		t.Errorf("%v allocations; want 0", n)
 	}
+}
+
+func TestAContextWithoutANodeIsNamedAsTheCause(t *testing.T) {
+	jars, add := declareJars()
+	contextWith(t, jars)
+	const want = "the context carries no node"
+	if _, err := add(t.Context(), jars, "ann", 1); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("the call returned %v; want %q", err, want)
+	}
+	defer func() {
+		if p := fmt.Sprint(recover()); !strings.Contains(p, want) {
+			t.Errorf("Get panicked with %s; want %q", p, want)
+		}
+	}()
+	entity.Get[int](t.Context())
 }

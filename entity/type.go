@@ -23,7 +23,8 @@ const (
 	ErrCycle = Error("entity: call cycle")
 	// ErrUnknownMethod means that the entity's node does not declare the operation.
 	ErrUnknownMethod = Error("entity: unknown method")
-	// ErrNotJoined means that the client is nil, or that [Type.On] found none.
+	// ErrNotJoined means that the client is nil, that the node has not joined the type, or that
+	// the context of a call to a declaration carries no node; see [Target].
 	ErrNotJoined = Error("entity: type is not joined on this node")
 	// ErrKeyReused means that the key given to [WithKey] was used for a different call.
 	ErrKeyReused = persist.ErrKeyReused
@@ -116,7 +117,7 @@ func (t *Type[S]) Join(n *troupe.Node, sharding ...Sharding) (*Client[S], error)
 // its calls and sends are part of that until the method returns, whatever their context.
 func (t *Type[S]) On(c Ctx) *Client[S] { return (*Client[S])((*definition)(t).on(c)) }
 
-// From is [Type.On] for the context of a task, a workflow's step, a method, an AfterCommit function or [Join]. In a
+// From is [Type.On] for any context that carries a node; see [Target]. In a
 // task or a step, it waits up to 5 s for a starting node to join the type. If there is no client, calls
 // with the result fail with [ErrNotJoined].
 func (t *Type[S]) From(ctx context.Context) *Client[S] {

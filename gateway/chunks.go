@@ -31,6 +31,17 @@ func Stream[V any](api *API, path string, from entity.StreamSource, s *entity.St
 type chunkReader func(ctx context.Context, id string, after int64, yield func(entity.Chunk[any], error) bool)
 
 func (a *API) addChunks(path string, from entity.StreamSource, name string, chunk reflect.Type, options []Option, read chunkReader) {
+	a.whenJoined(path, from, func(ctx context.Context) bool {
+		source := stream.From(ctx, from)
+		if _, isDeclaration := from.(entity.Joinable); isDeclaration && stream.OwnerOf(source) == nil {
+			return false
+		}
+		a.addChunksOf(path, source, name, chunk, options, read)
+		return true
+	})
+}
+
+func (a *API) addChunksOf(path string, from entity.StreamSource, name string, chunk reflect.Type, options []Option, read chunkReader) {
 	r := &route{streams: true, chunks: true, pattern: http.MethodGet + " " + path}
 	owner := stream.OwnerOf(from)
 	if owner == nil {

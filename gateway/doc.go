@@ -3,8 +3,9 @@
 // API as an http.Handler:
 //
 //	api := gateway.New(authorize)
-//	gateway.Post(api, "/wallets/{id}/withdraw", wallets, Withdraw, gateway.OnError(ErrNoFunds, 402))
-//	gateway.Get(api, "/wallets/{id}", wallets, Balance, gateway.Reauthorize())
+//	gateway.Post(api, "/wallets/{id}/withdraw", Wallets, Withdraw, gateway.OnError(ErrNoFunds, 402))
+//	gateway.Get(api, "/wallets/{id}", Wallets, Balance, gateway.Reauthorize())
+//	_, err := entity.Join(ctx, n.Node, n.Sharding, Wallets, api)
 //
 // Any node can serve any request. The API describes its routes in an OpenAPI 3.1 document at
 // /openapi.json, and package client calls them from Go.
@@ -14,7 +15,7 @@
 //   - [Post], [Put], [Patch] and [Delete] call a method of an entity, with the body as its argument.
 //   - [Get] reads a view, with the query as its argument. A client that accepts text/event-stream
 //     also gets each later result.
-//   - [List] returns the pages of an index.
+//   - [List] returns the pages of an index, and [Query] the result of a read of your own tables.
 //   - [Start] starts a run of a workflow, and [Run] also waits for its result. [Signal],
 //     [SignalOrStart] and [Cancel] act on a run, and [Status] reads or follows it.
 //   - [Stream] sends the chunks that a task or a run writes.

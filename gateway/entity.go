@@ -21,23 +21,27 @@ import (
 //
 // The header Idempotency-Key becomes entity.WithKey. With "Prefer: respond-async", a call of a durable
 // entity is stored and answered with 202; see [IgnoreAsync].
-func Post[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	api.addOperation(http.MethodPost, path, bind(to, op), options)
+func Post[S, A, R any](api *API, path string, to entity.Target[S], op entity.Op[S, A, R], options ...Option) {
+	addMethod(api, http.MethodPost, path, to, op, options)
 }
 
 // Put is [Post] with the verb PUT.
-func Put[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	api.addOperation(http.MethodPut, path, bind(to, op), options)
+func Put[S, A, R any](api *API, path string, to entity.Target[S], op entity.Op[S, A, R], options ...Option) {
+	addMethod(api, http.MethodPut, path, to, op, options)
 }
 
 // Patch is [Post] with the verb PATCH.
-func Patch[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	api.addOperation(http.MethodPatch, path, bind(to, op), options)
+func Patch[S, A, R any](api *API, path string, to entity.Target[S], op entity.Op[S, A, R], options ...Option) {
+	addMethod(api, http.MethodPatch, path, to, op, options)
 }
 
 // Delete is [Post] with the verb DELETE.
-func Delete[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	api.addOperation(http.MethodDelete, path, bind(to, op), options)
+func Delete[S, A, R any](api *API, path string, to entity.Target[S], op entity.Op[S, A, R], options ...Option) {
+	addMethod(api, http.MethodDelete, path, to, op, options)
+}
+
+func addMethod[S, A, R any](api *API, verb, path string, to entity.Target[S], op entity.Op[S, A, R], options []Option) {
+	withClient(api, path, to, func(c *entity.Client[S]) { api.addOperation(verb, path, bind(c, op), options) })
 }
 
 // An operation is an entity.Op of any types, bound to its client. Its argument and result are pointers.
@@ -106,13 +110,15 @@ func (x *exchange) prefersAsync() bool {
 // A client that accepts text/event-stream gets the view's result after each change,
 // as an event whose id is the entity's Seq. The header Last-Event-ID or the query parameter lastEventId
 // resumes the stream, on any node. Because of those streams, the route needs [Reauthorize] or [AuthorizeOnce].
-func Get[S, A, R any](api *API, path string, to *entity.Client[S], view entity.ViewOp[S, A, R], options ...Option) {
-	api.addView(path, bind(to, entity.Op[S, A, R](view)), options, func(ctx context.Context, id string, arg any, after int64, yield func(update) bool) {
-		for u, err := range view.Watch(ctx, to, id, *arg.(*A), after) {
-			if !yield(update{seq: u.Seq, value: &u.Value, deleted: u.Deleted, err: err}) {
-				return
+func Get[S, A, R any](api *API, path string, to entity.Target[S], view entity.ViewOp[S, A, R], options ...Option) {
+	withClient(api, path, to, func(to *entity.Client[S]) {
+		api.addView(path, bind(to, entity.Op[S, A, R](view)), options, func(ctx context.Context, id string, arg any, after int64, yield func(update) bool) {
+			for u, err := range view.Watch(ctx, to, id, *arg.(*A), after) {
+				if !yield(update{seq: u.Seq, value: &u.Value, deleted: u.Deleted, err: err}) {
+					return
+				}
 			}
-		}
+		})
 	})
 }
 
@@ -192,7 +198,9 @@ func (r *route) serveRead(view operation, watch watcher) {
 		defer cancel()
 		return x.api.shares.run(x, func() error {
 			result, err := view.invoke(ctx, x.id, arg)
-			if err != nil {
+			if err != nil && r.queries {
+				return x.queryFailure(err)
+			} else if err != nil {
 				return err
 			}
 			return x.respond(http.StatusOK, result)

@@ -21,12 +21,14 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/outcomes"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/entityhook"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
 // A Call is what a request asks for. For a workflow, Type is workflow.TypePrefix and its name, and Method
 // is "start", "status", "cancel", or "signal:" or "signal-or-start:" and the signal's name. For a stream
 // it is "stream:" and the stream's name, for an index "list:" and its name, and to open a socket "socket".
+// For a [Query], Type is "query" and Method is the route's path.
 // The request's PathValue has the value of each wildcard.
 type Call struct{ Type, ID, Method string }
 
@@ -43,7 +45,12 @@ var ErrForbidden = errors.New("gateway: the request is not allowed")
 
 // An API is an http.Handler for the listed routes. Add them, and change any field, before it serves. To
 // mount it under a prefix, use http.StripPrefix. Its streams and sockets end when their http.Server shuts down.
+//
+// Pass the API to entity.Join, which binds the routes that name a declaration, and fails if one of those
+// is not joined. Until then, such an API answers every request with 500.
 type API struct {
+	joiner
+
 	Title, Version string        // of the OpenAPI document
 	Timeout        time.Duration // to read a body, for a call, and for a write; 10 s
 	MaxBody        int64         // in bytes; 256 KiB
@@ -61,6 +68,8 @@ type API struct {
 	allowsAll bool                        // the authorization function is AllowAll
 	statuses  map[string][]*route         // by type
 	paths     []*path
+	host      entity.Host // nil until the API is joined
+	unbound   []unboundRoute
 	warnings  func() *drops.Log
 	document  func() ([]byte, error)
 
@@ -133,6 +142,7 @@ func newAPI(authorize func(*exchange, Call) error) *API {
 		statuses: map[string][]*route{}, shutdowns: map[*http.Server]chan struct{}{},
 		sockets: map[*http.Server]*upgraded.Set{}, feeds: feeds{shared: map[feedKey]*feed{}},
 	}
+	a.joiner = entityhook.AfterTypes(a.join)
 	a.warnings = sync.OnceValue(func() *drops.Log { return drops.NewLog(a.Log) })
 	a.document = sync.OnceValues(a.describe)
 	return a
@@ -179,6 +189,9 @@ func (x *exchange) catchPanic(err *error) {
 
 func (x *exchange) serve() (err error) {
 	defer x.catchPanic(&err)
+	if err := x.api.refuseUnbound(); err != nil {
+		return err
+	}
 	if x.r.URL.Path == documentPath {
 		return x.serveDocument()
 	}
@@ -188,6 +201,7 @@ func (x *exchange) serve() (err error) {
 	if err := x.findRoute(); err != nil {
 		return err
 	}
+	x.carryNode()
 	if x.route.socket != nil {
 		return x.serveSocket()
 	}

@@ -87,7 +87,7 @@ func (r *route) idWildcards() []string {
 func (r *route) ownID() bool { return r.call.ID != "" || r.deriveID != nil }
 
 // idFromPath reports whether the route's wildcards name an entity or a run.
-func (r *route) idFromPath() bool { return !r.ownID() && !r.lists }
+func (r *route) idFromPath() bool { return !r.ownID() && !r.lists && !r.queries }
 
 func joinID(values []string) string {
 	if len(values) == 1 {

@@ -25,9 +25,11 @@ import (
 // "incomplete" is true while any entity is left out of the index. The cursor is encrypted.
 //
 // The [Call] has the method "list:" and the index's name. Its ID is made of the wildcards, and names no entity.
-func List[S, V any](api *API, path string, in *entity.Client[S], x *entity.Index[S, V], options ...Option) {
-	reportTo(api, in)
-	api.addList(path, x, in, reflect.TypeFor[page[V]](), options)
+func List[S, V any](api *API, path string, in entity.Target[S], x *entity.Index[S, V], options ...Option) {
+	withClient(api, path, in, func(in *entity.Client[S]) {
+		reportTo(api, in)
+		api.addList(path, x, in, reflect.TypeFor[page[V]](), options)
+	})
 }
 
 type page[V any] struct {

@@ -83,6 +83,9 @@ func operationIDs(routes []*route) map[*route]string {
 			continue
 		}
 		name := r.call.Type + "." + r.call.Method
+		if r.queries { // its method is a path
+			name = strings.NewReplacer("/", ".", "{", "", "}", "").Replace(r.call.Type + r.call.Method)
+		}
 		id := name
 		for n := 2; taken[foldName(id)]; n++ {
 			id = fmt.Sprint(name, "#", n)

@@ -37,6 +37,7 @@ type route struct {
 	streams  bool
 	chunks   bool // it always streams
 	lists    bool // its wildcards are a prefix of an index, and no ID
+	queries  bool // it calls a function of Query
 	unique   bool // its type has a unique index
 	keyed    bool // it passes Idempotency-Key on
 
@@ -95,6 +96,7 @@ func (a *API) add(verb, text string, r *route, options []Option) {
 	r.path = a.pathFor(r, verb, text)
 	r.checkFromPath()
 	a.checkID(r)
+	a.checkQueryType(r)
 	r.path.routes[verb] = r
 	if a.record != nil {
 		r.series = a.record.Series(outcomes.Route, r.call.Type, r.pattern)

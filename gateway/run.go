@@ -24,15 +24,17 @@ import (
 //
 // A run that has failed gets 422, or the status that [OnError] sets. One that was cancelled or terminated,
 // or has passed its deadline, gets 409.
-func Run[I, R any](api *API, path string, runs *workflow.Runs[I, R], options ...Option) {
-	api.addRun(path, waitable{
-		runs: runs.Manager, call: callOf(api, runs, "start"), input: reflect.TypeFor[I](), output: reflect.TypeFor[R](),
-		start: func(ctx context.Context, id string, input any) error { return runs.Start(ctx, id, *input.(*I)) },
-		result: func(ctx context.Context, id string) (any, error) {
-			result, err := runs.Result(ctx, id)
-			return &result, err
-		},
-	}, options)
+func Run[I, R any](api *API, path string, of workflow.Target[I, R], options ...Option) {
+	withRuns(api, path, of, func(runs *workflow.Runs[I, R]) {
+		api.addRun(path, waitable{
+			runs: runs.Manager, call: callOf(api, runs, "start"), input: reflect.TypeFor[I](), output: reflect.TypeFor[R](),
+			start: func(ctx context.Context, id string, input any) error { return runs.Start(ctx, id, *input.(*I)) },
+			result: func(ctx context.Context, id string) (any, error) {
+				result, err := runs.Result(ctx, id)
+				return &result, err
+			},
+		}, options)
+	})
 }
 
 // Wait sets how long a route of [Run] waits for the result. The default is the API's Timeout.

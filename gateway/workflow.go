@@ -16,36 +16,44 @@ import (
 // Start exposes the start of a run as a POST, whose body is the input, checked as by [Post]. It answers
 // 202 once the run is stored, with the URL of its [Status] route in Location if it has one. A repeat is the
 // same run, and another input for its ID gets 409.
-func Start[I, R any](api *API, path string, runs *workflow.Runs[I, R], options ...Option) {
-	api.addCommand(path, &route{call: callOf(api, runs, "start"), starts: true}, reflect.TypeFor[I](), options,
-		func(ctx context.Context, id string, input any) error { return runs.Start(ctx, id, *input.(*I)) })
+func Start[I, R any](api *API, path string, of workflow.Target[I, R], options ...Option) {
+	withRuns(api, path, of, func(runs *workflow.Runs[I, R]) {
+		api.addCommand(path, &route{call: callOf(api, runs, "start"), starts: true}, reflect.TypeFor[I](), options,
+			func(ctx context.Context, id string, input any) error { return runs.Start(ctx, id, *input.(*I)) })
+	})
 }
 
 // Signal exposes a signal as a POST, whose body is its value, checked as by [Post]. It answers 202 once
 // the signal is stored, 404 before the run's start and 409 after its end. To accept a late signal, pass
 // OnError(workflow.ErrFinished, http.StatusAccepted).
-func Signal[I, R, V any](api *API, path string, runs *workflow.Runs[I, R], signal *workflow.Signal[V], options ...Option) {
-	api.addCommand(path, &route{call: callOf(api, runs, "signal:"+signal.Name()), keyed: true}, reflect.TypeFor[V](), options,
-		func(ctx context.Context, id string, value any) error { return signal.Send(ctx, runs, id, *value.(*V)) })
+func Signal[I, R, V any](api *API, path string, of workflow.Target[I, R], signal *workflow.Signal[V], options ...Option) {
+	withRuns(api, path, of, func(runs *workflow.Runs[I, R]) {
+		api.addCommand(path, &route{call: callOf(api, runs, "signal:"+signal.Name()), keyed: true}, reflect.TypeFor[V](), options,
+			func(ctx context.Context, id string, value any) error { return signal.Send(ctx, runs, id, *value.(*V)) })
+	})
 }
 
 // SignalOrStart is [Signal], but first starts a run that does not exist, with the input that it makes of
 // the signal's value.
-func SignalOrStart[I, R, V any](api *API, path string, runs *workflow.Runs[I, R], signal *workflow.Signal[V], input func(V) I, options ...Option) {
-	r := &route{call: callOf(api, runs, "signal-or-start:"+signal.Name()), keyed: true, starts: true}
-	api.addCommand(path, r, reflect.TypeFor[V](), options, func(ctx context.Context, id string, value any) error {
-		return signal.SendOrStart(ctx, runs, id, input(*value.(*V)), *value.(*V))
+func SignalOrStart[I, R, V any](api *API, path string, of workflow.Target[I, R], signal *workflow.Signal[V], input func(V) I, options ...Option) {
+	withRuns(api, path, of, func(runs *workflow.Runs[I, R]) {
+		r := &route{call: callOf(api, runs, "signal-or-start:"+signal.Name()), keyed: true, starts: true}
+		api.addCommand(path, r, reflect.TypeFor[V](), options, func(ctx context.Context, id string, value any) error {
+			return signal.SendOrStart(ctx, runs, id, input(*value.(*V)), *value.(*V))
+		})
+		if input == nil {
+			r.refuse("SignalOrStart needs a function for the input")
+		}
 	})
-	if input == nil {
-		r.refuse("SignalOrStart needs a function for the input")
-	}
 }
 
 // Cancel exposes the cancellation of a run as a POST without a body. It answers 202 once that is stored,
 // 404 before the run's start and 409 after its end.
-func Cancel[I, R any](api *API, path string, runs *workflow.Runs[I, R], options ...Option) {
-	api.addCommand(path, &route{call: callOf(api, runs, "cancel"), keyed: true}, reflect.TypeFor[entity.None](), options,
-		func(ctx context.Context, id string, _ any) error { return runs.Cancel(ctx, id) })
+func Cancel[I, R any](api *API, path string, of workflow.Target[I, R], options ...Option) {
+	withRuns(api, path, of, func(runs *workflow.Runs[I, R]) {
+		api.addCommand(path, &route{call: callOf(api, runs, "cancel"), keyed: true}, reflect.TypeFor[entity.None](), options,
+			func(ctx context.Context, id string, _ any) error { return runs.Cancel(ctx, id) })
+	})
 }
 
 // addCommand adds a POST route that answers 202 once store has stored its argument.
@@ -58,15 +66,17 @@ func (a *API) addCommand(path string, r *route, argument reflect.Type, options [
 // Status exposes a run as a GET, which streams as that of [Get] does. An unknown run gets 404. The response
 // is what body returns; result is zero unless the run has succeeded. The texts of errors in a run may be
 // internal, so do not return it whole to clients that you do not trust.
-func Status[I, R, B any](api *API, path string, runs *workflow.Runs[I, R], body func(run workflow.Run, result R) B, options ...Option) {
-	api.addStatus(path, callOf(api, runs, "status"), runs.Manager, reflect.TypeFor[B](), options, func(ctx context.Context, id string, run workflow.Run) (_ any, err error) {
-		var result R
-		if run.Status == workflow.Succeeded {
-			if result, err = runs.Result(ctx, id); err != nil {
-				return nil, err
+func Status[I, R, B any](api *API, path string, of workflow.Target[I, R], body func(run workflow.Run, result R) B, options ...Option) {
+	withRuns(api, path, of, func(runs *workflow.Runs[I, R]) {
+		api.addStatus(path, callOf(api, runs, "status"), runs.Manager, reflect.TypeFor[B](), options, func(ctx context.Context, id string, run workflow.Run) (_ any, err error) {
+			var result R
+			if run.Status == workflow.Succeeded {
+				if result, err = runs.Result(ctx, id); err != nil {
+					return nil, err
+				}
 			}
-		}
-		return new(body(run, result)), nil
+			return new(body(run, result)), nil
+		})
 	})
 }
 

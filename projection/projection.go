@@ -1,8 +1,8 @@
 // Package projection builds read models from the events of an entity type.
 //
-// Call [Join] on every node. Workers spread over the cluster then pass all events of the type to a
+// Pass [Of] to entity.Join on every node. Workers spread over the cluster then pass all events of the type to a
 // handler, each entity's in order: [AtLeastOnce] to any destination, or [ExactlyOnce] in a SQL
-// transaction. [Events] reads the history of a single entity. In a unit test, use [In].
+// transaction. [Events] reads the history of a single entity. A handler's context carries the node.
 package projection
 
 import (

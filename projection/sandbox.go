@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/entityhook"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -33,7 +34,7 @@ func In(s *entity.Sandbox, source Source, c Config) (*Projection, error) {
 	if err := p.db.RegisterProjection(context.Background(), registered); err != nil {
 		return nil, fmt.Errorf("join projection %q: to change the source or Workers, use a new name: %w", c.Name, err)
 	}
-	created := &sandboxWorker{lock: make(chan struct{}, 1), changed: make(chan struct{}, 1), log: n.Log(), of: p}
+	created := &sandboxWorker{lock: make(chan struct{}, 1), changed: make(chan struct{}, 1), log: n.Log(), components: s.Component, of: p}
 	created.status = Status{Projection: registered, Mode: driver.ProjectionRunning, Generation: 1}
 	if c.StartAtEnd {
 		now, err := created.read(context.Background())
@@ -70,8 +71,9 @@ func inTransactions(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) e
 // can therefore stay in memory, and the store retains all pruned events for it. It sets no timer
 // while it is idle, so a test can sleep through months of virtual time.
 type sandboxWorker struct {
-	changed chan struct{}
-	log     *slog.Logger
+	changed    chan struct{}
+	log        *slog.Logger
+	components work.Components
 
 	// lock guards the fields below, and is held while the handler runs. It is a channel because
 	// virtual time stands still while a goroutine waits for a mutex.
@@ -125,7 +127,7 @@ func (w *sandboxWorker) step(ctx context.Context) error {
 	if w.status.Mode != driver.ProjectionRunning {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
+	ctx, cancel := context.WithTimeout(work.WithComponents(ctx, w.components), w.of.config.Timeout)
 	defer cancel()
 	err := guard(func() error { return w.attempt(ctx) })
 	if _, throttled := pauseOf(err); throttled {

@@ -63,7 +63,7 @@ var (
 	// stepFunctions matches the functions that only workflow code may call.
 	stepFunctions = anyOf(regexp.QuoteMeta(workflowPkg) + `\.(Step|Call|Child|Detach|Sleep|Now|Go|Each|Sweep|Race|Select|Signal\.Wait)`)
 	// runsAttempts matches the functions that take the function of a step, of a sweep or of a task.
-	runsAttempts = anyOf(regexp.QuoteMeta(workflowPkg)+`\.(Step|Sweep)`, regexp.QuoteMeta(entityPkg)+`\.Task\.(Using|Join|In)`)
+	runsAttempts = anyOf(regexp.QuoteMeta(workflowPkg)+`\.(Step|UndoStep|Sweep)`, regexp.QuoteMeta(entityPkg)+`\.Task\.(Using|Join|In)`)
 	// requests matches the steps whose last argument a replay compares.
 	requests     = anyOf(regexp.QuoteMeta(workflowPkg) + `\.(Call|Child|Detach)`)
 	ignoresOrder = anyOf(`len`, `slices\.(Sorted|Contains|Min|Max)\w*`)

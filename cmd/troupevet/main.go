@@ -13,6 +13,8 @@
 //   - an undo that reads a named result which a return overwrites;
 //   - steps that follow the order of a map, and whose names lack the key;
 //   - an argument of a call or a child that has the order in which branches have run;
+//   - an UndoStep that undoes a Call or a Child;
+//   - an emitted event that its type does not declare, and a declared one that Apply's type switch omits;
 //   - a method with a value receiver that assigns a field of an entity's state;
 //   - a discarded error of a step, and a discarded future of workflow.Go;
 //   - outside tests, a durable method, a step or a task that calls a durable entity's method without a transaction or a key.

@@ -18,6 +18,8 @@ type checker struct {
 	order    *orderFinder
 	states   map[string]bool // the names of the entities' state types
 	reported map[finding]bool
+
+	eventSourced []*ast.CallExpr // the calls of entity.EventSourced
 }
 
 type finding struct {
@@ -26,7 +28,14 @@ type finding struct {
 }
 
 func newChecker(pass *analysis.Pass, effects *effectFinder) *checker {
-	c := &checker{effects.source, pass, effects, newOrderFinder(effects.source, pass.Files), map[string]bool{}, map[finding]bool{}}
+	c := &checker{effects.source, pass, effects, newOrderFinder(effects.source, pass.Files), map[string]bool{}, map[finding]bool{}, nil}
+	for _, file := range pass.Files {
+		each(file, func(call *ast.CallExpr) {
+			if c.callee(call) == entityPkg+".EventSourced" && len(call.Args) > 1 {
+				c.eventSourced = append(c.eventSourced, call)
+			}
+		})
+	}
 	for _, value := range c.Types {
 		if name := typeName(value.Type); name != entityPkg+".Type" && name != module+"/persist.Model" {
 			continue
@@ -56,9 +65,11 @@ func (c *checker) check(n ast.Node) {
 		if f, ok := c.Defs[n.Name].(*types.Func); ok && n.Body != nil {
 			c.checkWorkflow(n, f.Type(), n.Body)
 			c.checkReceiver(f.Signature(), n.Body)
+			c.checkEmittedEvents(f.Signature(), n.Body)
 		}
 	case *ast.FuncLit:
 		c.checkWorkflow(n, c.TypeOf(n), n.Body)
+		c.checkEmittedEvents(c.TypeOf(n).(*types.Signature), n.Body)
 	case *ast.CallExpr:
 		c.checkCall(n)
 	case *ast.KeyValueExpr:
@@ -93,6 +104,9 @@ func (c *checker) checkCall(call *ast.CallExpr) {
 	switch name := c.callee(call); {
 	case name == entityPkg+".EventSourced" && len(call.Args) > 1:
 		c.checkApply(call.Args[1])
+		c.checkAppliedEvents(call)
+	case name == undoStep && len(call.Args) > 1:
+		c.checkNested(c.body(call.Args[1]))
 	case name == workflowPkg+".Step" && len(call.Args) > 2:
 		c.checkNested(c.body(call.Args[2]))
 	case name == entityPkg+".Method" && len(call.Args) == 3 && !c.inTest(call):

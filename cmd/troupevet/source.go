@@ -144,6 +144,9 @@ func (s *source) body(function ast.Expr) *ast.BlockStmt {
 	if literal, ok := s.resolve(function).(*ast.FuncLit); ok {
 		return literal.Body
 	}
+	if call, ok := s.resolve(function).(*ast.CallExpr); ok && s.callee(call) == entityPkg+".NeedsCaller" {
+		return s.body(call.Args[0])
+	}
 	return s.bodies[s.function(function)]
 }
 
@@ -222,7 +225,7 @@ func (s *source) isStep(call *ast.CallExpr, argument ast.Expr) bool {
 	if body == nil || isWorkflowCode(s.TypeOf(argument)) {
 		return false
 	}
-	wraps := isWorkflowCode(s.TypeOf(call.Fun)) || s.hasSteps(s.body(call.Fun))
+	wraps := isWorkflowCode(s.TypeOf(call.Fun)) || s.callee(call) == undoStep || s.hasSteps(s.body(call.Fun))
 	return wraps && !s.hasSteps(body)
 }
 

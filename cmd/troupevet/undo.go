@@ -8,6 +8,7 @@ import (
 
 const (
 	undoMethod = workflowPkg + ".Ctx.Undo"
+	undoStep   = workflowPkg + ".UndoStep"
 	// undoOutcome takes a workflow.Ctx but is no step. A step's function may call it, and its error may be ignored.
 	undoOutcome = workflowPkg + ".UndoOutcome"
 )
@@ -50,9 +51,20 @@ func (c *checker) checkPair(undo, next *ast.CallExpr) {
 		if c.namesDiffer(undo.Args[0], next.Args[1]) {
 			c.reportf(undo, "this Undo names %s, but the next step is %s, so the run stalls", types.ExprString(undo.Args[0]), types.ExprString(next.Args[1]))
 		}
+		if c.undoStepOf(undo) != nil && (callee == workflowPkg+".Call" || callee == workflowPkg+".Child") {
+			c.reportf(undo, "UndoStep needs the key of a Step, but %s has none, so the run stalls; write the undo as a function", types.ExprString(next.Fun))
+		}
 	case callee == undoMethod || stepFunctions.MatchString(callee):
 		c.reportf(undo, "%s follows this Undo, so the run stalls; put it directly before its Step, Call or Child", types.ExprString(next.Fun))
 	}
+}
+
+// undoStepOf returns the call of workflow.UndoStep that a call of Undo is given, or nil.
+func (c *checker) undoStepOf(undo *ast.CallExpr) *ast.CallExpr {
+	if call, ok := c.resolve(undo.Args[1]).(*ast.CallExpr); ok && c.callee(call) == undoStep && len(call.Args) > 1 {
+		return call
+	}
+	return nil
 }
 
 // stepName returns the value of a constant name, and otherwise its source text.

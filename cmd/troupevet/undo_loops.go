@@ -22,7 +22,11 @@ func (c *checker) checkUndoLoop(condition ast.Expr, body *ast.BlockStmt) {
 		if c.callee(undo) != undoMethod || len(undo.Args) != 2 {
 			continue
 		}
-		for _, step := range c.certainCalls(c.body(undo.Args[1]), map[*ast.BlockStmt]bool{}) {
+		steps := c.certainCalls(c.body(undo.Args[1]), map[*ast.BlockStmt]bool{})
+		if step := c.undoStepOf(undo); step != nil {
+			steps = append(steps, step)
+		}
+		for _, step := range steps {
 			if name, constant := c.constantName(step); constant {
 				c.reportf(step, "each undo of the loop at %s uses the name %s, so the run stalls at the second; add the index or a key to it", c.lineOf(body), name)
 			}
@@ -33,6 +37,9 @@ func (c *checker) checkUndoLoop(condition ast.Expr, body *ast.BlockStmt) {
 // constantName returns the name of a step, and reports whether the call is a step with a constant name.
 func (c *checker) constantName(call *ast.CallExpr) (name string, constant bool) {
 	callee := c.callee(call)
+	if callee == undoStep {
+		return c.stepName(call.Args[0])
+	}
 	if len(call.Args) < 2 || !stepFunctions.MatchString(callee) && !undoable.MatchString(callee) {
 		return "", false
 	}

@@ -25,7 +25,11 @@ func (c *checker) checkUndoVariables(function ast.Node, body *ast.BlockStmt) {
 		if !runsAfterFailure || len(call.Args) != 2 {
 			return
 		}
-		if literal, ok := c.resolve(call.Args[1]).(*ast.FuncLit); ok {
+		undo := call.Args[1]
+		if step := c.undoStepOf(call); step != nil {
+			undo = step.Args[1]
+		}
+		if literal, ok := c.resolve(undo).(*ast.FuncLit); ok {
 			undos = append(undos, closureUndo{call, literal})
 		}
 	})

@@ -44,6 +44,13 @@ func Request[S, R, X any](c entity.Ctx, call work.EncodedCall, id string, done e
 	return entities.Request(c, call, id, invocation(done, withoutValue))
 }
 
+// AfterTypes returns a declaration that entity.Join joins after all types. The context of join carries the node.
+func AfterTypes(join func(context.Context, entity.Host) error) entity.Joinable {
+	return entities.AfterTypes(func(host entity.Host, _ entity.Sharding) error {
+		return join(work.WithComponents(context.Background(), host.Component), host)
+	})
+}
+
 // InMethod reports whether ctx belongs to a running method.
 func InMethod(ctx context.Context) bool { return entities.InMethod(ctx) }
 

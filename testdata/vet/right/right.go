@@ -32,7 +32,7 @@ type Cart struct {
 }
 
 var (
-	Carts = entity.EventSourced("cart", (*Cart).Apply)
+	Carts = entity.EventSourced("cart", (*Cart).Apply, entity.Event[int]("total"))
 	Add   = entity.Method(Carts, "add", (*Cart).Add)
 )
 
