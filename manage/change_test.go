@@ -2,6 +2,7 @@ package manage
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"mime/multipart"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/manage/internal/web"
 )
 
 const token = "0123456789abcdef"
@@ -156,8 +158,8 @@ func TestForms(t *testing.T) {
 	if err := errors.Join(form.WriteField("operation", "Down"), form.Close()); err != nil {
 		t.Fatal(err)
 	}
-	many := "operation=Down&x=" + strings.Repeat("x", maxBody)
-	manyParts := strings.Replace(parts.String(), "Down", strings.Repeat("x", maxBody), 1)
+	many := "operation=Down&x=" + strings.Repeat("x", web.MaxForm)
+	manyParts := strings.Replace(parts.String(), "Down", strings.Repeat("x", web.MaxForm), 1)
 	for _, tt := range []struct {
 		name, kind, body string
 		status           int
@@ -203,7 +205,7 @@ func TestANodeThatTakesNoNoteSaysSo(t *testing.T) {
 
 func TestOptionsThatCannotWorkAreRefusedTogether(t *testing.T) {
 	check := Check{Name: "node"}
-	_, err := newHandler(&fakeNode{view: threeNodes()}, types{}, nil, Options{
+	_, err := Handler(nil, Options{
 		Token: "short", Streams: -1, CheckLimit: -1, Ready: []Check{check}, Alive: []Check{check}, Startup: []Check{check},
 	})
 	for _, want := range []string{"Token", "Streams", "CheckLimit", "Ready", "Alive", "Startup"} {
@@ -233,7 +235,10 @@ func TestSeedNodes(t *testing.T) {
 	for i, s := range slices.Repeat([]member.Status{member.Up, member.Leaving, member.Down, member.Joining, member.Exiting}, 5) {
 		v.Members = append(v.Members, member.Member{ID: at(fmt.Sprintf("10.0.1.%d", i), 1, 1), Status: s})
 	}
-	if doc := seedNodesOf(&fakeNode{}, v); len(doc.SeedNodes) != 5 || slices.ContainsFunc(doc.SeedNodes, func(s seedNodeJSON) bool { return s.Status != "Up" && s.Status != "Joining" }) {
+	type seed struct{ Status string }
+	var doc struct{ SeedNodes []seed }
+	err := json.Unmarshal(do(served(v, nil, Options{}), "GET", "/bootstrap/seed-nodes").Body.Bytes(), &doc)
+	if err != nil || len(doc.SeedNodes) != 5 || slices.ContainsFunc(doc.SeedNodes, func(s seed) bool { return s.Status != "Up" && s.Status != "Joining" }) {
 		t.Errorf("seed-nodes of many = %+v, want 5 that are Up or Joining", doc.SeedNodes)
 	}
 }

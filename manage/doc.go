@@ -1,8 +1,8 @@
-// Package manage shows a node to operators and their tools over HTTP, and lets
-// those who know its token change the cluster.
+// Package manage serves a node's management API over HTTP. Operators and their tools read the
+// cluster's state with it, and change the cluster if they have its token.
 //
-// [Handler] serves the routes and JSON shapes that existing probes, scripts and
-// dashboards of the JVM clusters know, under one optional base path:
+// [Handler] serves these routes under an optional base path. Those for members, shards and probes have
+// the JSON that the scripts and dashboards of JVM clusters expect.
 //
 //	GET    /ui/                        the dashboard
 //	GET    /cluster/overview           an [Overview] of all nodes; ?measure=true times handlers for a minute
@@ -84,29 +84,33 @@
 // The overview of a node that has stopped is 503, with a "code" of "left" if it left the cluster gracefully, or else
 // "stopped".
 //
-// An {address} is NAME@host:port, with the cluster's name, or the whole URI. Where
-// tools know the text of a refusal (no such member, no such operation), the header
-// Troupe-Hint tells what to send instead; curl -i shows it.
+// An {address} is NAME@host:port, with the cluster's name, or the whole URI. Tools compare the texts of
+// some refusals, such as that of an unknown member or operation. Those responses therefore give their
+// advice in the header Troupe-Hint, which curl -i shows.
 //
 // # Authorization
 //
-// Without a token, reading is open to everybody who reaches the port. With one, the program chooses
-// [Options.RequireToken] or [Options.OpenReads]. On the
-// loopback interface, a foreign host name gets 421; see [Options.Hosts]. A change needs the header
-// "Authorization: Bearer TOKEN". Without one the answer is 401 with a challenge,
-// with a wrong one 401 with error="invalid_token" (RFC 6750, section 3), before
-// anything is looked up. While no token is set, changes are not there: 405 with
-// the methods that are, 403 for the log level, calls and stored data, and 404 for /cluster, as the tools
-// expect of a read-only node. Changes and refusals are logged, the latter
-// at most every ten seconds; tokens never are.
+// On a node without a token, any client that reaches the port can read all but stored data. With a token,
+// the program chooses [Options.RequireToken] or [Options.OpenReads]. On the loopback interface, a foreign
+// host name gets 421; see [Options.Hosts].
+//
+// A change needs the header "Authorization: Bearer TOKEN". Without it the answer is 401 with a challenge,
+// and with a wrong token 401 with error="invalid_token" (RFC 6750, section 3). That is checked before
+// anything is looked up.
+//
+// A node without a token is read-only, and answers a change as tools expect: with 403 for the log level,
+// calls and repairs, with 405 on any other path that can be read, and otherwise with 404. Stored data gets
+// 403. The node logs each change, and a refusal at most every ten seconds. It never logs a token.
 //
 // # Limits
 //
-// A form holds 16 KiB at most and a call's argument 1 MiB (413), a change waits 5 s at most (503), a program's
-// check 1 s. At most [Options.Streams] streams of events and watches are open (503); a reader that
-// falls 128 events behind, or takes nothing for 10 s, loses its stream and connects again. Time-outs
-// and the size of headers are those of the [net/http.Server]: set ReadHeaderTimeout and
-// MaxHeaderBytes there. Streams outlive its ReadTimeout and WriteTimeout.
+// A form may have 16 KiB, and a call's argument 1 MiB; larger ones get 413. Most requests get 503 after
+// 5 s, and a check of the application fails after 1 s. At most [Options.Streams] streams of events and
+// watches are open, and further ones get 503. A client that falls 128 events behind, or reads nothing
+// for 10 s, loses its stream and must connect again.
+//
+// Other timeouts and the size of headers are those of the [net/http.Server], so set ReadHeaderTimeout
+// and MaxHeaderBytes there. Streams outlive its ReadTimeout and WriteTimeout.
 //
 // The handler is safe for concurrent use.
 package manage

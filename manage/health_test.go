@@ -11,7 +11,7 @@ import (
 
 // probed is a handler with a clock and one region in a test's hand.
 type probed struct {
-	*handler
+	http.Handler
 	node   *fakeNode
 	region *fakeRegion
 	now    time.Time
@@ -23,10 +23,7 @@ func probe(limit time.Duration) *probed {
 		region: &fakeRegion{name: "Dad"},
 		now:    time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC),
 	}
-	var err error
-	if p.handler, err = newHandler(p.node, p.node.types([]shard.Region{p.region}), func() time.Time { return p.now }, Options{RegistrationLimit: limit}); err != nil {
-		panic(err) // options of a test
-	}
+	p.Handler = p.node.handler([]shard.Region{p.region}, func() time.Time { return p.now }, Options{RegistrationLimit: limit})
 	return p
 }
 
@@ -68,7 +65,7 @@ func TestReadyFollowsTheMembership(t *testing.T) {
 	}
 }
 
-func TestOPS01ReadyNeedsRegistrationAndThenDoesNotFlap(t *testing.T) {
+func TestReadyNeedsRegistrationAndThenDoesNotFlap(t *testing.T) {
 	p := probe(time.Minute)
 	p.wantReady(t, "before registration", 500, notRegistered)
 	p.region.registered = true
@@ -78,7 +75,7 @@ func TestOPS01ReadyNeedsRegistrationAndThenDoesNotFlap(t *testing.T) {
 	p.wantReady(t, "while the coordinator moves", 200, "OK")
 }
 
-func TestUPG02ReadyWaitsForATypeOnlyUpToALimit(t *testing.T) {
+func TestReadyWaitsForATypeOnlyUpToALimit(t *testing.T) {
 	const degraded = "OK\ndegraded: entity type Dad has found no coordinator yet"
 	p := probe(0)
 	p.wantReady(t, "at first", 500, notRegistered)
@@ -90,7 +87,7 @@ func TestUPG02ReadyWaitsForATypeOnlyUpToALimit(t *testing.T) {
 	p.wantReady(t, "registered late", 200, "OK")
 }
 
-func TestUPG02TheLimitStartsWhenTheNodeIsUp(t *testing.T) {
+func TestTheLimitStartsWhenTheNodeIsUp(t *testing.T) {
 	p := probe(time.Minute)
 	p.node.view.Members[0].Status = member.Joining
 	p.wantReady(t, "while joining", 500, notAMember)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/manage/internal/clusterapi"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -101,11 +102,11 @@ func (r *fakeRegion) Release(_ context.Context, s string) error {
 }
 
 // types of the fake node are those regions.
-func (n *fakeNode) types(regions []shard.Region) types {
-	return types{
-		regions: func() []shard.Region { return regions },
-		drained: func() bool { return n.drained },
-		drain: func(_ context.Context, at troupe.ID, on bool) error {
+func (n *fakeNode) types(regions []shard.Region) clusterapi.Types {
+	return clusterapi.Types{
+		Regions: func() []shard.Region { return regions },
+		Drained: func() bool { return n.drained },
+		Drain: func(_ context.Context, at troupe.ID, on bool) error {
 			return n.tell(fmt.Sprintf("drain %t", on), at.Address)
 		},
 	}
@@ -141,19 +142,22 @@ func threeNodes() *member.View {
 	}
 }
 
-func served(view *member.View, regions []shard.Region, o Options) *handler {
+func served(view *member.View, regions []shard.Region, o Options) http.Handler {
 	h, _ := handled(view, regions, o)
 	return h
 }
 
 // handled gives the node of the handler too.
-func handled(view *member.View, regions []shard.Region, o Options) (*handler, *fakeNode) {
+func handled(view *member.View, regions []shard.Region, o Options) (http.Handler, *fakeNode) {
 	n := &fakeNode{view: view, done: make(chan struct{})}
-	h, err := newHandler(n, n.types(regions), time.Now, o)
-	if err != nil {
+	return n.handler(regions, time.Now, o), n
+}
+
+func (n *fakeNode) handler(regions []shard.Region, now func() time.Time, o Options) http.Handler {
+	if err := o.check(); err != nil {
 		panic(err) // options of a test
 	}
-	return h, n
+	return newHandler(clusterapi.API{Node: n, Types: n.types(regions)}, now, o)
 }
 
 func do(h http.Handler, method, path string) *httptest.ResponseRecorder {

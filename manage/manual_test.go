@@ -2,17 +2,15 @@ package manage
 
 import (
 	"log/slog"
-	"maps"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/manage/internal/web"
 )
 
 func fileText(t *testing.T, name string) string {
@@ -24,74 +22,75 @@ func fileText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// listedRoutes returns the sorted methods of each path that pattern finds in a file. Wildcards
-// become 1, which is a valid name and a valid number.
-func listedRoutes(t *testing.T, file, pattern string) map[string][]string {
+// listedRoutes returns the routes that pattern finds in a file, each as "METHOD /path", in order.
+func listedRoutes(t *testing.T, file, pattern string) (routes []string) {
 	t.Helper()
-	wildcard := regexp.MustCompile(`\{\w+\}`)
-	routes := map[string][]string{}
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(fileText(t, file), -1) {
-		path := wildcard.ReplaceAllString(m[2], "1")
-		routes[path] = append(routes[path], m[1])
-		slices.Sort(routes[path])
+		routes = append(routes, m[1]+" "+m[2])
 	}
-	return routes
+	slices.Sort(routes)
+	return slices.Compact(routes)
 }
 
-func routesOfTheManual(t *testing.T) map[string][]string {
+func routesOfTheManual(t *testing.T) []string {
 	t.Helper()
 	return listedRoutes(t, "../docs/reference/management-api.md", "(?m)^\\| `([A-Z]+) (/[^?`]*)")
 }
 
-func TestTheManualListsTheMethodsOfEachRoute(t *testing.T) {
+// wholeRouter returns the router of a real node, which has all routes.
+func wholeRouter(t *testing.T, o Options) *web.Router {
+	t.Helper()
 	n, err := troupe.Start(t.Context(), troupe.Config{Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.Kill()
-	h, err := newHandler(n, typesOf(n), time.Now, Options{Level: new(slog.LevelVar), Metrics: http.NotFoundHandler()})
+	t.Cleanup(n.Kill)
+	o.Level, o.Metrics = new(slog.LevelVar), http.NotFoundHandler()
+	h, err := Handler(n, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, listed := range routesOfTheManual(t) {
-		route := h.route(path)
-		served := slices.Collect(maps.Keys(route.writes))
-		if route.read != nil {
-			served = append(served, http.MethodGet)
+	return h.(*web.Router)
+}
+
+func TestTheManualListsExactlyTheRoutesOfTheTable(t *testing.T) {
+	partsOfTheDashboard := []string{"", "/", "/ui", "/ui/{file...}"}
+	var served []string
+	for _, r := range wholeRouter(t, Options{}).Routes() {
+		if !slices.Contains(partsOfTheDashboard, r.Pattern) {
+			served = append(served, r.Method+" "+strings.NewReplacer("/?", "", "...", "").Replace(r.Pattern))
 		}
-		slices.Sort(served)
-		listed = slices.Compact(listed)
-		if !slices.Equal(listed, served) {
-			t.Errorf("%s: the manual lists %v, and the handler serves %v", path, listed, served)
-		}
+	}
+	slices.Sort(served)
+	if listed := routesOfTheManual(t); !slices.Equal(listed, served) {
+		t.Errorf("the manual lists\n%q\nand the table has\n%q", listed, served)
 	}
 }
 
 func TestTheManualAndThePackageCommentListTheSameRoutes(t *testing.T) {
-	manual := routesOfTheManual(t)
-	comment := listedRoutes(t, "doc.go", `(?m)^//\t([A-Z]+) +(/[^?\s]*)`)
-	if !maps.EqualFunc(manual, comment, slices.Equal) {
-		t.Errorf("the manual lists\n%v\nand doc.go\n%v", manual, comment)
+	manual, comment := routesOfTheManual(t), listedRoutes(t, "doc.go", `(?m)^//\t([A-Z]+) +(/[^?\s]*)`)
+	if !slices.Equal(manual, comment) {
+		t.Errorf("the manual lists\n%q\nand doc.go\n%q", manual, comment)
 	}
 }
 
-// The handler has no table of routes, so this test looks for the paths in its source.
-func TestTheManualListsEveryPathInTheSource(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
+// The lists are those of the manual. A route that gets another access must be moved here on purpose.
+func TestOnlyTheDocumentedRoutesArePublicOrShowStoredData(t *testing.T) {
+	want := map[web.Access][]string{
+		web.Public:        {"", "/", "/alive", "/metrics", "/ready", "/startup", "/ui", "/ui/", "/ui/{file...}"},
+		web.Data:          {"/actions", "/entities", "/entity", "/entity/state", "/indexes/entries", "/journal"},
+		web.OptionalData:  {"/tasks", "/workflows/{name}/items", "/workflows/{name}/run"},
+		web.OptionalToken: {"/dead-letters", "/dead-letters/groups", "/dead-letters/{id}"},
+		web.Repair:        {"/entity", "/entity/state"},
+		web.Call:          {"/call", "/call/as"},
 	}
-	manual := routesOfTheManual(t)
-	literal := regexp.MustCompile(`(?m)//.*$|"((?:/[a-z-]+)+)/?"`) // the first alternative skips comments
-	for _, file := range files {
-		if strings.HasSuffix(file, "_test.go") {
-			continue
-		}
-		for _, m := range literal.FindAllStringSubmatch(fileText(t, file), -1) {
-			path := m[1]
-			if path != "" && manual[path] == nil && manual[path+"/"] == nil && manual[path+"/1"] == nil {
-				t.Errorf("%s has the path %s, which the manual lacks", file, path)
-			}
+	got := map[web.Access][]string{}
+	for _, r := range wholeRouter(t, Options{}).Routes() {
+		got[r.Access] = append(got[r.Access], r.Pattern)
+	}
+	for access, patterns := range want {
+		if slices.Sort(got[access]); !slices.Equal(got[access], patterns) {
+			t.Errorf("access %d: got %q, want %q", access, got[access], patterns)
 		}
 	}
 }

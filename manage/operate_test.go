@@ -73,7 +73,7 @@ func TestClusterShardsDocument(t *testing.T) {
 	}
 }
 
-func TestSHD17SlowEntitiesDocument(t *testing.T) {
+func TestSlowEntitiesDocument(t *testing.T) {
 	since := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	dad := &fakeRegion{name: "Dad", slow: []shard.Slow{{ID: "#a", Shard: "3", Message: "dad.Say", Since: since}, {ID: "#b", Shard: "4", Since: since}}}
 	h := served(threeNodes(), []shard.Region{dad}, Options{})

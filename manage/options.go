@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/problems"
+	"github.com/troupe-go/troupe/manage/internal/clusterapi"
+	"github.com/troupe-go/troupe/manage/internal/web"
 )
 
 const (
@@ -23,7 +25,7 @@ const (
 	defaultCheckLimit = time.Second
 )
 
-// Options vary what [Handler] serves; the zero value is usual, and read-only.
+// Options configure [Handler]. The zero value serves a read-only API without stored data.
 type Options struct {
 	bridge //lint:ignore U1000 extension.Open uses it
 
@@ -97,7 +99,7 @@ const chooseReads = "a Token alone does not protect reads, which show the IDs of
 	"\tmanage.Options{Token: token, RequireToken: true} // reads need the token too\n" +
 	"\tmanage.Options{Token: token, OpenReads: true}    // everybody who reaches the port can read"
 
-// check tells all that is wrong with the options together.
+// check returns all faults of the options in one error, so that one attempt shows them all.
 func (o Options) check() error {
 	var found problems.List
 	if o.Token != "" {
@@ -121,7 +123,7 @@ func (o Options) check() error {
 		field  string
 		checks []Check
 	}{{"Ready", o.Ready}, {"Alive", o.Alive}, {"Startup", o.Startup}} {
-		names := map[string]bool{checkNode: true, checkMembership: true, checkSharding: true}
+		names := map[string]bool{clusterapi.CheckNode: true, clusterapi.CheckMembership: true, clusterapi.CheckSharding: true}
 		for _, c := range list.checks {
 			found.Check(c.Name != "" && c.Ask != nil && !names[c.Name],
 				"%s: a check needs a function and a name of its own, not %q", list.field, c.Name)
@@ -129,4 +131,12 @@ func (o Options) check() error {
 		}
 	}
 	return errors.Join(found...)
+}
+
+// policy returns the options that decide who may do what.
+func (o Options) policy() web.Policy {
+	return web.Policy{
+		Token: o.Token, CurrentToken: o.CurrentToken, ReadToken: o.ReadToken, RequireToken: o.RequireToken,
+		AllowCalls: o.AllowCalls, AllowRepairs: o.AllowRepairs, Hosts: o.Hosts,
+	}
 }

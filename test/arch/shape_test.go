@@ -34,7 +34,7 @@ type rebuilt struct {
 }
 
 var rebuiltPackages = []rebuilt{
-	{at: "internal/entities/inbox/inboxstate", lines: 1000},
+	{at: "manage", lines: 1000},
 }
 
 func TestRebuiltPackagesKeepTheirLimits(t *testing.T) {

@@ -18,7 +18,7 @@ var lifetimeMutants = []mutant{
 	{"preview-hides-renamed-step", "twice", "internal/workflows/restart/skip.go", "case !differs(s) ||", "$0 ON ||"},
 	{"preview-hides-undone-step", "shipped|lost", "internal/workflows/restart/plan.go", "case p.unpaired != nil && p.keeps(s)", "$0 && !ON"},
 	{"restart-keeps-an-undone-step", "shipped|lost", "internal/workflows/restart/refusal.go", "case !p.dropped[s] && p.mayBeUndone(s)", "$0 && !ON"},
-	{"outdated-preview-applies", "twice|shipped|lost", "manage/workflow_change.go", `if c.operation == "restartwithkeys"`, `if ON { c.revision = "" }; $0`},
+	{"outdated-preview-applies", "twice|shipped|lost", "manage/internal/workapi/run_change.go", `if c.operation == "restartwithkeys"`, `if ON { c.revision = "" }; $0`},
 	{"cancellation-skips-a-charge", "refund", "internal/workflows/planner/planner.go", "case s.Unstorable() && strings.HasPrefix", "case s.Unstorable() && ON, s.Unstorable() && strings.HasPrefix"},
 	{"renamed-call-is-sent-again", "twice", "internal/workflows/function/divergence.go", "if !mayHaveUnused", "$0 || ON"},
 	{"encryption-loses-a-tagged-field", "stock", "wire/value.go", "err = decodeCaught(v.entry.codec.Decode, data, into)", `if _, builtIn := v.entry.codec.(structural); ON && !builtIn { into = [1]any{into} }; $0`},
