@@ -3,7 +3,6 @@ package entity_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,46 +69,4 @@ func TestTheEntitiesOfATenantShareANode(t *testing.T) {
 			t.Errorf("the tenants are on %v, want several nodes", used)
 		}
 	})
-}
-
-// A BrokerRecord stands for a message of a broker's client library.
-type BrokerRecord struct {
-	Partition, Offset int
-	Wallet            string
-	Cents             int64
-}
-
-func (r BrokerRecord) Ack() error {
-	_, err := fmt.Println("acknowledged", r.Offset)
-	return err
-}
-
-func forwardRecord(ctx context.Context, wallets *entity.Client[Wallet], r BrokerRecord) error {
-	key := fmt.Sprintf("payments/%d/%d", r.Partition, r.Offset)
-	err := Deposit.SendDurable(entity.WithKey(ctx, key), wallets, r.Wallet, r.Cents)
-	if err != nil {
-		return err // retry this record before the next one
-	}
-	return r.Ack()
-}
-
-// A record that the broker delivers twice changes its entity once.
-func Example_broker() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
-	defer sandbox.Close()
-	wallets := ok(Wallets.In(sandbox))
-	records := []BrokerRecord{{Offset: 1, Wallet: "ann", Cents: 250}, {Offset: 2, Wallet: "ann", Cents: 50}}
-	for _, r := range slices.Repeat(records, 2) {
-		err := forwardRecord(ctx, wallets, r)
-		if err != nil {
-			panic(err)
-		}
-	}
-	fmt.Println(Settled.CallDurable(ctx, wallets, "ann", entity.None{}))
-	// Output:
-	// acknowledged 1
-	// acknowledged 2
-	// acknowledged 1
-	// acknowledged 2
-	// 300 <nil>
 }

@@ -21,6 +21,7 @@ var commit = list{niceness: 19, foreground: []job{
 	{name: otherTests, packages: "./...", groups: servers},
 	{name: "service", groups: "postgres", packages: "./bench/service"},
 	{name: "figures", packages: "./bench/figures"},
+	{name: "kafka-grpc", packages: "./examples/kafka ./examples/grpc"},
 	{name: "typecheck", script: "make typecheck"},
 	{name: "mypy", script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
 	{name: "faults-account", groups: "faults", packages: "./examples/account", run: "^TestBalancesAreExactUnderFaults$/^postgres$/^coordinator$"},
@@ -54,6 +55,7 @@ var release = list{niceness: 5, foreground: []job{
 	{name: "process-workloads", tag: acceptance, packages: "./examples/internal/faulttest", run: "^TestWorkload", script: "make process-workloads"},
 	{name: "kubernetes", tag: acceptance, packages: "./k8s ./examples/dadbot", run: "^Test(Kubernetes|Failover)", args: "-parallel 6"},
 	{name: "chaos", tag: "chaos", packages: "./test/chaos/...", run: "^Test(OneSideSurvives|Outcomes|NobodyIsDowned)", script: "make -k chaos-quick chaos-loss chaos-slow DURATION=1m"},
+	{name: "kafka", tag: acceptance, packages: "./examples/kafka", run: "^TestKafka"},
 	onPostgreSQL("13"), // the oldest that is supported
 	onPostgreSQL("18"),
 	{name: "modules", groups: servers + ",long", packages: "./bench/... ./test/chaos/... ./test/linear/..."},
