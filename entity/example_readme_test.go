@@ -18,13 +18,12 @@ var Fill = entity.Method(Purses, "fill", func(p *Purse, _ entity.Ctx, cents int)
 
 // The smallest stored entity has one field and one method.
 func Example_smallestEntity() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	purses := ok(Purses.In(sandbox))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Purses))
 	for range 2 {
-		// On any node, with the client from Purses.Join.
-		// A retry with the same key is applied once, even after a crash.
-		cents, err := Fill(entity.WithKey(ctx, "payment-17"), purses, "ann", 250)
+		// On any node. A retry with the same key is applied once, even after a crash.
+		cents, err := Fill(entity.WithKey(ctx, "payment-17"), Purses, "ann", 250)
 		fmt.Println(cents, err)
 	}
 	// Output:

@@ -26,7 +26,7 @@ func (c comparison) inReadme() comparison {
 	return c
 }
 
-// comparisons are the rows of the overview, in its order. At most nine may be headlines, since the README adds the worst result.
+// comparisons are the rows of the overview, in its order. At most two may be headlines, since the README adds the worst result.
 var comparisons = []comparison{
 	// The cluster.
 	{
@@ -35,7 +35,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Calls to entities on other nodes", "64 callers; entities in memory", "performance.md#asks-beside-pekko", "Hand-tuned Pekko",
-		"asks/sharded-ask-64-entity troupe", "asks/sharded-ask-64 pekko-lean", "value", "/s", true,
+		"asks/sharded-ask-64-entity troupe", "asks/sharded-ask-64 pekko-lean", "value", "/s", false,
 	},
 	{
 		"Calls to entities on other nodes, p99", "64 callers; entities in memory", "performance.md#asks-beside-pekko", "Hand-tuned Pekko",
@@ -79,7 +79,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Durable commands with idempotency keys", "1,000 callers and warm entities on one node", "durable.md", "Pekko, without keys",
-		"durable/1,000 entities, keyed", "durable/1,000 entities, keyed: peer", "value", "/s", true,
+		"durable/1,000 entities, keyed", "durable/1,000 entities, keyed: peer", "value", "/s", false,
 	},
 	// Features at a moderate rate.
 	distant("Command with an idempotency key", "command", oneStatement).inReadme(),
@@ -98,8 +98,8 @@ var comparisons = []comparison{
 	loopback("Workflow of three steps, beyond their own time", "steps", "DBOS"),
 	distant("Workflow with a webhook, beyond its waits", "webhook", "DBOS"),
 	loopback("Workflow with a webhook, beyond its waits", "webhook", "DBOS"),
-	distant("Workflow of three calls to entities", "calls", "DBOS, three SQL steps").inReadme(),
-	loopback("Workflow of three calls to entities", "calls", "DBOS, three SQL steps").inReadme(),
+	distant("Workflow of three calls to entities", "calls", "DBOS, three SQL steps"),
+	loopback("Workflow of three calls to entities", "calls", "DBOS, three SQL steps"),
 	{
 		"Deposits", "1,000 a second on three nodes; median latency", "everyday.md", "One SQL statement",
 		"everyday/events 1000", "everyday/sql 1000", "median-ms", " ms", false,
@@ -119,7 +119,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Payments to one merchant", "One hot entity; 64 callers on three nodes", "indexes.md#transactions", "Hand-written SQL",
-		"transactions/near: payments to one merchant", "transactions/near: SQL in one request", "rate", "/s", true,
+		"transactions/near: payments to one merchant", "transactions/near: SQL in one request", "rate", "/s", false,
 	},
 	{
 		"Transfers among 1,000 accounts", "64 callers on one node", "indexes.md#transactions", "Hand-written SQL",
@@ -135,7 +135,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Order entry", "Eight entities in a transaction, on one node", "orders.md", "Batched SQL",
-		"orders/plain 1", "orders/batched 1", "rate", "/s", true,
+		"orders/plain 1", "orders/batched 1", "rate", "/s", false,
 	},
 	{
 		"Order entry across nodes", "Eight entities in a transaction, on three nodes", "orders.md", "Batched SQL",
@@ -159,7 +159,7 @@ var comparisons = []comparison{
 	},
 	{
 		"Successful calls under overload", "Five times the database's capacity", "overload.md", "An untuned pgx service",
-		"overload/troupe 5", "overload/pgx 5", "rate", "/s", true,
+		"overload/troupe 5", "overload/pgx 5", "rate", "/s", false,
 	},
 	// Cassandra and sockets.
 	{

@@ -72,8 +72,8 @@ func TestTheReadmeShowsItsShareOfLosses(t *testing.T) {
 	if got, want := losses(shown), losses(all); got < want-halfRow {
 		t.Errorf("Troupe loses %.0f %% of the rows in README.md and %.0f %% in the overview: make more losses headlines", 100*got, 100*want)
 	}
-	if len(shown) > 10 {
-		t.Errorf("README.md has %d headlines, want at most ten with the worst result", len(shown))
+	if len(shown) > 3 {
+		t.Errorf("README.md has %d headlines, want at most three with the worst result", len(shown))
 	}
 }
 

@@ -39,16 +39,13 @@ var (
 	Balance  = entity.View(Wallets, "balance", func(w *Wallet, _ entity.None) (Wallet, error) { return *w, nil })
 )
 
-func main() {
-	app.Main(app.Service{Name: "wallet", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
-		wallets, err := Wallets.Join(n.Node, n.Sharding)
-		if err != nil {
-			return nil, err
-		}
-		api := gateway.New(gateway.AllowAll)
-		gateway.Post(api, "/wallets/{id}/deposit", wallets, Deposit)
-		gateway.Post(api, "/wallets/{id}/withdraw", wallets, Withdraw)
-		gateway.Get(api, "/wallets/{id}", wallets, Balance)
-		return api, nil
-	}})
+func main() { app.Main(app.Service{Name: "wallet", Start: start}) }
+
+func start(ctx context.Context, n *app.Node) (http.Handler, error) {
+	api := gateway.New(gateway.AllowAll)
+	gateway.Post(api, "/wallets/{id}/deposit", Wallets, Deposit)
+	gateway.Post(api, "/wallets/{id}/withdraw", Wallets, Withdraw)
+	gateway.Get(api, "/wallets/{id}", Wallets, Balance)
+	_, err := entity.Join(ctx, n.Node, n.Sharding, Wallets, api)
+	return api, err
 }

@@ -24,6 +24,7 @@ type reader struct {
 	curls   int
 
 	skipsDemos bool // passes over the lines that run or install the clone's own programs
+	savesFiles bool // saves the whole file that the tutorial quotes, instead of following the page's code
 }
 
 // A terminal runs one line. Its signals reach all processes of that line, as Ctrl-C does.
@@ -92,6 +93,29 @@ func (r *reader) newProgram(dir, page string) {
 	r.t.Fatalf("%s has no program", page)
 }
 
+// edit does what the tutorial says about a code block, which it quotes from a file.
+func (r *reader) edit(file, code string) {
+	const start, join = "func start(", "\t_, err := entity.Join("
+	name := filepath.Base(file)
+	switch {
+	case r.savesFiles:
+		r.save(name, r.read(file))
+	case strings.HasPrefix(code, "package main\n"):
+		r.save(name, code)
+	case strings.HasPrefix(code, start):
+		before, _, _ := strings.Cut(r.saved(name), start)
+		r.save(name, strings.Replace(before, "\t\""+libraryModule+"/gateway\"\n", "", 1)+code)
+	default:
+		r.save(name, strings.Replace(r.saved(name), join, code+join, 1))
+	}
+}
+
+func (r *reader) saved(file string) string {
+	text, err := os.ReadFile(filepath.Join(r.dir, file))
+	r.check(err)
+	return string(text)
+}
+
 func (r *reader) check(err error) {
 	r.t.Helper()
 	if err != nil {
@@ -147,16 +171,18 @@ func (r *reader) stop() {
 
 func (r *reader) follow(page string) {
 	shell := false
-	for line := range strings.SplitSeq(r.read(page), "\n") {
+	for rest := r.read(page); rest != ""; {
+		var line string
+		line, rest, _ = strings.Cut(rest, "\n")
 		command, want, _ := strings.Cut(line, "  # ")
 		switch {
 		case strings.HasPrefix(line, "```"):
 			shell = line == "```sh"
 		case line == "<!-- examples/quickstart/main.go -->":
 			r.newProgram("wallet", page)
-		case strings.HasPrefix(line, "<!-- examples/tutorial/"): // test/arch compares the page's excerpt with that file
-			file := strings.Fields(line)[1]
-			r.save(filepath.Base(file), r.read(file))
+		case strings.HasPrefix(line, "<!-- examples/tutorial/"):
+			code, _, _ := strings.Cut(strings.TrimPrefix(rest, "```go\n"), "```")
+			r.edit(strings.Fields(line)[1], code)
 		case !shell:
 		case r.skipsDemos && strings.Contains(line, " ./examples/"):
 		case strings.HasPrefix(line, "go run ./examples/lobby "):
@@ -206,7 +232,12 @@ func TestAcceptanceTheReadmeAndTheTutorialWorkAsWritten(t *testing.T) {
 	r := newReader(t)
 	r.follow("README.md")
 	r.follow("docs/tutorial.md")
-	r.run("go test")
+	for _, file := range r.glob("examples/tutorial/*.go") {
+		_, got, _ := strings.Cut(r.saved(filepath.Base(file)), "package main\n")
+		if _, want, _ := strings.Cut(r.read(file), "package main\n"); got != want {
+			t.Errorf("the tutorial does not lead to %s, but to:\n%s", file, got)
+		}
+	}
 
 	r.newProgram("demo", "docs/guides/entities.md")
 	_, commands, _ := strings.Cut(r.read("docs/README.md"), "```sh\n")

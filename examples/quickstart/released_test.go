@@ -61,7 +61,7 @@ func newReaderOfTheRelease(t *testing.T) *reader {
 
 func TestReleasedDocsReadmeAndTutorial(t *testing.T) {
 	r := newReaderOfTheRelease(t)
-	r.skipsDemos = true
+	r.skipsDemos, r.savesFiles = true, true
 	r.follow("README.md")
 	r.follow("docs/tutorial.md")
 	r.run("go test")

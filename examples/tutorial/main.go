@@ -1,4 +1,4 @@
-// Tutorial is the README's wallet with the transfers of docs/tutorial.md.
+// Tutorial is the shop that docs/tutorial.md builds from the README's wallet.
 package main
 
 import (
@@ -7,13 +7,10 @@ import (
 
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/gateway"
 	_ "github.com/troupe-go/troupe/store/sqlite"
-	"github.com/troupe-go/troupe/wire"
 )
 
 type Wallet struct {
-	wire.Unknown
 	Cents int64 `json:"cents"`
 }
 
@@ -41,23 +38,23 @@ var (
 	Balance  = entity.View(Wallets, "balance", func(w *Wallet, _ entity.None) (Wallet, error) { return *w, nil })
 )
 
-func main() {
-	app.Main(app.Service{Name: "wallet", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
-		wallets, err := Wallets.Join(n.Node, n.Sharding)
-		if err != nil {
-			return nil, err
-		}
-		transfers, err := Transfers.Join(n.Node, n.Sharding)
-		if err != nil {
-			return nil, err
-		}
-		api := gateway.New(gateway.AllowAll)
-		gateway.Post(api, "/wallets/{id}/deposit", wallets, Deposit)
-		gateway.Post(api, "/wallets/{id}/withdraw", wallets, Withdraw)
-		gateway.Get(api, "/wallets/{id}", wallets, Balance)
-		gateway.Start(api, "/transfers/{id}", transfers)
-		gateway.Signal(api, "/transfers/{id}/approve", transfers, Approved)
-		gateway.Status(api, "/transfers/{id}", transfers, progress)
-		return api, nil
-	}})
+func main() { app.Main(app.Service{Name: "wallet", Start: start}) }
+
+func start(ctx context.Context, n *app.Node) (http.Handler, error) {
+	api := newAPI()
+	parts := []entity.Joinable{api, Wallets}
+	cartRoutes(api)
+	parts = append(parts, Carts)
+	bonusRoutes(api)
+	parts = append(parts, Bonuses)
+	entity.Provide[Courier](n.Node, loggingCourier{})
+	checkoutRoutes(api)
+	parts = append(parts, Bookings, Checkouts)
+	sales, salesErr := salesReport(ctx, n, api)
+	if salesErr != nil {
+		return nil, salesErr
+	}
+	parts = append(parts, sales)
+	_, err := entity.Join(ctx, n.Node, n.Sharding, parts...)
+	return api, err
 }
