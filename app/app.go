@@ -11,14 +11,11 @@
 //			*sum += n
 //			return *sum, nil
 //		})
-//		app.Main(app.Service{Name: "counter", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
-//			client, err := counters.Join(n.Node, n.Sharding)
-//			if err != nil {
-//				return nil, err
-//			}
+//		app.Main(app.Service{Name: "counter", Start: func(ctx context.Context, n *app.Node) (http.Handler, error) {
 //			api := gateway.New(gateway.AllowAll)
-//			gateway.Post(api, "/counters/{id}", client, add)
-//			return api, nil
+//			gateway.Post(api, "/counters/{id}", counters, add)
+//			_, err := entity.Join(ctx, n.Node, n.Sharding, counters, api)
+//			return api, err
 //		}})
 //	}
 //

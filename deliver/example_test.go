@@ -41,12 +41,12 @@ const payWithin = 10 * time.Millisecond
 func (o *Order) Place(c entity.Ctx, item string) (string, error) {
 	o.Item = item
 	Expire.Remind(c, "unpaid", deliver.After(payWithin), entity.None{})
-	return "placed", Reserve.SendDurable(c, Stocks.On(c), item, 1)
+	return "placed", Reserve.SendDurable(c, Stocks, item, 1)
 }
 
 func (o *Order) Expire(c entity.Ctx, _ entity.None) (entity.None, error) {
 	c.Delete()
-	return entity.None{}, Reserve.SendDurable(c, Stocks.On(c), o.Item, -1)
+	return entity.None{}, Reserve.SendDurable(c, Stocks, o.Item, -1)
 }
 
 var (
@@ -61,11 +61,10 @@ var (
 func Example() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	must(Stocks.In(sandbox))
-	orders := must(Orders.In(sandbox))
+	ctx := must(entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Orders))
 
-	ctx := entity.WithKey(context.Background(), "checkout-17")
-	fmt.Println(Place.CallDurable(ctx, orders, "order-1", "lamp"))
+	ctx = entity.WithKey(ctx, "checkout-17")
+	fmt.Println(Place.CallDurable(ctx, Orders, "order-1", "lamp"))
 	fmt.Println("reserved:", <-reservations)
 	sandbox.Restart()
 	fmt.Println("reserved:", <-reservations)

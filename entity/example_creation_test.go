@@ -31,6 +31,6 @@ func ExampleJoin() {
 	Emails := entity.NewLimit("emails", entity.Total(10))
 
 	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Wishlists, Emails))
-	fmt.Println(Put(ctx, Wishlists.From(ctx), "ann", "milk"))
+	fmt.Println(Put(ctx, Wishlists, "ann", "milk"))
 	// Output: {} <nil>
 }

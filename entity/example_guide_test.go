@@ -30,7 +30,7 @@ func ExampleTask_Start() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Welcome.Using(mail), Users))
-	ok(SignUp(ctx, Users.From(ctx), "ann", "ann@example.com"))
+	ok(SignUp(ctx, Users, "ann", "ann@example.com"))
 	fmt.Println(<-sent)
 	// Output: ann@example.com
 }
@@ -105,14 +105,14 @@ func ExampleCtx_Delete() {
 		id := c.ID()
 		c.Delete()
 		c.AfterCommit(func(context.Context) { fmt.Println("closed", id) })
-		return w.Cents, Deposit.SendDurable(c, Wallets.On(c), id, w.Cents)
+		return w.Cents, Deposit.SendDurable(c, Wallets, id, w.Cents)
 	})
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Accounts, Wallets))
-	ok(PayIn(ctx, Accounts.From(ctx), "ann", 70))
-	ok(Close(ctx, Accounts.From(ctx), "ann", entity.None{}))
-	fmt.Println(Settled.CallDurable(ctx, Wallets.From(ctx), "ann", entity.None{}))
+	ok(PayIn(ctx, Accounts, "ann", 70))
+	ok(Close(ctx, Accounts, "ann", entity.None{}))
+	fmt.Println(Settled.CallDurable(ctx, Wallets, "ann", entity.None{}))
 	// Output:
 	// closed ann
 	// 70 <nil>

@@ -29,18 +29,18 @@ func ExampleNewIndex() {
 		return []entity.IndexKey{{e.Email}}, entity.None{}
 	}).Unique()
 
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	workers := ok(Workers.In(sandbox))
-	ok(Save(ctx, workers, "ann", Worker{"ann@example.com", "Oslo", 10}))
-	ok(Save(ctx, workers, "bob", Worker{"bob@example.com", "Oslo", 9}))
-	ok(Save(ctx, workers, "cy", Worker{"cy@example.com", "Lima", 1}))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Workers))
+	ok(Save(ctx, Workers, "ann", Worker{"ann@example.com", "Oslo", 10}))
+	ok(Save(ctx, Workers, "bob", Worker{"bob@example.com", "Oslo", 9}))
+	ok(Save(ctx, Workers, "cy", Worker{"cy@example.com", "Lima", 1}))
 
-	_, err := Save(ctx, workers, "dee", Worker{"ann@example.com", "Oslo", 1})
+	_, err := Save(ctx, Workers, "dee", Worker{"ann@example.com", "Oslo", 1})
 	fmt.Println(errors.Is(err, entity.ErrDuplicate))
 
 	topFloorFirst := entity.IndexQuery{Prefix: entity.IndexKey{"Oslo"}, Reverse: true}
-	for e, err := range ByOffice.Find(ctx, workers, topFloorFirst) {
+	for e, err := range ByOffice.Find(ctx, Workers, topFloorFirst) {
 		fmt.Println(e.ID, e.Value, err)
 	}
 	// Output:

@@ -12,7 +12,7 @@ func ExampleCtx_Key() {
 	failures := 1
 	vouchers := entity.Stored[bool]("voucher")
 	redeem := entity.Method(vouchers, "redeem", func(used *bool, c entity.Ctx, owner string) (int64, error) {
-		balance, err := Deposit(entity.WithKey(c, c.Key("credit")), Wallets.On(c), owner, 500)
+		balance, err := Deposit(entity.WithKey(c, c.Key("credit")), Wallets, owner, 500)
 		if failures > 0 {
 			failures--
 			return 0, entity.ErrTemporary
@@ -47,7 +47,7 @@ func ExampleRepeatable() {
 	})
 	join := entity.Method(players, "join", func(own *string, c entity.Ctx, team string) (int, error) {
 		*own = team
-		return add(entity.Repeatable(c), teams.On(c), team, c.ID())
+		return add(entity.Repeatable(c), teams, team, c.ID())
 	})
 
 	sandbox := entity.NewStrictSandbox()
@@ -81,7 +81,7 @@ func ExampleOp_Send() {
 	vouchers := entity.Stored[bool]("voucher")
 	redeem := entity.Method(vouchers, "redeem", func(used *bool, c entity.Ctx, owner string) (entity.None, error) {
 		*used = true
-		return entity.None{}, Deposit.Send(c, Wallets.On(c), owner, 500)
+		return entity.None{}, Deposit.Send(c, Wallets, owner, 500)
 	})
 
 	sandbox := entity.NewStrictSandbox()

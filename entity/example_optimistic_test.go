@@ -19,7 +19,7 @@ func ExampleViewOp_Optimistic() {
 		return s.TaxPercent, nil
 	}).Optimistic()
 	issue := entity.Transaction(invoices, "issue", func(total *int, c entity.Ctx, net int) (int, error) {
-		percent, err := tax(c, shops.On(c), "main", entity.None{})
+		percent, err := tax(c, shops, "main", entity.None{})
 		*total = net + net*percent/100
 		return *total, err
 	})

@@ -63,7 +63,7 @@ func Example_splitAType() {
 	})
 	earn := entity.Transaction(users, "earn", func(u *user, c entity.Ctx, n int) (int, error) {
 		if u.Moved {
-			return add(c, cards.On(c), c.ID(), n)
+			return add(c, cards, c.ID(), n)
 		}
 		u.Points += n
 		return u.Points, nil
@@ -71,10 +71,10 @@ func Example_splitAType() {
 	split := entity.Transaction(users, "split", func(u *user, c entity.Ctx, _ entity.None) (int, error) {
 		points := u.Points
 		u.Points, u.Moved = 0, true
-		return add(c, cards.On(c), c.ID(), points)
+		return add(c, cards, c.ID(), points)
 	})
 	merge := entity.Transaction(users, "merge", func(u *user, c entity.Ctx, _ entity.None) (int, error) {
-		points, err := take(c, cards.On(c), c.ID(), entity.None{})
+		points, err := take(c, cards, c.ID(), entity.None{})
 		u.Points, u.Moved = u.Points+points, false
 		return u.Points, err
 	})

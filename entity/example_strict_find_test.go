@@ -13,7 +13,7 @@ func ExampleStrictFind() {
 	stays := entity.Stored[Stay]("stay", entity.StrictFind())
 	byEnd := entity.NewIndex(stays, "end", func(s *Stay) ([]entity.IndexKey, int) { return []entity.IndexKey{{s.Room, s.To}}, s.From })
 	book := entity.Transaction(stays, "book", func(s *Stay, c entity.Ctx, wanted Stay) (bool, error) {
-		for other, err := range byEnd.Find(c, stays.On(c), entity.IndexQuery{Prefix: entity.IndexKey{wanted.Room}, From: wanted.From + 1}) {
+		for other, err := range byEnd.Find(c, stays, entity.IndexQuery{Prefix: entity.IndexKey{wanted.Room}, From: wanted.From + 1}) {
 			if err != nil || other.Value < wanted.To {
 				return false, err
 			}

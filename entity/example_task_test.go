@@ -61,13 +61,10 @@ func makeJoke(_ context.Context, heard string) (string, error) {
 func ExampleStart() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	if err := MakeJoke.In(sandbox, makeJoke); err != nil { // on a node: MakeJoke.Join(node, makeJoke)
-		panic(err)
-	}
-	dads, ctx := ok(Dads.In(sandbox)), context.Background()
-	ok(Hear(ctx, dads, "family", "I'm tired"))
-	ok(Hear(ctx, dads, "family", "I'm hungry"))
-	for u, err := range Replies.Watch(ctx, dads, "family", entity.None{}, 0) {
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, MakeJoke.Using(makeJoke), Dads))
+	ok(Hear(ctx, Dads, "family", "I'm tired"))
+	ok(Hear(ctx, Dads, "family", "I'm hungry"))
+	for u, err := range Replies.Watch(ctx, Dads, "family", entity.None{}, 0) {
 		if err != nil {
 			panic(err)
 		}
@@ -160,13 +157,13 @@ var (
 func ExampleViewOp_Watch() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	rooms, ctx := ok(Rooms.In(sandbox)), context.Background()
-	for u, err := range Count.Watch(ctx, rooms, "lobby", entity.None{}, 0) {
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Rooms))
+	for u, err := range Count.Watch(ctx, Rooms, "lobby", entity.None{}, 0) {
 		fmt.Println(u.Seq, u.Value, err)
 		if u.Value == 2 {
 			break
 		}
-		ok(Say(ctx, rooms, "lobby", "hello"))
+		ok(Say(ctx, Rooms, "lobby", "hello"))
 	}
 	// Output:
 	// 0 0 <nil>
@@ -199,22 +196,19 @@ func TestDadOutlastsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
-		err := MakeJoke.In(sandbox, func(ctx context.Context, heard string) (string, error) {
+		flaky := MakeJoke.Using(func(ctx context.Context, heard string) (string, error) {
 			if entity.TaskAttempt(ctx) < 5 {
 				return "", errors.New("503")
 			}
 			return makeJoke(ctx, heard)
 		})
-		dads, joinErr := Dads.In(sandbox)
-		if err != nil || joinErr != nil {
-			t.Fatal(err, joinErr)
-		}
-		if _, err := Hear(t.Context(), dads, "family", "I'm late"); err != nil {
+		ctx := ok(entity.Join(t.Context(), sandbox, entity.Sharding{}, flaky, Dads))
+		if _, err := Hear(ctx, Dads, "family", "I'm late"); err != nil {
 			t.Fatal(err)
 		}
 		sandbox.Restart()       // only what was stored is left
 		time.Sleep(time.Minute) // takes no real time
-		if got, err := Replies(t.Context(), dads, "family", entity.None{}); len(got) != 1 {
+		if got, err := Replies(ctx, Dads, "family", entity.None{}); len(got) != 1 {
 			t.Errorf("replies: %q, %v; dead letters: %v", got, err, sandbox.DeadLetters())
 		}
 	})

@@ -42,18 +42,18 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	wallets, err := Wallets.Join(node)
+	ctx, err = entity.Join(ctx, node, entity.Sharding{}, Wallets)
 	if err != nil {
 		panic(err)
 	}
 	defer node.Kill()
 
 	payment := entity.WithKey(ctx, "payment-17")
-	fmt.Println(Deposit(payment, wallets, "ann", 500))
-	fmt.Println(Deposit(payment, wallets, "ann", 500)) // a retry
-	_, err = Withdraw(ctx, wallets, "ann", 900)
+	fmt.Println(Deposit(payment, Wallets, "ann", 500))
+	fmt.Println(Deposit(payment, Wallets, "ann", 500)) // a retry
+	_, err = Withdraw(ctx, Wallets, "ann", 900)
 	fmt.Println(errors.Is(err, ErrFunds))
-	fmt.Println(Balance(ctx, wallets, "ann", entity.None{}))
+	fmt.Println(Balance(ctx, Wallets, "ann", entity.None{}))
 	// Output:
 	// 500 <nil>
 	// 500 <nil>
@@ -67,15 +67,15 @@ func ExampleSandbox() {
 		*sum += n
 		return *sum, nil
 	})
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	client, err := counters.In(sandbox)
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, counters)
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println(add(ctx, client, "visits", 5))
+	fmt.Println(add(ctx, counters, "visits", 5))
 	sandbox.Restart() // only what was stored is left
-	fmt.Println(add(ctx, client, "visits", 2))
+	fmt.Println(add(ctx, counters, "visits", 2))
 	// Output:
 	// 5 <nil>
 	// 7 <nil>
@@ -106,15 +106,15 @@ func ExampleEventSourced() {
 		entity.Upcast("added", func(old addedV1) Added { return Added{SKU: old.SKU, Count: 1} }))
 	add := entity.Method(carts, "add", (*Cart).Add)
 
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
-	client, err := carts.In(sandbox)
+	sandbox := entity.NewStrictSandbox()
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, carts)
 	if err != nil {
 		panic(err)
 	}
 	defer sandbox.Close()
-	fmt.Println(add(ctx, client, "ann", "tea"))
+	fmt.Println(add(ctx, carts, "ann", "tea"))
 	sandbox.Restart()
-	fmt.Println(add(ctx, client, "ann", "milk"))
+	fmt.Println(add(ctx, carts, "ann", "milk"))
 	// Output:
 	// 1 <nil>
 	// 2 <nil>

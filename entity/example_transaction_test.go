@@ -32,7 +32,7 @@ var (
 		if m.To == c.ID() { // an entity cannot call itself
 			return s.Boxes, nil
 		}
-		if _, err := Stack(c, Racks.On(c), m.To, m.Boxes); err != nil {
+		if _, err := Stack(c, Racks, m.To, m.Boxes); err != nil {
 			return 0, err
 		}
 		return s.Stack(c, -m.Boxes)
@@ -40,14 +40,14 @@ var (
 )
 
 func ExampleTransaction() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	racks := ok(Racks.In(sandbox))
-	ok(Stack(ctx, racks, "a", 5))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Racks))
+	ok(Stack(ctx, Racks, "a", 5))
 
-	fmt.Println(Shift(ctx, racks, "a", Shipment{To: "b", Boxes: 3}))
-	fmt.Println(Shift(ctx, racks, "a", Shipment{To: "b", Boxes: 3}))
-	fmt.Println(Stack(ctx, racks, "b", 0))
+	fmt.Println(Shift(ctx, Racks, "a", Shipment{To: "b", Boxes: 3}))
+	fmt.Println(Shift(ctx, Racks, "a", Shipment{To: "b", Boxes: 3}))
+	fmt.Println(Stack(ctx, Racks, "b", 0))
 	// Output:
 	// 2 <nil>
 	// 0 a rack holds 0 to 10 boxes

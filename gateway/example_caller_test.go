@@ -32,17 +32,13 @@ type Chat struct{ Posts map[string]int }
 
 var (
 	Chats = entity.Stored[Chat]("chat")
-	Say   = entity.Method(Chats, "say", func(chat *Chat, c entity.Ctx, text string) (string, error) {
-		user, ok := entity.Caller[User](c)
-		if !ok {
-			return "", entity.ErrNoCaller
-		}
+	Say   = entity.Method(Chats, "say", entity.NeedsCaller(func(chat *Chat, c entity.Ctx, user User, text string) (string, error) {
 		if chat.Posts == nil {
 			chat.Posts = map[string]int{}
 		}
 		chat.Posts[user.Name]++
 		return fmt.Sprintf("%s in %s: %s", user.Name, c.ID(), text), nil
-	})
+	}))
 	MyPosts = entity.CallerView(Chats, "my-posts", func(chat *Chat, user User, _ entity.None) (int, error) {
 		return chat.Posts[user.Name], nil
 	})
@@ -61,12 +57,12 @@ func serve(api *gateway.API, verb, path, body string, headers ...string) {
 func ExampleAuthenticated() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	chats, err := Chats.In(sandbox)
-	check(err)
 
 	api := gateway.Authenticated(authenticate)
-	gateway.Post(api, "/tenants/{tenant}/chats/{id}/say", chats, Say)
-	gateway.Get(api, "/tenants/{tenant}/chats/{id}/my-posts", chats, MyPosts, gateway.Reauthorize())
+	gateway.Post(api, "/tenants/{tenant}/chats/{id}/say", Chats, Say)
+	gateway.Get(api, "/tenants/{tenant}/chats/{id}/my-posts", Chats, MyPosts, gateway.Reauthorize())
+	_, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Chats, api)
+	check(err)
 
 	for _, token := range []string{"Bearer a", "Bearer a", "Bearer b"} {
 		serve(api, "POST", "/tenants/acme/chats/news/say", `"hello"`, "Authorization", token, "Idempotency-Key", "1")
@@ -76,7 +72,7 @@ func ExampleAuthenticated() {
 
 	ctx, err := entity.WithCaller(context.Background(), User{"acme", "bot"})
 	check(err)
-	fmt.Println(Say(ctx, chats, entity.JoinID("acme", "news"), "welcome"))
+	fmt.Println(Say(ctx, Chats, entity.JoinID("acme", "news"), "welcome"))
 	// Output:
 	// 200 "ann in acme/news: hello"
 	// 200 "ann in acme/news: hello"

@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"context"
 	"errors"
 	"net"
 
@@ -34,14 +35,14 @@ var (
 func ExampleFromPath() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	carts, err := Carts.In(sandbox)
-	check(err)
 
 	api := gateway.New(gateway.AllowAll)
-	gateway.Get(api, "/carts/{id}", carts, Items)
-	gateway.Put(api, "/carts/{id}/items/{item}", carts, Adjust, gateway.FromPath("item"))
-	gateway.Delete(api, "/carts/{id}/items/{item}", carts, Remove, gateway.FromPath("item"))
+	gateway.Get(api, "/carts/{id}", Carts, Items)
+	gateway.Put(api, "/carts/{id}/items/{item}", Carts, Adjust, gateway.FromPath("item"))
+	gateway.Delete(api, "/carts/{id}/items/{item}", Carts, Remove, gateway.FromPath("item"))
 
+	_, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Carts, api)
+	check(err)
 	serve(api, "PUT", "/carts/ann/items/tea", `{"quantity":2}`)
 	serve(api, "PUT", "/carts/ann/items/milk", `{"quantity":1}`)
 	serve(api, "DELETE", "/carts/ann/items/milk", "")

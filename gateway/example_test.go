@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -43,12 +44,12 @@ func authorize(r *http.Request, call gateway.Call) error {
 func Example() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	wallets, err := Wallets.In(sandbox) // on a node: Wallets.Join(node)
-	check(err)
 
 	api := gateway.New(authorize)
-	gateway.Post(api, "/wallets/{id}/add", wallets, Add, gateway.OnError(ErrFunds, http.StatusConflict))
-	gateway.Get(api, "/wallets/{id}", wallets, Balance, gateway.Reauthorize())
+	gateway.Post(api, "/wallets/{id}/add", Wallets, Add, gateway.OnError(ErrFunds, http.StatusConflict))
+	gateway.Get(api, "/wallets/{id}", Wallets, Balance, gateway.Reauthorize())
+	_, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Wallets, api)
+	check(err)
 
 	send := func(verb, path, key, body string) {
 		request, response := httptest.NewRequest(verb, path, strings.NewReader(body)), httptest.NewRecorder()

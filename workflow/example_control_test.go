@@ -123,9 +123,9 @@ func void(invoice, _ string) error {
 func ExampleDeadline() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	collections, err := workflow.New("collect", collect, workflow.Deadline(50*time.Millisecond)).In(sandbox)
+	collections := workflow.New("collect", collect, workflow.Deadline(50*time.Millisecond))
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, collections)
 	check(err)
-	ctx := context.Background()
 	check(collections.Start(ctx, "1", "invoice-1"))
 	_, err = collections.Result(ctx, "1")
 	fmt.Println(errors.Is(err, workflow.ErrDeadline))
@@ -201,17 +201,15 @@ func ExampleCtx_ChildID() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	label := workflow.New("label", func(_ workflow.Ctx, address string) (string, error) { return "to " + address, nil })
-	_, err := label.In(sandbox)
-	check(err)
-	parcels, err := workflow.New("parcel", func(w workflow.Ctx, address string) (string, error) {
+	parcels := workflow.New("parcel", func(w workflow.Ctx, address string) (string, error) {
 		return workflow.Child(w, "label", label, w.ChildID("label"), address)
-	}).In(sandbox)
+	})
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, label, parcels)
 	check(err)
-	ctx := context.Background()
 	for _, address := range []string{"Oslo", "Lima"} {
 		check(parcels.Start(ctx, "parcel-1", address))
 		fmt.Println(parcels.Result(ctx, "parcel-1"))
-		check(parcels.Delete(ctx, "parcel-1"))
+		check(parcels.From(ctx).Delete(ctx, "parcel-1"))
 	}
 	// Output:
 	// to Oslo <nil>

@@ -27,9 +27,9 @@ func ExampleSleep() {
 	defer sandbox.Close()
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Subscriptions)
 	check(err)
-	check(Subscriptions.From(ctx).Start(ctx, "ann", 1))
-	fmt.Println(Subscriptions.From(ctx).Result(ctx, "ann"))
-	fmt.Println(Reserve(ctx, Stocks.From(ctx), "coffee", 0))
+	check(Subscriptions.Start(ctx, "ann", 1))
+	fmt.Println(Subscriptions.Result(ctx, "ann"))
+	fmt.Println(Reserve(ctx, Stocks, "coffee", 0))
 	// Output:
 	// 12 <nil>
 	// 12 <nil>
@@ -61,7 +61,7 @@ func ExampleChild_forEachEntity() {
 	Nightly := workflow.New("nightly", nightly)
 	Large := workflow.New("large", func(w workflow.Ctx, day string) (int, error) {
 		return workflow.Sweep(w, "stocks", Stocks.IDs(""), 200, func(ctx context.Context, id string) error {
-			return Restock.From(ctx).Start(ctx, entity.JoinID(day, id), id)
+			return Restock.Start(ctx, entity.JoinID(day, id), id)
 		})
 	})
 
@@ -70,16 +70,16 @@ func ExampleChild_forEachEntity() {
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Restock, Nightly, Large)
 	check(err)
 	for i, id := range []string{"desks", "lamps"} {
-		_, err := Reserve(ctx, Stocks.From(ctx), id, i+1)
+		_, err := Reserve(ctx, Stocks, id, i+1)
 		check(err)
 	}
 	for _, run := range []string{"first", "second"} {
-		check(Nightly.From(ctx).Start(ctx, run, time.Date(2027, 3, 1, 2, 0, 0, 0, time.UTC)))
-		fmt.Println(Nightly.From(ctx).Result(ctx, run))
+		check(Nightly.Start(ctx, run, time.Date(2027, 3, 1, 2, 0, 0, 0, time.UTC)))
+		fmt.Println(Nightly.Result(ctx, run))
 	}
-	check(Large.From(ctx).Start(ctx, "third", "2027-03-02"))
-	fmt.Println(Large.From(ctx).Result(ctx, "third"))
-	fmt.Println(Restock.From(ctx).Result(ctx, "2027-03-02/lamps"))
+	check(Large.Start(ctx, "third", "2027-03-02"))
+	fmt.Println(Large.Result(ctx, "third"))
+	fmt.Println(Restock.Result(ctx, "2027-03-02/lamps"))
 	// Output:
 	// [11 12] <nil>
 	// [11 12] <nil>

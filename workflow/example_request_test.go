@@ -35,7 +35,7 @@ func (d *Device) Updated(c entity.Ctx, r entity.Result[int]) (entity.TaskID, err
 func install(w workflow.Ctx, device string) (int, error) {
 	w.Log().Debug("installing", "at", workflow.Now(w, "began"))
 	return workflow.Step(w, "flash", func(ctx context.Context) (int, error) {
-		version, err := Firmware(ctx, Devices.From(ctx), device, entity.None{})
+		version, err := Firmware(ctx, Devices, device, entity.None{})
 		return version + 1, err
 	})
 }

@@ -31,14 +31,13 @@ func generate(ctx context.Context) (entity.None, error) {
 }
 
 func Example_stream() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	check(Tokens.In(sandbox)) // on a node: Tokens.Join(node)
-	turns, err := Turn.In(sandbox)
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Tokens, Turn)
 	check(err)
-	check(turns.Start(ctx, "turn-1", "Say hello"))
+	check(Turn.Start(ctx, "turn-1", "Say hello"))
 	text := ""
-	for chunk, err := range Tokens.Read(ctx, turns, "turn-1", 0) {
+	for chunk, err := range Tokens.Read(ctx, Turn, "turn-1", 0) {
 		check(err)
 		if chunk.Reset {
 			text = ""

@@ -15,7 +15,7 @@ import (
 
 var Samples = workflow.New("samples", func(w workflow.Ctx, shop string) (int, error) {
 	return workflow.Sweep(w, "reserve", Stocks.IDs(shop+"/"), 200, func(ctx context.Context, id string) error {
-		_, err := Reserve(entity.WithKey(ctx, workflow.ItemKey(ctx)), Stocks.From(ctx), id, 1)
+		_, err := Reserve(entity.WithKey(ctx, workflow.ItemKey(ctx)), Stocks, id, 1)
 		return err
 	})
 })
@@ -26,12 +26,12 @@ func ExampleSweep() {
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Samples)
 	check(err)
 	for _, id := range []string{"oslo/lamps", "oslo/desks", "lima/lamps"} {
-		_, err := Reserve(ctx, Stocks.From(ctx), id, 5)
+		_, err := Reserve(ctx, Stocks, id, 5)
 		check(err)
 	}
 
-	check(Samples.From(ctx).Start(ctx, "spring-fair", "oslo"))
-	fmt.Println(Samples.From(ctx).Result(ctx, "spring-fair"))
+	check(Samples.Start(ctx, "spring-fair", "oslo"))
+	fmt.Println(Samples.Result(ctx, "spring-fair"))
 	for id, err := range Samples.IDs("spring-")(ctx, "") {
 		fmt.Println(id, err)
 	}
@@ -84,7 +84,7 @@ func ExampleManager_RetryItems() {
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Counts)
 	check(err)
 	for _, id := range []string{"lima", "oslo"} {
-		_, err := Reserve(ctx, Stocks.From(ctx), id, 5)
+		_, err := Reserve(ctx, Stocks, id, 5)
 		check(err)
 	}
 	runs := Counts.From(ctx)

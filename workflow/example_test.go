@@ -38,12 +38,7 @@ func checkout(w workflow.Ctx, o Order) (receipt string, err error) {
 	if _, err := workflow.Call(w, "reserve", Reserve, o.SKU, o.Count); err != nil {
 		return "", err
 	}
-	w.Undo("charge", func(w workflow.Ctx) error {
-		_, err := workflow.Step(w, "refund", func(ctx context.Context) (entity.None, error) {
-			return entity.None{}, refund(ctx, w.UndoKey())
-		})
-		return err
-	})
+	w.Undo("charge", workflow.UndoStep("refund", refund))
 	receipt, err = workflow.Step(w, "charge", func(ctx context.Context) (string, error) {
 		return charge(ctx, entity.TaskKey(ctx), w.ID(), o)
 	}, entity.Timeout(time.Minute))
@@ -71,15 +66,12 @@ func check(err error) {
 func Example() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	_, err := Stocks.In(sandbox)
-	check(err)
-	orders, err := Checkout.In(sandbox) // on a node: Checkout.Join(node)
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Checkout)
 	check(err)
 
-	ctx := context.Background()
-	check(orders.Start(ctx, "order-1", Order{"lamps", 2}))
-	check(Confirmed.Send(ctx, orders, "order-1", entity.None{}))
-	fmt.Println(orders.Result(ctx, "order-1"))
+	check(Checkout.Start(ctx, "order-1", Order{"lamps", 2}))
+	check(Confirmed.Send(ctx, Checkout, "order-1", entity.None{}))
+	fmt.Println(Checkout.Result(ctx, "order-1"))
 	// Output: paid for 2 lamps <nil>
 }
 
@@ -115,15 +107,13 @@ func TestUnconfirmedOrderReturnsItsStock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
-		stocks, err := Stocks.In(sandbox)
+		ctx, err := entity.Join(t.Context(), sandbox, entity.Sharding{}, Stocks, Checkout)
 		check(err)
-		orders, err := Checkout.In(sandbox)
-		check(err)
-		check(orders.Start(t.Context(), "order-1", Order{"lamps", 2}))
-		if _, err := orders.Result(t.Context(), "order-1"); !errors.Is(err, workflow.ErrTimeout) { // a month later
+		check(Checkout.Start(ctx, "order-1", Order{"lamps", 2}))
+		if _, err := Checkout.Result(ctx, "order-1"); !errors.Is(err, workflow.ErrTimeout) { // a month later
 			t.Errorf("result: %v", err)
 		}
-		if reserved, err := Reserve(t.Context(), stocks, "lamps", 0); reserved != 0 || err != nil {
+		if reserved, err := Reserve(ctx, Stocks, "lamps", 0); reserved != 0 || err != nil {
 			t.Errorf("reserved: %d, %v", reserved, err)
 		}
 	})

@@ -105,8 +105,8 @@ func ExampleUndoOutcome() {
 	ctx, stop := joinInSandbox(Orders)
 	defer stop()
 	for _, id := range []string{"order-1", "order-2"} {
-		check(Orders.From(ctx).Start(ctx, id, entity.None{}))
-		_, err := Orders.From(ctx).Result(ctx, id)
+		check(Orders.Start(ctx, id, entity.None{}))
+		_, err := Orders.Result(ctx, id)
 		fmt.Printf("%v: %v\n", err, provider)
 	}
 	// Output:
@@ -136,8 +136,8 @@ func ExampleUndoOutcome_providerThatCannotBlockAKey() {
 	}, workflow.StepDefaults(entity.Backoff(time.Millisecond, time.Second)))
 	ctx, stop := joinInSandbox(Orders)
 	defer stop()
-	check(Orders.From(ctx).Start(ctx, "order-1", entity.None{}))
-	_, err := Orders.From(ctx).Result(ctx, "order-1")
+	check(Orders.Start(ctx, "order-1", entity.None{}))
+	_, err := Orders.Result(ctx, "order-1")
 	fmt.Printf("%v: %v\n", err, provider)
 	// Output: no carrier: 0 charged, 1 reversed
 }
@@ -200,8 +200,8 @@ func ExampleCtx_Undo_fallback() {
 	})
 	ctx, stop := joinInSandbox(ByCard, Orders)
 	defer stop()
-	check(Orders.From(ctx).Start(ctx, "order-1", entity.None{}))
-	paidBy, err := Orders.From(ctx).Result(ctx, "order-1")
+	check(Orders.Start(ctx, "order-1", entity.None{}))
+	paidBy, err := Orders.Result(ctx, "order-1")
 	check(err)
 	fmt.Printf("%v: %v\n", paidBy, provider)
 	// Output: invoice: 0 charged, 1 reversed
@@ -280,12 +280,12 @@ func ExampleCtx_Undo_keyThatSurvivesARestore() {
 		return workflow.Step(w, "ship", func(context.Context) (string, error) { return receipt, carrier }, entity.Attempts(1))
 	})
 	report := func(ctx context.Context) {
-		receipt, err := Orders.From(ctx).Result(ctx, "order-1")
+		receipt, err := Orders.Result(ctx, "order-1")
 		fmt.Printf("%q %v: %v\n", receipt, err, provider)
 	}
 	ctx, stop := joinInSandbox(Orders)
 	defer stop()
-	check(Orders.From(ctx).Start(ctx, "order-1", entity.None{}))
+	check(Orders.Start(ctx, "order-1", entity.None{}))
 	report(ctx)
 
 	carrier = nil

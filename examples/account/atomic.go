@@ -13,7 +13,7 @@ func (a *Account) pay(c entity.Ctx, t sent) (int64, error) {
 	if err := a.debit(c, t); err != nil {
 		return 0, err
 	}
-	_, err := receive(c, accounts.On(c), t.To, received{c.ID(), t.Amount})
+	_, err := receive(c, accounts, t.To, received{c.ID(), t.Amount})
 	return a.Balance, err
 }
 
@@ -32,7 +32,7 @@ func (a *Account) audit(c entity.Ctx, others []string) (map[string]int64, error)
 		if id == "" || id == c.ID() {
 			continue
 		}
-		other, err := summarize(c, accounts.On(c), id, entity.None{})
+		other, err := summarize(c, accounts, id, entity.None{})
 		if err != nil {
 			return nil, err
 		}

@@ -26,7 +26,7 @@ func (a *Account) transfer(c entity.Ctx, t sent) (int64, error) {
 	if err := a.debit(c, t); err != nil {
 		return 0, err
 	}
-	return a.Balance, credit.SendDurable(c, accounts.On(c), t.To, received{c.ID(), t.Amount})
+	return a.Balance, credit.SendDurable(c, accounts, t.To, received{c.ID(), t.Amount})
 }
 
 func (a *Account) debit(c entity.Ctx, t sent) error {
@@ -45,7 +45,7 @@ func (a *Account) debit(c entity.Ctx, t sent) error {
 // credit sends the money back if the balance cannot hold it.
 func (a *Account) credit(c entity.Ctx, t received) (int64, error) {
 	if t.Amount > math.MaxInt64-a.Balance {
-		return a.Balance, deposit.SendDurable(c, accounts.On(c), t.From, t.Amount)
+		return a.Balance, deposit.SendDurable(c, accounts, t.From, t.Amount)
 	}
 	c.Emit(t)
 	return a.Balance, nil

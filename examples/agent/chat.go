@@ -78,11 +78,11 @@ func (chat *Chat) ask(c entity.Ctx, q Question) (int, error) {
 	case len(chat.Turns) >= maxTurns:
 		return 0, errChatFull
 	}
-	if _, err := Admit(entity.Repeatable(c), Tenants.On(c), user.Tenant, c.ID()); err != nil {
+	if _, err := Admit(entity.Repeatable(c), Tenants, user.Tenant, c.ID()); err != nil {
 		return 0, err
 	}
 	if len(chat.Turns) == 0 {
-		if err := Opened.Send(c, Tenants.On(c), user.Tenant, c.ID()); err != nil {
+		if err := Opened.Send(c, Tenants, user.Tenant, c.ID()); err != nil {
 			return 0, err
 		}
 	}
@@ -104,7 +104,7 @@ func (chat *Chat) decide(c entity.Ctx, d Decision) (none entity.None, _ error) {
 		return none, errNoProposal
 	}
 	chat.last().Proposal = nil
-	return none, Approved.Send(c, Turns.On(c), turnID(c.ID(), len(chat.Turns)), d.Approved)
+	return none, Approved.Send(c, Turns, turnID(c.ID(), len(chat.Turns)), d.Approved)
 }
 
 func (chat *Chat) stop(c entity.Ctx, none entity.None) (entity.None, error) {

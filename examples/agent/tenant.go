@@ -32,7 +32,7 @@ func (t *Tenant) opened(c entity.Ctx, chat string) (none entity.None, _ error) {
 	if !t.Closed {
 		return none, nil
 	}
-	return none, Deletions.On(c).Start(c, chat, none)
+	return none, Deletions.Start(c, chat, none)
 }
 
 func (t *Tenant) close(entity.Ctx, entity.None) (chats []string, _ error) {

@@ -30,9 +30,9 @@ func TestASubscriptionRenewsEachMonth(t *testing.T) {
 		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		ctx := ok(declare(t.Context(), sandbox, entity.Sharding{}))
-		ok(Subscribe(ctx, Subscriptions.From(ctx), "ann", 0))
+		ok(Subscribe(ctx, Subscriptions, "ann", 0))
 		time.Sleep(32 * 24 * time.Hour) // from the start of January 1
-		if got := ok(Show(ctx, Subscriptions.From(ctx), "ann", entity.None{})); got.MonthsPaid != 2 {
+		if got := ok(Show(ctx, Subscriptions, "ann", entity.None{})); got.MonthsPaid != 2 {
 			t.Errorf("on February 2: %+v, want 2 months paid", got)
 		}
 	})

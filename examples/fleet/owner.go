@@ -28,12 +28,12 @@ func (o *Owner) count(_ entity.Ctx, change int) (int, error) {
 // assign changes the twin and both owners, or none of them. It returns how many devices the new owner has.
 func (t *Twin) assign(c entity.Ctx, owner Label) (int, error) {
 	if t.Owner != "" {
-		_, err := Count(c, Owners.On(c), t.Owner, -1)
+		_, err := Count(c, Owners, t.Owner, -1)
 		if err != nil {
 			return 0, err
 		}
 	}
 	t.Owner = string(owner)
 	t.changed(c)
-	return Count(c, Owners.On(c), t.Owner, 1)
+	return Count(c, Owners, t.Owner, 1)
 }

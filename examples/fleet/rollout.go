@@ -16,7 +16,7 @@ var (
 
 func rollout(w workflow.Ctx, version Label) (devices int, err error) {
 	return workflow.Sweep(w, "upgrade", Twins.IDs(""), 50, func(ctx context.Context, id string) error {
-		_, err := Upgrade(entity.WithKey(ctx, workflow.ItemKey(ctx)), Twins.From(ctx), id, version)
+		_, err := Upgrade(entity.WithKey(ctx, workflow.ItemKey(ctx)), Twins, id, version)
 		return err
 	})
 }

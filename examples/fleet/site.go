@@ -43,7 +43,7 @@ func (s *Site) recount(c entity.Ctx) (cleanup func(), err error) {
 	if !s.Counted.IsZero() {
 		return nil, nil
 	}
-	for e, err := range BySite.Find(c, Twins.On(c), entity.IndexQuery{Prefix: entity.IndexKey{c.ID()}}) {
+	for e, err := range BySite.Find(c, Twins, entity.IndexQuery{Prefix: entity.IndexKey{c.ID()}}) {
 		if err != nil {
 			return nil, err
 		}

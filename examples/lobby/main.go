@@ -115,19 +115,16 @@ func init() {
 }
 
 func main() {
-	app.Main(app.Service{Name: "lobby", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
-		rooms, err := Rooms.Join(n.Node, n.Sharding)
-		if err != nil {
-			return nil, err
-		}
+	app.Main(app.Service{Name: "lobby", Start: func(ctx context.Context, n *app.Node) (http.Handler, error) {
 		api := gateway.Authenticated(func(r *http.Request, _ gateway.Call) (Player, error) {
 			return Player(r.URL.Query().Get("name")), nil // a real service checks a cookie or a token
 		})
-		gateway.Socket(api, "/rooms/{id}/live", rooms, []entity.Operation[Room]{Say, History, Seats, Said}, gateway.Reauthorize())
+		gateway.Socket(api, "/rooms/{id}/live", Rooms, []entity.Operation[Room]{Say, History, Seats, Said}, gateway.Reauthorize())
 		mux := http.NewServeMux()
 		mux.Handle("/", api)
 		mux.Handle("/page/", http.FileServerFS(page))
 		mux.Handle("/{$}", http.RedirectHandler("/page/", http.StatusFound))
-		return mux, nil
+		_, err := entity.Join(ctx, n.Node, n.Sharding, Rooms, api)
+		return mux, err
 	}})
 }

@@ -147,14 +147,12 @@ func start(ctx context.Context, n *app.Node) (http.Handler, error) {
 		return nil, err
 	}
 	entity.Provide(n.Node, bank)
-	ctx, err = entity.Join(ctx, n.Node, n.Sharding, Positions, Settle, Nightly)
+	volumes := projection.Config{Name: "volumes", Handler: projection.ExactlyOnce(db, addVolumes, clearVolumes)}
+	ctx, err = entity.Join(ctx, n.Node, n.Sharding, Positions, Settle, Nightly, projection.Of(Positions, volumes))
 	if err != nil {
 		return nil, err
 	}
-	_, err = projection.Join(n.Node, Positions.From(ctx), projection.Config{
-		Name: "volumes", Handler: projection.ExactlyOnce(db, addVolumes, clearVolumes),
-	})
-	return routes(Positions.From(ctx), db), err
+	return routes(Positions.From(ctx), db), nil
 }
 
 func main() { app.Main(app.Service{Name: "settlement", Start: start}) }

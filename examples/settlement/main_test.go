@@ -70,7 +70,7 @@ func TestEachPositionIsSettledOnceADay(t *testing.T) {
 
 		tradeAll()
 		time.Sleep(3 * time.Hour)
-		_, err = Nightly.From(ctx).Result(ctx, "2000-01-01T02:00:00Z")
+		_, err = Nightly.Result(ctx, "2000-01-01T02:00:00Z")
 		if err == nil || !strings.Contains(err.Error(), "frozen") {
 			t.Errorf("the first night has ended with %v, want the bank's error", err)
 		}
@@ -81,9 +81,9 @@ func TestEachPositionIsSettledOnceADay(t *testing.T) {
 		check(err)
 		tradeAll()
 		for _, id := range []string{"by-hand", "again"} {
-			check(Nightly.From(ctx).Start(ctx, id, time.Now()))
+			check(Nightly.Start(ctx, id, time.Now()))
 		}
-		_, err = Nightly.From(ctx).Result(ctx, "again")
+		_, err = Nightly.Result(ctx, "again")
 		check(err)
 		wantPaid("after a restart and two starts by hand", 6000)
 

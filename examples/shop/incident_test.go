@@ -90,7 +90,7 @@ func (in *incident) join(ctx context.Context, n *troupe.Node, s *shop) (incident
 		return true, nil
 	})
 	declined := entity.Method(customers, "declined", func(_ *customer, c entity.Ctx, p payment) (bool, error) {
-		return true, notify.SendDurable(c, customers.On(c), c.ID(), p)
+		return true, notify.SendDurable(c, customers, c.ID(), p)
 	})
 	checkout := workflow.New("checkout", listed(func(w workflow.Ctx, o Order) (none entity.None, _ error) {
 		if _, err := s.checkout(w, o); err != nil {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/troupe-go/troupe/app"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/sqlstep"
 	_ "github.com/troupe-go/troupe/store/sqlite"
@@ -47,7 +48,7 @@ func start(ctx context.Context, n *app.Node) (http.Handler, error) {
 	if err := sqlstep.Join(ctx, n.Node, db); err != nil {
 		return nil, err
 	}
-	if _, err := Welcome.Join(n.Node, n.Sharding); err != nil {
+	if _, err := entity.Join(ctx, n.Node, n.Sharding, Welcome); err != nil {
 		return nil, err
 	}
 	if _, err := outbox.Join(ctx, n.Node, db, n.Sharding); err != nil {

@@ -60,7 +60,7 @@ func serveBooks(_ context.Context, n *app.Node) (http.Handler, error) {
 		})
 		pay := entity.Method(typ, "pay", func(b *book, c entity.Ctx, payment int) (int, error) {
 			b.Accepted = append(b.Accepted, payment)
-			return payment, enter.SendDurable(c, typ.On(c), c.ID(), payment)
+			return payment, enter.SendDurable(c, typ, c.ID(), payment)
 		})
 		read := entity.View(typ, "read", func(b *book, _ entity.None) (book, error) { return *b, nil })
 		books, err := typ.Join(n.Node, n.Sharding)
