@@ -33,7 +33,7 @@
 // the node, join your types to it, and call [Node.Leave] at the end, which hands its entities to the other nodes:
 //
 //	node, err := troupe.Start(ctx, troupe.Config{Name: "shop", Store: db})
-//	wallets, err := Wallets.Join(node)
+//	ctx, err = entity.Join(ctx, node, entity.Sharding{}, Wallets)
 //	err = node.WhenUp(ctx)
 //	...
 //	err = node.Leave(context.Background())

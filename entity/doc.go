@@ -1,15 +1,15 @@
 // Package entity runs structs with methods as entities on a cluster. An entity has an ID and one owner, and
 // runs one method at a time, so its state needs no lock.
 //
-// Declare a type and its operations once, call [Type.Join] on every node, and then call the operations from any node:
+// Declare a type and its operations once, call [Join] on every node, and then call the operations from any node:
 //
 //	var (
 //		Wallets = entity.Stored[Wallet]("wallet")
 //		Deposit = entity.Method(Wallets, "deposit", (*Wallet).Deposit)
 //	)
 //
-//	wallets, err := Wallets.Join(node)
-//	balance, err := Deposit(entity.WithKey(ctx, paymentID), wallets, "ann", 250)
+//	ctx, err := entity.Join(ctx, node, entity.Sharding{}, Wallets)
+//	balance, err := Deposit(entity.WithKey(ctx, paymentID), Wallets, "ann", 250)
 //
 // Arguments, results and errors are always encoded, so an entity behaves the same on one node as on many.
 //

@@ -61,7 +61,7 @@ func ExampleAuthenticated() {
 	api := gateway.Authenticated(authenticate)
 	gateway.Post(api, "/tenants/{tenant}/chats/{id}/say", Chats, Say)
 	gateway.Get(api, "/tenants/{tenant}/chats/{id}/my-posts", Chats, MyPosts, gateway.Reauthorize())
-	_, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Chats, api)
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Chats, api)
 	check(err)
 
 	for _, token := range []string{"Bearer a", "Bearer a", "Bearer b"} {
@@ -70,7 +70,7 @@ func ExampleAuthenticated() {
 	serve(api, "GET", "/tenants/acme/chats/news/my-posts", "", "Authorization", "Bearer a")
 	serve(api, "GET", "/tenants/other/chats/news/my-posts", "", "Authorization", "Bearer a")
 
-	ctx, err := entity.WithCaller(context.Background(), User{"acme", "bot"})
+	ctx, err = entity.WithCaller(ctx, User{"acme", "bot"})
 	check(err)
 	fmt.Println(Say(ctx, Chats, entity.JoinID("acme", "news"), "welcome"))
 	// Output:

@@ -110,16 +110,16 @@ func ExampleNew() {
 		})
 	})
 
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox() // stands in for a node
 	defer sandbox.Close()
-	runs, err := greet.In(sandbox) // on a node: greet.Join(node)
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, greet)
 	if err != nil {
 		panic(err)
 	}
-	if err := runs.Start(ctx, "greeting-1", "Ann"); err != nil {
+	if err := greet.Start(ctx, "greeting-1", "Ann"); err != nil {
 		panic(err)
 	}
-	fmt.Println(runs.Result(ctx, "greeting-1"))
+	fmt.Println(greet.Result(ctx, "greeting-1"))
 	// Output: Hello, Ann <nil>
 }
 
