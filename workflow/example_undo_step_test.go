@@ -11,8 +11,8 @@ import (
 func ExampleUndoStep() {
 	payments := map[string]int{} // of an outside service, by idempotency key
 	void := func(_ context.Context, key string) error {
-		fmt.Println("voided", payments[key])
-		return nil
+		_, err := fmt.Println("voided", payments[key])
+		return err
 	}
 	bookings := workflow.New("booking", func(w workflow.Ctx, cents int) (int, error) {
 		w.Undo("charge", workflow.UndoStep("refund", void))

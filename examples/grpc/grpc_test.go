@@ -75,7 +75,7 @@ func TestKeysCallersAndRejections(t *testing.T) {
 func TestAnUncertainOutcomeDiffersFromARefusal(t *testing.T) {
 	_, refused := Pay(t.Context(), Wallets, "ann", Payment{1}) // this context carries no node
 	for err, want := range map[error]connect.Code{refused: connect.CodeUnavailable, context.DeadlineExceeded: connect.CodeUnknown} {
-		if got := statusOf(t.Context(), err); connect.CodeOf(got) != want || errors.Is(got, err) {
+		if got := (interceptor{slog.New(slog.DiscardHandler)}).statusOf(t.Context(), err); connect.CodeOf(got) != want || errors.Is(got, err) {
 			t.Errorf("%v becomes %v; want the code %v without the cause", err, got, want)
 		}
 	}

@@ -34,7 +34,7 @@ func admit(ctx context.Context, procedure string, header http.Header) (context.C
 }
 
 // statusOf tells the client whether a call has taken effect. It hides the text of unexpected errors.
-func statusOf(ctx context.Context, err error) error {
+func (i interceptor) statusOf(ctx context.Context, err error) error {
 	if _, hasCode := errors.AsType[*connect.Error](err); hasCode || err == nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func statusOf(ctx context.Context, err error) error {
 		return connect.NewError(connect.CodeFailedPrecondition, rejection)
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		slog.WarnContext(ctx, "a call has failed", "error", err)
+		i.log.WarnContext(ctx, "a call has failed", "error", err)
 	}
 	switch outcome {
 	case entity.Rejected:
@@ -56,26 +56,26 @@ func statusOf(ctx context.Context, err error) error {
 }
 
 // An interceptor applies admit and statusOf to every procedure.
-type interceptor struct{}
+type interceptor struct{ log *slog.Logger }
 
-func (interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (i interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, request connect.AnyRequest) (connect.AnyResponse, error) {
 		ctx, err := admit(ctx, request.Spec().Procedure, request.Header())
 		if err != nil {
 			return nil, err
 		}
 		response, err := next(ctx, request)
-		return response, statusOf(ctx, err)
+		return response, i.statusOf(ctx, err)
 	}
 }
 
-func (interceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (i interceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
 		ctx, err := admit(ctx, conn.Spec().Procedure, conn.RequestHeader())
 		if err != nil {
 			return err
 		}
-		return statusOf(ctx, next(ctx, conn))
+		return i.statusOf(ctx, next(ctx, conn))
 	}
 }
 

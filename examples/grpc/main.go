@@ -29,8 +29,8 @@ var service = app.Service{
 func main() { app.Main(service) }
 
 func start(ctx context.Context, n *app.Node) (http.Handler, error) {
-	mux := http.NewServeMux()
-	mux.Handle(walletpb.NewWalletServiceHandler(server{running: ctx}, connect.WithInterceptors(interceptor{}), connect.WithReadMaxBytes(256<<10)))
+	mux, intercept := http.NewServeMux(), connect.WithInterceptors(interceptor{n.Log()})
+	mux.Handle(walletpb.NewWalletServiceHandler(server{running: ctx}, intercept, connect.WithReadMaxBytes(256<<10)))
 	_, err := entity.Join(ctx, n.Node, n.Sharding, Wallets)
 	return withController(mux), err
 }

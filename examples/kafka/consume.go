@@ -80,7 +80,7 @@ func forward(ctx context.Context, r *kgo.Record) error {
 // setAside publishes a record's position and the cause. A copy of an oversized record could be refused too.
 func setAside(ctx context.Context, client *kgo.Client, r *kgo.Record, cause error) error {
 	reason := fmt.Sprintf("%.500s", cause)
-	slog.WarnContext(ctx, "a record is set aside", "record", positionOf(r), "error", reason)
+	entity.Get[*slog.Logger](ctx).WarnContext(ctx, "a record is set aside", "record", positionOf(r), "error", reason)
 	return client.ProduceSync(ctx, &kgo.Record{Topic: rejectedTopic, Key: []byte(positionOf(r)), Value: []byte(reason)}).FirstErr()
 }
 

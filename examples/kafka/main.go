@@ -44,6 +44,7 @@ func start(ctx context.Context, n *app.Node, options ...kgo.Opt) (http.Handler, 
 		producer.Close()
 	}()
 	entity.Provide(n.Node, producer)
+	entity.Provide(n.Node, n.Log())
 
 	n.Go("payments", func(ctx context.Context) error { return consume(ctx, options) })
 	published := projection.Config{Name: "to-kafka", Handler: projection.AtLeastOnce(publish, nil)}

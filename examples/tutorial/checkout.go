@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"log/slog"
+	"fmt"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -78,15 +78,15 @@ func checkoutRoutes(api *gateway.API) {
 	gateway.Signal(api, "/staff/orders/{customer}/{order}/shipped", Checkouts, Shipped)
 }
 
-// loggingCourier stands for the client of a real service.
-type loggingCourier struct{}
+// fakeCourier stands for the client of a real service.
+type fakeCourier struct{}
 
-func (loggingCourier) Book(_ context.Context, key, address string) (string, error) {
-	slog.Info("booked", "key", key)
+func (fakeCourier) Book(_ context.Context, key, address string) (string, error) {
+	fmt.Println("booked", key)
 	return "parcel to " + address, nil
 }
 
-func (loggingCourier) Cancel(_ context.Context, key string) error {
-	slog.Info("cancelled", "key", key)
+func (fakeCourier) Cancel(_ context.Context, key string) error {
+	fmt.Println("cancelled", key)
 	return nil
 }

@@ -13,7 +13,7 @@ func TestAnOrderThatIsNotShippedIsUndone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
-		entity.Provide[Courier](sandbox, loggingCourier{})
+		entity.Provide[Courier](sandbox, fakeCourier{})
 		ctx := must(entity.Join(t.Context(), sandbox, entity.Sharding{}, Wallets, Carts, Bookings, Checkouts))
 		ctx = must(entity.WithCaller(ctx, User{Name: "ann"}))
 		must(Deposit(ctx, Wallets, "ann", Amount{250}))

@@ -47,7 +47,7 @@ func start(ctx context.Context, n *app.Node) (http.Handler, error) {
 	parts = append(parts, Carts)
 	bonusRoutes(api)
 	parts = append(parts, Bonuses)
-	entity.Provide[Courier](n.Node, loggingCourier{})
+	entity.Provide[Courier](n.Node, fakeCourier{})
 	checkoutRoutes(api)
 	parts = append(parts, Bookings, Checkouts)
 	sales, salesErr := salesReport(ctx, n, api)
