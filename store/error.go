@@ -35,7 +35,7 @@ const (
 	ErrKeyTaken = storebase.ErrKeyTaken
 	// ErrAborted refuses a write whose entity already has the result [driver.CommitKey] of its transaction, or
 	// whose [driver.IndexRead] or [driver.Promise] is outdated. It also refuses one that depends on a lost revocation;
-	// see [driver.Write.Revoked].
+	// see [driver.Write.Revoked]. So does a waiting message, for a write with [driver.Write.EmptyInbox].
 	ErrAborted = storebase.ErrAborted
 	// ErrBacklog means that too many messages are waiting for the recipient.
 	ErrBacklog = storebase.ErrBacklog

@@ -5,9 +5,9 @@
 //
 // A store implements all of store.Store, or embeds a built-in one. Troupe finds the optional interfaces
 // by a type assertion, so a wrapper must pass on those that its underlying store has: [Arbiter],
-// [BacklogCounter], [Confirmer], [Cutter], [Diagnoser], [FeedLocator], [Isolator], [Relay],
-// [Vacuumed] and [Witness]. The Check functions validate arguments, and package storetest has the
-// conformance suite.
+// [BacklogCounter], [Confirmer], [Cutter], [Diagnoser], [FeedLocator], [InboxChecker], [Isolator],
+// [Relay], [Vacuumed] and [Witness]. The Check functions validate arguments, and package storetest has
+// the conformance suite.
 //
 // # Time
 //

@@ -119,6 +119,9 @@ type Write struct {
 	// Revoked names promises whose shared markers must exist, or CommitAll refuses the write with
 	// store.ErrAborted. Commit ignores it. It is empty unless the store is an [Arbiter].
 	Revoked []string `cbor:",omitempty"`
+	// EmptyInbox has CommitAll refuse the write with store.ErrAborted if the entity's inbox has an immediate
+	// message that was committed before the call. It is set only for an [InboxChecker].
+	EmptyInbox bool `cbor:",omitempty"`
 }
 
 // Empty reports whether w stores nothing.

@@ -139,6 +139,9 @@ func (r *request) addDependencies(a *attempt) {
 		for _, name := range w.Revoked {
 			r.revocations.row().index(i).result(w.Ownership.Shard.Type, w.Entity, driver.CommitKey(name))
 		}
+		if w.EmptyInbox { // see migration 30
+			r.revocations.row().index(i).text(w.Ownership.Shard.Type).text(w.Entity).null()
+		}
 		if a.mayExist {
 			r.markers.row().index(i).result(w.Ownership.Shard.Type, w.Entity, driver.CommitKey(w.Transaction))
 		}

@@ -24,7 +24,8 @@ const (
 )
 
 // Faulty is a [store.Store] that injects faults into calls to another. Of the optional interfaces, it
-// passes on [driver.Isolator] and [driver.Arbiter]. [Stale] affects only Holder, Live, Get, List and Table.
+// passes on [driver.Isolator], [driver.Arbiter] and [driver.InboxChecker].
+// [Stale] affects only Holder, Live, Get, List and Table.
 type Faulty struct {
 	forwarder
 

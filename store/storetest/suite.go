@@ -192,6 +192,7 @@ func ofTransactions() []test {
 		{"TransactionReadsExcludeEachOther", onIsolator(testRacingReads)},
 		{"TransactionSharesItsMarker", onArbiter(testSharedMarker)},
 		{"TransactionPromisesAreChecked", onArbiter(testPromises)},
+		{"TransactionOvertakesNoMessage", onTransactor(testEmptyInbox)},
 	}
 }
 

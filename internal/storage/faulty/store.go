@@ -338,6 +338,12 @@ func (s Store) Arbitrates() bool {
 	return ok && db.Arbitrates()
 }
 
+// ChecksInboxes implements [driver.InboxChecker].
+func (s Store) ChecksInboxes() bool {
+	db, ok := s.db.(driver.InboxChecker)
+	return ok && db.ChecksInboxes()
+}
+
 // Entities implements [driver.Journal].
 func (s Store) Entities(ctx context.Context, r driver.TypeID, after string, limit int) ([]driver.Listed, error) {
 	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Listed, error) {

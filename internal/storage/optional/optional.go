@@ -16,6 +16,7 @@ type Interfaces struct {
 	BacklogCounter driver.BacklogCounter
 	Confirmer      driver.Confirmer
 	FeedLocator    driver.FeedLocator
+	InboxChecker   driver.InboxChecker
 	Isolator       driver.Isolator
 	Vacuumed       driver.Vacuumed
 	Witness        driver.Witness
@@ -56,6 +57,7 @@ func resolve(n Node) *Interfaces {
 	all.BacklogCounter, _ = db.(driver.BacklogCounter)
 	all.Confirmer, _ = db.(driver.Confirmer)
 	all.FeedLocator, _ = db.(driver.FeedLocator)
+	all.InboxChecker, _ = db.(driver.InboxChecker)
 	all.Isolator, _ = db.(driver.Isolator)
 	all.Vacuumed, _ = db.(driver.Vacuumed)
 	all.Witness, _ = db.(driver.Witness)
