@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A feature joins the commands of durable entities at these points. Any may be nil.
@@ -58,7 +59,8 @@ type command struct {
 	before    int64 // the entity's sequence number
 	entries   indexBaseline
 	execution *txn.Execution
-	answered  error // in the answer to a request
+	answered  error        // in the answer to a request
+	fitness   work.Fitness // likewise
 }
 
 func (c *command) handle(invoke invoker) error {
@@ -70,6 +72,7 @@ func (c *command) handleAs(cmd engine.Command, invoke invoker) error {
 	c.before, _ = c.of.entity.Seq() // a refused call makes no attempt
 	c.stored = storedMessageOf(c.call)
 	err := c.of.entity.Handle(cmd, c)
+	noteMessage(c)
 	if errors.Is(err, errTimerEnded) {
 		return nil
 	}

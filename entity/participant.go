@@ -86,7 +86,13 @@ func (p participant) run(values context.Context, branch *engine.Branch, n *txn.C
 	all.parent = callContext{p.actor, values}
 	*c = call{site: e.host.site, actor: p.actor, message: m, parent: &all.parent, deadline: scope.Deadline, scope: scope, waiting: p.timer}
 	*cmd = command{of: e, call: c, invoke: e.invokeAsParticipant, bare: method.view}
-	step, err := branch.Run(c.parent, cmd.identify(nil), cmd)
+	var step engine.Step
+	var err error
+	if n.Direct {
+		step, err = runDirect(c.parent, cmd, branch, n, scope)
+	} else {
+		step, err = branch.Run(c.parent, cmd.identify(nil), cmd)
+	}
 	if err == nil && !unresolved(step.Err) { // the transaction is repeated after a refused lock, and otherwise counts the failure
 		endMeasuring(c, step.Err)
 	}

@@ -109,6 +109,10 @@ func (c *resultCodec) decode(data []byte, into any) (unknownFields bool, err err
 		return false, err
 	}
 	*task = e.ID
+	raw, isRaw := value.(*work.RawResult)
+	if isRaw {
+		*raw = work.RawResult{Data: e.Value, Fitness: e.Fitness}
+	}
 	if e.Error != nil {
 		*failure = wire.DecodeError(e.Error)
 		if e.Final && OutcomeOf(*failure) != Rejected {
@@ -116,8 +120,7 @@ func (c *resultCodec) decode(data []byte, into any) (unknownFields bool, err err
 		}
 		return false, nil
 	}
-	if raw, ok := value.(*work.RawResult); ok {
-		*raw = work.RawResult{Data: e.Value}
+	if isRaw {
 		return false, nil
 	}
 	v, err := c.value(e.Codec)

@@ -59,6 +59,6 @@ func (h *host) hint(m Message, stored *inbox.Delivery) (hint engine.Hint) {
 	if stored != nil {
 		hint.Key, awaited = cmp.Or(m.Key, stored.Key), stored.ReplyTo != ""
 	}
-	hint.New = h.creator != nil && hint.Key == "" && !awaited && prefix != resultPrefix && h.creator.CreatedBy(name)
+	hint.New = h.creator != nil && hint.Key == "" && !awaited && prefix != resultPrefix && h.creator.CreatedBy(name) && !h.initiatesDirectly(&m)
 	return hint
 }

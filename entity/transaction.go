@@ -82,6 +82,8 @@ func admitTransactions(c *command, a *actor.Ctx[Message], m *Message) {
 		}
 		c.transaction = h.transactions.Begin(life, own, m.MessageName(), participant{c.of, c.live, a, m.timer, false})
 		c.of.entity.ExpectUndo()
+	} else if h.initiatesDirectly(m) {
+		beginDirect(c, a, m)
 	} else if woken := m.Method == lockMethod; woken || h.lockRequests.Load() > 0 && !m.Timer { // they could no longer cancel that timer
 		h.transactions.Locks.Serve(own, participant{c.of, c.live, a, nil, woken}, woken)
 	}
@@ -131,6 +133,9 @@ func endExecution(c *command) {
 	if c.execution != nil {
 		c.execution.Release()
 		c.execution = nil
+		if c.transaction.IsDirect() { // any further attempt makes requests
+			c.transaction = nil
+		}
 	}
 }
 
@@ -170,7 +175,7 @@ func (t *sourceTimer) end(name string) {
 
 // within returns a client whose calls join the transaction of a method, whatever their context. Both may be nil.
 func within(c *client, method *call) *client {
-	if c == nil || method == nil || method.scope == nil {
+	if c == nil || method == nil || method.scope == nil || method.direct {
 		return c
 	}
 	bound := *c
@@ -189,6 +194,9 @@ func methodOf(ctx context.Context, c *client) *call {
 
 // callInTransaction makes an entity a participant.
 func callInTransaction(ctx context.Context, from *call, to *client, id string, m Message) ([]byte, error) {
+	if err := from.refuseIfDirect(); err != nil {
+		return nil, err
+	}
 	if !to.of.durable {
 		return nil, withOutcome(fmt.Errorf("%w: a transaction cannot call %s", ErrNotDurable, to.of.name), NotHandled)
 	}

@@ -21,6 +21,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/directtest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -36,20 +37,23 @@ var (
 // TestAgainstModel runs generated workflows on a cluster, with signals, cancellations, retries, restarts,
 // deletions, crashes and rollbacks. All that their code sees, and the minute in which it does, must be as in the
 // reference model. Odd seeds use a store that saves no requests, and replay after each step. No run may diverge.
+// Each seed runs with requests, with direct calls, and with a random mix.
 func TestAgainstModel(t *testing.T) {
 	for seed := *modelFirstSeed; seed < *modelFirstSeed+*modelSeeds; seed++ {
-		t.Run(strconv.Itoa(seed), func(t *testing.T) {
-			script := newModelScript(uint64(seed))
-			synctest.Test(t, func(t *testing.T) {
-				m := startModelWorld(t, script, seed%2 == 1)
-				for _, a := range script.actions {
-					time.Sleep(m.until(a.minute))
-					m.act(a)
-				}
-				time.Sleep(m.until(script.minute + 1))
-				m.compare()
+		for _, calls := range directtest.Forced() {
+			t.Run(strconv.Itoa(seed)+"/"+string(calls), func(t *testing.T) {
+				script := newModelScript(uint64(seed))
+				synctest.Test(t, func(t *testing.T) {
+					m := startModelWorld(t, script, seed%2 == 1, calls)
+					for _, a := range script.actions {
+						time.Sleep(m.until(a.minute))
+						m.act(a)
+					}
+					time.Sleep(m.until(script.minute + 1))
+					m.compare()
+				})
 			})
-		})
+		}
 	}
 }
 
@@ -91,7 +95,7 @@ type modelWorld struct {
 	owners map[string]string // and the reverse
 }
 
-func startModelWorld(t *testing.T, s *modelScript, plain bool) *modelWorld {
+func startModelWorld(t *testing.T, s *modelScript, plain bool, calls directtest.Mode) *modelWorld {
 	m := &modelWorld{t: t, script: s, accepted: map[string][]int{}, facts: map[string]string{}, keys: map[string]string{}, owners: map[string]string{}}
 	m.deployed.Store(int64(s.firstVersion))
 	for i := range modelSignals {
@@ -111,6 +115,7 @@ func startModelWorld(t *testing.T, s *modelScript, plain bool) *modelWorld {
 		db = plainStore{store.NewMemory()}
 	}
 	m.cluster = troupetest.New(t, s.nodes, func(n *troupe.Node) (app modelNode, _ error) {
+		calls.Set(n)
 		var errs [6]error
 		version, few := workflow.Version(int(m.deployed.Load())), entity.Sharding{Shards: s.nodes}
 		app.stocks, errs[0] = Stocks.Join(n, few)

@@ -15,6 +15,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/directtest"
 	"github.com/troupe-go/troupe/internal/testing/requestlog"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/troupetest"
@@ -32,7 +33,7 @@ var (
 	})
 )
 
-// An office is a cluster with ledgers and one workflow, on a store that records requests.
+// An office is a cluster with ledgers and one workflow, on a store that records requests. Its runs make no direct calls.
 type office struct {
 	*troupetest.Cluster[officeNode]
 	t      *testing.T
@@ -62,6 +63,7 @@ func newOffice(t *testing.T, nodes int, plain bool, f func(w workflow.Ctx, input
 		return f(w, input)
 	}, options...)
 	o.Cluster = troupetest.New(t, nodes, func(n *troupe.Node) (app officeNode, _ error) {
+		directtest.Never.Set(n)
 		var errs [2]error
 		app.ledgers, errs[0] = ledgers.Join(n, few)
 		app.Runs, errs[1] = flow.Join(n, few)
@@ -171,6 +173,20 @@ func TestCallTakesOneTrip(t *testing.T) {
 			equal(t, o.run(strconv.Itoa(i), fmt.Sprint("warm", i)), "warm 0 1 2<nil>")
 			const run = "commit workflow.test"
 			equal(t, o.db.Requests(), run+", "+run+strings.Repeat(", commit ledger, "+run, 3))
+		}
+	})
+	bubble(t, "direct calls take one read and one commit", func(t *testing.T) {
+		o := newOffice(t, 3, false, thrice)
+		for i := range o.Size() {
+			directtest.Always.Set(o.Node(i))
+		}
+		for i := range 12 { // so that each node has seen a run begin with a direct call
+			o.run(fmt.Sprint("other", i), fmt.Sprint("other", i))
+		}
+		o.afterScan()
+		for i := range 12 {
+			equal(t, o.run(strconv.Itoa(i), fmt.Sprint("warm", i)), "warm 0 1 2<nil>")
+			equal(t, o.db.Requests(), "load workflow.test, transaction workflow.test")
 		}
 	})
 	bubble(t, "a store without receipts", func(t *testing.T) {

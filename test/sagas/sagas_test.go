@@ -3,6 +3,7 @@
 package sagas
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -20,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
+	"github.com/troupe-go/troupe/internal/testing/directtest"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -27,10 +29,13 @@ import (
 var (
 	first = flag.Int("first", 1, "the first seed")
 	seeds = flag.Int("seeds", 3, "the number of seeds, each of which has 450 runs")
+	calls = flag.String("calls", "", "default, never, always or random: which calls are direct; without it, the seeds take turns")
 )
 
+var deployments = []string{"none", "versioned", "unversioned"}
+
 func TestGeneratedSagasAreExact(t *testing.T) {
-	for _, deploy := range []string{"none", "versioned", "unversioned"} {
+	for _, deploy := range deployments {
 		sums := map[string]int{}
 		for seed := *first; seed < *first+*seeds; seed++ {
 			t.Run(fmt.Sprint(deploy, "/", seed), func(t *testing.T) {
@@ -76,6 +81,7 @@ func newSite(t *testing.T, seed int, deploy string) *site {
 	s.db.Count = func(string) {}
 	s.code.Store(newApp(s.orders, "none"))
 	s.Cluster = troupetest.New(t, []int{3, 1, 1}[seed%3], func(n *troupe.Node) (node, error) {
+		s.calls().Set(n)
 		a := s.code.Load()
 		ctx, err := entity.Join(t.Context(), n, entity.Sharding{Shards: 4}, a.stocks, a.undoer, a.child, a.saga, a.timed)
 		return node{a, ctx}, err
@@ -91,6 +97,12 @@ func newSite(t *testing.T, seed int, deploy string) *site {
 		}
 	}
 	return s
+}
+
+// calls gives each mode a turn with each kind of deployment, and with three nodes.
+func (s *site) calls() directtest.Mode {
+	modes := directtest.Forced()
+	return cmp.Or(directtest.Mode(*calls), modes[(s.seed+slices.Index(deployments, s.deploy))%len(modes)])
 }
 
 func (s *site) must(err error) {

@@ -63,7 +63,7 @@ func (all *claims) add(c *commit) (fits bool) {
 
 // confirmSame reports whether one of two writes to an entity can stand for both.
 func confirmSame(a, b *driver.Write) bool {
-	return onlyConfirms(a) && onlyConfirms(b) && a.Ownership == b.Ownership && a.After == b.After
+	return onlyConfirms(a) && onlyConfirms(b) && a.Ownership == b.Ownership && a.After == b.After && a.EmptyInbox == b.EmptyInbox
 }
 
 // compatible returns how many of the first commits can share a batch.

@@ -147,6 +147,17 @@ func (e *Entity) Floor() int64 { return e.image.floor() }
 // Sync waits until all applied changes are durable.
 func (e *Entity) Sync() error { return e.gate.sync() }
 
+// EndLinger starts a commit that waits for the next command. Call it if that command cannot join the commit.
+func (e *Entity) EndLinger() {
+	g := &e.gate
+	g.mu.Lock()
+	r := g.flying
+	g.mu.Unlock()
+	if r != nil {
+		g.endLinger(r)
+	}
+}
+
 // TakeUndone reports whether an undo has replaced the state since the last call, which clears its unstored fields.
 func (e *Entity) TakeUndone() (undone bool) {
 	undone, e.gate.undone = e.gate.undone, false

@@ -74,7 +74,7 @@ func AsInitiator(w driver.Write, execution string, keep bool) driver.Write {
 func AsParticipant(w driver.Write, execution string, keep bool) driver.Write {
 	d := allApplied
 	if !keep {
-		w, d = driver.Write{Ownership: w.Ownership, Entity: w.Entity, After: w.After}, nothingApplied
+		w, d = driver.Write{Ownership: w.Ownership, Entity: w.Entity, After: w.After, EmptyInbox: w.EmptyInbox}, nothingApplied
 	}
 	if marker.IsShared(execution) {
 		w.Transaction = execution

@@ -17,6 +17,7 @@ func MergeWrite(earlier *driver.Write, later driver.Write) {
 	earlier.Mail.Merge(later.Mail)
 	earlier.Entries = mergeEntries(earlier.Entries, later.Entries)
 	earlier.Prune = max(earlier.Prune, later.Prune)
+	earlier.EmptyInbox = earlier.EmptyInbox || later.EmptyInbox
 	earlier.Snapshot = cmp.Or(later.Snapshot, earlier.Snapshot)
 	for _, name := range later.Revoked {
 		if !slices.Contains(earlier.Revoked, name) {

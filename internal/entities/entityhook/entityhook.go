@@ -51,6 +51,17 @@ func AfterTypes(join func(context.Context, entity.Host) error) entity.Joinable {
 	})
 }
 
+// InTransaction reports whether a run's method can make direct calls; see work.DirectResult.
+func InTransaction(c entity.Ctx) bool { return entities.InTransaction(c) }
+
+// TakesDirectCalls reports whether a direct call to an entity is worth an attempt.
+func TakesDirectCalls(n work.Node, typ, id string) bool { return entities.TakesDirectCalls(n, typ, id) }
+
+// CallDirectly makes a direct call. After an error, the method must fail.
+func CallDirectly(c entity.Ctx, call work.EncodedCall, id string) (work.DirectResult, error) {
+	return entities.CallDirectly(c, call, id)
+}
+
 // InMethod reports whether ctx belongs to a running method.
 func InMethod(ctx context.Context) bool { return entities.InMethod(ctx) }
 

@@ -60,7 +60,11 @@ func (x *Execution) await(ctx context.Context, c *outgoing) *reply {
 		r = refusal(failTemporarily, c.to, lateReason)
 	}
 	x.of.noteOrder(r)
-	x.record(c.method, r)
+	if r.Declined {
+		x.withdraw(c.method, r)
+	} else {
+		x.record(c.method, r)
+	}
 	return r
 }
 

@@ -78,6 +78,7 @@ func remedyFor(err error) remedy {
 }
 
 func (l *Lock) answer(to address, r *reply) {
+	r.Declined = r.Declined || l.Direct && !l.called && r.Setback != nil
 	l.partition.manager.link.answer(to, l.id.execution, l.id.key, r)
 }
 
@@ -131,6 +132,10 @@ func (l *Lock) perform(c *Call, s *Session) *reply {
 	r := &reply{Data: done.Data, Write: new(done.Write), Changed: done.Changed, Reads: scope.reads(), Arbitrates: l.partition.manager.arbitrates}
 	if done.Reading != nil && marker.IsShared(l.id.execution) && len(l.readings) < engine.MaxReadings {
 		l.readings = append(l.readings, done.Reading)
+	}
+	if c.Direct {
+		r.Fitness, r.Undone = scope.Fitness, done.Err != nil && engine.Temporary(done.Err)
+		r.Write.EmptyInbox = !r.Undone
 	}
 	if done.Err != nil {
 		r.Error = wire.AppendError(nil, done.Err)

@@ -31,6 +31,8 @@ type Host struct {
 	IsView func(method string) bool
 	// Promises is engine.Journal.Promises.
 	Promises func(id, view string) bool
+	// HasMessages is inbox.Service.HasWaiting.
+	HasMessages func(id string) bool
 
 	pending *atomic.Int64 // the type's locks and requests
 }
@@ -53,6 +55,8 @@ type Entity interface {
 	Ended(before int64)
 	// Idle reports whether it has nothing to do but serve locks.
 	Idle() bool
+	// LastMessage returns when it has last handled a durable message that could not have been a direct call.
+	LastMessage() time.Time
 }
 
 // A Manager has the locks of a node's entities. Each entity grants its own, between messages.
@@ -62,6 +66,7 @@ type Manager struct {
 	arbitrates bool // see driver.Arbiter
 	ordering   *ordering
 	contention contention
+	busy       expiringKeys // the entities that decline direct calls
 	workers    workers
 	running    func(execution string) *Execution // see Service.running
 

@@ -40,6 +40,7 @@ func (p *partition) receive(asker address, r *request) {
 	}
 	l, refused := p.admit(asker, r)
 	if refused != nil {
+		refused.Declined = r.Lock != nil && r.Lock.Direct
 		p.manager.link.answer(asker, r.Execution, r.Key, refused)
 	} else if r.Lock != nil {
 		p.wake(r.Key)
@@ -52,7 +53,7 @@ func (p *partition) limitWait(l *Lock) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.granted.IsZero() && p.locks[l.id] == l {
-		l.overdue = time.AfterFunc(maxLockWait, func() { p.refuse(l, giveWay, p.holderOf(l.id.key)) })
+		l.overdue = time.AfterFunc(l.maxWait(), func() { p.refuse(l, giveWay, p.holderOf(l.id.key)) })
 	}
 }
 

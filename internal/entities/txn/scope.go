@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/store/driver"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -16,6 +17,7 @@ import (
 // A Scope makes the calls of one method within a transaction. They take turns to begin, which gives them their order.
 type Scope struct {
 	Deadline time.Time
+	Fitness  work.Fitness // the entity sets it after a direct call
 
 	own       Key
 	isolated  bool // see Transaction.isolated

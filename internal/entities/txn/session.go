@@ -133,6 +133,11 @@ func (s *Session) serveHolders() *engine.Outcome {
 			l.answer(next.asker, new(reply))
 			s.release(l)
 		case sessionstate.Perform:
+			if r := s.declineIfBusy(l); r != nil {
+				l.answer(next.asker, r)
+				s.release(l)
+				continue
+			}
 			r := s.perform(l, next)
 			if r.Sealed {
 				s.sealEarly(l)
@@ -147,6 +152,7 @@ func (s *Session) serveHolders() *engine.Outcome {
 			s.branch.Confirm(*l.outcome, l.readings)
 			s.release(l)
 		case sessionstate.End:
+			s.noteDirectEnd(l)
 			return l.outcome
 		case sessionstate.Check:
 			for _, l := range s.holders {

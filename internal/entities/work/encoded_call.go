@@ -11,5 +11,6 @@ type EncodedCall struct {
 
 // RawResult, as the value of an entity.Result, keeps a result of any type encoded.
 type RawResult struct {
-	Data []byte
+	Data    []byte
+	Fitness Fitness // also set beside an error
 }

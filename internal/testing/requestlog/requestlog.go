@@ -59,6 +59,12 @@ func (s *Store) Commit(ctx context.Context, b driver.Batch) error {
 	return s.Memory.Commit(ctx, b)
 }
 
+// CommitAll implements driver.Journal.
+func (s *Store) CommitAll(ctx context.Context, b driver.Batch) error {
+	s.record("transaction", b.TypeID())
+	return s.Memory.CommitAll(ctx, b)
+}
+
 // Load implements driver.Journal.
 func (s *Store) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	s.record("load", r)

@@ -76,7 +76,9 @@ func (e *Executor) Execute(run work.Run, o *runentity.Opening) {
 	defer x.close()
 	err := x.begin(o)
 	for err == nil {
-		err = x.iterate()
+		if err = x.iterate(); errors.Is(err, errUndone) {
+			err = x.replay()
+		}
 	}
 	if !errors.Is(err, runentity.ErrClaimLost) {
 		x.giveUp(err)

@@ -77,6 +77,11 @@ func (m *Machine) Forward() { m.forwards = true }
 // IsDelayed reports whether the delay after a failed or stalled round is still running.
 func (m *Machine) IsDelayed(now int64) bool { return m.notBefore > now }
 
+// IsDue reports whether a message is waiting, apart from those of a first delivery that is under way.
+func (m *Machine) IsDue(now int64) bool {
+	return m.state == Held || m.state == Retrying || m.due != Never && m.due <= now
+}
+
 // TimerFired ends a [Sleep]. The delay is then over, even if the wall clock was set back meanwhile.
 func (m *Machine) TimerFired() { m.notBefore = 0 }
 
