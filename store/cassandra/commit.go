@@ -6,6 +6,9 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra/internal/coordination"
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
+	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -20,24 +23,19 @@ type commit struct {
 	preparation    preparation // if set, the write is only prepared
 
 	// Each step decides these again.
-	feedsOff  bool // the events stay unpublished
-	deferred  bool // the outbox is left to the publisher
-	unrelayed span // the entity's outbox, if the write adds to it
+	feedsOff  bool     // the events stay unpublished
+	deferred  bool     // the outbox is left to the publisher
+	unrelayed cql.Span // the entity's outbox, if the write adds to it
 
 	done    bool
-	applied *txn        // nil if an earlier call has applied the write
+	applied *mutation   // nil if an earlier call has applied the write
 	outbox  []outboxRow // left to relay
-	trial   *txn        // would have applied the prepared write
-}
-
-type commitID struct {
-	partition
-	digest string
+	trial   *mutation   // would have applied the prepared write
 }
 
 func (c *commit) run(ctx context.Context, p partition) error {
 	if c.write.NewAt != 0 || len(c.write.Mail.Recalls) > 0 {
-		return unsupported("writes without a load, or recalls")
+		return cql.Unsupported("writes without a load, or recalls")
 	}
 	c.digest = fullDigest(c.write)
 	e, err := c.firstRead(ctx, p)
@@ -57,7 +55,7 @@ func (c *commit) run(ctx context.Context, p partition) error {
 // firstRead skips the cache for a transaction, whose entities other nodes write.
 func (c *commit) firstRead(ctx context.Context, p partition) (entity, error) {
 	if c.write.Transaction != "" {
-		return c.entities.read(ctx, p, p.db.quorum)
+		return c.entities.read(ctx, p, p.db.Quorum)
 	}
 	return c.entities.cachedOrRead(ctx, p)
 }
@@ -104,11 +102,11 @@ func (c *commit) catchUp(ctx context.Context, e entity) (_ entity, err error) {
 	if c.preparation.ID != 0 {
 		return c.relay.catchUp(ctx, e, c.write.Ownership.Shard.ID)
 	}
-	c.feedsOff, err = c.relay.modes.isOff(ctx, e.ring)
+	c.feedsOff, err = c.relay.modes.isOff(ctx, e.Ring)
 	if err != nil {
 		return e, err
 	}
-	c.unrelayed = span{}
+	c.unrelayed = cql.Span{}
 	c.deferred, err = c.relay.publisher.accepts(ctx, c.write)
 	switch {
 	case err != nil:
@@ -133,7 +131,7 @@ func (c *commit) repeated(ctx context.Context, e *entity, refusal error) (bool, 
 	case c.cancelsAgain(e):
 		return false, nil
 	}
-	receipt, _, err := first(ctx, e.rows(`part = 'receipt' AND key = ?`, c.writer))
+	receipt, _, err := cql.First(ctx, e.Rows(`part = 'receipt' AND key = ?`, c.writer))
 	return receipt.Name == c.digest, err
 }
 
@@ -147,7 +145,7 @@ func (c *commit) cancelsAgain(e *entity) bool {
 // completeEarlier brings an earlier call's transaction to a quorum, removes the hints of the messages that it
 // has handled, and relays its outbox.
 func (c *commit) completeEarlier(ctx context.Context, p partition) (entity, error) {
-	e, err := c.entities.read(ctx, p, p.db.serial)
+	e, err := c.entities.read(ctx, p, p.db.Serial)
 	if err != nil {
 		return e, err
 	}
@@ -161,11 +159,11 @@ func (c *commit) completeEarlier(ctx context.Context, p partition) (entity, erro
 // that attempt can have read the reminders that an earlier one has stored. A scan finds what this misses.
 func (c *commit) removeHandled(ctx context.Context, p partition) {
 	id := commitID{p, c.digest}
-	if keys := c.entities.uncertain.get(id); len(keys) > 0 {
-		c.entities.uncertain.put(id, nil)
-		doubtful := make([]hint, len(keys))
+	if keys := c.entities.uncertain.Get(id); len(keys) > 0 {
+		c.entities.uncertain.Put(id, nil)
+		doubtful := make([]hint.Hint, len(keys))
 		for i, key := range keys {
-			doubtful[i] = hint{key, hintValue{Type: p.ring.Type}}
+			doubtful[i] = hint.Hint{Key: key, Value: hint.Value{Type: p.Ring.Type}}
 		}
 		c.settler.trySettle(ctx, doubtful)
 	}
@@ -173,11 +171,11 @@ func (c *commit) removeHandled(ctx context.Context, p partition) {
 
 // confirm claims the entity for its shard's owner, and returns the refusal if e is still current.
 func (c *commit) confirm(ctx context.Context, e entity, refusal error) (entity, error) {
-	var shard shardHeader
-	if _, err := shardPartition(e.db, c.write.Ownership.Shard).read(ctx, &shard); err != nil {
+	var shard coordination.ShardHeader
+	if _, err := coordination.ShardPartition(e.db.DB, c.write.Ownership.Shard).Read(ctx, &shard); err != nil {
 		return e, err
 	}
-	now, err := c.entities.read(ctx, e.partition, e.db.serial)
+	now, err := c.entities.read(ctx, e.partition, e.db.Serial)
 	switch {
 	case err != nil:
 		return e, err
@@ -216,8 +214,8 @@ func (c *commit) attempt(ctx context.Context, e entity) (entity, error) {
 	}
 	t, outbox, pieces, err := c.plan(ctx, &e)
 	switch {
-	case errors.Is(err, errChanged):
-		return c.entities.readAfterConflict(ctx, e, e.db.quorum)
+	case errors.Is(err, cql.ErrChanged):
+		return c.entities.readAfterConflict(ctx, e, e.db.Quorum)
 	case errors.Is(err, store.ErrNoMessage):
 		return c.confirm(ctx, e, err)
 	case err != nil:
@@ -233,7 +231,7 @@ func (c *commit) attempt(ctx context.Context, e entity) (entity, error) {
 }
 
 // plan returns the write's last transaction, without index entries, and the pieces that must be staged before it.
-func (c *commit) plan(ctx context.Context, e *entity) (t *txn, outbox []outboxRow, pieces []piece, err error) {
+func (c *commit) plan(ctx context.Context, e *entity) (t *mutation, outbox []outboxRow, pieces []piece, err error) {
 	repeating, err := c.readMail(ctx, e)
 	if err != nil {
 		return nil, nil, nil, err
@@ -263,7 +261,7 @@ func (c *commit) plan(ctx context.Context, e *entity) (t *txn, outbox []outboxRo
 	return t, outbox, pieces, nil
 }
 
-func (c *commit) addEntries(ctx context.Context, t *txn) error {
+func (c *commit) addEntries(ctx context.Context, t *mutation) error {
 	if len(c.write.Entries) == 0 {
 		return nil
 	}
@@ -275,7 +273,7 @@ func (c *commit) addEntries(ctx context.Context, t *txn) error {
 }
 
 // complete adds the index entries to the write's last transaction, and runs it.
-func (c *commit) complete(ctx context.Context, t *txn, outbox []outboxRow) (entity, error) {
+func (c *commit) complete(ctx context.Context, t *mutation, outbox []outboxRow) (entity, error) {
 	e := t.old
 	if err := c.addEntries(ctx, t); err != nil {
 		return e, err
@@ -288,11 +286,11 @@ func (c *commit) complete(ctx context.Context, t *txn, outbox []outboxRow) (enti
 		return c.refuseKey(ctx, e)
 	}
 	if err != nil {
-		c.entities.uncertain.putWeighted(commitID{e.partition, c.digest}, t.obsolete, 1+len(t.obsolete)/4)
+		c.entities.uncertain.PutWeighted(commitID{e.partition, c.digest}, t.obsolete, 1+len(t.obsolete)/4)
 		return e, err
 	}
 	if !applied {
-		return c.entities.readAfterConflict(ctx, e, e.db.quorum)
+		return c.entities.readAfterConflict(ctx, e, e.db.Quorum)
 	}
 	c.done, c.applied, c.outbox = true, t, outbox
 	return t.entity, nil
@@ -312,23 +310,23 @@ func (c *commit) refuseKey(ctx context.Context, e entity) (entity, error) {
 	case applied:
 		return t.entity, store.ErrKeyTaken
 	}
-	return c.entities.readAfterConflict(ctx, e, e.db.serial)
+	return c.entities.readAfterConflict(ctx, e, e.db.Serial)
 }
 
 // noteEntries keeps the index hints of a failed attempt until the write has an outcome. Readers settle those
 // that are forgotten.
-func (c *commit) noteEntries(t *txn) {
+func (c *commit) noteEntries(t *mutation) {
 	id := commitID{t.partition, c.digest}
-	all := append(t.changedEntries(), c.entities.uncertainEntries.get(id)...)
+	all := append(t.changedEntries(), c.entities.uncertainEntries.Get(id)...)
 	if n := min(len(all), driver.MaxPage); n > 0 {
-		c.entities.uncertainEntries.putWeighted(id, all[:n], n)
+		c.entities.uncertainEntries.PutWeighted(id, all[:n], n)
 	}
 }
 
 func (c *commit) settleEntries(ctx context.Context, p partition) {
 	id := commitID{p, c.digest}
-	if all := c.entities.uncertainEntries.get(id); len(all) > 0 {
-		c.entities.uncertainEntries.put(id, nil)
+	if all := c.entities.uncertainEntries.Get(id); len(all) > 0 {
+		c.entities.uncertainEntries.Put(id, nil)
 		c.settler.trySettle(ctx, all)
 	}
 }
@@ -349,8 +347,8 @@ func (c *commit) readMail(ctx context.Context, e *entity) (map[driver.Position]*
 			return nil, err
 		}
 	}
-	rows, err := mapAll(again, func(p driver.Position) (*messageRow, error) {
-		return c.entities.message(ctx, e.partition, queueOf(p), p, e.db.quorum)
+	rows, err := cql.MapAll(again, func(p driver.Position) (*messageRow, error) {
+		return c.entities.message(ctx, e.partition, queueOf(p), p, e.db.Quorum)
 	})
 	repeating := map[driver.Position]*messageRow{}
 	for i, p := range again {
@@ -361,7 +359,7 @@ func (c *commit) readMail(ctx context.Context, e *entity) (map[driver.Position]*
 
 // applyMail changes the entity's own queues, and returns the messages for its outbox. Immediate messages
 // to itself are among those, so that a commit never competes with senders.
-func applyMail(t *txn, mail *driver.Mail, repeating map[driver.Position]*messageRow) (outgoing []message, refusal error) {
+func applyMail(t *mutation, mail *driver.Mail, repeating map[driver.Position]*messageRow) (outgoing []message, refusal error) {
 	for _, a := range mail.Acks {
 		existed, m := t.drop(queueOf(a.Position), a.Position), repeating[a.Position]
 		if !existed || a.Next != 0 && m == nil {
@@ -373,7 +371,7 @@ func applyMail(t *txn, mail *driver.Mail, repeating map[driver.Position]*message
 	}
 	t.cancel(mail.Cancels)
 	for _, m := range mail.Outbox {
-		if m.Due != 0 && m.Type == t.ring.Type && store.EntityKey(m.Entity) == t.id {
+		if m.Due != 0 && m.Type == t.Ring.Type && store.EntityKey(m.Entity) == t.ID {
 			t.add(newMessage(m))
 		} else {
 			outgoing = append(outgoing, newMessage(m))
@@ -383,7 +381,7 @@ func applyMail(t *txn, mail *driver.Mail, repeating map[driver.Position]*message
 }
 
 // applyJournal applies the rest of a write, except for the rows of its events.
-func applyJournal(t *txn, w *driver.Write, writer, digest string) {
+func applyJournal(t *mutation, w *driver.Write, writer, digest string) {
 	h, rest := &t.header, *w
 	rest.Events = nil
 	h.Commits = cmp.Or(h.Commits, t.now.UnixMicro()) // numbers results above those that a purge has deleted

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
+	"github.com/troupe-go/troupe/store/cassandra/internal/coordination"
 )
 
 // A move fills an empty keyspace from a stopped SQL store; see docs/design/cassandra.md. It writes the tables directly,
@@ -94,7 +95,7 @@ func (db *database) checkEmpty(ctx context.Context) error {
 		return fmt.Errorf("check that the target is empty: %w", err)
 	}
 	if !empty {
-		return fmt.Errorf("the keyspace %s is not empty. If an earlier copy was complete, start the nodes on it; otherwise use a new keyspace", db.keyspace)
+		return fmt.Errorf("the keyspace %s is not empty. If an earlier copy was complete, start the nodes on it; otherwise use a new keyspace", db.Keyspace)
 	}
 	return nil
 }
@@ -109,7 +110,7 @@ func (m move) fill(ctx context.Context, db *database, report storecopy.Report) (
 		err = out.audit.verify(ctx, db, m.persist, m.Counter(storecopy.Verified, out.audit.rows))
 	}
 	if err == nil {
-		err = m.persist(ctx, func() error { return c.cutBeforeSharedFeeds(ctx, newState(db)) })
+		err = m.persist(ctx, func() error { return c.cutBeforeSharedFeeds(ctx, coordination.NewState(db.DB)) })
 	}
 	if ctx.Err() != nil {
 		return "", fmt.Errorf("interrupted: %w", context.Cause(ctx))

@@ -14,6 +14,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -50,15 +51,15 @@ var insertedColumns = regexp.MustCompile(`^INSERT INTO (\S+) \(([^)]+)\)`)
 
 func newAudit() audit { return audit{began: time.Now(), tables: map[string]*auditedTable{}} }
 
-func (a *audit) note(s statement, size int) {
-	t := a.tables[s.cql]
+func (a *audit) note(s cql.Statement, size int) {
+	t := a.tables[s.CQL]
 	if t == nil {
-		match := insertedColumns.FindStringSubmatch(s.cql)
+		match := insertedColumns.FindStringSubmatch(s.CQL)
 		t = &auditedTable{name: match[1], columns: strings.Split(match[2], ", ")}
-		a.tables[s.cql] = t
+		a.tables[s.CQL] = t
 	}
 	a.rows++
-	t.written.add(t.columns, s.args)
+	t.written.add(t.columns, s.Args)
 	t.noteSize(size)
 }
 
@@ -100,7 +101,7 @@ func (d *digests) add(columns []string, values []any) {
 // verify reads the tables side by side, at a quorum. It calls tick for each row.
 func (a *audit) verify(ctx context.Context, db *database, persist persistFunc, tick func()) error {
 	var mu sync.Mutex
-	return forAll(slices.Collect(maps.Values(a.tables)), func(t *auditedTable) error {
+	return cql.ForAll(slices.Collect(maps.Values(a.tables)), func(t *auditedTable) error {
 		var found digests
 		err := t.scan(ctx, db, persist, func(values []any) {
 			found.add(t.columns, values)
@@ -157,14 +158,14 @@ func (t *auditedTable) readPage(ctx context.Context, db *database, state []byte)
 	if slices.Contains(t.columns, "header") {
 		query = `DISTINCT ` + query
 	}
-	it := db.session.Query(`SELECT ` + query).PageSize(rows).PageState(state).IterContext(ctx)
+	it := db.Session.Query(`SELECT ` + query).PageSize(rows).PageState(state).IterContext(ctx)
 	cells, fields := make([]rawCell, len(t.columns)), make([]any, len(t.columns))
 	for i := range cells {
 		fields[i] = &cells[i]
 	}
 	for it.Scan(fields...) {
 		// A partition with only a header is returned as a row of nulls. The guard's rows are this process's own.
-		isGuard := t.name == db.records && string(cells[0]) == dataCentersKind
+		isGuard := t.name == db.Records && string(cells[0]) == dataCentersKind
 		if cells[len(cells)-1] == nil || isGuard {
 			continue
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
+	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -61,46 +63,46 @@ type copiedEntity struct {
 	out  *bulkWriter
 	now  time.Time
 
-	exists   bool           // it has more than retained events
-	retained []prunedEvents // by feed, oldest first
-	kept     []prunedEvents // its other events, likewise
-	index    indexRow       // the entries that are not written yet
+	exists   bool                // it has more than retained events
+	retained []hint.PrunedEvents // by feed, oldest first
+	kept     []hint.PrunedEvents // its other events, likewise
+	index    indexRow            // the entries that are not written yet
 }
 
 func (c *converter) newEntity(of storecopy.Entity) *copiedEntity {
 	e := &copiedEntity{from: c, out: c.out, now: time.Now()}
-	e.partition = partition{c.db, "entity", driver.TypeID{Cluster: of.Cluster, Type: of.Type}, of.Key}
+	e.partition = c.db.partition("entity", driver.TypeID{Cluster: of.Cluster, Type: of.Type}, of.Key)
 	e.version, e.header.Commits = nextVersion(0, e.now), e.now.UnixMicro()
 	return e
 }
 
-func (e *copiedEntity) record(s statement) {
+func (e *copiedEntity) record(s cql.Statement) {
 	e.exists = true
 	e.out.record(s)
 }
 
-func (e *copiedEntity) archive(part string, bucket int64, r row) {
+func (e *copiedEntity) archive(part string, bucket int64, r cql.Row) {
 	e.exists = true
-	e.out.write(plainWrite{archive{e.partition}.insert(part, bucket, r), 5})
+	e.out.write(cql.PlainWrite{Statement: archive{e.partition}.insert(part, bucket, r), KeyColumns: 5})
 }
 
-func (e *copiedEntity) newRef(class string) hintRef { return e.out.newRef(e.ring.Cluster, class) }
+func (e *copiedEntity) newRef(class string) hint.Ref { return e.out.newRef(e.Ring.Cluster, class) }
 
-func (e *copiedEntity) writeHint(h hint) {
+func (e *copiedEntity) writeHint(h hint.Hint) {
 	h.Written = e.now.UnixMicro()
 	e.out.hint(h)
 }
 
 // locate stores where a feed has an event, so that it can be erased there. It returns the extended ranges.
-func (e *copiedEntity) locate(ranges []prunedEvents, f storecopy.Fields) []prunedEvents {
-	if !hasFeed(e.ring.Type) {
+func (e *copiedEntity) locate(ranges []hint.PrunedEvents, f storecopy.Fields) []hint.PrunedEvents {
+	if !hasFeed(e.Ring.Type) {
 		return nil
 	}
-	feed, seq, position := e.from.shards[f.Int("shard")].id, f.Int("seq"), f.Int("position")
-	e.out.write(insertPosition(e.db, e.ring, e.id, seq, position))
-	e.mail.Feed = e.db.firstFeed(e.ring.Type, feed)
+	feed, seq, position := e.from.shards[f.Int("shard")].ID, f.Int("seq"), f.Int("position")
+	e.out.write(insertPosition(e.db, e.Ring, e.ID, seq, position))
+	e.mail.Feed = e.db.firstFeed(e.Ring.Type, feed)
 	if len(ranges) == 0 || ranges[len(ranges)-1].Shard != feed {
-		ranges = append(ranges, prunedEvents{Shard: feed, Seqs: span{First: seq}})
+		ranges = append(ranges, hint.PrunedEvents{Shard: feed, Seqs: cql.Span{First: seq}})
 	}
 	last := &ranges[len(ranges)-1]
 	last.Head, last.Seqs.Last = position, seq
@@ -116,7 +118,7 @@ func (e *copiedEntity) event(f storecopy.Fields) {
 		h.Pruned = r.Seq - 1
 	}
 	h.Last, h.Archived, h.Largest = r.Seq, r.Seq, max(h.Largest, len(r.Data))
-	e.archive(eventPart, eventBucket(r.Seq), row{Record: r, written: f.Time("written").UnixMicro()})
+	e.archive(eventPart, eventBucket(r.Seq), cql.Row{Record: r, Written: f.Time("written").UnixMicro()})
 	e.kept = e.locate(e.kept, f)
 }
 
@@ -124,7 +126,7 @@ func (e *copiedEntity) snapshot(f storecopy.Fields) {
 	r := recordOf(f)
 	e.header.Snapshot, e.header.Origin, e.mail.Origin = r.Seq, f.Int("origin"), f.Int("origin")
 	r.Seq = 0 // the header has it
-	e.record(e.insert(snapshotPart, row{Record: r}))
+	e.record(e.Insert(snapshotPart, cql.Row{Record: r}))
 }
 
 // indexEntry uses the lasting class, to which the collector would otherwise move each hint by a transaction.
@@ -134,18 +136,18 @@ func (e *copiedEntity) indexEntry(f storecopy.Fields) {
 		e.finishIndex()
 		e.index = indexRow{index: name, Unique: f.Bool("is_unique"), Value: f.Blob("value")}
 	}
-	k := indexKey{f.Blob("key"), e.newRef(indexClass(lastingClass, e.ring.Type, name))}
+	k := indexKey{f.Blob("key"), e.newRef(indexClass(hint.LastingClass, e.Ring.Type, name))}
 	e.index.Keys = append(e.index.Keys, k)
 	e.writeHint(e.entryHint(e.index, k))
 	if e.index.Unique { // as if the commit that gave the entity its version had taken the key
-		claim := uniquePartition(e.db, e.ring, driver.UniqueKey{Index: name, Key: string(k.Key)})
-		e.out.header(claim, keyClaim{Entity: e.id, Version: e.version - 1})
+		claim := uniquePartition(e.db, e.Ring, driver.UniqueKey{Index: name, Key: string(k.Key)})
+		e.out.header(claim.Partition, keyClaim{Entity: e.ID, Version: e.version - 1})
 	}
 }
 
 func (e *copiedEntity) finishIndex() {
 	if len(e.index.Keys) > 0 {
-		e.record(e.insert(outboxPart, row{Record: driver.Record{Data: encode(e.index)}, key: indexPrefix + e.index.index}))
+		e.record(e.Insert(outboxPart, cql.Row{Record: driver.Record{Data: cql.Encode(e.index)}, Key: indexPrefix + e.index.index}))
 	}
 }
 
@@ -161,7 +163,7 @@ func (e *copiedEntity) result(f storecopy.Fields) {
 		r.Key = fmt.Sprintf("fingerprint:%x", sha256.Sum256([]byte(marker.KeyPrefix+key)))
 		commit, storedUntil = commit-1, storedUntil.Add(-time.Microsecond)
 	}
-	e.keyedRow(resultPart, row{Record: driver.Record{Seq: commit, Data: r.Data}, key: r.Key, ttl: seconds(r.TTL)})
+	e.keyedRow(resultPart, cql.Row{Record: driver.Record{Seq: commit, Data: r.Data}, Key: r.Key, TTL: cql.Seconds(r.TTL)})
 	if trace, needed := traceOf(r, storedUntil, e.now.Add(left)); needed {
 		e.keyedRow(tracePart, trace)
 		e.mail.Trimmed = e.now.UnixMicro()
@@ -169,15 +171,15 @@ func (e *copiedEntity) result(f storecopy.Fields) {
 }
 
 // keyedRow fills the partition first. An entity without HasArchive is cheaper to load and to purge.
-func (e *copiedEntity) keyedRow(part string, r row) {
+func (e *copiedEntity) keyedRow(part string, r cql.Row) {
 	h := &e.header
 	if h.full() {
 		h.HasArchive = true
-		e.archive(part, resultBucket(r.key), r)
+		e.archive(part, resultBucket(r.Key), r)
 		return
 	}
 	h.Rows, h.Bytes = h.Rows+1, h.Bytes+len(r.Data)
-	e.record(e.insert(part, r))
+	e.record(e.Insert(part, r))
 }
 
 // messageOf keeps the ID, which is below all that this store assigns. So the order of the messages stays.
@@ -204,7 +206,7 @@ func (e *copiedEntity) message(f storecopy.Fields) {
 
 func (e *copiedEntity) deadLetter(f storecopy.Fields) {
 	m := messageOf(f)
-	e.from.clusters[e.ring.Cluster] = true
+	e.from.clusters[e.Ring.Cluster] = true
 	e.mail.Dead, e.mail.Largest = e.mail.Dead+1, max(e.mail.Largest, m.size())
 	e.enqueue(dead, 0, m)
 }
@@ -222,7 +224,7 @@ func (e *copiedEntity) finish() {
 	}
 	e.finishIndex()
 	for _, events := range e.retained {
-		h := e.hint(e.newRef(prunedClass+e.ring.Type), driver.Position{ID: events.Head})
+		h := e.hint(e.newRef(hint.PrunedClass+e.Ring.Type), driver.Position{ID: events.Head})
 		h.Pruned = events
 		e.writeHint(h)
 	}
@@ -231,15 +233,15 @@ func (e *copiedEntity) finish() {
 	}
 	e.describeFeeds()
 	if e.header.head() > 0 {
-		e.mail.Listed = e.newRef(keysClass + e.ring.Type)
+		e.mail.Listed = e.newRef(hint.KeysClass + e.Ring.Type)
 		e.writeHint(e.hint(e.mail.Listed, driver.Position{}))
 	}
 	var tail, inbox any = gocql.UnsetValue, gocql.UnsetValue
 	if e.tail != 0 {
-		tail, inbox = e.tail, encode(e.inbox)
+		tail, inbox = e.tail, cql.Encode(e.inbox)
 	}
-	e.record(e.insert(anchorPart, row{}))
-	e.out.staticColumns(e.partition, e.version, e.header, encode(e.mail), tail, inbox)
+	e.record(e.Insert(cql.AnchorPart, cql.Row{}))
+	e.out.staticColumns(e.partition.Partition, e.version, e.header, cql.Encode(e.mail), tail, inbox)
 }
 
 // describeFeeds notes that all events are published, and which are in other feeds than the next ones will be.

@@ -11,6 +11,8 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra/internal/coordination"
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -57,11 +59,11 @@ type copiedRing struct {
 
 type copiedShard struct {
 	partition // of its state
-	header    shardHeader
+	header    coordination.ShardHeader
 	feed      feedHeader
 }
 
-func (s *copiedShard) feedPartition() partition { return partition{s.db, "feed", s.ring, s.id} }
+func (s *copiedShard) feedPartition() partition { return s.db.partition("feed", s.Ring, s.ID) }
 
 func newConverter(db *database, out *bulkWriter) *converter {
 	return &converter{
@@ -118,8 +120,8 @@ func recordOf(f storecopy.Fields) driver.Record {
 
 func (c *converter) cluster(f storecopy.Fields) {
 	c.clusters[f.Text("name")] = true
-	h := clusterHeader{ID: f.Text("id"), Until: f.Time("until"), Generation: driver.Generation(f.Int("generation")), Nodes: map[string]registration{}}
-	c.out.header(partition{db: c.db, kind: "cluster", ring: driver.TypeID{Cluster: f.Text("name")}}, h)
+	h := coordination.ClusterHeader{ID: f.Text("id"), Until: f.Time("until"), Generation: driver.Generation(f.Int("generation")), Nodes: map[string]coordination.Registration{}}
+	c.out.header(c.db.partition("cluster", driver.TypeID{Cluster: f.Text("name")}, "").Partition, h)
 }
 
 func (c *converter) lease(f storecopy.Fields) {
@@ -127,10 +129,10 @@ func (c *converter) lease(f storecopy.Fields) {
 	if strings.HasPrefix(key, lease.JoinPrefix) { // its name is never used again
 		return
 	}
-	if len(key) == sqlLeaseKey {
+	if len(key) == coordination.SQLLeaseKey {
 		c.gate = openSince011
 	}
-	c.out.header(leases{c.db}.partition(key), leaseHeader{f.Text("owner"), store.Token(f.Int("token")), f.Time("until")})
+	c.out.header(coordination.LeasePartition(c.db.DB, key), coordination.LeaseHeader{Owner: f.Text("owner"), Token: store.Token(f.Int("token")), Until: f.Time("until")})
 }
 
 func (c *converter) noteTerm(r driver.TypeID, f storecopy.Fields) {
@@ -147,8 +149,8 @@ func (c *converter) lock(f storecopy.Fields) { c.noteTerm(c.rings[f.Int("ring")]
 
 func (c *converter) shard(f storecopy.Fields) {
 	c.shards[f.Int("id")] = &copiedShard{
-		partition: shardPartition(c.db, ringOf(f).Shard(f.Text("shard"))),
-		header:    shardHeader{Fence: driver.Fence{Epoch: epochOf(f), Deleted: store.Revision(f.Int("deleted"))}},
+		partition: partition{coordination.ShardPartition(c.db.DB, ringOf(f).Shard(f.Text("shard"))), c.db},
+		header:    coordination.ShardHeader{Fence: driver.Fence{Epoch: epochOf(f), Deleted: store.Revision(f.Int("deleted"))}},
 		feed:      feedHeader{Head: f.Int("position_floor")},
 	}
 	c.noteTerm(ringOf(f), f)
@@ -158,7 +160,7 @@ func (c *converter) stateEntry(f storecopy.Fields) {
 	s := c.shards[f.Int("shard")]
 	e := driver.Entry{Key: f.Text("key"), Value: f.Blob("value"), Revision: store.Revision(f.Int("revision")), Epoch: epochOf(f)}
 	s.header.Largest = max(s.header.Largest, len(e.Value))
-	c.out.record(s.insertEntry(e))
+	c.out.record(coordination.InsertEntry(s.Partition, e))
 }
 
 func (c *converter) projection(f storecopy.Fields) {
@@ -166,15 +168,15 @@ func (c *converter) projection(f storecopy.Fields) {
 	p := projections{db: c.db}.partition(id)
 	c.projections[f.Int("id")] = p
 	c.projectionNames[id.Cluster] = append(c.projectionNames[id.Cluster], id.Name)
-	c.out.record(p.insert(anchorPart, row{}))
-	c.out.header(p, projectionHeader{
+	c.out.record(p.Insert(cql.AnchorPart, cql.Row{}))
+	c.out.header(p.Partition, projectionHeader{
 		Type: f.Text("type"), Workers: int(f.Int("workers")), Mode: driver.ProjectionMode(f.Text("mode")),
 		Generation: f.Int("generation"), Resetting: f.Bool("resetting"),
 	})
 }
 
 func (c *converter) offset(f storecopy.Fields) {
-	o := driver.Offset{Shard: c.shards[f.Int("shard")].id, Position: f.Int("position"), Failure: f.Text("failure")}
+	o := driver.Offset{Shard: c.shards[f.Int("shard")].ID, Position: f.Int("position"), Failure: f.Text("failure")}
 	c.out.record(c.projections[f.Int("projection")].insertOffset(o))
 }
 
@@ -185,7 +187,7 @@ func (c *converter) floor(f storecopy.Fields) {
 // feedEvent keeps an event's shard, position and time. So all offsets stay valid, also those in a read model's database.
 func (c *converter) feedEvent(f storecopy.Fields) {
 	s, r, position := c.shards[f.Int("shard")], recordOf(f), f.Int("position")
-	if !hasFeed(s.ring.Type) {
+	if !hasFeed(s.Ring.Type) {
 		return
 	}
 	e := event{f.Text("entity"), r.Seq, r.Name, r.Data, r.Checksum, f.Time("written").UnixMicro()}
@@ -196,27 +198,27 @@ func (c *converter) feedEvent(f storecopy.Fields) {
 // writeCounters continues the numbers that other systems or operators may hold.
 func (c *converter) writeCounters(lastLetter int64) {
 	for r, term := range c.terms {
-		c.out.header(partition{db: c.db, kind: "term", ring: r}, term)
+		c.out.header(c.db.partition("term", r, "").Partition, term)
 	}
 	for _, r := range c.rings {
-		c.out.header(ringPartition(c.db, r.TypeID), ringHeader{Term: c.terms[r.TypeID], Token: r.token})
+		c.out.header(coordination.RingPartition(c.db.DB, r.TypeID), coordination.RingHeader{Term: c.terms[r.TypeID], Token: r.token})
 	}
 	for cluster := range c.clusters {
-		c.out.header(partition{db: c.db, kind: "dead letters", ring: driver.TypeID{Cluster: cluster}}, lastLetter)
+		c.out.header(c.db.partition("dead letters", driver.TypeID{Cluster: cluster}, "").Partition, lastLetter)
 	}
 	for cluster, names := range c.projectionNames {
 		slices.Sort(names)
-		c.out.header(projections{db: c.db}.names(cluster), names)
+		c.out.header(projections{db: c.db}.names(cluster).Partition, names)
 	}
 }
 
 func (c *converter) writeShards() {
 	for _, s := range c.shards {
-		c.out.header(s.partition, s.header)
-		c.out.record(s.insert(anchorPart, row{}))
-		if s.feed.Head > 0 && hasFeed(s.ring.Type) {
-			c.out.header(s.feedPartition(), s.feed)
-			c.out.write(heads{c.db, s.ring}.insertion(s.id, s.feed.Head, s.feed.Head))
+		c.out.header(s.Partition, s.header)
+		c.out.record(s.Insert(cql.AnchorPart, cql.Row{}))
+		if s.feed.Head > 0 && hasFeed(s.Ring.Type) {
+			c.out.header(s.feedPartition().Partition, s.feed)
+			c.out.write(heads{c.db, s.Ring}.insertion(s.ID, s.feed.Head, s.feed.Head))
 		}
 	}
 }
@@ -227,10 +229,10 @@ func (c *converter) cutBeforeSharedFeeds(ctx context.Context, db driver.State) e
 	const lastGeneration = 999_998 // this cut follows all others, and no later one is written on Cassandra
 	ends, shards := map[driver.TypeID][]driver.Offset{}, map[driver.TypeID]int{}
 	for _, s := range c.shards {
-		number, err := strconv.Atoi(s.id)
-		if isShared := err == nil && c.db.feedCounts[s.ring.Type] > 0; isShared && s.feed.Head > 0 && hasFeed(s.ring.Type) {
-			ends[s.ring] = append(ends[s.ring], driver.Offset{Shard: s.id, Head: s.feed.Head})
-			shards[s.ring] = max(shards[s.ring], number+1, -number)
+		number, err := strconv.Atoi(s.ID)
+		if isShared := err == nil && c.db.feedCounts[s.Ring.Type] > 0; isShared && s.feed.Head > 0 && hasFeed(s.Ring.Type) {
+			ends[s.Ring] = append(ends[s.Ring], driver.Offset{Shard: s.ID, Head: s.feed.Head})
+			shards[s.Ring] = max(shards[s.Ring], number+1, -number)
 		}
 	}
 	for r, last := range ends {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/storage/storecopy"
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
+	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -32,12 +34,12 @@ func TestEveryCopiedTableHasARule(t *testing.T) {
 }
 
 func TestPrunedEventsAreDividedAmongTheirFeeds(t *testing.T) {
-	former := []prunedEvents{{"a", 50, span{3, 5}}, {"b", 60, span{6, 9}}}
-	for pruned, want := range map[span]string{
-		{3, 4}:   "[{a 50 {3 4}}]",
-		{5, 6}:   "[{a 50 {5 5}} {b 60 {6 6}}]",
-		{3, 12}:  "[{a 50 {3 5}} {b 60 {6 9}} {own 70 {10 12}}]",
-		{11, 12}: "[{own 70 {11 12}}]",
+	former := []hint.PrunedEvents{{Shard: "a", Head: 50, Seqs: cql.Span{First: 3, Last: 5}}, {Shard: "b", Head: 60, Seqs: cql.Span{First: 6, Last: 9}}}
+	for pruned, want := range map[cql.Span]string{
+		{First: 3, Last: 4}:   "[{a 50 {3 4}}]",
+		{First: 5, Last: 6}:   "[{a 50 {5 5}} {b 60 {6 6}}]",
+		{First: 3, Last: 12}:  "[{a 50 {3 5}} {b 60 {6 9}} {own 70 {10 12}}]",
+		{First: 11, Last: 12}: "[{own 70 {11 12}}]",
 	} {
 		if got := fmt.Sprint(feedUpdate{Shard: "own", Pruned: pruned, Former: former}.prunedByFeed(70)); got != want {
 			t.Errorf("events %v: got %s, want %s", pruned, got, want)
@@ -46,13 +48,13 @@ func TestPrunedEventsAreDividedAmongTheirFeeds(t *testing.T) {
 }
 
 func TestACopyOpensAnotherGenerationWhenItsLanesAreFull(t *testing.T) {
-	w := &bulkWriter{lanesAtOnce: 2, classes: map[class]*directory{}}
+	w := &bulkWriter{lanesAtOnce: 2, classes: map[hint.Class]*hint.Directory{}}
 	byLane := map[int]int{}
-	for range 3 * laneCapacity {
-		byLane[w.newRef("c", deadClass).Lane-firstLane]++
+	for range 3 * hint.LaneCapacity {
+		byLane[w.newRef("c", hint.DeadClass).Lane-hint.FirstLane]++
 	}
-	want := fmt.Sprint([]generation{{firstLane, 2, stageFull, 2 * laneCapacity, 0}, {firstLane + 2, 2, stageOpen, laneCapacity, 0}})
-	if got := fmt.Sprint(w.classes[class{"c", deadClass}].Generations); got != want || len(byLane) != 4 || byLane[0] > laneCapacity+bulkLaneRun {
+	want := fmt.Sprint([]hint.Generation{{First: hint.FirstLane, Lanes: 2, Stage: hint.StageFull, Added: 2 * hint.LaneCapacity, Deleted: 0}, {First: hint.FirstLane + 2, Lanes: 2, Stage: hint.StageOpen, Added: hint.LaneCapacity, Deleted: 0}})
+	if got := fmt.Sprint(w.classes[hint.Class{Cluster: "c", Name: hint.DeadClass}].Generations); got != want || len(byLane) != 4 || byLane[0] > hint.LaneCapacity+bulkLaneRun {
 		t.Errorf("got %s with the hints %v, want %s", got, byLane, want)
 	}
 }
@@ -70,14 +72,14 @@ func TestAnAuditPageHasAsManyRowsAsFitIfTheLargestComeTogether(t *testing.T) {
 		{[]rows{{5000, 1 << 20}}, 16},
 		{[]rows{{5000, 8 << 20}}, minAuditPage},
 	} {
-		a, insert := newAudit(), statement{`INSERT INTO t (a) VALUES (?)`, []any{""}}
+		a, insert := newAudit(), cql.Statement{CQL: `INSERT INTO t (a) VALUES (?)`, Args: []any{""}}
 		small := []rows{{2000, 200}}
 		for _, r := range slices.Concat(small, tt.large, small) {
 			for range r.count {
 				a.note(insert, r.size)
 			}
 		}
-		if got := a.tables[insert.cql].pageRows(); got != tt.want {
+		if got := a.tables[insert.CQL].pageRows(); got != tt.want {
 			t.Errorf("with the rows %v, a page has %d, want %d", tt.large, got, tt.want)
 		}
 	}

@@ -6,6 +6,9 @@ import (
 	"sync"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
+	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 )
 
 // The limits of a bulkWriter. It holds one window of writes, and the batches of its requests.
@@ -29,10 +32,10 @@ type bulkWriter struct {
 	persist persistFunc
 	audit   audit
 
-	classes     map[class]*directory
+	classes     map[hint.Class]*hint.Directory
 	lanesAtOnce int // in a generation
 
-	window   []plainWrite
+	window   []cql.PlainWrite
 	bytes    int // of the window
 	slots    chan struct{}
 	requests sync.WaitGroup
@@ -40,15 +43,15 @@ type bulkWriter struct {
 
 func newBulkWriter(ctx context.Context, db *database, persist persistFunc) *bulkWriter {
 	w := &bulkWriter{db: db, persist: persist, audit: newAudit(), slots: make(chan struct{}, bulkSlots)}
-	w.classes, w.lanesAtOnce = map[class]*directory{}, newLanes(db).perGeneration()
+	w.classes, w.lanesAtOnce = map[hint.Class]*hint.Directory{}, hint.NewLanes(db.DB).PerGeneration()
 	w.ctx, w.fail = context.WithCancelCause(ctx)
 	return w
 }
 
 // write waits while all slots are taken.
-func (w *bulkWriter) write(one plainWrite) {
-	size := statementSize(one.statement)
-	w.audit.note(one.statement, size)
+func (w *bulkWriter) write(one cql.PlainWrite) {
+	size := cql.StatementSize(one.Statement)
+	w.audit.note(one.Statement, size)
 	w.window, w.bytes = append(w.window, one), w.bytes+size
 	if len(w.window) == bulkWindowRows || w.bytes >= bulkWindowBytes {
 		w.flush()
@@ -56,20 +59,20 @@ func (w *bulkWriter) write(one plainWrite) {
 }
 
 func (w *bulkWriter) flush() {
-	for _, b := range plainBatches(w.window) {
+	for _, b := range cql.PlainBatches(w.window) {
 		w.send(b)
 	}
 	w.window, w.bytes = nil, 0
 }
 
 // send gives a batch the lowest timestamp, so that every later transaction wins, whatever this machine's clock says.
-func (w *bulkWriter) send(b []statement) {
-	slots := min(1+sum(b, statementSize)/bulkSlotBytes, bulkSlots)
+func (w *bulkWriter) send(b []cql.Statement) {
+	slots := min(1+cql.Sum(b, cql.StatementSize)/bulkSlotBytes, bulkSlots)
 	for range slots {
 		w.slots <- struct{}{}
 	}
 	w.requests.Go(func() {
-		err := w.persist(w.ctx, func() error { return newBatch(w.db, b).WithTimestamp(1).ExecContext(w.ctx) })
+		err := w.persist(w.ctx, func() error { return cql.NewBatch(w.db.DB, b).WithTimestamp(1).ExecContext(w.ctx) })
 		if err != nil {
 			w.fail(fmt.Errorf("write to Cassandra: %w", err))
 		}
@@ -80,48 +83,48 @@ func (w *bulkWriter) send(b []statement) {
 }
 
 // record writes a row of troupe_records.
-func (w *bulkWriter) record(s statement) { w.write(plainWrite{s, 4}) }
+func (w *bulkWriter) record(s cql.Statement) { w.write(cql.PlainWrite{Statement: s, KeyColumns: 4}) }
 
 // header writes that of a partition which is no entity's.
-func (w *bulkWriter) header(p partition, header any) {
+func (w *bulkWriter) header(p cql.Partition, header any) {
 	w.staticColumns(p, 1, header, gocql.UnsetValue, gocql.UnsetValue, gocql.UnsetValue)
 }
 
 // staticColumns takes gocql.UnsetValue for a missing value, because a null is stored as a tombstone.
-func (w *bulkWriter) staticColumns(p partition, version int64, header, mail, tail, inbox any) {
-	w.record(statement{
-		`INSERT INTO ` + w.db.records + ` (kind, cluster, type, id, version, mail, tail, inbox, header) VALUES (?,?,?,?,?,?,?,?,?)`,
-		p.args(version, mail, tail, inbox, encode(header)),
+func (w *bulkWriter) staticColumns(p cql.Partition, version int64, header, mail, tail, inbox any) {
+	w.record(cql.Statement{
+		CQL:  `INSERT INTO ` + w.db.Records + ` (kind, cluster, type, id, version, mail, tail, inbox, header) VALUES (?,?,?,?,?,?,?,?,?)`,
+		Args: p.Args(version, mail, tail, inbox, cql.Encode(header)),
 	})
 }
 
-func (w *bulkWriter) hint(h hint) { w.write(h.insertion(w.db, 1)) }
+func (w *bulkWriter) hint(h hint.Hint) { w.write(h.Insertion(w.db.DB, 1)) }
 
 // newRef assigns a lane to a class's next hint. It opens generations itself, because a collector would take a hint
 // whose entity is not written yet for a false one.
-func (w *bulkWriter) newRef(cluster, name string) hintRef {
-	d := w.classes[class{cluster, name}]
+func (w *bulkWriter) newRef(cluster, name string) hint.Ref {
+	d := w.classes[hint.Class{Cluster: cluster, Name: name}]
 	if d == nil {
-		d = new(directory)
-		w.classes[class{cluster, name}] = d
+		d = new(hint.Directory)
+		w.classes[hint.Class{Cluster: cluster, Name: name}] = d
 	}
-	if g := d.open(); g.Added >= g.Lanes*laneCapacity {
-		d.advance(g.First, stageFull)
-		d.Generations = append(d.Generations, d.successor(w.lanesAtOnce))
+	if g := d.Open(); g.Added >= g.Lanes*hint.LaneCapacity {
+		d.Advance(g.First, hint.StageFull)
+		d.Generations = append(d.Generations, d.Successor(w.lanesAtOnce))
 	}
 	g := &d.Generations[len(d.Generations)-1]
 	g.Added++
-	return hintRef{Class: name, Lane: g.First + g.Added/bulkLaneRun%g.Lanes, Nonce: int64(g.Added)}
+	return hint.Ref{Class: name, Lane: g.First + g.Added/bulkLaneRun%g.Lanes, Nonce: int64(g.Added)}
 }
 
 // close adds the directories of the lanes, and waits for all requests.
 func (w *bulkWriter) close() error {
 	for c, d := range w.classes {
 		d.Audited = w.audit.began.UnixMicro()
-		w.header(c.partition(w.db), d)
+		w.header(c.Partition(w.db.DB), d)
 		for _, g := range d.Generations {
-			for _, number := range g.numbers() {
-				w.write(lane{c, number}.registration(w.db))
+			for _, number := range g.Numbers() {
+				w.write(hint.Lane{Class: c, Number: number}.Registration(w.db.DB))
 			}
 		}
 	}

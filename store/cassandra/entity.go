@@ -3,6 +3,8 @@ package cassandra
 import (
 	"strings"
 
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
+	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -22,7 +24,7 @@ type entity struct {
 	inbox inboxHeader
 }
 
-// A mailHeader has the owner's fields that were added after the basic mode (see conversion.go). It has a column of its own.
+// A mailHeader has the owner's fields that were added after the basic mode (see open_conversion.go). It has a column of its own.
 type mailHeader struct {
 	Start   [queueKinds]string `json:"start,omitzero"` // reads begin at these keys, after most deleted rows
 	Removed backlog            `json:"removed,omitzero"`
@@ -33,11 +35,11 @@ type mailHeader struct {
 
 	Trimmed int64 `json:"trimmed,omitzero"` // see trimTraces
 
-	Outbox span    `json:"outbox,omitzero"` // the rows of the last one
-	Staged staging `json:"staged,omitzero"`
-	Listed hintRef `json:"listed,omitzero"`
-	Purged bool    `json:"purged,omitzero"` // all columns expire
-	Origin int64   `json:"origin,omitzero"` // of the header when the reminders were last brought up to date
+	Outbox cql.Span `json:"outbox,omitzero"` // the rows of the last one
+	Staged staging  `json:"staged,omitzero"`
+	Listed hint.Ref `json:"listed,omitzero"`
+	Purged bool     `json:"purged,omitzero"` // all columns expire
+	Origin int64    `json:"origin,omitzero"` // of the header when the reminders were last brought up to date
 
 	Awaits []outboxID `json:"awaits,omitempty"` // of other entities, if the last commit was part of a transaction
 
@@ -45,7 +47,7 @@ type mailHeader struct {
 	Published int64  `json:"published,omitzero"` // the last event that was put in an outbox
 	Kept      int64  `json:"kept,omitzero"`      // the first published event that the feed must keep, or 0
 	// Former has the events that a copy has put in other feeds, oldest first. All precede those in Feed.
-	Former []prunedEvents `json:"former,omitempty"`
+	Former []hint.PrunedEvents `json:"former,omitempty"`
 }
 
 type inboxHeader struct {
@@ -61,12 +63,6 @@ type backlog struct {
 }
 
 func (b *backlog) add(bytes int) { b.Messages, b.Bytes = b.Messages+1, b.Bytes+int64(bytes) }
-
-// A span is a range of positive numbers. The zero value is empty.
-type span struct {
-	First int64 `json:"first"`
-	Last  int64 `json:"last"`
-}
 
 func (e *entity) backlog() driver.Backlog {
 	added, removed := e.inbox.Added, e.mail.Removed
@@ -87,7 +83,7 @@ func hasFeed(typ string) bool { return !strings.HasPrefix(typ, "workflow.") }
 
 // feedLags reports whether events were added or pruned without the feed, as in the basic mode.
 func (e *entity) feedLags() bool {
-	return hasFeed(e.ring.Type) && (e.header.Last > max(e.mail.Published, e.header.Pruned) || e.feedKeepsPruned())
+	return hasFeed(e.Ring.Type) && (e.header.Last > max(e.mail.Published, e.header.Pruned) || e.feedKeepsPruned())
 }
 
 func (e *entity) feedKeepsPruned() bool { return e.mail.Kept != 0 && e.mail.Kept <= e.header.Pruned }
@@ -103,11 +99,11 @@ func (e *entity) learn(kind queueKind, q queue) {
 	}
 }
 
-func (e *entity) hint(ref hintRef, at driver.Position) hint {
-	return hint{hintKey{ref, at, e.ring.Cluster, e.id, ""}, hintValue{Type: e.ring.Type}}
+func (e *entity) hint(ref hint.Ref, at driver.Position) hint.Hint {
+	return hint.Hint{Key: hint.Key{Ref: ref, Position: at, Cluster: e.Ring.Cluster, EntityKey: e.ID, IndexKey: ""}, Value: hint.Value{Type: e.Ring.Type}}
 }
 
-func (e *entity) messageHint(m messageRow) hint {
+func (e *entity) messageHint(m messageRow) hint.Hint {
 	h := e.hint(m.Hint, m.position())
 	h.Entity, h.Sent = m.body.Entity, m.body.Sent
 	return h
@@ -119,7 +115,7 @@ type messageRow struct {
 	body message
 }
 
-func newMessageRow(due int64, m message, ref hintRef) messageRow {
+func newMessageRow(due int64, m message, ref hint.Ref) messageRow {
 	e := entry{Due: due, ID: m.ID, Reminder: m.Reminder, Size: len(m.Data), Hint: ref}
 	e.key = rowKey(e.position())
 	return messageRow{e, m}

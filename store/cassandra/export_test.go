@@ -13,6 +13,8 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/storage/optional"
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
+	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -22,7 +24,7 @@ type Session struct {
 	keyspace string
 }
 
-func (s *Store) Session() Session { return Session{s.db.session, s.db.keyspace} }
+func (s *Store) Session() Session { return Session{s.db.Session, s.db.Keyspace} }
 
 func (s Session) Expand(statement string) string {
 	return strings.ReplaceAll(statement, "$keyspace", s.keyspace)
@@ -34,8 +36,8 @@ func (s Session) Query(statement string, values ...any) *gocql.Query {
 
 // ShiftClock adds a number of nanoseconds to the server's time.
 func (s *Store) ShiftClock(by *atomic.Int64) {
-	now := s.db.now
-	s.db.now = func(ctx context.Context) (time.Time, error) {
+	now := s.db.Now
+	s.db.Now = func(ctx context.Context) (time.Time, error) {
 		t, err := now(ctx)
 		return t.Add(time.Duration(by.Load())), err
 	}
@@ -43,7 +45,7 @@ func (s *Store) ShiftClock(by *atomic.Int64) {
 
 // StopClock replaces the server's time, so that no lease expires because the machine is busy.
 func (s *Store) StopClock(at time.Time) {
-	s.db.now = func(context.Context) (time.Time, error) { return at, nil }
+	s.db.Now = func(context.Context) (time.Time, error) { return at, nil }
 }
 
 // TrimOften deletes old traces at every move to the archive.
@@ -53,7 +55,7 @@ func (s *Store) TrimOften() { s.db.trimEvery = 0 }
 func (s *Store) FenceEarly() { s.scanner.settler.fenceAfter = 0 }
 
 func (s *Store) SetLaneCapacity(hints int) {
-	s.changeCollector(func(c *collector) { c.lanes.capacity = hints })
+	s.changeCollector(func(c *collector) { c.lanes.Capacity = hints })
 }
 
 // CollectEarly shortens the wait that only a slow scan needs.
@@ -69,18 +71,18 @@ func (s *Store) AuditOften() {
 func (s *Store) changeCollector(change func(*collector)) {
 	s.stopCollector()
 	change(s.collector)
-	s.stopCollector = background(s.collector.run)
+	s.stopCollector = cql.Background(s.collector.run)
 }
 
 // ExpireFeedHeaders treats every cached header of a feed as old.
 func (s *Store) ExpireFeedHeaders() { s.retention.feeds.headerLife = 0 }
 
 func (s *Store) Reserved(ctx context.Context, r driver.TypeID, key string) (bool, error) {
-	version, err := s.inbox.entities.partition(r, key).read(ctx, new(entityHeader))
+	version, err := s.inbox.entities.partition(r, key).Read(ctx, new(entityHeader))
 	return isReserved(version), err
 }
 
-const ErasedStamp = fixedStamp + int64(stageErased)
+const ErasedStamp = hint.FixedStamp + int64(hint.StageErased)
 
 // SettlePatiently lets a scan settle all that it finds, however busy the machine is.
 func (s *Store) SettlePatiently() { s.scanner.settler.timeout = time.Minute }
@@ -91,7 +93,7 @@ func (s *Store) KeepRetiredLanes() {
 }
 
 func (s *Store) Claimed(ctx context.Context, r driver.TypeID, k driver.UniqueKey) (bool, error) {
-	c, err := uniqueKeys{s.inbox.entities, r}.read(ctx, k, s.db.serial)
+	c, err := uniqueKeys{s.inbox.entities, r}.read(ctx, k, s.db.Serial)
 	return c.nonce != 0, err
 }
 
@@ -111,7 +113,7 @@ func (s *Store) DeferFeeds(ctx context.Context, r driver.TypeID, published func(
 // events or cancelling its reminders. It never moves rows to the archive.
 func (s *Store) CommitBasic(ctx context.Context, w driver.Write) error {
 	p := s.inbox.entities.partition(w.TypeID(), w.Entity)
-	_, err := update(ctx, p, func(h *entityHeader) ([]statement, error) {
+	_, err := cql.Update(ctx, p.Partition, func(h *entityHeader) ([]cql.Statement, error) {
 		if err := w.Admit(w.Ownership.Epoch, h.head()); err != nil {
 			return nil, err
 		}
@@ -123,7 +125,7 @@ func (s *Store) CommitBasic(ctx context.Context, w driver.Write) error {
 // DropExtension leaves only the tables of the basic mode.
 func (s *Store) DropExtension() (err error) {
 	for table := range strings.FieldsSeq("heads positions feed receipts lanes index ready") {
-		err = errors.Join(err, s.db.session.Query(`DROP TABLE `+s.db.prefix+table).Exec())
+		err = errors.Join(err, s.db.Session.Query(`DROP TABLE `+s.db.Prefix+table).Exec())
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -35,8 +36,8 @@ type feedMode struct {
 // feedModes turns the feeds of types off and on.
 type feedModes struct {
 	db    *database
-	turns turns
-	known cache[driver.TypeID, knownMode]
+	turns cql.Turns
+	known cql.Cache[driver.TypeID, knownMode]
 }
 
 type knownMode struct {
@@ -50,11 +51,11 @@ func (k knownMode) isUsable() bool {
 }
 
 func (db *database) modePartition(r driver.TypeID) partition {
-	return partition{db, "feed", r, markerFeed}
+	return db.partition("feed", r, markerFeed)
 }
 
 // registry lists the types whose feeds may be off, so that Index knows them before it begins its pass.
-func (m *feedModes) registry() partition { return partition{db: m.db, kind: "feedless"} }
+func (m *feedModes) registry() partition { return m.db.partition("feedless", driver.TypeID{}, "") }
 
 func (m *feedModes) wantsOff(typ string) bool {
 	count, isSet := m.db.feedCounts[typ]
@@ -68,12 +69,12 @@ func (m *feedModes) isOff(ctx context.Context, r driver.TypeID) (bool, error) {
 		return false, nil
 	}
 	p := m.db.modePartition(r)
-	release, err := m.turns.take(ctx, p)
+	release, err := m.turns.Take(ctx, p.Partition)
 	if err != nil {
 		return false, err
 	}
 	defer release()
-	known := m.known.get(r)
+	known := m.known.Get(r)
 	if known.isUsable() {
 		return known.off, nil
 	}
@@ -84,7 +85,7 @@ func (m *feedModes) isOff(ctx context.Context, r driver.TypeID) (bool, error) {
 	}
 	var mode feedMode
 	began := time.Now()
-	version, err := p.readAt(ctx, m.db.quorum, &mode)
+	version, err := p.ReadAt(ctx, m.db.Quorum, &mode)
 	off := mode.Off != 0 && !mode.Restoring
 	if err == nil && off { // the process that has turned them off may have crashed before this write
 		err = heads{m.db, r}.put(ctx, markerFeed, mode.Head, version)
@@ -92,7 +93,7 @@ func (m *feedModes) isOff(ctx context.Context, r driver.TypeID) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	m.known.put(r, knownMode{off, began})
+	m.known.Put(r, knownMode{off, began})
 	return off, nil
 }
 
@@ -102,9 +103,9 @@ func (m *feedModes) turnOff(ctx context.Context, r driver.TypeID) error {
 	if err != nil || slices.ContainsFunc(all, func(p driver.ProjectionState) bool { return p.Type == r.Type }) {
 		return err
 	}
-	_, err = update(ctx, m.registry(), func(rings *[]driver.TypeID) ([]statement, error) {
+	_, err = cql.Update(ctx, m.registry().Partition, func(rings *[]driver.TypeID) ([]cql.Statement, error) {
 		if slices.Contains(*rings, r) {
-			return nil, errUnchanged
+			return nil, cql.ErrUnchanged
 		}
 		*rings = append(*rings, r)
 		return nil, nil
@@ -124,10 +125,10 @@ func (m *feedModes) turnOff(ctx context.Context, r driver.TypeID) error {
 }
 
 // changeMode stores the edited mode if edit returns true.
-func (db *database) changeMode(ctx context.Context, r driver.TypeID, edit func(*feedMode) bool) (versioned[feedMode], error) {
-	return update(ctx, db.modePartition(r), func(mode *feedMode) ([]statement, error) {
+func (db *database) changeMode(ctx context.Context, r driver.TypeID, edit func(*feedMode) bool) (cql.Versioned[feedMode], error) {
+	return cql.Update(ctx, db.modePartition(r).Partition, func(mode *feedMode) ([]cql.Statement, error) {
 		if changed := edit(mode); !changed {
-			return nil, errUnchanged
+			return nil, cql.ErrUnchanged
 		}
 		return nil, nil
 	})
@@ -140,28 +141,28 @@ func (db *database) keepFeeds(ctx context.Context, r driver.TypeID) error {
 		mode.Projected = true
 		return isFirst
 	})
-	if err == nil && v.header.Off != 0 {
+	if err == nil && v.Header.Off != 0 {
 		return feedsOffError(r)
 	}
 	return err
 }
 
 func feedsOffError(r driver.TypeID) error {
-	return unsupported(fmt.Sprintf("feed for type %q: remove feeds=%[1]s:0 from all URLs, and then run troupe migrate, or call Store.Index", r.Type))
+	return cql.Unsupported(fmt.Sprintf("feed for type %q: remove feeds=%[1]s:0 from all URLs, and then run troupe migrate, or call Store.Index", r.Type))
 }
 
 // restorations are the types whose feeds one call of Index turns on again.
-type restorations map[driver.TypeID]versioned[feedMode]
+type restorations map[driver.TypeID]cql.Versioned[feedMode]
 
 // toRestore returns the types that [feedModes.beginRestore] would select. It changes nothing.
 func (m *feedModes) toRestore(ctx context.Context) ([]driver.TypeID, error) {
 	var rings []driver.TypeID
-	if _, err := m.registry().read(ctx, &rings); err != nil {
+	if _, err := m.registry().Read(ctx, &rings); err != nil {
 		return nil, err
 	}
-	return filterAll(rings, func(r driver.TypeID) (bool, error) {
+	return cql.FilterAll(rings, func(r driver.TypeID) (bool, error) {
 		var mode feedMode
-		_, err := m.db.modePartition(r).read(ctx, &mode)
+		_, err := m.db.modePartition(r).Read(ctx, &mode)
 		return m.restores(r, &mode), err
 	})
 }
@@ -175,7 +176,7 @@ func (m *feedModes) restores(r driver.TypeID, mode *feedMode) bool {
 // already exists. So once Index has changed an entity's version, no such transaction can apply to it.
 func (m *feedModes) beginRestore(ctx context.Context) (restorations, error) {
 	var rings []driver.TypeID
-	if _, err := m.registry().read(ctx, &rings); err != nil {
+	if _, err := m.registry().Read(ctx, &rings); err != nil {
 		return nil, err
 	}
 	begun := restorations{}
@@ -187,7 +188,7 @@ func (m *feedModes) beginRestore(ctx context.Context) (restorations, error) {
 		if err != nil {
 			return nil, err
 		}
-		if v.header.Restoring {
+		if v.Header.Restoring {
 			begun[r] = v
 		}
 	}
@@ -200,11 +201,11 @@ func (m *feedModes) beginRestore(ctx context.Context) (restorations, error) {
 // endRestore follows a complete pass. It leaves a type whose feeds were turned on and off again meanwhile.
 func (m *feedModes) endRestore(ctx context.Context, begun restorations) error {
 	for r, v := range begun {
-		if err := (heads{m.db, r}).remove(ctx, markerFeed, v.version); err != nil {
+		if err := (heads{m.db, r}).remove(ctx, markerFeed, v.Version); err != nil {
 			return err
 		}
 		_, err := m.db.changeMode(ctx, r, func(mode *feedMode) bool {
-			isSamePeriod := mode.Off == v.header.Off
+			isSamePeriod := mode.Off == v.Header.Off
 			mode.Off, mode.Restoring, mode.feedHeader = 0, false, feedHeader{}
 			return isSamePeriod
 		})

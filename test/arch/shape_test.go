@@ -35,6 +35,7 @@ type rebuilt struct {
 
 var rebuiltPackages = []rebuilt{
 	{at: "manage", lines: 1000},
+	{at: "store/cassandra", lines: 8300},
 }
 
 func TestRebuiltPackagesKeepTheirLimits(t *testing.T) {
