@@ -80,6 +80,7 @@ type storedWrite struct {
 	Transaction string
 	Promises    []driver.Promise
 	Revoked     []string
+	EmptyInbox  bool
 }
 
 // encodeWrite uses gob, because keys and metadata may be invalid text.
@@ -88,7 +89,7 @@ func encodeWrite(w *driver.Write) []byte {
 	stored := storedWrite{
 		Tenure: w.Ownership, Entity: w.Entity, After: w.After, Events: w.Events, Snapshot: w.Snapshot,
 		Prune: w.Prune, Results: w.Results, Mail: w.Mail, NewAt: w.NewAt,
-		Entries: w.Entries, Transaction: w.Transaction, Promises: w.Promises, Revoked: w.Revoked,
+		Entries: w.Entries, Transaction: w.Transaction, Promises: w.Promises, Revoked: w.Revoked, EmptyInbox: w.EmptyInbox,
 	}
 	if err := gob.NewEncoder(&data).Encode(stored); err != nil {
 		panic(err) // a Write has only plain fields
@@ -102,7 +103,7 @@ func decodeWrite(data []byte) (*driver.Write, error) {
 	return &driver.Write{
 		Ownership: s.Tenure, Entity: s.Entity, After: s.After, Events: s.Events, Snapshot: s.Snapshot,
 		Prune: s.Prune, Results: s.Results, Mail: s.Mail, NewAt: s.NewAt,
-		Entries: s.Entries, Transaction: s.Transaction, Promises: s.Promises, Revoked: s.Revoked,
+		Entries: s.Entries, Transaction: s.Transaction, Promises: s.Promises, Revoked: s.Revoked, EmptyInbox: s.EmptyInbox,
 	}, cql.Unknown(err)
 }
 
