@@ -1,0 +1,35 @@
+//go:build full || acceptance
+
+package postgres
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/troupe-go/troupe/store/driver"
+)
+
+func TestLargeStatesUseLZ4AndOldOnesStayReadable(t *testing.T) {
+	c := fresh(t)
+	admin, data := migratedTo(t, c, 27), bytes.Repeat([]byte("a line of a list "), 10_000)
+	execute(t, admin, `INSERT INTO journal_snapshots (cluster, type, entity, seq, origin, checksum, name, data)
+		VALUES ('`+owner.Shard.Cluster+`', '`+owner.Shard.Type+`', 'old', 1, 0, 0, 'state', repeat('a line of a list ', 10000)::bytea)`)
+	s := opened(t, c)
+	must(t, s.Claim(t.Context(), owner))
+	w := driver.Write{Ownership: owner, Entity: "new", Snapshot: &driver.Snapshot{Record: driver.Record{Seq: 1, Name: "state", Data: data}}}
+	must(t, s.Commit(t.Context(), driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{w}}))
+	found, err := s.Load(t.Context(), w.TypeID(), []driver.Query{{Entity: "old", Snapshot: true, Limit: 1}, {Entity: "new", Snapshot: true, Limit: 1}})
+	must(t, err)
+	for i, h := range found {
+		if !bytes.Equal(h.Snapshot.Data, data) {
+			t.Errorf("state %d was not read as it was written", i)
+		}
+	}
+	if !scalar[bool](t, admin, `SELECT count(*) > 0 FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`) {
+		return
+	}
+	const methods = `SELECT string_agg(entity || ' ' || pg_column_compression(data), ', ' ORDER BY entity) FROM journal_snapshots`
+	if got, want := scalar[string](t, admin, methods), "new lz4, old pglz"; got != want {
+		t.Errorf("the compression is %q, want %q", got, want)
+	}
+}
