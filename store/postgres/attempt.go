@@ -80,7 +80,7 @@ func newAttempt(w *writerState, b *driver.Batch, hints *inboxHints, m mode) *att
 func (a *attempt) isShareable(failedAfter time.Time) bool {
 	timeout := a.batch.Timeout
 	usualTimeout := timeout <= 0 || timeout >= 2*sharedTimeout && timeout < batch.IsolatedTimeout
-	return usualTimeout && a.previous > 0 && !a.mayExist && len(a.batch.Reads) == 0 && !a.writer.failed.After(failedAfter)
+	return usualTimeout && a.previous > 0 && !a.mayExist && !a.writer.failed.After(failedAfter)
 }
 
 // useShards finds the bindings of the batch's shards, and the position that each write's events follow.

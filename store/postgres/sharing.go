@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -76,7 +77,7 @@ func (s *sharedRequests) prepareCommits(calls []*batch.Call) func(context.Contex
 	var included []*batch.Call
 	var attempts []*attempt
 	others, timeout := independent{users: make(map[resource]user, 4*len(calls))}, s.timeout
-	for _, c := range calls {
+	for _, c := range readersFirst(calls) {
 		a := c.Item.(*attempt)
 		others.cluster = cmp.Or(others.cluster, a.batch.TypeID().Cluster)
 		fits := others.add(a)
@@ -100,6 +101,12 @@ func (s *sharedRequests) prepareCommits(calls []*batch.Call) func(context.Contex
 			c.Answer(nil)
 		}
 	}
+}
+
+// readersFirst puts the commits that have read an index before the others, which may change it.
+func readersFirst(calls []*batch.Call) []*batch.Call {
+	place := func(c *batch.Call) int { return 1 - min(len(c.Item.(*attempt).batch.Reads), 1) }
+	return slices.SortedStableFunc(slices.Values(calls), func(a, b *batch.Call) int { return place(a) - place(b) })
 }
 
 // A reading is one call's part of a read.

@@ -239,6 +239,34 @@ func TestTransactionsThatShareARequestStaySerializable(t *testing.T) {
 	}
 }
 
+// The readers count as earlier than the transaction that fills the index, whenever they arrive.
+func TestTransactionsThatHaveReadAnIndexShareARequest(t *testing.T) {
+	c := fresh(t)
+	f, admin, fewest := newFleet(t, c), session(t, c), fleetSize
+	for round := range int64(10) {
+		errs, index := make([]error, fleetSize-fleetOwners), fmt.Sprint("seat", round)
+		together(t, &f.shared.commits, len(errs), func(i int) {
+			w := ofType(0, stateOf(fmt.Sprint(i, "-", round, "/1"), 1))
+			w.Transaction, w.Results = w.Entity, markerOf(w.Entity)
+			b := driver.Batch{Writer: fmt.Sprint(fleetOwners + i), Previous: round + 1, Number: round + 2}
+			if i == 0 {
+				w.Entries = []driver.IndexEntries{{Index: index, Keys: []string{"a"}}}
+			} else {
+				b.Reads = []driver.IndexRead{{Type: "type0", Range: driver.IndexRange{Index: index, To: "z", Limit: 9}, Digest: driver.DigestRows(nil)}}
+			}
+			b.Writes = []driver.Write{w}
+			errs[i] = f.CommitAll(t.Context(), b)
+		})
+		if errors.Join(errs...) != nil { // the calls have not met, and a reader has come too late
+			break
+		}
+		fewest = min(fewest, scalar[int](t, admin, fmt.Sprint(`SELECT count(DISTINCT written) FROM journal_batches WHERE batch = `, round+2)))
+	}
+	if fewest != 1 {
+		t.Errorf("three transactions have needed at least %d requests; want 1", fewest)
+	}
+}
+
 // A shared request gives up a wait early, so a cycle cannot be staged. This test records its order instead.
 func TestSharedCommitKeepsTheOrderOfLocks(t *testing.T) {
 	c := fresh(t)
