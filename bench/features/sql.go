@@ -48,6 +48,22 @@ func (p plan) sqlCommand() side {
 	return statement(sql, func() []any { return []any{p.anyAccount(), newKey()} })
 }
 
+// sqlReadAndWrite decides in Go, as a method does. It reads the account and the key, and writes unless the account has changed.
+func (p plan) sqlReadAndWrite() side {
+	const read = `SELECT cents, (SELECT cents FROM replies WHERE id = $1 AND key = $2) FROM accounts WHERE id = $1`
+	const write = `WITH a AS (UPDATE accounts SET cents = $3 WHERE id = $1 AND cents = $4 RETURNING cents) INSERT INTO replies SELECT $1, $2, cents FROM a`
+	return onSQL(func(db *pgxpool.Pool) (run, stop func()) {
+		return func() {
+			for id, key, done := p.anyAccount(), newKey(), false; !done; {
+				var cents int64
+				var earlier *int64
+				check(db.QueryRow(bg, read, id, key).Scan(&cents, &earlier))
+				done = earlier != nil || must(db.Exec(bg, write, id, key, cents+1, cents)).RowsAffected() == 1
+			}
+		}, func() {}
+	})
+}
+
 func (p plan) sqlTransfer() side {
 	const sql = `WITH a AS (UPDATE accounts SET cents = cents + 1 WHERE id IN ($1, $2) RETURNING cents)
 		INSERT INTO replies SELECT $1, $3, max(cents) FROM a`

@@ -35,6 +35,7 @@ type instance struct {
 func (p plan) works() []work {
 	return []work{
 		{"command", p.calling(p.command), p.sqlCommand(), 1, 0},
+		{"logic", p.calling(p.command), p.sqlReadAndWrite(), 1, 0},
 		{"transfer", p.calling(p.transfer), p.sqlTransfer(), 2, 0},
 		{"reminder", p.calling(p.resetReminder), p.sqlDeadline(), 1, 0},
 		{"signup", p.signingUp(), sqlSignUp(), 0, 0},
