@@ -472,6 +472,21 @@ func TestADirectCallOvertakesNoMessage(t *testing.T) {
 		s.run("r", "a", "b")
 		equal(t, fmt.Sprint(s.entries("b"), s.repeated()), "[fails once r.1][fails once]")
 	})
+	bubble(t, "a cancellation of the run", func(t *testing.T) {
+		s := newLedgerSite(t, 3, directtest.Default)
+		s.extra.Store(new(func(c entity.Ctx, text string) (string, error) {
+			if text == "cancel" {
+				return "", s.flow.On(c).Cancel(c, "r")
+			}
+			return "", nil
+		}))
+		s.db.failOnce(func(commit func() error) error {
+			ok(s.write(t.Context(), s.App(0).ledgers, "operator", "cancel"))
+			return commit()
+		})
+		equal(t, s.run("r", "step", "a", "b", "c"), fmt.Sprint([]string(nil), workflow.ErrCancelled))
+		equal(t, s.entries("c"), "[]")
+	})
 	bubble(t, "known only to the store", func(t *testing.T) {
 		s := newLedgerSite(t, 3, directtest.Default)
 		check(s.note.SendAt(t.Context(), s.App(0).ledgers, "b", time.Now().Add(time.Hour), "planted"))
