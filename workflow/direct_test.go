@@ -163,6 +163,9 @@ func (s *ledgerSite) follow(w workflow.Ctx, items []string) (results []string, e
 	return results, nil
 }
 
+// extend has f end the method write.
+func (s *ledgerSite) extend(f func(c entity.Ctx, text string) (string, error)) { s.extra.Store(&f) }
+
 func (s *ledgerSite) count(text string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -241,10 +244,10 @@ func TestConsecutiveCallsShareACommit(t *testing.T) {
 func TestCalleesThatSendMessagesShareACommit(t *testing.T) {
 	bubble(t, "to another entity", func(t *testing.T) {
 		s := newLedgerSite(t, 3, directtest.Default)
-		s.extra.Store(new(func(c entity.Ctx, text string) (string, error) {
+		s.extend(func(c entity.Ctx, text string) (string, error) {
 			s.note.Remind(c, "later", deliver.After(time.Hour), "reminded")
 			return "", s.note.Send(c, s.ledgers.On(c), "audit", "of "+text)
-		}))
+		})
 		for _, id := range []string{"r", "s"} {
 			if commits := s.commitsOf(func() { s.run(id, "a", "b", "c") }); commits > 4 {
 				t.Errorf("the run and its three messages have taken %d commits", commits)
@@ -322,12 +325,12 @@ func TestADirectCallHasTheOutcomeOfARequest(t *testing.T) {
 			bubble(t, fmt.Sprint(c.name, "/", mode), func(t *testing.T) {
 				s := newLedgerSite(t, 3, mode)
 				var ran atomic.Bool
-				s.extra.Store(new(func(ctx entity.Ctx, _ string) (string, error) {
+				s.extend(func(ctx entity.Ctx, _ string) (string, error) {
 					if ctx.ID() != "b" {
 						return "", nil
 					}
 					return c.f(s, ctx, !ran.Swap(true))
-				}))
+				})
 				before := s.db.transactions.Load()
 				outcome := []any{s.run("r", "a", "b", "c")}
 				time.Sleep(time.Minute)
@@ -347,6 +350,7 @@ func TestADirectCallHasTheOutcomeOfARequest(t *testing.T) {
 	}
 }
 
+//nolint:unparam // the cases share one signature
 func TestAMethodThatNeedsARequestRunsOnce(t *testing.T) {
 	for name, f := range map[string]func(*ledgerSite, entity.Ctx, string) error{
 		"slow": func(*ledgerSite, entity.Ctx, string) error { time.Sleep(time.Second); return nil },
@@ -370,7 +374,7 @@ func TestAMethodThatNeedsARequestRunsOnce(t *testing.T) {
 	} {
 		bubble(t, name, func(t *testing.T) {
 			s := newLedgerSite(t, 1, directtest.Default)
-			s.extra.Store(new(func(c entity.Ctx, text string) (string, error) { return "", f(s, c, text) }))
+			s.extend(func(c entity.Ctx, text string) (string, error) { return "", f(s, c, text) })
 			check(s.Restart(0))
 			before := s.db.transactions.Load()
 			for i := range 10 {
@@ -384,12 +388,12 @@ func TestAMethodThatNeedsARequestRunsOnce(t *testing.T) {
 func TestAMethodThatRarelyNeedsARequestRunsTwiceOnlyOnce(t *testing.T) {
 	bubble(t, "Sync", func(t *testing.T) {
 		s := newLedgerSite(t, 1, directtest.Default)
-		s.extra.Store(new(func(c entity.Ctx, _ string) (string, error) {
+		s.extend(func(c entity.Ctx, _ string) (string, error) {
 			if c.ID() == "rare" {
 				return "", c.Sync()
 			}
 			return "", nil
-		}))
+		})
 		for i := range 10 {
 			s.run(fmt.Sprint("r", i), "a", "b", "c", "d", "e", "rare")
 		}
@@ -400,12 +404,12 @@ func TestAMethodThatRarelyNeedsARequestRunsTwiceOnlyOnce(t *testing.T) {
 func TestAMethodThatIsSometimesTooSlowGetsALongerTrial(t *testing.T) {
 	bubble(t, "each tenth call", func(t *testing.T) {
 		s := newLedgerSite(t, 1, directtest.Default)
-		s.extra.Store(new(func(c entity.Ctx, _ string) (string, error) {
+		s.extend(func(c entity.Ctx, _ string) (string, error) {
 			if c.ID() == "9" {
 				time.Sleep(time.Second)
 			}
 			return "", nil
-		}))
+		})
 		for i := range 100 {
 			s.run(fmt.Sprint("r", i), fmt.Sprint(i%10))
 			time.Sleep(time.Second)
@@ -474,12 +478,12 @@ func TestADirectCallOvertakesNoMessage(t *testing.T) {
 	})
 	bubble(t, "a cancellation of the run", func(t *testing.T) {
 		s := newLedgerSite(t, 3, directtest.Default)
-		s.extra.Store(new(func(c entity.Ctx, text string) (string, error) {
+		s.extend(func(c entity.Ctx, text string) (string, error) {
 			if text == "cancel" {
 				return "", s.flow.On(c).Cancel(c, "r")
 			}
 			return "", nil
-		}))
+		})
 		s.db.failOnce(func(commit func() error) error {
 			ok(s.write(t.Context(), s.App(0).ledgers, "operator", "cancel"))
 			return commit()
@@ -540,10 +544,10 @@ func TestACallKeepsItsKeyAfterAnAbort(t *testing.T) {
 	bubble(t, "with the start", func(t *testing.T) {
 		s := newLedgerSite(t, 1, directtest.Default)
 		var keys []string
-		s.extra.Store(new(func(c entity.Ctx, _ string) (string, error) {
+		s.extend(func(c entity.Ctx, _ string) (string, error) {
 			keys = append(keys, c.Key("charge"))
 			return "", nil
-		}))
+		})
 		s.db.failOnce(func(func() error) error { return driver.Refusals{1: store.ErrAborted} })
 		s.run("r", "a")
 		if len(keys) != 2 || keys[0] != keys[1] {
