@@ -89,7 +89,8 @@ func TestOnlyTheDocumentedRoutesArePublicOrShowStoredData(t *testing.T) {
 		got[r.Access] = append(got[r.Access], r.Pattern)
 	}
 	for access, patterns := range want {
-		if slices.Sort(got[access]); !slices.Equal(got[access], patterns) {
+		slices.Sort(got[access])
+		if !slices.Equal(got[access], patterns) {
 			t.Errorf("access %d: got %q, want %q", access, got[access], patterns)
 		}
 	}

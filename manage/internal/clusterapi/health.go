@@ -182,7 +182,8 @@ const fewTroubles = 5
 func degraded(troubles []shard.OverdueWait) (lines []string) {
 	told := map[string]int{}
 	for _, t := range troubles {
-		if told[t.Type]++; told[t.Type] <= fewTroubles {
+		told[t.Type]++
+		if told[t.Type] <= fewTroubles {
 			lines = append(lines, "degraded: entity type "+t.Type+display.ShardNamed(t.Shard)+": "+t.Wait.String())
 		}
 	}

@@ -44,7 +44,8 @@ func (s storedReader) journal(ctx context.Context, q driver.Query) (adminjson.Jo
 		doc.Next = 0
 	}
 	if q.After > 0 {
-		if doc.Missing = max(0, doc.Head-q.After); len(doc.Events) > 0 {
+		doc.Missing = max(0, doc.Head-q.After)
+		if len(doc.Events) > 0 {
 			doc.Missing = doc.Events[0].Seq - q.After - 1
 		}
 		return doc, nil

@@ -85,7 +85,8 @@ func (x Why) Serve(w http.ResponseWriter, r *http.Request) {
 	}
 	doc := entityWhyOf(x.Cluster, why)
 	doc.Inventory = stored.inventory
-	if doc.Summary = stored.summary(why); !web.PrefersText(r.Header.Get("Accept")) {
+	doc.Summary = stored.summary(why)
+	if !web.PrefersText(r.Header.Get("Accept")) {
 		web.WriteJSON(w, http.StatusOK, doc)
 		return
 	}

@@ -60,7 +60,8 @@ func reportOf(n *troupe.Node, slow map[string][]adminjson.SlowEntity) Report {
 		if w.What == string(observe.WaitRunning) || throttled {         // not a problem, and Tasks has it
 			continue
 		}
-		if counts[w.What]++; counts[w.What] <= maxWaits {
+		counts[w.What]++
+		if counts[w.What] <= maxWaits {
 			r.Waits = append(r.Waits, w)
 		} else if counts[w.What] == maxWaits+1 {
 			r.Waits = append(r.Waits, display.Wait{What: w.What, Why: "there are more of this kind", On: []display.Blocker{}, Act: "read /why on the node"})

@@ -56,7 +56,8 @@ func TestAHandlerRunsOnlyWithItsAccess(t *testing.T) {
 				ran := false
 				route := NewRoute(method, "/a", access, func(http.ResponseWriter, *http.Request) { ran = true }).Audit("a")
 				status := send(testRouter(p, func(string, *http.Request) {}, route), method, "/a", "", token)
-				if statuses = append(statuses, status); ran != (status == http.StatusOK) {
+				statuses = append(statuses, status)
+				if ran != (status == http.StatusOK) {
 					t.Errorf("access %d, token %q: the status is %d, and the handler has run: %v", access, token, status, ran)
 				}
 			}
@@ -101,7 +102,8 @@ func TestOnlyAChangeThatHasHappenedIsAudited(t *testing.T) {
 		got := ""
 		route := NewRoute(http.MethodPut, "/x/{name}", Change, JSON(serve)).Audit("{operation} {name} of type {type}")
 		router := testRouter(Policy{Token: fullToken}, func(action string, _ *http.Request) { got = action }, route)
-		if send(router, http.MethodPut, "/x/a%2Fb?name=other&type={name}", form, fullToken); got != want {
+		send(router, http.MethodPut, "/x/a%2Fb?name=other&type={name}", form, fullToken)
+		if got != want {
 			t.Errorf("the form %q is audited as %q, want %q", form, got, want)
 		}
 	}
