@@ -45,7 +45,8 @@ func sortByByte(entries []mapEntry, data []byte, offset int) {
 		for i := 0; offset%8 == 7 && i < len(part); i++ {
 			part[i].leading = leadingBytes(data[min(part[i].from+offset+1, part[i].to):part[i].to])
 		}
-		if begin = end; len(part) > 1 {
+		begin = end
+		if len(part) > 1 {
 			sortEntries(part, data, offset+1)
 		}
 	}

@@ -129,7 +129,8 @@ func startInTransaction(c command, input runlog.Payload) error {
 	var o *Opening
 	var history Reply
 	all, id, t := &c.host.Openings, c.ctx.ID(), newTransaction()
-	if err := c.create(input, func() { o, history = c.beginExecution(t) }); o == nil {
+	err := c.create(input, func() { o, history = c.beginExecution(t) })
+	if o == nil {
 		return err
 	}
 	c.ctx.AfterCommit(func(context.Context) {
