@@ -13,11 +13,14 @@ import (
 const (
 	fitAnswers    = 3       // in a row, before a method's first direct call
 	maxFitAnswers = 1 << 16 // see standing.after
+	// forgiveAfter is the number of good direct calls that ends a longer trial. Each outage lengthens it, so a node that
+	// runs for months would otherwise end up with requests only.
+	forgiveAfter = 10_000
 )
 
 // A standing is what a node has learned about one method.
 type standing struct {
-	streak int  // of fit answers, up to needed
+	streak int  // of fit answers
 	needed int  // 0 for fitAnswers
 	barred bool // until the node restarts, which it does with new code
 }
@@ -33,8 +36,10 @@ func (s standing) after(f work.Fitness, repeated bool) standing {
 		s.barred = true
 	case repeated && s.qualifies():
 		s.streak, s.needed = 0, min(8*needed, maxFitAnswers)
+	case f == work.Fit && s.streak == needed+forgiveAfter:
+		s.streak, s.needed = fitAnswers, 0
 	case f == work.Fit:
-		s.streak = min(s.streak+1, needed)
+		s.streak++
 	default:
 		s.streak = 0
 	}
