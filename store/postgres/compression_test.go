@@ -4,7 +4,11 @@ package postgres
 
 import (
 	"bytes"
+	"context"
+	"fmt"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -31,5 +35,39 @@ func TestLargeStatesUseLZ4AndOldOnesStayReadable(t *testing.T) {
 	const methods = `SELECT string_agg(entity || ' ' || pg_column_compression(data), ', ' ORDER BY entity) FROM journal_snapshots`
 	if got, want := scalar[string](t, admin, methods), "new lz4, old pglz"; got != want {
 		t.Errorf("the compression is %q, want %q", got, want)
+	}
+}
+
+// A commit locks the inbox both before and after the events, so no order of the migration's locks avoids a cycle.
+func TestTheMigrationToLZ4FailsNoCommitOfRunningNodes(t *testing.T) {
+	c := fresh(t)
+	c.MaxConns = 8
+	s, admin := opened(t, c), session(t, c)
+	migrating, stop := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer stop()
+	for i := range 6 {
+		own, id := owner, fmt.Sprint(i)
+		own.Shard.ID = id
+		must(t, s.Claim(t.Context(), own))
+		writers.Go(func() {
+			for n := int64(1); migrating.Err() == nil; n++ {
+				w := driver.Write{Ownership: own, Entity: id, After: n - 1, Events: []driver.Record{{Seq: n, Name: "e", Data: []byte("x")}}}
+				w.Mail.Outbox = []driver.Message{{Type: own.Shard.Type, Entity: id, Data: []byte("m"), Sent: 1}}
+				pages, err := s.Receive(t.Context(), w.TypeID(), []string{id}, 1)
+				if err == nil && len(pages[0].Messages) > 0 {
+					w.Mail.Acks = []driver.Ack{{Position: pages[0].Messages[0].Position}}
+				}
+				if err := s.Commit(t.Context(), driver.Batch{Writer: id, Number: n, Writes: []driver.Write{w}}); err != nil {
+					t.Errorf("a commit beside the migration: %v", err)
+					return
+				}
+			}
+		})
+	}
+	for range 15 {
+		time.Sleep(100 * time.Millisecond)
+		execute(t, admin, "BEGIN; "+steps()[30]+"; COMMIT")
 	}
 }

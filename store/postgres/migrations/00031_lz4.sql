@@ -1,16 +1,33 @@
 -- The server compresses a row above 2 kB. Its default method, pglz, takes most of the time of a large state's commit.
 -- This changes only the catalog: old rows stay as they are, and stay readable.
 --
--- Running nodes queue behind ALTER TABLE, so give up if a backup or a long query holds a table.
-SET LOCAL lock_timeout = '2s';
+-- Running nodes lock these tables in several orders, so a wait for one of them can close a cycle. Each attempt therefore
+-- gives its locks back before a commit would time out, and the next begins with the table that was busy. After two
+-- seconds the migration fails, as the others do if a backup or a long query holds a table.
+SET LOCAL lock_timeout = '20ms';
 DO $$
 DECLARE
+	tables text[] := '{inbox_messages, journal_events, journal_snapshots, journal_results}';
 	one text;
+	deadline timestamptz := clock_timestamp() + interval '2s';
 BEGIN
-	IF EXISTS (SELECT FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)) THEN -- from version 14 on
-		FOREACH one IN ARRAY '{journal_events, journal_snapshots, journal_results, inbox_messages}'::text[] LOOP
-			EXECUTE format('ALTER TABLE %I ALTER data SET COMPRESSION lz4', one);
-		END LOOP;
+	IF NOT EXISTS (SELECT FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)) THEN -- as before version 14
+		RETURN;
 	END IF;
+	LOOP
+		BEGIN
+			FOREACH one IN ARRAY tables LOOP
+				EXECUTE format('ALTER TABLE %I ALTER data SET COMPRESSION lz4', one);
+			END LOOP;
+			RETURN;
+		EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+			IF clock_timestamp() > deadline THEN
+				RAISE;
+			END IF;
+			tables := one || array_remove(tables, one);
+			PERFORM pg_sleep(0.005);
+		END;
+	END LOOP;
 END
 $$;
+SET LOCAL lock_timeout = '2s';
