@@ -545,7 +545,9 @@ func TestACallKeepsItsKeyAfterAnAbort(t *testing.T) {
 		s := newLedgerSite(t, 1, directtest.Default)
 		var keys []string
 		s.extend(func(c entity.Ctx, _ string) (string, error) {
-			keys = append(keys, c.Key("charge"))
+			var own sync.WaitGroup
+			own.Go(func() { keys = append(keys, c.Key("charge")) }) // on the method's goroutine, Key would end the direct call
+			own.Wait()
 			return "", nil
 		})
 		s.db.failOnce(func(func() error) error { return driver.Refusals{1: store.ErrAborted} })
@@ -581,5 +583,34 @@ func TestACalleeIsSoonFreeIfItsRunsNodeFails(t *testing.T) {
 		all.Wait()
 		equal(t, waited.Load() > 8, true)
 		time.Sleep(2 * time.Minute)
+	})
+}
+
+func TestADeadlineDuringADirectCallStopsTheNextCall(t *testing.T) {
+	bubble(t, "forced", func(t *testing.T) {
+		var called []string
+		notes := entity.Stored[int]("note")
+		add := entity.Method(notes, "add", func(_ *int, c entity.Ctx, _ entity.None) (entity.None, error) {
+			called = append(called, c.ID())
+			time.Sleep(300 * time.Millisecond)
+			return none, nil
+		})
+		flow := declare(func(w workflow.Ctx) (string, error) {
+			_, first := workflow.Call(w, "first", add, "a", none)
+			_, second := workflow.Call(w, "second", add, "b", none)
+			return "", errors.Join(first, second)
+		}, workflow.Deadline(200*time.Millisecond))
+		cluster := troupetest.New(t, 1, func(n *troupe.Node) (*workflow.Runs[entity.None, string], error) {
+			directtest.Always.Set(n)
+			ok(notes.Join(n, entity.Sharding{Shards: 1}))
+			return flow.Join(n, entity.Sharding{Shards: 1})
+		}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
+		for _, id := range []string{"places the shards", "r"} {
+			called = nil
+			check(cluster.App(0).Start(t.Context(), id, none))
+			_, err := cluster.App(0).Result(t.Context(), id)
+			is(t, err, workflow.ErrDeadline)
+		}
+		equal(t, fmt.Sprint(called), "[a]")
 	})
 }

@@ -217,7 +217,9 @@ func callDirectly(c command, e *runlog.Began) (work.DirectOutcome, error) {
 	}
 	e.At, e.Call.Arg = c.at, nil
 	c.emit(e)
-	c.emit(&runlog.Ended{Header: runlog.Header{At: max(c.at, runlog.Now())}, StepInfo: runlog.StepInfo{Step: e.Step}, Result: r.Data, Error: r.Error})
+	c.at = max(c.at, runlog.Now())
+	c.expire() // the function must learn of a deadline that has passed during the call together with its result
+	c.emit(&runlog.Ended{StepInfo: runlog.StepInfo{Step: e.Step}, Result: r.Data, Error: r.Error})
 	return work.Answered, nil
 }
 
