@@ -3,6 +3,7 @@ package entity
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +12,6 @@ import (
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/entities/txn"
@@ -89,7 +89,7 @@ func runDirect(ctx context.Context, cmd *command, branch *engine.Branch, n *txn.
 	e, c := cmd.of, cmd.call
 	var run txn.Key
 	run.Type, run.ID, _ = strings.Cut(n.Callers[0], "/")
-	c.direct, c.deadline, c.message.Nonce = true, time.Now().Add(DefaultTimeout), n.Nonce
+	c.forRun, c.direct, c.deadline, c.message.Nonce = true, true, time.Now().Add(DefaultTimeout), n.Nonce
 	cmd.invoke = func(state any, c *call) ([]byte, error) {
 		if !allowsDirect(e.host, n.Method) {
 			return nil, errNeedsRequest
@@ -128,21 +128,22 @@ func allowsDirect(h *host, method string) bool {
 //   - A nested call would join the transaction, so a rejection would undo it.
 //   - Sync promises that the earlier changes are durable.
 //   - A message to the run must arrive before the answer, because it may cancel the run.
+//   - An effect outside the commit must not depend on a start or a result that may still be undone.
 func (c *call) needsRequest(run txn.Key) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.chain != nil || c.synced.Load() || c.tx.(*engine.Tx).SendsTo(run.Type, run.ID)
+	return c.chain != nil || c.synced.Load() || c.reachedOutside.Load() || c.tx.(*engine.Tx).SendsTo(run.Type, run.ID)
 }
 
 // fitnessOf judges the method of a request or a direct call by the data and the error that answer it.
 func fitnessOf(c *call, h *host, run txn.Key, data []byte, err error) work.Fitness {
 	tx, hasRun := c.tx.(*engine.Tx)
-	if !hasRun || !strings.HasPrefix(run.Type, admission.RunPrefix) {
+	if !hasRun || !c.forRun {
 		return work.Doubtful
 	}
 	stored := inboxDeliveryOf(c)
 	switch {
-	case !allowsDirect(h, c.message.Method) || c.needsRequest(run) || c.reachedOutside.Load():
+	case !allowsDirect(h, c.message.Method) || c.needsRequest(run):
 		return work.Unfit
 	case c.slow || tx.Size()+len(data) > work.MaxDirectBytes:
 		return work.Doubtful
@@ -162,6 +163,28 @@ func noteMessage(c *command) {
 
 // LastMessage implements txn.Entity.
 func (p participant) LastMessage() time.Time { return time.UnixMicro(p.of.lastMessage) }
+
+// reachOutside notes that a method may be about to have an effect outside its commit: it asks whether its Ctx has
+// ended, makes a key, or uses a client with another context. In a direct call it ends the Ctx, so that such work does not begin.
+func (c *call) reachOutside() {
+	if !c.forRun {
+		return
+	}
+	c.reachedOutside.Store(true)
+	if c.direct {
+		c.context()
+		c.cancel()
+	}
+}
+
+// abortIfDirect ends the method of a direct call, as [Get] does. On another goroutine a panic would end the
+// process, so only the ended Ctx stops that one. Reading the stack is slow, but the method then stops qualifying.
+func (c *call) abortIfDirect() {
+	if c.direct && c.running() && strings.Contains(string(debug.Stack()), ".invokeAsParticipant(") {
+		c.missing.Store(true)
+		panic(work.Abort{Err: errNeedsRequest})
+	}
+}
 
 // refuseIfDirect fails a method that is about to do what needs a request. It returns nil in any other call.
 func (c *call) refuseIfDirect() error {

@@ -173,9 +173,10 @@ func (t *sourceTimer) end(name string) {
 	}
 }
 
-// within returns a client whose calls join the transaction of a method, whatever their context. Both may be nil.
+// within returns a client whose calls join the transaction of a method, whatever their context. In a run's request they
+// are only noted, so that the method does not qualify for direct calls. Both arguments may be nil.
 func within(c *client, method *call) *client {
-	if c == nil || method == nil || method.scope == nil || method.direct {
+	if c == nil || method == nil || method.scope == nil && !method.forRun {
 		return c
 	}
 	bound := *c
@@ -186,10 +187,14 @@ func within(c *client, method *call) *client {
 // methodOf returns the method that uses a client, or nil.
 func methodOf(ctx context.Context, c *client) *call {
 	from, _ := ctx.Value(callKey{}).(*call)
-	if from == nil && c.within != nil && c.within.running() {
-		return c.within
+	if from != nil || c.within == nil || !c.within.running() {
+		return from
 	}
-	return from
+	c.within.reachOutside()
+	if c.within.scope == nil {
+		return nil
+	}
+	return c.within
 }
 
 // callInTransaction makes an entity a participant.
