@@ -175,7 +175,7 @@ func (r *repairer) hasReached(ctx context.Context, id, stage string) (bool, erro
 	if m.Key == "" {
 		return false, nil
 	}
-	found, err := r.db.Results(ctx, r.ring, []driver.CommandID{engine.CommandID(id, m.Key)})
+	found, err := r.db.Results(ctx, r.ring, []driver.ResultQuery{engine.ResultOf(id, m.Key)})
 	return err == nil && found[0].Key != "", withOutcome(err, Unknown)
 }
 
@@ -188,7 +188,7 @@ func (r *repairer) hasReturnedSinceOldErasure(ctx context.Context, id string) (b
 		return false, nil
 	}
 	db := r.db
-	found, err := db.Results(ctx, r.ring, []driver.CommandID{engine.CommandID(id, m.Key)})
+	found, err := db.Results(ctx, r.ring, []driver.ResultQuery{engine.ResultOf(id, m.Key)})
 	if err != nil || !(engine.Command{Key: m.Key, Name: repairMethod}).SucceededWithoutReply(found[0]) {
 		return false, withOutcome(err, Unknown)
 	}

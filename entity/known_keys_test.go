@@ -20,7 +20,7 @@ import (
 	"github.com/troupe-go/troupe/troupetest"
 )
 
-// A renamingStore counts reads. It changes the keys of results, as a wrapper does that was written for 0.8.0.
+// A renamingStore counts reads. It changes every key of a result, and does not restore those that a load lists.
 type renamingStore struct {
 	*store.Memory
 	suffix      string
@@ -65,7 +65,7 @@ func (s *renamingStore) Load(ctx context.Context, r driver.TypeID, queries []dri
 	return s.Memory.Load(ctx, r, queries)
 }
 
-func (s *renamingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (s *renamingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	s.reads.Add(1)
 	ids = slices.Clone(ids)
 	for i := range ids {
@@ -96,7 +96,7 @@ func TestAnEntityLearnsItsKeysWhenItLoads(t *testing.T) {
 			wallets := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) {
 				return typ.Join(n, entity.Sharding{Shards: 2, Idle: 5 * time.Second})
 			}, func(_ int, c *troupe.Config) { c.Store = db }).App(0)
-			for stored, reads := range map[int]int64{0: 0, 1: 1, 31: 1, 32: 1, 60: 1} { // behind a wrapper, only an empty list is trusted
+			for stored, reads := range map[int]int64{0: 0, 1: 0, 31: 0, 32: 1, 60: 1} { // a load lists fewer than 32 keys
 				for _, loadedByKey := range []bool{true, false} {
 					id := fmt.Sprint(stored, loadedByKey)
 					payAll := func(from, to int) {

@@ -78,7 +78,7 @@ func (s *bankStore) Load(ctx context.Context, r driver.TypeID, queries []driver.
 	return s.Memory.Load(ctx, r, queries)
 }
 
-func (s *bankStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (s *bankStore) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	s.resultReads.Add(1)
 	return s.Memory.Results(ctx, r, ids)
 }

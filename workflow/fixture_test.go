@@ -156,7 +156,7 @@ func (s *site) stores(id, text string) bool {
 	}
 	ring := driver.TypeID{Cluster: s.Node(0).Name(), Type: "workflow.test"}
 	for _, key := range ok(s.db.ResultKeys(s.t.Context(), ring, id, "", driver.MaxPage)) {
-		data = append(data, ok(s.db.Results(s.t.Context(), ring, []driver.CommandID{{Entity: id, Key: key}}))[0].Data)
+		data = append(data, ok(s.db.Results(s.t.Context(), ring, []driver.ResultQuery{{Entity: id, Key: key}}))[0].Data)
 	}
 	for _, m := range append(s.deadLetters(), ok(s.db.Messages(s.t.Context(), s.Node(0).Name(), driver.Position{}, driver.MaxPage))...) {
 		data = append(data, m.Data)

@@ -11,6 +11,8 @@ import (
 // A plainStore saves its callers no request: it fills in no receipt, and reads no result with an entity.
 type plainStore struct{ *store.Memory }
 
+func (plainStore) Capabilities() driver.Capabilities { return driver.Capabilities{KeepsKeys: true} }
+
 func (s plainStore) Commit(ctx context.Context, b driver.Batch) error {
 	b.Writes = slices.Clone(b.Writes)
 	for i := range b.Writes {
@@ -26,7 +28,7 @@ func (s plainStore) Commit(ctx context.Context, b driver.Batch) error {
 func (s plainStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.Memory.Load(ctx, r, queries)
 	for i := range found {
-		found[i].ChecksNew, found[i].Result = false, nil
+		found[i].Result = nil
 	}
 	return found, err
 }

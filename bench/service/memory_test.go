@@ -141,7 +141,7 @@ func (p *pool) Load(ctx context.Context, r driver.TypeID, queries []driver.Query
 	return p.Memory.Load(ctx, r, queries)
 }
 
-func (p *pool) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+func (p *pool) Results(ctx context.Context, r driver.TypeID, commands []driver.ResultQuery) ([]driver.Result, error) {
 	p.request("Results", p.data, len(commands), perKey)
 	return p.Memory.Results(ctx, r, commands)
 }

@@ -359,14 +359,14 @@ func moveOfLargeEntities(m *moving) {
 	m.check(db.Claim(m.ctx, copyOwner))
 	held, err := db.Acquire(m.ctx, lease, "old", time.Hour)
 	m.check(errors.Join(err, db.Release(m.ctx, lease, "old", held.Token)))
-	var keys []driver.CommandID
+	var keys []driver.ResultQuery
 	for i, id := range ids {
 		w := driver.Write{Entity: id}
 		for seq := int64(1); seq <= 700; seq++ {
 			w.Events = append(w.Events, driver.Record{Seq: seq, Name: "e", Data: fmt.Append(nil, id, seq)})
 			if i%2 == 0 { // the scans of the two tables then have different entities
 				w.Results = append(w.Results, driver.Result{Key: fmt.Sprint("key:", seq), Data: fmt.Appendf(nil, "%30d", seq), TTL: time.Hour})
-				keys = append(keys, driver.CommandID{Entity: id, Key: fmt.Sprint("key:", seq)})
+				keys = append(keys, driver.ResultQuery{Entity: id, Key: fmt.Sprint("key:", seq)})
 			}
 		}
 		m.commit(db, w)
@@ -392,7 +392,7 @@ func moveOfLargeEntities(m *moving) {
 	moved := m.moved()
 	m.equal("contents", read(moved), want)
 	m.commit(moved, driver.Write{Entity: "z", After: 700, Results: []driver.Result{{Key: "other", TTL: time.Hour}}}) // it archives the full partition
-	keys = append(keys, driver.CommandID{Entity: "z", Key: "key:1"})
+	keys = append(keys, driver.ResultQuery{Entity: "z", Key: "key:1"})
 	m.equal("results after a commit", strings.Count(read(moved), "key:"), len(keys))
 	next, err := moved.Acquire(m.ctx, lease, "new", time.Hour)
 	m.equal("the token of a long name", []any{next.Token, err}, []any{held.Token + 1, nil})

@@ -305,7 +305,7 @@ func (c *copying) contents(db store.Store) string {
 		h, err := db.Load(c.ctx, copyRing, []driver.Query{{Entity: key, Limit: 9, Snapshot: true}})
 		c.check(err)
 		show([]any{h[0].Head, h[0].Snapshot, h[0].Events, h[0].Floor}, nil)
-		show(db.Results(c.ctx, copyRing, []driver.CommandID{{Entity: key, Key: "kept"}}))
+		show(db.Results(c.ctx, copyRing, []driver.ResultQuery{{Entity: key, Key: "kept"}}))
 		show(db.Receive(c.ctx, copyRing, []string{id}, 1))
 	}
 	for position := range int64(2*len(copyIDs) + 1) {

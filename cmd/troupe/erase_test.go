@@ -181,7 +181,7 @@ func TestAValidLineDoesNotExcuseARow(t *testing.T) {
 // An oldErasure is a store in which release 0.6.0 has erased each entity with the key "k", in Go and over HTTP.
 type oldErasure struct{ *store.Memory }
 
-func (s oldErasure) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+func (s oldErasure) Results(ctx context.Context, r driver.TypeID, commands []driver.ResultQuery) ([]driver.Result, error) {
 	found, err := s.Memory.Results(ctx, r, commands)
 	sum := sha256.Sum256([]byte("troupe.repair:\x00"))
 	success := append(sum[:16], 0)

@@ -73,6 +73,11 @@ func (j journal) conclude(ctx context.Context, commits []commit) error {
 	return err
 }
 
+// Capabilities implements [driver.Journal]. A load lists keys only for a new entity, which has none.
+func (journal) Capabilities() driver.Capabilities {
+	return driver.Capabilities{ListsKeys: true, KeepsTraces: true}
+}
+
 // Load implements [driver.Journal]. A query with an Epoch first fences out earlier owners.
 func (j journal) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	if err := driver.CheckLoad(r, queries); err != nil {
@@ -94,7 +99,7 @@ func (j journal) load(ctx context.Context, r driver.TypeID, q driver.Query) (fou
 	if recovers && j.entities.lastWasNew.Get(r) && j.entities.cache.Get(p).version == 0 {
 		isNew, err := j.entities.claimNew(ctx, p, q.Epoch)
 		if isNew && q.Key != "" {
-			found.Result = &driver.Result{List: &driver.KeyList{Asked: q.Key}}
+			found.Result, found.List = new(driver.Result), &driver.KeyList{Asked: q.Key}
 		}
 		if isNew || err != nil {
 			return found, err
@@ -112,7 +117,7 @@ func (j journal) load(ctx context.Context, r driver.TypeID, q driver.Query) (fou
 }
 
 // Results implements [driver.Journal].
-func (j journal) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+func (j journal) Results(ctx context.Context, r driver.TypeID, commands []driver.ResultQuery) ([]driver.Result, error) {
 	for _, c := range commands {
 		if !strings.HasPrefix(c.Key, driver.CommitKey("")) { // an owner reads other results only after a Load or Commit
 			continue
@@ -127,7 +132,7 @@ func (j journal) Results(ctx context.Context, r driver.TypeID, commands []driver
 		return nil, err
 	}
 	return found, cmp.Or(cql.Each(len(commands), func(i int) error {
-		if found[i].Key == "" {
+		if found[i].Key == "" && commands[i].TraceAt == 0 {
 			return nil
 		}
 		return j.finish(ctx, r, commands[i].Entity)

@@ -154,8 +154,8 @@ func (x transactor) commitPrepared(ctx context.Context, commits []*commit) error
 
 // checkMarker returns store.ErrAborted if the entity has the result that ends the write's transaction.
 func (c *commit) checkMarker(ctx context.Context) error {
-	marker := driver.CommandID{Entity: c.write.Entity, Key: driver.CommitKey(c.write.Transaction)}
-	found, err := c.entities.results(ctx, c.write.TypeID(), []driver.CommandID{marker})
+	marker := driver.ResultQuery{Entity: c.write.Entity, Key: driver.CommitKey(c.write.Transaction)}
+	found, err := c.entities.results(ctx, c.write.TypeID(), []driver.ResultQuery{marker})
 	if err == nil && found[0].Key != "" {
 		return store.ErrAborted
 	}

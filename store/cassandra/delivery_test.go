@@ -38,7 +38,7 @@ func (k keyspace) crashes(t *testing.T) {
 	recoveries := map[string]func(crash){
 		"recovery": func(c crash) { c.takeOver(); c.load("sender", 0) },
 		"result": func(c crash) {
-			must(c.db.Results(c.Context(), c.ring, []driver.CommandID{{Entity: "sender", Key: "k"}}))
+			must(c.db.Results(c.Context(), c.ring, []driver.ResultQuery{{Entity: "sender", Key: "k"}}))
 		},
 		"repetition": func(c crash) { c.commit(c.write) },
 		"scan": func(c crash) {

@@ -4,20 +4,18 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
 // results reads the stored results, without waiting for the messages of their commits.
-func (s *entities) results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
-	return cql.MapAll(commands, func(c driver.CommandID) (driver.Result, error) {
-		if strings.HasPrefix(c.Key, marker.TracePrefix) {
-			return s.stream(s.partition(r, c.Entity)).trace(ctx, c.Key)
+func (s *entities) results(ctx context.Context, r driver.TypeID, commands []driver.ResultQuery) ([]driver.Result, error) {
+	return cql.MapAll(commands, func(c driver.ResultQuery) (driver.Result, error) {
+		if c.TraceAt != 0 {
+			return s.stream(s.partition(r, c.Entity)).trace(ctx, c.Key, c.TraceAt)
 		}
 		var found cql.Row
 		renewable := isOfKey(c.Key) // the latest result counts, and otherwise the earliest

@@ -17,7 +17,7 @@ import (
 // with the results, and are deleted there once no stored message is old enough to need them.
 
 // tracePart has the traces. The key of one is a hash of its result's, and its seq is when that expires. Its name,
-// which release 0.8.0 leaves empty, is the answer to [marker.ExpiryPrefix].
+// which release 0.8.0 leaves empty, is the [driver.Result.Expiry] in decimal.
 const tracePart = "trace"
 
 // isOfKey reports whether a result belongs to an idempotency key.
@@ -53,24 +53,17 @@ func (t *mutation) addTraces(results []driver.Result) {
 	}
 }
 
-// trace answers a [marker.TraceKey] with the key's latest use.
-func (s stream) trace(ctx context.Context, request string) (driver.Result, error) {
-	number, key, _ := strings.Cut(strings.TrimPrefix(request, marker.TracePrefix), ":")
-	at, invalid := strconv.ParseInt(number, 10, 64)
-	key, asksExpiry := strings.CutPrefix(key, marker.ExpiryPrefix)
-	found, latest := driver.Result{Key: request}, int64(0)
+// trace answers a [driver.ResultQuery.TraceAt] with the key's latest use.
+func (s stream) trace(ctx context.Context, key string, at int64) (found driver.Result, _ error) {
 	err := s.eachRow(ctx, tracePart, shortHash(key), at, false, func(r cql.Row) bool {
-		expiry, _ := marker.ParseExpiry([]byte(r.Name))
+		expiry, _ := strconv.ParseInt(r.Name, 10, 64) // 0 for an empty name
 		expiry = cmp.Or(expiry, r.Seq)
-		if expiry > latest {
-			found.Data, latest = r.Data, expiry
+		if expiry > found.Expiry {
+			found = driver.Result{Key: key, Data: r.Data, Expiry: expiry}
 		}
 		return true
 	})
-	if asksExpiry && latest != 0 {
-		found.Data = marker.Expiry(latest)
-	}
-	return found, cmp.Or(invalid, err)
+	return found, err
 }
 
 // trimTraces starts a deletion in the archive, if one is due. That goes only up to the time of the previous one, because

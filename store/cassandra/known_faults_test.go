@@ -38,7 +38,7 @@ func longTTL(f *fixture) {
 		w := write(f.owner, "a", int64(i), 1)
 		w.Results = []driver.Result{{Key: fmt.Sprint(i), Data: []byte("kept"), TTL: ttl}}
 		f.commit(w)
-		f.equal(fmt.Sprint("result with a TTL of ", ttl), string(must(f.db.Results(f.Context(), f.ring, []driver.CommandID{{Entity: "a", Key: fmt.Sprint(i)}}))[0].Data), "kept")
+		f.equal(fmt.Sprint("result with a TTL of ", ttl), string(must(f.db.Results(f.Context(), f.ring, []driver.ResultQuery{{Entity: "a", Key: fmt.Sprint(i)}}))[0].Data), "kept")
 	}
 }
 

@@ -139,10 +139,10 @@ func (k keyspace) longJournal(t *testing.T) {
 		read := func(j driver.Journal) []any {
 			keys := must(j.ResultKeys(ctx, ring, "long", "2", 100))
 			slices.Sort(keys)
-			return []any{keys, must(j.Results(ctx, ring, []driver.CommandID{{Entity: "long", Key: w.Results[0].Key}})), must(j.Load(ctx, ring, q))}
+			return []any{keys, must(j.Results(ctx, ring, []driver.ResultQuery{{Entity: "long", Key: w.Results[0].Key}})), must(j.Load(ctx, ring, q))}
 		}
 		got, want := read(s), read(model)
-		want[2].([]driver.History)[0].KeepsKeys = false // unlike the model, Cassandra expires keys by the clock
+
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("write %d, query %+v: got %.500s, want %.500s", n, q, fmt.Sprint(got), fmt.Sprint(want))
 		}

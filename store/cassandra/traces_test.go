@@ -142,7 +142,7 @@ func (k keyspace) trimmedTraces(t *testing.T) {
 		}
 	}
 	traceSize := func(id string, at int64) int {
-		return len(must(f.db.Results(t.Context(), f.ring, []driver.CommandID{{Entity: id, Key: marker.TraceKey(at, "key:0 0")}}))[0].Data)
+		return len(must(f.db.Results(t.Context(), f.ring, []driver.ResultQuery{{Entity: id, Key: "key:0 0", TraceAt: at}}))[0].Data)
 	}
 	eventually(t, "a trace that nothing needs", 0, func() any { return traceSize("unkeyed", sent) })
 	for _, id := range ids[:3] {

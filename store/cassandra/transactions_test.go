@@ -151,7 +151,7 @@ func (f *fixture) activate(ids ...string) {
 // askOutcome does what an entity in doubt does.
 func (f *fixture) askOutcome(id string, after int64, transaction string) (committed bool) {
 	err := f.outcome(f.db, withMarker(write(f.owner, id, after, 0), transaction, "aborted"))
-	found := must(f.db.Results(f.Context(), f.ring, []driver.CommandID{{Entity: id, Key: driver.CommitKey(transaction)}}))
+	found := must(f.db.Results(f.Context(), f.ring, []driver.ResultQuery{{Entity: id, Key: driver.CommitKey(transaction)}}))
 	committed = string(found[0].Data) == "committed"
 	f.equal("the marker was refused", errors.Is(err, store.ErrConflict), committed)
 	return committed
@@ -230,7 +230,7 @@ func (k keyspace) readersResolve(t *testing.T) {
 			f.equal("inbox", f.inbox("bob"), "now delayed")
 		},
 		"Results": func(f *fixture) {
-			found := must(db.Results(f.Context(), f.ring, []driver.CommandID{{Entity: "ann", Key: driver.CommitKey("x")}}))
+			found := must(db.Results(f.Context(), f.ring, []driver.ResultQuery{{Entity: "ann", Key: driver.CommitKey("x")}}))
 			f.equal("result and message", string(found[0].Data)+" "+f.inbox("reader"), "committed hello")
 		},
 		"OnlyScans": func(f *fixture) {

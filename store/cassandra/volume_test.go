@@ -204,7 +204,7 @@ func (k keyspace) erasure(t *testing.T) {
 	f.equal("purged with a message", purge(), 0)
 	f.commit(driver.Write{Ownership: f.owner, Entity: "a", After: 602, Mail: driver.Mail{Acks: acks(f.receive("a"))}})
 	f.equal("purged, and the floor", []any{purge(), f.load("a", 0).Floor}, "[1 602]")
-	f.equal("exact ID", must(f.db.Results(ctx, f.ring, []driver.CommandID{{Entity: "a", Key: driver.IDResult}}))[0].Key, "")
+	f.equal("exact ID", must(f.db.Results(ctx, f.ring, []driver.ResultQuery{{Entity: "a", Key: driver.IDResult}}))[0].Key, "")
 	must(0, f.db.Enqueue(ctx, sent))
 	f.send(text("a", "new"))
 	again := write(f.owner, "a", 602, 1)

@@ -15,6 +15,10 @@ import (
 // entities. A [TypeID] names an entity type, and entities are addressed by store.EntityKey, independently
 // of their shard.
 type Journal interface {
+	// Capabilities returns the optional behaviors that the store has. A node calls it once, when it starts.
+	// It does no I/O, and its result never changes.
+	Capabilities() Capabilities
+
 	// Commit applies all writes of a batch or none. If it refuses some, the error is [Refusals]
 	// and the others can be sent in a new batch. After store.ErrUnknown, repeat the same batch: if it
 	// was applied, Commit returns nil and changes nothing, even if the shards have new owners.
@@ -26,12 +30,12 @@ type Journal interface {
 	Commit(ctx context.Context, b Batch) error
 	// Load returns one History for each query.
 	Load(ctx context.Context, r TypeID, queries []Query) ([]History, error)
-	// Results returns the stored result of each command, or the zero Result.
-	Results(ctx context.Context, r TypeID, commands []CommandID) ([]Result, error)
+	// Results returns one Result for each query, which is the zero Result if nothing is stored.
+	Results(ctx context.Context, r TypeID, queries []ResultQuery) ([]Result, error)
 	// ResultKeys returns up to limit keys, greater than after, of an entity's results.
 	ResultKeys(ctx context.Context, r TypeID, entity, after string, limit int) ([]string, error)
 	// ExpireResults deletes up to limit results whose TTL has passed, and returns their number. It may
-	// count those that it keeps for a message; see [History.KeepsKeys].
+	// count those that it keeps for a message; see [Capabilities.KeepsKeys].
 	ExpireResults(ctx context.Context, limit int) (int, error)
 	// ShardEvents returns a page of the events after a position, in commit order. Positions count
 	// from 1 without gaps, except for pruned events. Pages are limited as in [State.List].
@@ -103,11 +107,11 @@ type Write struct {
 	Events    []Record  // in ascending order, above After
 	Snapshot  *Snapshot // replaces the stored one, which must not be newer
 	Prune     int64     // events up to this number are deleted; at most that of Snapshot
-	Results   []Result  // one whose key exists is ignored
+	Results   []Result  // one whose key exists is ignored, unless it has [Result.Renews]
 	Mail      Mail
 	// NewAt, if not 0, means that the writer has not loaded the entity, and numbers its changes from
 	// here. Unless that is above [History.Floor], the write is refused with store.ErrConflict. It is set only
-	// for a store that reports [History.ChecksNew], and for an entity that has no reminders while it is new.
+	// for a store with [Capabilities.ChecksNew], and for an entity that has no reminders while it is new.
 	NewAt int64
 	// Entries has at most one element for each index.
 	Entries []IndexEntries
@@ -155,29 +159,6 @@ type Snapshot struct {
 	Origin int64 // the sequence number of the entity's last deletion, or 0
 }
 
-// A Result is the stored outcome of a command, used to deduplicate it.
-type Result struct {
-	Key  string
-	Data []byte
-	TTL  time.Duration // not returned by reads
-	// List is set in [History.Result] by a store that honors [Query.ListKeys]. [Journal.Results] may set it, with only
-	// its Expiry, for the result of an idempotency key.
-	List *KeyList `cbor:",omitempty" json:",omitempty"`
-}
-
-// A KeyList tells an entity which idempotency keys it has, so that a command with a new key needs no read.
-type KeyList struct {
-	// Asked is the [Query.Key] that the store has received. The list is ignored if a wrapper of the store has changed that.
-	Asked string
-	// Expiry is the end of the TTL of that key's result, if it exists, in Unix microseconds; see [History.KeepsKeys].
-	Expiry int64
-	// Keys is what [Journal.ResultKeys] would return after "key:", with the limit [Query.ListKeys].
-	Keys []string
-}
-
-// A CommandID is the address of a Result.
-type CommandID struct{ Entity, Key string }
-
 // A Query selects a page of an entity's events. Pages are limited as in [State.List].
 type Query struct {
 	Entity   string
@@ -192,9 +173,9 @@ type Query struct {
 	LongPage int
 	// Key, if set, lets the store read the entity's result with that key too; see [History.Result].
 	Key string
-	// ListKeys, if positive, lets a store that reads Key also list up to this many of the entity's keys; see [Result.List].
-	// If only that list is wanted, Key is one that no result has. A node sets it to 1 unless its store is one of Troupe's own,
-	// because a wrapper may change keys. It then calls ResultKeys for an entity that has any.
+	// ListKeys, if positive, lets a store that reads Key also list up to this many of the entity's keys; see
+	// [History.List]. It is set only for a store with [Capabilities.ListsKeys]. If only the list is wanted, Key is one
+	// that no result has.
 	ListKeys int
 }
 
@@ -206,22 +187,10 @@ type History struct {
 	// Floor is the highest sequence number of the type's purged entities; see [Journal.Purge]. It is set
 	// only if Head is 0 and the snapshot was requested.
 	Floor int64
-	// ChecksNew means that the store honors [Write.NewAt], and that an owner may write without loading. It is
-	// set where Floor is.
-	ChecksNew bool
-	// KeepsKeys means that the result of an idempotency key does not expire while a message or a dead letter
-	// of its entity has that key. A store that ensures this sets it whenever the snapshot is requested.
-	//
-	// Such a result's Key is "key:" or "fpr:", followed by the store.EntityKey of [Message.Key]. Before that is applied,
-	// the message's key may lose its HTTP quoting, and may get a prefix such as "run 7/". A store may keep more,
-	// for example all results of an entity that has any message or dead letter with a key.
-	//
-	// A kept result makes every command with its key a duplicate, unless the store also does the following. For "expiry:"
-	// and a result's key, Results returns the end of that result's TTL, or the current time if it is gone, as decimal
-	// Unix microseconds. A result that is written with "renew:" before its key replaces the stored one.
-	KeepsKeys bool
 	// Result is what [Journal.Results] would return for [Query.Key], or nil if the store has not read it.
 	Result *Result
+	// List answers [Query.ListKeys], or is nil if the store has not listed the keys. It counts only if Result is set.
+	List *KeyList
 }
 
 // A ShardEvent is an event with its position in its shard.

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/storage/marker"
@@ -73,18 +74,18 @@ func (all *questions) addTo(q *script, share int) {
 }
 
 func (all *questions) load(typ string, q driver.Query, h *driver.History) {
-	*h = driver.History{KeepsKeys: q.Snapshot}
-	key, withSnapshot, list := q.Key, q.Snapshot, new(driver.KeyList)
+	*h = driver.History{}
+	key := q.Key
 	if key == "" {
 		q.ListKeys = 0
 	} else {
-		h.Result, list.Asked = new(driver.Result), key
+		h.Result = new(driver.Result)
 	}
 	if onlyList := q.ListKeys > 0 && key == marker.NoKey; key != "" && !onlyList {
-		all.result(typ, q.Entity, key, func(data []byte, expiry int64) { h.Result.Key, h.Result.Data, list.Expiry = key, data, expiry })
+		all.result(typ, q.Entity, key, h.Result)
 	}
 	if q.ListKeys > 0 {
-		h.Result.List = list
+		h.List = &driver.KeyList{Asked: key}
 	}
 	all.ask(&all.loads, func(row *textRow) {
 		record := driver.Record{Seq: row.int(seqColumn), Checksum: uint32(row.int(checksumColumn)), Name: string(row.values[nameColumn]), Data: row.bytes(valueColumn)}
@@ -92,23 +93,26 @@ func (all *questions) load(typ string, q driver.Query, h *driver.History) {
 		case string(kind) == "event":
 			h.Events = append(h.Events, record)
 		case string(kind) == "key":
-			list.Keys = append(list.Keys, record.Name)
+			h.List.Keys = append(h.List.Keys, record.Name)
 		case row.values[valueColumn] != nil:
 			h.Head, h.Snapshot = row.int(columnA), driver.Snapshot{Record: record, Origin: row.int(columnB)}
 		case row.int(columnA) == 0:
-			h.Floor, h.ChecksNew = row.int(columnB), withSnapshot
+			h.Floor = row.int(columnB)
 		default:
 			h.Head = row.int(columnA)
 		}
 	}).text(typ).text(q.Entity).int(q.After).index(q.Limit).bool(q.Snapshot).index(max(q.ListKeys, 0))
 }
 
-// result calls found if the result exists. If the server's clock is behind this node's, the difference is added to the expiry,
+// result fills in found if the result exists. If the server's clock is behind this node's, the difference is added to the expiry,
 // so that it shortens no key's lifetime.
-func (all *questions) result(typ, entity, key string, found func(data []byte, expiry int64)) {
+func (all *questions) result(typ, entity, key string, found *driver.Result) {
 	nodeTime := time.Now().UnixMicro()
 	all.ask(&all.results, func(row *textRow) {
-		found(row.blob(valueColumn), row.int(columnA)+max(0, nodeTime-row.int(columnB)))
+		*found = driver.Result{Key: key, Data: row.blob(valueColumn)}
+		if strings.HasPrefix(key, marker.KeyPrefix) {
+			found.Expiry = row.int(columnA) + max(0, nodeTime-row.int(columnB))
+		}
 	}).result(typ, entity, key)
 }
 

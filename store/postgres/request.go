@@ -75,7 +75,16 @@ func newRequest(attempts ...*attempt) *request {
 	return r
 }
 
-func compareKeys(a, b driver.Result) int { return strings.Compare(a.Key, b.Key) }
+func compareKeys(a, b driver.Result) int { return strings.Compare(insertedKey(a), insertedKey(b)) }
+
+// insertedKey returns the key with which a result is inserted. The trigger journal_renew_key removes the prefix of a
+// renewal, and replaces the stored row; see migration 24.
+func insertedKey(r driver.Result) string {
+	if r.Renews {
+		return "renew:" + r.Key
+	}
+	return r.Key
+}
 
 // place appends the writes of an attempt.
 func (r *request) place(writes []placedWrite, part int) []placedWrite {
@@ -195,7 +204,7 @@ func (r *request) addResults(w *placedWrite) {
 }
 
 func (r *request) addResult(typ, entity string, one driver.Result) {
-	r.results.row().text(typ).text(entity).text(one.Key).int(one.TTL.Milliseconds()).bytes(&r.payload, one.Data)
+	r.results.row().text(typ).text(entity).text(insertedKey(one)).int(one.TTL.Milliseconds()).bytes(&r.payload, one.Data)
 }
 
 func (r *request) addEntries(w *placedWrite) {

@@ -54,7 +54,9 @@ func TestReadsThatWaitForARewriteSeeAllRows(t *testing.T) {
 		name, table string
 		read        func() string
 	}{
-		{"result", "journal_results", func() string { return show(s.Results(ctx, ring, []driver.CommandID{{Entity: "s7", Key: "key:paid"}})) }},
+		{"result", "journal_results", func() string {
+			return show(s.Results(ctx, ring, []driver.ResultQuery{{Entity: "s7", Key: "key:paid"}}))
+		}},
 		{"listed keys", "journal_results", load(driver.Query{Entity: "s7", Snapshot: true, Key: "key:other", ListKeys: 10})},
 		{"snapshot", "journal_snapshots", load(driver.Query{Entity: "s7", Snapshot: true})},
 		{"events", "journal_events", load(driver.Query{Entity: "e7", Snapshot: true})},

@@ -147,10 +147,10 @@ func (f *fleet) describe(db fleetStore, typ int) (lines []string) {
 	for writer := range fleetSize {
 		state, event := fmt.Sprint("s", writer, "/0"), fmt.Sprint("e", writer, "/0")
 		add(db.Load(ctx, ring, []driver.Query{{Entity: state, Limit: 1, Snapshot: true}, {Entity: event, Limit: 50}}))
-		results, err := db.Results(ctx, ring, []driver.CommandID{{Entity: event, Key: fmt.Sprint("key:", writer, "-", f.round)}})
+		results, err := db.Results(ctx, ring, []driver.ResultQuery{{Entity: event, Key: fmt.Sprint("key:", writer, "-", f.round)}})
 		for i, r := range results {
-			add(r.List != nil && r.List.Expiry > 0, nil)
-			results[i].List = nil // each store has its own time of expiry
+			add(r.Expiry > 0, nil)
+			results[i].Expiry = 0 // each store has its own time of expiry
 		}
 		add(results, err)
 		pages, _ := db.Receive(ctx, ring, []string{state}, 1000)
@@ -297,6 +297,11 @@ func TestReadsShareARequestUnlessTheirAnswersAreLarge(t *testing.T) {
 		w.Entries[0].Keys = append(w.Entries[0].Keys, fmt.Sprint(100+i))
 	}
 	must(t, errors.Join(s.Claim(ctx, w.Ownership), s.Commit(ctx, driver.Batch{Writer: "w", Number: 1, Writes: []driver.Write{w}}), errOf(s.Put(ctx, w.Ownership, "k", 0, large))))
+	for i := range readers { // each small answer is of another type
+		small := stateOf("a1", 1)
+		small.Ownership.Shard.Type = fmt.Sprint(i)
+		must(t, errors.Join(s.Claim(ctx, small.Ownership), s.Commit(ctx, driver.Batch{Writer: fmt.Sprint(i), Number: 1, Writes: []driver.Write{small}})))
+	}
 	before := s.data.conns.Stat().AcquireCount()
 	together(t, &s.shared.reads, readers, func(i int) {
 		var complete bool
@@ -305,7 +310,7 @@ func TestReadsShareARequestUnlessTheirAnswersAreLarge(t *testing.T) {
 			h, err := s.Load(ctx, w.TypeID(), []driver.Query{{Entity: "a1", Limit: 9, Snapshot: i == 0}, {Entity: "b", Limit: 1}})
 			complete = err == nil && len(h[0].Events) == 3 && len(h[0].Events[1].Data) == 200<<10 && len(h[0].Snapshot.Data) == (1-i)*len(large)
 		case 2:
-			found, err := s.Results(ctx, w.TypeID(), []driver.CommandID{{Entity: "a1", Key: "key:a"}})
+			found, err := s.Results(ctx, w.TypeID(), []driver.ResultQuery{{Entity: "a1", Key: "key:a"}})
 			complete = err == nil && bytes.Equal(found[0].Data, large)
 		case 3:
 			e, err := s.Get(ctx, w.Ownership.Shard, "k")
@@ -315,7 +320,7 @@ func TestReadsShareARequestUnlessTheirAnswersAreLarge(t *testing.T) {
 			complete = err == nil && len(page) == driver.MaxIndexKeys
 		default:
 			h, err := s.Load(ctx, driver.TypeID{Cluster: w.TypeID().Cluster, Type: fmt.Sprint(i)}, []driver.Query{{Entity: "a1", Limit: 1, Snapshot: true}})
-			complete = err == nil && h[0].ChecksNew
+			complete = err == nil && h[0].Head == 1
 		}
 		if !complete {
 			t.Errorf("read %d is wrong or incomplete", i)

@@ -35,7 +35,7 @@ func (s *singleWrite) addTo(q *script) {
 	entity := argumentList{w.Ownership.Shard.Cluster, w.Ownership.Shard.Type, w.Entity, number(w.After), boolean(plan.known)}
 	result := argumentList{null{}, null{}, null{}}
 	for _, r := range w.Results {
-		result = argumentList{r.Key, number(r.TTL.Milliseconds()), r.Data}
+		result = argumentList{insertedKey(r), number(r.TTL.Milliseconds()), r.Data}
 	}
 	q.replication = alwaysWrites // the writer's row, or else another request follows
 	call := functionCall{"journal_apply_one", argumentList{writer, entity, s.record(), result}}

@@ -123,7 +123,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 			return errOf(s.Load(ctx, wallets, []driver.Query{{Entity: "a", Limit: 9, Snapshot: true}}))
 		},
 		"Load of pages": func() error { return errOf(s.Load(ctx, wallets, []driver.Query{{Entity: "a", Limit: 9}})) },
-		"Results":       func() error { return errOf(s.Results(ctx, wallets, []driver.CommandID{{Entity: "a", Key: "k"}})) },
+		"Results":       func() error { return errOf(s.Results(ctx, wallets, []driver.ResultQuery{{Entity: "a", Key: "k"}})) },
 		"ResultKeys":    func() error { return errOf(s.ResultKeys(ctx, wallets, "a", "", 9)) },
 		"ExpireResults": func() error { return errOf(s.ExpireResults(ctx, 9)) },
 		"ShardEvents":   func() error { return errOf(s.ShardEvents(ctx, owner.Shard, 0, 9)) },

@@ -34,7 +34,7 @@ func firstChanges(j *journalTest, prefix string) []driver.Write {
 
 func testSharedMarker(x transactionTest) {
 	markerOf := func(name string) string {
-		found, err := x.Results(wait(x.t), x.ring, []driver.CommandID{{Entity: "any", Key: driver.CommitKey(name)}})
+		found, err := x.Results(wait(x.t), x.ring, []driver.ResultQuery{{Entity: "any", Key: driver.CommitKey(name)}})
 		x.equal(err, nil)
 		return string(found[0].Data)
 	}

@@ -65,7 +65,7 @@ func (j *journalTest) load(entity string, snapshot bool) driver.History {
 	j.equal(found[0], driver.History{})
 	alone, err := j.Load(wait(j.t), j.ring, []driver.Query{{Entity: entity, Snapshot: snapshot, Limit: 10}})
 	j.equal([]any{alone, err}, []any{found[1:], nil})
-	found[1].ChecksNew, found[1].KeepsKeys = false, false // optional; see testWriteWithoutALoad and testKeptKeys
+
 	return found[1]
 }
 
@@ -212,7 +212,7 @@ func testResults(t *testing.T, j *journalTest) {
 	} else {
 		j.equal([]any{n, err}, []any{1, nil})
 	}
-	found, err := j.Results(wait(t), j.ring, []driver.CommandID{{Entity: "a", Key: "short"}, {Entity: "a", Key: "long"}, {Entity: "b", Key: "long"}})
+	found, err := j.Results(wait(t), j.ring, []driver.ResultQuery{{Entity: "a", Key: "short"}, {Entity: "a", Key: "long"}, {Entity: "b", Key: "long"}})
 	j.equal([]any{found, err}, []any{[]driver.Result{{}, {Key: "long", Data: []byte("first")}, {}}, nil})
 }
 

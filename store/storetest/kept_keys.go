@@ -3,6 +3,7 @@ package storetest
 import (
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -11,9 +12,7 @@ import (
 
 // testKeptKeys gives each form of key an entity, whose message waits, becomes a dead letter and is discarded.
 func testKeptKeys(j *inboxTest) {
-	loaded, err := j.Load(wait(j.t), j.ring, []driver.Query{{Entity: "a", Snapshot: true, Limit: 1}})
-	j.equal(err, nil)
-	if !loaded[0].KeepsKeys {
+	if !j.Capabilities().KeepsKeys {
 		j.t.Skip("the store expires keys by the clock alone")
 	}
 	const quoted, unquoted = `"a\"b\\n"`, `a"b\n`
@@ -21,7 +20,7 @@ func testKeptKeys(j *inboxTest) {
 		"k", `"k"`, quoted, `"é"`, `{"a":1}`, "\x1fé", "\xff\xff", "a\x00b", "run 1/k",
 		strings.Repeat("é", 255), strings.Repeat("long", 512), strings.Repeat(`"`, 400) + "k",
 	}
-	var ids []driver.CommandID
+	var ids []driver.ResultQuery
 	for i, key := range keys {
 		w, m := j.write(strconv.Itoa(i), 0, 0), message(strconv.Itoa(i), "", int64(i%2))
 		m.Key, m.Sent = key, time.Now().UnixMicro()
@@ -31,7 +30,7 @@ func testKeptKeys(j *inboxTest) {
 		}
 		for _, form := range forms {
 			for _, prefix := range []string{"key:", "fpr:"} {
-				id := driver.CommandID{Entity: w.Entity, Key: prefix + store.EntityKey(form)}
+				id := driver.ResultQuery{Entity: w.Entity, Key: prefix + store.EntityKey(form)}
 				ids, w.Results = append(ids, id), append(w.Results, driver.Result{Key: id.Key, Data: []byte("reply"), TTL: time.Second})
 			}
 		}
@@ -58,4 +57,31 @@ func testKeptKeys(j *inboxTest) {
 		j.equal(err, nil)
 	}
 	expire("")
+}
+
+// testRenewedKeys uses a key again. A store that ignored the renewal would apply each repeat of the second use.
+func testRenewedKeys(t *testing.T, j *journalTest) {
+	if !j.Capabilities().KeepsKeys {
+		t.Skip("the store expires keys by the clock alone")
+	}
+	const key = "key:ann@shop"
+	write := func(after int64, r driver.Result) driver.Result {
+		w := j.write("a", after, 1)
+		w.Results = []driver.Result{r}
+		j.equal(j.commit(w), nil)
+		found, err := j.Results(wait(t), j.ring, []driver.ResultQuery{{Entity: "a", Key: key}})
+		j.equal(err, nil)
+		return found[0]
+	}
+	first := write(0, driver.Result{Key: key, Data: []byte("first"), TTL: time.Hour})
+	if left := time.Until(time.UnixMicro(first.Expiry)); left < time.Hour/2 {
+		t.Errorf("a result with a TTL of an hour expires in %v", left)
+	}
+	ignored := write(1, driver.Result{Key: key, Data: []byte("ignored"), TTL: 3 * time.Hour})
+	renewed := write(2, driver.Result{Key: key, Data: []byte("second"), TTL: 3 * time.Hour, Renews: true})
+	hoursLater := func(r driver.Result) time.Duration {
+		return time.UnixMicro(r.Expiry).Sub(time.UnixMicro(first.Expiry)).Round(time.Hour)
+	}
+	j.equal([]any{string(ignored.Data), hoursLater(ignored)}, []any{"first", time.Duration(0)})
+	j.equal([]any{string(renewed.Data), hoursLater(renewed), renewed.Renews}, []any{"second", 2 * time.Hour, false})
 }

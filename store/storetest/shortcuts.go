@@ -26,7 +26,7 @@ func testLoadWithAKey(t *testing.T, j *journalTest) {
 	w.Results = []driver.Result{{Key: "k", Data: []byte("\x00reply"), TTL: time.Hour}}
 	j.equal(j.commit(w), nil)
 	var queries []driver.Query
-	for _, id := range []driver.CommandID{{Entity: "a", Key: "k"}, {Entity: "a", Key: "other"}, {Entity: "b", Key: "k"}, {Entity: "a"}} {
+	for _, id := range []driver.ResultQuery{{Entity: "a", Key: "k"}, {Entity: "a", Key: "other"}, {Entity: "b", Key: "k"}, {Entity: "a"}} {
 		queries = append(queries, driver.Query{Entity: id.Entity, Key: id.Key, Snapshot: true, Limit: 1})
 	}
 	found, err := j.Load(wait(t), j.ring, queries)
@@ -51,24 +51,59 @@ func testLoadListsKeys(t *testing.T, j *journalTest) {
 		{Entity: "b", Key: "key:2", ListKeys: 9, Snapshot: true, Limit: 1},
 	})
 	j.equal(err, nil)
-	whole, limited, empty := found[0].Result, found[1].Result, found[2].Result
-	if whole == nil || whole.List == nil || whole.List.Asked != "key:2" {
+	whole, limited, empty := found[0], found[1], found[2]
+	if !j.Capabilities().ListsKeys || !hasTrustedList(whole, "key:2") {
 		j.lacksShortcut("the store lists no keys with a history")
 		return
 	}
-	j.equal([]any{string(whole.Data), slices.Sorted(slices.Values(whole.List.Keys))}, []any{"key:2", []string{"key:1", "key:2", "key:3"}})
-	j.equal([]any{limited.Key, len(limited.List.Keys), empty.Key, len(empty.List.Keys)}, []any{"", 2, "", 0})
+	j.equal([]any{string(whole.Result.Data), slices.Sorted(slices.Values(whole.List.Keys))}, []any{"key:2", []string{"key:1", "key:2", "key:3"}})
+	j.equal([]any{limited.Result.Key, len(limited.List.Keys), empty.Result.Key, len(empty.List.Keys)}, []any{"", 2, "", 0})
 	listed, err := j.ResultKeys(wait(t), j.ring, "a", "key:", 9)
 	j.equal([]any{slices.Sorted(slices.Values(listed)), err}, []any{[]string{"key:1", "key:2", "key:3"}, nil})
-	if left := time.Until(time.UnixMicro(whole.List.Expiry)); left < time.Hour/2 {
+	if left := time.Until(time.UnixMicro(whole.Result.Expiry)); left < time.Hour/2 && j.Capabilities().KeepsKeys {
 		t.Errorf("a result with a TTL of an hour expires in %v", left)
 	}
 }
 
+// hasTrustedList reports whether an entity would rely on the keys that a load has listed beside the given one.
+func hasTrustedList(h driver.History, asked string) bool {
+	return h.Result != nil && h.List != nil && h.List.Asked == asked
+}
+
+// testLoadAgreesWithResults finds a wrapper that changes keys or data in Commit and Results, but not in Load. An entity
+// would take a stored key for a new one there, and apply its command twice. The keys have many kinds of character, because
+// a wrapper may escape only some. A load that reads or lists nothing passes.
+func testLoadAgreesWithResults(t *testing.T, j *journalTest) {
+	w := j.write("a", 0, 1)
+	var keys []string
+	for _, own := range []string{"plain", "Ann@Shop.example", "run 7/a:b", `"quoted\"`, "!#$%&'()*+,-;<=>?[]^_`{|}~", "é請😀"} {
+		key := "key:" + store.EntityKey(own)
+		keys, w.Results = append(keys, key), append(w.Results, driver.Result{Key: key, Data: []byte(own), TTL: time.Hour})
+	}
+	j.equal(j.commit(w), nil)
+	slices.Sort(keys)
+	listed, err := j.ResultKeys(wait(t), j.ring, "a", "key:", len(keys)+1)
+	j.equal([]any{slices.Sorted(slices.Values(listed)), err}, []any{keys, nil})
+	for _, stored := range w.Results {
+		q := driver.Query{Entity: "a", Key: stored.Key, Snapshot: true, Limit: 1}
+		if j.Capabilities().ListsKeys {
+			q.ListKeys = len(keys) + 1
+		}
+		found, err := j.Load(wait(t), j.ring, []driver.Query{q})
+		j.equal(err, nil)
+		h := found[0]
+		if h.Result != nil && (h.Result.Key == "" || string(h.Result.Data) != string(stored.Data)) {
+			t.Errorf("Load with the key %q has the result %+v, want the data %q", stored.Key, *h.Result, stored.Data)
+		}
+		if q.ListKeys > 0 && hasTrustedList(h, stored.Key) && !slices.Equal(slices.Sorted(slices.Values(h.List.Keys)), keys) {
+			t.Errorf("Load with the key %q lists %q, want %q; restore the keys in History.List, or clear Capabilities.ListsKeys",
+				stored.Key, h.List.Keys, keys)
+		}
+	}
+}
+
 func testWriteWithoutALoad(t *testing.T, j *journalTest) {
-	found, err := j.Load(wait(t), j.ring, []driver.Query{{Entity: "a", Snapshot: true, Limit: 1}})
-	j.equal(err, nil)
-	if !found[0].ChecksNew {
+	if !j.Capabilities().ChecksNew {
 		j.lacksShortcut("the store needs a load before a write")
 	}
 	create := func(entity string, at int64) driver.Write {

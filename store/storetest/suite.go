@@ -173,6 +173,8 @@ func ofJournal() []test {
 
 		// These test the shortcuts with which a store may save its callers a request.
 		{"JournalLoadListsKeys", onJournal(testLoadListsKeys)},
+		{"JournalLoadAgreesWithResults", onJournal(testLoadAgreesWithResults)},
+		{"JournalRenewsKeys", onJournal(testRenewedKeys)},
 		{"JournalLoadWithAKey", onJournal(testLoadWithAKey)},
 		{"JournalWriteWithoutALoad", onJournal(testWriteWithoutALoad)},
 		{"InboxReceipts", onInbox(testReceipts)},

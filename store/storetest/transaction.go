@@ -111,7 +111,7 @@ func testRaceWithAbort(x transactionTest) {
 		if err != nil && !errors.Is(err, store.ErrConflict) {
 			x.t.Fatalf("abort of %s: got %v, want success or a conflict", name, err)
 		}
-		results, err := x.Results(wait(x.t), x.ring, []driver.CommandID{{Entity: "a", Key: driver.CommitKey(name)}})
+		results, err := x.Results(wait(x.t), x.ring, []driver.ResultQuery{{Entity: "a", Key: driver.CommitKey(name)}})
 		x.equal(err, nil)
 		initiator.Wait()
 		applied := string(results[0].Data) == "committed"

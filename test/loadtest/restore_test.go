@@ -88,7 +88,7 @@ func (s *restorable) Load(ctx context.Context, r driver.TypeID, queries []driver
 	return s.journal.Load().Load(ctx, r, queries)
 }
 
-func (s *restorable) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+func (s *restorable) Results(ctx context.Context, r driver.TypeID, commands []driver.ResultQuery) ([]driver.Result, error) {
 	return s.journal.Load().Results(ctx, r, commands)
 }
 

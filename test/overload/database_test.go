@@ -102,7 +102,7 @@ func (p *pool) Load(ctx context.Context, r driver.TypeID, q []driver.Query) ([]d
 	return read(ctx, p, len(q), func() ([]driver.History, error) { return p.Memory.Load(ctx, r, q) })
 }
 
-func (p *pool) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (p *pool) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	return read(ctx, p, len(ids)/2, func() ([]driver.Result, error) { return p.Memory.Results(ctx, r, ids) })
 }
 

@@ -34,7 +34,7 @@ func (s distantStore) Load(ctx context.Context, r driver.TypeID, q []driver.Quer
 	return s.Memory.Load(ctx, r, q)
 }
 
-func (s distantStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (s distantStore) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	time.Sleep(readTime)
 	return s.Memory.Results(ctx, r, ids)
 }

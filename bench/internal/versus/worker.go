@@ -60,7 +60,7 @@ func (c *counted) Load(ctx context.Context, r driver.TypeID, q []driver.Query) (
 	return c.Store.Load(ctx, r, q)
 }
 
-func (c *counted) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (c *counted) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	c.note(Counts{"key reads": 1})
 	return c.Store.Results(ctx, r, ids)
 }

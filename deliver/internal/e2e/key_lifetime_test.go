@@ -136,6 +136,8 @@ func TestARepeatHasNoEffectIfAnotherNodeDeletesExpiredKeysFirst(t *testing.T) {
 // A clockStore is a custom store whose results expire whatever messages wait.
 type clockStore struct{ *unreadableInbox }
 
+func (clockStore) Capabilities() driver.Capabilities { return driver.Capabilities{} }
+
 func (s clockStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	found, err := s.unreadableInbox.Load(ctx, r, queries)
 	for i, h := range found {
@@ -154,7 +156,7 @@ func (s clockStore) Commit(ctx context.Context, b driver.Batch) error {
 	return s.unreadableInbox.Commit(ctx, b)
 }
 
-func (s clockStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (s clockStore) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	for i := range ids {
 		ids[i].Key = strings.ToUpper(ids[i].Key)
 	}
@@ -207,7 +209,7 @@ func TestTheCopyOfAResultThatAnEarlierReleaseStoredCounts(t *testing.T) {
 		a.startOn(db)
 		a.pay()
 		time.Sleep(time.Second)
-		results, err := db.Results(ctx, driver.TypeID{Cluster: "troupe", Type: "notes"}, []driver.CommandID{{Entity: "a", Key: "key:payment"}})
+		results, err := db.Results(ctx, driver.TypeID{Cluster: "troupe", Type: "notes"}, []driver.ResultQuery{{Entity: "a", Key: "key:payment"}})
 		a.is(err, nil)
 		copied, err := json.Marshal(results)
 		a.is(err, nil)

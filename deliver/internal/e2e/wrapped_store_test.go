@@ -77,7 +77,7 @@ func (s *sealingStore) Load(ctx context.Context, r driver.TypeID, queries []driv
 	return found, err
 }
 
-func (s *sealingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (s *sealingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	found, err := s.Memory.Results(ctx, r, ids)
 	for i := range found {
 		err = errors.Join(err, s.open(&found[i]))
@@ -88,13 +88,12 @@ func (s *sealingStore) Results(ctx context.Context, r driver.TypeID, ids []drive
 func TestAWrapperThatEncryptsResultsRecognizesKeys(t *testing.T) {
 	for name, db := range map[string]*sealingStore{
 		"in place": {}, "rebuilds": {rebuilds: true}, "panics": {panics: true}, "reverses": {rebuilds: true, reverses: true},
-		"header of 1": {rebuilds: true, header: 1}, "header of 3": {rebuilds: true, header: 3},
+		"header of 1": {header: 1}, "header of 3": {rebuilds: true, header: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(a *app) {
 				db.Memory = store.NewMemory()
 				a.startOn(db)
-				time.Sleep(time.Duration(18-time.Now().UnixMicro()%10) * time.Microsecond) // read backwards, the time is now a few years ago
 				earlier := 0
 				payAll := func() {
 					for i, key := range []string{"May", "June", "May", "June"} {
@@ -105,11 +104,11 @@ func TestAWrapperThatEncryptsResultsRecognizesKeys(t *testing.T) {
 				payAll()
 				a.skip(10 * time.Minute)
 				payAll()
-				if n := db.unsealed.Load(); n > 0 && !db.rebuilds {
+				if n := db.unsealed.Load(); n > 0 {
 					a.t.Errorf("the wrapper has got %d results that it has not written", n)
 				}
 				a.skip(2 * time.Hour)
-				if db.header == 1 { // only this wrapper leaves the expiry readable; behind the others, keys last until their cleanup
+				if !db.rebuilds { // the others drop Result.Expiry, so their keys last until the cleanup
 					earlier = 2
 				}
 				payAll()

@@ -1,10 +1,6 @@
 package engine
 
-import (
-	"sync/atomic"
-
-	"github.com/troupe-go/troupe/store/driver"
-)
+import "sync/atomic"
 
 // A Hint describes the message for which an entity is started.
 type Hint struct {
@@ -24,11 +20,8 @@ type newEntities struct {
 	loads    atomic.Int64 // still to be made since the last miss
 }
 
-func (n *newEntities) loaded(h *driver.History) {
-	if h.ChecksNew {
-		n.firstSeq.Store(h.Floor + 1)
-	}
-}
+// learnFloor takes the driver.History.Floor of an entity that does not exist.
+func (n *newEntities) learnFloor(floor int64) { n.firstSeq.Store(floor + 1) }
 
 func (n *newEntities) missed() { n.loads.Store(loadsAfterMiss) }
 

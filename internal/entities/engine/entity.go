@@ -112,7 +112,7 @@ func (e *Entity) load(read *keyRead, permit *admission.Permit) (recovery, error)
 	resize(e, r.bytes)
 	noteSkipped(e, r.skipped)
 	if err == nil && read != nil {
-		e.keys.learn(g.Journal, read)
+		e.keys.learn(g.seed, read)
 	}
 	return r, err
 }

@@ -2,15 +2,11 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"hash/maphash"
-	"reflect"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -43,54 +39,40 @@ type knownKeys struct {
 // noKeys is shared by the entities that have no key, and is never changed.
 var noKeys = &knownKeys{few: []uint32{}}
 
-// A keyRead is the key that is read with an entity's state.
+// A keyRead is the key that is read with an entity's state, and what the store has answered.
 type keyRead struct {
 	key    string
-	result *driver.Result // nil if the store has not read it
+	result *driver.Result  // nil if the store has not read it
+	list   *driver.KeyList // nil if the store has not listed the entity's keys, and after keyFilter.learn
 }
 
 // newKeyRead takes the idempotency key of an entity's first command, if it has one. A store lists keys only beside one
-// that it reads, so the other entities ask for one that cannot exist.
+// that it reads, so the other entities ask for one that cannot exist. It returns nil if there is nothing to ask.
 func newKeyRead(j *Journal, idempotencyKey string) *keyRead {
 	switch {
 	case idempotencyKey != "":
 		return &keyRead{key: resultKey(idempotencyKey)}
-	case j.listsNoKeys.Load():
-		return nil
+	case j.optional.Capabilities.ListsKeys:
+		return &keyRead{key: marker.NoKey}
 	}
-	return &keyRead{key: marker.NoKey}
+	return nil
 }
 
-// keysToList returns Query.ListKeys for a store. A wrapper may change keys, and translate them back only in ResultKeys. So any
-// store but Troupe's own is only asked whether an entity has a key at all.
-func keysToList(db driver.Journal) int {
-	if isOwnStore(db) {
-		return listedKeys
+// learn takes what was read with the entity's state. A list is complete if it is shorter than the limit.
+func (f *keyFilter) learn(seed maphash.Seed, read *keyRead) {
+	if read.result == nil {
+		return
 	}
-	return 1
-}
-
-func isOwnStore(db driver.Journal) bool {
-	driver, own := reflect.Indirect(reflect.ValueOf(db)).Type().PkgPath(), reflect.TypeFor[store.Memory]().PkgPath()
-	return driver == own || driver == own+"/postgres" || driver == own+"/sqlite"
-}
-
-// learn takes what was read with the entity's state.
-func (f *keyFilter) learn(j *Journal, read *keyRead) {
-	var list *driver.KeyList
-	if read.result != nil {
-		list = read.result.List
-	}
-	trusted := list != nil && list.Asked == read.key
+	list := read.list
+	read.list = nil // an idle entity keeps only the hashes
 	switch {
-	case !trusted:
-		j.listsNoKeys.Store(true)
-	case len(list.Keys) < j.listedKeys:
-		f.fill(j.seed, list.Keys)
+	case list == nil || list.Asked != read.key: // see driver.KeyList.Asked
+	case len(list.Keys) < listedKeys:
+		f.fill(seed, list.Keys)
 	default:
 		f.lookups = readsEarly
 	}
-	if read.result != nil && read.key != marker.NoKey {
+	if read.key != marker.NoKey {
 		f.own().read = read
 	}
 }
@@ -192,17 +174,4 @@ func (f *keyFilter) add(seed maphash.Seed, key string) bool {
 		known.hashes[hash] = struct{}{}
 	}
 	return true
-}
-
-// readExpiries is Results for questions about expiry. A wrapper that decodes results may fail or panic on the answers,
-// because it has not written them. They then count as missing, and the keys last for as long as they are stored.
-func (j *Journal) readExpiries(ctx context.Context, r driver.TypeID, questions []driver.CommandID) (answers []driver.Result, err error) {
-	defer func() {
-		isOutage := errors.Is(err, store.ErrUnknown) || ctx.Err() != nil
-		if err != nil && !isOutage {
-			answers, err = make([]driver.Result, len(questions)), nil
-		}
-	}()
-	defer errtree.Catch(&err)
-	return j.db.Results(ctx, r, questions)
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -73,15 +72,15 @@ func TestKeyFilterCallsAKeyNewOnlyWhileItHasAllKeys(t *testing.T) {
 	}
 }
 
-func TestAnUnwrappedStoreListsTheKeysOfAnEntityWithFew(t *testing.T) {
-	j := &Journal{seed: maphash.MakeSeed(), listedKeys: keysToList(store.NewMemory())}
+func TestAnEntityWithFewKeysLearnsThemAllFromItsLoad(t *testing.T) {
+	seed := maphash.MakeSeed()
 	list := &driver.KeyList{Asked: "key:new"}
 	for n := 1; n <= listedKeys; n++ {
 		list.Keys = append(list.Keys, fmt.Sprint("key:", n))
 		var f keyFilter
-		f.learn(j, &keyRead{"key:new", &driver.Result{List: list}})
-		_, wasRead := f.takeRead(j.seed, "key:new")
-		got := [...]bool{wasRead, f.due(), f.add(j.seed, "key:other"), f.add(j.seed, "key:new"), f.add(j.seed, "key:1")}
+		f.learn(seed, &keyRead{"key:new", new(driver.Result), list})
+		_, wasRead := f.takeRead(seed, "key:new")
+		got := [...]bool{wasRead, f.due(), f.add(seed, "key:other"), f.add(seed, "key:new"), f.add(seed, "key:1")}
 		if want := [...]bool{true, n == listedKeys, n < listedKeys, false, false}; got != want {
 			t.Errorf("with %d keys, read, due and three times new are %v; want %v", n, got, want)
 		}

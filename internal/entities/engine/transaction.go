@@ -182,7 +182,7 @@ func resolve(ctx context.Context, s *stream, o Outcome, after int64) error {
 	var found driver.Result
 	var unread error
 	if err == nil || driver.Refused(err) {
-		found, unread = s.results.start(driver.CommandID{Entity: s.entity, Key: abort.Key})(ctx)
+		found, unread = s.results.start(driver.ResultQuery{Entity: s.entity, Key: abort.Key})(ctx)
 	}
 	switch {
 	case says(found, allApplied):

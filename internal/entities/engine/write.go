@@ -3,10 +3,8 @@ package engine
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -57,7 +55,6 @@ func WriteSize(w *driver.Write) int {
 // resultIn returns the zero Result if w has none with the key.
 func resultIn(w *driver.Write, key string) driver.Result {
 	for _, r := range w.Results {
-		r.Key = strings.TrimPrefix(r.Key, marker.RenewPrefix)
 		if r.Key == key {
 			return r
 		}

@@ -112,10 +112,7 @@ func (s *Service) remove(ctx context.Context, l letter, retry bool) error {
 		}
 		retry = false
 	}
-	sent, err := s.sentOnRetry(ctx, &l.Message)
-	if err != nil {
-		return err
-	}
+	sent := s.sentOnRetry(&l.Message)
 	found, err := s.db.RemoveDeadLetter(ctx, s.cluster, l.ID, retry && !l.cancelled(), sent)
 	switch {
 	case err != nil:

@@ -12,13 +12,12 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	results "github.com/troupe-go/troupe/internal/storage/marker"
-	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
-// A store that reports driver.History.KeepsKeys does not delete an idempotency key that a stored message has.
+// A store with driver.Capabilities.KeepsKeys does not delete an idempotency key that a stored message has.
 // Any other store is told to keep keys for twice their TTL, and a message may wait there for one TTL.
-// It may wait longer if the store keeps traces; see marker.TraceKey.
+// It may wait longer if the store keeps traces; see driver.Capabilities.KeepsTraces.
 
 // ErrOutlivedKey makes a dead letter of a message that may be a repeat. Its text is stored.
 const ErrOutlivedKey = actor.Error("deliver: the message has waited for longer than KeyTTL, so it may repeat one that has succeeded; " +
@@ -31,15 +30,8 @@ const ErrAmbiguousKey = actor.Error("deliver: the message was sent before its id
 // ErrNestedKeyExpired makes a dead letter of a message whose method could repeat a nested call.
 const ErrNestedKeyExpired = actor.Error("deliver: the message has failed and has been due for longer than KeyTTL, so a call that its method makes with a key from Ctx.Key could take effect twice; check whether that call has succeeded, because a retry makes it again")
 
-// Loaded learns from an entity's first page whether the store keeps keys. s may be nil.
-func (s *Service) Loaded(h *driver.History) {
-	if s != nil && h.KeepsKeys {
-		s.keepsKeys.Store(true)
-	}
-}
-
-// KeepsKeys reports whether a load has shown that the store keeps the keys of stored messages. s may be nil.
-func (s *Service) KeepsKeys() bool { return s != nil && s.keepsKeys.Load() }
+// KeepsKeys reports whether the store keeps the keys of stored messages. s may be nil.
+func (s *Service) KeepsKeys() bool { return s != nil && s.optional.Capabilities.KeepsKeys }
 
 // StoredTTL returns the lifetime in the store of a key that senders may repeat for ttl. s may be nil.
 func (s *Service) StoredTTL(ttl time.Duration) time.Duration {
@@ -48,14 +40,6 @@ func (s *Service) StoredTTL(ttl time.Duration) time.Duration {
 		wait += ttl
 	}
 	return max(ttl, ttl+wait) // the sum may overflow
-}
-
-// ExpiryQuestion returns the key with which Results finds the expiry of a result; see marker.ExpiryPrefix.
-func (s *Service) ExpiryQuestion(resultKey string, of KeyTimes) string {
-	if s.KeepsKeys() {
-		return results.ExpiryPrefix + resultKey
-	}
-	return results.TraceKey(of.Sent-results.KeyGrace.Microseconds(), results.ExpiryPrefix+resultKey) // a result can outlast its trace's time a little
 }
 
 // MayOutliveKey reports whether the result of the message's key may have expired since it was sent.
@@ -67,12 +51,12 @@ func (d *Delivery) MayOutliveKey(ttl time.Duration) bool {
 // CheckKeyAge is called if no result exists for a message's key. It returns ErrOutlivedKey if one may have expired.
 // It only warns if the sender has chosen the delay, or if the key is inside the data, where the store cannot see it.
 // It also warns if the store keeps traces, because release 0.7.0 has stored none.
-func (d *Delivery) CheckKeyAge(ttl time.Duration, traced bool) error {
+func (d *Delivery) CheckKeyAge(ttl time.Duration) error {
 	s, oldest := d.round.queue.service, now()-ttl.Microseconds()
 	switch {
 	case !d.MayOutliveKey(ttl):
 		return nil
-	case d.Due < oldest && d.Key != "" && !traced:
+	case d.Due < oldest && d.Key != "" && !s.optional.Capabilities.KeepsTraces:
 		return ErrOutlivedKey
 	}
 	s.warnings.Warn("durable message is older than KeyTTL; applying it although it may be a repeat", d.Type,
@@ -82,17 +66,11 @@ func (d *Delivery) CheckKeyAge(ttl time.Duration, traced bool) error {
 
 // sentOnRetry returns the time from which a retried dead letter counts as waiting. If its key can expire, it keeps its
 // age, unless its error has told the operator of the risk.
-func (s *Service) sentOnRetry(ctx context.Context, dead *driver.Message) (int64, error) {
+func (s *Service) sentOnRetry(dead *driver.Message) int64 {
 	if dead.Key == "" || s.KeepsKeys() || LastError(dead) == ErrOutlivedKey.Error() {
-		return now(), nil
+		return now()
 	}
-	query := driver.Query{Entity: store.EntityKey(dead.Entity), Limit: 1, Snapshot: true} // this node may have loaded nothing yet
-	found, err := s.db.Load(ctx, driver.TypeID{Cluster: s.cluster, Type: dead.Type}, []driver.Query{query})
-	if err != nil || !found[0].KeepsKeys {
-		return dead.Sent, err
-	}
-	s.Loaded(&found[0])
-	return now(), nil
+	return dead.Sent
 }
 
 func hasAmbiguousKey(dead *driver.Message) bool { return LastError(dead) == ErrAmbiguousKey.Error() }

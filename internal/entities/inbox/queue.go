@@ -81,7 +81,7 @@ type send struct {
 
 // A poll looks for a stored reply.
 type poll struct {
-	id    driver.CommandID
+	id    driver.ResultQuery
 	found driver.Result
 }
 
@@ -241,7 +241,7 @@ func (q *Queue) Ask(ctx context.Context, name string, m driver.Message) ([]byte,
 		case <-tick.C:
 			interval = timing.Double(interval, replyPoll)
 			tick.Reset(interval)
-			p := &poll{id: driver.CommandID{Entity: store.EntityKey(m.Entity), Key: replyPrefix + address}}
+			p := &poll{id: driver.ResultQuery{Entity: store.EntityKey(m.Entity), Key: replyPrefix + address}}
 			if q.polls.Do(ctx, p, 0) == nil && p.found.Key != "" {
 				return decodeReply(p.found.Data)
 			}
@@ -254,7 +254,7 @@ func (q *Queue) Ask(ctx context.Context, name string, m driver.Message) ([]byte,
 }
 
 func (q *Queue) readReplies(polls []*poll) {
-	ids := make([]driver.CommandID, len(polls))
+	ids := make([]driver.ResultQuery, len(polls))
 	for i, p := range polls {
 		ids[i] = p.id
 	}

@@ -295,8 +295,11 @@ func (s Store) Load(ctx context.Context, r driver.TypeID, queries []driver.Query
 	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.History, error) { return db.Load(ctx, r, queries) })
 }
 
+// Capabilities returns those of the other store, under any fault.
+func (s Store) Capabilities() driver.Capabilities { return s.db.Capabilities() }
+
 // Results implements [driver.Journal].
-func (s Store) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+func (s Store) Results(ctx context.Context, r driver.TypeID, commands []driver.ResultQuery) ([]driver.Result, error) {
 	return get(ctx, s, Read, func(ctx context.Context, db store.Store) ([]driver.Result, error) {
 		return db.Results(ctx, r, commands)
 	})

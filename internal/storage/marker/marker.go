@@ -1,5 +1,6 @@
 // Package marker recognizes the shared markers of a driver.Arbiter: results that belong to a whole
-// cluster, whichever entity stores or reads them. It also defines the traces of expired results.
+// cluster, whichever entity stores or reads them. It also has what the engine and
+// the stores must agree on about the results of idempotency keys.
 package marker
 
 import "strings"

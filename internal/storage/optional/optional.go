@@ -1,4 +1,4 @@
-// Package optional resolves the optional interfaces of a node's store once, when the node starts.
+// Package optional resolves the capabilities and the optional interfaces of a node's store once, when the node starts.
 package optional
 
 import (
@@ -11,6 +11,8 @@ import (
 type Interfaces struct {
 	node  Node
 	Store store.Store
+
+	Capabilities driver.Capabilities // zero if Store is nil
 
 	Arbiter        driver.Arbiter
 	BacklogCounter driver.BacklogCounter
@@ -53,6 +55,9 @@ func Of(n Node) *Interfaces {
 func resolve(n Node) *Interfaces {
 	db := n.Store()
 	all := &Interfaces{node: n, Store: db}
+	if db != nil {
+		all.Capabilities = db.Capabilities()
+	}
 	all.Arbiter, _ = db.(driver.Arbiter)
 	all.BacklogCounter, _ = db.(driver.BacklogCounter)
 	all.Confirmer, _ = db.(driver.Confirmer)

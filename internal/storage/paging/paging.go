@@ -53,11 +53,11 @@ func ListIDs(ctx context.Context, db driver.Journal, r driver.TypeID, after stri
 }
 
 // idResults addresses the next few exact IDs. One may have hundreds of kilobytes.
-func idResults(page []driver.Listed) (commands []driver.CommandID) {
+func idResults(page []driver.Listed) (commands []driver.ResultQuery) {
 	const atOnce = 16
 	for _, e := range page {
 		if !e.Deleted && Hashed(e.Key) && len(commands) < atOnce {
-			commands = append(commands, driver.CommandID{Entity: e.Key, Key: driver.IDResult})
+			commands = append(commands, driver.ResultQuery{Entity: e.Key, Key: driver.IDResult})
 		}
 	}
 	return commands

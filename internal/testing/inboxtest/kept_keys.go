@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -35,7 +34,7 @@ func (h keyHolder) commit(mail driver.Mail, results ...driver.Result) {
 
 func (h keyHolder) read(key string) driver.Result {
 	h.t.Helper()
-	found, err := h.db.Results(h.t.Context(), driver.TypeID{Cluster: "c", Type: "t"}, []driver.CommandID{{Entity: h.entity, Key: key}})
+	found, err := h.db.Results(h.t.Context(), driver.TypeID{Cluster: "c", Type: "t"}, []driver.ResultQuery{{Entity: h.entity, Key: key}})
 	h.check(err)
 	return found[0]
 }
@@ -43,14 +42,14 @@ func (h keyHolder) read(key string) driver.Result {
 // expect checks a result, and that its reported expiry is ttl after a time between from and now.
 func (h keyHolder) expect(key, data string, from time.Time, ttl time.Duration) {
 	h.t.Helper()
-	if got := h.read(key).Data; string(got) != data {
-		h.t.Errorf("the result %.60q is %q, want %q", key, got, data)
+	got := h.read(key)
+	if string(got.Data) != data {
+		h.t.Errorf("the result %.60q is %q, want %q", key, got.Data, data)
 	}
-	micros, _ := marker.ParseExpiry(h.read(marker.ExpiryPrefix + key).Data)
-	if list := h.read(key).List; data != "" && (list == nil || time.UnixMicro(list.Expiry).Sub(time.UnixMicro(micros)).Abs() > time.Second) {
-		h.t.Errorf("the result %.60q has the list %+v, want the expiry %d", key, list, micros)
+	if data == "" {
+		return // a deleted result has no expiry
 	}
-	written := time.UnixMicro(micros).Add(-ttl)
+	written := time.UnixMicro(got.Expiry).Add(-ttl)
 	if written.Before(from.Truncate(time.Second)) || written.After(time.Now()) {
 		h.t.Errorf("the result %.60q expires %v after %v, but was written after %v", key, ttl, written, from)
 	}
@@ -81,7 +80,7 @@ func RunKeptKeys(t *testing.T, db store.Store) {
 		h.expect("key:Á other", "", began, 0)
 
 		for _, renewed := range []string{plain, "key:Á other"} {
-			h.commit(driver.Mail{}, driver.Result{Key: marker.RenewPrefix + renewed, Data: []byte("second"), TTL: time.Hour})
+			h.commit(driver.Mail{}, driver.Result{Key: renewed, Data: []byte("second"), TTL: time.Hour, Renews: true})
 			h.expect(renewed, "second", began, time.Hour)
 		}
 	}

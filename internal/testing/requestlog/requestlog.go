@@ -16,7 +16,7 @@ import (
 // A Store is a store.Memory that records requests, and takes a millisecond for each.
 type Store struct {
 	*store.Memory
-	// Plain makes it a store that offers nothing to save a request. Set it before the first.
+	// Plain makes it a store that offers nothing to save a request. Set it before a node starts.
 	Plain bool
 
 	scans    atomic.Int64
@@ -65,18 +65,26 @@ func (s *Store) CommitAll(ctx context.Context, b driver.Batch) error {
 	return s.Memory.CommitAll(ctx, b)
 }
 
+// Capabilities implements driver.Journal.
+func (s *Store) Capabilities() driver.Capabilities {
+	if s.Plain {
+		return driver.Capabilities{KeepsKeys: true}
+	}
+	return s.Memory.Capabilities()
+}
+
 // Load implements driver.Journal.
 func (s *Store) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
 	s.record("load", r)
 	found, err := s.Memory.Load(ctx, r, queries)
 	for i := 0; s.Plain && i < len(found); i++ {
-		found[i].ChecksNew, found[i].Result = false, nil
+		found[i].Result = nil
 	}
 	return found, err
 }
 
 // Results implements driver.Journal.
-func (s *Store) Results(ctx context.Context, r driver.TypeID, commands []driver.CommandID) ([]driver.Result, error) {
+func (s *Store) Results(ctx context.Context, r driver.TypeID, commands []driver.ResultQuery) ([]driver.Result, error) {
 	s.record("results", r)
 	return s.Memory.Results(ctx, r, commands)
 }

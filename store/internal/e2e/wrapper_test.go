@@ -15,10 +15,17 @@ import (
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
-// An escapingStore was written for 0.8.0, whose SQLite store ignores Query.Key.
+// An escapingStore changes only some keys, so an entity cannot notice it. It restores the keys that a load lists, or else
+// tells the node not to ask for them.
 type escapingStore struct {
 	store.Store
-	escapesQueries bool
+	restoresLists bool
+}
+
+func (s escapingStore) Capabilities() driver.Capabilities {
+	can := s.Store.Capabilities()
+	can.ListsKeys = can.ListsKeys && s.restoresLists
+	return can
 }
 
 var escape, unescape = strings.NewReplacer("@", "%40").Replace, strings.NewReplacer("%40", "@").Replace
@@ -36,13 +43,24 @@ func (s escapingStore) Commit(ctx context.Context, b driver.Batch) error {
 }
 
 func (s escapingStore) Load(ctx context.Context, r driver.TypeID, queries []driver.Query) ([]driver.History, error) {
-	for i := 0; s.escapesQueries && i < len(queries); i++ {
+	queries = slices.Clone(queries)
+	for i := range queries {
 		queries[i].Key = escape(queries[i].Key)
 	}
-	return s.Store.Load(ctx, r, queries)
+	found, err := s.Store.Load(ctx, r, queries)
+	for _, h := range found {
+		if h.List == nil || !s.restoresLists {
+			continue
+		}
+		h.List.Asked = unescape(h.List.Asked)
+		for i, key := range h.List.Keys {
+			h.List.Keys[i] = unescape(key)
+		}
+	}
+	return found, err
 }
 
-func (s escapingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.CommandID) ([]driver.Result, error) {
+func (s escapingStore) Results(ctx context.Context, r driver.TypeID, ids []driver.ResultQuery) ([]driver.Result, error) {
 	for i := range ids {
 		ids[i].Key = escape(ids[i].Key)
 	}
@@ -64,7 +82,8 @@ func TestKeysAreRecognizedAfterARestartWithOrWithoutAWrapper(t *testing.T) {
 	memory, typ := store.NewMemory(), entity.Stored[int]("wallet")
 	pay := entity.Method(typ, "pay", func(n *int, _ entity.Ctx, cents int) (int, error) { *n += cents; return *n, nil })
 	for name, db := range map[string]store.Store{
-		"memory": memory, "SQLite": file, "wrapped memory": escapingStore{memory, true}, "wrapped SQLite": escapingStore{file, false},
+		"memory": memory, "SQLite": file, "wrapped memory": escapingStore{memory, true}, "wrapped SQLite": escapingStore{file, true},
+		"memory without lists": escapingStore{memory, false}, "SQLite without lists": escapingStore{file, false},
 	} {
 		for _, keys := range [][]string{{"bob", "ann@shop"}, {"ann@shop", "bob"}, {"bob", "ann@shop"}} {
 			t.Run(name, func(t *testing.T) {
