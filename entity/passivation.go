@@ -10,7 +10,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 )
 
 // These are the rules of package shard. TestASandboxBehavesAsANode keeps them equal.
@@ -71,9 +71,9 @@ func simulate(s *observe.Simulation, h *host, passivates bool) {
 		return applications || OutcomeOf(err) == Rejected
 	}
 	s.InProgress = func(typ string, due int64) bool {
-		const running, stalled, failing = 0, 2, 7 // the stored markers of package workflow
-		status := due - work.Marker(typ).UnixMicro()
-		return strings.HasPrefix(typ, taskPrefix) || strings.HasPrefix(typ, "workflow.") && (status == running || status == stalled || status == failing)
+		kind := markertime.KindAt(typ, due)
+		isUnfinished := kind == markertime.InProgress || kind == markertime.Stalled || kind == markertime.Failing
+		return strings.HasPrefix(typ, taskPrefix) || strings.HasPrefix(typ, "workflow.") && isUnfinished
 	}
 	if t := h.of; !ownType.MatchString(t.name) {
 		h.simulated = func(a *actor.Ctx[Message]) {

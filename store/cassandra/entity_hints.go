@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -13,7 +14,7 @@ func classOf(kind queueKind, due int64, now time.Time) string {
 	switch {
 	case kind == dead:
 		return hint.DeadClass
-	case due >= hint.MarkerDue:
+	case due >= markertime.First:
 		return hint.MarkerClass(due)
 	case due > now.Add(hint.DueSoon).UnixMicro():
 		return hint.TimedClass

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
 	"github.com/troupe-go/troupe/store/cassandra/internal/hint"
 	"github.com/troupe-go/troupe/store/driver"
@@ -70,7 +71,7 @@ func largestFirst(groups [][]hint.Hint, n int) [][]hint.Hint {
 }
 
 func (s *settler) doubtful(h hint.Hint, now time.Time) bool {
-	notDue := h.Due > now.Add(-doubtAfter).UnixMicro() && h.Due < hint.MarkerDue
+	notDue := h.Due > now.Add(-doubtAfter).UnixMicro() && h.Due < markertime.First
 	return !notDue && s.age(h, now) >= doubtAfter && now.Sub(s.confirmed.Get(h.Key)) >= confirmedFor
 }
 

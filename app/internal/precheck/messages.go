@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store/driver"
@@ -22,11 +22,11 @@ var ownType = regexp.MustCompile(`^(task|workflow|stream|limit|troupe)\.`)
 
 var errNotJoined = errors.New("the build does not join this type")
 
-// checkMessages first reads the markers of runs and tasks, which are due after work.Never. All those
+// checkMessages first reads the markers of runs and tasks, which are due after markertime.First. All those
 // with one due time have the same type and status, so it leaves out the rest once one of them fits.
 func (c *checker) checkMessages(ctx context.Context) error {
 	p := c.report.begin(kindMessages, "", "declare the method again, or its name as an alias, until this work has ended")
-	never, began := work.Never.UnixMicro(), time.Now()
+	never, began := markertime.First, time.Now()
 	for _, span := range [][2]int64{{never + 1, math.MaxInt64}, {0, never}} {
 		for after := (driver.Position{Due: span[0]}); !p.More; p.More = time.Since(began) > scanLimit {
 			reading, cancel := context.WithTimeout(ctx, itemLimit)

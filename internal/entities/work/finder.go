@@ -2,7 +2,6 @@ package work
 
 import (
 	"context"
-	"hash/crc32"
 	"slices"
 	"time"
 
@@ -15,17 +14,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/store/driver"
 )
-
-// Never is the due time of a reminder that only stores a fact, and is not delivered.
-var Never = time.Date(9000, 1, 1, 0, 0, 0, 0, time.UTC)
-
-// Marker returns the due time of the reminders that mark an entity type's work in progress. Types
-// have different times, so that one index range has a type's markers, oldest first. It is stored.
-func Marker(typ string) time.Time {
-	return Never.Add(time.Duration(1+int64(crc32.ChecksumIEEE([]byte(typ)))) * time.Microsecond)
-}
 
 const (
 	scanEvery   = 10 * time.Second       // without a request
@@ -165,7 +156,7 @@ func (f *finder) scan(ctx context.Context) (complete bool) {
 		f.rewinds = rewinds
 		f.forget()
 	}
-	due, members := Marker(f.Type).UnixMicro(), f.members()
+	due, members := markertime.Of(f.Type, markertime.InProgress).UnixMicro(), f.members()
 	unplaced := f.unplaced
 	f.unplaced = nil
 	if 0 < len(unplaced) && len(unplaced) < maxUnplaced && time.Since(f.listed) < f.every {

@@ -54,14 +54,3 @@ func TestRetry(t *testing.T) {
 		}
 	}
 }
-
-// Markers are stored, so their times must not change.
-func TestMarker(t *testing.T) {
-	const checksum = 0xcbf43926 // the standard check value of CRC-32
-	if got, want := Marker("123456789").Sub(Never), (1+checksum)*time.Microsecond; got != want {
-		t.Errorf("the marker is %v after Never, want %v", got, want)
-	}
-	if !Marker("").After(Never) {
-		t.Error("a marker is due at Never")
-	}
-}

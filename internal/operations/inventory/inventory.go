@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -147,7 +147,7 @@ func (e Entity) Messages(ctx context.Context, limit int) (l List, _ error) {
 	if !ok {
 		return l, nil
 	}
-	never := work.Never.UnixMicro()
+	never := markertime.First
 	pages, err := db.Receive(ctx, e.Ring, []string{e.ID}, never-1)
 	if err != nil {
 		return l, err

@@ -14,7 +14,6 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store/driver"
@@ -139,9 +138,6 @@ func (l Listing) addFailures(ctx context.Context, entries []Entry) error {
 // RestartMarker and a sequence number name the reminder that records a restart or a retry. It is stored. The record is no
 // event, because a restart rewrites the log.
 const RestartMarker = "earlier:"
-
-// RestartDue returns the due time of those reminders, which follows those of the statuses.
-func RestartDue(typ string) time.Time { return work.Marker(typ).Add(15 * time.Microsecond) }
 
 // A Restart describes a run as it was when it was restarted or retried.
 type Restart struct {

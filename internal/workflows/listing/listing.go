@@ -26,6 +26,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
@@ -63,7 +64,7 @@ func Of(n work.Node, workflow string) Listing {
 
 // Marker returns the due time of the reminders that list the runs with a status.
 func Marker(typ string, s runlog.Status) time.Time {
-	return work.Marker(typ).Add(time.Duration(slices.Index(runlog.Markers, s)) * time.Microsecond)
+	return markertime.Of(typ, markertime.Kind(slices.Index(runlog.Markers, s)))
 }
 
 // Page returns the cursor of the next page, or -1.

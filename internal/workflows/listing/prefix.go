@@ -6,6 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -48,7 +49,7 @@ func lookUp(ctx context.Context, l Listing, prefix string) (map[runlog.Status][]
 	sorting.Func(markers, func(a, b driver.Message) int { return cmp.Compare(a.ID, b.ID) })
 	byStatus := map[runlog.Status][]Entry{}
 	for _, m := range markers {
-		if i := m.Due - Marker(l.typ, runlog.Markers[0]).UnixMicro(); i >= 0 && i < int64(len(runlog.Markers)) {
+		if i := markertime.KindAt(l.typ, m.Due); i >= markertime.InProgress && i <= markertime.Failing {
 			status := runlog.Markers[i]
 			byStatus[status] = append(byStatus[status], entryOf(m, status))
 		}

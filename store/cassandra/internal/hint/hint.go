@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/markertime"
 	"github.com/troupe-go/troupe/store/cassandra/internal/cql"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -28,9 +29,8 @@ const (
 	OutboxDue = -1 // the due time in the hint of an outbox
 	DueSoon   = time.Minute
 
-	// Reminders from the year 9000 on are never delivered. They mark tasks and workflow runs, with
-	// consecutive times for the statuses, so the many finished runs get other lanes than the running ones.
-	MarkerDue     = 221_845_392_000_000_000
+	// The kinds of marker have consecutive due times; see package markertime. With a class for each, the many
+	// finished runs get other lanes than the running ones.
 	markerClasses = 16
 )
 
@@ -39,10 +39,10 @@ func MarkerClass(due int64) string { return fmt.Sprint("marker ", due%markerClas
 
 // ClassesBetween returns the classes of the messages in a range of due times.
 func ClassesBetween(from, until int64) (names []string) {
-	if from < MarkerDue {
+	if from < markertime.First {
 		names = append(names, ReadyClass, TimedClass)
 	}
-	from = max(from, MarkerDue)
+	from = max(from, markertime.First)
 	for i := int64(0); i < markerClasses && i <= until-from; i++ {
 		names = append(names, MarkerClass(from+i))
 	}
