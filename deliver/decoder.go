@@ -30,7 +30,7 @@ func (h decoder[M]) Offer(d *inbox.Delivery) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		d.Next = func(now time.Time) int64 { return next(time.UnixMicro(inbox.Scheduled(d.Message)), now) }
+		d.Next = func(now time.Time) int64 { return next(time.UnixMicro(d.Scheduled()), now) }
 	}
 	m, err := h.decode(d.Data)
 	if err == nil {

@@ -101,7 +101,7 @@ func (c *command) identify(stored *inbox.Delivery) engine.Command {
 	cmd.Variants = func(match func(string, []byte) bool) error { return e.host.variants(*m, match) }
 	if stored != nil {
 		cmd.Key = cmp.Or(cmd.Key, stored.Key)
-		m.Sent = inbox.WorkBegan(stored.Message) // for the method's own calls
+		m.Sent = inbox.WorkBegan(stored.Decoded) // for the method's own calls
 		if stored.ReplyTo != "" {
 			cmd.Sent = m.Sent // and for its sends, which a repeat of the call would commit again
 		}

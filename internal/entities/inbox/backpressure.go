@@ -55,7 +55,7 @@ func (q *Queue) findDeadlock(d *Delivery) inboxstate.Obstacle {
 			return inboxstate.Deadlock
 		}
 		visited[next] = true
-		next = note.Parse(first.Error).Awaits
+		next = note.Decode(&first).Note().Awaits
 		if next == (note.Recipient{}) || visited[next] { // the members of another cycle end it themselves
 			return inboxstate.FullInbox
 		}

@@ -11,6 +11,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -92,9 +93,9 @@ func (c *crashLog) observeLosses() int64 {
 
 // hasLate reports whether one of the messages may have been delivered by a node that then crashed.
 // Their age does not suffice, because a failover can take less than lateAfter.
-func (c *crashLog) hasLate(messages []driver.Message) bool {
+func (c *crashLog) hasLate(messages []note.Decoded) bool {
 	before := max(c.started, c.observeLosses(), now()-lateAfter.Microseconds())
-	return slices.ContainsFunc(messages, func(m driver.Message) bool { return max(m.Due, m.Sent) < before })
+	return slices.ContainsFunc(messages, func(m note.Decoded) bool { return max(m.Due, m.Sent) < before })
 }
 
 // A LateOutbox posts messages whose content may have crashed a node before they were stored. It makes

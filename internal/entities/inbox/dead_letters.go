@@ -46,7 +46,7 @@ func (s *Service) SetAside(ctx context.Context, typ, entity string) error {
 	if err != nil {
 		return err
 	}
-	return s.giveUp(ctx, m, Refused, "set aside by an operator: "+LastError(&m), 0)
+	return s.giveUp(ctx, note.Decode(&m), Refused, "set aside by an operator: "+LastError(&m), 0)
 }
 
 // Remove retries or discards a dead letter. If its reminder was cancelled or replaced, a retry discards it and
@@ -65,12 +65,12 @@ func (s *Service) Remove(ctx context.Context, id int64, retry bool) error {
 
 // A letter is a dead letter, and the stored reminder with its name, if any.
 type letter struct {
-	driver.Message
+	note.Decoded
 	reminder driver.Message
 }
 
 func (s *Service) examine(ctx context.Context, dead driver.Message) (letter, error) {
-	l := letter{Message: dead}
+	l := letter{Decoded: note.Decode(&dead)}
 	if dead.Reminder == "" {
 		return l, nil
 	}
@@ -81,11 +81,8 @@ func (s *Service) examine(ctx context.Context, dead driver.Message) (letter, err
 	return l, err
 }
 
-// FirstID returns the ID of a message, or that which a single reminder had before its dead letter was retried.
-func FirstID(m *driver.Message) int64 { return cmp.Or(note.Parse(m.Error).FirstID, m.ID) }
-
 // tracked reports whether the letter's reminder was kept for a retry. Release 0.5.0 keeps none.
-func (l *letter) tracked() bool { return note.Parse(l.Error).Scheduled != 0 }
+func (l *letter) tracked() bool { return l.Note().Scheduled != 0 }
 
 // cancelled reports whether the letter is of a reminder that is known to be cancelled or replaced.
 func (l *letter) cancelled() bool {
@@ -98,7 +95,7 @@ func (l *letter) cancelled() bool {
 }
 
 func (s *Service) remove(ctx context.Context, l letter, retry bool) error {
-	if isRequest(&l.Message) {
+	if isRequest(l.Message) {
 		return fmt.Errorf("%w: %d is a request, whose sender gets its failure", ErrNoDeadLetter, l.ID)
 	}
 	defer s.scanner.letters.Invalidate()
@@ -106,13 +103,13 @@ func (s *Service) remove(ctx context.Context, l letter, retry bool) error {
 	if changesReminder {
 		return s.removeWithReminder(ctx, l, retry)
 	}
-	if retry && hasAmbiguousKey(&l.Message) {
-		if err := s.resend(ctx, &l.Message); err != nil {
+	if retry && hasAmbiguousKey(l.Message) {
+		if err := s.resend(ctx, l.Message); err != nil {
 			return err
 		}
 		retry = false
 	}
-	sent := s.sentOnRetry(&l.Message)
+	sent := s.sentOnRetry(l.Message)
 	found, err := s.db.RemoveDeadLetter(ctx, s.cluster, l.ID, retry && !l.cancelled(), sent)
 	switch {
 	case err != nil:
@@ -131,9 +128,9 @@ func (s *Service) removeWithReminder(ctx context.Context, l letter, retry bool) 
 		due = max(now(), l.Due)
 	}
 	if l.Repeat != "" { // its next occurrence follows from that time
-		l.reminder.Error = note.Note{Scheduled: Scheduled(&l.Message)}.String()
+		l.reminder.Error = note.Note{Scheduled: l.Scheduled()}.String()
 	} else {
-		l.reminder.Error = note.Note{FirstID: cmp.Or(note.Parse(l.Error).FirstID, l.reminder.ID)}.String()
+		l.reminder.Error = note.Note{FirstID: cmp.Or(l.Note().FirstID, l.reminder.ID)}.String()
 	}
 	found, err := s.db.RetryReminder(ctx, s.cluster, l.ID, l.reminder, due)
 	if err != nil || found {

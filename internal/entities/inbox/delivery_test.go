@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -30,7 +31,7 @@ func TestWhichDeliveriesOfARoundRun(t *testing.T) {
 		r, ran := new(round), []int{}
 		r.cancel(c.cancelled)
 		for i, step := range c.steps {
-			d := &Delivery{Message: new(driver.Message), round: r, index: i}
+			d := &Delivery{Decoded: note.Decode(new(driver.Message)), round: r, index: i}
 			if c.reminders {
 				d.Reminder = fmt.Sprint("r", i)
 			}
@@ -69,7 +70,7 @@ func TestAcknowledge(t *testing.T) {
 		"clock set back": {next: 50, want: []driver.Ack{{Position: at, Next: 101}}},
 		"with another":   {required: true, want: []driver.Ack{{Position: at}, {Position: other}}},
 	} {
-		d := &Delivery{Message: &driver.Message{Position: at}, Next: func(time.Time) int64 { return c.next }}
+		d := &Delivery{Decoded: note.Decode(&driver.Message{Position: at}), Next: func(time.Time) int64 { return c.next }}
 		if c.required {
 			d.Require(other)
 		}

@@ -12,6 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -239,7 +240,7 @@ func (r *round) handleDirect(asks []*directAsk, next int64) inboxstate.Outcome {
 	deliveries := make([]*Delivery, len(asks))
 	for i, a := range asks {
 		m := a.message
-		deliveries[i] = &Delivery{Message: &m, round: r, direct: a}
+		deliveries[i] = &Delivery{Decoded: note.Decode(&m), round: r, direct: a}
 	}
 	deliveries = r.deliver(deliveries)
 	endAll(asks)

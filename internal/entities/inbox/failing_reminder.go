@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -22,8 +23,9 @@ type failingReminder struct {
 }
 
 // record takes a reminder, with its new note, that is postponed until due.
-func (f *failingReminder) record(m driver.Message, due int64) {
-	if now()-inboxstate.DueSince(&m) >= inboxstate.LongestRetry.Microseconds() {
+func (f *failingReminder) record(failed note.Decoded, due int64) {
+	if now()-failed.DueSince() >= inboxstate.LongestRetry.Microseconds() {
+		m := *failed.Message
 		m.Due, m.Data = due, nil
 		f.last.Store(&m)
 	}
@@ -70,7 +72,7 @@ func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all 
 func reminderWait(m *driver.Message) troupe.Wait {
 	return troupe.Wait{
 		About: member.About{Type: m.Type, ID: m.Entity, Actions: []string{"Cancel"}},
-		What:  outage.WaitInbox, Since: time.UnixMicro(inboxstate.DueSince(m)),
+		What:  outage.WaitInbox, Since: time.UnixMicro(note.Decode(m).DueSince()),
 		Why: fmt.Sprintf("the reminder %.80q of %.80q, of type %q, has failed %d times and is being retried: %.300q", m.Reminder, m.Entity, m.Type, m.Attempts, LastError(m)),
 		Act: "mend the cause, or give it up with: troupe reminders cancel TYPE ID NAME",
 	}

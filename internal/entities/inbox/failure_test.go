@@ -8,6 +8,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -26,7 +27,7 @@ func TestWhichFailuresUseNoAttempt(t *testing.T) {
 		"a method that no node has": {err: &UndeclaredError{Name: "new", Err: errors.New("unknown")}},
 	} {
 		q := &Queue{service: &Service{peers: peers{link: new(link)}}, limits: inboxstate.NewLimits(10, time.Hour, 0)}
-		d := &Delivery{Message: &driver.Message{Sent: time.Now().Add(-c.age).UnixMicro()}, err: c.err, final: c.final}
+		d := &Delivery{Decoded: note.Decode(&driver.Message{Sent: time.Now().Add(-c.age).UnixMicro()}), err: c.err, final: c.final}
 		decision := inboxstate.Decide(d.Message, inboxstate.Failure{Obstacle: q.findObstacle(d)}, q.limits, time.Now(), 0)
 		if got := decision.Action == inboxstate.Wait; got != c.want {
 			t.Errorf("%s: waits = %v, want %v", name, got, c.want)

@@ -56,11 +56,11 @@ func StampKeyTimes(m *driver.Message, sendersExpiry int64) {
 }
 
 // KeyTimesOf returns the times with which a message was first sent.
-func KeyTimesOf(m *driver.Message) KeyTimes {
+func KeyTimesOf(m note.Decoded) KeyTimes {
 	t, stamped := note.ParseTimes(m.Metadata)
 	switch {
 	case m.Reminder != "": // each occurrence is sent when it is due
-		return KeyTimes{Sent: Scheduled(m)}
+		return KeyTimes{Sent: m.Scheduled()}
 	case stamped:
 		t.Sent = min(t.Sent, m.Sent)
 		return KeyTimes(t)
@@ -72,9 +72,9 @@ func KeyTimesOf(m *driver.Message) KeyTimes {
 
 // WorkBegan returns the extension.BeganKey of a message's method. A durable call is a part of its caller's work, like any
 // other call. Any other message begins new work, or a chain of them could never use a key again.
-func WorkBegan(m *driver.Message) int64 {
+func WorkBegan(m note.Decoded) int64 {
 	if m.ReplyTo != "" {
 		return max(KeyTimesOf(m).Sent, m.Due)
 	}
-	return max(m.Sent, Scheduled(m))
+	return max(m.Sent, m.Scheduled())
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -34,12 +35,12 @@ func FuzzKeyTimes(f *testing.F) {
 	f.Add("a=b&key;1;x", int64(5), int64(7), int64(6))
 	f.Fuzz(func(t *testing.T, metadata string, sent, due, expiry int64) {
 		m := driver.Message{Position: driver.Position{Due: due}, Sent: sent, Metadata: metadata}
-		if got := KeyTimesOf(&m); got.Sent > max(sent, 0) {
+		if got := KeyTimesOf(note.Decode(&m)); got.Sent > max(sent, 0) {
 			t.Errorf("%+v was first sent at %d", m, got.Sent)
 		}
 		StampKeyTimes(&m, expiry)
 		m.Due = 0 // as after a retry
-		if got, want := KeyTimesOf(&m), (KeyTimes{sent, due, expiry}); got != want {
+		if got, want := KeyTimesOf(note.Decode(&m)), (KeyTimes{sent, due, expiry}); got != want {
 			t.Errorf("%q gives %+v, want %+v", m.Metadata, got, want)
 		}
 	})

@@ -10,7 +10,6 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	results "github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store/driver"
 )
@@ -95,11 +94,12 @@ func (s *Service) resend(ctx context.Context, dead *driver.Message) error {
 
 // SavedResult returns the copy of a result that release 0.7.0 has stored in the message, or the zero Result.
 func (d *Delivery) SavedResult(key string) driver.Result {
-	if d.Error == "" { // decoding allocates
+	saved := d.Note().Results
+	if saved == "" { // decoding allocates
 		return driver.Result{}
 	}
 	var all []driver.Result
-	_ = json.Unmarshal([]byte(note.Parse(d.Error).Results), &all) // an unreadable copy counts as none
+	_ = json.Unmarshal([]byte(saved), &all) // an unreadable copy counts as none
 	for _, r := range all {
 		if r.Key == key {
 			return r

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/inboxstate"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -14,7 +15,7 @@ import (
 // [inboxstate.History.PlanLate] decides, from the evidence that the [crashLog] keeps.
 
 // runLate delivers a page with messages that a lost node may have been delivering.
-func (r *round) runLate(page driver.MessagePage) inboxstate.Outcome {
+func (r *round) runLate(page inboxstate.Page) inboxstate.Outcome {
 	q, s := r.queue, r.queue.service
 	suspectBefore := s.crashes.enter(q.ring.Type)
 	defer s.crashes.leave()
@@ -34,16 +35,16 @@ func (r *round) runLate(page driver.MessagePage) inboxstate.Outcome {
 
 // handleSuspect stores a message's note, which has the start of this delivery, and then delivers it.
 // If the process ends in between, that start is what the next host finds.
-func (r *round) handleSuspect(m driver.Message) inboxstate.Outcome {
+func (r *round) handleSuspect(m note.Decoded) inboxstate.Outcome {
 	s := r.queue.service
-	if err := s.recordFailure(m, false, 0); err != nil {
+	if err := s.recordFailure(*m.Message, false, 0); err != nil {
 		return stalled(err)
 	}
-	d := &Delivery{Message: &m, round: r, startStored: true}
+	d := &Delivery{Decoded: m, round: r, startStored: true}
 	o := r.conclude(r.deliver([]*Delivery{d}), inboxstate.AtOnce)
 	if d.state != settled && d.state != failed { // nothing has replaced the note
 		restored, _ := inboxstate.WithoutStarts(m)
-		_ = s.recordFailure(restored, false, 0) // logged; removeStaleStart tries again
+		_ = s.recordFailure(*restored.Message, false, 0) // logged; removeStaleStart tries again
 	}
 	return o
 }
@@ -60,11 +61,11 @@ func (r *round) removeStaleStart() error {
 		if at < 0 {
 			return err
 		}
-		m, changed := inboxstate.WithoutStarts(page.Messages[at])
+		m, changed := inboxstate.WithoutStarts(note.Decode(&page.Messages[at]))
 		if !changed {
 			return nil
 		}
-		return s.db.RecordFailure(ctx, s.cluster, m, false, 0)
+		return s.db.RecordFailure(ctx, s.cluster, *m.Message, false, 0)
 	})
 	if err == nil {
 		r.history.StartRemoved()

@@ -33,7 +33,7 @@ func CauseOf(dead *driver.Message) error {
 	if dead.Error == ErrWithdrawn.Error() {
 		return ErrWithdrawn
 	}
-	if mark, known := verdictErrors[note.Parse(dead.Error).Verdict]; known {
+	if mark, known := verdictErrors[note.Decode(dead).Note().Verdict]; known {
 		return fmt.Errorf("%s%.0w", LastError(dead), mark)
 	}
 	return errors.New(LastError(dead))

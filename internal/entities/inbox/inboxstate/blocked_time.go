@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // A blockedTime is the time that an inbox has spent on failed attempts and on the delays after them.
@@ -19,7 +18,7 @@ type blockedTime struct {
 
 // add returns b with a failed attempt of m, which is as it was read. The attempt has blocked the
 // inbox from began until resumes.
-func (b blockedTime) add(m *storedriver.Message, began, resumes int64) blockedTime {
+func (b blockedTime) add(m note.Decoded, began, resumes int64) blockedTime {
 	if m.ID != b.id {
 		b = b.followedBy(m, began)
 	}
@@ -30,10 +29,10 @@ func (b blockedTime) add(m *storedriver.Message, began, resumes int64) blockedTi
 
 // followedBy starts the account of a message that has not failed on this node before. What a former
 // host has spent follows from the message's note and its number of attempts.
-func (b blockedTime) followedBy(m *storedriver.Message, began int64) blockedTime {
-	earlier := note.Parse(m.Error).Blocked
+func (b blockedTime) followedBy(m note.Decoded, began int64) blockedTime {
+	earlier := m.Note().Blocked
 	total := b.earlier.Length + b.last.Length
-	hasWaited := DueSince(m) <= b.last.End // otherwise the inbox had recovered in between
+	hasWaited := m.DueSince() <= b.last.End // otherwise the inbox had recovered in between
 	if hasWaited && total > earlier.Length {
 		earlier = note.Span{Length: total, End: b.last.End}
 	}

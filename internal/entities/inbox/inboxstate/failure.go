@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // A Failure describes a delivery that has ended with an error.
@@ -95,8 +94,8 @@ const (
 //
 // The decision's note never has an unfinished start, because the process has survived the delivery.
 // If the start was stored, the decision is always written, or the next host would suspect a crash.
-func Decide(m *storedriver.Message, f Failure, l Limits, now time.Time, jitter float64) Decision {
-	age := now.Sub(time.UnixMicro(DueSince(m)))
+func Decide(m note.Decoded, f Failure, l Limits, now time.Time, jitter float64) Decision {
+	age := now.Sub(time.UnixMicro(m.DueSince()))
 	var d Decision
 	if f.Obstacle.allowsWaiting(l, age) {
 		d = wait(m, f, age, jitter)
@@ -108,12 +107,12 @@ func Decide(m *storedriver.Message, f Failure, l Limits, now time.Time, jitter f
 	d.Write = d.Write || f.StartStored
 	if d.Action != DeadLetter && f.postpones(m) {
 		d.Action, d.Write = Postpone, true
-		d.Note.Scheduled = Scheduled(m)
+		d.Note.Scheduled = m.Scheduled()
 	}
 	return d
 }
 
-func (f Failure) postpones(m *storedriver.Message) bool { return m.Reminder != "" && f.CanPostpone }
+func (f Failure) postpones(m note.Decoded) bool { return m.Reminder != "" && f.CanPostpone }
 
 // allowsWaiting reports whether a message of this age waits for the obstacle to pass.
 func (o Obstacle) allowsWaiting(l Limits, age time.Duration) bool {
@@ -135,8 +134,8 @@ func (o Obstacle) allowsWaiting(l Limits, age time.Duration) bool {
 func (o Obstacle) AbortsTransaction() bool { return o == Conflict || o == OutdatedParticipant }
 
 // wait decides on a failure that uses no attempt. No count rises, so its delay grows with the age.
-func wait(m *storedriver.Message, f Failure, age time.Duration, jitter float64) Decision {
-	d := Decision{Action: Wait, Attempts: m.Attempts, Note: note.Parse(m.Error)}
+func wait(m note.Decoded, f Failure, age time.Duration, jitter float64) Decision {
+	d := Decision{Action: Wait, Attempts: m.Attempts, Note: m.Note()}
 	d.Write = age >= storeWaitAfter && f.Awaits != d.Note.Awaits
 
 	// The Machine repeats a stalled round at least once a second. That is too often for one that
@@ -161,8 +160,8 @@ func ConflictDelay(age time.Duration, jitter float64) time.Duration {
 func fraction(d time.Duration, f float64) time.Duration { return time.Duration(float64(d) * f) }
 
 // useAttempt decides on a failure that counts.
-func useAttempt(m *storedriver.Message, f Failure, l Limits, age time.Duration, jitter float64) Decision {
-	d := Decision{Action: Retry, Attempts: m.Attempts + f.unwritten + 1, Note: note.Parse(m.Error), Write: true}
+func useAttempt(m note.Decoded, f Failure, l Limits, age time.Duration, jitter float64) Decision {
+	d := Decision{Action: Retry, Attempts: m.Attempts + f.unwritten + 1, Note: m.Note(), Write: true}
 	temporary := f.isTemporary(m)
 	exempt := l.retryPeriod(temporary) > 0
 	d.Note.Exempt += f.unwritten // only exempt attempts are left unwritten
@@ -184,7 +183,7 @@ func useAttempt(m *storedriver.Message, f Failure, l Limits, age time.Duration, 
 }
 
 // isTemporary reports whether a failure that counts is retried for as long as an outage.
-func (f Failure) isTemporary(m *storedriver.Message) bool {
+func (f Failure) isTemporary(m note.Decoded) bool {
 	switch f.Obstacle {
 	case OutdatedHost, UnknownMethod:
 		// After a rollback, the method returns with the next deployment. A repeating reminder need
@@ -198,7 +197,7 @@ func (f Failure) isTemporary(m *storedriver.Message) bool {
 }
 
 // verdict returns why a message is given up after this failure.
-func (f Failure) verdict(m *storedriver.Message, l Limits) note.Verdict {
+func (f Failure) verdict(m note.Decoded, l Limits) note.Verdict {
 	switch {
 	case f.Kind == Permanent || f.InvalidID:
 		return note.Refused

@@ -53,7 +53,7 @@ func TestDecide(t *testing.T) {
 		"a deadlock":             {f: Failure{Kind: Temporary, Obstacle: Deadlock}, attempts: 9, want: result{DeadLetter, 10, 0, true, note.Unresolved}},
 	} {
 		m := storedriver.Message{Attempts: c.attempts, Reminder: c.reminder, Repeat: c.repeat, Error: note.Note{Exempt: c.exempt, Starts: 1}.String()}
-		d := Decide(&m, c.f, NewLimits(c.limit, 0, 0), epoch.Add(c.age), 0.5)
+		d := Decide(note.Decode(&m), c.f, NewLimits(c.limit, 0, 0), epoch.Add(c.age), 0.5)
 		if got := (result{d.Action, d.Attempts, d.Delay, d.Write, d.Verdict}); got != c.want || d.Note.Starts != 0 {
 			t.Errorf("%s: got %+v with %d starts, want %+v with none", name, got, d.Note.Starts, c.want)
 		}
@@ -65,9 +65,9 @@ func TestAnOutageCountsEveryAttemptAndWritesFew(t *testing.T) {
 	var d Decision
 	m, now, writes := immediateAt(1, 0), epoch, 0
 	for attempt := 1; d.Action != DeadLetter && attempt < 5000; attempt++ {
-		d = h.Fail(&m, Failure{Kind: Temporary}, defaults, now, 0)
+		d = h.Fail(m, Failure{Kind: Temporary}, defaults, now, 0)
 		if d.Write {
-			m.Attempts, m.Error = d.Attempts, d.Note.String()
+			m = note.Decode(m.With(d.Attempts, d.Note).Message) // as if it were read again
 			writes++
 		}
 		if d.Attempts != attempt || d.Note.Exempt != attempt || attempt-m.Attempts > maxUnwritten {
@@ -83,8 +83,8 @@ func TestAnOutageCountsEveryAttemptAndWritesFew(t *testing.T) {
 func TestOverdueRemindersDoNotBringARetryForward(t *testing.T) {
 	h := History{blocked: blockedTime{inOutage: true}}
 	h.YieldToReminders(Outcome{Result: Blocked, Delay: time.Minute}, epoch)
-	var page storedriver.MessagePage
-	overdue := []storedriver.Message{reminderAt(2, 1)}
+	var page Page
+	overdue := []note.Decoded{reminderAt(2, 1)}
 	if p := h.Plan(page, overdue, epoch); p.Step != DeliverOverdue {
 		t.Errorf("with a reminder: %+v", p)
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	storedriver "github.com/troupe-go/troupe/store/driver"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 )
 
 // A History is the part of a [Machine] that its rounds use: what they have learned about the inbox's
@@ -33,7 +33,7 @@ type History struct {
 
 // Fail is [Decide] for a message of this inbox, and records the decision. A reminder leaves no
 // record, so if it cannot be postponed after all, the caller may ask again without CanPostpone.
-func (h *History) Fail(m *storedriver.Message, f Failure, l Limits, now time.Time, jitter float64) Decision {
+func (h *History) Fail(m note.Decoded, f Failure, l Limits, now time.Time, jitter float64) Decision {
 	if m.Reminder != "" {
 		return Decide(m, f, l, now, jitter)
 	}

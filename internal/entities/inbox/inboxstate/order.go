@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	storedriver "github.com/troupe-go/troupe/store/driver"
+	"github.com/troupe-go/troupe/internal/entities/inbox/note"
 )
 
 // A timed message runs after the immediate messages that were sent before it was due. For example,
@@ -12,6 +12,12 @@ import (
 //
 // There is one exception. A series of failing messages could delay a reminder without limit. Once
 // they have blocked it for Limits.reminderDelay, the reminder is overdue, and runs ahead of them.
+
+// A Page is a driver.MessagePage whose messages are decoded: the first due messages of an inbox.
+type Page struct {
+	Messages []note.Decoded // the immediate ones first
+	Next     int64          // when the first message beyond them is due; it may be Never or AtOnce
+}
 
 // A Step is what a round does with the page that it has read.
 type Step uint8
@@ -26,17 +32,17 @@ const (
 // A Plan is a [Step] with its parameters.
 type Plan struct {
 	Step    Step
-	Page    storedriver.MessagePage // what to deliver
-	Outcome Outcome                 // of the round, with ResumeDelay
+	Page    Page    // what to deliver
+	Outcome Outcome // of the round, with ResumeDelay
 }
 
 // Plan decides what a round delivers, given its page and the inbox's overdue reminders.
-func (h *History) Plan(page storedriver.MessagePage, overdue []storedriver.Message, now time.Time) Plan {
+func (h *History) Plan(page Page, overdue []note.Decoded, now time.Time) Plan {
 	retryIsDue := !h.retryAt.After(now)
 	outageMayBeOver := h.blocked.inOutage && retryIsDue // one more attempt may save the normal order
 	switch {
 	case len(overdue) > 0 && !outageMayBeOver:
-		return Plan{Step: DeliverOverdue, Page: storedriver.MessagePage{Messages: overdue, Next: AtOnce}}
+		return Plan{Step: DeliverOverdue, Page: Page{Messages: overdue, Next: AtOnce}}
 	case !retryIsDue:
 		return Plan{Step: ResumeDelay, Outcome: Outcome{Result: Blocked, Delay: h.retryAt.Sub(now), Problem: h.retryCause}}
 	}
@@ -54,10 +60,10 @@ func (h *History) YieldToReminders(blocked Outcome, now time.Time) Outcome {
 func (h *History) MayHaveOverdue(l Limits) bool { return h.blocked.exceeds(0, l.reminderDelay()) }
 
 // Overdue returns the overdue reminders among messages.
-func (h *History) Overdue(messages []storedriver.Message, l Limits, now int64) (reminders []storedriver.Message) {
+func (h *History) Overdue(messages []note.Decoded, l Limits, now int64) (reminders []note.Decoded) {
 	limit := l.reminderDelay()
 	for _, m := range messages {
-		if m.Reminder != "" && m.Due <= now && h.blocked.exceeds(DueSince(&m), limit) {
+		if m.Reminder != "" && m.Due <= now && h.blocked.exceeds(m.DueSince(), limit) {
 			reminders = append(reminders, m)
 		}
 	}
@@ -66,13 +72,13 @@ func (h *History) Overdue(messages []storedriver.Message, l Limits, now int64) (
 
 // MayHideReminders reports whether delayed messages may have kept due reminders out of a page. The
 // two kinds share the page's room for timed messages.
-func MayHideReminders(page storedriver.MessagePage, now int64) bool {
-	isDelayed := func(m storedriver.Message) bool { return m.Due != 0 && m.Reminder == "" }
+func MayHideReminders(page Page, now int64) bool {
+	isDelayed := func(m note.Decoded) bool { return m.Due != 0 && m.Reminder == "" }
 	return !IsComplete(page, now) && slices.ContainsFunc(page.Messages, isDelayed)
 }
 
 // IsComplete reports whether a page has all of its inbox's due messages.
-func IsComplete(page storedriver.MessagePage, now int64) bool {
+func IsComplete(page Page, now int64) bool {
 	return page.Next == Never || page.Next > now
 }
 
@@ -80,13 +86,13 @@ func IsComplete(page storedriver.MessagePage, now int64) bool {
 //
 // A page lists its immediate messages first. If some did not fit, those were sent after the last
 // one that did. So only the timed messages that were due before that one was sent are safe.
-func inOrder(page storedriver.MessagePage) storedriver.MessagePage {
-	firstTimed := slices.IndexFunc(page.Messages, func(m storedriver.Message) bool { return m.Due != 0 })
+func inOrder(page Page) Page {
+	firstTimed := slices.IndexFunc(page.Messages, func(m note.Decoded) bool { return m.Due != 0 })
 	if page.Next != AtOnce || firstTimed <= 0 {
 		return page
 	}
 	lastSent := page.Messages[firstTimed-1].Sent
-	safe := slices.IndexFunc(page.Messages[firstTimed:], func(m storedriver.Message) bool { return lastSent <= DueSince(&m) })
+	safe := slices.IndexFunc(page.Messages[firstTimed:], func(m note.Decoded) bool { return lastSent <= m.DueSince() })
 	if safe >= 0 {
 		page.Messages = page.Messages[:firstTimed+safe]
 	}

@@ -11,15 +11,15 @@ import (
 
 const second = int64(time.Second / time.Microsecond)
 
-func immediateAt(id, sent int64) storedriver.Message {
-	return storedriver.Message{Position: storedriver.Position{ID: id}, Sent: sent}
+func immediateAt(id, sent int64) note.Decoded {
+	return note.Decode(&storedriver.Message{Position: storedriver.Position{ID: id}, Sent: sent})
 }
 
-func reminderAt(id, due int64) storedriver.Message {
-	return storedriver.Message{Position: storedriver.Position{ID: id, Due: due}, Reminder: fmt.Sprint("r", id)}
+func reminderAt(id, due int64) note.Decoded {
+	return note.Decode(&storedriver.Message{Position: storedriver.Position{ID: id, Due: due}, Reminder: fmt.Sprint("r", id)})
 }
 
-func idsOf(messages []storedriver.Message) string {
+func idsOf(messages []note.Decoded) string {
 	ids := []int64{}
 	for _, m := range messages {
 		ids = append(ids, m.ID)
@@ -29,25 +29,25 @@ func idsOf(messages []storedriver.Message) string {
 
 func TestInOrder(t *testing.T) {
 	setLate, postponed := reminderAt(3, 1), reminderAt(3, 90)
-	setLate.Sent, postponed.Error = 50, note.Note{Scheduled: 10}.String()
+	setLate.Sent, postponed = 50, postponed.With(0, note.Note{Scheduled: 10})
 	for name, c := range map[string]struct {
-		messages []storedriver.Message
+		messages []note.Decoded
 		next     int64
 		want     string
 	}{
-		"complete":                 {[]storedriver.Message{immediateAt(1, 5), reminderAt(2, 10)}, 0, "[1 2]"},
-		"only timed ones left out": {[]storedriver.Message{immediateAt(1, 5), reminderAt(2, 10)}, 11, "[1 2]"},
-		"earlier ones left out":    {[]storedriver.Message{immediateAt(1, 5), reminderAt(2, 10)}, 1, "[1]"},
-		"sent when it was due":     {[]storedriver.Message{immediateAt(1, 10), reminderAt(2, 10)}, 1, "[1]"},
-		"later ones left out":      {[]storedriver.Message{immediateAt(1, 5), immediateAt(2, 11), reminderAt(3, 10)}, 1, "[1 2 3]"},
-		"between two reminders":    {[]storedriver.Message{immediateAt(1, 15), reminderAt(2, 10), reminderAt(3, 20)}, 1, "[1 2]"},
-		"set for a past time":      {[]storedriver.Message{immediateAt(1, 40), setLate}, 1, "[1]"},
-		"postponed":                {[]storedriver.Message{immediateAt(1, 40), postponed}, 1, "[1 3]"},
-		"no immediate one":         {[]storedriver.Message{reminderAt(1, 1)}, 1, "[1]"},
-		"no timed one":             {[]storedriver.Message{immediateAt(1, 5)}, 1, "[1]"},
+		"complete":                 {[]note.Decoded{immediateAt(1, 5), reminderAt(2, 10)}, 0, "[1 2]"},
+		"only timed ones left out": {[]note.Decoded{immediateAt(1, 5), reminderAt(2, 10)}, 11, "[1 2]"},
+		"earlier ones left out":    {[]note.Decoded{immediateAt(1, 5), reminderAt(2, 10)}, 1, "[1]"},
+		"sent when it was due":     {[]note.Decoded{immediateAt(1, 10), reminderAt(2, 10)}, 1, "[1]"},
+		"later ones left out":      {[]note.Decoded{immediateAt(1, 5), immediateAt(2, 11), reminderAt(3, 10)}, 1, "[1 2 3]"},
+		"between two reminders":    {[]note.Decoded{immediateAt(1, 15), reminderAt(2, 10), reminderAt(3, 20)}, 1, "[1 2]"},
+		"set for a past time":      {[]note.Decoded{immediateAt(1, 40), setLate}, 1, "[1]"},
+		"postponed":                {[]note.Decoded{immediateAt(1, 40), postponed}, 1, "[1 3]"},
+		"no immediate one":         {[]note.Decoded{reminderAt(1, 1)}, 1, "[1]"},
+		"no timed one":             {[]note.Decoded{immediateAt(1, 5)}, 1, "[1]"},
 		"empty":                    {nil, 1, "[]"},
 	} {
-		got := inOrder(storedriver.MessagePage{Messages: c.messages, Next: c.next})
+		got := inOrder(Page{Messages: c.messages, Next: c.next})
 		if idsOf(got.Messages) != c.want || got.Next != c.next {
 			t.Errorf("%s: messages %s, next %d; want %s, %d", name, idsOf(got.Messages), got.Next, c.want, c.next)
 		}
@@ -89,10 +89,10 @@ func (in failingInbox) release(due int64) int64 {
 			if in.moves && m.Attempts > 0 {
 				lost = blockedTime{}
 			}
-			lost = lost.add(&m, at, at+in.took+delay)
-			m.Error = note.Note{Blocked: lost.earlier}.String()
+			lost = lost.add(m, at, at+in.took+delay)
+			m = m.With(m.Attempts, note.Note{Blocked: lost.earlier})
 			at += in.took
-			if len((&History{blocked: lost}).Overdue([]storedriver.Message{reminderAt(99, due)}, NewLimits(in.attempts, 0, 0), at)) > 0 {
+			if len((&History{blocked: lost}).Overdue([]note.Decoded{reminderAt(99, due)}, NewLimits(in.attempts, 0, 0), at)) > 0 {
 				return at
 			}
 			at += delay
@@ -134,7 +134,7 @@ func TestBlockedTimeEndsWithItsBacklog(t *testing.T) {
 	lost := blockedTime{id: 1, last: note.Span{Length: 60 * second, End: 60 * second}}
 	for sent, want := range map[int64]bool{59 * second: true, 61 * second: false} {
 		m := immediateAt(2, sent)
-		if got := lost.add(&m, 62*second, 63*second).exceeds(0, retryTime(10)); got != want {
+		if got := lost.add(m, 62*second, 63*second).exceeds(0, retryTime(10)); got != want {
 			t.Errorf("after a failure of a message sent at %d µs: exceeds = %v, want %v", sent, got, want)
 		}
 	}
@@ -143,17 +143,17 @@ func TestBlockedTimeEndsWithItsBacklog(t *testing.T) {
 func TestOnlyDueRemindersAreOverdue(t *testing.T) {
 	lost := blockedTime{id: 2, earlier: note.Span{Length: 60 * second, End: 60 * second}, last: note.Span{Length: second, End: 61 * second}}
 	delayed, postponed := reminderAt(3, 1), reminderAt(6, 70*second)
-	delayed.Reminder, postponed.Error = "", note.Note{Scheduled: 1}.String()
-	page := []storedriver.Message{immediateAt(2, 0), delayed, reminderAt(4, 2), reminderAt(5, 30*second), postponed}
+	delayed.Reminder, postponed = "", postponed.With(0, note.Note{Scheduled: 1})
+	page := []note.Decoded{immediateAt(2, 0), delayed, reminderAt(4, 2), reminderAt(5, 30*second), postponed}
 	if got := idsOf((&History{blocked: lost}).Overdue(page, NewLimits(10, 0, 0), 60*second)); got != "[4]" {
 		t.Errorf("overdue = %s, want [4]", got)
 	}
 	for next, want := range map[int64]bool{0: false, 1: true, 60 * second: true, 61 * second: false} {
-		if got := MayHideReminders(storedriver.MessagePage{Messages: page, Next: next}, 60*second); got != want {
+		if got := MayHideReminders(Page{Messages: page, Next: next}, 60*second); got != want {
 			t.Errorf("MayHideReminders with next %d = %v, want %v", next, got, want)
 		}
 	}
-	if MayHideReminders(storedriver.MessagePage{Messages: page[2:], Next: 1}, 60*second) {
+	if MayHideReminders(Page{Messages: page[2:], Next: 1}, 60*second) {
 		t.Error("a page without delayed messages hides reminders")
 	}
 }

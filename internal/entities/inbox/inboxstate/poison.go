@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/entities/inbox/note"
-	storedriver "github.com/troupe-go/troupe/store/driver"
 )
 
 // A poison message ends the process that handles it, for example by exhausting its memory. No failure
@@ -47,18 +46,18 @@ const (
 // A LatePlan is a [LateStep] with its parameters.
 type LatePlan struct {
 	Step    LateStep
-	Suspect storedriver.Message // with the attempts and the note to store
-	Cause   string              // the error of the dead letter, with GiveUpSuspect
+	Suspect note.Decoded // with the attempts and the note to store
+	Cause   string       // the error of the dead letter, with GiveUpSuspect
 }
 
 // PlanLate decides how to deliver a page that has late messages. Those that were due before
 // suspectBefore have outlived two nodes. self is the UID of this node.
-func (h *History) PlanLate(page []storedriver.Message, suspectBefore int64, self uint64, l Limits) LatePlan {
-	suspect := h.nextSuspect(page, suspectBefore)
-	if suspect == nil {
+func (h *History) PlanLate(page []note.Decoded, suspectBefore int64, self uint64, l Limits) LatePlan {
+	suspect, found := h.nextSuspect(page, suspectBefore)
+	if !found {
 		return LatePlan{Step: DeliverPage}
 	}
-	p, n := LatePlan{Step: DeliverSuspect, Suspect: *suspect}, note.Parse(suspect.Error)
+	p, n := LatePlan{Step: DeliverSuspect, Suspect: suspect}, suspect.Note()
 	lostHosts := n.Starts
 	if n.Node == self { // this node is alive, so its own last delivery has ended
 		lostHosts--
@@ -68,37 +67,37 @@ func (h *History) PlanLate(page []storedriver.Message, suspectBefore int64, self
 		// so the text must not claim a crash.
 		p.Step = GiveUpSuspect
 		p.Cause = fmt.Sprintf("the entity's host was lost during each of the last %d deliveries of this message, which may be the cause", lostHosts)
-		p.Suspect.Attempts += lostHosts
+		p.Suspect = suspect.With(suspect.Attempts+lostHosts, n)
 		return p
 	}
 	if lostHosts > 0 {
 		p.Step = DeliverExclusively
 	}
 	n.Starts, n.Node = lostHosts+1, self
-	p.Suspect.Error = n.String()
+	p.Suspect = suspect.With(suspect.Attempts, n)
 	return p
 }
 
-// nextSuspect advances the search, and returns the first suspect in a page, or nil.
-func (h *History) nextSuspect(page []storedriver.Message, suspectBefore int64) *storedriver.Message {
-	raisesSuspicion := func(m storedriver.Message) bool {
-		return note.Parse(m.Error).Starts > 0 || h.search == unsuspected && DueSince(&m) < suspectBefore
+// nextSuspect advances the search, and returns the first suspect in a page.
+func (h *History) nextSuspect(page []note.Decoded, suspectBefore int64) (_ note.Decoded, found bool) {
+	raisesSuspicion := func(m note.Decoded) bool {
+		return m.Note().Starts > 0 || h.search == unsuspected && m.DueSince() < suspectBefore
 	}
 	if h.search != isolating {
 		if !slices.ContainsFunc(page, raisesSuspicion) {
-			return nil
+			return note.Decoded{}, false
 		}
 		h.search = isolating
 		for _, m := range page {
 			h.suspects = append(h.suspects, m.ID)
 		}
 	}
-	at := slices.IndexFunc(page, func(m storedriver.Message) bool { return slices.Contains(h.suspects, m.ID) })
+	at := slices.IndexFunc(page, func(m note.Decoded) bool { return slices.Contains(h.suspects, m.ID) })
 	if at < 0 {
 		h.search, h.suspects = cleared, nil
-		return nil
+		return note.Decoded{}, false
 	}
-	return &page[at]
+	return page[at], true
 }
 
 // Survived takes the outcome of a round that has tried to store a suspect's start. A success or a
@@ -118,10 +117,9 @@ func (h *History) StaleStart() int64 { return h.staleStart }
 func (h *History) StartRemoved() { h.staleStart = 0 }
 
 // WithoutStarts returns m with a note that has no unfinished starts, and reports whether it had any.
-func WithoutStarts(m storedriver.Message) (_ storedriver.Message, changed bool) {
-	n := note.Parse(m.Error)
+func WithoutStarts(m note.Decoded) (_ note.Decoded, changed bool) {
+	n := m.Note()
 	changed = n.Starts > 0
 	n.Starts, n.Node = 0, 0
-	m.Error = n.String()
-	return m, changed
+	return m.With(m.Attempts, n), changed
 }

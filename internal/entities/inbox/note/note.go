@@ -2,7 +2,7 @@
 //
 // A store has no columns for that state, so it shares two text fields. A [Note] is the value of
 // driver.Message.Error, and [Times] follow the interceptors' values in driver.Message.Metadata. Every
-// store therefore supports them without a migration.
+// store therefore supports them without a migration. Other packages read a note through [Decoded].
 //
 // Both formats are stored, and nodes of two releases read each other's, so their bytes must not
 // change. Decoding never fails, because a malformed note must not stop an inbox. All times are in
