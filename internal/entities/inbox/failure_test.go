@@ -28,7 +28,7 @@ func TestWhichFailuresUseNoAttempt(t *testing.T) {
 	} {
 		q := &Queue{service: &Service{peers: peers{link: new(link)}}, limits: inboxstate.NewLimits(10, time.Hour, 0)}
 		d := &Delivery{Decoded: note.Decode(&driver.Message{Sent: time.Now().Add(-c.age).UnixMicro()}), err: c.err, final: c.final}
-		decision := inboxstate.Decide(d.Message, inboxstate.Failure{Obstacle: q.findObstacle(d)}, q.limits, time.Now(), 0)
+		decision := inboxstate.Decide(d.Decoded, inboxstate.Failure{Obstacle: q.findObstacle(d)}, q.limits, time.Now(), 0)
 		if got := decision.Action == inboxstate.Wait; got != c.want {
 			t.Errorf("%s: waits = %v, want %v", name, got, c.want)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/storage/optional"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 type node struct {
@@ -39,7 +40,12 @@ func TestEachFieldHasTheStoreIfThatImplementsIt(t *testing.T) {
 	for _, n := range []optional.Node{plain, wrappedNode{node: plain}, new(node)} {
 		for field, value := range reflect.ValueOf(*optional.Of(n)).Fields() {
 			var want any
-			if db := n.Store(); db != nil && reflect.TypeOf(db).Implements(field.Type) {
+			switch db := n.Store(); {
+			case field.Name == "Capabilities" && db == nil:
+				want = driver.Capabilities{}
+			case field.Name == "Capabilities":
+				want = db.Capabilities()
+			case db != nil && reflect.TypeOf(db).Implements(field.Type):
 				want = db
 			}
 			if field.IsExported() && value.Interface() != want {
