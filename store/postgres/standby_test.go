@@ -173,7 +173,10 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 }
 
 func TestEveryMethodIsTestedWithoutAStandby(t *testing.T) {
-	hints := []string{"Close", "Isolates", "Arbitrates", "Problems", "LastBatch", "CountDeadLetters", "OldestTransaction", "Exchange"}
+	hints := []string{
+		"Close", "Capabilities", "Isolates", "Arbitrates", "ChecksInboxes",
+		"Problems", "LastBatch", "CountDeadLetters", "OldestTransaction", "Exchange",
+	}
 	calls := everyCall(t.Context(), nil)
 	for m := range reflect.TypeFor[*Store]().Methods() {
 		if calls[m.Name] == nil && !slices.Contains(hints, m.Name) {
