@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
@@ -45,9 +46,29 @@ func (n *Node) LeaveMember(ctx context.Context, a Address) error {
 	return n.order(ctx, gossip.Leave{Address: a})
 }
 
+// ErrDownRefused means that [Node.Down] was called on a node that may not know all members of the
+// target's data center.
+const ErrDownRefused = actor.Error("troupe: this node may not know all members of that data center")
+
 // Down declares the member at an address dead, by hand. It returns before gossip has spread the
 // change. Stop an unreachable member's process first, or it may go on as a second cluster.
+//
+// Call it on a node that is Up in the member's data center, or on the member itself. Other nodes
+// return [ErrDownRefused]. If no such node is left, use [Node.ForceDown].
 func (n *Node) Down(ctx context.Context, a Address) error {
+	reason := n.downCheck.Load().Refusal(a)
+	if reason != "" && !n.env.IsEnding() {
+		return fmt.Errorf("%w, because %s: ask a node that is Up there, or stop all members there and force the down", ErrDownRefused, reason)
+	}
+	return n.ForceDown(ctx, a)
+}
+
+// ForceDown is [Node.Down] for a data center that has no running member left, and works on any member.
+//
+// First make sure that all members of that data center have stopped, including any that this node does
+// not list because they have joined behind a partition. Otherwise the next node that joins there forms
+// a second cluster beside them. Nodes that only wait to join may keep running.
+func (n *Node) ForceDown(ctx context.Context, a Address) error {
 	return n.order(ctx, gossip.Down{Address: a})
 }
 

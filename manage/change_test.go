@@ -47,6 +47,7 @@ func TestChanges(t *testing.T) {
 		{"DELETE", "/cluster/members/Sys@10.0.0.2:25520", "", 200, "Leaving " + b, "leave 10.0.0.2:25520"},
 		{"DELETE", "/cluster/members/Sys@10.0.0.9:25520", "", 404, "Member [Sys@10.0.0.9:25520] not found", ""},
 		{"PUT", "/cluster/members/" + b, "operation=Down", 200, "Downing " + b, "down 10.0.0.2:25520"},
+		{"PUT", "/cluster/members/" + b, "operation=Force-Down", 200, "Downing " + b, "force down 10.0.0.2:25520"},
 		{"PUT", "/cluster/members/Sys@%5B::1%5D:25520", "operation=dOwN", 200, "Downing " + c, "down [::1]:25520"},
 		{"PUT", "/cluster/members/" + b, "operation=leave", 200, "Leaving " + b, "leave 10.0.0.2:25520"},
 		{"PUT", "/cluster/members/" + b, "operation=Drain", 200, "Draining " + b, "drain true 10.0.0.2:25520"},
@@ -246,7 +247,7 @@ func TestSeedNodes(t *testing.T) {
 func TestRefusalsHintAtWhatToSend(t *testing.T) {
 	for _, tt := range []struct{ method, path, want string }{
 		{"GET", "/cluster/members/10.0.0.2:25520", "Sys@HOST:PORT"},
-		{"PUT", "/cluster/members/Sys@10.0.0.2:25520", "Leave, Down, Drain or Resume"},
+		{"PUT", "/cluster/members/Sys@10.0.0.2:25520", "Leave, Down, Force-Down, Drain or Resume"},
 		{"PUT", "/cluster", "prepare-for-full-shutdown"},
 	} {
 		h, _ := handled(threeNodes(), nil, Options{Token: token, OpenReads: true})

@@ -62,7 +62,7 @@
 //	                                   or RestartWithKeys (also newKeys=["STEP"]); RetryNow; Signal (signal=NAME, value=JSON);
 //	                                   Skip (dryRun=true)
 //	POST   /cluster/members            address=A: this node joins through A
-//	PUT    /cluster/members/{address}  operation=Leave or Down; Drain or Resume
+//	PUT    /cluster/members/{address}  operation=Leave, Down or Force-Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves
 //	PUT    /cluster                    operation=prepare-for-full-shutdown
 //	PUT    /cluster/shards/{type}/{shard}  operation=Move and to=A, or Release

@@ -59,6 +59,10 @@ func (n *fakeNode) LeaveMember(_ context.Context, a member.Address) error { retu
 
 func (n *fakeNode) Down(_ context.Context, a member.Address) error { return n.tell("down", a) }
 
+func (n *fakeNode) ForceDown(_ context.Context, a member.Address) error {
+	return n.tell("force down", a)
+}
+
 func (n *fakeNode) PrepareClusterShutdown(context.Context) error {
 	return n.tell("shutdown", member.Address{})
 }

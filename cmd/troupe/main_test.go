@@ -283,6 +283,21 @@ func TestDrillPoisonMessage(t *testing.T) {
 	})
 }
 
+func TestDownInAnotherDataCenterMustBeForced(t *testing.T) {
+	withCluster(t, 1, func(c *cluster) {
+		c.Kill(2)
+		c.want("down --yes "+node2, exitFailure, "it is in data center default", "troupe down --force")
+		time.Sleep(5 * time.Second)
+		c.want("members", 0, node2+" Up")
+		c.want("down --force "+node2, exitFailure, "not confirmed")
+		c.want("down --yes --force "+node2, 0, "was removed")
+	}, func(i int, cfg *troupe.Config) {
+		if i == 2 {
+			cfg.DataCenter = "east"
+		}
+	})
+}
+
 func TestOperations(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		c.want("members", 0, node0+" Up true 2", "leader")

@@ -32,6 +32,9 @@ var memberOperations = []memberOperation{
 	{name: "down", short: "Remove a member without a handoff", warning: "The node's in-memory state and messages will be lost. If it is unreachable, stop its process first."},
 }
 
+const forceWarning = "All members of the node's data center must have stopped, including any that have joined behind a partition and " +
+	"are not listed. Otherwise entities can run twice."
+
 // progress describes how far an operation that began at the given time has come.
 func (op memberOperation) progress(target manage.NodeOverview, began time.Time, o manage.Overview) (string, progress) {
 	i := slices.IndexFunc(o.Nodes, func(n manage.NodeOverview) bool { return n.Address == target.Address && n.UID == target.UID })
@@ -100,16 +103,21 @@ func findMember(ctx context.Context, a *app, name string) (manage.Overview, mana
 }
 
 func memberCommand(a *app, op memberOperation) *cobra.Command {
-	return command(op.name+" NODE", op.short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	var force bool
+	cmd := command(op.name+" NODE", op.short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		before, target, err := findMember(ctx, a, args[0])
 		if err != nil {
 			return err
 		}
 		name := before.Cluster + "@" + target.Address
-		if err := a.confirm(ctx, op.name+" "+name, op.warning); err != nil {
+		operation, warning := op.name, op.warning
+		if force {
+			operation, warning = "force-down", forceWarning
+		}
+		if err := a.confirm(ctx, op.name+" "+name, warning); err != nil {
 			return err
 		}
-		if err := a.authorized(ctx, http.MethodPut, "/cluster/members/"+url.PathEscape(name), url.Values{"operation": {op.name}}, new(message)); err != nil {
+		if err := a.authorized(ctx, http.MethodPut, "/cluster/members/"+url.PathEscape(name), url.Values{"operation": {operation}}, new(message)); err != nil {
 			return err
 		}
 		return await(ctx, a, func(ctx context.Context) (string, progress) {
@@ -123,6 +131,10 @@ func memberCommand(a *app, op memberOperation) *cobra.Command {
 			return err.Error(), pending
 		})
 	}, a.nodeNames)
+	if op.name == "down" {
+		cmd.Flags().BoolVar(&force, "force", false, "down a member of a data center in which all members have stopped")
+	}
+	return cmd
 }
 
 func moveCommand(a *app) *cobra.Command {

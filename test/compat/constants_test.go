@@ -153,6 +153,7 @@ var exported = []struct {
 	{transport.ErrInsecure, "transport: plain link beyond loopback"},
 	{transport.ErrTooLarge, "transport: frame too large"},
 	{troupe.ErrDowned, "troupe: this node was downed"},
+	{troupe.ErrDownRefused, "troupe: this node may not know all members of that data center"},
 	{troupe.ErrEnding, "troupe: the node is ending"},
 	{troupe.ErrKilled, "troupe: this node was killed"},
 	{troupe.ErrLeft, "troupe: this node has left"},

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -43,6 +44,24 @@ func TestNobodyFoundsByHandPastTheStore(t *testing.T) {
 		if got := n.View().Members; err == nil || len(got) > 0 {
 			t.Errorf("JoinThrough itself = %v, and the members are %v; want an error and none", err, got)
 		}
+	})
+}
+
+// A subscriber runs on the node's own goroutine, so Down must not wait for that goroutine.
+func TestASubscriberMayDownAMember(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		nodes := w.startAll(3)
+		w.sees(30*time.Second, nodes, nodes)
+		var once sync.Once
+		unsubscribe := nodes[0].Subscribe(func(*troupe.View) {
+			once.Do(func() {
+				if err := nodes[0].Down(t.Context(), nodes[2].ID().Address); err != nil {
+					t.Errorf("Down = %v, want nil", err)
+				}
+			})
+		})
+		defer unsubscribe()
+		w.sees(30*time.Second, nodes[:2], nodes[:2])
 	})
 }
 

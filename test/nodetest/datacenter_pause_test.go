@@ -89,7 +89,7 @@ func TestOnlyNodeOfADataCenterLearnsOfItsRemovalBeforeItResumes(t *testing.T) {
 		_, ticks := counter(t, c.Node(2))
 		resume := stall(c.Node(2))
 		c.Partition(2)
-		if err := c.Node(0).Down(t.Context(), c.Address(2)); err != nil {
+		if err := c.Node(0).ForceDown(t.Context(), c.Address(2)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)

@@ -59,7 +59,7 @@ func TestCrashInANewDataCenterNeedsAManualDown(t *testing.T) {
 				d.w1.Kill()
 				d.wantWaiting(d.w2)
 
-				if err := d.e1.Down(t.Context(), d.w1.ID().Address); err != nil {
+				if err := d.e1.ForceDown(t.Context(), d.w1.ID().Address); err != nil {
 					t.Fatal(err)
 				}
 				members := []*troupe.Node{d.e1, d.w2, d.startWest("w3", "e1:2552")}

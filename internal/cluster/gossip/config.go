@@ -31,7 +31,7 @@ type Config struct {
 	JoinAnyway bool
 
 	// UsesLog says that a verdict log decides removals. Package membership sets it, and then
-	// reports what the log allows with [CaughtUp] and [Machine.FollowLog].
+	// reports what the log allows with [CaughtUp].
 	UsesLog bool
 
 	// CheckRelease returns an error if a node of one release must not join a member of another.

@@ -18,7 +18,10 @@ import (
 //	PreparingForShutdown  -> ReadyForShutdown
 //	Exiting, Down         -> removed
 func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *departures) (next *State, exiting []member.ID) {
-	next = withoutRemovable(cfg, now, p, published, d)
+	next = pruneTombstones(p.State, now.Add(-cfg.Times.TombstonesFor))
+	for _, id := range removable(p, published, d.exited) {
+		next = next.remove(id, now.UnixMilli(), d.endOf(next, id))
+	}
 	// A joiner leads while members that are Down still suspect the settled ones. It only removes the
 	// former, because a settled member may become the leader meanwhile, and give other up-numbers.
 	isSenior := func(m member.Member) bool { return m.DataCenter == p.DataCenter && settled(m.Status) }
@@ -40,15 +43,6 @@ func leaderActions(cfg *Config, now time.Time, p, published Perspective, d *depa
 		exiting = append(exiting, m.ID)
 	}
 	return next, exiting
-}
-
-// withoutRemovable returns the state without the members that may be removed, and without old tombstones.
-func withoutRemovable(cfg *Config, now time.Time, p, published Perspective, d *departures) *State {
-	next := pruneTombstones(p.State, now.Add(-cfg.Times.TombstonesFor))
-	for _, id := range removable(p, published, d.exited) {
-		next = next.remove(id, now.UnixMilli(), d.endOf(next, id))
-	}
-	return next
 }
 
 // promoted returns the new entries of the members that become Up. They get the next up-numbers in

@@ -117,9 +117,7 @@ func (s *standing) recognizedBy(state *State, from member.ID) {
 // reports that it knows no other member that could establish it, so that waiting will not help.
 func (s *standing) checkReplacement(p Perspective, node member.ID) (reason string, isLast bool) {
 	old, replaces := predecessor(p, node)
-	seniors := ids(member.SelectIDs(p.Members, func(m member.Member) bool {
-		return m.DataCenter == old.DataCenter && settled(m.Status)
-	}))
+	seniors := seniorsOf(p, old.DataCenter)
 	switch {
 	case !replaces:
 		return "", false
@@ -132,6 +130,11 @@ func (s *standing) checkReplacement(p Perspective, node member.ID) (reason strin
 	}
 	others := seniors.without(old.ID).without(p.Self)
 	return "it has only just joined, and so cannot replace " + old.ID.String(), len(others) == 0
+}
+
+// seniorsOf returns the members of a data center whose agreement a promotion there needs.
+func seniorsOf(p Perspective, dataCenter string) ids {
+	return member.SelectIDs(p.Members, func(m member.Member) bool { return m.DataCenter == dataCenter && settled(m.Status) })
 }
 
 // mayMissFirstMember reports whether this member must leave a join to an established one. The joiner would be the

@@ -45,7 +45,7 @@ func offerWait(now time.Time, j *joiner) member.Wait {
 	switch {
 	case slices.ContainsFunc(c.seeds, func(s seed) bool { return s.declined != "" }):
 		w.Why = "an earlier process at this address is still a member, and the members that answer cannot remove it"
-		w.Act = "if it has stopped, and no member of its data center runs, down it by hand at a running member"
+		w.Act = "if no member of its data center runs, not even an unlisted one, down it with `troupe down --force` at a running member"
 	case c.translated:
 		w.Why += "; the first seed leads to a node through a load balancer or a translated address, so no cluster is bootstrapped through it"
 		w.Act = "list the address that one node advertises as the first seed of all nodes, or set Config.Store"

@@ -32,7 +32,6 @@ type removals struct {
 	cluster member.ClusterID
 	self    member.ID
 	log     *verdict.Log
-	claim   claim
 
 	decision decision    // of the resolver
 	silent   []member.ID // by fast failover
@@ -56,14 +55,6 @@ type deadline struct {
 	at time.Time
 }
 
-func newRemovals(now time.Time, v *member.View, w gossip.Welcome) *removals {
-	r := &removals{cluster: v.Cluster, self: v.Self, log: verdict.New(now, v.Self, w.Verdicts), claim: claim{actUntil: now}}
-	for _, id := range w.Verdicts.Awaited {
-		r.noteUnlogged(id, now.Add(catchUpDelay(v)))
-	}
-	return r
-}
-
 // names reports whether the log names a member. r may be nil.
 func (r *removals) names(id member.ID) bool { return r != nil && r.log.Names(id) }
 
@@ -74,8 +65,6 @@ func (r *removals) ownRemoval() string {
 		return "the cluster has removed this node, because it was silent, unreachable, replaced or downed by hand: restart it to join again"
 	case r.log.Overruled():
 		return "the store has lost the verdict of this side of a partition, and has recorded that of the other: restart this node to join again"
-	case r.claim.superseded:
-		return "another node has started this data center again, because the other data centers list none of its members: restart this node to join again"
 	case r.log.Expired():
 		return "a verdict has expired before this node read it, so the cluster may have removed it: restart it to join again"
 	default:
@@ -103,7 +92,6 @@ func (r *removals) annotate(packets []gossip.Packet, v *member.View) {
 // observe notes the members that gossip has taken out. The log must name each that has not exited.
 // Otherwise it could still write a verdict, and the members that it witnesses could never forget it.
 func (r *removals) observe(now time.Time, v *member.View, events []gossip.Event) {
-	r.claim.observe(v)
 	for _, e := range events {
 		switch e := e.(type) {
 		case gossip.MemberChanged:

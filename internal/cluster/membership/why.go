@@ -33,7 +33,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 			Act: "restore the store, or down the unreachable members if they have certainly stopped",
 		})
 	}
-	waits = slices.Concat(waits, c.removals.waits(), c.promotionWaits(), c.claimWaits(now))
+	waits = slices.Concat(waits, c.removals.waits(), c.promotionWaits())
 	waits = append(waits, h.departures(v)...)
 	if c.closing {
 		waits = append(waits, h.shutdown(v))
@@ -206,7 +206,7 @@ func (h *history) convergence(v *member.View, closing bool) []member.Wait {
 			w.Why = "members that cannot be reached cannot agree: nobody comes up or is removed meanwhile"
 			w.Act = "bring them back, wait for the split brain resolver, or down those that are dead by hand"
 			if isLedByJoiner(v) {
-				w.Act = "bring them back, or down those that are dead by hand: members that are not Up cannot remove them"
+				w.Act = "bring them back, or down those that are dead by hand, with `troupe down --force`: members that are not Up cannot remove them"
 			}
 			if closing {
 				w.Act = "stop all nodes: while the whole cluster shuts down no member is downed, and a leave times out"

@@ -3,7 +3,6 @@ package verdict
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,17 +15,11 @@ import (
 // maxEntryBytes keeps an entry within what every store accepts as the owner of a lease.
 const maxEntryBytes = 32 << 10
 
-// claimPrefix starts the word of a stored entry that holds Claims. No member's ID starts like that.
-const claimPrefix = "claims/"
-
-// An Entry is the content of a slot. One that names no member and claims nothing only closes the slot.
+// An Entry is the content of a slot. One that names no member only closes the slot.
 type Entry struct {
 	By   member.ID
 	At   int64       // Unix nanoseconds by the writer's clock; it also makes each entry unique
 	Down []member.ID // in order
-
-	// Claims is the data center that the writer is about to start again. An entry with a claim names no member.
-	Claims string
 }
 
 // newEntry names as many of the members as fit into one slot. The others stay wanted, and get the next.
@@ -41,11 +34,11 @@ func newEntry(now time.Time, by member.ID, down []member.ID) *Entry {
 			break
 		}
 	}
-	return &Entry{By: by, At: now.UnixNano(), Down: down}
+	return &Entry{by, now.UnixNano(), down}
 }
 
 func (e Entry) equal(o Entry) bool {
-	return e.By == o.By && e.At == o.At && e.Claims == o.Claims && slices.Equal(e.Down, o.Down)
+	return e.By == o.By && e.At == o.At && slices.Equal(e.Down, o.Down)
 }
 
 // opposes reports whether each of two entries names the other's writer. One log never has both.
@@ -53,14 +46,11 @@ func (e Entry) opposes(o Entry) bool {
 	return e.By != o.By && slices.Contains(e.Down, o.By) && slices.Contains(o.Down, e.By)
 }
 
-// String returns the stored form: the time, the writer and then the named members or the claim, separated by spaces.
+// String returns the stored form: the time, the writer and then the named members, separated by spaces.
 func (e Entry) String() string {
 	words := []string{strconv.FormatInt(e.At, 10), e.By.String()}
 	for _, id := range e.Down {
 		words = append(words, id.String())
-	}
-	if e.Claims != "" {
-		words = append(words, claimPrefix+url.PathEscape(e.Claims))
 	}
 	return strings.Join(words, " ")
 }
@@ -69,9 +59,6 @@ func (e Entry) String() string {
 func ParseEntry(text string) (Entry, error) {
 	stamp, rest, _ := strings.Cut(text, " ")
 	at, err := strconv.ParseInt(stamp, 10, 64)
-	rest, escaped, _ := strings.Cut(rest, " "+claimPrefix)
-	claims, badClaim := url.PathUnescape(escaped)
-	err = cmp.Or(err, badClaim)
 	var ids []member.ID
 	for word := range strings.SplitSeq(rest, " ") {
 		id, bad := parseID(word)
@@ -80,7 +67,7 @@ func ParseEntry(text string) (Entry, error) {
 	if err != nil {
 		return Entry{}, fmt.Errorf("%.100q is not an entry of the verdict log: %w", text, err)
 	}
-	return Entry{By: ids[0], At: at, Down: ids[1:], Claims: claims}, nil
+	return Entry{By: ids[0], At: at, Down: ids[1:]}, nil
 }
 
 // parseEntries returns nil if any entry is invalid.

@@ -362,12 +362,27 @@ func (w *World) killAndDownThrough(n, via *node) string {
 }
 
 // downByHand downs a member through a node. The command names an address, so the operator first
-// makes sure that the node has the same member there.
+// makes sure that the node has the same member there. If the node refuses, the operator forces the
+// down, unless a member that the node does not list runs in that data center.
 func (w *World) downByHand(id member.ID, via *node) {
 	w.afterOn(via, 0, func() {
-		if !member.Absent(via.view, id) {
-			w.step(via, gossip.Down{Address: id.Address})
+		target, isListed := via.view.Member(id)
+		if !isListed {
+			return
 		}
+		if via.core.Machine().DownCheck().Refusal(id.Address) != "" && w.hasUnlisted(via, target.DataCenter) {
+			w.sometimes("a down is refused")
+			return
+		}
+		w.step(via, gossip.Down{Address: id.Address})
+	})
+}
+
+// hasUnlisted reports whether a member runs in a data center without being in a node's view.
+func (w *World) hasUnlisted(via *node, dataCenter string) bool {
+	return slices.ContainsFunc(w.processes(), func(n *node) bool {
+		isThere := n.isMember() && n.view.Cluster == via.view.Cluster && n.view.DataCenter == dataCenter
+		return isThere && member.Absent(via.view, n.id)
 	})
 }
 

@@ -5,9 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/downing"
-	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // The tests in this file play faults in which the sides of a partition disagree about who takes part.
@@ -104,83 +102,6 @@ func TestJoinersDoNotOutliveALostVerdictOnBothSides(t *testing.T) {
 		w.Run(2 * time.Minute)
 		if w.store.lostUnreadAt.IsZero() {
 			w.failf("the store has lost no verdict")
-		}
-	})
-}
-
-// hideMember leaves one member in the east that the west has never heard of, and has an operator down
-// the one that it knows. It returns that member, and the partition, whose side 1 is the west.
-func hideMember(w *World) (hidden *node, d *divide) {
-	w.configure = func(place int, cfg *gossip.Config) { cfg.DataCenter = "east" }
-	w.centers[1] = "west"
-	startWithLog(w, 2, true)
-	east, west := w.nodes[0], w.nodes[1]
-	d = w.newDivide([]*node{east}, []*node{west})
-	hidden = startInTheEast(w, d, 0)
-	w.Eventually(10*time.Second, serving(hidden))
-	w.Run(2 * time.Second)
-	w.killAndDownThrough(east, west)
-	w.Run(10 * time.Second)
-	w.Eventually(0, serving(hidden))
-	return hidden, d
-}
-
-func startInTheEast(w *World, d *divide, side int) *node {
-	place := w.claim()
-	d.put(place, side)
-	w.boot(place, w.joining(place))
-	return w.nodes[place]
-}
-
-func TestDataCenterDoesNotStartAgainBesideUnlistedMembers(t *testing.T) {
-	for name, trouble := range map[string]func(w *World, hidden *node){
-		"the store works":                  func(*World, *node) {},
-		"the unlisted member has no store": func(w *World, hidden *node) { w.cutStore(40*time.Second, hidden) },
-		"the store loses the claim": func(w *World, hidden *node) {
-			since := w.now
-			w.cutStore(40*time.Second, hidden)
-			w.later(20*time.Second, func() { w.loseWrites(since) })
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			storms(t, Seeds(5), func(w *World) {
-				hidden, d := hideMember(w)
-				trouble(w, hidden)
-				first := startInTheEast(w, d, 1)
-				w.Eventually(15*time.Second, serving(first))
-				w.Run(time.Minute)
-				w.Eventually(0, serving(first))
-				if hidden.running() {
-					w.failf("%s still runs", hidden.id)
-				}
-			})
-		})
-	}
-}
-
-// The down alone stops no unlisted member. The data centers find each other again when the partition ends.
-func TestUnlistedMemberSurvivesUnlessItsDataCenterStartsAgain(t *testing.T) {
-	storms(t, Seeds(5), func(w *World) {
-		hidden, d := hideMember(w)
-		w.Run(time.Minute)
-		d.end()
-		w.Eventually(time.Minute, Converged)
-		w.Run(10 * time.Second)
-		w.cutStore(time.Minute, hidden)
-		w.Run(30 * time.Second)
-		w.Eventually(0, serving(hidden))
-	})
-}
-
-func TestClusterThatHasLostNoMemberStartsADataCenterAtOnce(t *testing.T) {
-	storms(t, Seeds(5), func(w *World) {
-		w.centers[2] = "west"
-		startWithLog(w, 2, true)
-		w.store.hangsUntil = w.now.Add(time.Hour)
-		w.add()
-		w.Run(6 * time.Second)
-		if first := w.nodes[2]; member.StatusIn(first.view, first.id) != member.Up {
-			w.failf("%s is not Up", first.id)
 		}
 	})
 }

@@ -24,6 +24,7 @@ type Node interface {
 	JoinThrough(ctx context.Context, a troupe.Address) error
 	LeaveMember(ctx context.Context, a troupe.Address) error
 	Down(ctx context.Context, a troupe.Address) error
+	ForceDown(ctx context.Context, a troupe.Address) error
 	PrepareClusterShutdown(ctx context.Context) error
 }
 

@@ -1,6 +1,7 @@
 package clusterapi
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
@@ -38,6 +39,8 @@ func (a *API) changeMember(r *http.Request, operation string) (any, error) {
 	switch strings.ToLower(operation) {
 	case "down":
 		return a.accepted("Downing "+uri, a.Node.Down(ctx, m.Address))
+	case "force-down":
+		return a.accepted("Downing "+uri, a.Node.ForceDown(ctx, m.Address))
 	case "leave":
 		return a.accepted("Leaving "+uri, a.Node.LeaveMember(ctx, m.Address))
 	case "drain":
@@ -45,7 +48,7 @@ func (a *API) changeMember(r *http.Request, operation string) (any, error) {
 	case "resume":
 		return web.Message("Resuming " + uri), a.Types.Drain(ctx, m.ID, false)
 	}
-	return nil, web.NotSupported("Leave, Down, Drain or Resume")
+	return nil, web.NotSupported("Leave, Down, Force-Down, Drain or Resume")
 }
 
 // PrepareShutdown announces to all members that the whole cluster is about to stop.
@@ -62,6 +65,9 @@ func (a *API) PrepareShutdown(r *http.Request) (any, error) {
 func (a *API) accepted(began string, err error) (any, error) {
 	if err == nil && wake.IsClosed(a.Node.Done()) {
 		err = troupe.ErrEnding
+	}
+	if errors.Is(err, troupe.ErrDownRefused) {
+		return nil, web.WithStatus(http.StatusConflict, "%v (troupe down --force, or operation=Force-Down)", err)
 	}
 	if err != nil {
 		return nil, web.WithStatus(http.StatusServiceUnavailable, "The node did not accept the request: %v", err)
