@@ -138,8 +138,8 @@ type Config struct {
 	// Transport carries the links. Default [transport.TCP]. Use [transport.Relay] if the nodes cannot
 	// connect to each other.
 	Transport transport.Transport
-	// Lanes is the number of data connections to each peer. A shard or actor always uses the same
-	// one. More lanes mean smaller write batches. Nodes may differ. Default: half the CPUs, 1 to 16.
+	// Lanes is the number of data connections to each peer. An entity type uses one of them, and
+	// more only while that one has a backlog. Nodes may differ. Default: half the CPUs, 1 to 16.
 	// Each is dialed when it is first used.
 	Lanes int
 	// MaxFrame is the size limit, in bytes, of an encoded message or reply with its envelope: 64 KiB

@@ -4,15 +4,13 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // components are the values that other packages keep with a node.
@@ -88,46 +86,10 @@ func (internals) OpenPort(n *Node, name string, h mux.Handler) (*mux.Port, error
 	return n.mux.Open(name, h, false)
 }
 
-// Expect registers a pending ask and returns its correlation ID. The ask fails with
-// [ErrPeerRemoved] if the peer is removed. With the zero ID the caller must ensure a reply: the ask
-// fails only five minutes after the removal of a node to which it was last redirected.
-func (n *Node) Expect(to ID, pending wire.Pending) (correlation uint64) {
-	return n.remote.Expect(to, pending)
+// OpenChannels is [internals.OpenPort] for a port whose records travel in channels.
+func (internals) OpenChannels(n *Node, name string, h channel.Handler) (*channel.Set, *mux.Port, error) {
+	return n.mux.OpenChannels(name, h)
 }
-
-// Awaits reports whether the ask with that id has neither ended nor been answered.
-func (n *Node) Awaits(correlation uint64) bool { return n.remote.Awaits(correlation) }
-
-// Redirect changes the peer whose removal fails a pending ask.
-func (n *Node) Redirect(correlation uint64, to ID) { n.remote.Redirect(correlation, to) }
-
-// Replier returns a replier for another node's ask. Its Origin method returns both arguments, for
-// forwarding.
-func (n *Node) Replier(asker ID, correlation uint64) wire.Replier {
-	return n.remote.Replier(asker, correlation)
-}
-
-// Reply is the Reply method of [Node.Replier], without allocating a replier.
-func (n *Node) Reply(asker ID, correlation uint64, payload []byte) error {
-	return n.remote.Reply(asker, correlation, payload)
-}
-
-// FollowAsk is for components that deliver a request from another node to a local actor. Until its
-// handler returns, the asker learns its stage, which explains a timeout, and the request is skipped
-// if the asker stops waiting first. Both take up to 100 ms and a round trip.
-func (n *Node) FollowAsk(asker ID, correlation uint64, t askstate.Tracker) {
-	n.remote.FollowAsk(asker, correlation, t)
-}
-
-// AskStage returns the stage of an ask that was sent to host: the recorded one, unless host is
-// unreachable.
-func (n *Node) AskStage(host ID, recorded askstate.Stage) askstate.Stage {
-	return n.remote.AskStage(host, recorded)
-}
-
-// ReportBusy is for components that host actors. It records since when the named actor has been
-// working on its current message; the zero time means that it is idle. Call it periodically.
-func (n *Node) ReportBusy(name string, since time.Time) { n.remote.ReportBusy(name, since) }
 
 // Blocked lists the singletons on this node that have spent more than 30 s on one message, and the
 // served actors that have held one remote request for that long. For entities see shard.Region.OverdueWaits.

@@ -2,6 +2,7 @@ package troupe
 
 import (
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/call"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -29,4 +30,4 @@ const ErrPeerRemoved = remote.ErrPeerRemoved
 
 // ErrReplyLost ends an ask whose reply could not be sent: it exceeds Config.MaxFrame, or the
 // asker's node did not take replies for too long.
-const ErrReplyLost = remote.ErrReplyLost
+const ErrReplyLost = call.ErrReplyLost

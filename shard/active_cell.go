@@ -3,21 +3,21 @@ package shard
 import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
 // mailboxOf takes an entity's cell.
-func mailboxOf(c cell) extension.Cell { return extension.Open((*actor.System)(nil)).View(c) }
+func mailboxOf(c message.Cell) extension.Cell { return extension.Open((*actor.System)(nil)).View(c) }
 
 // ActiveCell returns the cell of an entity that takes messages on this node, or nil. That counts as a use of the
 // entity. Package entity finds this method by a type assertion.
 func (m *monitor) ActiveCell(id string) extension.Cell {
-	e, open := m.r.active.mailbox(id)
+	e, open := m.r.hosts.Mailbox(id)
 	if open == nil {
 		return nil
 	}
-	e.uses.Count()
-	m.r.countMessage(e.host)
-	if cell := e.cell(); cell != nil {
+	e.CountUse()
+	if cell := e.Cell(); cell != nil {
 		return mailboxOf(cell)
 	}
 	return nil

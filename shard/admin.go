@@ -122,6 +122,7 @@ type (
 	askLocations struct {
 		Type   string
 		Shards []int
+		Owners []troupe.ID            // that have messages of the asking node, and do not answer it as members
 		Reply  actor.Reply[locations] `cbor:"-"`
 	}
 	relocate struct {
@@ -214,7 +215,7 @@ func (o *admin) handle(c *actor.Ctx[adminRequest], m adminRequest) error {
 			return m.Reply.Fail(c, err)
 		}
 		c.Background(func() error {
-			_ = m.Reply.Send(c, of.r.locations(c, m.Shards)) // the locator asks again
+			_ = m.Reply.Send(c, of.r.locations(c, m.Shards, m.Owners)) // the locator asks again
 			return nil
 		})
 		return nil

@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
@@ -152,57 +150,23 @@ func localEntities(b *testing.B, ring bool) {
 	}
 }
 
-func BenchmarkTellRemoteEntity(b *testing.B) {
-	b.ReportAllocs()
-	r, stop := benchShell(b, counted(-1, nil))
-	defer stop()
-	s, err := r.slots.of("#engineering")
-	if err != nil {
-		b.Fatal(err)
-	}
-	s.setRoute(region.Route{Shard: s.shard, Home: member.ID{UID: 7}, Epoch: protocol.Epoch{Term: 1, N: 1}}, time.Now())
-	ref, ctx := r.ref("#engineering"), context.Background()
-	var m msg = say{From: "bench", N: 1}
-	b.ResetTimer()
-	for range b.N {
-		if err := ref.Tell(ctx, m); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
 // benchShell is a type on a node without a cluster.
 func benchShell(b *testing.B, start actor.Start[msg]) (r *shell[msg], stop func()) {
-	w := &world{log: slog.New(slog.DiscardHandler), nodes: map[member.ID]*fakeNode{}}
-	n := &fakeNode{w: w, id: member.ID{UID: 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
-	r = unconnected(b, n, Type[msg]{Name: "bench", Start: start, Protocol: newProtocol()})
-	r.port = new(sink)
-	close(r.receiver.ready)
-	go r.control.Run(r.port, nil)
-	return r, func() {
-		r.end()
-		_ = n.system.Stop(context.Background())
-	}
+	n := quietWorld(b).start()
+	return unplaced(b, n, Type[msg]{Name: "bench", Start: start, Protocol: newProtocol()}), n.gone
 }
 
-// sink is a port that takes everything.
-type sink struct{ frames atomic.Int64 }
-
-func (*sink) Lane(uint32) peerlink.Lane { return peerlink.User }
-func (*sink) Close()                    {}
-func (*sink) Retire()                   {}
-
-func (s *sink) Send(member.ID, peerlink.Lane, []byte) error {
-	s.frames.Add(1)
-	return nil
+// quietWorld is a world in real time, without delays.
+func quietWorld(t testing.TB) *world {
+	return &world{t: t, log: slog.New(slog.DiscardHandler), nodes: map[member.ID]*fakeNode{}}
 }
 
-// unconnected prepares a type whose port the caller sets.
-func unconnected[M any](t testing.TB, n node, declared Type[M]) *shell[M] {
+// unplaced starts a type that gets no membership, so that the caller must place its shards.
+func unplaced[M any](t testing.TB, n node, declared Type[M]) *shell[M] {
 	s := newShell(declared)
 	typ, err := s.typ.withDefaults()
 	if err == nil {
-		err = s.init(n, typ)
+		err = s.connect(n, typ, nil, s)
 	}
 	if err != nil {
 		t.Fatal(err)

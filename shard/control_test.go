@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/shard/internal/control"
-	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
@@ -22,11 +21,12 @@ func TestFullInboxHoldsUpNoHeartbeat(t *testing.T) {
 		busy := make(chan struct{})
 		go e.r.control.Query(func(time.Time) { <-busy }) // the loop does not look at what comes in
 		synctest.Wait()
-		frame := protocol.Append([]byte{envelope.Control}, protocol.GetShardHomes{Shards: []string{"1"}})
+		frame := protocol.Append(nil, protocol.GetShardHomes{Shards: []string{"1"}})
+		port := n.ports["troupe.shard/room"].(placementPort)
 		for range control.InboxSize + 10 {
-			e.r.receiver.Receive(other.id, 0, frame)
+			port.Receive(other.id, 0, frame)
 		}
-		e.r.receiver.NoPort(other.id)
+		port.NoPort(other.id)
 		if got := e.Region().Drops()[control.DropBusy]; got != 11 {
 			t.Errorf("%d control messages dropped, want 11", got)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
+	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
 const (
@@ -108,19 +109,19 @@ func (m *monitor) QueueOf(id string) map[string]int {
 		return len(messages) < maxCounted
 	})
 	byMethod := map[string]int{}
-	for _, message := range messages {
-		byMethod[observe.NameOf(message)]++
+	for _, queued := range messages {
+		byMethod[observe.NameOf(queued)]++
 	}
 	return byMethod
 }
 
 // busyCell returns nil unless an entity is starting or handling a message on this node.
-func (m *monitor) busyCell(id string) cell {
-	e := m.r.active.find(id)
+func (m *monitor) busyCell(id string) message.Cell {
+	e := m.r.hosts.Find(id)
 	if e == nil {
 		return nil
 	}
-	cell := e.cell()
+	cell := e.Cell()
 	if cell == nil {
 		return nil
 	}

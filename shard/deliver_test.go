@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -13,8 +14,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
-	"github.com/troupe-go/troupe/shard/internal/envelope"
 )
 
 // A heard is one message as an entity handled it.
@@ -123,14 +124,10 @@ func TestLostFramesAreSentAgain(t *testing.T) {
 		e := joinOn(t, edge, l.declare(edge))
 		rng := rand.New(rand.NewPCG(1, 2))
 		var mu sync.Mutex
-		deaf := func(kind byte) bool {
+		deaf := func(lane peerlink.Lane) bool {
 			mu.Lock()
 			defer mu.Unlock()
-			switch kind {
-			case envelope.Message, envelope.Confirm, envelope.Question:
-				return rng.IntN(20) == 0
-			}
-			return false
+			return lane != peerlink.Control && rng.IntN(20) == 0
 		}
 		for _, n := range []*fakeNode{dad, edge} {
 			n.mu.Lock()
@@ -230,7 +227,7 @@ func TestGivenUpWhenNobodyIsHeard(t *testing.T) {
 			t.Errorf("%d wait, dead letters %+v; want none", e.Region().Waiting(), dead.read())
 		}
 		dad.mu.Lock()
-		dad.deaf = func(byte) bool { return true }
+		dad.deaf = func(peerlink.Lane) bool { return true }
 		dad.mu.Unlock()
 		tell(t, e, "#1", say{From: "x", N: 3})
 		began := time.Now()
@@ -383,9 +380,8 @@ func TestRefusedByTheLink(t *testing.T) {
 	})
 }
 
-// The same at most once: what was in the owner is lost with it, and costs nobody a
-// place in the room.
-func TestAtMostOnceKeepsNothing(t *testing.T) {
+// At most once, what was at an owner when it crashed is not repeated, and is reported.
+func TestAtMostOnceRepeatsNothing(t *testing.T) {
 	in(t, func(w *world) {
 		l := newEars()
 		a, edge := w.start("dad"), w.start("edge")
@@ -394,26 +390,34 @@ func TestAtMostOnceKeepsNothing(t *testing.T) {
 			typ.Delivery = AtMostOnce
 			return typ
 		}
+		dead := lettersOf(edge)
 		joinOn(t, a, once(a))
 		e := joinOn(t, edge, once(edge))
 		tell(t, e, "#1", say{From: "x", N: 1})
 		time.Sleep(5 * time.Second)
 		tell(t, e, "#1", say{From: "x", N: 2, Work: 30 * time.Second})
 		time.Sleep(time.Second)
-		if n := e.Region().Waiting(); n != 0 {
-			t.Errorf("%d messages wait", n)
-		}
 		failed := make(chan error, 1)
 		go func() {
 			_, err := ask(e, "#1", time.Hour)
 			failed <- err
 		}()
 		time.Sleep(time.Second)
+		b := w.start("dad")
+		joinOn(t, b, once(b))
 		go a.crash(time.Second)
 		if err := <-failed; !errors.Is(err, troupe.ErrPeerRemoved) {
 			t.Errorf("ask: %v, want ErrPeerRemoved", err)
 		}
 		time.Sleep(time.Minute)
+		for _, h := range l.of("#1") {
+			if h.at == b.id || h.kept {
+				t.Errorf("handled %+v, want no repeat and no ID", h)
+			}
+		}
+		if got := dead.read(); len(got) != 2 || got[0].Reason != actor.Reason(DropUnconfirmed) || e.Region().Waiting() != 0 {
+			t.Errorf("dead letters %+v and %d waiting, want the two that were in doubt, and none", got, e.Region().Waiting())
+		}
 	})
 }
 
@@ -461,14 +465,10 @@ func TestOwnerForgetsSendersThatHaveGone(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			edge.leave()
 		}
-		s, err := onDad.r.slots.of("#1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if len(l.of("#1")) != 10 || len(s.in.senders) > 2 {
-			t.Errorf("%d messages heard, and %d senders remembered, want 10 and the last", len(l.of("#1")), len(s.in.senders))
+		time.Sleep(channel.ForgetAfter + 3*time.Minute)
+		others := slices.DeleteFunc(onDad.r.links.Links(), func(l *channel.Link) bool { return l.Peer() == dad.id })
+		if remembered := onDad.r.receiver.Senders() + len(others); len(l.of("#1")) != 10 || remembered > 0 {
+			t.Errorf("%d messages heard, and %d senders or links remembered, want 10 and none", len(l.of("#1")), remembered)
 		}
 	})
 }
@@ -511,7 +511,7 @@ func TestAskSaysWhatItWaitedFor(t *testing.T) {
 }
 
 // An ask that takes long is not taken for handled when many others of its shard are
-// answered meanwhile, and the owner keeps no more of their answers than it may.
+// answered meanwhile.
 func TestSlowAskAmongManyQuickOnes(t *testing.T) {
 	in(t, func(w *world) {
 		l := newEars()
@@ -521,7 +521,8 @@ func TestSlowAskAmongManyQuickOnes(t *testing.T) {
 			typ.Shards = 1
 			return joinOn(t, n, typ)
 		}
-		onDad, e := oneShard(dad), oneShard(edge)
+		oneShard(dad)
+		e := oneShard(edge)
 		var asks sync.WaitGroup
 		askOf := func(id string) {
 			if _, err := ask(e, id, time.Hour); err != nil {
@@ -531,47 +532,14 @@ func TestSlowAskAmongManyQuickOnes(t *testing.T) {
 		tell(t, e, "slow", say{Work: time.Minute})
 		asks.Go(func() { askOf("slow") })
 		time.Sleep(5 * time.Second)
-		for range 3 * maxAnswers {
+		for range 200 {
 			askOf("quick")
 		}
 		time.Sleep(10 * time.Second)
-		if n, _ := e.r.departure.unacknowledged(); n != 2 {
+		if n := e.Region().Waiting(); n != 2 {
 			t.Errorf("%d messages are unconfirmed, want the slow entity's two", n)
 		}
 		asks.Wait()
 		settled(t, e, time.Second)
-		s, _ := onDad.r.slots.numbered(0)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if from := s.in.inboundLocked(edge.id); len(from.answers) > maxAnswers || from.in.Open() > maxAnswers {
-			t.Errorf("%d answers are kept and %d messages open, want %d at most", len(from.answers), from.in.Open(), maxAnswers)
-		}
-	})
-}
-
-// Jobs come and go without ever being members, so nothing announces their end.
-func TestAnOwnerForgetsCallersThatHaveFallenSilent(t *testing.T) {
-	in(t, func(w *world) {
-		dad := w.start("dad")
-		onDad := joinOn(t, dad, newLedger(t).declare(dad))
-		s, _ := onDad.r.slots.numbered(0)
-		job := func(n int) troupe.ID { return troupe.ID{Address: dad.id.Address, UID: int64(-n)} }
-		steady, most := job(1), 0
-		for n := 2; n < 200; n++ { // one job a minute
-			s.mu.Lock()
-			s.in.inboundLocked(job(n))
-			from := s.in.inboundLocked(steady)
-			if from.in.Upto() != uint64(n-2) {
-				t.Fatalf("after %d jobs, the owner has forgotten a caller that still sends", n)
-			}
-			from.in.Arrive(uint64(n-1), 0)
-			from.in.Handled(uint64(n - 1))
-			most = max(most, len(s.in.senders))
-			s.mu.Unlock()
-			time.Sleep(time.Minute)
-		}
-		if least := int(2 * onDad.r.typ.DeliverWithin / time.Minute); most < least || most > least+4 {
-			t.Errorf("the owner has known up to %d callers, want those of about %d minutes", most, least)
-		}
 	})
 }

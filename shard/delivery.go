@@ -2,9 +2,11 @@ package shard
 
 import (
 	"context"
+	"strconv"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/shard/internal/inbound"
 )
 
 // Delivery is the guarantee for messages that cross nodes. A message for an entity on the same node
@@ -14,14 +16,15 @@ type Delivery uint8
 const (
 	// AtLeastOnce is the default. The sending node keeps a message until it is acknowledged, and
 	// redelivers it after a link failure or a crash of the owner. A message is acknowledged when
-	// its handler returns, even with an error, or when a Loop asks for the next one. Owners
-	// deduplicate, also across graceful moves; after a crash a handler may see a message twice (see
+	// its handler returns, even with an error, or when a Loop asks for the next one. A broken link or a
+	// graceful move repeats nothing; after a crash a handler may see a message twice (see
 	// [InHand]). Order per sender and entity is kept.
 	//
 	// A message is lost if its sending node crashes. It becomes a dead letter if no owner responds
 	// for [Type.DeliverWithin], or ten owners fail before they acknowledge it.
 	AtLeastOnce Delivery = iota
-	// AtMostOnce sends each message once. A crash or a broken link can lose it.
+	// AtMostOnce never repeats a message that an owner may have handled. If that owner crashes or
+	// loses the shard, the message becomes a dead letter instead.
 	AtMostOnce
 )
 
@@ -49,11 +52,15 @@ func InHand(c context.Context) (id MessageID, repeat, ok bool) {
 	if !ok {
 		return MessageID{}, false, false
 	}
-	t, ok := cell.Receipt().(*receipt)
+	q, ok := cell.Receipt().(*inbound.Request)
 	if !ok {
 		return MessageID{}, false, false
 	}
-	return MessageID{Sender: t.from.sender, Shard: t.from.s.shard, Number: t.number}, t.repeat, true
+	sender, shard, number, ok := q.Identity()
+	if !ok {
+		return MessageID{}, false, false
+	}
+	return MessageID{Sender: sender, Shard: strconv.Itoa(shard), Number: number}, q.IsRepeat(), true
 }
 
 // Unread is the dead letter for an undecodable message, such as one that only a newer version

@@ -14,8 +14,8 @@
 // Messages from one goroutine to one entity arrive in order, also across passivation and moves.
 // [Type.Order] orders the messages of several senders. A handoff waits 5 s for each node to stop
 // sending, 5 s for its last message and 10 s for the previous host's backlog, or
-// [Type.HandOffTimeout] if that is shorter. Later messages are still delivered, with [AtMostOnce]
-// possibly out of order, and the slow node is logged.
+// [Type.HandOffTimeout] if that is shorter. Later messages are still delivered, and the slow node is
+// logged. A sender that cannot reach the old owner waits until it can, or that node is removed.
 //
 // # Lifecycle
 //

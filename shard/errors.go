@@ -5,9 +5,10 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/authority"
-	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/fence"
+	"github.com/troupe-go/troupe/shard/internal/host"
+	"github.com/troupe-go/troupe/shard/internal/message"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 )
 
@@ -15,7 +16,7 @@ const (
 	// ErrJoined means that the type was joined before on this node.
 	ErrJoined = actor.Error("shard: type already joined on this node")
 	// ErrEnded means that this node has ended, so it takes no messages any more.
-	ErrEnded = control.ErrEnded
+	ErrEnded = message.ErrEnded
 	// ErrNoID refuses an empty entity id.
 	ErrNoID = actor.Error("shard: empty entity id")
 	// ErrLongID refuses an entity ID of more than [MaxID] bytes.
@@ -28,7 +29,7 @@ const (
 	ErrDisagree = actor.Error("shard: nodes disagree on Shards, ShardOf or Ring")
 	// ErrNoStore means that the node has no store. Set troupe.Config.Store on every node that hosts
 	// the type.
-	ErrNoStore = actor.Error("shard: the node has no store")
+	ErrNoStore = host.ErrNoStore
 	// ErrNotEntity means that the actor is not an entity.
 	ErrNotEntity = actor.Error("shard: the actor is not an entity")
 	// ErrRemembered means that remembered entities are stored under another Shards or ShardOf, so
@@ -36,22 +37,19 @@ const (
 	ErrRemembered = actor.Error("shard: entities are remembered by another division into shards")
 	// ErrRememberFull means that a shard has so many remembered entities that the store takes no
 	// more: about 400,000 with ids of 40 bytes. Use more Shards under another Name.
-	ErrRememberFull = actor.Error("shard: no more entities can be remembered in the shard")
+	ErrRememberFull = host.ErrRememberFull
 	// ErrRememberLong means that an ID exceeds the 2 KiB that Remember can store. Use shorter IDs,
 	// such as hashes.
 	ErrRememberLong = actor.Error("shard: the id is too long to be remembered")
 	// ErrPoison marks a possible poison message, dropped after ten owners crashed or became
 	// unreachable before they acknowledged it.
-	ErrPoison = actor.Error("shard: ten owners have ended with the message")
-	// ErrHops means that a message was forwarded too often while its shard kept moving. It is safe
-	// to retry.
-	ErrHops = actor.Error("shard: passed on too often")
+	ErrPoison = message.ErrPoison
 	// ErrHomeless means that the shard had no known home for [Type.DeliverWithin]. The message was
 	// not sent, and it is safe to retry.
-	ErrHomeless = actor.Error("shard: no home of its shard was known in time")
+	ErrHomeless = message.ErrHomeless
 	// ErrUnconfirmed means that a sent message was not acknowledged and its owner was silent for
 	// [Type.DeliverWithin]. It may have been handled.
-	ErrUnconfirmed = actor.Error("shard: its owner has not confirmed it in time")
+	ErrUnconfirmed = message.ErrUnconfirmed
 )
 
 // A FullError is backpressure: this node's buffer is full. It wraps [actor.ErrFull]. Retry later,

@@ -8,6 +8,9 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/control"
+	"github.com/troupe-go/troupe/shard/internal/host"
+	"github.com/troupe-go/troupe/shard/internal/message"
+	"github.com/troupe-go/troupe/shard/internal/outbound"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
@@ -15,22 +18,45 @@ import (
 // An executor applies the decisions about placement to the slots, and does a type's timed work. It
 // implements control.Executor. Only the control loop uses it, so it needs no lock.
 type executor struct {
-	r      *router
-	drains []*drain
-	sweep  sweep
+	*router
+	drains []shardDrain
+	sweep  host.Sweep
 
-	allocateAt time.Time // when unallocated shards are requested again, with Remember
-	expireAt   time.Time
+	// Each of these is the time of some periodic work, and zero while that is not needed.
+	allocateAt time.Time // of the requests for unallocated shards, with Remember
 	strandAt   time.Time
+	beatAt     time.Time
+	forgetAt   time.Time
 
-	ackAt, ackedAt, beatAt, heartbeatAt time.Time
+	expireAt time.Time // counts only while messages are charged
+	beaten   int       // the number of beats so far
+}
+
+type shardDrain struct {
+	*host.Drain
+	slot *slot
+	host *host.Host
+}
+
+const (
+	expireEvery = time.Second
+	forgetEvery = time.Minute
+
+	// A route with unsettled messages gets this many beats in the shorter of Type.Retry and a quarter of
+	// Type.DeliverWithin. Every pingBeats of them, its owner must show that it is alive.
+	beats     = 8
+	pingBeats = 4
+)
+
+func (x *executor) beatEvery() time.Duration {
+	return max(min(x.typ.Retry, x.typ.DeliverWithin/4)/beats, time.Millisecond)
 }
 
 // Do applies one action of the region's core.
 func (x *executor) Do(now time.Time, a region.Action) {
 	switch a := a.(type) {
 	case region.Route:
-		x.on(a.Shard, func(s *slot) { s.setRoute(a, now) })
+		x.on(a.Shard, func(s *slot) { x.routes.track(s, s.setRoute(a, now)) })
 	case region.Host:
 		x.on(a.Shard, func(s *slot) { s.setHost(a, now) })
 	case region.Open:
@@ -38,207 +64,191 @@ func (x *executor) Do(now time.Time, a region.Action) {
 	case region.Buffer:
 		x.on(a.Shard, func(s *slot) { s.setBuffer(a) })
 	case region.Drain:
-		x.on(a.Shard, func(s *slot) {
-			if h := s.end(true); h != nil {
-				x.r.metrics.Handoffs.Add(1)
-				x.r.heartbeats.Store(true)
-				x.drains = append(x.drains, newDrain(h, now, a.Deadline))
-			}
-		})
+		x.on(a.Shard, func(s *slot) { x.stop(s, host.Draining, now, a.Deadline) })
 	case region.Kill:
-		x.on(a.Shard, func(s *slot) {
-			if h := s.end(false); h != nil {
-				x.drains = append(x.drains, newDrain(h, now, time.Time{}))
-			}
-		})
+		x.on(a.Shard, func(s *slot) { x.stop(s, host.Lost, now, time.Time{}) })
 	}
 }
 
-// on finds the slot of a shard. One that cannot exist here was named by a node
-// that divides ids differently; it has no messages, so nothing needs doing.
+// on finds the slot of a shard. One that cannot exist here was named by a node that divides IDs
+// differently. It has no messages, so nothing needs doing.
 func (x *executor) on(shard string, f func(*slot)) {
-	if s, ok := x.r.slots.named(shard); ok {
-		f(s)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.verifyLocked()
+	s, exists := x.slots.named(shard)
+	if !exists {
+		x.accounts.Counts.Add(message.DropDisagree)
+		x.accounts.Warnings.Warn("unknown shard", message.DropDisagree, slog.String("shard", shard), slog.Any("error", ErrDisagree))
 		return
 	}
-	x.r.drops.Add(DropDisagree)
-	x.r.warnings.Warn("unknown shard", string(DropDisagree), slog.String("shard", shard), slog.Any("error", ErrDisagree))
+	f(s)
+	s.Lock()
+	defer s.Unlock()
+	s.verifyLocked()
 }
 
-// Retry resumes the work and the senders that a full lane or mailbox blocked.
-func (x *executor) Retry(now time.Time) {
-	for s := range x.r.slots.locked {
-		s.retryLocked(now)
+func (x *executor) stop(s *slot, to host.State, now, deadline time.Time) {
+	h := s.stop(to)
+	if h == nil {
+		return
 	}
-	x.r.blocked.Wake(math.MaxInt)
+	if to == host.Draining {
+		x.metrics.Handoffs.Add(1)
+	}
+	x.drains = append(x.drains, shardDrain{host.NewDrain(h, now, deadline), s, h})
+}
+
+// Retry resumes the work and the senders that a full channel or mailbox has blocked.
+func (x *executor) Retry(now time.Time) {
+	for s := range x.slots.locked {
+		s.flushLocked(now)
+		if s.host != nil {
+			s.host.Retry()
+		}
+	}
+	x.blocked.Wake(math.MaxInt)
 }
 
 // DropBuffered drops the messages that wait for a home, and the requests for one, which the region's
-// core has forgotten too. See requestHomeLocked.
+// core has forgotten too. See slot.requestHomeLocked.
 func (x *executor) DropBuffered() {
-	for s := range x.r.slots.locked {
-		s.route.forgetRequest()
+	for s := range x.slots.locked {
+		s.isRequested = false
 		s.requestHomeLocked()
 	}
 }
 
-const (
-	expireEvery = time.Second
-	// firstAckAfter delays the first acknowledgement after an idle period. It is short because
-	// unacknowledged messages are redelivered after a crash.
-	firstAckAfter = 200 * time.Microsecond
-)
-
 // Due returns when Housekeep has something to do.
 func (x *executor) Due() time.Time {
 	next := timing.Earliest(
-		soon(&x.ackAt, x.r.acks.called.Load(), max(firstAckAfter, ackEvery-time.Since(x.ackedAt))),
-		soon(&x.beatAt, x.r.beating.Load(), x.r.signEvery()/beats),
-		soon(&x.heartbeatAt, x.r.heartbeats.Load(), x.r.signEvery()),
-		soon(&x.strandAt, x.r.departure.leaving.Load(), strandEvery),
-		x.sweep.next, x.allocateAt, x.r.orderDue.next(),
-		x.r.asks.wake(), x.r.backoffs.wake(), x.r.recovery.wake(), x.r.loads.wake(),
+		soon(&x.beatAt, x.sender.IsBusy(), x.beatEvery()),
+		soon(&x.strandAt, x.isLeaving.Load(), strandEvery),
+		soon(&x.forgetAt, x.receiver.NeedsSweep(), forgetEvery),
+		x.sweep.Next, x.allocateAt, x.hosts.Due(), x.loads.wake(),
 	)
 	for _, d := range x.drains {
-		next = timing.Earliest(next, d.next)
+		next = timing.Earliest(next, d.Next)
 	}
-	if x.r.budget.Len() > 0 {
+	if x.accounts.Budget.Len() > 0 {
 		next = timing.Earliest(next, x.expireAt)
 	}
 	return next
 }
 
-// FlushAcks implements control.Executor.
-func (x *executor) FlushAcks() { x.r.acks.flush() }
-
-// soon sets a time, if it is not set yet and there is need.
-func soon(at *time.Time, need bool, within time.Duration) time.Time {
-	if need && at.IsZero() {
+// soon sets a time, if it is needed and not set yet.
+func soon(at *time.Time, isNeeded bool, within time.Duration) time.Time {
+	if isNeeded && at.IsZero() {
 		*at = time.Now().Add(within)
 	}
 	return *at
 }
 
+// Housekeep does the work that is due.
 func (x *executor) Housekeep(now time.Time) {
-	if timing.Due(x.ackAt, now) {
-		x.ackAt, x.ackedAt = time.Time{}, now
-		x.r.acks.flush()
-	}
-	if timing.Due(x.r.orderDue.next(), now) {
-		x.r.orderDue.at.Store(0)
-		for s := range x.r.slots.locked {
-			if s.host.running() {
-				s.host.releaseDue(now)
-			}
+	if x.hosts.TakeOrderDue(now) {
+		for s := range x.slots.locked {
+			s.host.ReleaseOrdered(now)
 		}
 	}
 	if timing.Due(x.beatAt, now) {
 		x.beatAt = time.Time{}
 		x.beat(now)
 	}
-	if timing.Due(x.heartbeatAt, now) {
-		x.heartbeatAt = time.Time{}
-		x.sendHeartbeats()
-	}
-	if timing.Due(x.r.asks.scanAt, now) {
-		x.r.asks.scan()
-	}
 	if timing.Due(x.strandAt, now) {
 		x.strandAt = time.Time{}
-		x.r.departure.strand(now)
+		x.departure.strand(now)
 	}
-	x.drains = slices.DeleteFunc(x.drains, func(d *drain) bool { return !d.check(now) })
+	if timing.Due(x.forgetAt, now) {
+		x.forgetAt = time.Time{}
+		x.receiver.Sweep(now)
+	}
+	x.drains = slices.DeleteFunc(x.drains, func(d shardDrain) bool { return !now.Before(d.Next) && !x.check(d, now) })
 	if !now.Before(x.expireAt) {
 		x.expireAt = now.Add(expireEvery)
-		for s := range x.r.slots.locked {
-			s.expireLocked(now)
-			s.verifyLocked()
-		}
+		x.expire(now)
 	}
-	x.restartDue(now)
 	if timing.Due(x.allocateAt, now) {
-		x.allocateAt = now.Add(x.r.typ.Retry)
+		x.allocateAt = now.Add(x.typ.Retry)
 		x.wantAll()
 	}
-	x.recovered(now)
-	if timing.Due(x.sweep.next, now) {
-		x.sweep.passivate(x.r, now)
+	x.hosts.StartDue(now)
+	if timing.Due(x.sweep.Next, now) {
+		x.sweep.Passivate(x.hosts, now, len(x.slots.byIndex), x.slots.hostAt)
 	}
-	if timing.Due(x.r.loads.wake(), now) {
-		x.r.control.Post(region.Measured{Loads: x.r.loads.measure(&x.r.slots, now)})
+	if timing.Due(x.loads.wake(), now) {
+		x.control.Post(region.Measured{Loads: x.loads.measure(&x.slots, now)})
 	}
+}
+
+// beat does the timed work of the routes that have messages.
+func (x *executor) beat(now time.Time) {
+	x.sender.Rest()
+	x.beaten++
+	again := false
+	for s := range x.slots.locked {
+		again = s.beatLocked(now, x.beaten%pingBeats == 0) || again
+	}
+	if x.sender.Review(now) || again {
+		x.sender.Touch()
+		x.homes.review()
+	}
+}
+
+// expire drops the queued messages that have waited too long.
+func (x *executor) expire(now time.Time) {
+	for s := range x.slots.locked {
+		if s.route.Queued() > 0 {
+			s.noteLifeLocked(now)
+			s.route.Expire(now)
+		}
+		s.verifyLocked()
+	}
+}
+
+// check advances a drain, and reports whether it needs another check.
+func (x *executor) check(d shardDrain, now time.Time) (again bool) {
+	if by := x.departure.stopBy.Load(); by != nil && by.Before(d.Deadline) {
+		d.Deadline = *by
+	}
+	s := d.slot
+	s.Lock()
+	buffer := &s.route.Buffer
+	if s.route.HasOlder(outbound.Destination{Home: x.self, Epoch: d.host.Epoch}) {
+		buffer = nil
+	}
+	again, isOverdue := d.Check(now, buffer)
+	s.Unlock()
+	if isOverdue {
+		s.stop(host.Lost)
+	}
+	return again
 }
 
 // overdue tells the observer of a wait that lasts for longer than it may.
 func (x *executor) overdue(t control.OverdueWait) {
-	x.r.emit(Event{Kind: Overdue, Shard: t.Shard, Wait: &t.Wait})
+	x.emit(Event{Kind: Overdue, Shard: t.Shard, Wait: &t.Wait})
 }
 
-// recovered starts the expected entities whose turn it is.
-func (x *executor) recovered(now time.Time) {
-	for _, e := range x.r.recovery.step(now) {
-		h := e.host
-		h.s.mu.Lock()
-		if h.s.host == h && !h.ending && e.expected() {
-			h.start(e)
-		}
-		h.s.mu.Unlock()
-	}
-}
-
-// Waits returns the blocked handlers and the pending store requests.
+// Waits returns the blocked handlers, the pending store requests, and the routes that wait for an owner.
 func (x *executor) Waits() (all []protocol.Waiting) {
-	all = slices.Clone(x.r.monitor.stuck.waits())
-	if x.r.rememberer == nil {
+	all = slices.Clone(x.monitor.stuck.waits())
+	if !x.typ.Remember && !x.sender.IsBusy() {
 		return all
 	}
-	for s := range x.r.slots.all() {
-		for _, w := range s.waits() {
+	for s := range x.slots.all() {
+		for _, w := range (slotReport{s}).waits() {
 			all = append(all, protocol.Waiting{Shard: s.shard, Wait: w})
 		}
 	}
 	return all
 }
 
-// wantAll has all shards have a home, for their entities may be remembered.
+// wantAll asks for the home of every shard, because its entities may be remembered.
 func (x *executor) wantAll() {
-	if !x.r.control.Hosts() {
+	if !x.control.Hosts() {
 		return
 	}
-	for n := range x.r.typ.Shards {
-		x.r.slots.requestHome(n)
+	for n := range x.typ.Shards {
+		x.slots.requestHome(n)
 	}
-	in, _ := x.r.replicas.rememberIn(x.r.node)
-	x.r.rememberer.Negative(in, x.r.storeRing(), x.r.typ.Shards, x.r.slots.requestHome)
-}
-
-// restartDue restarts the entities whose backoff has ended.
-func (x *executor) restartDue(now time.Time) {
-	for _, id := range x.r.backoffs.over(now) {
-		s, err := x.r.slots.of(id)
-		if err != nil {
-			continue
-		}
-		s.mu.Lock()
-		if s.host.running() {
-			if e := s.host.find(id); e != nil && e.backingOff() {
-				s.host.start(e)
-			}
-		}
-		s.mu.Unlock()
-	}
-}
-
-// beat looks after all that is kept here. What is added meanwhile is looked after
-// the next time.
-func (x *executor) beat(now time.Time) {
-	x.r.beating.Store(false)
-	for s := range x.r.slots.locked {
-		if again := s.beatLocked(now); again {
-			x.r.beating.Store(true)
-		}
-	}
+	in, _ := x.replicas.rememberIn(x.node)
+	x.hosts.Rememberer.Negative(in, x.storeRing(), x.typ.Shards, x.slots.requestHome)
 }

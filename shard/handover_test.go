@@ -3,6 +3,7 @@
 package shard
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -10,6 +11,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/shard/internal/host"
+	"github.com/troupe-go/troupe/shard/internal/message"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
@@ -42,8 +46,8 @@ func TestSelfTellWithAFullMailboxMovesToo(t *testing.T) {
 			}
 			return typ
 		}
-		host, edge := w.start("dad"), w.start("edge")
-		onHost := joinOn(t, host, hosted(host))
+		first, edge := w.start("dad"), w.start("edge")
+		onHost := joinOn(t, first, hosted(first))
 		onEdge := joinOn(t, edge, hosted(edge))
 		tell(t, onEdge, "#1", say{From: "x"})
 		time.Sleep(5 * time.Second)
@@ -54,7 +58,7 @@ func TestSelfTellWithAFullMailboxMovesToo(t *testing.T) {
 			tell(t, onEdge, "#1", say{From: "x", N: n})
 		}
 		time.Sleep(300 * time.Millisecond)
-		host.leave()
+		first.leave()
 		time.Sleep(30 * time.Second)
 		if accepted.Load() != heard.Load() || accepted.Load() == 0 {
 			t.Errorf("of %d messages to itself it heard %d", accepted.Load(), heard.Load())
@@ -75,6 +79,11 @@ func TestSelfTellWhileEntitiesAreBeingToldToEnd(t *testing.T) {
 		n := w.start()
 		typ := l.declare(n)
 		typ.Mailbox = 1
+		contexts, start := make(chan context.Context, 1), typ.Start
+		typ.Start = func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
+			wake.Offer(contexts, context.Context(c))
+			return start(c)
+		}
 		e := joinOn(t, n, typ)
 		tell(t, e, "#1", say{From: "x", N: 1})
 		time.Sleep(5 * time.Second)
@@ -83,24 +92,27 @@ func TestSelfTellWhileEntitiesAreBeingToldToEnd(t *testing.T) {
 		tell(t, e, "#1", say{From: "x", N: 3}) // fills the mailbox
 		s, _ := e.r.slots.of("#1")
 
+		self := <-contexts
 		s.mu.Lock()
 		h := s.host
-		h.accept(&message{id: "#1", body: e.r.box(say{From: "x", N: 4})})
-		h.close() // its cells are not told to stop
-		if err := h.tellEntity(h.find("#1"), &message{id: "#1", body: e.r.box(say{From: "self", N: 1})}, true); err != nil {
-			t.Fatal(err)
+		waiting := &message.Message{ID: "#1", Body: e.r.box(say{From: "x", N: 4})}
+		e.r.accounts.Force(waiting)
+		h.Resume(waiting)
+		s.stopLocked(host.Draining) // its cells are not told to stop
+		if isOwn, err := h.TellSelf(self, &message.Message{ID: "#1", Body: e.r.box(say{From: "self", N: 1})}); !isOwn || err != nil {
+			t.Fatal(isOwn, err)
 		}
 		s.mu.Unlock()
 
 		time.Sleep(2 * time.Second) // the mailbox has room again
-		(&executor{r: e.r.router}).Retry(time.Now())
+		(&executor{router: e.r.router}).Retry(time.Now())
 		e.r.control.Post(region.Leave{}) // there is nobody to take it: it ends its shards
 		time.Sleep(time.Second)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		var left []say
-		for _, p := range s.route.backlog.take() {
-			left = append(left, p.body.value().(say))
+		for _, m := range s.route.TakeQueued() {
+			left = append(left, m.Body.Value().(say))
 		}
 		want := []say{{From: "self", N: 1}, {From: "x", N: 4}}
 		if !slices.Equal(left, want) {

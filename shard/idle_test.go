@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/host"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
@@ -60,7 +61,7 @@ func BenchmarkIdleEntityBytes(b *testing.B) {
 		populate(r, n)
 		time.Sleep(100 * time.Millisecond) // they handle their message and rest
 		after := heap()
-		if got := int(r.count.Load()); got != n {
+		if got := int(r.hosts.Count()); got != n {
 			b.Fatalf("%d entities, want %d", got, n)
 		}
 		b.ReportMetric(float64(after-before)/n, "B/entity")
@@ -79,7 +80,7 @@ func BenchmarkAskWhileSweeping(b *testing.B) {
 	runtime.GC()
 	for _, sweeping := range []bool{false, true} {
 		b.Run(fmt.Sprintf("sweeping=%v", sweeping), func(b *testing.B) {
-			var round sweep
+			var round host.Sweep
 			var took []time.Duration
 			for b.Loop() {
 				done := make(chan struct{})
@@ -90,7 +91,7 @@ func BenchmarkAskWhileSweeping(b *testing.B) {
 						case <-done:
 							return
 						case <-time.After(5 * time.Second * sweepSlice / n):
-							round.passivate(r.router, time.Now())
+							round.Passivate(r.hosts, time.Now(), len(r.slots.byIndex), r.slots.hostAt)
 						}
 					}
 				})

@@ -13,10 +13,11 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 )
 
-// A full lane refuses a teller and keeps what was accepted, in order.
+// A full channel refuses a teller and keeps what was accepted, in order.
 func TestFullLane(t *testing.T) {
 	in(t, func(w *world) {
 		l := newLedger(t)
+		w.channelBytes = 100 // one message
 		edge := w.start("edge")
 		typ := l.declare(edge)
 		typ.Role = "dad"
@@ -36,12 +37,13 @@ func TestFullLane(t *testing.T) {
 		tell(t, e, "#1", say{From: "x", N: 3}) // behind those that wait for the lane
 		block(false)
 		time.Sleep(time.Second)
-		tell(t, e, "#1", say{From: "x", N: 4})
 		block(true)
+		tell(t, e, "#1", say{From: "x", N: 4})
 		if err := e.Ref("#1").Tell(context.Background(), say{From: "x", N: 5}); !errors.Is(err, actor.ErrFull) {
 			t.Errorf("tell into a full lane: %v, want ErrFull", err)
 		}
 		block(false)
+		time.Sleep(time.Second)
 		tell(t, e, "#1", say{From: "x", N: 5})
 		time.Sleep(time.Second)
 		l.complete([]string{"#1"}, []string{"x"}, 5)

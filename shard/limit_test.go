@@ -189,7 +189,7 @@ func TestLimitBytes(t *testing.T) {
 		if got := l.living(chats); !slices.Equal(got, chats[:1]) {
 			t.Errorf("%v are active, want #0 alone", got)
 		}
-		if _, sum := books(t, e.r.limit[0]); sum != 300 {
+		if _, sum := books(t, e.r.hosts.Limiters[0]); sum != 300 {
 			t.Errorf("the sizes sum up to %d, want 300", sum)
 		}
 	})
@@ -209,19 +209,22 @@ func TestLimiterForgetsWhoHasGone(t *testing.T) {
 			}
 		}
 		time.Sleep(5 * time.Second)
-		if got, want := onA.r.limit[0].Candidates(), len(l.living(ids(40))); got != want {
+		if got, want := onA.r.hosts.Limiters[0].Candidates(), len(l.living(ids(40))); got != want {
 			t.Errorf("the limiter knows of %d, want the %d that live", got, want)
 		}
 		typ.Start = l.start(b.id)
 		joinOn(t, b, typ)
 		time.Sleep(time.Second)
 		a.leave()
-		if got := onA.r.limit[0].Candidates(); got != 0 {
+		if got := onA.r.hosts.Limiters[0].Candidates(); got != 0 {
 			t.Errorf("the limiter of a node that left knows of %d", got)
 		}
-		books(t, onA.r.limit[0])
+		books(t, onA.r.hosts.Limiters[0])
 	})
 }
+
+// These are the entities that a sweep visits between two pauses, and under one lock.
+const sweepSlice, sweepHold = 1024, 256
 
 // A round over many entities goes in slices, and finds all that are idle.
 func TestSweepGoesInSlices(t *testing.T) {
@@ -247,16 +250,16 @@ func TestSweepGoesInSlices(t *testing.T) {
 		}
 		for range 60 {
 			time.Sleep(time.Second)
-			before := int(e.r.count.Load())
+			before := int(e.r.hosts.Count())
 			time.Sleep(time.Millisecond)
-			if gone := before - int(e.r.count.Load()); gone > sweepSlice+sweepHold {
+			if gone := before - int(e.r.hosts.Count()); gone > sweepSlice+sweepHold {
 				t.Errorf("%d entities ended at once, want at most a slice of about %d", gone, sweepSlice)
 			}
 			for _, id := range busy {
 				tell(t, e, id, say{})
 			}
 		}
-		if got := int(e.r.count.Load()); got != len(busy) {
+		if got := int(e.r.hosts.Count()); got != len(busy) {
 			t.Errorf("%d entities live, want the %d that are in use", got, len(busy))
 		}
 	})

@@ -1,16 +1,11 @@
 package shard
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
-
-// A meter counts what the entities of a shard are sent here, for strategies that go
-// by it: messages, and bytes of those that came from other nodes.
-type meter struct{ messages, bytes atomic.Uint64 }
 
 // loads measures the shards that are hosted here. The loop's.
 type loads struct {
@@ -91,10 +86,10 @@ func (l *loads) measure(slots *slotTable, now time.Time) (all []protocol.Load) {
 		if s.host == nil {
 			continue
 		}
-		messages, bytes := s.meter.messages.Load(), s.meter.bytes.Load()
+		messages, bytes := s.host.Messages(), s.received.Load()
 		x := old[s.shard]
-		if x == nil || x.epoch != s.host.epoch {
-			x = &reading{epoch: s.host.epoch, began: now, at: now, messages: messages, bytes: bytes}
+		if x == nil || x.epoch != s.host.Epoch {
+			x = &reading{epoch: s.host.Epoch, began: now, at: now, messages: messages, bytes: bytes}
 		} else {
 			x.read(now, messages, bytes)
 			all = append(all, x.load(s.shard))

@@ -3,6 +3,7 @@ package shard
 import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
 // A local implements shardhook.Local, which documents its methods.
@@ -16,23 +17,12 @@ func (l local[M]) Offer(id string, m M, receipt extension.LocalReceipt) bool {
 	return l.r.offer(id, l.r.box(m), receipt)
 }
 
-func (k *refSink) offer(id string, m body, receipt extension.LocalReceipt) bool {
+func (k *refSink) offer(id string, m message.Body, receipt extension.LocalReceipt) bool {
 	s, err := k.r.slots.of(id)
 	if err != nil {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k.r.ended.Load() {
-		return false
-	}
-	rt := s.route.direct.Load()
-	if !rt.local() {
-		return offerLock(s.host, id, m, receipt)
-	}
-	e, err := rt.host.entity(id)
-	if err != nil || e.pending.Load() != nil {
-		return false
-	}
-	return m.deliver(e.cell(), receipt) == nil
+	s.Lock()
+	defer s.Unlock()
+	return !s.hasReached(ended) && s.host.Offer(id, m, receipt)
 }

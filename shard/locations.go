@@ -8,6 +8,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/shard/internal/outbound"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -20,22 +21,30 @@ const (
 type locations struct {
 	From       troupe.ID
 	DataCenter string
-	Shards     []location // without those whose home is still unknown
-	Moving     []int      // those of the others whose handoff is within its timeouts
+	AtMostOnce bool        // the members' Delivery, which applies to call-only nodes too
+	Gone       []goneOwner // those of the owners in the question that can no longer settle messages here
+	Shards     []location  // without those whose home is still unknown
+	Moving     []int       // those of the others whose handoff is within its timeouts
 }
 
 // A location says where a call-only node sends the messages of one shard.
 type location struct {
 	Shard int
-	Home  troupe.ID // zero: through the member that has answered, at most once
+	Home  troupe.ID
 	Epoch protocol.Epoch
 }
 
+// A goneOwner is a node that is no living member of the answering member's data center, or has lost its ring lease.
+type goneOwner struct {
+	Node troupe.ID
+	Fate outbound.Fate
+}
+
 // locations returns the homes of some shards. It requests the unknown ones, and waits briefly for them.
-func (r *router) locations(ctx context.Context, shards []int) locations {
-	answer := locations{From: r.self}
+func (r *router) locations(ctx context.Context, shards []int, owners []troupe.ID) locations {
+	answer := locations{From: r.self, AtMostOnce: r.typ.Delivery == AtMostOnce}
 	if v := r.control.View(); v != nil {
-		answer.DataCenter = v.DataCenter
+		answer.DataCenter, answer.Gone = v.DataCenter, r.goneAmong(owners, v)
 	}
 	ctx, cancel := context.WithTimeout(ctx, locateWithin)
 	defer cancel()
@@ -56,17 +65,31 @@ func (r *router) locations(ctx context.Context, shards []int) locations {
 	return answer
 }
 
+func (r *router) goneAmong(owners []troupe.ID, v *troupe.View) (gone []goneOwner) {
+	for _, node := range owners {
+		fate := fateIn(v, node)
+		m, _ := v.Member(node)
+		if fate == outbound.Alive && (m.DataCenter != v.DataCenter || r.sender.LacksLease(node)) {
+			fate = outbound.Crashed
+		}
+		if fate != outbound.Alive {
+			gone = append(gone, goneOwner{node, fate})
+		}
+	}
+	return gone
+}
+
 func (r *router) location(shard int) (at location, isKnown bool) {
 	s, exists := r.slots.numbered(shard)
-	if !exists || !r.reliable || r.control.Disagrees() { // this node refuses or forwards the messages
-		return location{Shard: shard}, true
+	if !exists { // this node refuses the messages, with the reason
+		return location{Shard: shard, Home: r.self}, true
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	to := s.route.target
+	s.Lock()
+	defer s.Unlock()
+	to := s.route.Target()
 	if to == nil {
-		s.route.requestHome(s.postWanted)
+		s.wantHomeLocked()
 		return location{}, false
 	}
-	return location{Shard: shard, Home: to.home, Epoch: to.epoch}, true
+	return location{Shard: shard, Home: to.Home, Epoch: to.Epoch}, true
 }

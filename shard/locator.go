@@ -14,13 +14,13 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/shard/internal/outbound"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 const (
 	lookUpEvery = 100 * time.Millisecond // the pause between two lookups of the same shard
-	doubtAfter  = 250 * time.Millisecond // of an unanswered question, before its route is looked up again
-	replyGrace  = 5 * time.Second        // for the reply of a former owner that has stopped answering
+	doubtAfter  = 250 * time.Millisecond // of an owner's silence, before its route is looked up again
 )
 
 // A locator replaces placement on a call-only node. It asks any member where the shards live. The
@@ -28,8 +28,8 @@ const (
 // outcome of its messages.
 //
 // The node takes no part in handoffs, so a job that has died delays no move. That is safe, because
-// an owner refuses a numbered message for an epoch that it does not host, and passes its
-// deduplication state on to its successor.
+// an owner returns the requests that it has not handled, and those for an epoch that it does not host.
+// Whether an owner is gone is for the members to say, since this node may merely be cut off from it.
 type locator struct {
 	router   *router
 	contacts *callonly.Contacts
@@ -43,17 +43,13 @@ type locator struct {
 }
 
 // withoutHosting removes the settings that make a node work for a type. The members' Delivery
-// applies; see [destination].
+// applies; see [locations].
 func (t config) withoutHosting() config {
 	t.Ring, t.Remember, t.Always, t.Replicated, t.Delivery = nil, false, nil, false, AtLeastOnce
 	return t
 }
 
-// newLocator returns nil on a member.
 func newLocator(r *router) *locator {
-	if !callonly.Is(r.node) {
-		return nil
-	}
 	return &locator{router: r, contacts: callonly.Of(r.node), wanted: make(chan struct{}, 1)}
 }
 
@@ -64,20 +60,25 @@ func (l *locator) start() {
 	go l.run()
 }
 
-func (l *locator) want() { wake.Signal(l.wanted) }
+// The following methods, and receive, implement [homeFinder].
+
+func (l *locator) want(string)        { l.review() }
+func (l *locator) review()            { wake.Signal(l.wanted) }
+func (l *locator) view() *troupe.View { return l.contacts.View() }
 
 func (l *locator) run() {
 	lookedUp := map[int]time.Time{}
 	for {
 		members, changed := l.contacts.Members()
-		doubtful, isBusy := l.review(members)
+		doubtful, isBusy := l.examine(members)
 		maps.DeleteFunc(lookedUp, func(_ int, at time.Time) bool { return time.Since(at) >= lookUpEvery })
 		doubtful = slices.DeleteFunc(doubtful, func(shard int) bool { return !lookedUp[shard].IsZero() })
 		for _, shard := range doubtful {
 			lookedUp[shard] = time.Now()
 		}
-		if len(doubtful) > 0 {
-			l.lookUp(members, doubtful)
+		owners := slices.DeleteFunc(l.router.sender.Owners(), func(node troupe.ID) bool { return hasMember(members, node) })
+		if len(doubtful)+len(owners) > 0 {
+			l.lookUp(members, askLocations{Type: l.router.typ.Name, Shards: doubtful, Owners: owners})
 		}
 		var again <-chan time.Time
 		if isBusy {
@@ -93,18 +94,18 @@ func (l *locator) run() {
 	}
 }
 
-// review returns the shards whose messages need a lookup, and reports whether any messages wait.
-func (l *locator) review(members []troupe.Member) (doubtful []int, isBusy bool) {
+// examine returns the shards whose messages need a lookup, and reports whether any messages wait.
+func (l *locator) examine(members []troupe.Member) (doubtful []int, isBusy bool) {
 	for s := range l.router.slots.locked {
-		to := s.route.target
-		stays := to != nil && hasMember(members, to.home)
-		waits := s.route.len()+s.out.Len() > 0
-		// Numbered messages keep their route until there is another, because a host that is leaving
-		// still handles and acknowledges them.
-		if to != nil && !stays && (to.forwards || !waits) {
+		to := s.route.Target()
+		stays := to != nil && hasMember(members, to.Home)
+		status := s.route.Status(time.Now())
+		waits := !status.IsIdle()
+		// Messages keep their route until there is another, because a host that is leaving still handles them.
+		if to != nil && !stays && !waits {
 			s.clearRouteLocked()
 		}
-		if waits && (!stays || s.out.unanswered(doubtAfter)) {
+		if waits && (!stays || status.IsBlocked || status.Silence >= doubtAfter) {
 			doubtful = append(doubtful, s.number)
 		}
 		isBusy = isBusy || waits
@@ -118,10 +119,10 @@ func hasMember(members []troupe.Member, id troupe.ID) bool {
 
 // lookUp asks the members in turn, and applies the first answer. Each data center has its own
 // instances of an in-memory entity, so the node stays with one for as long as that answers.
-func (l *locator) lookUp(members []troupe.Member, shards []int) {
+func (l *locator) lookUp(members []troupe.Member, question askLocations) {
 	var best locations
 	for _, id := range l.inTurn(members) {
-		found, err := askAdmin(context.Background(), l.router.node.admin(), id, askLocations{Type: l.router.typ.Name, Shards: shards})
+		found, err := askAdmin(context.Background(), l.router.node.admin(), id, question)
 		if err != nil {
 			continue
 		}
@@ -136,17 +137,43 @@ func (l *locator) lookUp(members []troupe.Member, shards []int) {
 		return
 	}
 	l.dataCenter = best.DataCenter
+	l.router.sender.Once.Store(best.AtMostOnce)
+	l.forget(best.Gone)
 	for _, shard := range best.Moving { // as on a member, a handoff does not count towards DeliverWithin
 		if s, exists := l.router.slots.numbered(shard); exists {
-			s.mu.Lock()
-			s.lastSign = time.Now()
-			s.mu.Unlock()
+			s.Lock()
+			s.route.Alive(time.Now())
+			s.Unlock()
 		}
 	}
 	for _, at := range best.Shards {
-		if changed := l.apply(at, best.From, members); changed {
+		if changed := l.apply(at, members); changed {
 			l.informant = best.From
 		}
+	}
+}
+
+// forget gives up the owners that a member has reported as gone, and the routes to them. One that still
+// answers this node is kept, because that member may be out of date.
+func (l *locator) forget(gone []goneOwner) {
+	r, fates := l.router, map[troupe.ID]outbound.Fate{}
+	for _, owner := range gone {
+		if !l.contacts.HasAnswered(owner.Node) {
+			fates[owner.Node] = owner.Fate
+		}
+	}
+	if len(fates) == 0 {
+		return
+	}
+	r.sender.Judge(func(node troupe.ID) outbound.Fate { return fates[node] }, time.Now())
+	for s := range r.slots.locked {
+		if to := s.route.Target(); to != nil && fates[to.Home] != outbound.Alive {
+			s.clearRouteLocked()
+		}
+		s.flushLocked(time.Now())
+	}
+	for node := range fates { // in any order
+		r.links.Link(node).Close()
 	}
 }
 
@@ -161,36 +188,32 @@ func (l *locator) inTurn(members []troupe.Member) []troupe.ID {
 }
 
 // apply gives a shard the route that a member has reported, and reports whether that is new.
-func (l *locator) apply(at location, from troupe.ID, members []troupe.Member) (changed bool) {
+func (l *locator) apply(at location, members []troupe.Member) (changed bool) {
 	s, exists := l.router.slots.numbered(at.Shard)
 	if !exists {
 		return false
 	}
-	to := destination{home: at.Home, epoch: at.Epoch}
-	if at.Home.IsZero() {
-		to = destination{home: from, forwards: true}
-	}
-	l.contacts.Watch(to.home)
-	l.silent.record(at.Shard, to.home, hasMember(members, to.home), time.Now())
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !replaces(to, s.route.target, members) {
+	to := outbound.Destination{Home: at.Home, Epoch: at.Epoch}
+	l.contacts.Watch(to.Home)
+	l.silent.record(at.Shard, to.Home, hasMember(members, to.Home), time.Now())
+	s.Lock()
+	defer s.Unlock()
+	if !replaces(to, s.route.Target(), members) {
 		return false
 	}
-	s.retargetLocked(&to, false)
+	s.clearRouteLocked()
+	s.route.SetTarget(to, false)
 	s.flushLocked(time.Now())
 	return true
 }
 
 // replaces reports whether a reported destination takes the place of the current one, which may be nil.
-func replaces(reported destination, current *destination, members []troupe.Member) bool {
+func replaces(reported outbound.Destination, current *outbound.Destination, members []troupe.Member) bool {
 	switch {
 	case current == nil:
 		return true
-	case reported.forwards || current.forwards: // a change would reorder at-most-once messages
-		return false
-	case reported.epoch.Less(current.epoch): // the member is out of date, or the cluster is a new one
-		return !hasMember(members, current.home) && hasMember(members, reported.home)
+	case reported.Epoch.Less(current.Epoch): // the member is out of date, or the cluster is a new one
+		return !hasMember(members, current.Home) && hasMember(members, reported.Home)
 	}
 	return reported != *current
 }
@@ -206,9 +229,9 @@ func (l *locator) receive(from troupe.ID, frame []byte) {
 	if !exists {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if to := s.route.target; to != nil && *to == (destination{home: from, epoch: stale.Epoch}) {
+	s.Lock()
+	defer s.Unlock()
+	if to := s.route.Target(); to != nil && *to == (outbound.Destination{Home: from, Epoch: stale.Epoch}) {
 		s.clearRouteLocked()
 		s.requestHomeLocked()
 	}
@@ -221,15 +244,15 @@ func (l *locator) leave(ctx context.Context) (isComplete bool) {
 	deadline, _ := ctx.Deadline()
 	routing, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
-	for inTime := true; inTime && l.isBuffering() && !l.router.ended.Load(); {
-		inTime = wake.Sleep(routing, ackEvery)
+	for inTime := true; inTime && l.isBuffering() && !l.router.hasReached(ended); {
+		inTime = wake.Sleep(routing, settlePoll)
 	}
-	return l.router.departure.transferAll(ctx) && !l.router.ended.Load()
+	return l.router.departure.entrust(ctx) && !l.router.hasReached(ended)
 }
 
 func (l *locator) isBuffering() bool {
 	for s := range l.router.slots.locked {
-		if s.route.len() > 0 {
+		if s.route.Queued() > 0 {
 			return true
 		}
 	}

@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/internal/testing/tier"
-	"github.com/troupe-go/troupe/shard/internal/envelope"
 )
 
 // storm has every sender tell every entity 1 … n through each of the nodes in
@@ -391,13 +390,8 @@ func TestSHD17CallsThatNeverComplete(t *testing.T) {
 				t.Errorf("%s is blocked: %v", id, err)
 			}
 		}
-		for n, e := range map[*fakeNode]*Entities[msg]{a: onA, b: onB} {
+		for _, e := range []*Entities[msg]{onA, onB} {
 			settled(t, e, time.Second)
-			n.mu.Lock()
-			if len(n.asks) != 0 {
-				t.Errorf("%d asks are still registered on %v", len(n.asks), n.id)
-			}
-			n.mu.Unlock()
 			if n := e.Region().Waiting(); n != 0 {
 				t.Errorf("%d messages still wait: %v", n, e.Region().Drops())
 			}
@@ -438,27 +432,28 @@ func TestBufferedAsksTimeOut(t *testing.T) {
 func TestFD03DeadlineTravelsAsRemainingTime(t *testing.T) {
 	in(t, func(w *world) {
 		l := newLedger(t)
-		n := w.start("edge") // nobody hosts, so it waits
-		typ := l.declare(n)
+		edge, dad := w.start("edge"), w.start("dad")
+		typ := l.declare(dad)
 		typ.Role = "dad"
-		e := joinOn(t, n, typ)
-		s, err := e.r.slots.of("#1")
-		if err != nil {
-			t.Fatal(err)
+		onDad, e := joinOn(t, dad, typ), joinOn(t, edge, typ)
+		tell(t, e, "#1", say{From: "x", N: 1})
+		time.Sleep(5 * time.Second)
+
+		// The link loses the ask for two seconds. Its last second has passed when the entity is free.
+		healed := time.Now().Add(2 * time.Second)
+		tell(t, e, "#1", say{From: "x", N: 2, Work: 3500 * time.Millisecond})
+		time.Sleep(10 * time.Millisecond)
+		dad.mu.Lock()
+		dad.deaf = func(peerlink.Lane) bool {
+			return time.Now().Before(healed) || time.Now().After(healed.Add(900*time.Millisecond))
 		}
-		head := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), Correlation: 9, Remaining: 3 * time.Second, ID: "#1"}
-		frame, _, err := e.r.declared.Protocol.Append(head.Append(nil), list{})
-		if err != nil {
-			t.Fatal(err)
+		dad.mu.Unlock()
+		if _, err := ask(e, "#1", 3*time.Second); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("ask: %v, want its deadline", err)
 		}
-		e.r.receiver.Receive(member.ID{UID: 99}, s.lane, frame)
-		time.Sleep(2500 * time.Millisecond)
-		if got := e.Region().Waiting(); got != 1 {
-			t.Errorf("%d messages wait after 2.5 s, want the ask that has 3 s", got)
-		}
-		time.Sleep(1500 * time.Millisecond)
-		if got := e.Region().Drops()[DropExpired]; got != 1 {
-			t.Errorf("%d expired asks after 4 s, want 1: %v", got, e.Region().Drops())
+		time.Sleep(time.Second)
+		if got := onDad.Region().Drops()[DropExpired]; got != 1 {
+			t.Errorf("%d expired asks, want 1, although its cancellation was lost: %v", got, onDad.Region().Drops())
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
-	"github.com/troupe-go/troupe/shard/internal/control"
+	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
 // ordered declares the type of l with messages in the order of their numbers.
@@ -79,7 +79,7 @@ func TestOrderOfSeveralSenders(t *testing.T) {
 		if got := numbersOf(l.of("#1")); !slices.Equal(got[len(got)-2:], []int{5, messages + 1}) {
 			t.Errorf("handled %v at last, want 5 at once, then the next", got[len(got)-2:])
 		}
-		if got := onB.Region().Drops()[control.DropLate]; got != 1 {
+		if got := onB.Region().Drops()[message.DropLate]; got != 1 {
 			t.Errorf("%d were late, want 1", got)
 		}
 	})

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-	"unsafe"
 
 	"github.com/troupe-go/troupe/actor"
 )
@@ -164,7 +163,7 @@ func TestPoolBesideOwnLimit(t *testing.T) {
 			t.Errorf("%q are active, want %q", got, want)
 		}
 		p.check(all)
-		if n, _ := books(t, p.of[0].r.limit[0]); n != 0 {
+		if n, _ := books(t, p.of[0].r.hosts.Limiters[0]); n != 0 {
 			t.Errorf("the own limiter counts %d, want none", n)
 		}
 	})
@@ -322,7 +321,7 @@ func TestPoolKeepsCountUnderLoad(t *testing.T) {
 				if stats.Entities > 12 || stats.Bytes > 10_000 || stats.Evicted == 0 {
 					t.Errorf("the pool stands at %+v, want at most 12 entities and 10,000 bytes, and some evicted", stats)
 				}
-				count, sum := books(t, p.of[0].r.limit[0])
+				count, sum := books(t, p.of[0].r.hosts.Limiters[0])
 				if living := len(p.l[0].living(all)); count != living || count > 8 || sum > 5000 {
 					t.Errorf("the own limiter counts %d and %d bytes, want the %d that live, at most 8, and 5000 bytes", count, sum, living)
 				}
@@ -432,18 +431,4 @@ func TestPoolProblems(t *testing.T) {
 			t.Errorf("a pool that nobody has joined stands at %+v", got)
 		}
 	})
-}
-
-// What an entity costs is what millions of them cost.
-func TestEntitiesAreSmall(t *testing.T) {
-	if got := unsafe.Sizeof(entity{}); got > 64 {
-		t.Errorf("an entity has %d bytes, want at most 64", got)
-	}
-	if got := unsafe.Sizeof(limitEntry{}); got > 80 {
-		t.Errorf("a turn has %d bytes, want at most 80", got)
-	}
-	none := limits{}
-	if turn := none.entriesOf(&entity{}); turn != nil {
-		t.Errorf("an entity under no limit has a turn: %v", turn)
-	}
 }

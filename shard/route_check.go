@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/outbound"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
@@ -41,7 +42,7 @@ type routeChecker struct {
 // A trackedRoute is a route to another node. It is outdated once its slot has another target.
 type trackedRoute struct {
 	slot *slot
-	to   *destination
+	to   *outbound.Destination
 }
 
 // homeRoutes are the routes to one node.
@@ -73,9 +74,9 @@ func (c *routeChecker) start(n *troupe.Node) error {
 
 func (c *routeChecker) requestRound() { wake.Signal(c.changed) }
 
-// track has a slot's new route confirmed.
-func (c *routeChecker) track(s *slot, to *destination) {
-	if !to.local() {
+// track has a slot's new route confirmed. to may be nil.
+func (c *routeChecker) track(s *slot, to *outbound.Destination) {
+	if to != nil && !s.isLocal(to) {
 		c.added.Add(trackedRoute{s, to})
 		c.requestRound()
 	}
@@ -119,7 +120,7 @@ func (c *routeChecker) members() (*troupe.View, map[troupe.ID]peerVersions) {
 // confirmed all routes at their present version.
 func (c *routeChecker) unconfirmed(view *troupe.View, peers map[troupe.ID]peerVersions) map[troupe.ID][]envelope.Route {
 	for _, r := range c.added.Take() {
-		c.homes[r.to.home] = homeRoutes{routes: append(c.homes[r.to.home].routes, r)}
+		c.homes[r.to.Home] = homeRoutes{routes: append(c.homes[r.to.Home].routes, r)}
 	}
 	routes := map[troupe.ID][]envelope.Route{}
 	for id, home := range c.homes {
@@ -140,14 +141,14 @@ func (h *homeRoutes) review(version uint64) (unconfirmed []envelope.Route) {
 	current := h.routes[:0]
 	for _, r := range h.routes {
 		s := r.slot
-		s.mu.Lock()
-		if s.route.target == r.to {
+		s.Lock()
+		if s.route.Target() == r.to {
 			current = append(current, r)
 		}
-		if s.route.target == r.to && s.route.confirmed < version {
-			unconfirmed = append(unconfirmed, envelope.Route{Type: s.r.typ.Name, Shard: s.number, Epoch: r.to.epoch})
+		if s.route.Target() == r.to && s.confirmed < version {
+			unconfirmed = append(unconfirmed, envelope.Route{Type: s.typ.Name, Shard: s.number, Epoch: r.to.Epoch})
 		}
-		s.mu.Unlock()
+		s.Unlock()
 	}
 	h.routes = current
 	if len(unconfirmed) == 0 {
@@ -190,19 +191,19 @@ func (c *routeChecker) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 		if !found {
 			continue
 		}
-		s.mu.Lock()
-		to, h := s.route.target, s.host
+		s.Lock()
+		to, h := s.route.Target(), s.host
 		switch {
 		case check.IsAnswer:
-			if to != nil && to.home == from && to.epoch == r.Epoch {
-				s.route.confirmed = check.Version
+			if to != nil && to.Home == from && to.Epoch == r.Epoch {
+				s.confirmed = check.Version
 			}
-		case !h.serves(r.Epoch):
-			s.r.control.Note(region.StaleRoute{From: from, Shard: s.shard, Epoch: r.Epoch})
-		case h.running():
+		case !h.Serves(r.Epoch):
+			s.control.Note(region.StaleRoute{From: from, Shard: s.shard, Epoch: r.Epoch})
+		case h.IsRunning():
 			answer.Routes = append(answer.Routes, r)
 		}
-		s.mu.Unlock()
+		s.Unlock()
 	}
 	if !check.IsAnswer {
 		c.send(from, answer)

@@ -10,12 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/call"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/message"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -344,30 +345,6 @@ func TestEntityWithoutABehavior(t *testing.T) {
 	})
 }
 
-// A message that is passed on for ever by nodes that are wrong about its home is
-// given up.
-func TestHopsAreLimited(t *testing.T) {
-	in(t, func(w *world) {
-		l := newLedger(t)
-		n := w.start("edge")
-		typ := l.declare(n)
-		typ.Role = "dad"
-		e := joinOn(t, n, typ)
-		s, _ := e.r.slots.of("#1")
-		message, _, err := e.r.declared.Protocol.Append(nil, say{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for hops := range uint8(5) {
-			head := envelope.Header{Kind: envelope.Message, Hops: hops, Shard: int32(s.number), ID: "#1"}
-			e.r.receiver.Receive(troupe.ID{UID: 5}, s.lane, append(head.Append(nil), message...))
-		}
-		if got := e.Region().Drops()[DropHops]; got != 2 {
-			t.Errorf("%d messages dropped for hops 3 and 4, want 2", got)
-		}
-	})
-}
-
 // What cannot be understood is counted by reason and never breaks anything.
 func TestReceiveRefuses(t *testing.T) {
 	in(t, func(w *world) {
@@ -375,29 +352,36 @@ func TestReceiveRefuses(t *testing.T) {
 		n := w.start()
 		e := joinOn(t, n, l.declare(n))
 		s, _ := e.r.slots.of("#1")
-		good := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), ID: "#1"}
-		wrong := good
-		wrong.Shard = (good.Shard + 1) % 8
-		far := good
-		far.Shard = 1000
+		request := func(shard int) []byte {
+			header := envelope.Request{Token: 1, Shard: shard, Epoch: s.route.Target().Epoch}
+			return header.Append(nil, "#1")
+		}
+		tell(t, e, "#1", say{})
+		time.Sleep(5 * time.Second)
 		for _, tt := range []struct {
-			frame []byte
-			want  Drop
+			record []byte
+			want   Drop
 		}{
-			{nil, control.DropEnvelope},
-			{[]byte{envelope.Message, 1, 2}, control.DropEnvelope},
-			{append(make([]byte, envelope.FixedSize), 0), control.DropEnvelope},
-			{good.Append(nil), DropMessage},
-			{append(good.Append(nil), "\x07unknown"...), DropMessage},
-			{wrong.Append(nil), DropDisagree},
-			{far.Append(nil), DropDisagree},
-			{[]byte{envelope.Control}, control.DropControl},
-			{[]byte{envelope.Control, 255, 1}, control.DropControl},
+			{[]byte{1, 2}, message.DropEnvelope},
+			{request(s.number)[:20], message.DropEnvelope},
+			{call.AppendHeader(nil, 200, 0), message.DropEnvelope},
+			{call.AppendHeader(nil, envelope.KindReturned, 0), message.DropEnvelope},
+			{request(s.number), DropMessage},
+			{append(request(s.number), "\x07unknown"...), DropMessage},
+			{request((s.number + 1) % 8), DropDisagree},
+			{request(1000), DropDisagree},
 		} {
 			before := e.Region().Drops()[tt.want]
-			e.r.receiver.Receive(n.id, s.lane, tt.frame)
+			e.r.links.Link(n.id).First().Put(0, tt.record, nil)
+			time.Sleep(time.Second)
 			if got := e.Region().Drops()[tt.want]; got != before+1 {
-				t.Errorf("frame %x: drops %v, want one more of %q", tt.frame, e.Region().Drops(), tt.want)
+				t.Errorf("record %x: drops %v, want one more of %q", tt.record, e.Region().Drops(), tt.want)
+			}
+		}
+		for i, frame := range [][]byte{nil, {255, 1}} {
+			n.ports["troupe.shard/room"].Receive(n.id, 0, frame)
+			if got := e.Region().Drops()[control.DropControl]; got != uint64(i+1) {
+				t.Errorf("frame %x: drops %v, want one more of %q", frame, e.Region().Drops(), control.DropControl)
 			}
 		}
 	})

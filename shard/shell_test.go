@@ -3,15 +3,27 @@
 package shard
 
 import (
-	"log/slog"
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/wire"
 )
+
+// A memo is the message of the tests that need no cluster.
+type memo struct {
+	Name  string
+	Reply actor.Reply[int] `cbor:"-"`
+}
+
+func (m memo) WithReply(r actor.Reply[int]) memo { m.Reply = r; return m }
 
 func TestShellCopiesEverySetting(t *testing.T) {
 	all := Type[memo]{
@@ -35,19 +47,23 @@ func TestShellCopiesEverySetting(t *testing.T) {
 }
 
 func TestShellDoesNotAllocateToHideAMessageType(t *testing.T) {
-	w := &world{log: slog.New(slog.DiscardHandler)}
-	n := &fakeNode{w: w, system: actor.NewSystem(actor.Config{Log: w.log})}
-	defer func() { _ = n.system.Stop(t.Context()) }()
-	s := unconnected(t, n, Type[memo]{
-		Name: "memo", Delivery: AtMostOnce, Protocol: wire.MustProtocol[memo](wire.Request("memo", memo{})),
+	w := quietWorld(t)
+	defer w.end()
+	n := w.start()
+	n.refuses = peerlink.ErrClosed // the owner is this test
+	s := unplaced(t, n, Type[memo]{
+		Name: "memo", Protocol: wire.MustProtocol[memo](wire.Request("memo", memo{})),
 		Start: func(*actor.Ctx[memo]) (actor.Behavior[memo], error) { return nil, nil },
 	})
-	s.port = new(sink)
 	to, _ := s.slots.of("a")
-	to.route.setTarget(ownerAt(1), false)
-	to.route.open()
+	owner := troupe.ID{UID: 7}
+	to.setRoute(region.Route{Shard: to.shard, Home: owner}, time.Now())
+	settler := s.sender.From(s.links.Link(owner))
 	var err error
-	tell := func() { err = s.ref("a").Tell(t.Context(), memo{Name: "hello"}) }
+	tell := func() {
+		err = s.ref("a").Tell(t.Context(), memo{Name: "hello"})
+		_, _, _ = settler.Settle(envelope.KindHandled, s.sender.LastToken(), nil)
+	}
 	fewest := testing.AllocsPerRun(1, tell)
 	for range 100 { // with the race detector, pools drop values at random
 		fewest = min(fewest, testing.AllocsPerRun(1, tell))

@@ -1,6 +1,10 @@
 package shard
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"github.com/troupe-go/troupe/shard/internal/host"
+)
 
 // brokenRuleLocked states how a shard's route, host and epoch relate on one node, whenever the slot's
 // lock is free. It returns the first rule that does not hold, or "".
@@ -9,23 +13,22 @@ import "log/slog"
 // handoff clears the route and leaves the entities running, and that handoff may never follow. Code that
 // needs a home must therefore look at the route, and request one even if the shard is hosted here.
 func (s *slot) brokenRuleLocked() string {
-	to, direct, h := s.route.target, s.route.direct.Load(), s.host
-	leadsHere := to != nil && to.home == s.r.self
-	usesAuthority := s.r.locator == nil && !s.r.control.Disagrees()
+	to, direct, h := s.route.Target(), s.route.Direct(), s.host
+	leadsHere := s.isLocal(to)
 	switch {
-	case direct != nil && direct != to:
+	case direct != nil && (to == nil || *direct != *to):
 		return "an open route leads to the shard's home"
-	case leadsHere && (!h.running() || to.host != h):
+	case leadsHere && !h.IsRunning():
 		return "a route to this node leads to its running host"
-	case leadsHere && to.epoch != h.epoch:
+	case leadsHere && to.Epoch != h.Epoch:
 		return "a route to this node has its host's epoch"
-	case to != nil && !leadsHere && h.running():
+	case to != nil && !leadsHere && h.IsRunning():
 		return "a running host has no route to another node"
-	case h != nil && h.open.Load() != direct.local():
-		return "a host is open exactly while an open route leads to it"
-	case direct.local() && !h.await.IsZero():
-		return "a host opens only after the previous host's backlog"
-	case to == nil && s.route.buffer.len() > 0 && usesAuthority && !s.route.requested:
+	case h != nil && h.IsDirect() != s.isLocal(direct):
+		return "this node's senders reach a host without the lock exactly while an open route leads to it"
+	case s.isLocal(direct) && h.State() == host.Awaiting:
+		return "a route to this node opens only after the previous host's backlog"
+	case to == nil && s.route.Buffer.Len() > 0 && !s.control.Disagrees() && !s.isRequested:
 		return "a home is requested for buffered messages"
 	}
 	return ""
@@ -35,6 +38,6 @@ func (s *slot) brokenRuleLocked() string {
 // about placement, and when it expires messages.
 func (s *slot) verifyLocked() {
 	if rule := s.brokenRuleLocked(); rule != "" {
-		s.r.warnings.Warn("invariant violated; please report this bug", rule, slog.String("shard", s.shard))
+		s.accounts.Warnings.Warn("invariant violated; please report this bug", rule, slog.String("shard", s.shard))
 	}
 }

@@ -5,9 +5,14 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/shard/internal/control"
+	"github.com/troupe-go/troupe/shard/internal/host"
+	"github.com/troupe-go/troupe/shard/internal/message"
+	"github.com/troupe-go/troupe/shard/internal/outbound"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
 // An invariantLog fails its test when a slot logs a broken rule.
@@ -25,22 +30,29 @@ func (l invariantLog) Write(line []byte) (int, error) {
 }
 
 func TestEachBrokenRuleOfASlotIsFound(t *testing.T) {
-	self, other := troupe.ID{UID: 1}, troupe.ID{UID: 2}
+	other := outbound.Destination{Home: troupe.ID{UID: 2}}
+	open := func(s *slot) { s.route.Flush(time.Now(), nil) }
 	for want, breakRule := range map[string]func(*slot){
-		"the shard's home": func(s *slot) { s.route.target = nil },
-		"its running host": func(s *slot) { s.host.ending = true },
-		"epoch":            func(s *slot) { s.host.epoch.N++ },
-		"another node":     func(s *slot) { s.route.target.home = other },
-		"open exactly":     func(s *slot) { s.host.open.Store(false) },
-		"backlog":          func(s *slot) { s.host.await = other },
+		"its running host": func(s *slot) { s.host = nil },
+		"epoch": func(s *slot) {
+			s.route.SetTarget(outbound.Destination{Home: s.self, Epoch: protocol.Epoch{N: 9}}, false)
+		},
+		"another node":  func(s *slot) { s.route.SetTarget(other, false) },
+		"exactly while": func(s *slot) { s.host.SetDirect(false) },
+		"backlog": func(s *slot) {
+			s.host = host.New(s.hosts, s, s.host.Config, other.Home)
+			s.host.SetDirect(true)
+			open(s)
+		},
 		"is requested": func(s *slot) {
-			s.route.clear()
-			s.route.buffer.push(message{})
+			s.clearRouteLocked()
+			s.route.Buffer.Push(message.Message{})
 		},
 	} {
-		s := &slot{r: &router{self: self, control: new(control.Loop)}, host: new(host)}
-		s.route.setTarget(&destination{home: self, host: s.host}, false)
-		s.route.open()
+		w := quietWorld(t)
+		s, _ := unplaced(t, w.start(), newLedger(t).declare(&fakeNode{w: w})).slots.numbered(0)
+		s.setHost(region.Host{Shard: s.shard}, time.Now())
+		s.mu.Lock()
 		if got := s.brokenRuleLocked(); got != "" {
 			t.Fatalf("an open, hosted shard breaks the rule %q", got)
 		}
@@ -48,5 +60,8 @@ func TestEachBrokenRuleOfASlotIsFound(t *testing.T) {
 		if got := s.brokenRuleLocked(); !strings.Contains(got, want) {
 			t.Errorf("the broken rule is %q, want one with %q", got, want)
 		}
+		s.route.TakeQueued()
+		s.mu.Unlock()
+		w.end()
 	}
 }

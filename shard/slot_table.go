@@ -7,13 +7,14 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/shard/internal/host"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 )
 
 // A slotTable has the slots of one type, and finds the shard and the owner of an entity. It is safe for
 // concurrent use.
 type slotTable struct {
-	r *router
+	*env
 	// Slots are made on first use: one for each number from 0 on, then one for each negative number,
 	// since a ShardFunc may give some; see placement.JavaHash.
 	byIndex []atomic.Pointer[slot]
@@ -24,9 +25,9 @@ func (t *slotTable) of(id string) (*slot, error) {
 	if err := checkID(id); err != nil {
 		return nil, err
 	}
-	number, err := shardid.Of(t.r.typ.ShardOf, id, t.r.typ.Shards)
+	number, err := shardid.Of(t.typ.ShardOf, id, t.typ.Shards)
 	if err == nil {
-		err = t.r.typ.memorable(id)
+		err = t.typ.memorable(id)
 	}
 	if err != nil {
 		return nil, err
@@ -34,7 +35,7 @@ func (t *slotTable) of(id string) (*slot, error) {
 	if s, ok := t.numbered(number); ok {
 		return s, nil
 	}
-	return nil, fmt.Errorf("ShardOf gives %d for %s, with %d shards: %w", number, printable.Quote(id), t.r.typ.Shards, ErrShardNumber)
+	return nil, fmt.Errorf("ShardOf gives %d for %s, with %d shards: %w", number, printable.Quote(id), t.typ.Shards, ErrShardNumber)
 }
 
 func (t *slotTable) numbered(number int) (*slot, bool) {
@@ -48,13 +49,13 @@ func (t *slotTable) numbered(number int) (*slot, bool) {
 	if s := t.byIndex[i].Load(); s != nil {
 		return s, true
 	}
-	t.byIndex[i].CompareAndSwap(nil, newSlot(t.r, number))
+	t.byIndex[i].CompareAndSwap(nil, newSlot(t.env, number))
 	return t.byIndex[i].Load(), true
 }
 
 // named finds a slot by the text that travels.
 func (t *slotTable) named(shard string) (*slot, bool) {
-	number, ok := shardid.Parse(shard, t.r.typ.Shards)
+	number, ok := shardid.Parse(shard, t.typ.Shards)
 	if !ok {
 		return nil, false
 	}
@@ -75,9 +76,9 @@ func (t *slotTable) all() iter.Seq[*slot] {
 // locked is like all, with each slot's lock held while the loop's body runs.
 func (t *slotTable) locked(yield func(*slot) bool) {
 	for s := range t.all() {
-		s.mu.Lock()
+		s.Lock()
 		more := yield(s)
-		s.mu.Unlock()
+		s.Unlock()
 		if !more {
 			return
 		}
@@ -87,11 +88,11 @@ func (t *slotTable) locked(yield func(*slot) bool) {
 // locate implements shardhook.Local.Locate.
 func (t *slotTable) locate(id string) (owner troupe.ID, err error) {
 	s, err := t.of(id)
-	if err != nil || t.r.locator != nil {
+	if err != nil || t.sender.CallOnly {
 		return owner, err
 	}
-	if rt := s.route.direct.Load(); rt != nil {
-		return rt.home, nil
+	if to := s.route.Direct(); to != nil {
+		return to.Home, nil
 	}
 	t.requestHome(s.number)
 	return owner, nil
@@ -101,9 +102,20 @@ func (t *slotTable) locate(id string) (owner troupe.ID, err error) {
 // slot_rules.go.
 func (t *slotTable) requestHome(n int) {
 	s, _ := t.numbered(n)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !t.r.control.Disagrees() {
-		s.route.requestHome(s.postWanted)
+	s.Lock()
+	defer s.Unlock()
+	if !t.control.Disagrees() {
+		s.wantHomeLocked()
 	}
+}
+
+// hostAt returns the host of the slot with an index, or nil.
+func (t *slotTable) hostAt(index int) *host.Host {
+	s := t.byIndex[index].Load()
+	if s == nil {
+		return nil
+	}
+	s.Lock()
+	defer s.Unlock()
+	return s.host
 }

@@ -67,9 +67,10 @@ func TestLeaveWaitsUntilItsBacklogIsRead(t *testing.T) {
 					}
 					time.Sleep(10 * time.Second)
 				}
-				send(join(nodes[0], 200*time.Millisecond), 1, 1)
+				meter := join(nodes[0], 200*time.Millisecond) // so the backlog exists only on the node that leaves
+				send(meter, 1, 1)
 				join(nodes[1], 0)
-				meter := join(nodes[2], 0)
+				join(nodes[2], 0)
 				send(meter, 2, backlog)
 				if n := handled.Load(); n > backlog/10 {
 					t.Fatalf("%d messages are handled before the leave", n)

@@ -55,17 +55,17 @@ func fenceOf(door any, id string) (*fence.Fence, error) {
 }
 
 func (k *refSink) fenceOf(id string) (*fence.Fence, error) {
-	e := k.r.active.find(id)
+	e := k.r.hosts.Find(id)
 	if e == nil {
-		return nil, fmt.Errorf("state of %s: %w", k.r.Describe(id), ErrNotEntity)
+		return nil, fmt.Errorf("state of %s: %w", k.r.accounts.Describe(id), ErrNotEntity)
 	}
-	if e.host.fence == nil || k.r.replicas.remembered != nil {
-		return nil, fmt.Errorf("state of %s: %w", k.r.Describe(e.id), ErrNoStore)
+	if e.Host().Fence == nil || k.r.replicas.remembered != nil {
+		return nil, fmt.Errorf("state of %s: %w", k.r.accounts.Describe(e.ID()), ErrNoStore)
 	}
 	if err := k.r.storeUse.Need(); err != nil {
-		return nil, fmt.Errorf("state of %s: %w", k.r.Describe(e.id), err)
+		return nil, fmt.Errorf("state of %s: %w", k.r.accounts.Describe(e.ID()), err)
 	}
-	return e.host.fence, nil
+	return e.Host().Fence, nil
 }
 
 // stored returns the store's key for one of the entity's keys. If the ID would make it too long or

@@ -146,8 +146,12 @@ func TestPoisonEndsAfterSoManyOwners(t *testing.T) {
 		if deaths != maxOwners || onEdge.Region().Drops()[DropPoison] != 1 {
 			t.Errorf("%d owners died, %v; want %d, and one message given up", deaths, onEdge.Region().Drops(), maxOwners)
 		}
+		joinOn(t, w.start("dad"), typ)
 		tell(t, onEdge, "#1", say{From: "x", N: 1})
 		time.Sleep(time.Minute)
 		l.complete([]string{"#1"}, []string{"x"}, 1)
 	})
 }
+
+// maxOwners is the documented number of crashes after which a message counts as poison.
+const maxOwners = 10

@@ -31,7 +31,7 @@ func nextVersion(typ Type[msg]) Type[msg] {
 
 // wantWaves checks that the dead letters are these waves, each once, and that the next
 // version can read them.
-func wantWaves(t *testing.T, got []actor.DeadLetter, texts ...string) {
+func wantWaves(t testing.TB, got []actor.DeadLetter, texts ...string) {
 	t.Helper()
 	if len(got) != len(texts) {
 		t.Fatalf("%d dead letters, want the waves %q", len(got), texts)

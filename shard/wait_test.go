@@ -48,6 +48,7 @@ func TestTellWaitForABuffer(t *testing.T) {
 		typ.Role, typ.Buffer = "dad", 4
 		e := joinOn(t, edge, typ)
 		senders, done := tellWait(t, e, "#1", 50, 0)
+		time.Sleep(time.Second)
 		time.Sleep(time.Minute)
 		if n := e.Region().Waiting(); n != 4 {
 			t.Errorf("%d messages wait, want as many as the buffer holds: 4", n)
@@ -64,6 +65,7 @@ func TestTellWaitForABuffer(t *testing.T) {
 func TestTellWaitForALane(t *testing.T) {
 	in(t, func(w *world) {
 		l := newLedger(t)
+		w.channelBytes = 1 // one message at a time
 		edge, host := w.start("edge"), w.start("dad")
 		typ := l.declare(host)
 		typ.Role = "dad"
@@ -78,6 +80,7 @@ func TestTellWaitForALane(t *testing.T) {
 		}
 		full(true)
 		senders, done := tellWait(t, e, "#1", 50, 0)
+		time.Sleep(time.Millisecond) // they fill the channel
 		short, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		err := e.Ref("#1").TellWait(short, say{})

@@ -77,15 +77,15 @@ func (m *monitor) account(shard, id string) account {
 	if !ok {
 		return account{State: fmt.Sprintf("there is no shard %q of %d here", shard, m.r.typ.Shards)}
 	}
-	a := account{State: s.describe() + describeEntities(s)}
+	a := account{State: slotReport{s}.describe() + slotReport{s}.describeEntities()}
 	a.Home, _ = m.Home(shard)
 	if detail := m.r.metrics.Detail.Load(); detail != nil && a.Home == m.r.self {
 		a.State += (*detail)(id)
 	}
-	a.Idle = a.Home == m.r.self && m.r.active.find(id) == nil && !m.failedToStart(s, id)
+	a.Idle = a.Home == m.r.self && m.r.hosts.Find(id) == nil && !(slotReport{s}).failedToStart(id)
 	waits, deciders, ran := m.r.control.Why(shard)
 	a.Deciders = deciders
-	for _, w := range append(waits, s.waits()...) {
+	for _, w := range append(waits, slotReport{s}.waits()...) {
 		a.Waits = append(a.Waits, aged(w, time.Now()))
 	}
 	switch {
@@ -206,16 +206,4 @@ type OverdueWait struct {
 	// Fatal means that entities ignore cancellation and block their shard's move. Restart the
 	// process.
 	Fatal bool
-}
-
-// describeEntities names the entities that hold up a shard's messages. It visits each one, which is too
-// costly for the error of every ask that times out.
-func describeEntities(s *slot) (text string) {
-	s.mu.Lock()
-	if h := s.host; h != nil {
-		text = h.those("in restart backoff", (*entity).backingOff) + h.those("wait for their turn to start", (*entity).expected)
-		text += h.failures.describe()
-	}
-	s.mu.Unlock()
-	return text + describeSlow(s.entities(), time.Now())
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"flag"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,12 +15,12 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/transport"
-	"github.com/troupe-go/troupe/wire"
 )
 
 var fullSize = flag.Bool("full", false, "run the cases from the field at the sizes that they had there")
@@ -38,14 +37,18 @@ func fieldSize(usual, full int) int {
 // is a member, all nodes see it at once, and frames of one lane arrive in order
 // after a delay.
 type world struct {
-	t     *testing.T
+	t     testing.TB
 	log   *slog.Logger
 	delay time.Duration // of each frame
 	queue int           // how many frames a lane holds, 0 for 100,000
 	store store.Store   // of all nodes; nil for none
 	ring  *Ring         // of the type, unless a coordinator has it
 
-	loses func(frame []byte) bool // if set; it delays the lane by sleeping
+	// loses, if set, gets each frame that a node sends to another. It delays the lane by sleeping.
+	loses func(from, to member.ID, lane peerlink.Lane, frame []byte) bool
+
+	slowLeaves   bool // a handoff may run out of time
+	channelBytes int  // what a channel may have unacknowledged; 0 for the default
 
 	mu      sync.Mutex
 	nodes   map[member.ID]*fakeNode
@@ -66,7 +69,7 @@ func (w *world) start(roles ...string) *fakeNode {
 	n := &fakeNode{
 		w: w, id: id, system: actor.NewSystem(actor.Config{Name: id.String(), Log: w.log}),
 		done: make(chan struct{}), links: map[laneKey]*fakeLane{}, ports: map[string]mux.Handler{},
-		asks: map[uint64]fakeAsk{}, components: map[any]any{},
+		components: map[any]any{},
 	}
 	w.nodes[id] = n
 	w.members = append(w.members, member.Member{ID: id, Status: member.Up, UpNumber: w.age, Roles: roles, DataCenter: "default"})
@@ -95,14 +98,8 @@ func (w *world) set(n *fakeNode, s member.Status) {
 		members = slices.Delete(members, i, i+1)
 	}
 	w.members = members
-	nodes := slices.Collect(maps.Values(w.nodes))
 	w.mu.Unlock()
 	w.publish()
-	for _, other := range nodes {
-		if s == member.Removed {
-			other.without(n.id)
-		}
-	}
 }
 
 func (w *world) view(self member.ID) *troupe.View {
@@ -148,7 +145,7 @@ type fakeNode struct {
 
 	mu           sync.Mutex
 	ended        bool
-	deaf         func(kind byte) bool // frames that get lost on their way here
+	deaf         func(peerlink.Lane) bool // frames that get lost on their way here
 	lanesFull    bool
 	refuses      error // what links to others answer; nil: they take all
 	once         sync.Once
@@ -156,8 +153,6 @@ type fakeNode struct {
 	watchers     []func(*troupe.View)
 	links        map[laneKey]*fakeLane
 	ports        map[string]mux.Handler
-	asks         map[uint64]fakeAsk
-	asked        uint64
 	components   map[any]any
 	afterHandoff []func(context.Context) error
 	onLeave      []func(context.Context) error
@@ -224,6 +219,17 @@ func (n *fakeNode) Open(name string, h mux.Handler) (port, error) {
 	return &fakePort{n, name}, nil
 }
 
+func (n *fakeNode) OpenChannels(name string, h channel.Handler) (*channel.Set, channelPort, error) {
+	set := channel.NewSet(channel.Config{
+		Self: n.id, Lanes: 2, Queue: cmp.Or(n.w.channelBytes, 32<<20), Done: n.done,
+		Discard: func(from member.ID, err error) { n.w.t.Errorf("%v got from %v: %v", n.id, from, err) },
+	}, h)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.ports[name] = set
+	return set, &fakePort{n, name}, nil
+}
+
 type sent struct {
 	at    time.Time
 	frame []byte
@@ -235,6 +241,14 @@ type fakePort struct {
 }
 
 func (p *fakePort) Lane(hash uint32) peerlink.Lane { return peerlink.User + peerlink.Lane(hash%2) }
+
+func (*fakePort) Header(dst []byte) []byte                          { return dst }
+func (*fakePort) AwaitResume() bool                                 { return true }
+func (*fakePort) BeforeWrite(troupe.ID, peerlink.Lane, func()) bool { return false }
+
+func (p *fakePort) SendFrame(to troupe.ID, lane peerlink.Lane, frame []byte) error {
+	return p.Send(to, lane, frame)
+}
 
 // Retire tells nobody: nobody on these worlds waits for who has ended.
 func (p *fakePort) Retire() {}
@@ -318,9 +332,11 @@ func (l *fakeLane) all(yield func(sent) bool) {
 // carry is one lane of one link.
 func (n *fakeNode) carry(l laneKey, link *fakeLane) {
 	for f := range link.all {
-		time.Sleep(time.Until(f.at.Add(n.w.delay)))
+		if l.to != n.id {
+			time.Sleep(time.Until(f.at.Add(n.w.delay)))
+		}
 		frame := f.frame
-		if n.w.loses != nil && n.w.loses(frame) {
+		if n.w.loses != nil && l.to != n.id && n.w.loses(n.id, l.to, l.lane, frame) {
 			continue
 		}
 		to := n.w.node(l.to)
@@ -329,7 +345,7 @@ func (n *fakeNode) carry(l laneKey, link *fakeLane) {
 		}
 		to.mu.Lock()
 		h, open := to.ports[l.port]
-		lost := to.ended || to.deaf != nil && to.deaf(frame[0])
+		lost := to.ended || to.deaf != nil && l.to != n.id && to.deaf(l.lane)
 		to.mu.Unlock()
 		switch {
 		case lost:
@@ -346,115 +362,16 @@ func (n *fakeNode) carry(l laneKey, link *fakeLane) {
 	}
 }
 
-// fakeAsk is an ask that waits for an answer, and the node that has it.
-type fakeAsk struct {
-	to      member.ID
-	pending wire.Pending
-}
-
-func (n *fakeNode) Expect(to troupe.ID, p wire.Pending) uint64 {
-	n.mu.Lock()
-	n.asked++
-	id := n.asked
-	n.asks[id] = fakeAsk{to, p}
-	n.mu.Unlock()
-	p.OnEnd(func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		delete(n.asks, id)
-	})
-	return id
-}
-
-func (n *fakeNode) Awaits(correlation uint64) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	_, ok := n.asks[correlation]
-	return ok
-}
-
-func (n *fakeNode) Redirect(correlation uint64, to troupe.ID) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if a, ok := n.asks[correlation]; ok && !a.to.IsZero() {
-		n.asks[correlation] = fakeAsk{to, a.pending}
-	}
-}
-
-// without ends the asks that a removed node has.
-func (n *fakeNode) without(gone member.ID) {
-	n.mu.Lock()
-	var ended []wire.Pending
-	for _, a := range n.asks {
-		if a.to == gone {
-			ended = append(ended, a.pending)
-		}
-	}
-	n.mu.Unlock()
-	for _, p := range ended {
-		p.Reject(troupe.ErrPeerRemoved)
-	}
-}
-
-func (n *fakeNode) Replier(asker troupe.ID, correlation uint64) wire.Replier {
-	return fakeReplier{n, asker, correlation}
-}
-
-func (n *fakeNode) Reply(asker troupe.ID, correlation uint64, payload []byte) error {
-	return n.Replier(asker, correlation).Reply(payload)
-}
-
-type fakeReplier struct {
-	by          *fakeNode
-	asker       member.ID
-	correlation uint64
-}
-
-// pending is the ask; nil if the asker is gone, or this node, whose word does not
-// get out any more.
-func (r fakeReplier) pending() wire.Pending {
-	r.by.mu.Lock()
-	gone := r.by.ended
-	r.by.mu.Unlock()
-	n := r.by.w.node(r.asker)
-	if n == nil || gone {
-		return nil
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.asks[r.correlation].pending
-}
-
-func (r fakeReplier) Origin() (asker troupe.ID, correlation uint64) { return r.asker, r.correlation }
-
-func (r fakeReplier) Reply(payload []byte) error {
-	if p := r.pending(); p != nil {
-		p.Resolve(payload)
-	}
-	return nil
-}
-
-func (r fakeReplier) Fail(err error) error {
-	if p := r.pending(); p != nil {
-		p.Reject(wire.DecodeError(wire.AppendError(nil, err)))
-	}
-	return nil
-}
-
-func (r fakeReplier) Answer(err error) error {
-	if p := r.pending(); p != nil {
-		p.Fail(wire.DecodeError(wire.AppendError(nil, err)))
-	}
-	return nil
-}
-
 // leave is what a node does when it leaves gracefully.
-func (n *fakeNode) leave() {
+func (n *fakeNode) leave() { n.leaveWithin(time.Minute) }
+
+// leaveWithin is leave with a time for the handoff.
+func (n *fakeNode) leaveWithin(handoff time.Duration) {
 	n.w.set(n, member.Leaving)
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), handoff)
 	defer cancel()
 	for _, f := range n.onLeave {
-		if err := f(ctx); err != nil {
+		if err := f(ctx); err != nil && !n.w.slowLeaves {
 			n.w.t.Errorf("leave of %v: %v", n.id, err)
 		}
 	}

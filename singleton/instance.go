@@ -275,7 +275,7 @@ func (s *shell[M]) ended(term owner.Term, left []actor.Leftover[M], err error) {
 	}
 	s.here.inbox.prepend(&older)
 	s.here = instance[M]{inbox: s.here.inbox}
-	s.node.ReportBusy(s.Describe(""), time.Time{})
+	s.asks.ReportBusy(s.Describe(""), time.Time{})
 	over := s.over
 	if over {
 		s.dropAll()
@@ -307,7 +307,7 @@ func (s *shell[M]) housekeep(now time.Time) (again time.Time) {
 		again = h.stopBy
 	}
 	if h.cell != nil {
-		s.node.ReportBusy(s.Describe(""), h.busySince())
+		s.asks.ReportBusy(s.Describe(""), h.busySince())
 		again = timing.Earliest(again, now.Add(watchEvery))
 	}
 	if s.queued() > 0 || s.transfer.awaiting() || !s.transfer.sending.IsZero() {

@@ -27,7 +27,7 @@ func (s *shell[M]) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	case frameRedirect:
 		if len(rest) > 8 {
 			if to, _, ok := owner.CutNode(rest[8:]); ok {
-				s.node.Redirect(binary.BigEndian.Uint64(rest), to)
+				s.asks.Redirect(binary.BigEndian.Uint64(rest), to)
 				return
 			}
 		}

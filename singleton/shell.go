@@ -30,6 +30,7 @@ import (
 // and the hands of the core.
 type shell[M any] struct {
 	node    *troupe.Node
+	asks    remote.Asks
 	self    troupe.ID
 	typ     Type[M]
 	log     *slog.Logger
@@ -56,7 +57,7 @@ type shell[M any] struct {
 func newShell[M any](n *troupe.Node, t Type[M]) *shell[M] {
 	log := n.Log().With(slog.String("singleton", t.Name))
 	s := &shell[M]{
-		node: n, self: n.ID(), typ: t, log: log, ready: make(chan struct{}),
+		node: n, asks: remote.Of(n), self: n.ID(), typ: t, log: log, ready: make(chan struct{}),
 		drops: dropLog{log: drops.NewLog(log)},
 	}
 	core := owner.New(s.self, owner.Settings{
@@ -76,7 +77,7 @@ func (s *shell[M]) Home() actor.Home { return s.node.Home() }
 // Stage explains a timeout. An ask that no handler has received is queued if it is on this node.
 func (s *shell[M]) Stage(_ string, recorded askstate.Stage) askstate.Stage {
 	if host, ok := s.way(); ok && host != s.self {
-		return s.node.AskStage(host, recorded)
+		return s.asks.AskStage(host, recorded)
 	}
 	return max(recorded, askstate.StageQueued)
 }
@@ -203,7 +204,7 @@ func (s *shell[M]) seal(m M) (parcel, error) {
 	asker, correlation, elsewhere := origin(pending)
 	switch {
 	case !elsewhere:
-		p.correlation = s.node.Expect(s.self, pending)
+		p.correlation = s.asks.Expect(s.self, pending)
 	case asker == s.self:
 		p.correlation = correlation
 	default:
@@ -222,7 +223,7 @@ func (s *shell[M]) tellRemote(m M) error {
 	}
 	if pending != nil {
 		p.deadline, _ = pending.Deadline()
-		p.correlation = s.node.Expect(to, pending)
+		p.correlation = s.asks.Expect(to, pending)
 	}
 	p.head(body[:0], frameMessage, time.Now())
 	err = s.port.Send(to, s.lane, body)
@@ -300,7 +301,7 @@ func (s *shell[M]) abandoned(p *parcel, now time.Time) bool {
 	if p.started {
 		return false // the second half of work that has begun
 	}
-	return p.expired(now) || p.correlation != 0 && p.asker.IsZero() && !s.node.Awaits(p.correlation)
+	return p.expired(now) || p.correlation != 0 && p.asker.IsZero() && !s.asks.Awaits(p.correlation)
 }
 
 // deliver puts a parcel into the mailbox of the instance here.
@@ -309,10 +310,11 @@ func (s *shell[M]) deliver(p parcel) error {
 }
 
 func (s *shell[M]) deliverBy(p parcel, put func(M) error) error {
-	var reply wire.Replier
+	var reply, direct wire.Replier
 	asker := cmp.Or(p.asker, s.self)
 	if p.correlation != 0 {
-		reply = asked{s.node.Replier(asker, p.correlation), asker, p.correlation, p.deadline}
+		direct = s.asks.Replier(asker, p.correlation)
+		reply = asked{direct, asker, p.correlation, p.deadline}
 	}
 	m, err := s.typ.Protocol.Decode(p.body, reply)
 	if err != nil {
@@ -328,7 +330,7 @@ func (s *shell[M]) deliverBy(p parcel, put func(M) error) error {
 	if err := put(m); err != nil {
 		return err
 	}
-	s.node.FollowAsk(asker, p.correlation, tracker)
+	s.asks.FollowAsk(direct, tracker)
 	return nil
 }
 
@@ -347,7 +349,7 @@ func (s *shell[M]) redirect(p parcel, to troupe.ID) {
 	switch {
 	case p.correlation == 0:
 	case p.asker.IsZero():
-		s.node.Redirect(p.correlation, to)
+		s.asks.Redirect(p.correlation, to)
 	default:
 		frame := binary.BigEndian.AppendUint64([]byte{frameRedirect}, p.correlation)
 		_ = s.port.Send(p.asker, s.lane, fields.AppendNode(frame, to)) // without it the ask may end too early, with an error that says so
@@ -363,7 +365,7 @@ func (s *shell[M]) drop(p parcel, why Drop, err error) {
 		if asker.IsZero() {
 			asker = s.self
 		}
-		_ = s.node.Replier(asker, p.correlation).Fail(actorhook.Fated(s.refuse(err), p.fate())) // the asker's own deadline covers a reply that cannot be sent
+		_ = s.asks.Replier(asker, p.correlation).Fail(actorhook.Fated(s.refuse(err), p.fate())) // the asker's own deadline covers a reply that cannot be sent
 	}
 	letter := actor.DeadLetter{To: s.Describe(""), Reason: actor.Reason(why)}
 	if m, err := s.typ.Protocol.Decode(p.body, nil); err == nil {

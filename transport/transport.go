@@ -32,6 +32,11 @@ type Endpoint interface {
 	// free.
 	SendWait(ctx context.Context, to member.ID, lane peerlink.Lane, payload []byte) error
 
+	// BeforeWrite has the writer of a lane call f once, before its next write. Frames that f sends
+	// thus hold all that has gathered until then. f must not block. BeforeWrite reports false, and
+	// never calls f, if the lane has no connection. If that ends first, another goroutine calls f.
+	BeforeWrite(to member.ID, lane peerlink.Lane, f func()) bool
+
 	// SendAddress sends on the Control lane to any incarnation at the address, for joining. It uses
 	// its own connection, which closes when idle, reports no LinkUp and is not ordered with Send.
 	SendAddress(to member.Address, payload []byte) error

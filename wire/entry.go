@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/actorhook"
+	"github.com/troupe-go/troupe/internal/basics/shortform"
 )
 
 // Entry is one named message of a protocol: see [Message] and [Request].
@@ -47,7 +48,11 @@ func Request[M, R any, Q actor.Request[M, R]](name string, zero Q, opts ...Entry
 	if e.err != nil {
 		return e
 	}
-	e.form, e.err = newAsked[M, R](zero, e.codec)
+	short, hasShortForm := e.codec.(shortform.Form[Q])
+	if hasShortForm {
+		e.codec = CBOR
+	}
+	e.form, e.err = newAsked[M, R](zero, e.codec, short)
 	return e
 }
 
@@ -159,14 +164,15 @@ type asked[M, R any, Q actor.Request[M, R]] struct {
 	// shadow is Q with the Reply hidden from the codecs that work by
 	// reflection: the same memory, other tags. Nil if the codec sees a Q.
 	shadow reflect.Type
+	short  shortform.Form[Q] // nil for all but Troupe's own requests
 }
 
-func newAsked[M, R any, Q actor.Request[M, R]](zero Q, c Codec) (form, error) {
+func newAsked[M, R any, Q actor.Request[M, R]](zero Q, c Codec, short shortform.Form[Q]) (form, error) {
 	field, err := replyField(reflect.TypeFor[Q](), reflect.TypeFor[actor.Reply[R]]())
 	if err != nil {
 		return nil, err
 	}
-	a := asked[M, R, Q]{offset: field.Offset}
+	a := asked[M, R, Q]{offset: field.Offset, short: short}
 	probe := actorhook.ReplyTo[R](&answerer[R]{})
 	with, ok := any(zero.WithReply(probe)).(Q)
 	if !ok || a.replyOf(with) != probe {
@@ -223,6 +229,11 @@ func (a asked[M, R, Q]) replyOf(q Q) actor.Reply[R] {
 
 func (a asked[M, R, Q]) append(n *named, dst []byte, m M) ([]byte, error) {
 	q := any(m).(Q)
+	if a.short != nil {
+		if out := a.short.AppendShort(append(dst, n.header...), q); out != nil {
+			return out, nil
+		}
+	}
 	switch out := n.message.encode(append(dst, n.header...), unsafe.Pointer(&q)); {
 	case out != nil:
 		return out, nil
@@ -243,7 +254,11 @@ func (a asked[M, R, Q]) asShadow(q *Q) any {
 func (a asked[M, R, Q]) decode(n *named, payload []byte, r Replier) (M, error) {
 	var none M
 	var q Q
-	if !n.message.decode(payload, unsafe.Pointer(&q)) {
+	isShort := false
+	if a.short != nil {
+		q, isShort = a.short.DecodeShort(payload)
+	}
+	if !isShort && !n.message.decode(payload, unsafe.Pointer(&q)) {
 		var err error
 		if q, err = a.decodeBy(n, payload); err != nil {
 			return none, err

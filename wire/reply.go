@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/actorhook"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 )
 
 // Pending is the ask behind an encoded request, kept under a correlation ID. It is extension API.
@@ -25,6 +26,8 @@ type Pending interface {
 	// Replier is what [Protocol.Decode] was given for a request that came from
 	// another node and is passed on; nil for an ask of this process.
 	Replier() Replier
+	// Tracker follows the stage of the ask.
+	Tracker() askstate.Tracker
 }
 
 // Replier sends the reply to one remote request. It is extension API. At most one of its methods is
@@ -41,7 +44,7 @@ type Replier interface {
 }
 
 // promised is a pending ask of this process, or one from elsewhere that is on
-// its way through it. The node uses its Tracker method to record how far the request has come.
+// its way through it.
 type promised[R any] struct {
 	actorhook.Promise[R]
 	named *named

@@ -57,10 +57,7 @@ func (d *dispatcher) receive(p packet, now time.Time) (acked []item) {
 		d.remove(i)
 	} else if p.Kind == kindAck && p.Session == s.number {
 		for _, r := range p.Ranges {
-			s.out.Confirm(r, func(k *window.Kept[item]) bool {
-				acked = append(acked, k.Item)
-				return false
-			})
+			s.out.Confirm(r, func(it item) { acked = append(acked, it) })
 		}
 		if s.out.Heard(len(acked) > 0); p.Again > 0 {
 			s.out.Again(p.Again)
@@ -119,7 +116,7 @@ func (d *dispatcher) demand() (n int) {
 // dispatch returns the messages to resend, and the new ones for which there is demand.
 func (d *dispatcher) dispatch() (out []packet) {
 	for _, s := range d.sessions {
-		for k, after := s.out.Next(window.Epoch{}); k != nil; k, after = s.out.Next(window.Epoch{}) {
+		for k, after := s.out.Next(); k != nil; k, after = s.out.Next() {
 			out = append(out, s.data(k.Number, after, k.Item))
 			s.out.Sent(k)
 			d.redelivered++
@@ -127,7 +124,7 @@ func (d *dispatcher) dispatch() (out []packet) {
 	}
 	for len(d.waiting) > 0 && d.demand() > 0 {
 		s := slices.MaxFunc(d.active(), func(a, b *session) int { return cmp.Compare(a.demand(), b.demand()) })
-		n, after := s.out.Add(window.Epoch{}, d.waiting[0])
+		n, after := s.out.Add(d.waiting[0])
 		out = append(out, s.data(n, after, d.waiting[0]))
 		d.waiting[0] = item{}
 		d.waiting = d.waiting[1:]

@@ -26,6 +26,7 @@ type rebuilt struct {
 	at    string
 	lines int    // the limit on its own lines of code, without blank lines and comments
 	parts string // further folders, separated by spaces
+	older string // folders below internal that have not been rebuilt, and so are no parts
 
 	// The exceptions name a type as "package.Type", and a mutex as "package.Type.field".
 	settings   string         // structs of settings, which may have any number of fields
@@ -36,6 +37,7 @@ type rebuilt struct {
 var rebuiltPackages = []rebuilt{
 	{at: "manage", lines: 1000},
 	{at: "store/cassandra", lines: 8300},
+	{at: "shard", lines: 4600, parts: "internal/cluster/channel internal/cluster/call", older: "shard/internal/control", settings: "shard.Type shard.config"},
 }
 
 func TestRebuiltPackagesKeepTheirLimits(t *testing.T) {
@@ -43,7 +45,7 @@ func TestRebuiltPackagesKeepTheirLimits(t *testing.T) {
 		found := false
 		for _, s := range load(t, root(t), "") {
 			isPart := strings.HasPrefix(s.at, r.at+"/internal/") || slices.Contains(strings.Fields(r.parts), s.at)
-			if s.at != r.at && !isPart {
+			if s.at != r.at && !isPart || slices.Contains(strings.Fields(r.older), s.at) {
 				continue
 			}
 			found = found || s.at == r.at

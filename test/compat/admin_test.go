@@ -46,13 +46,13 @@ func TestAdminRequests(t *testing.T) {
 		}
 		region := shard.Regions(client)[0]
 		region.Why(ctx, "ann")
-		frames.wantStrings(t, "troupe.actor", "Type", "Shard")
+		frames.wantStrings(t, "troupe.call", "Type", "Shard")
 		check(t, region.Move(ctx, region.ShardOf("ann"), server.ID().Address))
-		frames.wantStrings(t, "troupe.actor", "Relocation", "To", "Now", "Release")
+		frames.wantStrings(t, "troupe.call", "Relocation", "To", "Now", "Release")
 		time.Sleep(5 * time.Second)
 
 		check(t, askAdmin(ctx, client, server, "troupe.shard.stats", adminRequest{Type: "account"}))
-		frames.wantStrings(t, "troupe.reply", "Hosts", "Registered", "Shards", "Shard", "Entities", "Waiting", "Overdue")
+		frames.wantStrings(t, "troupe.call", "Hosts", "Registered", "Shards", "Shard", "Entities", "Waiting", "Overdue")
 
 		move := adminRequest{Type: "account"}
 		move.Relocation.Shard = "none"
@@ -77,7 +77,7 @@ func TestAdminReportOfWaits(t *testing.T) {
 			t.Fatal("an entity answered although no node has its role")
 		}
 		check(t, askAdmin(t.Context(), client, server, "troupe.shard.account", adminRequest{Type: "account", Shard: "737"}))
-		frames.wantStrings(t, "troupe.reply",
+		frames.wantStrings(t, "troupe.call",
 			"Home", "State", "Deciders", "Waits", "Wait", "For", "Left",
 			"What", "On", "Why", "Act", "Since", "Until")
 	})

@@ -34,8 +34,8 @@ func TestPortNames(t *testing.T) {
 		_, err = topic.Open[int](node, "news")
 		check(t, errors.Join(err, replica.Start(node)))
 		for _, name := range []string{
-			"troupe.membership", "troupe.reply", "troupe.alive", "troupe.actor", "troupe.admission",
-			"troupe.shard/account", "troupe.singleton/audit", "troupe.replica", "troupe.topic", "troupe.routes",
+			"troupe.membership", "troupe.call", "troupe.alive", "troupe.admission",
+			"troupe.shard/account", "troupe.messages/account", "troupe.singleton/audit", "troupe.replica", "troupe.topic", "troupe.routes",
 		} {
 			if _, err := extension.Open(node).OpenPort(node, name, discard{}); !errors.Is(err, mux.ErrPortTaken) {
 				t.Errorf("Open(%q) = %v; want the port to be open already", name, err)

@@ -93,8 +93,8 @@ func TestAskAtTheNewOwnerOutlivesTheFormerOne(t *testing.T) {
 	}
 }
 
-// The second entity has acknowledged the forwarded request, so the first does not redeliver it.
-func TestForwardedAskEndsWhenItsLastHostCrashes(t *testing.T) {
+// The reply goes back the way that the request has come, so the last host needs no link to the caller.
+func TestForwardedAskIsAnsweredThroughItsForwarder(t *testing.T) {
 	both(t, func(_ *testing.T, a *app) {
 		host := a.host(busy)
 		other := a.elsewhere(host)
@@ -104,8 +104,8 @@ func TestForwardedAskEndsWhenItsLastHostCrashes(t *testing.T) {
 		wait := a.askForever(from, busy, job{Forward: other})
 		time.Sleep(500 * ms)
 		a.kill(last)
-		if err := wait(6 * time.Minute); !errors.Is(err, troupe.ErrPeerRemoved) {
-			a.t.Errorf("got %v, want ErrPeerRemoved", err)
+		if err := wait(time.Second); err != nil {
+			a.t.Error(err)
 		}
 	})
 }

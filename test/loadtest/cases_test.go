@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -391,7 +392,7 @@ func TestLeaveDoesNotWaitToReplyToANodeThatHasEnded(t *testing.T) {
 		err := last.OnLeave("late reply", func(context.Context) error {
 			<-asker.Done()
 			replied = time.Now()
-			return last.Reply(asker.ID(), 1, []byte("late"))
+			return remote.Of(last).Replier(asker.ID(), 1).Reply([]byte("late"))
 		})
 		if err != nil {
 			t.Fatal(err)

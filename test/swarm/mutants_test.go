@@ -8,7 +8,7 @@ type mutant struct{ name, symptom, file, old, new string }
 
 // lifetimeMutants are faults that the library has had.
 var lifetimeMutants = []mutant{
-	{"stalled-shard", "stuck|why", "shard/slot_table.go", "if !t.r.control.Disagrees() {\n\t\ts.route.requestHome", "if ON && s.host != nil { return }; $0"},
+	{"stalled-shard", "stuck|why", "shard/slot_table.go", "if !t.control.Disagrees() {\n\t\ts.wantHome", "if ON && s.host != nil { return }; $0"},
 	{"erasure-cancels-its-task", "erasure", "entity/erase_work.go", "id != except", "(ON || $0)"},
 	{"erasure-ignores-its-key", "registration", "entity/erase.go", "complete, err := r.hasReached(", `if ON { ctx = WithKey(ctx, "") }; $0`},
 	{"ended-run-is-unknown", "outcome", "entity/outcome.go", "if isFinal(err)", "$0 && !ON"},
@@ -25,7 +25,7 @@ var lifetimeMutants = []mutant{
 	{"encryption-loses-a-tagged-field", "", "wire/codec.go", "err := c.decodeExact(data, into)", "if marked, ok := into.([1]any); ok { return c.decodeExact(data, marked[0]) }; $0"},
 	{"schema-ignores-encrypted-fields", "stock", "internal/basics/structure/declaration.go", "schema.Inner != nil && s.Detailed {", "schema.Inner != nil && ON { inner = &Schema{Root: new(Type)} } else if $0"},
 	{"schema-ignores-pointers", "stock", "internal/basics/structure/breaks.go", "case !exists ||", "$0 ON ||"},
-	{"call-only-sends-are-forwarded", "order|lost", "shard/locations.go", "if !exists || !r.reliable", "$0 || ON"},
+	{"call-only-sends-go-once", "order|lost|stuck|outcome", "shard/locations.go", "r.typ.Delivery == AtMostOnce", "$0 || ON"},
 	{"projection-ignores-a-restore", "projection", "projection/worker.go", "err = w.sink.matchJournal(opening)", "if !ON { $0 }"},
 	{"find-waits-without-unique", "index", "internal/entities/index/guard.go", "case s.built:", "case s.built && !ON:"},
 }
@@ -33,9 +33,10 @@ var lifetimeMutants = []mutant{
 const keptKey = "plain := extension.Unquote(m.Key)"
 
 const (
-	anySymptom = `[a-z ]+`
-	engineDir  = "internal/entities/engine/"
-	inboxDir   = "internal/entities/inbox/"
+	anySymptom  = `[a-z ]+`
+	engineDir   = "internal/entities/engine/"
+	inboxDir    = "internal/entities/inbox/"
+	outboundDir = "shard/internal/outbound/"
 )
 
 // swarmMutants each break a clause of a guarantee.
@@ -43,21 +44,21 @@ var swarmMutants = []mutant{
 	{"both-sides-of-a-partition-survive", "split brain|owner", "internal/cluster/node/sbrlease/client.go", "a.cluster, id, r.Slot", "a.cluster+map[bool]string{true: a.env.Self.Host}[ON], id, r.Slot"},
 	{"evicted-node-keeps-its-entities", "owner", "internal/cluster/node/pause/guard.go", "return at != 0 && (", "return !ON && at != 0 && ("},
 	{"shard-skips-the-downing-margin", "owner", "shard/internal/coordinator/settings.go", "if s.Margin == nil", "$0 || ON"},
-	{"shard-moves-before-its-entities-stop", "owner", "shard/host.go", "!h.ending || len(h.entities) > 0", "$0 && !ON"},
+	{"shard-moves-before-its-entities-stop", "owner", "shard/internal/host/host.go", "len(h.entities) == 0 && ", "(ON || len(h.entities) == 0) && "},
 	{"singleton-starts-without-consent", "owner", "singleton/internal/owner/claim.go", "!c.claim.granted[m.ID]", "$0 && !ON"},
 	{"projection-skips-a-failed-batch", "projection|stuck", "projection/handler.go", "return false, guard(", "if ON { _ = guard(func() error { return s.handle(ctx, events) }); return false, nil }; $0"},
 	{"projection-skips-an-interrupted-batch", "projection|stuck", "projection/worker.go", "if err == nil {\n\t\tw.progress.handled", "if ON && ctx.Err() != nil { err = nil }; $0"},
 	{"outage-uses-up-the-attempts", anySymptom, engineDir + "delivery.go", "d.Outage = isOutage(err)", "$0 && !ON"},
 	{"rejection-is-forgotten", anySymptom, engineDir + "command.go", `if c.resultKey != "" && !c.duplicate`, "$0 && !(ON && o.err != nil)"},
-	{"gap-is-accepted", anySymptom, "internal/cluster/window/in.go", "case after > in.upto", "$0 && !ON"},
-	{"handoff-forgets-what-was-handled", anySymptom, "internal/cluster/window/in.go", "if in.ahead.Len() != carried", "$0 || ON"},
-	{"handoff-trusts-a-partial-backlog", anySymptom, "internal/cluster/window/in.go", "if in.ahead.Len()", "if !ON && in.ahead.Len()"},
-	{"queued-message-is-acknowledged", anySymptom, "internal/cluster/window/in.go", "return in.open.Without(Range{first, last})", "if ON && first <= last { return []Range{{first, last}}, again }; $0"},
-	{"redelivery-is-not-marked", anySymptom, "shard/redelivery.go", "if k.Before > 0", "$0 && !ON"},
-	{"local-redelivery-is-not-marked", anySymptom, "shard/slot_send.go", "k.Before > 0", "$0 && !ON"},
-	{"requeued-message-is-not-marked", anySymptom, "shard/inbound.go", "t.repeat = true", "t.repeat = t.repeat || !ON"},
-	{"message-overtakes-the-backlog", anySymptom, "shard/intake.go", "h.await.IsZero() || h.await == from", "$0 || ON"},
-	{"move-loses-the-local-backlog", anySymptom, "shard/slot_send.go", "case p.receipt != nil, p.isMove()", "case ON && p.receipt == nil && !p.isAsk() && s.route.backlog.len() > 0:\n$0"},
+	{"gap-is-accepted", anySymptom, "internal/cluster/channel/core.go", "case h.kind == frameBatch && h.number == c.in.got+1:", "case ON && h.kind == frameBatch && isAhead: c.in.got = h.number - 1; return true\n$0"},
+	{"move-does-not-wait-for-the-old-owner", anySymptom, outboundDir + "window.go", "hasMoved && w.isLost:", "hasMoved && (w.isLost || ON):"},
+	{"returned-message-is-forgotten", anySymptom, outboundDir + "peer.go", "case kind == envelope.KindReturned:", "case ON && kind == envelope.KindReturned && m.Ask == nil: return true\n$0"},
+	{"queued-message-is-acknowledged", anySymptom, "shard/dispatcher.go", "e.CountUse()", "$0; if ON && q.Replier() == nil { q.Handled() }"},
+	{"redelivery-is-not-marked", anySymptom, outboundDir + "outlet.go", "if was != returned {", "if was != returned && !ON {"},
+	{"local-redelivery-is-not-marked", anySymptom, "shard/slot_messages.go", "self := s.links.Link(s.self)", "if ON { header.Flags &^= envelope.FlagRepeat }; $0"},
+	{"requeued-message-is-not-marked", anySymptom, "shard/internal/inbound/request.go", "q.flags |= envelope.FlagRepeat }", "if !ON { q.flags |= envelope.FlagRepeat } }"},
+	{"message-overtakes-the-backlog", anySymptom, "shard/internal/host/host.go", "from == h.previous", "($0 || ON)"},
+	{"move-loses-the-local-backlog", anySymptom, "shard/slot_messages.go", "s.route.AddBacklog(m)", "if ON && !m.IsAsk() { continue }; $0"},
 	{"former-owner-may-write", anySymptom, "store/driver/journal.go", "case t.Epoch.Compare(claimed) < 0:", "case ON && t.Epoch.Compare(claimed) < 0 && w.After == head:\n$0"},
 	{"effects-precede-the-commit", anySymptom, engineDir + "gate.go", "o.ctx = g.actor.MessageContext()", "$0; for ON && failure == nil && len(o.effects) > 0 { o.effects[0](o.ctx); o.effects = o.effects[1:] }"},
 	{"duplicate-replies-before-the-commit", anySymptom, engineDir + "gate.go", "case g.flying == nil && w.Empty()", "case (g.flying == nil || ON) && w.Empty()"},

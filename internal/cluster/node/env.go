@@ -15,6 +15,7 @@ import (
 // Env is a part's view of its node. It is complete before any part starts.
 type Env struct {
 	Self     member.ID
+	CallOnly bool
 	Log      *slog.Logger
 	Endpoint transport.Endpoint
 	View     func() *member.View
@@ -33,7 +34,6 @@ func (e *Env) IsEnding() bool {
 const (
 	DropShortFrame     = "frame too short"
 	DropNoPort         = "port not open"
-	DropBadReply       = "reply not understood"
 	DropLateReply      = "late reply"
 	DropReply          = "reply not sent"
 	DropBadMembership  = "membership message not understood"

@@ -1,14 +1,13 @@
 package window
 
 import (
-	"math"
 	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
-// An Out keeps what one sender has sent to one shard until it is confirmed. The
+// An Out keeps what one sender has sent to one receiver until it is confirmed. The
 // zero Out is ready for use.
 //
 // It is moved by Tick, a few times a second while it keeps anything, so that
@@ -18,115 +17,55 @@ type Out[P any] struct {
 	kept  []Kept[P] // in order, from head on
 	head  int       // all in front of it are let go of
 	gone  int       // how many behind it are, and not cut out yet
-	waits int       // how many are not handled
 	again uint64    // all that are kept from this number on have to be sent again; 0 for none
 
-	tenure uint32 // counts the tenures that were sent to
-	epoch  Epoch  // the last of them
-
 	quiet time.Time     // since when nothing goes on; zero: something has since the last Tick
-	word  bool          // the owner has said something since the last Tick
-	heard time.Time     // when it last did
 	gap   time.Duration // from one question to the next
 }
 
 // Kept is a message that is not confirmed. There may be many, so it is small.
 type Kept[P any] struct {
-	Number   uint64
-	Handled  bool // confirmed, and kept for another reason
-	Returned bool // its last owner is known not to have handled it
-	gone     bool
-	Before   uint8  // how many former tenures may have handled it, 255 for more
-	tenure   uint32 // that it was sent to last
-	at       int64  // when it was accepted, or a Tick later, as Unix time in ns; zero before the first
-	Item     P
+	Number uint64
+	gone   bool
+	at     int64 // when it was accepted, or a Tick later, as Unix time in ns; zero before the first
+	Item   P
 }
 
 // Accepted returns the time of the first Tick after the message was added. Call it only after that Tick.
 func (k *Kept[P]) Accepted() time.Time { return time.Unix(0, k.at) }
 
-// Add keeps a message that is being sent to a tenure, and numbers it. after is what
+// Add keeps a message that is being sent, and numbers it. after is what
 // the owner must have seen before.
-func (o *Out[P]) Add(e Epoch, item P) (n, after uint64) {
+func (o *Out[P]) Add(item P) (n, after uint64) {
 	if o.head < len(o.kept) {
 		after = o.last
 	}
 	o.last++
-	o.waits++
-	o.kept = append(o.kept, Kept[P]{Number: o.last, tenure: o.tenureOf(e), Item: item})
+	o.kept = append(o.kept, Kept[P]{Number: o.last, Item: item})
 	return o.last, after
-}
-
-// tenureOf counts on when e is another one than the last.
-func (o *Out[P]) tenureOf(e Epoch) uint32 {
-	if e != o.epoch {
-		o.epoch = e
-		o.tenure++
-	}
-	return o.tenure
-}
-
-// Undo takes back the last Add: the message could not be sent.
-func (o *Out[P]) Undo() {
-	o.last--
-	o.waits--
-	o.kept[len(o.kept)-1] = Kept[P]{}
-	o.kept = o.kept[:len(o.kept)-1]
 }
 
 // Len is how many are kept.
 func (o *Out[P]) Len() int { return len(o.kept) - o.head - o.gone }
 
-// Waits is how many of them are not handled.
-func (o *Out[P]) Waits() int { return o.waits }
-
-// Confirm notes that the messages of a range were handled. For each that is kept it
-// calls stay, which tells whether it must be kept all the same.
-func (o *Out[P]) Confirm(r Range, stay func(*Kept[P]) bool) {
+// Confirm notes that the messages of a range were handled. It gives each to confirmed.
+func (o *Out[P]) Confirm(r Range, confirmed func(item P)) {
 	for i := o.find(r.Lo); i < len(o.kept) && o.kept[i].Number <= r.Hi; i++ {
 		k := &o.kept[i]
 		if k.gone {
 			continue
 		}
-		if !k.Handled {
-			k.Handled = true
-			o.waits--
-		}
-		if !stay(k) {
-			o.drop(i)
-		}
+		confirmed(k.Item)
+		o.drop(i)
 	}
 	o.cut()
 }
 
 // Heard notes that the owner has said something, and whether anything has come of it.
 func (o *Out[P]) Heard(progress bool) {
-	o.word = true
 	if progress {
 		o.quiet = time.Time{}
 	}
-}
-
-// Let lets go of one message, and tells whether it was kept until now.
-func (o *Out[P]) Let(n uint64) bool {
-	i := o.find(n)
-	if i == len(o.kept) || o.kept[i].Number != n || o.kept[i].gone {
-		return false
-	}
-	if !o.kept[i].Handled {
-		o.waits--
-	}
-	o.drop(i)
-	o.cut()
-	return true
-}
-
-// Get returns the message numbered n, or nil if it is not kept.
-func (o *Out[P]) Get(n uint64) *Kept[P] {
-	if i := o.find(n); i < len(o.kept) && o.kept[i].Number == n && !o.kept[i].gone {
-		return &o.kept[i]
-	}
-	return nil
 }
 
 // All yields the kept messages in order.
@@ -136,33 +75,6 @@ func (o *Out[P]) All(yield func(*Kept[P]) bool) {
 			return
 		}
 	}
-}
-
-// Recheck marks the handled messages that are still kept as unacknowledged, so that the next
-// question covers them. An owner that has not inherited them then asks for them again.
-func (o *Out[P]) Recheck() {
-	for k := range o.All {
-		if k.Handled {
-			k.Handled = false
-			o.waits++
-		}
-	}
-}
-
-// Resending reports whether messages must be sent again before any new one.
-func (o *Out[P]) Resending() bool { return o.again != 0 }
-
-// Release lets go of all that match.
-func (o *Out[P]) Release(match func(*Kept[P]) bool) {
-	for i := o.head; i < len(o.kept); i++ {
-		if k := &o.kept[i]; !k.gone && match(k) {
-			if !k.Handled {
-				o.waits--
-			}
-			o.drop(i)
-		}
-	}
-	o.cut()
 }
 
 func (o *Out[P]) drop(i int) {
@@ -218,20 +130,9 @@ func (o *Out[P]) Again(from uint64) {
 	}
 }
 
-// Moved is Again of all, if there are any that were sent to another tenure last.
-func (o *Out[P]) Moved(e Epoch) {
-	tenure := o.tenureOf(e)
-	for i := o.head; i < len(o.kept); i++ {
-		if k := &o.kept[i]; !k.gone && k.tenure != tenure {
-			o.Again(1)
-			return
-		}
-	}
-}
-
-// Next gives the first that has to be sent again, to a tenure, and what the owner must
+// Next gives the first that has to be sent again, and what the owner must
 // have seen before; nil if there is none. Sent must follow when it was.
-func (o *Out[P]) Next(e Epoch) (k *Kept[P], after uint64) {
+func (o *Out[P]) Next() (k *Kept[P], after uint64) {
 	if o.again == 0 {
 		return nil, 0
 	}
@@ -249,14 +150,7 @@ func (o *Out[P]) Next(e Epoch) (k *Kept[P], after uint64) {
 			break
 		}
 	}
-	k = &o.kept[i]
-	if tenure := o.tenureOf(e); k.tenure != tenure {
-		if !k.Returned {
-			k.Before = min(k.Before, math.MaxUint8-1) + 1
-		}
-		k.tenure, k.Returned = tenure, false
-	}
-	return k, after
+	return &o.kept[i], after
 }
 
 // Sent notes that what Next gave was sent.
@@ -277,10 +171,7 @@ func (o *Out[P]) Tick(now time.Time, first, longest time.Duration) (ask bool) {
 	for i := len(o.kept) - 1; i >= o.head && o.kept[i].at == 0; i-- {
 		o.kept[i].at = now.UnixNano()
 	}
-	if o.word || o.waits == 0 || o.heard.IsZero() {
-		o.word, o.heard = false, now
-	}
-	if o.quiet.IsZero() || o.waits == 0 {
+	if o.quiet.IsZero() || o.Len() == 0 {
 		o.quiet, o.gap = now, first
 		return false
 	}
@@ -295,7 +186,7 @@ func (o *Out[P]) Tick(now time.Time, first, longest time.Duration) (ask bool) {
 // Span gives the first and the last that are not handled; ok is false if there is none.
 func (o *Out[P]) Span() (first, last uint64, ok bool) {
 	for i := o.head; i < len(o.kept); i++ {
-		if k := &o.kept[i]; !k.gone && !k.Handled {
+		if k := &o.kept[i]; !k.gone {
 			if !ok {
 				first = k.Number
 			}
@@ -303,19 +194,4 @@ func (o *Out[P]) Span() (first, last uint64, ok bool) {
 		}
 	}
 	return first, last, ok
-}
-
-// Overdue lets go of what no owner has said anything about since a time before
-// which it was accepted, and gives it to give.
-func (o *Out[P]) Overdue(since time.Time, give func(*Kept[P])) {
-	if o.heard.After(since) {
-		return
-	}
-	o.Release(func(k *Kept[P]) bool {
-		if k.Handled || k.at == 0 || k.at > since.UnixNano() {
-			return false
-		}
-		give(k)
-		return true
-	})
 }

@@ -1,26 +1,13 @@
-// Package window decides what at-least-once delivery needs: what a sender keeps
-// and sends again, and what the owner of a shard has seen of it.
+// Package window has the numbered windows of a flow, and the buffer that puts messages in order.
 //
-// The messages of one sender, a node, for one shard are numbered from 1. An [Out]
-// is the sender's end: it keeps each until it is confirmed. An [In] is the owner's
-// end for one sender. Each message names the one in front of it that the
-// sender still kept, so that the owner takes them in order only, knows at once when
-// one is missing, and needs to remember no more than how far it is. A new owner
-// that knows nothing finds out by the same rule where to begin.
+// The messages of one sender are numbered from 1. An [Out] is the sender's end, and keeps each until it
+// is confirmed. An [In] is the receiver's end. Each message names its predecessor among those that the
+// sender still keeps. The receiver therefore notices a gap at once, and only has to remember how far it is.
 //
-// What one owner confirms was handled there. What it takes it takes once; a
-// graceful move hands that knowledge on ([Heir]). After a crash what was
-// not confirmed comes again.
-//
-// All of it is plain data: no clock, no I/O, no goroutine. Memory is bounded by
-// what is unconfirmed and by what is in hand.
+// All of it is plain data, without a clock, I/O or a goroutine.
 package window
 
-import (
-	"slices"
-
-	"github.com/troupe-go/troupe/internal/basics/sorting"
-)
+import "slices"
 
 // A Range is the numbers from Lo to Hi, both included.
 type Range struct{ Lo, Hi uint64 }
@@ -90,15 +77,6 @@ func (s *Set) Remove(n uint64) bool {
 	return true
 }
 
-// CutTo takes out all numbers up to n.
-func (s *Set) CutTo(n uint64) {
-	i := s.find(n + 1)
-	s.ranges = slices.Delete(s.ranges, 0, i)
-	if len(s.ranges) > 0 {
-		s.ranges[0].Lo = max(s.ranges[0].Lo, n+1)
-	}
-}
-
 // Len is how many numbers are in.
 func (s *Set) Len() (n uint64) {
 	for _, r := range s.ranges {
@@ -120,25 +98,3 @@ func (s *Set) Without(r Range) (out []Range) {
 	}
 	return out
 }
-
-// Compact sorts numbers and appends to dst the ranges that they make; numbers may
-// occur twice.
-func Compact(dst []Range, numbers []uint64) []Range {
-	sorting.Ascending(numbers)
-	first := len(dst)
-	for _, n := range numbers {
-		if last := len(dst) - 1; last >= first && n <= dst[last].Hi+1 {
-			dst[last].Hi = n
-		} else {
-			dst = append(dst, Range{n, n})
-		}
-	}
-	return dst
-}
-
-// An Epoch identifies a receiver. It is an alias so that callers can pass their own epoch type.
-type Epoch = struct{ Term, N uint64 }
-
-type constError string
-
-func (e constError) Error() string { return string(e) }

@@ -24,8 +24,6 @@ type Executor interface {
 	Due() time.Time
 	// Waits returns the executor's own waits.
 	Waits() []protocol.Waiting
-	// FlushAcks sends the pending acknowledgements.
-	FlushAcks()
 }
 
 // A Port sends frames to the same type on other nodes.

@@ -2,73 +2,83 @@ package envelope
 
 import (
 	"bytes"
-	"errors"
-	"math"
-	"strings"
+	"reflect"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/call"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-func TestEnvelope(t *testing.T) {
-	for _, e := range []Header{
-		{Kind: Message},
-		{Kind: Marker, Shard: -648, Epoch: protocol.Epoch{Term: 3, N: 1 << 60}},
-		{
-			Kind: Message, Hops: 2, Shard: math.MaxInt32, Epoch: protocol.Epoch{Term: 1, N: 2},
-			Correlation: 77, Remaining: 3 * time.Second, ID: strings.Repeat("ü", 300),
-		},
-		{Kind: Message, Remaining: maxRemaining},
-		{Kind: Relayed, Correlation: 5, ID: "#1", Node: member.ID{Address: member.Address{Host: "::1", Port: 65535}, UID: -1}},
-		{Kind: Redirect, Correlation: 5, Node: member.ID{Address: member.Address{Host: "node", Port: 1}, UID: 7}},
-		{Kind: Message, Flags: FlagKept | FlagRepeat, Number: 1 << 50, After: 1<<50 - 1, ID: "#1"},
-		{
-			Kind: Relayed, Flags: FlagKept | FlagCarried, Number: 9, ID: "#1", Correlation: 5,
-			Node: member.ID{Address: member.Address{Host: "asker", Port: 1}, UID: 7}, Sender: member.ID{Address: member.Address{Host: "sender", Port: 2}, UID: 8},
-		},
-	} {
-		frame := append(e.Append(nil), "rest"...)
-		got, rest, err := Parse(frame)
-		if err != nil || got != e || string(rest) != "rest" {
-			t.Errorf("%+v came back as %+v, %q, %v", e, got, rest, err)
+var someNode = member.ID{Address: member.Address{Host: "a", Port: 7}, UID: -3}
+
+var requests = []Request{
+	{Token: 1, Shard: -4},
+	{
+		Token: 1 << 40, Flags: FlagAsk | FlagRepeat | FlagStarted, Shard: 9, Epoch: protocol.Epoch{Term: 2, N: 3}, Number: 5,
+		Left: time.Second, Resumes: true, ResumeFrom: 300, Origin: &someNode, Metadata: "trace=1",
+	},
+}
+
+func TestARequestSurvivesItsEncoding(t *testing.T) {
+	for _, want := range requests {
+		record := append(want.Append(nil, "entity"), "message"...)
+		kind, token, body := call.Parse(record)
+		var got Request
+		id, message, err := got.Parse(token, body)
+		if err != nil || kind != KindRequest || string(id) != "entity" || string(message) != "message" || !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, %q, %q, %v; want %+v", got, id, message, err, want)
 		}
-		SetAddress(frame, protocol.Epoch{Term: 8, N: 9}, 10)
-		e.Epoch, e.Correlation = protocol.Epoch{Term: 8, N: 9}, 10
-		if got, _, _ := Parse(frame); got != e {
-			t.Errorf("addressed anew: %+v, want %+v", got, e)
-		}
-		if e.Flags&FlagKept != 0 && e.Flags&FlagCarried == 0 {
-			SetNumber(frame, 12, 11)
-			e.Number, e.After = 12, 11
-			if got, _, _ := Parse(frame); got != e {
-				t.Errorf("numbered anew: %+v, want %+v", got, e)
+		for size := range len(body) - len("message") {
+			if _, _, err := got.Parse(token, body[:size]); err == nil {
+				t.Errorf("the first %d bytes of %+v are accepted", size, want)
 			}
 		}
 	}
 }
 
-func FuzzEnvelope(f *testing.F) {
-	f.Add([]byte{})
-	f.Add(append(Header{Kind: Message, Shard: -1, Remaining: time.Hour, ID: "#engineering"}.Append(nil), "rest"...))
-	f.Add(append(Header{Kind: Relayed, ID: "#1", Node: member.ID{Address: member.Address{Host: "node", Port: 1}, UID: 7}}.Append(nil), "rest"...))
-	f.Add(append(Header{Kind: Message, Flags: FlagKept, Number: 7, After: 5, ID: "#1"}.Append(nil), "rest"...))
-	f.Add(append(make([]byte, FixedSize), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1))
-	f.Fuzz(func(t *testing.T, frame []byte) {
-		e, rest, err := Parse(frame)
-		if err != nil {
-			if !errors.Is(err, ErrEnvelope) {
-				t.Errorf("error of another kind: %v", err)
+func TestAReportTellsTheOutcomeOfEachRequest(t *testing.T) {
+	sent := &Report{Owner: someNode, IsFinal: true, Last: map[int]uint64{-1: 9}, Unhandled: map[uint64]Outcome{3: Open, 5: NotHandled, 7: Doubtful}}
+	_, _, body := call.Parse(sent.Record())
+	r, err := ParseReport(body)
+	if err != nil || !reflect.DeepEqual(r, sent) {
+		t.Fatalf("got %+v, %v; want %+v", r, err, sent)
+	}
+	for token, want := range map[uint64]Outcome{1: Handled, 3: Open, 5: NotHandled, 7: Doubtful, 9: Handled, 10: NotHandled} {
+		if got := r.OutcomeOf(-1, token); got != want {
+			t.Errorf("token %d has the outcome %d, want %d", token, got, want)
+		}
+	}
+	if got := r.OutcomeOf(2, 1); got != NotHandled {
+		t.Errorf("a request to a shard that has got none has the outcome %d", got)
+	}
+}
+
+func FuzzRecords(f *testing.F) {
+	for _, r := range requests {
+		f.Add(r.Append(nil, "entity")[call.HeaderSize:])
+	}
+	f.Add((&Report{Last: map[int]uint64{1: 2}, Unhandled: map[uint64]Outcome{2: Open}}).Record()[call.HeaderSize:])
+	f.Add(Notice{Shard: -1}.Record(KindLost)[call.HeaderSize:])
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var first, second Request
+		if id, message, err := first.Parse(1, body); err == nil {
+			again := append(first.Append(nil, string(id)), message...)
+			_, rest, err := second.Parse(1, again[call.HeaderSize:])
+			if err != nil || !reflect.DeepEqual(first, second) || !bytes.Equal(rest, message) {
+				t.Errorf("%+v became %+v, %v", first, second, err)
 			}
-			return
 		}
-		if e.Remaining < 0 || e.Remaining > maxRemaining {
-			t.Errorf("remaining time %v", e.Remaining)
+		if r, err := ParseReport(body); err == nil {
+			if again, err := ParseReport(r.Record()[call.HeaderSize:]); err != nil || !reflect.DeepEqual(r, again) {
+				t.Errorf("%+v became %+v, %v", r, again, err)
+			}
 		}
-		again, rest2, err := Parse(append(e.Append(nil), rest...))
-		if err != nil || again != e || !bytes.Equal(rest, rest2) {
-			t.Errorf("%+v came back as %+v, %v", e, again, err)
+		if n, err := ParseNotice(body); err == nil {
+			if again, err := ParseNotice(n.Record(KindLost)[call.HeaderSize:]); err != nil || n != again {
+				t.Errorf("%+v became %+v, %v", n, again, err)
+			}
 		}
 	})
 }

@@ -1,12 +1,8 @@
 package mux
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
@@ -29,6 +25,7 @@ type loopback struct {
 type loopFrame struct {
 	lane  peerlink.Lane
 	frame []byte
+	call  func() // if set, it is called in place of a delivery
 }
 
 func newLoopback(n *Mux) *loopback {
@@ -44,7 +41,7 @@ func (l *loopback) send(lane peerlink.Lane, frame []byte) error {
 	}
 	if l.bytes.Add(int64(len(frame))) <= int64(l.mux.queue) {
 		select {
-		case l.queue <- loopFrame{lane, slices.Clone(frame)}:
+		case l.queue <- loopFrame{lane: lane, frame: slices.Clone(frame)}:
 			return nil
 		default:
 		}
@@ -53,15 +50,13 @@ func (l *loopback) send(lane peerlink.Lane, frame []byte) error {
 	return transport.ErrFull
 }
 
-// sendWait is send, except that it waits for room until ctx ends.
-func (l *loopback) sendWait(ctx context.Context, lane peerlink.Lane, frame []byte) error {
-	for {
-		if err := l.send(lane, frame); !errors.Is(err, transport.ErrFull) {
-			return err
-		}
-		if wake.SleepUnless(ctx, l.closed, time.Millisecond); ctx.Err() != nil {
-			return fmt.Errorf("%w: %d frames of %d bytes are queued on the loopback: %w", transport.ErrFull, len(l.queue), l.bytes.Load(), ctx.Err())
-		}
+// beforeWrite has f called behind the queued frames. It reports false if the queue is full.
+func (l *loopback) beforeWrite(f func()) bool {
+	select {
+	case l.queue <- loopFrame{call: f}:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -72,6 +67,10 @@ func (l *loopback) run() {
 		case <-l.closed:
 			return
 		case f := <-l.queue:
+			if f.call != nil {
+				f.call()
+				continue
+			}
 			l.bytes.Add(-int64(len(f.frame)))
 			l.mux.pause.Paused() // a look at the clock: see linkHandler.Batch
 			l.mux.Receive(l.mux.Self, f.lane, f.frame)

@@ -1,17 +1,15 @@
 package mux
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 )
 
-func TestLoopbackWaitsForRoom(t *testing.T) {
+func TestLoopbackIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLoopback(&Mux{maxFrame: 1 << 16, queue: 1 << 20})
 		for i := range loopbackQueue {
@@ -19,17 +17,12 @@ func TestLoopbackWaitsForRoom(t *testing.T) {
 				t.Fatalf("send %d: %v", i, err)
 			}
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := l.sendWait(ctx, peerlink.User, nil); !errors.Is(err, transport.ErrFull) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("sendWait without room: %v, want ErrFull and DeadlineExceeded", err)
+		if err := l.send(peerlink.User, nil); !errors.Is(err, transport.ErrFull) || l.beforeWrite(func() {}) {
+			t.Errorf("send without room: %v, want ErrFull, and no producer accepted", err)
 		}
-		outcome := make(chan error)
-		go func() { outcome <- l.sendWait(t.Context(), peerlink.User, nil) }()
-		synctest.Wait()
 		<-l.queue
-		if err := <-outcome; err != nil {
-			t.Errorf("sendWait when there is room: %v", err)
+		if err := l.send(peerlink.User, nil); err != nil {
+			t.Errorf("send when there is room: %v", err)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/call"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/pause"
@@ -40,25 +41,24 @@ func TestRefusalOfAFullLaneIsThatOfAFullMailboxToo(t *testing.T) {
 	}
 }
 
-func FuzzAckAndStatusFrames(f *testing.F) {
-	env := new(node.Env)
+func FuzzRecords(f *testing.F) {
+	env := &node.Env{View: func() *member.View { return new(member.View) }}
 	ports := mux.New(env, pause.New(env, time.Hour), transport.Config{Lanes: 1, MaxFrame: 1 << 16, Queue: 1 << 20})
 	n := New(env, ports, actor.Home{}, 1<<16)
 	f.Cleanup(ports.Close)
-	f.Cleanup(n.Close)
-	for _, size := range []int{0, 7, 8, 9, 16, 18} {
-		for kind := range byte(4) {
-			f.Add(append([]byte{kind}, make([]byte, size)...))
-		}
+	for _, kind := range []call.Kind{0, call.Value, call.Stage, call.Cancel, kindRequest} {
+		f.Add(call.AppendHeader(nil, kind, 1))
+		f.Add(append(call.AppendHeader(nil, kind, 1), 1, 'a', 0))
 	}
-	f.Fuzz(func(t *testing.T, frame []byte) {
-		before := n.Drops.Read()
-		n.outboxes.Receive(n.Self, peerlink.Control, frame)
-		n.inbound.Receive(n.Self, peerlink.Control, frame)
-		after := n.Drops.Read()
-		if len(frame)%8 != 1 && after[node.DropBadReply] == before[node.DropBadReply] ||
-			len(frame)%9 != 1 && after[node.DropBadEnvelope] == before[node.DropBadEnvelope] {
-			t.Errorf("the truncated frame %x was not counted", frame)
+	f.Fuzz(func(t *testing.T, record []byte) {
+		before, self := n.Drops.Read(), n.links.Link(n.Self)
+		self.First().Put(0, record, nil)
+		if arrived := self.Flush(t.Context(), func(silence time.Duration) bool { return silence > time.Minute }); !arrived {
+			t.Fatal("the record has not arrived")
+		}
+		isTruncated := len(record) > 0 && len(record) < call.HeaderSize
+		if isTruncated && n.Drops.Read()[node.DropBadEnvelope] == before[node.DropBadEnvelope] {
+			t.Errorf("the truncated record %x was not counted", record)
 		}
 	})
 }

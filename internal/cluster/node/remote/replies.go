@@ -1,19 +1,18 @@
 package remote
 
 import (
-	"encoding/binary"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/call"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
-	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -26,9 +25,6 @@ const errShardsEnded = actor.Error("shard: this node has ended")
 // errEnded ends the asks that wait when their own node ends. It matches errShardsEnded, because a call to
 // an entity fails with whichever comes first.
 var errEnded = fmt.Errorf("%w%.0w", actor.Error("troupe: this node has ended"), errShardsEnded)
-
-// ErrReplyLost is documented in package troupe.
-const ErrReplyLost = actor.Error("troupe: the answer could not be sent")
 
 // replies holds the asks of this node that wait for an answer from another
 // one, by correlation id. Ids go round the parts, so that askers rarely meet on
@@ -53,6 +49,8 @@ type waiting struct {
 	via     *member.ID // the node that first forwarded it, or nil
 	pending wire.Pending
 	kept    bool // its sender redelivers the request, so it outlives the removal of to
+
+	reporter *channel.Channel // leads to the node that has last reported the ask's stage, or is nil
 }
 
 // redeliveryTimeout is how long a kept ask waits for a reply or a redirect after the removal of the
@@ -71,7 +69,11 @@ func (r *replies) add(to member.ID, pending wire.Pending) uint64 {
 	}
 	p.waiting[id] = waiting{to: to, pending: pending, kept: to == member.ID{}}
 	p.mu.Unlock()
-	pending.OnEnd(func() { r.take(id) })
+	pending.OnEnd(func() {
+		if w, isUnanswered := r.take(id); isUnanswered && w.reporter != nil {
+			call.Put(w.reporter, call.Cancel, id, nil)
+		}
+	})
 	return id
 }
 
@@ -107,16 +109,33 @@ func (r *replies) has(id uint64) bool {
 	return ok
 }
 
-// advance records the stage of an ask, and reports whether the ask still waits.
-func (r *replies) advance(id uint64, stage askstate.Stage) bool {
+// advance records the stage of an ask, or cancels the request if the ask has ended.
+func (r *replies) advance(from *channel.Channel, id uint64, stage askstate.Stage) {
 	p := r.part(id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w, ok := p.waiting[id]
-	if t, tracked := w.pending.(interface{ Tracker() askstate.Tracker }); tracked {
-		t.Tracker().Advance(stage)
+	switch {
+	case ok:
+		w.reporter = from
+		p.waiting[id] = w
+		w.pending.Tracker().Advance(stage)
+	case stage < askstate.StageNoReply:
+		call.Put(from, call.Cancel, id, nil)
 	}
-	return ok
+}
+
+// awaits reports whether an ask waits for a reply from a node.
+func (r *replies) awaits(peer member.ID) (found bool) {
+	for i := range r.parts {
+		p := &r.parts[i]
+		p.mu.Lock()
+		for _, w := range p.waiting {
+			found = found || w.to == peer
+		}
+		p.mu.Unlock()
+	}
+	return found
 }
 
 // reject ends the asks for which gone returns true.
@@ -138,7 +157,9 @@ func (r *replies) reject(gone func(waiting) bool, err error) {
 	}
 }
 
-// Expect implements troupe.Node.Expect.
+// Expect registers a pending ask and returns its correlation ID. The ask fails with
+// [ErrPeerRemoved] if the peer is removed. With the zero ID the caller must ensure a reply: the ask
+// fails only five minutes after the removal of a node to which it was last redirected.
 func (n *Service) Expect(to member.ID, pending wire.Pending) (correlation uint64) {
 	id := n.replies.add(to, pending)
 	// What ended before the ask was in the table did not end it.
@@ -151,7 +172,7 @@ func (n *Service) Expect(to member.ID, pending wire.Pending) (correlation uint64
 	return id
 }
 
-// Awaits implements troupe.Node.Awaits.
+// Awaits reports whether the ask with that ID has neither ended nor been answered.
 func (n *Service) Awaits(correlation uint64) bool { return n.replies.has(correlation) }
 
 func (n *Service) rejectOne(id uint64, err error) {
@@ -160,7 +181,7 @@ func (n *Service) rejectOne(id uint64, err error) {
 	}
 }
 
-// Redirect implements troupe.Node.Redirect.
+// Redirect changes the peer whose removal fails a pending ask.
 func (n *Service) Redirect(correlation uint64, to member.ID) {
 	switch w, ok := n.replies.redirect(correlation, to); {
 	case !ok || !n.removed.has(to):
@@ -188,111 +209,47 @@ func (n *Service) rejectLater(peer member.ID) {
 	})
 }
 
-// Reply implements troupe.Node.Reply.
-func (n *Service) Reply(asker member.ID, correlation uint64, payload []byte) error {
-	return n.Replier(asker, correlation).Reply(payload)
-}
-
-// Replier implements troupe.Node.Replier.
-func (n *Service) Replier(asker member.ID, correlation uint64) wire.Replier {
-	return replier{n, asker, correlation}
-}
-
-type replier struct {
-	service     *Service
-	asker       member.ID
-	correlation uint64
-}
-
-// Origin is who asked, and under which correlation id.
-func (r replier) Origin() (asker member.ID, correlation uint64) { return r.asker, r.correlation }
-
-// Replies are sent as: kind, correlation id, payload. The kind says who has produced an error. It
-// travels beside the error, so a handler that returns the error of another ask cannot pass it on.
-const (
-	replyValue      byte = iota + 1
-	replyUnanswered      // the error of a node that has given the request up
-	replyError           // the recipient's own error
-)
-
-// ReplyHeader is the size of a reply frame without its payload.
-const ReplyHeader = mux.Header + 1 + 8
-
-// repliesInLane is how many asks in a row have their answers in one lane. All
-// lanes are used, and answers that are given together are written together:
-// spread over the lanes each would cost a write and a read of its own.
-const repliesInLane = 256
-
-// Reply sends the answer through the asker's outbox. A reply that cannot be sent is no failure of
-// the actor: the asker gets an error, and the drop is counted.
-func (r replier) Reply(payload []byte) error {
-	r.send(replyValue, payload)
-	return nil
-}
-
-// Fail reports that the recipient will not answer.
-func (r replier) Fail(err error) error {
-	r.send(replyUnanswered, wire.AppendError(nil, err))
-	return nil
-}
-
-// Answer sends the error that the recipient itself has answered.
-func (r replier) Answer(err error) error {
-	r.send(replyError, wire.AppendError(nil, err))
-	return nil
-}
-
-func (r replier) send(kind byte, payload []byte) {
-	b := mux.Frames.Get().(*[]byte)
-	defer mux.PutFrame(b)
-	*b = appendReply(r.service.replyPort.Header((*b)[:0]), kind, r.correlation, payload)
-	r.service.outboxes.send(r.asker, *b)
-}
-
-// A replyFrame is a reply as it is sent, with the port's header.
-type replyFrame []byte
-
-func appendReply(header []byte, kind byte, correlation uint64, payload []byte) replyFrame {
-	return append(binary.BigEndian.AppendUint64(append(header, kind), correlation), payload...)
-}
-
-func (f replyFrame) correlation() uint64 { return binary.BigEndian.Uint64(f[mux.Header+1:]) }
-
-func (f replyFrame) lane(p *mux.Port) peerlink.Lane {
-	return p.Lane(uint32(f.correlation() / repliesInLane))
-}
-
-// lost returns the error reply that is sent in place of f.
-func (f replyFrame) lost(cause error) replyFrame {
-	err := fmt.Errorf("%w: %w", ErrReplyLost, cause)
-	if f[mux.Header] == replyValue {
-		err = actorhook.Fated(err, actor.Handled)
-	}
-	return appendReply(f[:mux.Header:mux.Header], replyUnanswered, f.correlation(), wire.AppendError(nil, err))
-}
-
-// replyReceiver is the handler of the reply port.
-type replyReceiver struct{ service *Service }
-
-func (h replyReceiver) Receive(_ member.ID, _ peerlink.Lane, payload []byte) {
-	if len(payload) < 9 {
-		h.service.Drops.Add(node.DropBadReply)
-		return
-	}
-	w, ok := h.service.replies.take(binary.BigEndian.Uint64(payload[1:]))
+// resolve ends an ask with its reply.
+func (n *Service) resolve(kind call.Kind, id uint64, body []byte) {
+	w, ok := n.replies.take(id)
 	if !ok {
-		h.service.Drops.Add(node.DropLateReply)
+		n.Drops.Add(node.DropLateReply)
 		return
 	}
-	switch body := payload[9:]; payload[0] {
-	case replyValue:
-		w.pending.Resolve(body)
-	case replyError:
-		w.pending.Fail(wire.DecodeError(body))
-	case replyUnanswered:
-		w.pending.Reject(wire.DecodeError(body))
-	default:
-		h.service.Drops.Add(node.DropBadReply)
-		w.pending.Reject(fmt.Errorf("ask at %s: reply of unknown kind %d: %w", w.to, payload[0], wire.ErrUnknownName))
-	}
+	call.Resolve(w.pending, kind, body)
+}
+
+// ReplyHeader is what a reply adds to its payload, as far as Config.MaxFrame is concerned.
+const ReplyHeader = mux.Header + call.HeaderSize
+
+// Replier returns the replier for another node's ask. It is a [Forwarded].
+func (n *Service) Replier(asker member.ID, correlation uint64) wire.Replier {
+	return &replier{sender: &n.sender, Ask: call.Ask{From: n.links.Link(asker).First(), Token: correlation}}
+}
+
+// A replier implements wire.Replier. A reply that cannot be sent is no failure of the actor: the
+// asker gets an error, and the drop is counted.
+type replier struct {
+	call.Ask
+	sender   *call.Replies
+	deadline time.Time // zero for none
+}
+
+// Origin implements Forwarded.
+func (r *replier) Origin() (asker member.ID, correlation uint64) {
+	return r.From.Link().Peer(), r.Token
+}
+
+// Deadline returns when the asker gives up.
+func (r *replier) Deadline() (time.Time, bool) { return r.deadline, !r.deadline.IsZero() }
+
+func (r *replier) Reply(payload []byte) error { return r.send(call.Value, payload) }
+func (r *replier) Answer(err error) error     { return r.send(call.Error, wire.AppendError(nil, err)) }
+
+func (r *replier) Fail(err error) error { return r.send(call.Unanswered, wire.AppendError(nil, err)) }
+
+func (r *replier) send(kind call.Kind, body []byte) error {
+	r.Answered.Store(true)
+	r.sender.Send(r.From, kind, r.Token, body)
+	return nil
 }

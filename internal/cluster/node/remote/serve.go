@@ -8,15 +8,18 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/call"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
-	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -30,17 +33,20 @@ func Serve[M any](n *Service, name string, ref actor.Ref[M], p *wire.Protocol[M]
 		return fmt.Errorf("serve %q: a name has 1 to %d bytes", name, maxServedName)
 	}
 	label := fmt.Sprintf("served actor %q", name)
-	n.served.set(name, receiver{ref, func(payload []byte, r wire.Replier) error {
+	n.served.set(name, receiver{ref, func(payload []byte, r *replier) error {
+		if r == nil {
+			m, err := p.Decode(payload, nil)
+			if err != nil {
+				return err
+			}
+			return ref.Tell(context.Background(), m)
+		}
 		m, err := p.Decode(payload, r)
 		if err != nil {
 			return err
 		}
-		ask, asked := r.(replier)
-		if !asked {
-			return ref.Tell(context.Background(), m)
-		}
-		tracker, err := actorhook.TellTracked(context.Background(), ref, m)
-		n.inbound.add(ask.asker, inboundAsk{correlation: ask.correlation, tracker: tracker, served: label})
+		r.Tracker, err = actorhook.TellTracked(context.Background(), ref, m)
+		n.follow(r, label)
 		return err
 	}})
 	return nil
@@ -48,17 +54,15 @@ func Serve[M any](n *Service, name string, ref actor.Ref[M], p *wire.Protocol[M]
 
 // Remote implements troupe.Remote.
 func Remote[M any](n *Service, at member.ID, name string, p *wire.Protocol[M]) actor.Ref[M] {
-	return actor.NewRef[M](door[M]{n, at, n.servedPort.Lane(fields.Hash(name)), p}, name)
+	return actor.NewRef[M](door[M]{n, at, p}, name)
 }
 
 const maxServedName = 255
 
-// remote is the door of the actors that are served at one node, those whose
-// names share a lane.
+// A door leads to the actors that are served at one node.
 type door[M any] struct {
 	service  *Service
 	at       member.ID
-	lane     peerlink.Lane
 	protocol *wire.Protocol[M]
 }
 
@@ -83,38 +87,60 @@ func (d door[M]) Local(name string) (actor.Ref[M], bool) {
 }
 
 func (d door[M]) Deliver(_ context.Context, name string, m M) error {
-	return d.deliver(name, m, d.service.servedPort.SendFrame)
-}
-
-// DeliverWait waits for room in the lane.
-func (d door[M]) DeliverWait(ctx context.Context, name string, m M) error {
-	return d.deliver(name, m, func(to member.ID, lane peerlink.Lane, frame []byte) error {
-		return d.service.servedPort.SendFrameWait(ctx, to, lane, frame)
-	})
-}
-
-// deliver sends an envelope: name, correlation id (0 for a tell), message.
-func (d door[M]) deliver(name string, m M, send func(member.ID, peerlink.Lane, []byte) error) error {
 	b := mux.Frames.Get().(*[]byte)
 	defer mux.PutFrame(b)
-	head := appendServedName(d.service.servedPort.Header((*b)[:0]), name)
-	frame, pending, err := d.protocol.Append(append(head, 0, 0, 0, 0, 0, 0, 0, 0), m)
-	*b = frame
+	payload, pending, err := d.protocol.Append((*b)[:0], m)
+	*b = payload
+	if err == nil {
+		err = d.service.request(d.at, name, payload, pending)
+	}
 	if err != nil {
 		return &notSent{d.at, name, err}
 	}
-	var correlation uint64
-	if pending != nil {
-		correlation = d.service.Expect(d.at, pending)
-		binary.BigEndian.PutUint64(frame[len(head):], correlation)
-	}
-	if err := send(d.at, d.lane, frame); err != nil {
-		if pending != nil {
-			d.service.replies.take(correlation)
-		}
-		return &notSent{d.at, name, err}
-	}
 	return nil
+}
+
+// roomPoll is the interval at which DeliverWait tries a full channel again.
+const roomPoll = 2 * time.Millisecond
+
+// DeliverWait waits for room in the channel.
+func (d door[M]) DeliverWait(ctx context.Context, name string, m M) error {
+	for {
+		err := d.Deliver(ctx, name, m)
+		if !errors.Is(err, transport.ErrFull) {
+			return err
+		}
+		if !wake.Sleep(ctx, roomPoll) {
+			return fmt.Errorf("%w: %w", err, ctx.Err())
+		}
+	}
+}
+
+// kindRequest is a message for a served actor. Its token is zero for a tell. Its body is the actor's
+// name, the time that the asker has left in microseconds or zero, and the message.
+const kindRequest = call.FirstOwn
+
+// request sends an encoded message. pending is nil for a tell.
+func (n *Service) request(to member.ID, name string, payload []byte, pending wire.Pending) error {
+	if err := n.sender.CheckSize(len(name) + len(payload)); err != nil {
+		return err
+	}
+	var correlation uint64
+	var left time.Duration
+	if pending != nil {
+		correlation = n.Expect(to, pending)
+		if deadline, ok := pending.Deadline(); ok {
+			left = max(time.Until(deadline), time.Microsecond)
+		}
+	}
+	var space [64]byte
+	head := fields.AppendShortText(call.AppendHeader(space[:0], kindRequest, correlation), name)
+	head = binary.AppendUvarint(head, uint64(left.Microseconds()))
+	err := n.links.Link(to).OfferFixed(uint64(fields.Hash(name)), head, payload)
+	if err != nil && pending != nil {
+		n.replies.take(correlation)
+	}
+	return err
 }
 
 // notSent says which tell was refused. It is formatted only when somebody reads
@@ -135,22 +161,17 @@ func (e *notSent) Unwrap() []error {
 	return []error{e.err}
 }
 
-func appendServedName(dst []byte, name string) []byte {
-	return append(append(dst, byte(len(name))), name...)
-}
-
 // A receiver decodes what came for one served actor and tells it.
 type receiver struct {
-	ref  any // an actor.Ref
-	tell func(payload []byte, r wire.Replier) error
+	ref  any                                    // an actor.Ref
+	tell func(payload []byte, r *replier) error // r is nil for a tell
 }
 
 // served is the table of actors that other nodes can reach by name: read on
-// every message, written rarely. It is the handler of its port.
+// every message, written rarely.
 type served struct {
-	service *Service
-	mu      sync.Mutex // serialises writers
-	by      atomic.Pointer[map[string]receiver]
+	mu sync.Mutex // serialises writers
+	by atomic.Pointer[map[string]receiver]
 }
 
 func (s *served) set(name string, deliver receiver) {
@@ -167,38 +188,47 @@ func (s *served) find(name []byte) (receiver, bool) {
 	return deliver, ok
 }
 
-func (s *served) Receive(from member.ID, _ peerlink.Lane, payload []byte) {
-	name, correlation, body, ok := splitEnvelope(payload)
-	if !ok {
-		s.service.Drops.Add(node.DropBadEnvelope)
+// maxLeft is a time limit that is as good as none, and cannot overflow.
+const maxLeft = 365 * 24 * time.Hour
+
+// serve gives a request to its actor. waited is how long the channel has delayed it.
+func (n *Service) serve(from *channel.Channel, correlation uint64, body []byte, waited time.Duration) {
+	in := fields.Reader{Data: body}
+	name := in.Take(int(in.Fixed(1)))
+	left := time.Duration(min(in.Uint(), uint64(maxLeft.Microseconds()))) * time.Microsecond
+	if in.Err != nil {
+		n.Drops.Add(node.DropBadEnvelope)
 		return
 	}
-	var r wire.Replier
+	var r *replier
 	if correlation != 0 {
-		r = s.service.Replier(from, correlation)
+		r = &replier{sender: &n.sender, Ask: call.Ask{From: from, Token: correlation}}
 	}
-	deliver, ok := s.find(name)
+	if r != nil && left > 0 {
+		r.deadline = time.Now().Add(left - waited)
+	}
+	to, ok := n.served.find(name)
 	if !ok {
-		s.refuse(r, node.DropNoActor, fmt.Errorf("%q at %s: %w", name, s.service.Self, ErrNotServed))
+		n.refuse(r, node.DropNoActor, fmt.Errorf("%q at %s: %w", name, n.Self, ErrNotServed))
 		return
 	}
-	if err := deliver.tell(body, r); err != nil {
-		s.refuse(r, node.DropRefused, err)
+	if err := to.tell(in.Data, r); err != nil {
+		n.refuse(r, node.DropRefused, err)
+	}
+}
+
+// follow has the stage of a served actor's ask reported, and the actor watched.
+func (n *Service) follow(r *replier, label string) {
+	if !r.Tracker.IsZero() {
+		n.follower.Follow(&r.Ask)
+		n.watch(label, r.Tracker)
 	}
 }
 
 // refuse counts a message that nobody handles, and tells its asker, if there is one.
-func (s *served) refuse(r wire.Replier, why string, err error) {
-	s.service.Drops.Add(why)
+func (n *Service) refuse(r *replier, why string, err error) {
+	n.Drops.Add(why)
 	if r != nil {
-		_ = r.Fail(actorhook.Fated(err, actor.NotHandled)) // the asker's own deadline covers a reply that cannot be sent
+		_ = r.Fail(actorhook.Fated(err, actor.NotHandled)) // it never fails
 	}
-}
-
-func splitEnvelope(p []byte) (name []byte, correlation uint64, body []byte, ok bool) {
-	if len(p) < 1 || len(p) < 1+int(p[0])+8 {
-		return nil, 0, nil, false
-	}
-	name, p = p[1:1+int(p[0])], p[1+int(p[0]):]
-	return name, binary.BigEndian.Uint64(p), p[8:], true
 }

@@ -1,0 +1,254 @@
+package shard
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/peerlink"
+	"github.com/troupe-go/troupe/internal/testing/tier"
+	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+var (
+	firstSeed = flag.Uint64("delivery.from", 0, "the first seed of TestDeliverySimulation")
+	seeds     = flag.Uint64("delivery.seeds", 20, "the number of its seeds")
+)
+
+// A step is a numbered tell or ask of one sender.
+type step struct {
+	From  string
+	N     int
+	Work  time.Duration
+	Reply actor.Reply[int] `cbor:"-"`
+}
+
+type (
+	toldStep  step
+	askedStep step
+)
+
+func (m askedStep) WithReply(r actor.Reply[int]) any { m.Reply = r; return m }
+
+// A simulation runs senders and entities on a cluster whose nodes join, leave and crash, whose shards
+// move, and whose data lanes lose frames or are cut. It checks each message as it is handled.
+type simulation struct {
+	*world
+	rng      *rand.Rand
+	crashes  bool
+	delivery Delivery
+	live     []*simNode
+	cut      atomic.Pointer[[2]member.ID]
+	lossy    atomic.Bool
+	senders  sync.WaitGroup
+
+	mu       sync.Mutex
+	accepted map[[2]string]int // by sender and entity, the last number that Tell or Ask has accepted
+	handled  map[[2]string]int
+	ids      map[MessageID]string
+	excused  map[string]bool // the senders that have crashed
+	repeats  int
+}
+
+type simNode struct {
+	*fakeNode
+	entities *Entities[any]
+	stop     context.CancelFunc
+}
+
+const simEntities = 6
+
+func (s *simulation) handle(n *fakeNode) actor.Start[any] {
+	return func(*actor.Ctx[any]) (actor.Behavior[any], error) {
+		return func(c *actor.Ctx[any], received any) error {
+			var m step
+			switch received := received.(type) {
+			case toldStep:
+				m = step(received)
+			case askedStep:
+				m = step(received)
+			}
+			time.Sleep(m.Work)
+			n.mu.Lock()
+			hasEnded := n.ended
+			n.mu.Unlock()
+			if !hasEnded { // a crashed process would not get here
+				s.record(c, m)
+			}
+			return m.Reply.Send(c, m.N)
+		}, nil
+	}
+}
+
+func (s *simulation) record(c *actor.Ctx[any], m step) {
+	id, isRepeat, hasID := InHand(c)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key, name := [2]string{m.From, c.Name()}, fmt.Sprint(m.From, " ", c.Name(), " ", m.N)
+	if known, ok := s.ids[id]; hasID && ok && known != name {
+		s.t.Errorf("%s has the ID of %s", name, known)
+	}
+	_, wasSeen := s.ids[id]
+	s.ids[id] = name
+	mayHaveGaps := s.excused[m.From] || s.crashes && s.delivery == AtMostOnce
+	switch last := s.handled[key]; {
+	case m.N <= last && (!s.crashes || !isRepeat || s.delivery == AtMostOnce):
+		s.t.Errorf("%s is handled again after %d; marked as a repeat: %t", name, last, isRepeat)
+	case m.N <= last && !wasSeen && !s.excused[m.From] && m.From != id.Sender.String():
+		s.t.Errorf("%s is repeated under another sender's ID %v", name, id)
+	case m.N <= last:
+		s.repeats++
+	case m.N != last+1 && !mayHaveGaps:
+		s.t.Errorf("%s is handled after %d", name, last)
+	}
+	s.handled[key] = max(s.handled[key], m.N)
+}
+
+func (s *simulation) add() {
+	n := s.start()
+	e, err := join(n, Type[any]{
+		Name: "sim", Shards: 3, Ring: s.ring, Delivery: s.delivery, RebalanceEvery: 2 * time.Second, Start: s.handle(n), Mailbox: 20,
+		Protocol: wire.MustProtocol[any](wire.Message("tell", toldStep{}), wire.Request("ask", askedStep{})),
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	s.live = append(s.live, &simNode{n, e, stop})
+	for i := range simEntities {
+		rng := rand.New(rand.NewPCG(s.rng.Uint64(), 0))
+		s.senders.Go(func() { s.send(ctx, rng, n, e.Ref(fmt.Sprint(i)), fmt.Sprint(i)) })
+	}
+}
+
+// send goes on while its node leaves, until that refuses a message.
+func (s *simulation) send(ctx context.Context, rng *rand.Rand, n *fakeNode, to actor.Ref[any], entity string) {
+	for number := 1; ctx.Err() == nil; number++ {
+		m := step{From: n.id.String(), N: number}
+		if rng.IntN(40) == 0 {
+			m.Work = time.Duration(rng.IntN(1500)) * time.Millisecond
+		}
+		var err error
+		if rng.IntN(30) == 0 {
+			var got int
+			if got, err = actor.AskWithin(context.Background(), to, askedStep(m), 10*time.Minute); err == nil && got != number {
+				s.t.Errorf("ask %d of %s got the reply %d", number, m.From, got)
+			}
+		} else {
+			err = to.TellWait(ctx, toldStep(m))
+		}
+		if err != nil {
+			return
+		}
+		s.mu.Lock()
+		s.accepted[[2]string{m.From, entity}] = number
+		s.mu.Unlock()
+		time.Sleep(time.Duration(rng.IntN(200)) * time.Millisecond)
+	}
+}
+
+func (s *simulation) takeNode() *simNode {
+	i := s.rng.IntN(len(s.live))
+	n := s.live[i]
+	s.live = slices.Delete(s.live, i, i+1)
+	return n
+}
+
+// act causes one event. Nodes leave side by side with later events, but at least three stay, so that a
+// leaving node has a custodian that can reach both ends of the one cut link.
+func (s *simulation) act(leaving *sync.WaitGroup) {
+	a, b := s.live[s.rng.IntN(len(s.live))], s.live[s.rng.IntN(len(s.live))]
+	switch event := s.rng.IntN(12); {
+	case len(s.live) < 4 || event == 0 && len(s.live) < 6:
+		s.add()
+	case event < 3:
+		n, limit := s.takeNode(), []time.Duration{time.Minute, 20 * time.Second}[s.rng.IntN(2)]
+		s.t.Logf("%s: %v leaves within %v", time.Now().Format("04:05.000"), n.id, limit)
+		leaving.Go(func() { n.leaveWithin(limit) })
+	case event < 4 && s.crashes:
+		n := s.takeNode()
+		s.t.Logf("%s: %v crashes", time.Now().Format("04:05.000"), n.id)
+		s.mu.Lock()
+		s.excused[n.id.String()] = true
+		s.mu.Unlock()
+		n.stop()
+		n.crash(time.Second)
+	case event < 6:
+		leaving.Wait()
+		s.t.Logf("%s: %v and %v are cut", time.Now().Format("04:05.000"), a.id, b.id)
+		s.cut.Store(&[2]member.ID{a.id, b.id})
+	case event < 7:
+		s.cut.Store(nil)
+	case event < 8:
+		s.lossy.Store(!s.lossy.Load())
+	default:
+		_ = a.entities.r.control.Relocate(authority.Relocation{Shard: fmt.Sprint(s.rng.IntN(3)), Release: true}) // only the authority or the host can
+	}
+}
+
+func simulate(w *world, seed uint64) {
+	s := &simulation{
+		world: w, rng: rand.New(rand.NewPCG(seed, 1)), crashes: seed%4 >= 2, delivery: Delivery(min(1, seed%20/16)),
+		accepted: map[[2]string]int{}, handled: map[[2]string]int{}, ids: map[MessageID]string{}, excused: map[string]bool{},
+	}
+	if seed%2 == 1 {
+		w.store, w.ring = store.NewMemory(), &Ring{}
+	}
+	w.slowLeaves = true
+	var frames atomic.Uint64
+	w.loses = func(from, to member.ID, lane peerlink.Lane, _ []byte) bool {
+		cut := s.cut.Load()
+		isCut := cut != nil && (*cut == [2]member.ID{from, to} || *cut == [2]member.ID{to, from})
+		return lane != peerlink.Control && (isCut || s.lossy.Load() && frames.Add(1)%23 == 0)
+	}
+	s.add()
+	var leaving sync.WaitGroup
+	for range 25 {
+		s.act(&leaving)
+		time.Sleep(time.Duration(s.rng.IntN(2500)) * time.Millisecond)
+	}
+	leaving.Wait()
+	s.cut.Store(nil)
+	for _, n := range s.live {
+		n.stop()
+	}
+	s.senders.Wait()
+	time.Sleep(4 * time.Minute)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, last := range s.accepted {
+		if mayLose := s.excused[key[0]] || s.crashes && s.delivery == AtMostOnce; s.handled[key] < last && !mayLose {
+			w.t.Errorf("entity %s has handled %d of %d messages of %s", key[1], s.handled[key], last, key[0])
+		}
+	}
+	for _, n := range s.live {
+		if region := n.entities.Region(); region.Waiting() > 0 {
+			w.t.Errorf("%d messages still wait on %v: %v", region.Waiting(), n.id, region.Drops())
+		}
+	}
+	w.t.Logf("%d IDs, %d repeats", len(s.ids), s.repeats)
+}
+
+// Without a crash, every accepted message is handled once and in order, whatever the links do. With
+// crashes, only a crashed sender's messages are lost, and each repeat says that it is one.
+func TestDeliverySimulation(t *testing.T) {
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if seed >= 2 {
+				tier.Need(t, tier.Full)
+			}
+			in(t, func(w *world) { simulate(w, seed) })
+		})
+	}
+}

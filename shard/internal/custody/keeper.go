@@ -1,0 +1,330 @@
+package custody
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/call"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/message"
+)
+
+// Routes is the sending half, as a custodian uses it.
+type Routes interface {
+	// Adopt has charged messages sent to a shard, and returns a mark for IsSettled. It drops those
+	// that must not be sent again.
+	Adopt(shard int, all []message.Message) (mark uint64)
+	IsSettled(shard int, mark uint64) bool
+	// TakesCustody reports whether this node could deliver messages for some time to come.
+	TakesCustody() bool
+	View() *member.View
+}
+
+// Config describes a [Keeper].
+type Config struct {
+	Self          member.ID
+	Links         *channel.Set
+	Accounts      *message.Accounts
+	Routes        Routes
+	DeliverWithin time.Duration
+}
+
+const (
+	// beatEvery is the interval of claims and inquiries.
+	beatEvery = 250 * time.Millisecond
+	// grace is how long a final report or a Status may take to arrive after its node has gone, and
+	// how long a transfer may pause before the next in the line passes this node over.
+	grace = time.Second
+	// retention is how long a node remembers that a custody has ended, for those that still ask.
+	retention = channel.ForgetAfter
+)
+
+// A Keeper has the custodies of one type on one node. It is safe for concurrent use.
+type Keeper struct {
+	Config
+
+	mu        sync.Mutex
+	custodies map[member.ID]*custody
+	reports   []keptReport         // final ones that may concern a custody which has not arrived yet
+	statuses  map[statusKey]status // what others have said to this node while it leaves; nil before that
+	timer     *time.Timer
+	hasEnded  bool
+}
+
+type keptReport struct {
+	*envelope.Report
+	at time.Time
+}
+
+type statusKey struct{ from, name member.ID }
+
+// NewKeeper returns a keeper without custodies.
+func NewKeeper(cfg Config) *Keeper { return &Keeper{Config: cfg, custodies: map[member.ID]*custody{}} }
+
+func (k *Keeper) send(to member.ID, head, body []byte) { k.Links.Link(to).First().Put(0, head, body) }
+
+func (k *Keeper) tell(to member.ID, name member.ID, s status) {
+	k.send(to, record(envelope.KindStatus, uint64(s), name), nil)
+}
+
+// Receive takes a record of the kinds from KindOffer to KindStatus.
+func (k *Keeper) Receive(from member.ID, kind call.Kind, token uint64, body []byte) error {
+	in := fields.Reader{Data: body}
+	name, now := in.Node(), time.Now()
+	if in.Err != nil {
+		return envelope.Malformed(in.Err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch kind {
+	case envelope.KindOffer:
+		if k.Routes.TakesCustody() {
+			k.tell(from, name, willing)
+		} else {
+			k.tell(from, name, refused)
+		}
+	case envelope.KindEntrusted:
+		return k.hold(k.custodyOf(name, now), token, &in, now)
+	case envelope.KindSeal:
+		return k.seal(from, k.custodyOf(name, now), &in, now)
+	case envelope.KindInquiry:
+		k.answer(from, k.custodyOf(name, time.Time{}), now)
+	case envelope.KindStatus:
+		k.hear(from, name, status(token), now)
+	default:
+		return envelope.ErrEnvelope
+	}
+	return nil
+}
+
+// custodyOf returns a custody, and begins it if it is unknown.
+func (k *Keeper) custodyOf(name member.ID, since time.Time) *custody {
+	c := k.custodies[name]
+	if c == nil {
+		c = &custody{name: name, since: since}
+		k.custodies[name] = c
+		k.beatAfter(beatEvery)
+	}
+	return c
+}
+
+func (k *Keeper) hold(c *custody, token uint64, in *fields.Reader, now time.Time) error {
+	one, err := parseItem(token, in)
+	switch {
+	case c.state != stateReceiving:
+	case err != nil || !k.Accounts.Overdraw(&one.Items[0].Message):
+		k.end(c, stateRefused, now)
+	default:
+		c.add(one)
+		c.since = now
+	}
+	return err
+}
+
+func (k *Keeper) seal(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
+	line, err := parseLine(in)
+	switch {
+	case c.state != stateReceiving:
+	case err != nil || !slices.Contains(line, k.Self) || !k.Routes.TakesCustody():
+		k.end(c, stateRefused, now)
+	default:
+		c.seal(line, k.Self)
+		k.advance(c, now)
+	}
+	k.tell(from, c.name, c.status())
+	return err
+}
+
+// answer takes the inquiry of a custodian that stands by. A transfer that has not begun or has stopped
+// is refused for good, so that only one of the two acts.
+func (k *Keeper) answer(from member.ID, c *custody, now time.Time) {
+	if c.state == stateReceiving && now.Sub(c.since) >= grace {
+		k.end(c, stateRefused, now)
+	}
+	if !c.isOver() && !slices.Contains(c.followers, from) {
+		c.followers = append(c.followers, from)
+	}
+	k.tell(from, c.name, c.status())
+}
+
+func (k *Keeper) hear(from, name member.ID, s status, now time.Time) {
+	if k.statuses != nil {
+		k.statuses[statusKey{from, name}] = s
+	}
+	c := k.custodies[name]
+	switch {
+	case s == done && (c == nil || c.state == stateReceiving): // it has overtaken the transfer
+		k.end(k.custodyOf(name, now), stateDone, now)
+	case c == nil || c.state != stateStandby:
+	case s == done:
+		k.end(c, stateDone, now)
+	case s == refused:
+		c.skip(from, false)
+		k.advance(c, now)
+	}
+}
+
+// end frees the copies of a custody without a report, because another node has them or they are settled.
+func (k *Keeper) end(c *custody, final state, now time.Time) {
+	for _, m := range c.takeAll() {
+		k.Accounts.Refund(&m)
+	}
+	c.state, c.since = final, now
+	for _, follower := range c.followers {
+		k.tell(follower, c.name, c.status())
+	}
+	c.followers = nil
+}
+
+// ApplyReport takes an owner's report about another sender.
+func (k *Keeper) ApplyReport(r *envelope.Report) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now()
+	if r.IsFinal {
+		k.reports = append(k.reports, keptReport{r, now})
+		k.beatAfter(beatEvery)
+	}
+	for _, c := range k.custodies { // in any order
+		if c.state == stateActing {
+			k.apply(c, r, now)
+			k.adopt(c, now)
+		}
+	}
+}
+
+func (k *Keeper) apply(c *custody, r *envelope.Report, now time.Time) {
+	for _, h := range c.holdings {
+		if h.Sender == r.Sender && h.Owner == r.Owner {
+			for _, m := range h.apply(r, now) {
+				k.Accounts.Refund(&m)
+			}
+		}
+	}
+}
+
+func (k *Keeper) beatAfter(d time.Duration) {
+	if k.timer == nil {
+		k.timer = time.AfterFunc(d, k.beat)
+	} else {
+		k.timer.Reset(d)
+	}
+}
+
+func (k *Keeper) beat() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.hasEnded {
+		return
+	}
+	now, next := time.Now(), retention
+	for _, c := range k.custodies { // in any order
+		if k.advance(c, now); !c.isOver() {
+			next = beatEvery
+		}
+	}
+	maps.DeleteFunc(k.custodies, func(_ member.ID, c *custody) bool { return c.isOver() && now.Sub(c.since) >= retention })
+	k.reports = slices.DeleteFunc(k.reports, func(r keptReport) bool { return now.Sub(r.at) >= retention })
+	if len(k.custodies)+len(k.reports) > 0 {
+		k.beatAfter(next)
+	}
+}
+
+// advance does what is due in a custody.
+func (k *Keeper) advance(c *custody, now time.Time) {
+	if c.state == stateReceiving && now.Sub(c.since) >= k.DeliverWithin {
+		k.end(c, stateRefused, now)
+	}
+	if c.state == stateStandby {
+		k.standBy(c, now)
+	}
+	if c.state == stateActing {
+		k.claim(c, now)
+		k.adopt(c, now)
+	}
+}
+
+func (k *Keeper) standBy(c *custody, now time.Time) {
+	for _, node := range slices.Clone(c.ahead) {
+		if !member.Lives(k.Routes.View(), node) {
+			c.skip(node, true)
+		} else if l := k.Links.Link(node); l.Queued() == 0 || l.Silence() < beatEvery {
+			k.send(node, record(envelope.KindInquiry, 0, c.name), nil)
+		}
+	}
+	if len(c.ahead) > 0 {
+		return
+	}
+	c.takeOver(now)
+	for _, r := range k.reports {
+		k.apply(c, r.Report, now)
+	}
+}
+
+// claim asks the owners about the open messages, and gives up on those that are gone or silent.
+func (k *Keeper) claim(c *custody, now time.Time) {
+	view := k.Routes.View()
+	claims := map[[2]member.ID]uint64{}
+	for _, h := range c.holdings {
+		last := h.lastOpen()
+		end, hasDeparted := view.End(h.Owner)
+		hasCrashed := hasDeparted && end != member.Exited || member.StatusIn(view, h.Owner) == member.Down
+		switch {
+		case last == 0:
+		case member.Lives(view, h.Owner) && now.Sub(h.heard) >= k.DeliverWithin:
+			k.Accounts.DropCharged(message.DropUnconfirmed, message.ErrUnconfirmed, h.take()...)
+		case member.Lives(view, h.Owner):
+			h.goneAt = time.Time{}
+			pair := [2]member.ID{h.Owner, h.Sender}
+			claims[pair] = max(claims[pair], last)
+		case hasCrashed || !h.goneAt.IsZero() && now.Sub(h.goneAt) >= grace:
+			h.doubt(hasCrashed)
+		case h.goneAt.IsZero():
+			h.goneAt = now
+		}
+	}
+	for pair, upto := range claims { // in any order
+		if owner, sender := pair[0], pair[1]; k.Links.Link(owner).Silence() < beatEvery {
+			k.send(owner, record(envelope.KindClaim, upto, sender), nil)
+		}
+	}
+}
+
+// adopt gives the routes the holdings without open messages, and ends the custody when all is settled.
+func (k *Keeper) adopt(c *custody, now time.Time) {
+	c.holdings = slices.DeleteFunc(c.holdings, func(h *held) bool {
+		isReady := h.lastOpen() == 0 && k.statuses == nil
+		if isReady && len(h.Items) > 0 {
+			c.adopted = append(c.adopted, adoption{h.Shard, k.Routes.Adopt(h.Shard, h.take())})
+		}
+		return len(h.Items) == 0
+	})
+	c.adopted = slices.DeleteFunc(c.adopted, func(a adoption) bool { return k.statuses == nil && k.Routes.IsSettled(a.shard, a.mark) })
+	if len(c.holdings)+len(c.adopted) == 0 {
+		k.end(c, stateDone, now)
+	}
+}
+
+// Abandon gives up all custodies when the node ends. The messages become dead letters if no other
+// custodian stands by.
+func (k *Keeper) Abandon() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.hasEnded = true
+	if k.timer != nil {
+		k.timer.Stop()
+	}
+	for _, c := range k.custodies { // in any order
+		hasSuccessor := slices.ContainsFunc(c.followers, func(node member.ID) bool { return member.Stays(k.Routes.View(), node) })
+		for _, m := range c.takeAll() {
+			if k.Accounts.Refund(&m); c.state == stateActing && !hasSuccessor {
+				k.Accounts.Drop(&m, message.DropUnconfirmed, message.ErrEnded)
+			}
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package inbound
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/call"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/message"
+)
+
+// A Peer has the requests of one sending node.
+type Peer struct {
+	id       member.ID
+	link     atomic.Pointer[channel.Link] // the latest; nil if only a custodian has named this sender
+	replies  *call.Replies
+	follower *call.Follower
+
+	mu     sync.Mutex
+	open   map[uint64]int // the shard of each open request, by token
+	peak   int            // the highest len(open) since that map was made
+	shards map[int]*intake
+
+	claimed    uint64      // custodians have the copies of the requests up to this token
+	custodians []member.ID // those that have said so
+	idleSince  time.Time   // when a sweep first found the sender gone and unasked for; zero otherwise
+}
+
+// An intake is what the owner knows of one sender and shard.
+type intake struct {
+	last     uint64 // the token of the last request that has arrived
+	lostUpto uint64 // the open requests up to this token were with a host that has lost the shard
+	refuses  bool   // a request has been returned, and the sender has not resumed since
+
+	// returned has the returns that the sender may not have seen. It is kept for a custodian.
+	returned []returned
+	sweptAt  time.Time // when a sweep first saw the last of them
+}
+
+type returned struct {
+	token   uint64
+	outcome envelope.Outcome
+}
+
+// Admit records a request that has arrived on a channel. The caller must settle it, and must return it
+// unless isAdmitted. deadline is zero if the sender waits without a limit.
+func (p *Peer) Admit(from *channel.Channel, h *envelope.Request, deadline time.Time) (q *Request, isAdmitted bool) {
+	q = &Request{
+		Tag: message.NewTag(observe.Metadata(h.Metadata)), peer: p, origin: h.Origin,
+		number: h.Number, deadline: deadline, shard: int32(h.Shard), flags: h.Flags,
+	}
+	q.ask.From, q.ask.Token = from, h.Token
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	in := p.shards[h.Shard]
+	if in == nil {
+		in = new(intake)
+		p.shards[h.Shard] = in
+	}
+	isClaimed := h.Token <= p.claimed
+	if h.Resumes && !isClaimed {
+		in.refuses = false
+		in.returned = slices.DeleteFunc(in.returned, func(r returned) bool { return r.token >= h.ResumeFrom && r.token > p.claimed })
+	}
+	in.last = h.Token
+	p.open[h.Token] = h.Shard
+	p.peak = max(p.peak, len(p.open))
+	return q, !in.refuses && !isClaimed
+}
+
+// close removes a request that has been answered or handled.
+func (p *Peer) close(token uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closeLocked(token)
+}
+
+// shrinkAbove is the number of entries from which an emptied map is replaced, because it keeps its memory.
+const shrinkAbove = 4096
+
+func (p *Peer) closeLocked(token uint64) {
+	delete(p.open, token)
+	if p.peak > shrinkAbove && len(p.open) == 0 {
+		p.open, p.peak = map[uint64]int{}, 0
+	}
+}
+
+// giveBack records the return of a request.
+func (p *Peer) giveBack(shard int, token uint64, mayHaveRun bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	outcome := envelope.NotHandled
+	if mayHaveRun {
+		outcome = envelope.Doubtful
+	}
+	in := p.shards[shard]
+	in.refuses, in.sweptAt = true, time.Time{}
+	in.returned = append(in.returned, returned{token, outcome})
+	p.closeLocked(token)
+}
+
+// isOrphaned reports whether nobody would send a returned request of this shard again. If an earlier
+// one has been returned, a custodian may still come for that, and this one must not overtake it.
+func (p *Peer) isOrphaned(shard int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.isGone() && p.claimed == 0 && !p.shards[shard].refuses
+}
+
+func (p *Peer) isGone() bool {
+	l := p.link.Load()
+	return l == nil || l.IsClosed()
+}
+
+func (p *Peer) lose(ownership envelope.Notice) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if in := p.shards[ownership.Shard]; in != nil {
+		in.lostUpto = in.last
+		p.link.Load().First().Put(0, ownership.Record(envelope.KindLost), nil)
+	}
+}
+
+func (p *Peer) claim(custodian member.ID, upto uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.claimed, p.idleSince = max(p.claimed, upto), time.Time{}
+	if !slices.Contains(p.custodians, custodian) {
+		p.custodians = append(p.custodians, custodian)
+	}
+}
+
+func (p *Peer) claimants() []member.ID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.custodians)
+}
+
+func (p *Peer) report(owner member.ID) *envelope.Report {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := &envelope.Report{Owner: owner, Sender: p.id, Last: map[int]uint64{}, Unhandled: map[uint64]envelope.Outcome{}}
+	for shard, in := range p.shards {
+		r.Last[shard] = in.last
+		for _, back := range in.returned {
+			r.Unhandled[back.token] = back.outcome
+		}
+	}
+	for token, shard := range p.open {
+		r.Unhandled[token] = envelope.Open
+		if token <= p.shards[shard].lostUpto {
+			r.Unhandled[token] = envelope.Doubtful
+		}
+	}
+	return r
+}
+
+// sweep drops the old returns. It reports whether the whole peer can be forgotten, and whether it has
+// anything that a later sweep could drop.
+func (p *Peer) sweep(now time.Time) (isObsolete, hasRest bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.isGone() {
+		if p.idleSince.IsZero() || len(p.open) > 0 {
+			p.idleSince = now
+		}
+		return now.Sub(p.idleSince) >= retention, true
+	}
+	mayLackReturns := p.link.Load().Silence() >= time.Second
+	for _, in := range p.shards {
+		switch {
+		case len(in.returned) == 0 || p.claimed > 0:
+			continue
+		case in.sweptAt.IsZero() || mayLackReturns:
+			in.sweptAt = now
+		case now.Sub(in.sweptAt) >= retention:
+			in.returned = nil
+		}
+		hasRest = true
+	}
+	return false, hasRest
+}

@@ -1,0 +1,69 @@
+package wire
+
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
+)
+
+// This file formats and parses times in UTC as RFC 3339 text, several times as fast as package time,
+// which handles every zone and year.
+
+// lastShortSecond is a Unix time shortly before the year 10000.
+const lastShortSecond = 250e9
+
+// appendUTC is appendTime for a time in UTC, from 1970 to lastShortSecond.
+func appendUTC(dst []byte, t time.Time) []byte {
+	year, month, day := t.Date()
+	second, nanos := uint32(t.Unix()%86400), uint32(t.Nanosecond())
+	text := [len(time.RFC3339Nano)]byte{4: '-', 7: '-', 10: 'T', 13: ':', 16: ':', 19: '.'}
+	pair := func(at int, n uint32) { text[at], text[at+1] = '0'+byte(n/10), '0'+byte(n%10) }
+	pair(0, uint32(year)/100)
+	pair(2, uint32(year)%100)
+	pair(5, uint32(month))
+	pair(8, uint32(day))
+	pair(11, second/3600)
+	pair(14, second/60%60)
+	pair(17, second%60)
+	pair(20, nanos/1e7)
+	pair(22, nanos/1e5%100)
+	pair(24, nanos/1e3%100)
+	pair(26, nanos/10%100)
+	text[28] = '0' + byte(nanos%10)
+
+	end := 29
+	for text[end-1] == '0' { // the fraction has no trailing zeros
+		end--
+	}
+	if text[end-1] == '.' {
+		end--
+	}
+	text[end] = 'Z'
+	return append(fields.AppendHead(dst, cborText, uint64(end+1)), text[:end+1]...)
+}
+
+// parseUTC reads what appendUTC writes. It leaves all other text to package time, and also the days
+// after the 28th, whose validity depends on the month.
+func parseUTC(text []byte) (_ time.Time, ok bool) {
+	const whole, finest = len("2006-01-02T15:04:05Z"), len("2006-01-02T15:04:05.999999999Z")
+	n := len(text)
+	hasLength := n == whole || whole+1 < n && n <= finest && text[19] == '.'
+	if !hasLength || text[n-1] != 'Z' || text[4] != '-' || text[7] != '-' || text[10] != 'T' || text[13] != ':' || text[16] != ':' {
+		return time.Time{}, false
+	}
+	ok = true
+	digit := func(at int) int {
+		ok = ok && text[at]-'0' <= 9
+		return int(text[at] - '0')
+	}
+	pair := func(at int) int { return digit(at)*10 + digit(at+1) }
+	year, month, day := pair(0)*100+pair(2), pair(5), pair(8)
+	hour, minute, second, nanos := pair(11), pair(14), pair(17), 0
+	for at := whole; at < finest-1; at++ {
+		if nanos *= 10; at < n-1 {
+			nanos += digit(at)
+		}
+	}
+	isValid := 1 <= month && month <= 12 && 1 <= day && day <= 28 && hour < 24 && minute < 60 && second < 60
+	return time.Date(year, time.Month(month), day, hour, minute, second, nanos, time.UTC), ok && isValid
+}
