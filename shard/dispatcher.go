@@ -167,7 +167,8 @@ func (d *dispatcher) notice(in *delivery, kind call.Kind, body []byte) error {
 		return err
 	}
 	s, exists := d.slots.numbered(n.Shard)
-	switch peer := in.from.Link().Peer(); {
+	peer := in.from.Link().Peer()
+	switch {
 	case !exists:
 		d.discard(peer, message.DropDisagree, fmt.Errorf("shard %d of %d: %w", n.Shard, d.typ.Shards, ErrDisagree))
 	case kind == envelope.KindMarker:

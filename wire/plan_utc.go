@@ -60,7 +60,8 @@ func parseUTC(text []byte) (_ time.Time, ok bool) {
 	year, month, day := pair(0)*100+pair(2), pair(5), pair(8)
 	hour, minute, second, nanos := pair(11), pair(14), pair(17), 0
 	for at := whole; at < finest-1; at++ {
-		if nanos *= 10; at < n-1 {
+		nanos *= 10
+		if at < n-1 {
 			nanos += digit(at)
 		}
 	}

@@ -51,7 +51,7 @@ var swarmMutants = []mutant{
 	{"outage-uses-up-the-attempts", anySymptom, engineDir + "delivery.go", "d.Outage = isOutage(err)", "$0 && !ON"},
 	{"rejection-is-forgotten", anySymptom, engineDir + "command.go", `if c.resultKey != "" && !c.duplicate`, "$0 && !(ON && o.err != nil)"},
 	{"gap-is-accepted", anySymptom, "internal/cluster/channel/core.go", "case h.kind == frameBatch && h.number == c.in.got+1:", "case ON && h.kind == frameBatch && isAhead: c.in.got = h.number - 1; return true\n$0"},
-	{"move-does-not-wait-for-the-old-owner", anySymptom, outboundDir + "window.go", "hasMoved && w.isLost:", "hasMoved && (w.isLost || ON):"},
+	{"move-does-not-wait-for-the-old-owner", anySymptom, outboundDir + "window.go", "case w.peer.isGone() && !w.peer.awaitsReport(now):", "case w.peer.isGone() && !w.peer.awaitsReport(now), hasMoved && ON:"},
 	{"returned-message-is-forgotten", anySymptom, outboundDir + "peer.go", "case kind == envelope.KindReturned:", "case ON && kind == envelope.KindReturned && m.Ask == nil: return true\n$0"},
 	{"queued-message-is-acknowledged", anySymptom, "shard/dispatcher.go", "e.CountUse()", "$0; if ON && q.Replier() == nil { q.Handled() }"},
 	{"redelivery-is-not-marked", anySymptom, outboundDir + "outlet.go", "if was != returned {", "if was != returned && !ON {"},
@@ -84,11 +84,9 @@ var swarmMutants = []mutant{
 // missed lists the mutants that the simulations are not known to find within their seeds, each with the
 // coincidence that it needs. Such a mutant stays in its table, and the search for it still runs.
 var missed = map[string]string{
-	"handoff-forgets-what-was-handled": "an acknowledgement that takes longer than a graceful move",
-	"handoff-trusts-a-partial-backlog": "a link that loses a part of a backlog, but not its end",
-	"requeued-message-is-not-marked":   "a remote call without a key, whose entity stops while its commit is in doubt",
-	"doubtful-commit-is-repeated":      "a local call without a key, whose entity stops while its commit is in doubt",
-	"refused-send-arrives-late":        "a late write to a full inbox, with no further send before it arrives",
-	"shard-skips-the-downing-margin":   "a downed node that stops its entities only after the others have removed it",
-	"message-overtakes-the-backlog":    "a slow move, during which a third node's message arrives before its earlier ones",
+	"requeued-message-is-not-marked": "a remote call without a key, whose entity stops while its commit is in doubt",
+	"doubtful-commit-is-repeated":    "a local call without a key, whose entity stops while its commit is in doubt",
+	"refused-send-arrives-late":      "a late write to a full inbox, with no further send before it arrives",
+	"shard-skips-the-downing-margin": "a downed node that stops its entities only after the others have removed it",
+	"message-overtakes-the-backlog":  "a slow move, during which a third node's message arrives before its earlier ones",
 }

@@ -76,7 +76,8 @@ func settle(t *testing.T, now time.Time, a, b *end) time.Duration {
 	for waited := time.Duration(0); waited < time.Minute; waited += time.Millisecond {
 		for _, way := range [][2]*end{{a, b}, {b, a}} {
 			from, to := way[0], way[1]
-			if from.tick(now.Add(waited), maxProbe); from.hasOutput() {
+			from.tick(now.Add(waited), maxProbe)
+			if from.hasOutput() {
 				from.write(t, now.Add(waited), always)
 			}
 			for _, frame := range from.wire {

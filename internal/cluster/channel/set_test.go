@@ -187,7 +187,8 @@ func TestAStreamKeepsItsOrderWhenItChangesItsLane(t *testing.T) {
 		l.resize(1)
 		offer("b") // the second lane is quicker
 		owner.want(t, "[a b]")
-		if offer("c"); s.channel.index != 1 {
+		offer("c")
+		if s.channel.index != 1 {
 			t.Error("the stream has not moved to the second lane")
 		}
 		owner.want(t, "[c]")

@@ -21,10 +21,12 @@ func TestMessagesArriveOnceAndInOrderOverALossyLink(t *testing.T) {
 				}
 				switch in.Arrive(n, after) {
 				case New:
-					if got++; got != n {
+					got++
+					if got != n {
 						t.Fatalf("seed %d: message %d arrives as number %d", seed, n, got)
 					}
-					if in.Handled(n); arrives() {
+					in.Handled(n)
+					if arrives() {
 						out.Confirm(Range{n, n}, func(uint64) {})
 					}
 				case Gap:
@@ -49,7 +51,8 @@ func TestMessagesArriveOnceAndInOrderOverALossyLink(t *testing.T) {
 				for _, r := range done {
 					out.Confirm(r, func(uint64) {})
 				}
-				if out.Heard(len(done) > 0); again > 0 {
+				out.Heard(len(done) > 0)
+				if again > 0 {
 					out.Again(again)
 				}
 			}

@@ -224,7 +224,8 @@ func (k *Keeper) beat() {
 	}
 	now, next := time.Now(), retention
 	for _, c := range k.custodies { // in any order
-		if k.advance(c, now); !c.isOver() {
+		k.advance(c, now)
+		if !c.isOver() {
 			next = beatEvery
 		}
 	}
@@ -289,7 +290,8 @@ func (k *Keeper) claim(c *custody, now time.Time) {
 		}
 	}
 	for pair, upto := range claims { // in any order
-		if owner, sender := pair[0], pair[1]; k.Links.Link(owner).Silence() < beatEvery {
+		owner, sender := pair[0], pair[1]
+		if k.Links.Link(owner).Silence() < beatEvery {
 			k.send(owner, record(envelope.KindClaim, upto, sender), nil)
 		}
 	}
@@ -322,7 +324,8 @@ func (k *Keeper) Abandon() {
 	for _, c := range k.custodies { // in any order
 		hasSuccessor := slices.ContainsFunc(c.followers, func(node member.ID) bool { return member.Stays(k.Routes.View(), node) })
 		for _, m := range c.takeAll() {
-			if k.Accounts.Refund(&m); c.state == stateActing && !hasSuccessor {
+			k.Accounts.Refund(&m)
+			if c.state == stateActing && !hasSuccessor {
 				k.Accounts.Drop(&m, message.DropUnconfirmed, message.ErrEnded)
 			}
 		}

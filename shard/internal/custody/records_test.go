@@ -25,7 +25,8 @@ func FuzzItem(f *testing.F) {
 		}
 		want := &first.Items[0]
 		second, err := parseItem(7, &fields.Reader{Data: append(appendItem(nil, &first, want), want.Payload...)})
-		if want.Flags &^= envelope.FlagAsk; want.Origin == nil {
+		want.Flags &^= envelope.FlagAsk
+		if want.Origin == nil {
 			want.Origin = &first.Sender
 		}
 		if err != nil || !reflect.DeepEqual(first, second) {

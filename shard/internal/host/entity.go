@@ -58,7 +58,8 @@ func (e *Entity) SetCell(c *OpaqueCell) { e.latest.Store(c) }
 
 // Cell returns the actor of the current or last incarnation, or nil before the first.
 func (e *Entity) Cell() message.Cell {
-	if c, h := e.latest.Load(), e.host; c != nil {
+	c, h := e.latest.Load(), e.host
+	if c != nil {
 		return h.registry.CellOf(c)
 	}
 	return nil

@@ -133,7 +133,8 @@ func (h *Host) remove(e *Entity) {
 	moved := h.entities[last]
 	h.entities[e.at], moved.at = moved, e.at
 	h.entities[last] = nil
-	if h.entities = h.entities[:last]; last == 0 {
+	h.entities = h.entities[:last]
+	if last == 0 {
 		h.entities = nil
 	}
 	h.registry.active.remove(e)

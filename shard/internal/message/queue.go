@@ -51,7 +51,8 @@ func (q *Queue) TakeOut(match func(*Message) bool) (out []Message) {
 		}
 	}
 	clear(q.items[len(kept):])
-	if q.items = kept; q.Len() == 0 {
+	q.items = kept
+	if q.Len() == 0 {
 		q.items = nil
 	}
 	return out

@@ -22,7 +22,8 @@
 //	is cut off                       waits; the channel resends, and the owner may have handled them
 //	has handed the shard off         waits until none is open, and takes the returned ones
 //	has no room                      takes the returned ones, and tries again after a pause
-//	has lost the shard, or crashed   takes all, and marks those that were not returned as repeats
+//	has lost the shard               waits briefly for its last records, and goes on as after a crash
+//	has crashed                      takes all, and marks those that were not returned as repeats
 //
 // A message that is delivered at most once is dropped instead of being repeated.
 //

@@ -38,7 +38,8 @@ func (r *Route) Lasting() (all []message.Message) {
 func (r *Route) Entrust(now time.Time) message.Holding {
 	s := r.out.sender
 	h := message.Holding{Sender: s.Self, Shard: r.out.shard}
-	if r.Recall(now); len(r.Lasting()) == 0 {
+	r.Recall(now)
+	if len(r.Lasting()) == 0 {
 		return h
 	}
 	r.Pause()

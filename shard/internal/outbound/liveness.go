@@ -55,7 +55,8 @@ func (r *Route) giveUp(all []*Pending, wrap func(error) error) {
 	accounts := r.out.sender.Accounts
 	for _, p := range all {
 		wasOpen := p.state == open
-		if m := p.Extract(); wasOpen {
+		m := p.Extract()
+		if wasOpen {
 			accounts.DropCharged(message.DropUnconfirmed, wrap(message.ErrUnconfirmed), m)
 		} else {
 			accounts.DropUndelivered(wrap, m)

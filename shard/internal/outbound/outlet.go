@@ -153,7 +153,8 @@ func (o *outlet) mayRepeat(m *message.Message, was state, fate Fate, w *window) 
 
 // maySendAgain gives up a charged message that must not be repeated, and reports false if it has.
 func (o *outlet) maySendAgain(m *message.Message) bool {
-	switch accounts := o.sender.Accounts; {
+	accounts := o.sender.Accounts
+	switch {
 	case m.IsRepeat() && m.Flags.Has(envelope.FlagOnce):
 		accounts.DropCharged(message.DropUnconfirmed, remote.ErrPeerRemoved, *m)
 	case m.Failures >= maxOwners:
