@@ -108,34 +108,14 @@ func run(r *driver.Run) error {
 	for i := range ids {
 		ids[i] = strconv.Itoa(i)
 	}
-	total := func() (sum int, err error) {
-		for i := 0; i < len(ids) && err == nil; i++ {
-			var n int64
-			if n, err = count(context.Background(), client, ids[i], work.Order{}); errors.Is(err, actor.ErrFull) {
-				time.Sleep(time.Millisecond)
-				i, err = i-1, nil
-			}
-			sum += int(n)
-		}
-		return sum, err
-	}
+	total := func() (int, error) { return sumOf(client, ids) }
 	if err == nil {
 		_, err = total()
 	}
 	if err != nil {
 		return err
 	}
-	order, askers, withContext := work.NewOrder(), work.Askers, has("context")
-	switch {
-	case has("one"):
-		askers = 1
-	case has("many"):
-		askers = 1024
-	case has("1k"):
-		order.Customer = strings.Repeat("x", 1<<10)
-	case has("64k"):
-		order.Customer = strings.Repeat("x", 64<<10)
-	}
+	order, askers := load()
 	if has("tell") {
 		var next atomic.Uint64
 		return r.Send(askers, func() error {
@@ -148,6 +128,7 @@ func run(r *driver.Run) error {
 			return err
 		}, total)
 	}
+	withContext := has("context")
 	draws, limited := make([]*rand.Rand, askers), client.WithTimeout(work.Timeout)
 	for i := range draws {
 		draws[i] = rand.New(rand.NewPCG(1, uint64(i)))
@@ -171,4 +152,36 @@ func run(r *driver.Run) error {
 		return fmt.Errorf("%d calls have run, not %d", sum, want)
 	}
 	return err
+}
+
+// sumOf returns how many calls the entities have counted.
+func sumOf(client *entity.Client[int64], ids []string) (sum int, err error) {
+	for _, id := range ids {
+		n, err := count(context.Background(), client, id, work.Order{})
+		for errors.Is(err, actor.ErrFull) {
+			time.Sleep(time.Millisecond)
+			n, err = count(context.Background(), client, id, work.Order{})
+		}
+		if err != nil {
+			return 0, err
+		}
+		sum += int(n)
+	}
+	return sum, nil
+}
+
+// load returns the argument of each call, and the number of callers.
+func load() (order work.Order, askers int) {
+	order, askers = work.NewOrder(), work.Askers
+	switch {
+	case has("one"):
+		askers = 1
+	case has("many"):
+		askers = 1024
+	case has("1k"):
+		order.Customer = strings.Repeat("x", 1<<10)
+	case has("64k"):
+		order.Customer = strings.Repeat("x", 64<<10)
+	}
+	return order, askers
 }

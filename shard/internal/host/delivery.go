@@ -15,7 +15,7 @@ import (
 type delivery struct{ *Host }
 
 func (h delivery) tell(m *message.Message) error {
-	if (ordering{h.Host}).hold(m) {
+	if ordering(h).hold(m) {
 		return nil
 	}
 	e, err := h.entity(m.ID)
@@ -67,7 +67,7 @@ func (h delivery) resume(m *message.Message) {
 
 // deliver gives an accepted message to its entity, or returns the queue in which it must wait.
 func (h delivery) deliver(m *message.Message) *message.Queue {
-	if (ordering{h.Host}).hold(m) {
+	if ordering(h).hold(m) {
 		return nil
 	}
 	e, err := h.entity(m.ID)
@@ -132,7 +132,7 @@ func (h delivery) enter(e *Entity) error {
 	r := h.registry
 	switch {
 	case h.memory != nil:
-		return remembering{h.Host}.remember(e)
+		return remembering(h).remember(e)
 	case !r.Backoff.Wakes && r.backoffs.hold(e.id):
 		e.shut(true)
 		return nil

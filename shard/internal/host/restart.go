@@ -99,6 +99,6 @@ func (h restarting) backOff(e *Entity, waiting []message.Message) {
 		e.pending.Load().wait = message.QueueOf(waiting)
 	default:
 		e.become(life.WaitingForRestart)
-		delivery{h.Host}.succeed(e, waiting)
+		delivery(h).succeed(e, waiting)
 	}
 }
