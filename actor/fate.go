@@ -10,11 +10,11 @@ type Fate uint8
 
 // The fates.
 const (
-	// Unknown: perhaps it was handled, or will be. To ask again may do it twice.
+	// Unknown means that the request may have been handled, or may still be. A retry can apply it twice.
 	Unknown Fate = iota
-	// NotHandled means that it was not and will not be handled. A retry is safe.
+	// NotHandled means that the request was not and will not be handled. A retry is safe.
 	NotHandled
-	// Handled: it was, and not answered.
+	// Handled means that the recipient has handled the request without replying.
 	Handled
 )
 

@@ -19,13 +19,14 @@
 // A link is one direction: the dialing node writes, so simultaneous dials do not conflict. Each
 // lane has its own connection, dialed on first use. If one breaks, all connections of the link are
 // closed, LinkDown is reported once, and the link reconnects under a new number. The reverse
-// direction carries only the handshake's answer and a closing reason. ADR 8 has the alternatives.
+// direction carries only the handshake's answer and a closing reason. The section "A connection for
+// each lane and direction" in docs/design/links.md has the alternatives.
 //
 // # Security
 //
-// [Config].TLS uses certificates, and [Config].Secret a shared secret proved inside a TLS session
-// (ADR 13). Both give TLS 1.3. Pending handshakes are limited in number and time. Refusals are
-// counted and logged with throttling.
+// [Config].TLS uses certificates, and [Config].Secret a shared secret proved inside a TLS session;
+// see "Link security" in docs/design/links.md. Both give TLS 1.3. Pending handshakes are limited in
+// number and time. Refusals are counted and logged with throttling.
 //
 // # Frames
 //

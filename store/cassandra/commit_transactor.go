@@ -19,7 +19,8 @@ const (
 	cleanupTimeout    = 2 * time.Second
 )
 
-// A transactor commits the writes of several entities in two phases; see ADR 57.
+// A transactor commits the writes of several entities in two phases; see "Two-phase commit" in
+// docs/design/cassandra.md.
 type transactor struct {
 	commits  journal
 	resolver *resolver

@@ -56,4 +56,61 @@
 //	open    the settings, the schema, and the checks of a keyspace
 //	copy    the copy from a SQL store
 //	store   the Store, which connects them all
+//
+// # Partitions
+//
+//   - Activation under a new epoch takes a transaction, even for an entity that never writes. The
+//     header that it leaves expires after a day, when no request of an earlier owner is left to
+//     refuse.
+//   - After a new entity, the next load of the type tries the claim first, on the condition that
+//     there is no header. If that applies, there is nothing to read. The claim cannot wait for the
+//     first write, because a view would then not fence the previous owner.
+//   - Before a reader deletes a false hint whose condition still holds, it changes the value in
+//     that condition, so that a paused writer fails. A hint that returns is harmless, so the tables
+//     of hints keep no tombstones.
+//   - A reminder has a second row, by name, which is only read by its key. Without it, replacing a
+//     reminder would read all of the entity's timers after each delayed message.
+//   - Independent entities do not wait for each other's batches. A batch saves no transaction on an
+//     entity, and a commit takes up to eight round trips. A node therefore sends up to 128 writes
+//     of a type on their own, and starts the next batch of reads, sends or hints once the last has
+//     taken 20 ms. Beyond 128 requests they queue, which bounds the load. Commits that append to
+//     the same feed or inbox would conflict, so those that wait there share the next transaction.
+//   - The fields for messages and feeds have columns of their own, which a keyspace of the former
+//     basic mode lacks until it is converted.
+//   - Cassandra needs no cut for resharding. An entity keeps its first feed, and a commit wakes
+//     that feed's worker (driver.FeedLocator).
+//
+// # Lanes
+//
+//   - A class's directory, one header in troupe_records, lists its lanes. Their numbers are also in
+//     troupe_lanes, from 2^20 on.
+//   - A writer has a lease of 2 s on the open lanes, from its read of the directory. If its hint
+//     was acknowledged later, it reads the directory again, and starts over if the lane has closed.
+//     The collector waits longer than the lease. Each side measures on its own clock.
+//   - The timed class also has a floor, because later timers keep its lanes from wearing out. The
+//     collector raises a barrier under the same lease, moves overdue hints to the ready class, and
+//     then raises the floor. Writers put a hint that is due before the barrier there too.
+//   - Hints have timestamp 1, so every deletion wins. A deletion that is lost is made up for by
+//     scans, which settle all hints of an entity together and compare large backlogs with the
+//     entity's own count.
+//
+// # Unique keys
+//
+//   - A single commit claims in key order, so no two wait in a cycle. A transaction that meets the
+//     claim of one with a lower ID aborts, and starts again after it.
+//   - A reader follows the claim of a unique key whose hints are all false, or whose lookup finds
+//     nothing, because the key may have passed on meanwhile.
+//   - A claim is written after its hint and deleted before it. A node that settles a false hint
+//     therefore finds its claim. The collector confirms all hints once a day, because a crash can
+//     leave a deleted entity's key where no reader passes.
+//
+// # Transactions
+//
+//   - A request that recovers a prepared entity relays nothing and waits for no further transaction
+//     meanwhile, so recovery cannot deadlock.
+//   - Each prepared write has temporary hints: one like that of an outbox, and one for each new
+//     entry in a listing or an index. Scans therefore recover without traffic, and an index read
+//     finds entries that are committed but not yet applied.
+//   - A prepared header is a JSON array, so that a release without transactions neither reads nor
+//     writes the entity.
 package cassandra

@@ -77,7 +77,8 @@ type policy struct {
 
 type anyQueue interface{ policy() policy }
 
-// A core implements a Queue of any type, so that it is compiled only once (ADR 37).
+// A core implements a Queue of any type, so that it is compiled only once; see "Generic code is a
+// thin shell" in docs/design/foundations.md.
 type core struct {
 	mu      sync.Mutex
 	waiting []*group

@@ -1,7 +1,3 @@
-// Package outcomes records the count, outcome and duration of a node's routes, methods, steps, tasks and runs. The
-// metrics, the dashboard's charts and the problems about failing or slow work are all derived from that record.
-//
-// The work itself only adds to counters. One goroutine moves them into the history every two seconds.
 package outcomes
 
 import (

@@ -1,5 +1,6 @@
-// Package sorting sorts as package slices does, but without compiling the algorithm again for each type
-// in each package (ADR 37). A call allocates, so hot paths use package slices.
+// Package sorting sorts as package slices does, but without compiling the algorithm again for each
+// type in each package; see "Generic code is a thin shell" in docs/design/foundations.md. A call
+// allocates, so hot paths use package slices.
 package sorting
 
 import (

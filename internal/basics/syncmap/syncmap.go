@@ -1,5 +1,6 @@
-// Package syncmap hides sync.Map from the compiler, which would otherwise compile its generic implementation
-// in every package that reaches a field of that type (ADR 37).
+// Package syncmap hides sync.Map from the compiler, which would otherwise compile its generic
+// implementation in every package that reaches a field of that type; see "Generic code is a thin
+// shell" in docs/design/foundations.md.
 package syncmap
 
 import (

@@ -39,4 +39,23 @@
 // The machine is deterministic: time and randomness are arguments, and no output depends on map order.
 // It belongs to one goroutine and never blocks. Its outputs are immutable and may be shared. Invalid
 // messages are counted by [Reason] and ignored. Step panics only if it breaks one of its own invariants.
+//
+// # Joins
+//
+//   - A member that is not established answers a successor with a refusal that also keeps it from
+//     bootstrapping. If it knows no other member that is Up, it starts over, or stops if it has
+//     been Up itself.
+//   - The admitter sends each join to the members that can be the joiner's witnesses, and those
+//     answer a ping that has overtaken the news. So a joiner can be evicted after a few round
+//     trips. Each cluster ID has its own liveness leases, because a joiner may start over in
+//     another.
+//   - A joining member that starts over keeps its state and its view, but does not gossip. If it
+//     returns to the same cluster, it merges the two states, because others may have seen its
+//     versions. In another cluster, the members that it has lost get no tombstone and no
+//     quarantine, since they may be healthy or may follow it. For the same reason, its replicated
+//     data does not prune the other joiners.
+//   - A crashed seed stays a member for many seconds. So every member invites a seed whose link has
+//     broken, and the leader also those that are missing or unreachable.
+//   - Each node connects to itself every 5 s, and /why reports if its listener was reachable and
+//     now refuses.
 package gossip

@@ -28,8 +28,9 @@ const confirmation = `DO $$ BEGIN
 	PERFORM ` + Durable + `, set_config('client_min_messages', 'warning', true), pg_logical_emit_message(true, 'troupe', ''::text);
 END $$`
 
-// Confirm returns nil only if a failover cannot undo what the caller has read or written (ADR 36). condition
-// says that in SQL. It is checked again, because this transaction may run on another server.
+// Confirm returns nil only if a failover cannot undo what the caller has read or written; see
+// "Reads wait for the standby" in docs/design/postgresql.md. condition says that in SQL. It is
+// checked again, because this transaction may run on another server.
 func (db DB) Confirm(ctx context.Context, condition string) error {
 	if !db.Postgres {
 		return nil

@@ -1,5 +1,3 @@
-// Package engine takes the commands of durable entities to their commits. Packages persist and entity are its
-// typed shells; see ADR 59. Start with [Entity.Handle].
 package engine
 
 import (

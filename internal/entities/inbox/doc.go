@@ -27,4 +27,19 @@
 //   - The first message of an inbox travels with its wake-up, which saves the read (handover.go).
 //   - A sender can do a message's work itself, and then delete the message (see [Hold]).
 //   - One node scans the timed messages for all (shared_scan.go).
+//
+// # Design decisions
+//
+//   - A durable ask from the entity's own node is delivered without a row if a read that began
+//     after it finds the inbox empty. Either the entity claims it for its commit, or the caller
+//     withdraws it and stores it, after 20 ms or a failure. A handler that is running by then
+//     acknowledges the new row. The read could be a condition of the commit, but a refusal restarts
+//     the entity. An ask from another node is always stored, because its caller can outlive the
+//     owner.
+//   - If a read finds several sends each for eight or more entities, and no ask or long backlog,
+//     the next one waits 10 ms. Reads and commits then serve more messages each.
+//   - Rows name an entity, not a shard, so an outbox needs no knowledge of the recipient's
+//     sharding.
+//   - The job stored_work takes an unchanged executable for unchanged code, even if its image has
+//     lost a time zone; such a problem is then reported when its message is due.
 package inbox

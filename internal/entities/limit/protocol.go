@@ -1,9 +1,3 @@
-// Package limit decides which waiting work gets the permits of one limit.
-//
-// An [Arbiter] has the queue, and its clients report their changes to it. Only its [Record] is stored.
-// A new Arbiter grants nothing until each recorded client has reported its permits or has ended.
-//
-// It is pure. Times are Unix nanoseconds.
 package limit
 
 import "time"

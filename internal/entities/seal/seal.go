@@ -1,8 +1,3 @@
-// Package seal supports codecs that encrypt. Their bytes change with a random nonce or a new key, and so cannot
-// be compared.
-//
-// Values are compared by a digest instead. A digest that is stored is encrypted with the same codec, because
-// it would otherwise confirm a guess of the value.
 package seal
 
 import (

@@ -1,8 +1,3 @@
-// Package stream has the stored form of a stream, and the writer of one attempt.
-//
-// A stream is an event-sourced entity beside that of its owner, a run or a task. The owner knows which
-// attempt is the current one, and sends each [Control] as a durable message with its own commit, so they
-// arrive in order. Attempts append directly, with the token that the owner has given them.
 package stream
 
 import (

@@ -16,8 +16,9 @@ const (
 	keepWorkers    = 2 * time.Second
 )
 
-// A Loan is an idle entity that a session uses in place of its actor, which handles no message meanwhile. Such a
-// session has a goroutine only while it has work; see ADR 72.
+// A Loan is an idle entity that a session uses in place of its actor, which handles no message
+// meanwhile. Such a session has a goroutine only while it has work; see "Loans and concurrent
+// calls" in docs/design/transactions.md.
 type Loan interface {
 	Entity
 	// GiveBack ends the loan. A failure restarts the entity.

@@ -1,12 +1,3 @@
-// Package work runs slow work beside the durable entities of one type.
-//
-// An entity with work to do has a marker: a reminder that is due at [Marker]. It sets and cancels
-// the marker in commits that it makes anyway. A [Runner] finds the markers of its node's entities
-// when shards arrive or members leave, so work resumes without traffic.
-//
-// A [Run] is not tied to its entity's shard. It claims the work by calling the entity, which stores
-// the run's [Claim] and refuses the result of any other. So a shard can move, or its entity be
-// passivated, while the work goes on.
 package work
 
 import (

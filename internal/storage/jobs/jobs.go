@@ -1,8 +1,3 @@
-// Package jobs runs a node's background queries, so that their cost does not grow with the database.
-//
-// A [Job] limits its share of the database's time, and is counted in the metrics. To avoid reading
-// the same rows again, it keeps its place in a [Checkpoint], shares a [Count] with the other nodes,
-// or lists messages through a [Scan].
 package jobs
 
 import (

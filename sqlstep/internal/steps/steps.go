@@ -1,4 +1,3 @@
-// Package steps implements package sqlstep for any type of transaction. ADR 43 explains the protocol.
 package steps
 
 import (

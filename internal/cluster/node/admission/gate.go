@@ -1,6 +1,3 @@
-// Package admission lets a node join only members that use the same live database. It sits between
-// the links and the membership, and holds back the messages of a join until it has proof. See ADR 58.
-// It also turns away the nodes of releases that cannot share a cluster with this one.
 package admission
 
 import (

@@ -1,4 +1,3 @@
-// Package bootstrap finds a cluster to join, or starts one, through seeds, contacts or the store.
 package bootstrap
 
 import (

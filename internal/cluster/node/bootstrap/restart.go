@@ -19,7 +19,8 @@ import (
 // After a crash of all nodes, a new node need not wait for their rows to expire if it has two
 // proofs: every registered incarnation refuses connections, and none answers a challenge in the
 // store. Refusal alone is not enough, because a firewall may refuse for a running member, and a
-// loopback address may be that of another machine. See ADR 32.
+// loopback address may be that of another machine. See "Restart after a crash of all nodes" in
+// docs/design/start-and-stop.md.
 
 const (
 	// watchEvery is how often the members of a small cluster look for a challenge. In a larger one

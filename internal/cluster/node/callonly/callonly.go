@@ -1,5 +1,6 @@
-// Package callonly finds the members for a node that only calls. That node never joins: it repeats a joiner's
-// first question, which a member answers without recording anything. See ADR 66.
+// Package callonly finds the members for a node that only calls. That node never joins: it repeats
+// a joiner's first question, which a member answers without recording anything. See "A node that
+// only calls" in docs/design/links.md.
 package callonly
 
 import (
