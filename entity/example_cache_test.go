@@ -9,13 +9,13 @@ import (
 )
 
 func ExampleClient_WithMaxAge() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	rooms := ok(Rooms.In(sandbox))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Rooms))
 
-	cached := rooms.WithMaxAge(time.Second)
+	cached := Rooms.From(ctx).WithMaxAge(time.Second)
 	fmt.Println(Count(ctx, cached, "lobby", entity.None{}))
-	ok(Say(ctx, rooms, "lobby", "hello")) // this node sees it at once, and the others within a second
+	ok(Say(ctx, Rooms, "lobby", "hello")) // this node sees it at once, and the others within a second
 	fmt.Println(Count(ctx, cached, "lobby", entity.None{}))
 	// Output:
 	// 0 <nil>

@@ -149,9 +149,9 @@ func ExampleOp_Alias() {
 func ExampleOutcomeOf() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	ctx, wallets := context.Background(), release(sandbox, Wallets)
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Wallets))
 
-	_, err := Withdraw(entity.WithKey(ctx, "payment-18"), wallets, "ann", 900)
+	_, err := Withdraw(entity.WithKey(ctx, "payment-18"), Wallets, "ann", 900)
 	switch entity.OutcomeOf(err) {
 	case entity.Succeeded:
 		fmt.Println(200)

@@ -53,19 +53,19 @@ func ExamplePermanent() {
 }
 
 func ExampleOp_SendDurable() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	wallets := ok(Wallets.In(sandbox))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Wallets))
 
-	now := Deposit.SendDurable(ctx, wallets, "ann", 500)
-	later := Deposit.SendAt(ctx, wallets, "ann", time.Now().Add(24*time.Hour), 100)
-	balance, err := Withdraw.CallDurable(ctx, wallets, "ann", 200) // runs after the first deposit
+	now := Deposit.SendDurable(ctx, Wallets, "ann", 500)
+	later := Deposit.SendAt(ctx, Wallets, "ann", time.Now().Add(24*time.Hour), 100)
+	balance, err := Withdraw.CallDurable(ctx, Wallets, "ann", 200) // runs after the first deposit
 	fmt.Println(now, later, balance, err)
 
 	refund := entity.WithKey(ctx, "refund-17")
-	fmt.Println(Deposit.SendDurable(refund, wallets, "ann", 50))
-	fmt.Println(Deposit.SendDurable(refund, wallets, "ann", 50)) // has no further effect
-	fmt.Println(Settled.CallDurable(ctx, wallets, "ann", entity.None{}))
+	fmt.Println(Deposit.SendDurable(refund, Wallets, "ann", 50))
+	fmt.Println(Deposit.SendDurable(refund, Wallets, "ann", 50)) // has no further effect
+	fmt.Println(Settled.CallDurable(ctx, Wallets, "ann", entity.None{}))
 	// Output:
 	// <nil> <nil> 300 <nil>
 	// <nil>

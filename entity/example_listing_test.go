@@ -17,15 +17,15 @@ func (b *Wishlist) Put(_ entity.Ctx, item string) (entity.None, error) {
 }
 
 func ExampleClient_IDs() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	Wishlists := entity.Stored[Wishlist]("wishlist")
 	Put := entity.Method(Wishlists, "put", (*Wishlist).Put)
-	wishlists := ok(Wishlists.In(sandbox))
-	ok(Put(ctx, wishlists, "bob", "tea"))
-	ok(Put(ctx, wishlists, "ann", "milk"))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Wishlists))
+	ok(Put(ctx, Wishlists, "bob", "tea"))
+	ok(Put(ctx, Wishlists, "ann", "milk"))
 
-	for id, err := range wishlists.IDs(ctx, "") {
+	for id, err := range Wishlists.From(ctx).IDs(ctx, "") {
 		fmt.Println(id, err)
 	}
 	// Output:
@@ -34,15 +34,15 @@ func ExampleClient_IDs() {
 }
 
 func ExampleChanges() {
-	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	Wishlists := entity.Stored[Wishlist]("wishlist", entity.Changes())
 	Put := entity.Method(Wishlists, "put", (*Wishlist).Put)
-	wishlists := ok(Wishlists.In(sandbox))
-	ok(Put(ctx, wishlists, "ann", "milk"))
-	ok(Put(ctx, wishlists, "ann", "tea"))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Wishlists))
+	ok(Put(ctx, Wishlists, "ann", "milk"))
+	ok(Put(ctx, Wishlists, "ann", "tea"))
 
-	for e, err := range projection.Events(ctx, wishlists, "ann", 0) {
+	for e, err := range projection.Events(ctx, Wishlists.From(ctx), "ann", 0) {
 		switch v := e.Value.(type) {
 		case Wishlist:
 			fmt.Println(e.Seq, v.Items)

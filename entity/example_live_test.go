@@ -32,17 +32,17 @@ func init() {
 func ExamplePush() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	lobbies, err := Lobbies.In(sandbox)
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Lobbies)
 	if err != nil {
 		panic(err)
 	}
-	ctx, err := entity.WithCaller(context.Background(), Member("ann"))
+	ctx, err = entity.WithCaller(ctx, Member("ann"))
 	if err != nil {
 		panic(err)
 	}
-	for chunk, err := range Greeted.Listen(ctx, lobbies, "main") {
+	for chunk, err := range Greeted.Listen(ctx, Lobbies, "main") {
 		if chunk.Reset { // the first chunk: ann is on the list now
-			_, err = Greet(ctx, lobbies, "main", "hello")
+			_, err = Greet(ctx, Lobbies, "main", "hello")
 		}
 		if err != nil {
 			panic(err)

@@ -174,14 +174,14 @@ func ExampleViewOp_Watch() {
 func Example_follow() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	rooms, ctx := ok(Rooms.In(sandbox)), context.Background()
-	ok(Say(ctx, rooms, "lobby", "seen before"))
+	ctx := ok(entity.Join(context.Background(), sandbox, entity.Sharding{}, Rooms))
+	ok(Say(ctx, Rooms, "lobby", "seen before"))
 	go func() {
-		ok(Say(ctx, rooms, "lobby", "hello"))
-		_, _ = Say(ctx, rooms, "lobby", "bye")
+		ok(Say(ctx, Rooms, "lobby", "hello"))
+		_, _ = Say(ctx, Rooms, "lobby", "bye")
 	}()
 	const lastSeen = 1
-	for e, err := range projection.Follow(ctx, rooms, "lobby", lastSeen) {
+	for e, err := range projection.Follow(ctx, Rooms.From(ctx), "lobby", lastSeen) {
 		fmt.Println(e.Seq, e.Value, err)
 		if e.Value == "bye" {
 			break

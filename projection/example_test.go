@@ -23,7 +23,7 @@ func Example() {
 	ctx := context.Background()
 	node := must(troupe.Start(ctx, troupe.Config{Store: store.NewMemory()}))
 	defer node.Kill()
-	client := must(products.Join(node))
+	ctx = must(entity.Join(ctx, node, entity.Sharding{}, products))
 
 	var prices sync.Map // stands for a cache or a search index
 	index := func(_ context.Context, events []projection.Event) error {
@@ -34,13 +34,13 @@ func Example() {
 		}
 		return nil
 	}
-	catalog := must(projection.Join(node, client, projection.Config{Name: "prices", Handler: projection.AtLeastOnce(index, nil)}))
+	catalog := must(projection.Join(node, products.From(ctx), projection.Config{Name: "prices", Handler: projection.AtLeastOnce(index, nil)}))
 
-	must(setPrice(ctx, client, "tea", 300))
-	must(setPrice(ctx, client, "tea", 350))
+	must(setPrice(ctx, products, "tea", 300))
+	must(setPrice(ctx, products, "tea", 350))
 	fmt.Println(catalog.CatchUp(ctx))
 	fmt.Println(prices.Load("tea"))
-	for e, err := range projection.Events(ctx, client, "tea", 0) {
+	for e, err := range projection.Events(ctx, products.From(ctx), "tea", 0) {
 		fmt.Println(e.Seq, e.Name, e.Value, err)
 	}
 	// Output:

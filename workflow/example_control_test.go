@@ -184,8 +184,8 @@ func upload(w workflow.Ctx, bucket string) ([]string, error) {
 func ExampleStartOnSignal() {
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	ctx := context.Background()
-	uploads, err := workflow.New("upload", upload, workflow.StartOnSignal()).In(sandbox)
+	uploads := workflow.New("upload", upload, workflow.StartOnSignal())
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, uploads)
 	check(err)
 	for _, line := range []string{"a", "b", "c", "d"} {
 		check(Logged.SendOrStart(ctx, uploads, "device-1", "logs", line))

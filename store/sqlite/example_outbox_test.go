@@ -24,7 +24,7 @@ func Example_outbox() {
 	defer sandbox.Close()
 
 	welcome := workflow.New("welcome", func(_ workflow.Ctx, name string) (string, error) { return "Welcome, " + name, nil })
-	runs, err := welcome.In(sandbox)
+	ctx, err = entity.Join(ctx, sandbox, entity.Sharding{}, welcome)
 	check(err)
 	relay, err := outbox.Join(ctx, sandbox, db)
 	check(err)
@@ -37,6 +37,6 @@ func Example_outbox() {
 	check(tx.Commit())
 
 	check(relay.Flush(ctx))
-	fmt.Println(runs.Result(ctx, "ada"))
+	fmt.Println(welcome.Result(ctx, "ada"))
 	// Output: Welcome, Ada <nil>
 }

@@ -62,17 +62,17 @@ func Example() {
 
 	node := must(troupe.Start(ctx, troupe.Config{Store: store.NewMemory()}))
 	defer node.Kill()
-	client := must(shops.Join(node))
-	sales := must(joinSales(node, client, db))
+	ctx = must(entity.Join(ctx, node, entity.Sharding{}, shops))
+	sales := must(joinSales(node, shops.From(ctx), db))
 
-	must(sell(ctx, client, "oslo", 2))
-	must(sell(ctx, client, "lima", 5))
+	must(sell(ctx, shops, "oslo", 2))
+	must(sell(ctx, shops, "lima", 5))
 	check(sales.CatchUp(ctx))
 	var total int
 	check(db.QueryRowContext(ctx, `SELECT sum(items) FROM sales`).Scan(&total))
 	fmt.Println("total:", total)
 
-	for e, err := range projection.Events(ctx, client, "oslo", 0) {
+	for e, err := range projection.Events(ctx, shops.From(ctx), "oslo", 0) {
 		fmt.Println(e.Seq, e.Name, e.Value, err)
 	}
 	// Output:

@@ -29,15 +29,15 @@ func TestSalesAreSummed(t *testing.T) {
 	must(db.ExecContext(t.Context(), salesTable))
 	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
-	client := must(shops.In(sandbox))
-	sales := must(projection.In(sandbox, client, projection.Config{
+	ctx := must(entity.Join(t.Context(), sandbox, entity.Sharding{}, shops))
+	sales := must(projection.In(sandbox, shops.From(ctx), projection.Config{
 		Name:    "sales",
 		Handler: projection.ExactlyOnce(db, addSales, clearSales),
 	}))
 
-	must(sell(t.Context(), client, "oslo", 2))
-	must(sell(t.Context(), client, "oslo", 5))
-	check(sales.CatchUp(t.Context()))
+	must(sell(ctx, shops, "oslo", 2))
+	must(sell(ctx, shops, "oslo", 5))
+	check(sales.CatchUp(ctx))
 	var items int
 	check(db.QueryRowContext(t.Context(), `SELECT items FROM sales`).Scan(&items))
 	if items != 7 {
