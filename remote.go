@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// ErrNotServed: no actor is served under that name at the node asked.
+// ErrNotServed means that the other node serves no actor under that name.
 const ErrNotServed = remote.ErrNotServed
 
 // Serve makes a local actor reachable from other nodes under a name; [Remote]

@@ -10,19 +10,19 @@ type Reason string
 
 // The reasons of this package.
 const (
-	// ReasonStopped: it was still in the mailbox or the stash when its actor ended.
+	// ReasonStopped means that the message was still in the mailbox or the stash when its actor ended.
 	ReasonStopped = Reason("stopped")
-	// ReasonUnhandled: the behavior returned ErrUnhandled.
+	// ReasonUnhandled means that the behavior returned ErrUnhandled.
 	ReasonUnhandled = Reason("unhandled")
-	// ReasonFailed: its actor failed while handling it.
+	// ReasonFailed means that the actor failed while it handled the message.
 	ReasonFailed = Reason("failed")
-	// ReasonRestarted: the result of a Go function of an incarnation that has ended.
+	// ReasonRestarted means that a Go function returned its result after its actor had restarted.
 	ReasonRestarted = Reason("restarted")
-	// ReasonExpired: an ask expired or was cancelled before its turn, and was skipped.
+	// ReasonExpired means that an ask expired or was cancelled before its turn, and was skipped.
 	ReasonExpired = Reason("ask expired while it waited")
-	// ReasonLateReply: an answer whose asker had stopped waiting, or had been answered before.
+	// ReasonLateReply means that a reply's caller had stopped waiting, or already had a reply.
 	ReasonLateReply = Reason("late reply")
-	// ReasonUnsentReply: an answer that could not be put on its way to another node.
+	// ReasonUnsentReply means that a reply could not be sent to another node.
 	ReasonUnsentReply = Reason("unsent reply")
 )
 

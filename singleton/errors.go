@@ -3,12 +3,12 @@ package singleton
 import "github.com/troupe-go/troupe/actor"
 
 const (
-	// ErrJoined: the singleton was joined before on this node.
+	// ErrJoined means that this node has already joined the singleton.
 	ErrJoined = actor.Error("singleton: already joined on this node")
-	// ErrEnded: this node has ended, so it takes no messages any more.
+	// ErrEnded means that this node has ended, and accepts no more messages.
 	ErrEnded = actor.Error("singleton: this node has ended")
-	// ErrNoOwner: a message waited for [Type.Patience] and there was still no instance,
-	// or none that took it. It was not handled: sending it again is safe. See [Singleton.Why].
+	// ErrNoOwner means that no instance accepted a message within [Type.Patience]. The message
+	// was not handled, so it is safe to send it again. See [Singleton.Why].
 	ErrNoOwner = actor.Error("singleton: no instance took the message in time")
 	// errFrame: what arrived is not what this version sends.
 	errFrame = actor.Error("singleton: frame not understood")
