@@ -1,6 +1,3 @@
-// Package relay carries byte streams between nodes through their database. A table decides what is
-// sent and received, and a [Network] exchanges that with the store. See "Links through the
-// database" in docs/design/links.md.
 package relay
 
 import (

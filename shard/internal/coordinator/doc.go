@@ -56,4 +56,24 @@
 //
 // The core is deterministic: time is an argument, and no output depends on map order. It belongs to
 // one goroutine and never blocks. The shell is the code that runs it, and carries out its [Output].
+//
+// # Design decisions
+//
+//   - A rolling deployment adds a type to the youngest members first. If the oldest member had to
+//     coordinate it, the type would be unavailable until the deployment ends.
+//   - A node that joins the type first asks the younger members for their declaration and the
+//     highest term. Until all have answered or been removed, it does not coordinate or take a ring
+//     lease, and the present coordinator goes on. Without a store, a term is lost with the last
+//     host that knew it, so later epochs can be lower, as after a full restart.
+//   - An unreachable member blocks the allocation of unclaimed shards and the registration of
+//     regions until it returns or is removed.
+//   - Every node keeps one entry for each shard that was ever pinned. A cluster that restarts a
+//     host every few seconds stays unbalanced for up to RollOut.
+//
+// There are other designs. A singleton with replicated state needs more messages and more waiting,
+// and its state does not survive a full stop either. Consensus would need a majority for each
+// allocation, in a cluster that is meant to grow and shrink. Waiting for the store without a limit
+// would stop allocation for the whole outage. Waiting out a margin does not help, because no node
+// is left that could report the lost term. Publishing each member's types in gossip makes the
+// membership grow with the types, and needs convergence, which an unreachable member prevents.
 package coordinator

@@ -1,11 +1,3 @@
-// Package evict decides which of the live items of a bounded set has to go when
-// there are too many.
-//
-// Use of an item is not reported: whoever holds the items counts it where it
-// happens, at the price of a few bits per item, and a policy looks there when it
-// chooses. So a policy costs nothing while items are used, a few words per item
-// while they live, and a bounded number of looks per choice. It is not safe for
-// concurrent use; all it does follows from its calls and what it sees there.
 package evict
 
 // An Entry is an item's place in a policy. Its owner sets the first fields,

@@ -1,4 +1,3 @@
-// Package remember reads and writes the IDs of remembered entities in the background.
 package remember
 
 import (

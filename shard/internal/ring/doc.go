@@ -66,4 +66,38 @@
 //
 // The core is deterministic: time is an argument, and no output depends on map order. It belongs to
 // one goroutine and never blocks. The shell is the code that runs it, and carries out its [Output].
+//
+// # Design decisions
+//
+//   - Weights count in thousandths, all arithmetic is on integers, and a hash of runner and group
+//     breaks ties. The assignment depends on history, so a shard's home must be read from the
+//     locks. Several joins in quick succession can move a shard more than once.
+//   - An expired lease is never revived, because its runner may already have been told that it is
+//     lost. Lock rows are kept when they are free, so the count in their epochs never restarts.
+//   - A node loses its lease an eighth of Lease before the store expires it, and releases it no
+//     earlier than that even if the store answers again. Its entities finish their current messages
+//     in that time.
+//   - The ring and the coordinator share one sequence of terms. Acquiring a lease in a ring that
+//     has no live leases increases the term. A type can thus change its placement between two runs
+//     of the cluster, and its epochs stay ordered.
+//   - A node's rings share their requests. They renew and poll on one grid of times
+//     (internal/basics/timing), and the SQL drivers combine the calls that arrive within 5 ms
+//     (store/internal/ringcalls). Renewals, reads and other changes have separate queues, so on
+//     PostgreSQL the changes occupy at most one of the two reserved connections. A batch has about
+//     1,000 shards to change or 50,000 to read, and takes the newest calls, so that some finish in
+//     time under overload.
+//   - One ring's fault does not stop the others. On PostgreSQL a renewal locks only its lease's
+//     row, and skips it if it is locked. A change that fails, or waits 100 ms for a lock, is taken
+//     out of its batch. SQLite gives each change a savepoint.
+//   - ShardsHosted names the latest handoff that had begun by then. If a later BeginPeerHandOff
+//     overtakes it, it does not restore an old route.
+//   - A node can release a lock without having hosted the shard, because it was leaving or never
+//     learned that it had the lock. ShardsOffered therefore names the node that has the backlog. If
+//     the shard had an owner, and the new one knows of none or only from the table, it waits an
+//     eighth of Type.Retry for a ShardsOffered before it hosts.
+//   - A node has one store request in flight at a time, so a new read shows all its locks. A lock
+//     that the node did not know of came from an unanswered request, and is released without being
+//     hosted.
+//   - A node that takes over from a dead one announces its new shards to all members: with 1,000
+//     nodes and 1,000 shards, that is a million entries in 1,000 messages.
 package ring
