@@ -44,30 +44,30 @@ func TestEveryGuaranteeHasTests(t *testing.T) {
 	const list, index = "test/arch/testdata/guarantees.txt", "docs/reference/guarantees.md"
 	tests := testNames(sources(t, "_test.go"))
 	var stated, tested []string
-	pages, guarantee := sources(t, ".md"), regexp.MustCompile(`(?m)^### (\d+)\. `)
+	pages, guarantee := sources(t, ".md"), regexp.MustCompile(`(?m)^### Guarantee: (.*)`)
 	for page, text := range pages {
 		if path.Dir(page) != path.Dir(index) {
 			continue
 		}
 		for _, m := range guarantee.FindAllStringSubmatch(text, -1) {
 			stated = append(stated, m[1])
-			if page != index && !strings.Contains(pages[index], "("+path.Base(page)+"#"+m[1]+"-") {
-				t.Errorf("%s has no link to guarantee %s in %s", index, m[1], page)
+			if page != index && !strings.Contains(pages[index], "("+path.Base(page)+"#"+anchors(m[0])[0]+")") {
+				t.Errorf("%s has no link to the guarantee %q in %s", index, m[1], page)
 			}
 		}
 	}
-	for _, m := range regexp.MustCompile(`(?m)^(\d+) (Test.*)`).FindAllStringSubmatch(sources(t, list)[list], -1) {
+	for _, m := range regexp.MustCompile(`(?m)^([^#\n].*): (Test.*)`).FindAllStringSubmatch(sources(t, list)[list], -1) {
 		tested = append(tested, m[1])
 		for name := range strings.FieldsSeq(m[2]) {
 			if !tests[name] {
-				t.Errorf("%s: guarantee %s names %s, which does not exist", list, m[1], name)
+				t.Errorf("%s: the guarantee %q names %s, which does not exist", list, m[1], name)
 			}
 		}
 	}
 	slices.Sort(stated)
 	slices.Sort(tested)
 	if len(stated) == 0 || !slices.Equal(stated, tested) {
-		t.Errorf("%s has the guarantees\n%v\nand %s has tests for\n%v", path.Dir(index), stated, list, tested)
+		t.Errorf("%s has the guarantees\n%q\nand %s has tests for\n%q", path.Dir(index), stated, list, tested)
 	}
 }
 
@@ -92,7 +92,7 @@ var indentation = regexp.MustCompile(`(?m)^\t+`)
 // unindented lets a page show the inside of a function without its indentation.
 func unindented(code string) string { return indentation.ReplaceAllString(code, "") }
 
-// A reference page has no limit, and code does not count, so the remedy never loses a fact.
+// Code does not count, and the remedy moves text, so it never loses a fact.
 func TestGuidesLeaveRareCasesToTheReference(t *testing.T) {
 	const limit = 1250
 	word := regexp.MustCompile(`\S*\w\S*`)
@@ -103,6 +103,17 @@ func TestGuidesLeaveRareCasesToTheReference(t *testing.T) {
 		words := len(word.FindAllString(codeBlock.ReplaceAllString(text, ""), -1))
 		if words > limit {
 			t.Errorf("%s has %d words of prose, want at most %d: move rare cases to its page in docs/reference", page, words, limit)
+		}
+	}
+}
+
+func TestReferencePagesAreShort(t *testing.T) {
+	const limit = 3000
+	word := regexp.MustCompile(`\S*\w\S*`)
+	for page, text := range sources(t, ".md") {
+		words := len(word.FindAllString(text, -1))
+		if path.Dir(page) == "docs/reference" && words > limit {
+			t.Errorf("%s has %d words, want at most %d: give one of its subjects a page", page, words, limit)
 		}
 	}
 }

@@ -174,7 +174,7 @@ func (a *app) checkEcho(t *Tally, _ entity.Ctx, m Mark) (int, error) {
 	return 0, nil
 }
 
-// mayOvertake reports whether failing messages may have delayed a tally's reminder for as long as guarantee 22 allows.
+// mayOvertake reports whether failing messages may have delayed a tally's reminder for as long as the guarantee "Reminders" allows.
 // The delay before their next attempt counts too. The caller holds the mutex.
 func (a *app) mayOvertake(due time.Time) bool {
 	const allRetries, longestDelay = 51 * time.Second, 30 * time.Second

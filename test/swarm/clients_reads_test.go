@@ -26,7 +26,7 @@ func (sim *simulation) view(ctx context.Context, a *app, o *op) error {
 			return err
 		}
 		sim.observe(o.n, p.Len, p.Last, "a "+o.kind)
-		// Under the exception of guarantee 13, a process cannot know what a second cluster has committed. It must
+		// Under the exception of the guarantee "One cluster per name", a process cannot know what a second cluster has committed. It must
 		// still show everything from before it lost the store.
 		if p.Len < least {
 			if at := a.leftBehindAt(); !at.IsZero() {

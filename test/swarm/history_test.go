@@ -128,7 +128,7 @@ type permit struct {
 	began time.Time
 }
 
-// An excess is a moment at which an attempt began and exceeded the limit. Guarantee 56 allows that for
+// An excess is a moment at which an attempt began and exceeded the limit. The guarantee "Concurrency limits" allows that for
 // the attempts of removed nodes.
 type excess struct {
 	at      time.Time

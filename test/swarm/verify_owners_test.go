@@ -60,7 +60,7 @@ func (a *app) mayBeReplaced() bool {
 	return a.halted() || a.node.Paused()
 }
 
-// isLeftBehind reports whether a second cluster has formed under the bootstrap conditions of guarantee 13: links have failed, and
+// isLeftBehind reports whether a second cluster has formed under the bootstrap conditions of the guarantee "One cluster per name": links have failed, and
 // this process has been unable to renew its registration for 18 s. It must end as soon as it reaches the store again.
 func (a *app) isLeftBehind() bool { return !a.leftBehindAt().IsZero() }
 

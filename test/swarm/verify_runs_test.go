@@ -157,7 +157,7 @@ func (v *verifier) describeAttempts(attempts []permit) string {
 	return strings.Join(all, "; ")
 }
 
-// mayExceedLimit reports whether an attempt that took part in an excess is excepted from guarantee 56. Its node must
+// mayExceedLimit reports whether an attempt that took part in an excess is excepted from the guarantee "Concurrency limits". Its node must
 // have been separated from a node that removed or replaced it, and must have stopped since. An attempt that was already
 // running at the removal has no time limit, because the node may learn of that only when the fault ends.
 func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
@@ -173,7 +173,7 @@ func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 		wasRunning := !attempt.began.After(r.at)
 		return wasRemoved && (wasRunning || endedSoon) && v.separatedIn(period{r.at, r.at}, p.index, r.seenBy)
 	})
-	// A second cluster announces no removal. It replaces only members whose registrations have expired; see guarantee 13.
+	// A second cluster announces no removal. It replaces only members whose registrations have expired; see the guarantee "One cluster per name".
 	running := period{attempt.began, e.at}
 	_, hasExpired := v.registrationLost(running, database|suspension, p.index)
 	replaced := hasExpired && slices.ContainsFunc(e.holders, func(other permit) bool {
