@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/store/driver"
@@ -21,25 +22,43 @@ const (
 // maxPurgedBytes keeps the rest of an interrupted deletion from making every purge time out.
 const maxPurgedBytes = 16 * driver.MaxValue
 
-// Entities implements [driver.Journal].
-func (s *Store) Entities(ctx context.Context, r driver.TypeID, after string, limit int) (page []driver.Listed, err error) {
+// Entities implements [driver.Journal]. The server reads the keys from indexes alone, and only the snapshots that may be
+// deletions from their table. Merging the keys there would cost it more than reading them.
+func (s *Store) Entities(ctx context.Context, r driver.TypeID, after string, limit int) ([]driver.Listed, error) {
 	if err := driver.CheckEntities(r, after, limit); err != nil {
 		return nil, err
 	}
+	var keys []string
+	deleted := map[string]bool{}
 	q := indexed()
 	q.add(`SET LOCAL enable_sort = off`)
 	q.add(`
-SELECT entity, bool_or(deleted) FROM (
-	(SELECT entity, seq = origin AND (SELECT true FROM journal_events`+ofEntityS+` AND seq > s.seq LIMIT 1) IS NULL AS deleted
-		FROM journal_snapshots s WHERE`+pageOfType+`)
-	UNION ALL
-	(SELECT entity, false FROM journal_events WHERE seq = 1 AND`+pageOfType+`)
-) e GROUP BY entity ORDER BY entity LIMIT $4`, r.Cluster, r.Type, after, limit).raw = func(values [][]byte) error {
-		page = append(page, driver.Listed{Key: string(values[0]), Deleted: string(values[1]) == "t"})
+WITH page AS MATERIALIZED (SELECT entity FROM journal_snapshots WHERE`+pageOfType+`)
+SELECT entity, false FROM page
+UNION ALL
+(SELECT entity, false FROM journal_events WHERE seq = 1 AND`+pageOfType+`)
+UNION ALL
+(SELECT entity, true FROM journal_snapshots s
+	WHERE`+unexamined+` AND seq = origin AND (SELECT true FROM journal_events`+ofEntityS+` AND seq > s.seq LIMIT 1) IS NULL
+	AND (type, entity) <= ($2, (SELECT max(entity) FROM page)) AND`+pageOfType+`)`, r.Cluster, r.Type, after, limit).raw = func(values [][]byte) error {
+		key := string(values[0])
+		if string(values[1]) == "t" {
+			deleted[key] = true
+		} else {
+			keys = append(keys, key)
+		}
 		return nil
 	}
-	err = s.query(ctx, "list entities of", r.String(), q)
-	return page, err
+	if err := s.query(ctx, "list entities of", r.String(), q); err != nil {
+		return nil, err
+	}
+	slices.Sort(keys)
+	keys = slices.Compact(keys)
+	page := slices.Grow([]driver.Listed(nil), len(keys))
+	for _, key := range keys[:min(limit, len(keys))] {
+		page = append(page, driver.Listed{Key: key, Deleted: deleted[key]})
+	}
+	return page, nil
 }
 
 // Purge implements [driver.Journal]. A commit that creates a deleted entity again writes its snapshot,
