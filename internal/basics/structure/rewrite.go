@@ -55,7 +55,7 @@ func (s *Schema) resolve(t *Type, items []item) {
 		var candidates []*Field
 		key := string(s.Codec.keyText(items[i].key))
 		for j := range t.Fields {
-			if f := &t.Fields[j]; f.answersTo(key) && itemOf(items, f) == nil {
+			if f := &t.Fields[j]; itemOf(items, f) == nil && f.answersTo(key) {
 				candidates = append(candidates, f)
 			}
 		}

@@ -34,7 +34,7 @@ func (tx *Tx) recordChange() {
 // decodeChange decodes an event, or a state or deletion that was stored as one.
 func (m *model) decodeChange(r driver.Record) (any, error) {
 	if m.Apply != nil && r.Name != tombstone {
-		event, _, err := m.decodeEvent(r)
+		event, _, err := m.decodeEvent(r, nil)
 		return event, err
 	}
 	state, err := m.decodeState(r)

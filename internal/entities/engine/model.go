@@ -238,8 +238,12 @@ func (m *model) reportTo(n Node) {
 
 var errChecksum = errors.New("checksum mismatch")
 
-// decodeEvent also returns the values of the fields that this version lacks.
-func (m *model) decodeEvent(r driver.Record) (event any, skipped []structure.SkippedValue, err error) {
+// seenFields has the unknown fields that a replay has met in one page, by the name of the event.
+type seenFields map[string]*structure.SeenFields
+
+// decodeEvent also returns the values of the fields that this version lacks. It leaves out those that seen already
+// represents, and adds the others to it. seen may be nil.
+func (m *model) decodeEvent(r driver.Record, seen seenFields) (event any, skipped []structure.SkippedValue, err error) {
 	f, ok := m.events[r.Name]
 	if !ok {
 		return nil, nil, fmt.Errorf("unknown event %.80q", r.Name)
@@ -247,9 +251,16 @@ func (m *model) decodeEvent(r driver.Record) (event any, skipped []structure.Ski
 	if r.Checksum != checksum(r) {
 		return nil, nil, errChecksum
 	}
+	r.Data = seen[r.Name].Remove(r.Data)
 	event, dropped, err := f.Decode(r.Data)
 	if dropped == nil || err != nil {
 		return event, nil, err
+	}
+	if seen != nil {
+		if seen[r.Name] == nil {
+			seen[r.Name] = structure.NewSeenFields(f.Fields())
+		}
+		seen[r.Name].Add(r.Data)
 	}
 	skipped, dropped, err = m.skippedValues(structure.Event, r, f.Fields(), dropped)
 	m.dropped("event "+r.Name, dropped, skipped)
