@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/scheduler"
 )
 
 // Request is a message that is answered with an R.
@@ -70,7 +71,7 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 		return v, nil
 	}
 	if asker != nil {
-		awaitResume(ctx)
+		holdAsker(ctx)
 	}
 	if p.requeued.Load() == ask {
 		err = afterRequeue(err)
@@ -108,23 +109,23 @@ func explain(e *AskError, door any, key string, recorded askstate.Stage) {
 	}
 }
 
-// promise is the asker's end of local asks, one after another: a system reuses them, and an answer to a former ask is known by
-// its number.
+// A promise is the caller's end of a local ask. A system reuses its promises, so each ask has a number, by which a late
+// reply to an earlier one is recognized.
 type promise[R any] struct {
 	askstate.Progress
 	done chan struct{} // one token when the ask has ended
 	pool *promisePool[R]
 	sys  *System
 
-	// state is the number of the last ask, a multiple of nextAsk, and whether it waits. Whoever takes the bit away ends the ask:
-	// only he may write the result, which is the asker's once done has its token.
+	// state has the number of the last ask, which is a multiple of nextAsk, and the bit waits. The goroutine that clears that
+	// bit ends the ask, and only it may write the result. The caller owns the result once done has its token.
 	state    atomic.Uint64
 	requeued atomic.Uint64 // the number of the last ask that was requeued
 	value    R
 	err      error
-	answered bool      // by an actor; else the ask was dropped, or given up
-	timed    bool      // deadline is not zero; the asker's
-	linger   lingering // the asker's
+	answered bool             // by an actor; else the ask was dropped, or given up
+	timed    bool             // deadline is not zero; the asker's
+	linger   scheduler.Linger // the asker's
 
 	mu       sync.Mutex
 	deadline time.Time     // zero for none
@@ -146,17 +147,19 @@ type promisePool[R any] struct {
 	sys  *System
 }
 
-// promiseFor gives a promise that is not in use. Only a door with a home has a pool: channels may not cross the bubbles of testing/synctest.
+// promiseFor returns a promise that is not in use. Only a door with a home has a pool, because a global one would pass
+// channels between the bubbles of testing/synctest.
 func promiseFor[M, R any](door Door[M]) *promise[R] {
 	if c, ok := door.(*Cell[M]); ok { // spares most asks the look into the system's table
-		if known := c.kind.answers.Load(); known != nil {
+		t := c.messageType()
+		if known := t.answers.Load(); known != nil {
 			if p, ok := (*known).(*promisePool[R]); ok {
 				return p.get()
 			}
 		}
-		p := promisesOf[R](c.sys)
+		p := promisesOf[R](t.system)
 		known := any(p)
-		c.kind.answers.CompareAndSwap(nil, &known)
+		t.answers.CompareAndSwap(nil, &known)
 		return p.get()
 	}
 	if h, ok := door.(Host); ok {
@@ -228,9 +231,9 @@ func (p *promise[R]) expire() {
 
 // wait gives the end of the ask, which is that of ctx at the latest.
 func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, err error) {
-	if p.linger.pays() {
+	if p.linger.Pays() {
 		runtime.Gosched()
-		p.linger.paid(len(p.done) > 0)
+		p.linger.Paid(len(p.done) > 0)
 	}
 	if len(p.done) > 0 || ctx.Done() == nil {
 		<-p.done // much cheaper than a select

@@ -132,7 +132,7 @@ func TestAskOfAnActorThatEnds(t *testing.T) {
 func busyGoroutines() (n int) {
 	stacks := make([]byte, 1<<20)
 	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
-		if strings.Contains(stack, "synctest bubble") && !strings.Contains(stack, "(*scheduler).next(") {
+		if strings.Contains(stack, "synctest bubble") && !strings.Contains(stack, "(*Scheduler).next(") {
 			n++
 		}
 	}

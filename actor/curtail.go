@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
@@ -11,58 +12,58 @@ import (
 // Stop it does not cancel the actor's context: the current handler and Go functions finish, and
 // their results are handled. Call it again whenever the results of t may have changed.
 func (c *Cell[M]) Curtail(t extension.Triage[M]) {
-	if c.owner == nil {
+	o, core := c.owner, &c.core
+	if o == nil {
 		return
 	}
-	if c.owner.backlog.Load() == nil {
-		c.owner.backlog.CompareAndSwap(nil, &backlog[M]{triage: t})
+	if o.backlog.Load() == nil {
+		o.backlog.CompareAndSwap(nil, &backlog[M]{triage: t})
 	}
-	c.owner.Flags.Or(askstate.FlagDraining)
-	c.cancelDrainContext()
-	c.mu.Lock()
-	phase, empty := c.phase, c.box.first == nil
-	c.mu.Unlock()
+	o.monitor.Flags.Or(askstate.FlagDraining)
+	core.CancelDrainContext()
+	core.Mu.Lock()
+	phase, isEmpty := core.Phase(), c.mailbox.first == nil
+	core.Mu.Unlock()
 	switch {
-	case phase == backingOff:
-		c.Stop()
-	case empty:
-		c.post(&note[M]{gone: true}, 0) // wakes the runner and is discarded
+	case phase == cell.BackingOff: // The handoff must not wait for a restart.
+		core.Stop()
+	case isEmpty: // This wakes the runner, which discards it and consults the triage again.
+		c.post(&selfMessage[M]{isCancelled: true}, 0)
 	}
 }
 
-// Inject adds m to the mailbox even if it is full or draining; r may be nil. It reports false if
-// the cell has ended. It is extension API, for messages that a drain depends on.
-func (c *Cell[M]) Inject(m M, r extension.Receipt) bool {
-	c.mu.Lock()
-	if c.phase >= ended {
-		c.mu.Unlock()
-		return false
-	}
-	c.waiting++
-	c.box.push(c.kind.chunks, m, r)
-	ready := c.arrived()
-	c.mu.Unlock()
-	c.enqueue(ready)
-	return true
-}
-
-// A backlog holds the messages that a curtailed cell has skipped. The cell's mutex guards it.
+// A backlog holds the messages that a curtailed cell has skipped. The cell handles some of them after
+// all if its triage finds that the handoff depends on one. The core's mutex guards it.
 type backlog[M any] struct {
 	triage   extension.Triage[M]
-	slots    []slot[M]
-	needed   int      // where the last search found a needed message
-	released *slot[M] // taken out to be handled next
+	slots    []slot[M] // oldest first
+	needed   int       // the index at which the last search has found a needed message; it saves most searches
+	released *slot[M]  // the last message that release has returned, which must not be skipped again
 }
 
-// skipped returns the backlog of a curtailed cell, or nil.
-func (c *Cell[M]) skipped() *backlog[M] {
-	if c.owner == nil {
+// skipped returns the backlog of a curtailed cell, and otherwise nil. o may be nil.
+func (o *owner[M]) skipped() *backlog[M] {
+	if o == nil {
 		return nil
 	}
-	return c.owner.backlog.Load()
+	return o.backlog.Load()
 }
 
-// release takes out the next message to handle. It returns nil if there is none.
+// divertLocked moves a chunk's messages to the backlog, up to one that a curtailed cell handles. It
+// returns that one, or nil.
+func (b *backlog[M]) divertLocked(k *chunk[M]) *slot[M] {
+	for s := k.claim(); s != nil; s = k.claim() {
+		if s.self() != nil || s == b.released {
+			return s
+		}
+		b.slots = append(b.slots, *s)
+	}
+	return nil
+}
+
+// release removes the next message to handle, and returns it as a chunk, or nil if there is none. While
+// any message is needed, that is the oldest ordinary one, which keeps their order. Afterwards it is the
+// last message of Cell.DrainWith.
 func (b *backlog[M]) release() *chunk[M] {
 	needed := func(s slot[M]) bool { return b.triage.Needed(s.m) }
 	if b.needed < 0 || b.needed >= len(b.slots) || !needed(b.slots[b.needed]) {

@@ -3,6 +3,8 @@ package actor
 import (
 	"errors"
 	"fmt"
+
+	"github.com/troupe-go/troupe/internal/basics/cell"
 )
 
 // Error is an error that is a constant, so that errors.Is holds on every node it travels to.
@@ -41,25 +43,25 @@ const (
 	ErrNoBehavior = Error("actor: start returned no behavior")
 )
 
-// refusal says which actor did not take a message. It is formatted only when somebody reads it, because an
-// overloaded actor refuses often.
+// A refusal is the error of an actor that has not accepted a message or a child. Its text is formatted
+// only on demand, because an overloaded actor refuses often.
 type refusal struct {
-	to    *core
+	to    *cell.Core
 	limit int // of the mailbox that is full
 	err   Error
-	cause error // why nobody waits for room any more; nil if nobody did
+	cause error // the error of the context that has ended a wait for room, or nil
 }
 
 func (r *refusal) Error() string {
 	switch {
 	case r.cause != nil:
-		return fmt.Sprintf("%v: %s holds %d messages (option actor.Mailbox): %v", r.err, r.to.path(), r.limit, r.cause)
+		return fmt.Sprintf("%v: %s holds %d messages (option actor.Mailbox): %v", r.err, pathOf(r.to), r.limit, r.cause)
 	case r.err == ErrFull:
-		return fmt.Sprintf("%v: %s holds %d messages (option actor.Mailbox)", r.err, r.to.path(), r.limit)
-	case r.to.parent == nil:
+		return fmt.Sprintf("%v: %s holds %d messages (option actor.Mailbox)", r.err, pathOf(r.to), r.limit)
+	case r.to == r.to.Runtime().Root():
 		return fmt.Sprintf("%v: the system", r.err)
 	default:
-		return fmt.Sprintf("%v: %s", r.err, r.to.path())
+		return fmt.Sprintf("%v: %s", r.err, pathOf(r.to))
 	}
 }
 
@@ -97,14 +99,15 @@ func (e *AskError) Error() string {
 // Unwrap returns the cause.
 func (e *AskError) Unwrap() error { return e.Err }
 
-// unsent is why an answer could not be put on its way. The actor has done its part, so it does not fail for returning it.
+// An unsent wraps the reason why a reply could not be sent. That is not the actor's fault, so a handler may return it
+// without failing.
 type unsent struct{ err error }
 
 func (u *unsent) Error() string { return fmt.Sprintf("reply not sent: %v", u.err) }
 
 func (u *unsent) Unwrap() error { return u.err }
 
-// panicked is a panic, or a runtime.Goexit, in a user's function. The stack is for the log and goes nowhere else.
+// A panicked is a panic, or a runtime.Goexit, in a user's function. Its stack is only logged, and never sent to a caller.
 type panicked struct {
 	value any // nil for Goexit
 	stack []byte
@@ -122,7 +125,7 @@ func (p *panicked) Unwrap() error {
 	return err
 }
 
-// attributes are what the log says about a failure.
+// attributes returns the log attributes of a failure.
 func attributes(err error) []any {
 	attrs := []any{"error", err}
 	var p *panicked

@@ -1,17 +1,9 @@
 package actor
 
-// Workers counts the goroutines that run behaviors.
-func Workers(s *System) int {
-	return int(s.sched.workers.count.Load())
-}
+import "github.com/troupe-go/troupe/internal/basics/cell"
 
-// Watchers counts those who watch the actor of ref.
-func Watchers[M any](ref Ref[M]) int {
-	c := &ref.door.(*Cell[M]).core
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.kin == nil {
-		return 0
-	}
-	return c.kin.watchers.Len()
-}
+// Workers counts the goroutines that run behaviors.
+func Workers(s *System) int { return s.runtime.Workers() }
+
+// Watchers counts the watches of the actor of ref.
+func Watchers[M any](ref Ref[M]) int { return cell.Family{Core: ref.door.(anyCell).base()}.Watchers() }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
@@ -14,12 +15,10 @@ type internals struct{}
 type bridge = extension.Bridge[internals]
 
 // View takes a *Cell of any message type.
-func (internals) View(cell any) extension.Cell {
-	return cell.(interface{ view() extension.Cell }).view()
-}
+func (internals) View(c any) extension.Cell { return c.(anyCell).inspector() }
 
-// IsManaged takes a *Cell of any message type, and reports whether [NewCell] has made it.
-func (internals) IsManaged(cell interface{ isManaged() bool }) bool { return cell.isManaged() }
+// Core returns the core of the actor that is a Home.
+func (internals) Core(actor Home) *cell.Core { return actor.parent }
 
 func (internals) Track(m any) askstate.Tracker { return track(m) }
 
@@ -35,31 +34,32 @@ func (internals) Lost(c context.Context, v any, reason Reason) { lost(c, nil, v,
 func (internals) Unsent(err error) error { return &unsent{err} }
 
 func (internals) PauseGate(shut, gate func() bool) Option {
-	g := &pauseGate{shut: shut, gate: gate}
-	return optionFunc(func(o *options) { o.hold = g })
+	g := cell.NewGate(shut, gate)
+	return optionFunc(func(o *options) { o.Gate = g })
 }
 
 // Defer takes the receipt from an actor's current message, and returns a pointer to that message.
 func (internals) Defer(actor Home) (message any, _ extension.Receipt, _ error) {
-	return actor.parent.impl.(plainControls).deferCurrent()
+	return actor.parent.Handle.(plainControls).deferCurrent()
 }
 
 // DropFailed makes a deferred message a dead letter, and fails its ask.
 func (internals) DropFailed(actor Home, m any, err error) {
-	actor.parent.sys.drop(DeadLetter{actor.parent.path(), m, ReasonFailed}, err)
+	drop(actor.parent, m, ReasonFailed, err)
 }
 
 // Requeue gives a deferred message to the actor's next incarnation.
-func (internals) Requeue(actor Home, m any, r extension.Receipt) { actor.parent.requeue(m, r) }
+func (internals) Requeue(actor Home, m any, r extension.Receipt) {
+	actor.System().requeued.add(actor.parent, m, r)
+}
 
 // Interrupt ends the work of a paused system's managed cells. Call again at intervals while the pause lasts.
 func (internals) Interrupt(s *System) (again func()) {
-	in := s.interrupt()
-	return func() { in.look(true) }
+	return s.runtime.Interrupt().LookAgain
 }
 
 // Finally is [Ctx.Cleanup] for a function that ends no work, and so is no reason for an interruption.
-func (internals) Finally(actor Home, f func()) { actor.parent.impl.(plainControls).addCleanup(f) }
+func (internals) Finally(actor Home, f func()) { actor.parent.Handle.(plainControls).addCleanup(f) }
 
 // MarkOpen makes an interruption end an actor's current incarnation.
-func (internals) MarkOpen(actor Home) { actor.parent.markOpen() }
+func (internals) MarkOpen(actor Home) { cell.Pause{Core: actor.parent}.MarkOpen() }

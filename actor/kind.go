@@ -3,38 +3,61 @@ package actor
 import (
 	"reflect"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/basics/cell"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
-// kind is what the cells of one message type share that have the same options. It is not changed any more once a cell has it.
-type kind[M any] struct {
-	options
-	chunks    *chunkPool[M]
-	answers   *atomic.Pointer[any] // the promisePool of the first type of answer that was asked for
-	roundtrip func(any) (any, error)
-	convert   converter[M]
+// A messageType is what the cells of one system share that have the message type M. It implements
+// cell.Typed, and so is how their cores call them.
+type messageType[M any] struct {
+	// These never change.
+	system    *System
+	roundtrip func(any) (any, error) // Config.Roundtrip
+	plain     cell.Kind              // of the cells without options
+	mayBeAsk  bool                   // an M may contain a Reply
 
-	neverAsked bool // no M contains a Reply
+	chunks  chunkPool[M]
+	answers atomic.Pointer[any] // the *promisePool of the first type of reply that was asked for, or nil
 }
 
-// kindOf gives the system's kind of actors that understand M, varied by opts.
-func kindOf[M any](s *System, opts []Option) (*kind[M], error) {
-	plain := shared(s, func() *kind[M] {
-		t := reflect.TypeFor[M]()
-		neverAsked := t.Kind() != reflect.Interface && findReply(t).track == nil
-		convert := func(r runner) controls[M] { return r.(*Cell[M]) }
-		return &kind[M]{*s.defaults, new(chunkPool[M]), new(atomic.Pointer[any]), s.roundtrip, convert, neverAsked}
+// messageTypeOf returns the system's messageType for M.
+func messageTypeOf[M any](s *System) *messageType[M] {
+	return shared(s, func() *messageType[M] {
+		t := &messageType[M]{system: s, roundtrip: s.roundtrip, mayBeAsk: mayContainReply(reflect.TypeFor[M]())}
+		convert := converter[M](func(c *cell.Core) controls[M] { return c.Handle.(*Cell[M]) })
+		t.plain = cell.Kind{Runtime: s.runtime, Typed: t, Controls: convert, Mailbox: s.mailbox, Stash: defaultStash}
+		return t
 	})
-	if len(opts) == 0 {
-		return plain, nil
-	}
-	varied := *plain
-	for _, opt := range opts {
-		opt.apply(&varied.options)
-	}
-	return &varied, varied.bad
 }
 
-// shared gives the system's T, made on first use.
+func mayContainReply(t reflect.Type) bool {
+	return t.Kind() == reflect.Interface || findReply(t).track != nil
+}
+
+func (*messageType[M]) Run(c *cell.Core) (again bool) { return (*runner[M])(c.Handle.(*Cell[M])).run() }
+
+func (*messageType[M]) HasMessagesLocked(c *cell.Core) bool {
+	typed := c.Handle.(*Cell[M])
+	return typed.mailbox.first != nil || typed.taken != nil
+}
+
+func (*messageType[M]) IncarnationLocked(c *cell.Core) *cell.Incarnation {
+	return &c.Handle.(*Cell[M]).ctx.base
+}
+
+func (*messageType[M]) WakeLoopLocked(c *cell.Core) {
+	wake.Signal(c.Handle.(*Cell[M]).extras.loop.wake)
+}
+
+func (*messageType[M]) Address(c *cell.Core) string {
+	if self := c.Handle.(*Cell[M]).owner.self; !self.IsZero() {
+		return self.String()
+	}
+	return ""
+}
+
+// shared returns the system's only T, and constructs it on first use.
 func shared[T any](s *System, construct func() *T) *T {
 	key := reflect.TypeFor[T]()
 	if v, ok := s.types.Load(key); ok {

@@ -2,74 +2,96 @@ package actor
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
-// The mailbox is a list of chunks under the cell's mutex. Senders append to the last chunk; the actor takes the first
-// one whole, so that the two meet once per chunk and not once per message. Measured on two cores this moves a message
-// in a third of the time a buffered channel needs, with one sender and with eight, and it makes bound and close exact.
-// Chunks come from a pool per message type and go back when they are worked off: an idle mailbox owns none.
+// A mailbox is a list of chunks, which the core's mutex guards. Senders append to the last chunk. The
+// runner takes the first one whole, so it needs the mutex once for each chunk and not for each message.
+// A chunk returns to its pool when its messages have been handled, so an idle mailbox has no memory.
+type mailbox[M any] struct {
+	first, last *chunk[M] // both are nil if it is empty; no chunk in the list is empty
+}
 
+// The numbers of slots in a pooled chunk.
 const (
-	smallChunk = 4  // the first chunk: most mailboxes never hold more
+	smallChunk = 4  // the first one, because most mailboxes never hold more
 	largeChunk = 64 // all further ones
 )
 
-// slot is one message by value.
+// A slot holds one message by value, so that sending it allocates nothing.
 type slot[M any] struct {
 	m M
-	// with is the receipt of a told message, or nil. It is a *note for the actor's own messages,
-	// which are checked again when they are due, and a [stashed] after a call of Stash.
-	with extension.Receipt
+	// receipt is that of a sender's message, and may be nil. Two other uses share the field to keep slots
+	// small. It is a *selfMessage if the actor has arranged the message for itself, and m is then unset
+	// until its turn. It is a [stashed] if the current message has been copied to the stash.
+	receipt extension.Receipt
 }
 
-// note returns nil unless s is one of the actor's own messages.
-func (s *slot[M]) note() *note[M] {
-	n, _ := s.with.(*note[M])
-	return n
+// self returns nil unless s has a selfMessage.
+func (s *slot[M]) self() *selfMessage[M] {
+	own, _ := s.receipt.(*selfMessage[M])
+	return own
 }
 
 func (s *slot[M]) isStashed() bool {
-	_, is := s.with.(stashed)
+	_, is := s.receipt.(stashed)
 	return is
 }
 
-// chunk is a run of messages: slots[r:w] are still to be handled.
+// stashed replaces the receipt of the current message, whose real one has gone to the stash with it.
+type stashed struct{}
+
+func (stashed) Handled() {}
+
+// A chunk is a series of messages, of which slots[r:w] are still to be handled. w is fixed once the
+// chunk has left the mailbox. In a managed cell, r changes atomically from then on, and may exceed w.
 type chunk[M any] struct {
-	next *chunk[M]
-	r, w int32
-	told int32 // how many of them count against the bound
+	next    *chunk[M]
+	r, w    int32
+	counted int32 // how many of its messages count towards the mailbox's limit; a selfMessage does not
 
 	slots []slot[M]
 }
 
-// compact is a small chunk in one piece.
-type compact[M any] struct {
-	chunk[M]
-	array [smallChunk]slot[M]
+// claim takes the next message, or returns nil. It may race with claimAll, and each message goes to one of them.
+func (k *chunk[M]) claim() *slot[M] {
+	if k.isSpent() {
+		return nil
+	}
+	if end := atomic.AddInt32(&k.r, 1); end <= k.w {
+		return &k.slots[end-1]
+	}
+	return nil
 }
 
-// mailbox is the senders' side; the cell's mutex guards it.
-type mailbox[M any] struct {
-	first, last *chunk[M]
+// claimAll takes the remaining messages of k, which may be nil, and of the chunks behind it.
+func (k *chunk[M]) claimAll() (all []slot[M]) {
+	for ; k != nil; k = k.next {
+		first := min(atomic.SwapInt32(&k.r, k.w), k.w)
+		all = append(all, k.slots[first:k.w]...)
+	}
+	return all
 }
 
-// push appends a message; the bound is the caller's matter.
-func (q *mailbox[M]) push(p *chunkPool[M], m M, with extension.Receipt) {
+func (k *chunk[M]) isSpent() bool { return atomic.LoadInt32(&k.r) >= k.w }
+
+// push appends a message. The caller checks the limit, and counts the message in Core.Waiting.
+func (q *mailbox[M]) push(p *chunkPool[M], m M, receipt extension.Receipt) {
 	k := q.last
 	if k == nil || int(k.w) == len(k.slots) {
 		k = q.grow(p)
 	}
 	s := &k.slots[k.w]
-	s.m, s.with = m, with
+	s.m, s.receipt = m, receipt
 	k.w++
-	if with == nil || s.note() == nil {
-		k.told++
+	if receipt == nil || s.self() == nil {
+		k.counted++
 	}
 }
 
-// grow appends a chunk.
+// grow appends a chunk, and returns it.
 func (q *mailbox[M]) grow(p *chunkPool[M]) *chunk[M] {
 	if q.last == nil {
 		q.first = p.get(smallChunk)
@@ -81,7 +103,7 @@ func (q *mailbox[M]) grow(p *chunkPool[M]) *chunk[M] {
 	return q.last
 }
 
-// take removes the first chunk, nil when there is none.
+// take removes and returns the first chunk, or nil if the mailbox is empty.
 func (q *mailbox[M]) take() *chunk[M] {
 	k := q.first
 	if k == nil {
@@ -94,8 +116,14 @@ func (q *mailbox[M]) take() *chunk[M] {
 	return k
 }
 
-// chunkPool recycles the chunks of one message type within one system.
+// A chunkPool recycles the chunks of one message type within one system.
 type chunkPool[M any] struct{ small, large sync.Pool }
+
+// A compactChunk is a small chunk and its slots in one allocation.
+type compactChunk[M any] struct {
+	head  chunk[M]
+	array [smallChunk]slot[M]
+}
 
 func (p *chunkPool[M]) get(size int) *chunk[M] {
 	pool := &p.small
@@ -106,18 +134,18 @@ func (p *chunkPool[M]) get(size int) *chunk[M] {
 		return k
 	}
 	if size == smallChunk {
-		k := new(compact[M])
-		k.slots = k.array[:]
-		return &k.chunk
+		k := new(compactChunk[M])
+		k.head.slots = k.array[:]
+		return &k.head
 	}
 	return &chunk[M]{slots: make([]slot[M], size)}
 }
 
-// put takes a chunk back that nobody refers to any more. An unstashed one mostly has a size of its own and
-// goes to the collector.
+// put takes a chunk to which nothing refers any more. One of another size, as Unstash makes them, is
+// left to the garbage collector.
 func (p *chunkPool[M]) put(k *chunk[M]) {
 	clear(k.slots[:k.w])
-	k.next, k.r, k.w, k.told = nil, 0, 0, 0
+	k.next, k.r, k.w, k.counted = nil, 0, 0, 0
 	switch len(k.slots) {
 	case smallChunk:
 		p.small.Put(k)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
@@ -19,16 +20,16 @@ type observer[M any] interface {
 }
 
 // Observe turns on the interceptors and metrics of the handlers of sharded entities. It is extension API.
-func (s *System) Observe() { s.observed.Or(observedForever) }
+func (s *System) Observe() { s.runtime.Observers.Or(observedForever) }
 
-// observedForever is a bit of System.observed, above the count of temporary callers.
+// observedForever is a bit of cell.Runtime.Observers, above the count of temporary callers.
 const observedForever = 1 << 30
 
 // StartObserving is [System.Observe] until stop is called. Observation stays on while any caller needs
 // it. It is extension API.
 func (s *System) StartObserving() (stop func()) {
-	s.observed.Add(1)
-	return sync.OnceFunc(func() { s.observed.Add(-1) })
+	s.runtime.Observers.Add(1)
+	return sync.OnceFunc(func() { s.runtime.Observers.Add(-1) })
 }
 
 // errPanicked is what an observer sees of a panic.
@@ -37,40 +38,38 @@ const errPanicked = Error("actor: the handler panicked")
 // An observation is an observed run of a handler. The zero value is none.
 type observation[M any] struct {
 	by    observer[M]
-	key   string
-	began time.Duration
-	scope *scope // that has the values
-	done  func(error)
+	key   string        // the cell's name
+	began time.Duration // by cell.Runtime.Now
+	scope *cell.Scope   // has the observer's values; nil if there are none
+	done  func(error)   // the result of Handling; it may be nil
 }
 
-// begin observes the message in hand of a managed cell, if that has an observer.
-func (o *observation[M]) begin(c *Cell[M]) {
-	by, ok := c.owner.self.door.(observer[M])
+// begin observes the current message of a managed cell, if that has an observer.
+func (o *observation[M]) begin(r *runner[M]) {
+	by, ok := r.owner.self.door.(observer[M])
 	if !ok {
 		return
 	}
-	values, done := by.Handling(c.name, c.at.m, c.at.with)
-	*o = observation[M]{by: by, key: c.name, done: done}
+	values, done := by.Handling(r.core.Name, r.current.m, r.current.receipt)
+	*o = observation[M]{by: by, key: r.core.Name, done: done}
 	if values != nil {
-		if s := c.ctx.base.waited(); s != c.sys.over {
-			s.values.Store(new(values))
-			o.scope = s
-		}
+		o.scope = r.ctx.base.Attach(values)
 	}
-	o.began = c.sys.now()
+	o.began = r.core.Runtime().Now()
 }
 
-func (o *observation[M]) end(c *Cell[M], err error) {
+// end reports the handler's result, and does nothing for the zero observation.
+func (o *observation[M]) end(r *runner[M], err error) {
 	if o.by == nil {
 		return
 	}
 	ended := *o
 	*o = observation[M]{}
-	ended.by.Handled(ended.key, c.sys.now()-ended.began, err)
+	ended.by.Handled(ended.key, r.core.Runtime().Now()-ended.began, err)
 	if ended.scope != nil {
-		values := ended.scope.values.Swap(nil)
+		values := ended.scope.Detach()
 		if err != nil {
-			c.owned().failedIn = values
+			r.cell().needExtras().failedIn = values
 		}
 	}
 	if ended.done != nil {
@@ -78,36 +77,20 @@ func (o *observation[M]) end(c *Cell[M], err error) {
 	}
 }
 
-// behaveObserved gives the message in hand to the behavior.
-func (c *Cell[M]) behaveObserved() (err error) {
+// behaveObserved gives the current message to the behavior, within an observation.
+func (r *runner[M]) behaveObserved() (err error) {
 	var o observation[M]
-	o.begin(c)
+	o.begin(r)
 	err = errPanicked
-	defer func() { o.end(c, err) }()
-	return c.behavior(c.ctx, c.at.m)
+	defer func() { o.end(r, err) }()
+	return r.behavior(r.ctx, r.current.m)
 }
 
 // Values returns what interceptors have attached to the current message, or nil. It is extension
 // API.
-func (c *Ctx[M]) Values() context.Context { return c.base.values() }
+func (c *Ctx[M]) Values() context.Context { return c.base.Values() }
 
 // MessageContext returns a context that ends with c but keeps the values of the current message,
 // such as its trace, while c moves on to later messages. Pass it to goroutines that a handler
 // starts. [Ctx.Go] does so itself.
-func (c *Ctx[M]) MessageContext() context.Context { return c.base.messageContext(c) }
-
-type messageContext struct {
-	context.Context
-	values context.Context
-	cell   any
-}
-
-func (c *messageContext) Value(key any) any {
-	if key == (extension.CellKey{}) {
-		return c.cell
-	}
-	if v := c.values.Value(key); v != nil {
-		return v
-	}
-	return c.Context.Value(key)
-}
+func (c *Ctx[M]) MessageContext() context.Context { return c.base.MessageContext(c) }

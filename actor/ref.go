@@ -1,6 +1,9 @@
 package actor
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // Start returns an actor's first behavior. It runs again at each restart; release its resources
 // with [Ctx.Cleanup]. An error is a failure of the actor.
@@ -53,4 +56,32 @@ func (r Ref[M]) String() string {
 		return "nobody"
 	}
 	return r.door.Describe(r.key)
+}
+
+// A blockingDoor is a [Door] that can wait for capacity.
+type blockingDoor[M any] interface {
+	Door[M]
+	// DeliverWait is Deliver, except that it waits while the recipient is full, until ctx ends at the latest. Its error then wraps
+	// both ErrFull, with the setting that bounds the recipient, and the error of ctx.
+	DeliverWait(ctx context.Context, key string, m M) error
+}
+
+// TellWait is Tell with backpressure: if the mailbox is full, it waits in arrival order until half
+// of it is free. An error means that m was not accepted: ErrStopped, or ErrFull joined with the
+// error of ctx. If the [Door] has no method DeliverWait, it does not wait.
+//
+// In a handler it blocks only that actor. Actors that wait for each other's mailboxes deadlock
+// until their contexts end, so use a deadline.
+func (r Ref[M]) TellWait(ctx context.Context, m M) error {
+	if r.door == nil {
+		return ErrStopped
+	}
+	err := r.door.Deliver(ctx, r.key, m)
+	if err == nil || !errors.Is(err, ErrFull) {
+		return err
+	}
+	if blocking, ok := r.door.(blockingDoor[M]); ok { // This comes last, because it costs as much as a message.
+		err = blocking.DeliverWait(ctx, r.key, m)
+	}
+	return err
 }

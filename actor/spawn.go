@@ -4,56 +4,91 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/cell"
 )
 
 // Host is a place where actors can be spawned: a System, a node, or the Ctx of an actor that becomes their parent.
 type Host interface{ Home() Home }
 
-// Home is where spawned actors hang; it is opaque.
-type Home struct{ parent *core }
+// Home identifies the parent of the actors that are spawned at a [Host]. It is opaque.
+type Home struct{ parent *cell.Core }
 
 // System returns the system that owns the actors at this home; nil for the zero Home.
 func (h Home) System() *System {
 	if h.parent == nil {
 		return nil
 	}
-	return h.parent.sys
+	return systemOf(h.parent)
 }
 
 // Spawn starts an actor as a child of h and returns its ref. An empty name is replaced by a
 // generated one. Start runs on the caller's goroutine and is not retried. The errors are
 // ErrNameTaken, ErrBadName, ErrBadOption, ErrStopped if h is stopping, and that of Start.
 func Spawn[M any](h Host, name string, start Start[M], opts ...Option) (Ref[M], error) {
-	if strings.Contains(name, "/") || strings.HasPrefix(name, madeUp) {
+	if strings.Contains(name, "/") || strings.HasPrefix(name, generatedPrefix) {
 		return Ref[M]{}, fmt.Errorf("spawn %q: %w", name, ErrBadName)
 	}
 	c, err := newCell(h.Home(), name, start, opts)
 	if err == nil {
-		if name == "" {
-			c.name = string(strconv.AppendUint([]byte(madeUp), c.sys.anonymous.Add(1), 10))
-		}
-		err = c.adopt(name != "")
+		err = joinNamed(&c.core)
 	}
 	if err == nil {
-		c.child = c.parent.parent != nil
-		err = c.launch()
+		err = (*runner[M])(c).launch()
 	}
 	if err != nil {
 		return Ref[M]{}, fmt.Errorf("spawn: %w", err)
 	}
-	return c.ref(), nil
+	return Ref[M]{door: c}, nil
 }
+
+// generatedPrefix begins the name of an actor that was given none. A counter makes such names unique, so
+// the parent need not remember them.
+const generatedPrefix = "$"
+
+// joinNamed is join for a spawned cell. It generates a name if the cell has none.
+func joinNamed(c *cell.Core) error {
+	isNamed := c.Name != ""
+	if !isNamed {
+		c.Name = string(strconv.AppendUint([]byte(generatedPrefix), systemOf(c).anonymous.Add(1), 10))
+	}
+	return join(c, isNamed)
+}
+
+// join makes a new cell a child of its parent.
+func join(c *cell.Core, isNamed bool) error {
+	family := cell.Family{Core: c}
+	switch family.Join(isNamed) {
+	case cell.ParentStopping:
+		return &refusal{to: family.Parent(), err: ErrStopped}
+	case cell.NameTaken:
+		return &refusal{to: c, err: ErrNameTaken}
+	default:
+		return nil
+	}
+}
+
+func pathOf(c *cell.Core) string { return cell.Family{Core: c}.Path() }
 
 // Option varies one spawn.
 type Option interface{ apply(*options) }
 
-// options are what an Option varies.
+// options are the kind that a cell will have, while each Option is applied to it.
 type options struct {
-	mailbox int
-	stash   int
-	restart policy
-	hold    *pauseGate
-	bad     error
+	cell.Kind
+	bad error // about the first option that was out of range
+}
+
+// kindWith returns plain if there are no options, and otherwise a changed copy.
+func kindWith(plain *cell.Kind, opts []Option) (*cell.Kind, error) {
+	if len(opts) == 0 {
+		return plain, nil
+	}
+	o := &options{Kind: *plain}
+	for _, opt := range opts {
+		opt.apply(o)
+	}
+	return &o.Kind, o.bad
 }
 
 type optionFunc func(*options)
@@ -68,7 +103,7 @@ const defaultStash = 10_000
 // Config.Mailbox.
 func Mailbox(n int) Option {
 	return optionFunc(func(o *options) {
-		o.mailbox = n
+		o.Mailbox = n
 		o.require(n >= 1, "Mailbox(%d): at least 1", n)
 	})
 }
@@ -76,7 +111,7 @@ func Mailbox(n int) Option {
 // StashLimit bounds the stashed messages; default 10,000. Zero forbids stashing.
 func StashLimit(n int) Option {
 	return optionFunc(func(o *options) {
-		o.stash = n
+		o.Stash = n
 		o.require(n >= 0, "StashLimit(%d): not negative", n)
 	})
 }

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
@@ -40,24 +39,23 @@ type Config struct {
 type System struct {
 	bridge //lint:ignore U1000 extension.Open uses it
 
-	root      root
-	sched     *scheduler
+	// These never change.
+	runtime   *cell.Runtime
 	log       *slog.Logger
-	defaults  *options
-	roundtrip func(any) (any, error) // of all kinds
-	observed  atomic.Int32           // positive while observers are on
-	hold      pauseGate
-	requeued  syncmap.Map // *core to []requeued; too rare for a field in every cell
+	mailbox   int                    // the default limit
+	roundtrip func(any) (any, error) // may be nil
+
+	requeued  requeuedMessages
 	letters   deadLetters
 	failures  failureLog
-	start     time.Time
-	over      *scope        // of all incarnations that have ended and that nobody waited for
-	anonymous atomic.Uint64 // actors without a name
-	types     syncmap.Map   // reflect.Type → what is shared by all that has to do with that type: kinds and pools
+	anonymous atomic.Uint64 // counts the generated names
+	types     syncmap.Map   // has one value of each type; see shared
 
-	mu     sync.Mutex
+	mu     sync.Mutex // guards random
 	random *rand.Rand
 }
+
+func systemOf(c *cell.Core) *System { return c.Runtime().System.(*System) }
 
 // NewSystem makes a system without actors. Stop it to end its goroutines.
 func NewSystem(cfg Config) *System {
@@ -74,23 +72,18 @@ func NewSystem(cfg Config) *System {
 		cfg.Seed = rand.Uint64()
 	}
 	s := &System{
-		sched:     newScheduler(),
 		log:       cfg.Log,
-		defaults:  &options{mailbox: cfg.Mailbox, stash: defaultStash},
+		mailbox:   cfg.Mailbox,
 		roundtrip: cfg.Roundtrip,
-		hold:      pauseGate{shut: cfg.Shut, gate: cfg.Gate},
 		letters:   deadLetters{notify: cfg.DeadLetter},
-		start:     time.Now(),
-		over:      newScope(),
 		random:    rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)),
 	}
-	s.over.close()
-	s.root.init(s)
+	s.runtime = cell.NewRuntime(s, cell.NewGate(cfg.Shut, cfg.Gate))
 	return s
 }
 
 // Home lets a System be a Host.
-func (s *System) Home() Home { return Home{&s.root.core} }
+func (s *System) Home() Home { return Home{s.runtime.Root()} }
 
 // DeadLetters returns the number of dead letters so far, by reason.
 func (s *System) DeadLetters() map[Reason]uint64 { return s.letters.snapshot() }
@@ -104,106 +97,28 @@ func (s *System) drop(l DeadLetter, err error) {
 	failRequest(l.Message, err)
 }
 
-// Stop ends all actors, children before their parents, and returns when they and all goroutines of the system are gone.
-// If ctx ends first, its error comes with the names of those that it waits for; they go on stopping. No
-// actor can be spawned any more. It may be called again, to wait once more; an actor must not call it.
+// drop makes a cell's message a dead letter, and fails an ask in it with err.
+func drop(c *cell.Core, m any, reason Reason, err error) {
+	systemOf(c).drop(DeadLetter{pathOf(c), m, reason}, err)
+}
+
+// Stop ends all actors, children before their parents, and returns when they and all goroutines of the system have ended.
+// No actor can be spawned afterwards. If ctx ends first, Stop returns its error with the names of the remaining actors,
+// which go on stopping. It may then be called again, to wait once more. An actor must not call it.
 func (s *System) Stop(ctx context.Context) error {
 	defer s.failures.flush()
-	s.root.end(Requested)
+	done := s.runtime.Stop()
 	select {
-	case <-s.sched.workers.gone:
+	case <-done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("actor: stop: %s: %w", s.root.hanging(), ctx.Err())
+		return fmt.Errorf("actor: stop: %s: %w", s.runtime.Blockers(), ctx.Err())
 	}
 }
 
-// jitter draws from [0, 1).
+// jitter returns a random number in [0, 1).
 func (s *System) jitter() float64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.random.Float64()
 }
-
-// root is the parent of all: it handles nothing, and when it is to end and its last child has, the workers may.
-type root struct{ core }
-
-func (r *root) init(s *System) { r.sys, r.impl, r.phase = s, r, running }
-
-func (r *root) run() bool { return false }
-
-func (r *root) hold() *pauseGate { return nil }
-
-func (r *root) address() string { return "" }
-
-func (r *root) end(reason StopReason) {
-	r.mu.Lock()
-	if r.phase == running {
-		r.phase = unwinding
-		r.ending.Store(uint32(reason))
-	}
-	r.mu.Unlock()
-	for _, c := range r.children() {
-		c.impl.end(reason)
-	}
-	r.poke()
-}
-
-func (r *root) poke() {
-	r.mu.Lock()
-	over := r.phase == unwinding && r.alone()
-	if over {
-		r.phase = ended
-	}
-	r.mu.Unlock()
-	if over {
-		r.sys.sched.workers.close()
-	}
-}
-
-// namedAtMost bounds the list of those that hang.
-const namedAtMost = 10
-
-// hanging names the innermost actors that have not ended, and what each waits for.
-func (r *root) hanging() string {
-	var names []string
-	var visit func(c *core)
-	visit = func(c *core) {
-		inner := c.children()
-		for _, k := range inner {
-			visit(k)
-		}
-		if len(inner) == 0 && c != &r.core {
-			names = append(names, c.path()+" "+c.doing())
-		}
-	}
-	visit(&r.core)
-	if len(names) == 0 {
-		return "waiting for workers"
-	}
-	if more := len(names) - namedAtMost; more > 0 {
-		names = append(names[:namedAtMost], fmt.Sprintf("and %d more", more))
-	}
-	return "waiting for " + strings.Join(names, ", ")
-}
-
-// doing says what keeps the cell from ending.
-func (c *core) doing() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.phase == looping:
-		return "(in its loop)"
-	case c.phase == starting:
-		return "(in its start)"
-	case c.phase == running && c.queued:
-		return "(in its behavior)"
-	case c.aside > 0:
-		return fmt.Sprintf("(%d Go functions)", c.aside)
-	default:
-		return "(cleaning up)"
-	}
-}
-
-// now is the time since the system's start.
-func (s *System) now() time.Duration { return time.Since(s.start) }

@@ -1,31 +1,28 @@
 package actor
 
-import "fmt"
+import (
+	"fmt"
 
-// watchable is a door to an actor of this process.
-type watchable interface {
-	watched() *core
-}
-
-func (c *Cell[M]) watched() *core { return &c.core }
+	"github.com/troupe-go/troupe/internal/basics/cell"
+)
 
 // Watch delivers m to the actor of c once the actor of ref has stopped, after all that it sent. The
 // watch ends with the watcher's incarnation. It returns ErrNotWatchable unless ref is a local
 // actor, and ErrStopped if the watcher is stopping.
 func Watch[M, N any](c *Ctx[M], ref Ref[N], m M) error {
-	w, ok := ref.door.(watchable)
+	watched, ok := ref.door.(anyCell)
 	if !ok {
 		return fmt.Errorf("watch %s: %w", ref, ErrNotWatchable)
 	}
-	cell := c.base.core.impl.(*Cell[M])
-	if cell.phase >= unwinding {
-		return &refusal{to: &cell.core, err: ErrStopped}
+	core := c.base.Core
+	if core.Phase() >= cell.Unwinding { // The incarnation's watches have been cancelled already.
+		return &refusal{to: core, err: ErrStopped}
 	}
-	target := w.watched()
-	n := &note[M]{life: c, msg: m}
-	cell.owned().notes.add(n)
-	if e := target.onEnd(func() { cell.post(n, 0) }); e != nil {
-		n.forget = func() { target.forget(e) }
+	watcher, target := core.Handle.(*Cell[M]), cell.Family{Core: watched.base()}
+	notice := &selfMessage[M]{of: c, msg: m}
+	watcher.needExtras().awaited.add(notice)
+	if entry := target.Watch(func() { watcher.post(notice, 0) }); entry != nil {
+		notice.unwatch = func() { target.Unwatch(entry) }
 	}
 	return nil
 }

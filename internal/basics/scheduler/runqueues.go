@@ -1,4 +1,4 @@
-package actor
+package scheduler
 
 import (
 	"math"
@@ -8,33 +8,34 @@ import (
 )
 
 // runQueues has a run queue for each processor. They are served in rounds: in each, a queue gets as many turns as it
-// had cells when the round began. A worker takes its own queue's turns and then steals those of the others, so a cell
+// had tasks when the round began. A worker takes its own queue's turns and then steals those of the others, so a task
 // waits about as long as in one common queue, even if no worker runs on its processor.
 //
 // A locked queue is passed over as if it were empty, so a preempted goroutine holds up no other queue. In return, the
 // caller of push or pop must afterwards have a worker search, unless all queues are empty.
 type runQueues struct {
-	all      []processorQueue
-	indexes  sync.Pool // of *int; see local
-	assigned atomic.Uint32
+	all      []processorQueue // fixed after init
+	indexes  sync.Pool        // of *int; see local
+	assigned atomic.Uint32    // counts the indexes that the pool has been given
 
 	_     cacheLine
-	round atomic.Uint64 // from 1
+	round atomic.Uint64 // the current one; it starts at 1, because the state 0 is queueEmpty
 	_     cacheLine
 }
 
 // A cacheLine keeps apart the fields that different processors write.
 type cacheLine [64]byte
 
+// A processorQueue is a run queue with its lock and its share of the current round.
 type processorQueue struct {
-	index int
+	index int           // in runQueues.all
 	state atomic.Uint64 // queueEmpty, queueLocked, or the round of its next turn
 
 	// The goroutine that has set queueLocked owns these.
-	cells  runQueue
-	length int
+	tasks  runQueue
+	length int    // of tasks
 	round  uint64 // for which turns was set
-	turns  int    // that are left
+	turns  int    // that are left in that round; at most length
 	_      cacheLine
 }
 
@@ -74,6 +75,7 @@ func (r *runQueues) at(i int) *processorQueue {
 	return &r.all[i]
 }
 
+// empty reports whether no unlocked queue has a task. The holder of a lock looks after its queue.
 func (r *runQueues) empty() bool {
 	for i := range r.all {
 		if state := r.all[i].state.Load(); state != queueEmpty && state != queueLocked {
@@ -83,14 +85,14 @@ func (r *runQueues) empty() bool {
 	return true
 }
 
-// push adds a cell to the queue home, or to the next that is not locked.
-func (r *runQueues) push(home int, c *core) {
+// push adds a task to the queue home, or to the next that is not locked.
+func (r *runQueues) push(home int, t *Task, isNewChild bool) {
 	for {
 		for i := range r.all {
 			q := r.at(home + i)
 			locked := r.tryLock(q, q.state.Load())
 			if locked {
-				q.cells.push(c)
+				q.tasks.push(t, isNewChild)
 				q.length++
 				q.unlock()
 				return
@@ -100,8 +102,8 @@ func (r *runQueues) push(home int, c *core) {
 	}
 }
 
-// pop returns the next cell, or nil if each queue is empty or locked.
-func (r *runQueues) pop(home int) *core {
+// pop returns the next task, or nil if each queue is empty or locked.
+func (r *runQueues) pop(home int) *Task {
 	for retries := 0; retries < lockedRetries; {
 		round := r.round.Load()
 		anyLocked, anyLater := false, false
@@ -147,14 +149,15 @@ func (r *runQueues) tryLock(q *processorQueue, state uint64) bool {
 }
 
 // popAndUnlock takes a turn. A queue whose state was at most the current round has one.
-func (q *processorQueue) popAndUnlock() *core {
-	c := q.cells.pop()
+func (q *processorQueue) popAndUnlock() *Task {
+	t := q.tasks.pop()
 	q.turns--
 	q.length--
 	q.unlock()
-	return c
+	return t
 }
 
+// unlock publishes the round in which the queue has its next turn.
 func (q *processorQueue) unlock() {
 	switch {
 	case q.length == 0:

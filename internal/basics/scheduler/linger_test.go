@@ -1,31 +1,31 @@
-package actor
+package scheduler
 
 import "testing"
 
 func TestLingeringIsLearned(t *testing.T) {
-	var l lingering
+	var l Linger
 	tried := 0
 	for range 4 * probe {
-		if l.pays() {
+		if l.Pays() {
 			tried++
-			l.paid(false)
+			l.Paid(false)
 		}
 	}
 	if tried != 4 {
 		t.Errorf("lingered %d of %d times while nothing came, want 4", tried, 4*probe)
 	}
-	for !l.pays() {
+	for !l.Pays() {
 	}
-	l.paid(true)
+	l.Paid(true)
 	for i := range 2 * probe {
-		if !l.pays() {
+		if !l.Pays() {
 			t.Fatalf("gave up lingering at wait %d, though it paid", i)
 		}
-		l.paid(true)
+		l.Paid(true)
 	}
-	l.pays()
-	l.paid(false)
-	if l.pays() && l.waits%probe != 0 {
+	l.Pays()
+	l.Paid(false)
+	if l.Pays() && l.waits%probe != 0 {
 		t.Error("went on lingering after nothing had come")
 	}
 }

@@ -1,33 +1,39 @@
-package actor
+package scheduler
 
 import (
 	"sync"
 	"sync/atomic"
 )
 
-// A worker is a goroutine that runs cells, one after another.
+// A worker is a goroutine that runs tasks, one after another.
 type worker struct {
 	wake   chan struct{} // of capacity 1
 	below  *worker       // in the stack of parked workers
-	linger lingering
-	home   int // see scheduler.home
-	turns  uint8
+	linger Linger
+	home   int   // see Scheduler.home
+	turns  uint8 // counts the calls of Scheduler.home, and may wrap around
 }
 
 // A workerPool counts a scheduler's workers, and keeps the idle ones. Parking and waking take no lock.
 type workerPool struct {
-	top    atomic.Pointer[worker] // of the stack of parked workers, or &closed
-	parked atomic.Int32
-	keep   int32  // how many may be parked; the surplus, left from a time of blocked behaviors, ends
-	closed worker // only its address is used
+	// top is a *worker: the top of the stack of parked workers, nil, or &closed. Every package that names an
+	// actor.Ctx would compile an atomic.Pointer again.
+	top    atomic.Value
+	parked atomic.Int32 // the workers in that stack, and those about to enter it
+	keep   int32        // how many may be parked; the surplus, left from a time of blocked tasks, ends
+	closed worker       // only its address is used
 
 	mu    sync.Mutex    // of changes to count, and of closing
 	count atomic.Int32  // includes the parked
 	gone  chan struct{} // closed once the pool is closed and has no worker
 }
 
-func (p *workerPool) init(keep int) { p.keep, p.gone = int32(keep), make(chan struct{}) }
+func (p *workerPool) init(keep int) {
+	p.keep, p.gone = int32(keep), make(chan struct{})
+	p.top.Store((*worker)(nil))
+}
 
+// awake returns the number of workers that are running or searching.
 func (p *workerPool) awake() int { return int(p.count.Load() - p.parked.Load()) }
 
 // add returns a new worker, or nil if the pool is closed.
@@ -35,7 +41,7 @@ func (p *workerPool) add() *worker {
 	w := &worker{wake: make(chan struct{}, 1)} // outside the lock, since an allocation may have to help the collector
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.top.Load() == &p.closed {
+	if p.top.Load().(*worker) == &p.closed {
 		return nil
 	}
 	p.count.Add(1)
@@ -47,7 +53,7 @@ func (p *workerPool) remove() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	left := p.count.Add(-1)
-	if left == 0 && p.top.Load() == &p.closed {
+	if left == 0 && p.top.Load().(*worker) == &p.closed {
 		close(p.gone)
 	}
 }
@@ -56,7 +62,7 @@ func (p *workerPool) remove() {
 func (p *workerPool) park(w *worker) (woken bool) {
 	parked := p.parked.Add(1)
 	for pushed := false; !pushed; {
-		w.below = p.top.Load()
+		w.below = p.top.Load().(*worker)
 		if parked > p.keep || w.below == &p.closed {
 			p.parked.Add(-1)
 			return false
@@ -71,7 +77,7 @@ func (p *workerPool) park(w *worker) (woken bool) {
 // single caller, the top cannot be popped and pushed again between the load and the swap.
 func (p *workerPool) wake() bool {
 	for {
-		w := p.top.Load()
+		w := p.top.Load().(*worker)
 		if w == nil || w == &p.closed {
 			return false
 		}
@@ -84,11 +90,11 @@ func (p *workerPool) wake() bool {
 	}
 }
 
-// close lets all workers end. No cell may become ready any more.
+// close lets all workers end. No task may become ready any more.
 func (p *workerPool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w := p.top.Swap(&p.closed)
+	w := p.top.Swap(&p.closed).(*worker)
 	if w == &p.closed {
 		return
 	}

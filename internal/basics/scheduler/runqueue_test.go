@@ -1,19 +1,22 @@
-package actor
+package scheduler
 
 import (
 	"slices"
 	"testing"
 )
 
-func TestRunQueueOrder(t *testing.T) {
+func TestNewChildrenGetEverySecondTurnYoungestFirst(t *testing.T) {
 	var q runQueue
+	names := map[*Task]string{}
 	for _, name := range []string{"a", "b", "c"} {
-		q.push(&core{name: name})
-		q.push(&core{name: name + "'s child", child: true})
+		parent, child := new(Task), new(Task)
+		names[parent], names[child] = name, name+"'s child"
+		q.push(parent, false)
+		q.push(child, true)
 	}
 	var got []string
 	for c := q.pop(); c != nil; c = q.pop() {
-		got = append(got, c.name)
+		got = append(got, names[c])
 	}
 	// The first turn is the oldest child's.
 	want := []string{"a's child", "a", "c's child", "b", "b's child", "c"}
@@ -28,20 +31,19 @@ func TestRunQueueServesAll(t *testing.T) {
 	for _, child := range []bool{false, true} {
 		var q runQueue
 		for range 10 {
-			q.push(&core{child: true})
-			q.push(&core{})
+			q.push(new(Task), true)
+			q.push(new(Task), false)
 		}
-		last := &core{child: child}
-		q.push(last)
+		last := new(Task)
+		q.push(last, child)
 		turns := 0
 		for c := q.pop(); c != last; c = q.pop() {
 			if turns++; turns == patience {
 				t.Errorf("child %v: not served within %d turns", child, turns)
 				break
 			}
-			q.push(&core{child: true})
-			c.child = false
-			q.push(c)
+			q.push(new(Task), true)
+			q.push(c, false)
 		}
 	}
 }
