@@ -2,12 +2,14 @@ package shard
 
 import (
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
 // mailboxOf takes an entity's cell.
-func mailboxOf(c message.Cell) extension.Cell { return extension.Open((*actor.System)(nil)).View(c) }
+func mailboxOf(c *cell.Core) extension.Cell {
+	return extension.Open((*actor.System)(nil)).View(c.Handle)
+}
 
 // ActiveCell returns the cell of an entity that takes messages on this node, or nil. That counts as a use of the
 // entity. Package entity finds this method by a type assertion.

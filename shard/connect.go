@@ -133,7 +133,7 @@ func (r *router) initDelivery(shell typed, x *executor) {
 
 	s := t.hostSettings()
 	s.KeepsLocal = t.Delivery == AtLeastOnce && extension.HasKeyedTells(n, t.Name)
-	s.CountsLoad, s.CellOf = r.loads != nil, shell.cellOf
+	s.CountsLoad = r.loads != nil
 	s.CheckID = func(shard int, id string) error { return cmp.Or(r.checkShard(shard, id), r.typ.memorable(id)) }
 	if t.Remember {
 		s.Rememberer, x.allocateAt = remember.New(t.Retry, r.accounts.Warnings), time.Now()

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
-	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
 const (
@@ -116,7 +116,7 @@ func (m *monitor) QueueOf(id string) map[string]int {
 }
 
 // busyCell returns nil unless an entity is starting or handling a message on this node.
-func (m *monitor) busyCell(id string) message.Cell {
+func (m *monitor) busyCell(id string) *cell.Core {
 	e := m.r.hosts.Find(id)
 	if e == nil {
 		return nil

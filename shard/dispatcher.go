@@ -7,13 +7,13 @@ import (
 	"unsafe"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/cluster/call"
 	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/internal/cluster/peerlink"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/custody"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
-	"github.com/troupe-go/troupe/shard/internal/host"
 	"github.com/troupe-go/troupe/shard/internal/inbound"
 	"github.com/troupe-go/troupe/shard/internal/message"
 	"github.com/troupe-go/troupe/shard/internal/outbound"
@@ -106,7 +106,7 @@ func (d *dispatcher) request(in *delivery, token uint64, body []byte) error {
 		d.countBytes(header.Shard, len(payload))
 	}
 
-	var mailbox *host.OpaqueCell
+	var mailbox *cell.Core
 	e := d.hosts.Find(unsafe.String(unsafe.SliceData(id), len(id))) // the lookup keeps no reference
 	if e != nil && a.isAdmitted {
 		mailbox = e.MailboxAt(header.Shard, header.Epoch)

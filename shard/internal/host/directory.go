@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/troupe-go/troupe/internal/basics/cell"
 )
 
 // A directory finds a type's active entities by ID. Lookups take no lock and rarely write, so
@@ -46,7 +48,7 @@ func (d *directory) init() {
 }
 
 // mailbox returns an active entity and, if it accepts messages directly, its cell.
-func (d *directory) mailbox(id string) (*Entity, *OpaqueCell) {
+func (d *directory) mailbox(id string) (*Entity, *cell.Core) {
 	short := d.shortcut(id)
 	if e := short.Load(); e != nil && same(e.id, id) {
 		if cell := e.mailbox(); cell != nil {

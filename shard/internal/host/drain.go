@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/message"
@@ -32,7 +33,7 @@ type Drain struct {
 	triage *Triage // nil once the entities' contexts are cancelled
 	began  time.Time
 	warned bool
-	asking map[message.Cell]askSample
+	asking map[*cell.Core]askSample
 
 	// Deadline is when the host must be made Lost, if it has not ended by then.
 	Deadline time.Time
@@ -147,7 +148,7 @@ func (d *Drain) advance(now time.Time, buffer *message.Queue) {
 // level returns which asks must be served now.
 func (d *Drain) level(now time.Time) int32 {
 	level, before := serveNone, d.asking
-	d.asking = map[message.Cell]askSample{}
+	d.asking = map[*cell.Core]askSample{}
 	for _, e := range d.host.entities {
 		cell := e.Cell()
 		isWaiting, token := cell.Asking()
@@ -202,8 +203,8 @@ func (h serving) serve(buffer *message.Queue) {
 
 // recipients returns the cells for which the queues have a needed message, by ID. It starts those
 // that are not running, and also returns them as revived. The cell of one that cannot start is nil.
-func (h serving) recipients(queues []*message.Queue) (cells map[string]message.Cell, revived []message.Cell) {
-	cells = map[string]message.Cell{}
+func (h serving) recipients(queues []*message.Queue) (cells map[string]*cell.Core, revived []*cell.Core) {
+	cells = map[string]*cell.Core{}
 	for _, q := range queues {
 		for _, m := range q.All() {
 			if _, seen := cells[m.ID]; seen || !h.triage.Needs(m.Body) {
@@ -224,7 +225,7 @@ func (h serving) recipients(queues []*message.Queue) (cells map[string]message.C
 
 // inject moves the messages that match from q into the mailboxes of draining cells, and refunds them. A
 // message stays in q if its entity is not among the cells, or has ended.
-func (h serving) inject(q *message.Queue, cells map[string]message.Cell, match func(*message.Message) bool) {
+func (h serving) inject(q *message.Queue, cells map[string]*cell.Core, match func(*message.Message) bool) {
 	injected := q.TakeOut(func(m *message.Message) (taken bool) {
 		return cells[m.ID] != nil && match(m) && m.Body.Inject(cells[m.ID], m.Receipt())
 	})
@@ -234,7 +235,7 @@ func (h serving) inject(q *message.Queue, cells map[string]message.Cell, match f
 }
 
 // revive starts an entity in a draining host. It returns nil if that is not possible yet.
-func (h serving) revive(id string) message.Cell {
+func (h serving) revive(id string) *cell.Core {
 	r := h.registry
 	if r.backoffs.hold(id) || !remembering(h).rememberAtOnce(id) {
 		return nil

@@ -3,6 +3,7 @@ package host
 import (
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/shard/internal/message"
 )
@@ -12,10 +13,10 @@ import (
 
 // mayAwaitTransaction reports whether a cell's handler is stalled. It need not be in an ask right
 // now, because it pauses between the tries of a transaction.
-func mayAwaitTransaction(cell message.Cell, now time.Time) bool {
-	_, since, isWorking := cell.Working()
+func mayAwaitTransaction(c *cell.Core, now time.Time) bool {
+	_, since, isWorking := c.Working()
 	patience := slowAfter // an ask with an unrelated context is not counted
-	if _, asks := cell.Asking(); asks != 0 {
+	if _, asks := c.Asking(); asks != 0 {
 		patience = StalledAfter
 	}
 	return isWorking && now.Sub(since) >= patience
@@ -42,6 +43,6 @@ func offerLock(h *Host, id string, m message.Body, receipt extension.LocalReceip
 		return false
 	}
 	defer h.registry.actors.Drain(revived)
-	serving{h}.inject(&h.backlog, map[string]message.Cell{id: revived}, (*message.Message).IsMove) // a move must come first
+	serving{h}.inject(&h.backlog, map[string]*cell.Core{id: revived}, (*message.Message).IsMove) // a move must come first
 	return m.Inject(revived, receipt)
 }

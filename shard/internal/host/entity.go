@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
@@ -19,9 +20,9 @@ import (
 type Entity struct {
 	id      string
 	host    *Host
-	latest  atomic.Pointer[OpaqueCell] // the cell of the current or last incarnation; nil before the first
-	pending atomic.Pointer[pending]    // nil unless messages must wait for the cell
-	limits  *limitEntry                // its entries with the limiters; nil without a limit
+	latest  atomic.Pointer[cell.Core] // the cell of the current or last incarnation; nil before the first
+	pending atomic.Pointer[pending]   // nil unless messages must wait for the cell
+	limits  *limitEntry               // its entries with the limiters; nil without a limit
 
 	hash       uint32      // of id, for the directory
 	at         int32       // its index in Host.entities
@@ -54,16 +55,10 @@ func (e *Entity) Actors() Actors {
 func (e *Entity) IsAlways() bool { return e.isAlways }
 
 // SetCell records the cell of a new incarnation.
-func (e *Entity) SetCell(c *OpaqueCell) { e.latest.Store(c) }
+func (e *Entity) SetCell(c *cell.Core) { e.latest.Store(c) }
 
 // Cell returns the actor of the current or last incarnation, or nil before the first.
-func (e *Entity) Cell() message.Cell {
-	c, h := e.latest.Load(), e.host
-	if c != nil {
-		return h.registry.CellOf(c)
-	}
-	return nil
-}
+func (e *Entity) Cell() *cell.Core { return e.latest.Load() }
 
 // CountUse records a message, for the eviction policy and the shard's load.
 func (e *Entity) CountUse() {
@@ -72,7 +67,7 @@ func (e *Entity) CountUse() {
 }
 
 // mailbox returns the cell if this node's senders may deliver to it without the lock.
-func (e *Entity) mailbox() *OpaqueCell {
+func (e *Entity) mailbox() *cell.Core {
 	if !e.host.isDirect.Load() {
 		return nil
 	}
@@ -80,7 +75,7 @@ func (e *Entity) mailbox() *OpaqueCell {
 }
 
 // MailboxAt returns the cell if a request for a shard and an epoch may be delivered to it without the lock.
-func (e *Entity) MailboxAt(shard int, epoch protocol.Epoch) *OpaqueCell {
+func (e *Entity) MailboxAt(shard int, epoch protocol.Epoch) *cell.Core {
 	h := e.host
 	if h.State() != Open || h.Epoch != epoch || h.Shard != shard || h.registry.HasOrder {
 		return nil
@@ -90,7 +85,7 @@ func (e *Entity) MailboxAt(shard int, epoch protocol.Epoch) *OpaqueCell {
 
 // idleMailbox returns the cell unless messages wait for it. The cell is read first, because a new one
 // is set before those are delivered, and must not be reached ahead of them.
-func (e *Entity) idleMailbox() *OpaqueCell {
+func (e *Entity) idleMailbox() *cell.Core {
 	cell := e.latest.Load()
 	if e.pending.Load() == nil {
 		return cell

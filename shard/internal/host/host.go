@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
@@ -168,7 +169,7 @@ func (h *Host) TellSelf(ctx context.Context, m *message.Message) (isOwn bool, er
 		return false, nil
 	}
 	e := h.find(m.ID)
-	if e == nil || e.Cell() == nil || extension.CurrentCell(ctx) != e.Cell() {
+	if e == nil || e.Cell() == nil || extension.CurrentCell(ctx) != e.Cell().Handle {
 		return false, nil
 	}
 	return true, delivery{h}.tellEntity(e, m, true)
@@ -224,7 +225,7 @@ func (h *Host) Stop(to State) (tell func()) {
 	h.become(max(to, h.State()))
 	h.SetDirect(false)
 	h.held.Prepend(ordering{h}.takeAll())
-	cells := make([]message.Cell, 0, len(h.entities))
+	cells := make([]*cell.Core, 0, len(h.entities))
 	for _, e := range slices.Backward(h.entities) { // the gap of one that is removed is filled from the end
 		if e.isIncarnated() {
 			cells = append(cells, e.Cell())

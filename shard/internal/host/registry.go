@@ -5,28 +5,25 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/limit"
 	"github.com/troupe-go/troupe/shard/internal/message"
 	"github.com/troupe-go/troupe/shard/internal/remember"
 )
 
-// An OpaqueCell stands for the actor.Cell[M] that an entity points to. An interface value would make
-// each entity larger, and could not be read atomically.
-type OpaqueCell byte
-
 // Actors is the code that knows the type's messages, and can therefore make and stop its cells.
 type Actors interface {
 	// Spawn gives e a new cell by [Entity.SetCell]. That cell calls [Entity.Ended] when it has stopped.
 	Spawn(e *Entity) error
 	// Drain makes a cell stop once it has handled its mailbox.
-	Drain(message.Cell)
+	Drain(*cell.Core)
 	// Retire passivates a cell if it is idle, and reports whether it was.
-	Retire(message.Cell) bool
+	Retire(*cell.Core) bool
 	// Curtail makes a draining cell handle only the messages that t needs.
-	Curtail(c message.Cell, t *Triage)
+	Curtail(c *cell.Core, t *Triage)
 	// Evict takes the messages that a stopping cell has not begun, unless the cell is just returning them itself.
-	Evict(message.Cell) (left []actor.Leftover[message.Body], isEnding bool)
+	Evict(*cell.Core) (left []actor.Leftover[message.Body], isEnding bool)
 }
 
 // A Loop is the goroutine that does the type's timed work.
@@ -55,8 +52,6 @@ type Settings struct {
 	// CountsLoad means that the placement strategy needs [Host.Messages].
 	CountsLoad bool
 
-	// CellOf converts what [Entity.SetCell] was given.
-	CellOf func(*OpaqueCell) message.Cell
 	// CheckID refuses an ID that this node cannot host in a shard.
 	CheckID func(shard int, id string) error
 }
@@ -97,7 +92,7 @@ func (r *Registry) Find(id string) *Entity { return r.active.find(id) }
 
 // Mailbox returns an active entity and, if this node's senders may deliver to it without a lock, its cell.
 // There is no such path where messages are put in order.
-func (r *Registry) Mailbox(id string) (*Entity, *OpaqueCell) {
+func (r *Registry) Mailbox(id string) (*Entity, *cell.Core) {
 	hostsNone := r.count.Load() == 0 // which spares a node that only sends the lookup
 	if r.HasOrder || hostsNone {
 		return nil, nil

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/troupe-go/troupe/shard/internal/message"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 )
 
 // A Sweep passivates idle entities without a timer for each. It works in slices, to keep its goroutine
@@ -49,7 +49,7 @@ func (w *Sweep) Passivate(r *Registry, now time.Time, shards int, hostAt func(in
 	w.began = cmp.Or(w.began, now)
 	w.total = max(w.total, r.Count(), sweepSlice)
 	before, every := now.Add(-r.Idle), sweepEvery(r.Idle)
-	var idle []message.Cell
+	var idle []*cell.Core
 	for left, stopped := sweepSlice, 0; left > 0 && stopped < sweepHold; stopped += len(idle) {
 		if w.shard == shards {
 			*w = Sweep{Next: w.began.Add(every)}
@@ -72,7 +72,7 @@ func (w *Sweep) Passivate(r *Registry, now time.Time, shards int, hostAt func(in
 
 // advance visits the next entities of a host, and appends those that have been idle since before. It
 // leaves w.at zero when the host is done.
-func (w *Sweep) advance(h *Host, idle []message.Cell, before time.Time) (_ []message.Cell, seen int) {
+func (w *Sweep) advance(h *Host, idle []*cell.Core, before time.Time) (_ []*cell.Core, seen int) {
 	if !h.IsRunning() {
 		w.at = 0
 		return idle, 0

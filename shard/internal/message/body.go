@@ -1,10 +1,8 @@
 package message
 
 import (
-	"fmt"
-	"time"
-
 	"github.com/troupe-go/troupe/internal/basics/askstate"
+	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/shard/internal/budget"
@@ -23,18 +21,9 @@ type Body interface {
 	Tracker() askstate.Tracker // is zero for a tell
 	OrderKey() (key int64, ok bool)
 	Append(dst []byte) ([]byte, wire.Pending, error)
-	Deliver(to Cell, r extension.Receipt) error
-	Inject(into Cell, r extension.Receipt) bool // delivers to a cell that is draining
+	Deliver(to *cell.Core, r extension.Receipt) error
+	Inject(into *cell.Core, r extension.Receipt) bool // delivers to a cell that is draining
 	Recycle()
-}
-
-// A Cell is an *actor.Cell[M], with the methods that do not mention M.
-type Cell interface {
-	Stop()
-	Queued() int
-	IdleSince() time.Time
-	Working() (message fmt.Stringer, since time.Time, ok bool)
-	Asking() (waiting bool, token uint32)
 }
 
 // A Tag is a message's metadata, and its receipt if it has no other. A nil tag is none.
