@@ -194,6 +194,7 @@ func TestIndexDuplicateAmongQueuedCalls(t *testing.T) {
 func TestIndexKeyIsTakenOnceThroughAnOutage(t *testing.T) {
 	for _, fault := range []storetest.Fault{storetest.LoseAnswer, storetest.LoseRequest, storetest.Delay} {
 		onDirectories(t, func(t *testing.T, d *directory) {
+			d.rebalanceEvery = -1 // a move during the outage would leave the outcome of a call without a key unknown
 			d.start(2)
 			equal(t, d.email(), "")
 			d.db.commits.Set(fault)
