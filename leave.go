@@ -56,7 +56,7 @@ const ErrDownRefused = actor.Error("troupe: this node may not know all members o
 // Call it on a node that is Up in the member's data center, or on the member itself. Other nodes
 // return [ErrDownRefused]. If no such node is left, use [Node.ForceDown].
 func (n *Node) Down(ctx context.Context, a Address) error {
-	reason := n.downCheck.Load().Refusal(a)
+	reason := n.downCheck.Load().(*gossip.DownCheck).Refusal(a)
 	if reason != "" && !n.env.IsEnding() {
 		return fmt.Errorf("%w, because %s: ask a node that is Up there, or stop all members there and force the down", ErrDownRefused, reason)
 	}

@@ -19,11 +19,13 @@ type Link struct {
 	end     uint32
 	peerEnd atomic.Uint32 // zero until the peer has been heard
 
-	channels [maxLanes]atomic.Pointer[Channel] // each is made at its first use
-	width    atomic.Uint32                     // how many of them the streams use
-	heard    atomic.Int64                      // the time of the last frame, or of the link's start, since Set.origin
-	queued   atomic.Int64                      // the sum of each Channel.counted
-	isAbsent atomic.Bool                       // the peer has said that it lacks the port, and nothing since
+	// Each holds a *Channel from its first use on. Every package that names a node would compile an atomic.Pointer again.
+	channels [maxLanes]atomic.Value
+
+	width    atomic.Uint32 // how many of them the streams use
+	heard    atomic.Int64  // the time of the last frame, or of the link's start, since Set.origin
+	queued   atomic.Int64  // the sum of each Channel.counted
+	isAbsent atomic.Bool   // the peer has said that it lacks the port, and nothing since
 	closed   atomic.Bool
 }
 
@@ -49,16 +51,16 @@ func (l *Link) OfferFixed(stream uint64, head, body []byte) error {
 }
 
 func (l *Link) channel(index uint8) *Channel {
-	if c := l.channels[index].Load(); c != nil {
+	if c, ok := l.channels[index].Load().(*Channel); ok {
 		return c
 	}
 	l.channels[index].CompareAndSwap(nil, l.set.newChannel(l, index))
-	return l.channels[index].Load()
+	return l.channels[index].Load().(*Channel)
 }
 
 func (l *Link) inUse(yield func(*Channel) bool) {
 	for i := range l.channels {
-		if c := l.channels[i].Load(); c != nil && !yield(c) {
+		if c, ok := l.channels[i].Load().(*Channel); ok && !yield(c) {
 			return
 		}
 	}
