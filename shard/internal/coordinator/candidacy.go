@@ -60,7 +60,7 @@ func (c *candidacy) follow() {
 
 // stand takes a view in which this node is the oldest eligible member, although it has no term.
 func (c *candidacy) stand(now time.Time, view *member.View) termStart {
-	isRivalGone := c.state == backingOff && !c.yieldsTo.IsZero() && !member.Lives(view, c.yieldsTo)
+	isRivalGone := c.state == backingOff && !c.yieldsTo.IsZero() && !member.Stays(view, c.yieldsTo)
 	if c.state != follower && !isRivalGone {
 		return termStart{}
 	}
