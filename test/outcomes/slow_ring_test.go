@@ -161,10 +161,12 @@ func loadSlowly(t *testing.T, code string, delay time.Duration) {
 		return appendEntry(l, c, e)
 	})
 	owner := s.start(2).owner(s.durable, "other")
-	if code != "OnActivate" { // a view loads the entity without its keys, so the method must look its own up
-		ctx := entity.WithKey(s.App(owner).ctx, "an earlier key")
-		_, err := s.durable.append(ctx, s.durable.typ.From(ctx), "a", entry{})
-		must(t, err)
+	if code != "OnActivate" { // the entity has too many keys to load them, so the method must look its own up
+		ctx := s.App(owner).ctx
+		for n := range 100 {
+			_, err := s.durable.append(entity.WithKey(ctx, fmt.Sprint("earlier key ", n)), s.durable.typ.From(ctx), "a", entry{})
+			must(t, err)
+		}
 		must(t, s.durable.typ.From(ctx).Region().Release(ctx, "0"))
 		time.Sleep(10 * time.Second)
 		owner = s.owner(s.durable, "a")
