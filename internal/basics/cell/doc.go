@@ -8,7 +8,12 @@
 // A cell is one actor over all its restarts. An [Incarnation] is the time from one run of its Start
 // function to the next, or to its end. The typed part is the Cell[M] around a core. A managed cell was
 // created by a routing package, such as shard, and has a [Monitor]. A task is work of the actor on
-// another goroutine, such as a function of Ctx.Go.
+// another goroutine, such as a function of Ctx.Go. Package scheduler uses the words task, runner and
+// parked for other things: there, a whole cell is one task.
+//
+// A draining cell refuses new messages, and ends once it has handled the queued ones and its tasks have
+// returned. Passivation is such an end for a cell that is idle. A curtailed drain skips queued messages,
+// so that the routing package can give them to the next owner.
 //
 // The runner of a cell is the one goroutine that may run its user's code and change its phase. A
 // goroutine claims that role by setting Core.queued under the lock. It then passes the role to a worker
@@ -35,7 +40,8 @@
 // # Locking
 //
 // Each cell has one mutex, Core.Mu, which also guards the mailbox of its typed part. A method whose
-// name ends in Locked needs it, and all others must be called without it. No goroutine holds the
+// name ends in Locked needs it, and those that only read an atomic or fixed field, such as [Core.Phase],
+// may be called either way. All others must be called without it. No goroutine holds the
 // mutexes of two cells, so there is no lock order. The mutex is never held during a behavior or a
 // cleanup function, or while a context is cancelled.
 //
@@ -46,7 +52,7 @@
 //  2. A cell that has something to do has a runner, unless a pause has parked it. Whoever gives it
 //     something to do checks this under the mutex, and so does a runner that is about to leave.
 //  3. A closed mailbox never opens again, and no sender waits for room in it. An accepted message is
-//     therefore either handled or returned when the cell ends.
+//     therefore handled, or given to the routing package or to the dead letters when the cell ends.
 //  4. The first reason for a stop stays. Only an interruption is withdrawn, when the cell restarts.
 //  5. An incarnation's cleanup functions run only after its children have ended and its tasks have
 //     returned, so those can use what it owns.
