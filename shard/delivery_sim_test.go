@@ -57,7 +57,14 @@ type simulation struct {
 	handled  map[[2]string]int
 	ids      map[MessageID]string
 	excused  map[string]bool // the senders that have crashed
+	unheard  map[string]bool // the ends of a cut link, one of which has left behind it
 	repeats  int
+}
+
+// mayLose reports whether messages of a sender may be missing. An owner that leaves without ever having
+// heard from a sender cannot report on its messages, so those that go at most once are dropped.
+func (s *simulation) mayLose(sender string) bool {
+	return s.excused[sender] || s.delivery == AtMostOnce && (s.crashes || s.unheard[sender])
 }
 
 type simNode struct {
@@ -100,7 +107,7 @@ func (s *simulation) record(c *actor.Ctx[any], m step) {
 	}
 	_, wasSeen := s.ids[id]
 	s.ids[id] = name
-	mayHaveGaps := s.excused[m.From] || s.crashes && s.delivery == AtMostOnce
+	mayHaveGaps := s.mayLose(m.From)
 	switch last := s.handled[key]; {
 	case m.N <= last && (!s.crashes || !isRepeat || s.delivery == AtMostOnce):
 		s.t.Errorf("%s is handled again after %d; marked as a repeat: %t", name, last, isRepeat)
@@ -174,6 +181,11 @@ func (s *simulation) act(leaving *sync.WaitGroup) {
 	case event < 3:
 		n, limit := s.takeNode(), []time.Duration{time.Minute, 20 * time.Second}[s.rng.IntN(2)]
 		s.t.Logf("%s: %v leaves within %v", time.Now().Format("04:05.000"), n.id, limit)
+		if cut := s.cut.Load(); cut != nil && slices.Contains(cut[:], n.id) {
+			s.mu.Lock()
+			s.unheard[cut[0].String()], s.unheard[cut[1].String()] = true, true
+			s.mu.Unlock()
+		}
 		leaving.Go(func() { n.leaveWithin(limit) })
 	case event < 4 && s.crashes:
 		n := s.takeNode()
@@ -200,6 +212,7 @@ func simulate(w *world, seed uint64) {
 	s := &simulation{
 		world: w, rng: rand.New(rand.NewPCG(seed, 1)), crashes: seed%4 >= 2, delivery: Delivery(min(1, seed%20/16)),
 		accepted: map[[2]string]int{}, handled: map[[2]string]int{}, ids: map[MessageID]string{}, excused: map[string]bool{},
+		unheard: map[string]bool{},
 	}
 	if seed%2 == 1 {
 		w.store, w.ring = store.NewMemory(), &Ring{}
@@ -228,7 +241,7 @@ func simulate(w *world, seed uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, last := range s.accepted {
-		if mayLose := s.excused[key[0]] || s.crashes && s.delivery == AtMostOnce; s.handled[key] < last && !mayLose {
+		if s.handled[key] < last && !s.mayLose(key[0]) {
 			w.t.Errorf("entity %s has handled %d of %d messages of %s", key[1], s.handled[key], last, key[0])
 		}
 	}

@@ -51,7 +51,8 @@ type delivery struct {
 	waited  time.Duration
 }
 
-// Receive implements [channel.Handler]. Replies are taken even while the node is paused.
+// Receive implements [channel.Handler]. While the node is paused, it takes replies, but waits at
+// the first other record.
 func (d *dispatcher) Receive(from *channel.Channel, b *channel.Batch) {
 	in := delivery{from: from, owner: d.sender.From(from.Link()), waited: b.Waited}
 	for record := b.Next(); record != nil; record = b.Next() {

@@ -151,3 +151,9 @@ func (h *held) doubt(hasCrashed bool) {
 		}
 	}
 }
+
+// union returns the nodes of a, and then those of b that a lacks.
+func union(a, b []member.ID) []member.ID {
+	added := slices.DeleteFunc(slices.Clone(b), func(node member.ID) bool { return slices.Contains(a, node) })
+	return slices.Concat(a, added)
+}

@@ -10,10 +10,10 @@
 //	    -- Seal, with the line --------->
 //	    <------------- Status: holding --
 //
-// The acting custodian sends a Claim to each owner that has open messages, and repeats it. The owner
-// answers with a report, and the custodian drops what has been handled. Once a shard has no open
-// message left, the custodian adopts the rest, and sends them as its own under their original
-// identity. When those are settled, it tells the line that the custody is done.
+// Each custodian sends a Claim to each owner that has open messages, and repeats it. The owner answers
+// with a report, and the custodian drops what has been handled. Once a shard has no open message left,
+// the acting custodian adopts the rest, and sends them as its own under their original identity. When
+// those are settled, it tells the line that the custody is done, and the others drop their copies.
 //
 // A custodian that stands by sends an Inquiry to those ahead of it. It takes over when each of them
 // has refused the custody or is gone. One that is gone may have sent the messages, so they are
@@ -24,6 +24,7 @@
 //	receiving -> standby   the Seal has arrived
 //	receiving -> refused   there is no room, or the next in the line has asked and the Seal is overdue
 //	standby -> acting      nobody is ahead any more
+//	receiving -> done      the news of its end has overtaken the transfer
 //	standby -> done        one that is ahead has finished
 //	acting -> done         all is settled, or this node has left and has passed the rest on
 //

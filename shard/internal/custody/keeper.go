@@ -93,8 +93,11 @@ func (k *Keeper) Receive(from member.ID, kind call.Kind, token uint64, body []by
 	case envelope.KindSeal:
 		return k.seal(from, k.custodyOf(name, now), &in, now)
 	case envelope.KindInquiry:
-		k.answer(from, k.custodyOf(name, time.Time{}), now)
+		k.answer(from, k.custodyOf(name, now), now)
 	case envelope.KindStatus:
+		if status(token) == done {
+			return k.hearDone(from, k.custodyOf(name, now), &in, now)
+		}
 		k.hear(from, name, status(token), now)
 	default:
 		return envelope.ErrEnvelope
@@ -136,12 +139,13 @@ func (k *Keeper) seal(from member.ID, c *custody, in *fields.Reader, now time.Ti
 		c.seal(line, k.Self)
 		k.advance(c, now)
 	}
-	k.tell(from, c.name, c.status())
+	k.report(from, c)
 	return err
 }
 
-// answer takes the inquiry of a custodian that stands by. A transfer that has not begun or has stopped
-// is refused for good, so that only one of the two acts.
+// answer takes the inquiry of a custodian that stands by. A transfer that does not begin or has stopped
+// is refused for good, so that only one of the two acts. The inquiry can overtake a healthy transfer,
+// which therefore gets some time; each refusal costs a copy.
 func (k *Keeper) answer(from member.ID, c *custody, now time.Time) {
 	if c.state == stateReceiving && now.Sub(c.since) >= grace {
 		k.end(c, stateRefused, now)
@@ -149,36 +153,60 @@ func (k *Keeper) answer(from member.ID, c *custody, now time.Time) {
 	if !c.isOver() && !slices.Contains(c.followers, from) {
 		c.followers = append(c.followers, from)
 	}
-	k.tell(from, c.name, c.status())
+	k.report(from, c)
 }
 
 func (k *Keeper) hear(from, name member.ID, s status, now time.Time) {
 	if k.statuses != nil {
 		k.statuses[statusKey{from, name}] = s
 	}
-	c := k.custodies[name]
-	switch {
-	case s == done && (c == nil || c.state == stateReceiving): // it has overtaken the transfer
-		k.end(k.custodyOf(name, now), stateDone, now)
-	case c == nil || c.state != stateStandby:
-	case s == done:
-		k.end(c, stateDone, now)
-	case s == refused:
+	if c := k.custodies[name]; c != nil && c.state == stateStandby && s == refused {
 		c.skip(from, false)
 		k.advance(c, now)
 	}
 }
 
+// hearDone takes the end of a custody. That can overtake its transfer, and can reach a node outside its line.
+func (k *Keeper) hearDone(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
+	line, err := parseLine(in)
+	if err != nil {
+		return err
+	}
+	k.hear(from, c.name, done, now)
+	if c.state == stateReceiving || c.state == stateStandby {
+		c.line = union(c.line, line)
+		k.end(c, stateDone, now)
+	}
+	return nil
+}
+
 // end frees the copies of a custody without a report, because another node has them or they are settled.
+//
+// Each node that learns that a custody is done tells its whole line. A custodian that is cut off from the
+// acting one would otherwise take over when that has left, and repeat the messages.
 func (k *Keeper) end(c *custody, final state, now time.Time) {
 	for _, m := range c.takeAll() {
 		k.Accounts.Refund(&m)
 	}
 	c.state, c.since = final, now
-	for _, follower := range c.followers {
-		k.tell(follower, c.name, c.status())
+	if final == stateDone {
+		c.followers = union(c.followers, c.line)
+	}
+	for _, node := range c.followers {
+		if node != k.Self {
+			k.report(node, c)
+		}
 	}
 	c.followers = nil
+}
+
+// report tells a node the status of a custody, and its line if it is done.
+func (k *Keeper) report(to member.ID, c *custody) {
+	if c.state == stateDone {
+		k.send(to, appendLine(record(envelope.KindStatus, uint64(done), c.name), c.line), nil)
+	} else {
+		k.tell(to, c.name, c.status())
+	}
 }
 
 // ApplyReport takes an owner's report about another sender.
@@ -191,9 +219,16 @@ func (k *Keeper) ApplyReport(r *envelope.Report) {
 		k.beatAfter(beatEvery)
 	}
 	for _, c := range k.custodies { // in any order
-		if c.state == stateActing {
+		if c.state == stateStandby || c.state == stateActing {
 			k.apply(c, r, now)
+		}
+		if c.state == stateActing {
 			k.adopt(c, now)
+		}
+		if c.state == stateStandby && r.IsFinal {
+			for _, node := range c.ahead { // the owner may have been cut off from the acting custodian
+				k.send(node, r.Record(), nil)
+			}
 		}
 	}
 }
@@ -244,8 +279,11 @@ func (k *Keeper) advance(c *custody, now time.Time) {
 	if c.state == stateStandby {
 		k.standBy(c, now)
 	}
+	if c.state == stateStandby || c.state == stateActing {
+		k.claim(c)
+	}
 	if c.state == stateActing {
-		k.claim(c, now)
+		k.judgeOwners(c, now)
 		k.adopt(c, now)
 	}
 }
@@ -267,10 +305,27 @@ func (k *Keeper) standBy(c *custody, now time.Time) {
 	}
 }
 
-// claim asks the owners about the open messages, and gives up on those that are gone or silent.
-func (k *Keeper) claim(c *custody, now time.Time) {
-	view := k.Routes.View()
+// claim asks the owners about the open messages. A custodian that stands by asks too, or one slow
+// handler would keep all its copies charged.
+func (k *Keeper) claim(c *custody) {
 	claims := map[[2]member.ID]uint64{}
+	for _, h := range c.holdings {
+		if last := h.lastOpen(); last > 0 && member.Lives(k.Routes.View(), h.Owner) {
+			pair := [2]member.ID{h.Owner, h.Sender}
+			claims[pair] = max(claims[pair], last)
+		}
+	}
+	for pair, upto := range claims { // in any order
+		owner, sender := pair[0], pair[1]
+		if k.Links.Link(owner).Silence() < beatEvery {
+			k.send(owner, record(envelope.KindClaim, upto, sender), nil)
+		}
+	}
+}
+
+// judgeOwners stops waiting for the owners that are gone or silent.
+func (k *Keeper) judgeOwners(c *custody, now time.Time) {
+	view := k.Routes.View()
 	for _, h := range c.holdings {
 		last := h.lastOpen()
 		end, hasDeparted := view.End(h.Owner)
@@ -281,18 +336,10 @@ func (k *Keeper) claim(c *custody, now time.Time) {
 			k.Accounts.DropCharged(message.DropUnconfirmed, message.ErrUnconfirmed, h.take()...)
 		case member.Lives(view, h.Owner):
 			h.goneAt = time.Time{}
-			pair := [2]member.ID{h.Owner, h.Sender}
-			claims[pair] = max(claims[pair], last)
 		case hasCrashed || !h.goneAt.IsZero() && now.Sub(h.goneAt) >= grace:
 			h.doubt(hasCrashed)
 		case h.goneAt.IsZero():
 			h.goneAt = now
-		}
-	}
-	for pair, upto := range claims { // in any order
-		owner, sender := pair[0], pair[1]
-		if k.Links.Link(owner).Silence() < beatEvery {
-			k.send(owner, record(envelope.KindClaim, upto, sender), nil)
 		}
 	}
 }

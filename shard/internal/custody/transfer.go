@@ -94,6 +94,7 @@ func (k *Keeper) Transfer(ctx context.Context, line []member.ID, own []message.H
 	defer k.mu.Unlock()
 	for _, c := range acting {
 		if isHeld && !c.isOver() {
+			c.followers = union(c.followers, line) // they pass the news on
 			k.end(c, stateDone, time.Now())
 		}
 	}
@@ -114,8 +115,8 @@ func (k *Keeper) copyCustodies(line []member.ID, own []message.Holding) (acting 
 		case stateActing:
 			own, acting = append(own, holdings...), append(acting, c)
 		case stateStandby:
-			added := slices.DeleteFunc(slices.Clone(line), func(node member.ID) bool { return slices.Contains(c.line, node) })
-			k.copy(c.name, holdings, slices.Concat(c.line, added), added)
+			longer := union(c.line, line)
+			k.copy(c.name, holdings, longer, longer[len(c.line):])
 		case stateReceiving, stateRefused, stateDone:
 		}
 	}

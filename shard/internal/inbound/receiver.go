@@ -88,6 +88,7 @@ type Legacy struct {
 }
 
 // Legacies returns the final reports. The caller must have stopped giving requests to entities.
+// Those that an entity still has are reported as open, or as doubtful if it has lost its shard.
 func (r *Receiver) Legacies() (all []Legacy) {
 	for _, p := range r.all() {
 		report := p.report(r.self)

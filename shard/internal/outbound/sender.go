@@ -2,6 +2,7 @@ package outbound
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/call"
 	"github.com/troupe-go/troupe/internal/cluster/channel"
@@ -119,11 +121,22 @@ func (o Owner) Lose(n envelope.Notice) (needsFlush bool) {
 func resolve(ask wire.Pending, kind call.Kind, body []byte, isRepeat bool) {
 	if kind == call.Unanswered && isRepeat {
 		if err := wire.DecodeError(body); actor.FateOf(err) == actor.NotHandled {
-			ask.Reject(fmt.Errorf("%w: %s", actor.ErrNoReply, err.Error()))
+			ask.Reject(fmt.Errorf("%w: %w", actor.ErrNoReply, lateRefusal{err}))
 			return
 		}
 	}
 	call.Resolve(ask, kind, body)
+}
+
+// A lateRefusal matches the causes of a refusal, except those that promise that the ask had no effect.
+type lateRefusal struct{ refusal error }
+
+func (e lateRefusal) Error() string { return e.refusal.Error() }
+
+func (e lateRefusal) Is(target error) bool {
+	cause, _ := target.(actor.Error) //nolint:errorlint // only the target itself is compared
+	isPromise := cause == actor.ErrNotHandled || cause == extension.Overloaded
+	return !isPromise && errors.Is(e.refusal, target)
 }
 
 // Awaits reports whether a message is unsettled on a link.

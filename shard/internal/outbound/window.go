@@ -165,6 +165,7 @@ func (w *window) apply(r *envelope.Report) (settled []*Pending) {
 		}
 		switch outcome := r.OutcomeOf(w.shard, p.token); {
 		case outcome == envelope.Open:
+		case outcome == envelope.Doubtful && p.Flags.Has(envelope.FlagOnce): // a returned one would be sent again
 		case outcome == envelope.Handled && p.Ask == nil:
 			settled = append(settled, p)
 		case outcome == envelope.Handled:
