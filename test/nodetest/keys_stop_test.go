@@ -24,6 +24,12 @@ type keylessStore struct {
 	asked atomic.Bool
 }
 
+func (s *keylessStore) Capabilities() driver.Capabilities {
+	can := s.Memory.Capabilities()
+	can.ListsKeys = false // a load must not bring them either
+	return can
+}
+
 func (s *keylessStore) ResultKeys(ctx context.Context, _ driver.TypeID, _, _ string, _ int) ([]string, error) {
 	s.asked.Store(true)
 	<-ctx.Done()

@@ -1,11 +1,11 @@
 package outbound
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
@@ -14,7 +14,7 @@ import (
 )
 
 // errBlocked means that a message must wait in its route's buffer.
-const errBlocked = actor.Error("shard: the route is blocked")
+var errBlocked = errors.New("the route is blocked")
 
 // maxOwners limits how many owners may fail with a message, in case it is what crashes them.
 const maxOwners = 10
