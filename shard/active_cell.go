@@ -12,7 +12,7 @@ func mailboxOf(c *cell.Core) extension.Cell {
 }
 
 // ActiveCell returns the cell of an entity that takes messages on this node, or nil. That counts as a use of the
-// entity. Package entity finds this method by a type assertion.
+// entity. It implements shardhook.Region.
 func (m *monitor) ActiveCell(id string) extension.Cell {
 	e, open := m.r.hosts.Mailbox(id)
 	if open == nil {

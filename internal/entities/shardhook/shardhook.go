@@ -50,3 +50,22 @@ func OverdueWaits(regions []shard.Region) []shard.OverdueWait {
 	}
 	return overdue
 }
+
+// A Region has the operations that the region of every joined type offers beyond [shard.Region].
+type Region interface {
+	// LocateLock is Local.Locate for an entity's lock, which a draining host may still serve.
+	LocateLock(id string) (troupe.ID, error)
+	// HostedSince returns the epoch at which this node began to host an entity's shard, or zero.
+	HostedSince(id string) driver.Epoch
+	// ActiveCell returns the cell of an entity that takes messages on this node, or nil.
+	ActiveCell(id string) extension.Cell
+}
+
+// RegionOf returns nil for nil. It panics if package shard has lost one of the methods, so that no
+// feature is turned off silently.
+func RegionOf(r shard.Region) Region {
+	if r == nil {
+		return nil
+	}
+	return r.(Region)
+}
