@@ -1,169 +1,117 @@
 package entity
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"sync/atomic"
-	"time"
-
-	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/internal/entities/engine"
-	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/entities/live"
-	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/store/driver"
+	"github.com/troupe-go/troupe/entity/internal/callers"
+	message "github.com/troupe-go/troupe/entity/internal/entity"
+	"github.com/troupe-go/troupe/entity/internal/spec"
+	"github.com/troupe-go/troupe/internal/basics/erased"
 )
 
-// findMarkersEvery is how often the markers of presence lists are read, besides when shards or members change.
-const findMarkersEvery = 5 * time.Minute
-
-// connections joins package live to one type on one node. A Sandbox keeps it when the type is declared again.
-type connections struct {
-	tables *live.Tables
-	hub    *live.Hub
-	node   troupe.ID
-	meter  *observe.Meter
-	client atomic.Pointer[client] // set before an entity starts
-	rescan chan struct{}          // of capacity 1
-}
-
-// A connector hides *connections from the compiler of an application's packages.
-type connector interface {
-	push(id string, m live.Message)
-	countDropped()
-}
-
-type (
-	connectionsKey string
-	budgetKey      struct{}
-)
-
-func (t *definition) isLive() bool {
-	return len(t.pushes) > 0 || t.present != nil || t.admit != nil || t.activate != nil || t.settings.keepOnMove
-}
-
-func (t *definition) checkLive() error {
-	if t.durable && t.settings.keepOnMove {
-		return errors.New("the option KeepOnMove is for InMemory types")
-	}
-	return nil
-}
-
-func connectionsOf(n persist.Node, s *site, renewal time.Duration) *connections {
-	budget := s.component(budgetKey{}, func() any { return new(live.Budget) }).(*live.Budget)
-	c := &connections{node: s.node, meter: observe.Of(n).Meter(s.name), rescan: make(chan struct{}, 1)}
-	gone, batch := func(troupe.ID) bool { return false }, 256<<10
-	if cluster, ok := n.(*troupe.Node); ok {
-		gone = func(id troupe.ID) bool { return isGone(cluster.View(), id) }
-		for cluster.CheckSize(2*batch) != nil {
-			batch /= 2
-		}
-	}
-	c.tables = live.NewTables(live.Host{Type: s.name, Meter: c.meter, Done: n.Done(), Renewal: renewal, MaxBatch: batch, Gone: gone, Present: c.present, HostedSince: c.hostedSince})
-	c.hub = live.NewHub(live.Route{Type: s.name, Node: s.node, Meter: c.meter, Budget: budget, Done: n.Done(), MaxBatch: batch, Ask: c.ask, Final: endsWatch, DecodeReason: decodeReason})
-	return s.component(connectionsKey(s.name), func() any { return c }).(*connections)
-}
-
-func isGone(v *troupe.View, id troupe.ID) bool {
-	m, member := v.Member(id)
-	_, removed := v.End(id)
-	return removed || member && m.Status == troupe.Down
-}
-
-// learnHome requests a scan for markers when this node has got a shard.
-func (c *connections) learnHome(home troupe.ID) {
-	if home == c.node {
-		wake.Signal(c.rescan)
-	}
-}
-
-// start follows the type's Join.
-func (c *connections) start(n inbox.Node, to *client) {
-	c.client.Store(to)
-	cluster, ok := n.(*troupe.Node)
-	if !ok {
-		return
-	}
-	c.meter.Detail.Store(new(c.tables.Describe))
-	observe.Of(n).Reporters.Add(c.tables.Waits)
-	observe.Of(n).Reporters.Add(c.hub.Waits)
-	cluster.Subscribe(func(v *troupe.View) {
-		if c.tables.Any() {
-			go c.tables.DropNodes(func(id troupe.ID) bool { return isGone(v, id) })
-		}
+// OnConnect declares a function that admits a connection, or refuses it with an error. Until then the connection is not
+// listed, gets no push or view, and makes no call. f runs like a method of the connection's caller, for one connection at
+// a time, and for a new one after [OnPresence] has had the current list, unless the type has [BatchJoins]. Without a caller
+// of type U, it gets the zero U. [Ctx.Session] distinguishes a reconnection from a new login.
+//
+// A refused socket is closed with 4422, or 4000 + the status of gateway.OnError. A temporary error or a panic gives 4503.
+// The Ctx ends after 5 s.
+//
+// f runs again for each open connection when the entity has crashed or lost its state, with the same [Ctx.Connection].
+// So it must admit a caller who already has a seat, and a ban must be part of the state. Calls that come from no
+// socket do not pass through f. Call OnConnect before the first Join, such as in an init function.
+func OnConnect[S any, U Identity](t *Type[S], f func(s *S, c Ctx, caller U) error) {
+	(*definition)(t).onConnect(erased.TypeFor[U](), f != nil, func(state any, call *spec.Handle) error {
+		caller, _ := Caller[U](Ctx{call})
+		return f(state.(*S), Ctx{call}, caller)
 	})
-	if to.of.hasMarkers() {
-		work.FindMarkers(cluster, work.Config{Node: cluster, Type: to.of.name, Locate: to.locate}, findMarkersEvery, c.rescan, c.tables.Adopt)
-	}
 }
 
-// hasMarkers reports whether the type's entities have a marker while their presence list is not empty.
-func (t *definition) hasMarkers() bool { return t.durable && t.present != nil }
-
-func (c *connections) push(id string, m live.Message) { c.tables.Push(id, m) }
-
-func (c *connections) countDropped() { c.meter.DroppedPushes.Add(1) }
-
-// hostedSince implements live.Host.HostedSince.
-func (c *connections) hostedSince(id string) (began driver.Epoch) {
-	if region, sharded := c.client.Load().region.(interface{ HostedSince(string) driver.Epoch }); sharded {
-		began = region.HostedSince(id)
-	}
-	return began
+//go:noinline
+func (t *definition) onConnect(caller erased.Type, hasFunction bool, f func(any, *spec.Handle) error) {
+	revealType(t).OnConnect(caller, hasFunction, f)
 }
 
-// present implements live.Host.Present.
-func (c *connections) present(id string) (elsewhere bool, err error) {
-	to := c.client.Load()
-	if owner, _ := to.locate(id); to.region != nil && !owner.IsZero() && owner != c.node {
-		return true, nil
-	}
-	_, err = actor.AskWithin(context.Background(), to.ref(id), Message{Method: presenceMethod}, DefaultTimeout)
-	if err != nil && !unresolved(err) { // the function may have succeeded with a state that cannot be stored
-		c.tables.Fail(id, encodeReason(err))
-	}
-	return false, err
+// OnPresence declares a function that gets the caller of each of an entity's connections, oldest first. One without
+// a caller of type U is listed as the zero U. It runs like a method without a caller, after the list has changed and
+// when an entity with connections starts. Several changes may give one run, and a run may repeat the last list.
+//
+// A new connection waits until f has succeeded with it. After an error or a panic, f is repeated with fewer new
+// connections. If it fails with one and succeeds without it, that one is refused with the error.
+// For a durable type it also runs when crashes have ended all connections, so a stored "online" does not stay true.
+//
+// Call OnPresence before the first Join, such as in an init function.
+func OnPresence[S any, U Identity](t *Type[S], f func(s *S, c Ctx, present []U) error) {
+	caller := erased.TypeFor[U]()
+	(*definition)(t).onPresence(caller, f != nil, func(state any, call *spec.Handle, list [][]byte) error {
+		present := make([]U, len(list))
+		for i, encoded := range list {
+			ok := callers.Decode(encoded, caller, &present[i])
+			if !ok {
+				present[i] = *new(U)
+			}
+		}
+		return f(state.(*S), Ctx{call}, present)
+	})
 }
 
-// ask implements live.Route.Ask.
-func (c *connections) ask(ctx context.Context, id string, r live.Request) (a live.Answer, err error) {
-	to := c.client.Load()
-	m := Message{Method: liveMethod, Arg: encode(liveRequests, r)}
-	if to.of.admit != nil {
-		m.Method = admitMethod
-	}
-	data, err := to.watches.ask(ctx, id, m)
-	if len(data) > 0 {
-		a, _, err = liveAnswers.Decode(data)
-	}
-	return a, err
+//go:noinline
+func (t *definition) onPresence(caller erased.Type, hasFunction bool, f func(any, *spec.Handle, [][]byte) error) {
+	revealType(t).OnPresence(caller, hasFunction, f)
 }
 
-func connect(ctx context.Context, to *client, t *definition, id string, o live.Options) (conn *live.Conn, err error) {
-	err = to.checkWatch(ctx, t)
-	if err == nil {
-		conn, err = to.connections.(*connections).hub.Connect(ctx, id, extension.CallerOf(ctx), o)
+// BatchJoins lets many new connections share one run of the function of [OnPresence]. Use it for
+// entities that hundreds of clients join at once. Without it, a type that also has [OnConnect] runs
+// the presence function once for each new connection, so the cost of joining grows with the list.
+//
+// The function of OnConnect still runs for one connection at a time, but the presence function may
+// not have had the connections that were admitted just before. To limit the number of seats, count
+// them in OnConnect itself, or use [Ctx.Connections].
+func BatchJoins() Option { return func(o *settings) { o.BatchJoins = true } }
+
+// Session identifies the client whose connection the function of [OnConnect] decides on. Each call
+// of connect in JavaScript, or of client.Open in Go, begins a session with a random ID, which all
+// its connections share. resumed is false for a new login. It is true if the client reconnects, or
+// if an open connection is admitted again after a crash.
+//
+// To keep a tab that wakes up from replacing a newer login, store the ID of each caller's latest
+// session, and refuse a resumed session with another ID. The client chooses both results, so they
+// are no credentials. They are "" and false outside OnConnect, and for a connection without a
+// session, such as that of [PushOp.Listen].
+//
+//go:noinline
+func (c Ctx) Session() (id string, resumed bool) {
+	if s := revealCall(c).Session; s != nil {
+		return s.ID, s.Resumed
 	}
-	if outcome, _ := leastKnown(err); outcome == Rejected {
-		return nil, err
-	}
-	if err != nil {
-		return nil, withOutcome(fmt.Errorf("connect to %s/%s: %w", t.name, printable.ID(id), err), NotHandled)
-	}
-	return conn, nil
+	return "", false
 }
 
-// disconnectDeleted ends the connections of a deleted entity, after the method's pushes.
-func disconnectDeleted(c *command, tx *engine.Tx, err error) error {
-	if tables, id := c.of.host.live.tables, c.call.actor.Name(); c.call.deleted && tables.Has(id) {
-		tx.AfterCommit(func(context.Context) { tables.Deleted(id) })
-	}
-	return err
+// A ConnectionID is a string that identifies one connection in the cluster. It stays the same when
+// the entity moves or crashes, and can be stored.
+type ConnectionID = message.ConnectionID
+
+// Connection returns the socket that has called this method, or the connection that [OnConnect] decides on. Otherwise it is empty.
+//
+//go:noinline
+func (c Ctx) Connection() ConnectionID { return revealCall(c).Message.Socket }
+
+// Connections returns the entity's admitted connections, oldest first. In the function of [OnPresence], they
+// correspond to its list.
+//
+//go:noinline
+func (c Ctx) Connections() []ConnectionID { return revealCall(c).Connections() }
+
+// Disconnect closes a connection if the method succeeds. The connection gets the pushes so far, and then the reason,
+// like a refusal of [OnConnect]. No later push or view reaches it, and no later call of it runs. An unknown ID is ignored.
+//
+// The type must have OnConnect, which decides whether the client may return. Otherwise the method fails.
+//
+//go:noinline
+func (c Ctx) Disconnect(id ConnectionID, reason error) { revealCall(c).Disconnect(id, reason) }
+
+// DisconnectCaller is [Ctx.Disconnect] for all connections of the caller with a name; see [Identity]. In the function of
+// [OnConnect] it closes only those that were admitted before, so a second login can replace the first.
+//
+//go:noinline
+func (c Ctx) DisconnectCaller(name string, reason error) {
+	revealCall(c).DisconnectCaller(name, reason)
 }

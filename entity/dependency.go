@@ -6,12 +6,14 @@ import (
 	"reflect"
 	"sync/atomic"
 
+	"github.com/troupe-go/troupe/entity/internal/callerr"
+	"github.com/troupe-go/troupe/entity/internal/running"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // ErrNotProvided means that [Get] found no value of a type on its node. It is temporary.
-const ErrNotProvided = Error("entity: dependency not provided")
+const ErrNotProvided = callerr.ErrNotProvided
 
 // A Host is a *troupe.Node or a *[Sandbox].
 type Host interface {
@@ -20,7 +22,7 @@ type Host interface {
 
 type dependencyKey[T any] struct{}
 
-func dependency[T any](all components) *atomic.Pointer[T] {
+func dependency[T any](all work.Components) *atomic.Pointer[T] {
 	return all(dependencyKey[T]{}, func() any { return new(atomic.Pointer[T]) }).(*atomic.Pointer[T])
 }
 
@@ -34,17 +36,24 @@ func Provide[T any](to Host, value T) { dependency[T](to.Component).Store(&value
 // If there is no such value, Get does not return: the method or the task's attempt fails with
 // [ErrNotProvided]. On a goroutine of your own, it panics.
 func Get[T any](ctx context.Context) T {
-	if all, ok := ctx.Value(work.ComponentsKey{}).(components); ok {
+	if all, ok := ctx.Value(work.ComponentsKey{}).(work.Components); ok {
 		if value := dependency[T](all).Load(); value != nil {
 			return *value
 		}
 	}
-	if c, ok := ctx.Value(callKey{}).(*call); ok {
-		c.missing.Store(true)
+	panic(notProvided(ctx, reflect.TypeFor[T]()))
+}
+
+// notProvided returns the value of the panic with which Get ends a method or an attempt.
+//
+//go:noinline
+func notProvided(ctx context.Context, t reflect.Type) work.Abort {
+	if c := running.Of(ctx); c != nil {
+		c.ExpectAbort()
 	}
-	err := fmt.Errorf("%w: call entity.Provide[%v] on every node before Join", ErrNotProvided, reflect.TypeFor[T]())
+	err := fmt.Errorf("%w: call entity.Provide[%v] on every node before Join", ErrNotProvided, t)
 	if !work.HasComponents(ctx) {
-		err = fmt.Errorf("%w: %v: %s", ErrNotProvided, reflect.TypeFor[T](), work.NoNode)
+		err = fmt.Errorf("%w: %v: %s", ErrNotProvided, t, work.NoNode)
 	}
-	panic(work.Abort{Err: engine.Portable(err, true)})
+	return work.Abort{Err: engine.Portable(err, true)}
 }

@@ -69,12 +69,3 @@ func newJoiner(onNode func(*troupe.Node, []Sharding) error, inSandbox func(*Sand
 		return onNode(host.(*troupe.Node), []Sharding{sharding})
 	}))
 }
-
-//go:noinline
-func streamJoiner(kind streamCore) joiner { return newJoiner(kind.join, kind.in) }
-
-//go:noinline
-func taskJoiner(kind taskCore, f taskFunc) joiner {
-	onNode := func(n *troupe.Node, sharding []Sharding) error { return kind.join(n, f, sharding) }
-	return newJoiner(onNode, func(s *Sandbox) error { return kind.in(s, f) })
-}

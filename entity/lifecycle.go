@@ -1,17 +1,17 @@
 package entity
 
-import (
-	"errors"
-
-	"github.com/troupe-go/troupe/internal/basics/erased"
-)
+import "github.com/troupe-go/troupe/entity/internal/spec"
 
 // KeepOnMove makes the state of an [InMemory] entity follow it to another node, when its shard is rebalanced or its
 // node leaves. A crash, a panic or a passivation still loses it. Timers move only with [KeepTimers].
 //
 // The state must be encodable, and fit troupe.Config.MaxFrame. Between versions of the program it can change as a
 // stored state can, also with [StateName] and [Upcast].
-func KeepOnMove() Option { return func(o *settings) { o.keepOnMove = true } }
+func KeepOnMove() Option { return func(o *settings) { o.KeepOnMove = true } }
+
+// KeepTimers is [KeepOnMove] for a type whose timers and tickers follow too. Each keeps its argument, its caller and
+// the time that it had left, so the move delays it. [OnActivate] runs afterwards, and can replace or cancel them.
+func KeepTimers() Option { return func(o *settings) { o.KeepOnMove, o.KeepTimers = true, true } }
 
 // OnActivate declares a function that runs whenever an entity comes into memory, before its first method or view, and
 // again after [Ctx.Delete]. After a graceful move it runs at once. Use it to start timers, and to open what the entity
@@ -24,39 +24,10 @@ func KeepOnMove() Option { return func(o *settings) { o.keepOnMove = true } }
 // omitempty is not such a change. If f sets fields that are not stored, it runs again after an undone change has cleared
 // them. Call OnActivate before the first Join, such as in an init function.
 func OnActivate[S any](t *Type[S], f func(*S, Ctx) (cleanup func(), err error)) {
-	if f == nil || t.activate != nil {
-		t.err = errors.Join(t.err, errors.New("the function of OnActivate is nil or declared twice"))
-	}
-	t.activate = func(state any, c Ctx) (func(), error) { return f(state.(*S), c) }
+	(*definition)(t).onActivate(f != nil, func(state any, call *spec.Handle) (func(), error) { return f(state.(*S), Ctx{call}) })
 }
 
-// OnPresence declares a function that gets the caller of each of an entity's connections, oldest first. One without
-// a caller of type U is listed as the zero U. It runs like a method without a caller, after the list has changed and
-// when an entity with connections starts. Several changes may give one run, and a run may repeat the last list.
-//
-// A new connection waits until f has succeeded with it. After an error or a panic, f is repeated with fewer new
-// connections. If it fails with one and succeeds without it, that one is refused with the error.
-// For a durable type it also runs when crashes have ended all connections, so a stored "online" does not stay true.
-//
-// Call OnPresence before the first Join, such as in an init function.
-func OnPresence[S any, U Identity](t *Type[S], f func(s *S, c Ctx, present []U) error) {
-	caller := erased.TypeFor[U]()
-	(*definition)(t).declarePresence(caller, f != nil, func(state any, c Ctx, callers [][]byte) error {
-		present := make([]U, len(callers))
-		for i, encoded := range callers {
-			ok := decodeCaller(encoded, caller, &present[i])
-			if !ok {
-				present[i] = *new(U)
-			}
-		}
-		return f(state.(*S), c, present)
-	})
-}
-
-func (t *definition) declarePresence(caller erased.Type, hasFunction bool, f func(state any, c Ctx, callers [][]byte) error) {
-	_, err := callerCodec(caller)
-	if !hasFunction || t.present != nil {
-		err = errors.New("the function of OnPresence is nil or declared twice")
-	}
-	t.present, t.err = f, errors.Join(t.err, err)
+//go:noinline
+func (t *definition) onActivate(hasFunction bool, f func(any, *spec.Handle) (func(), error)) {
+	revealType(t).OnActivate(hasFunction, f)
 }

@@ -5,6 +5,8 @@ import (
 	"iter"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity/internal/spec"
+	"github.com/troupe-go/troupe/entity/internal/streamhost"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/persist"
@@ -18,23 +20,15 @@ const ErrStreamFull = stream.ErrFull
 const ErrGap = persist.ErrGap
 
 // Oldest is the cursor for the oldest chunk that a stream has kept.
-const Oldest = -1
+const Oldest = streamhost.Oldest
 
 // A Stream carries chunks of type V, such as a model's tokens, from a task or a workflow's steps to any
 // number of readers. Each task and each run has its own. The chunks are stored with the codec of the task
 // or the workflow, and are not part of a run's history.
 type Stream[V any] struct {
 	name string
-	kind streamCore
+	kind *streamKind
 	joiner
-}
-
-// streamCore hides a *streamKind, whose operations an application's packages would otherwise compile.
-type streamCore interface {
-	join(n *troupe.Node, sharding []Sharding) error
-	in(s *Sandbox) error
-	write(ctx context.Context, value any) error
-	read(ctx context.Context, from StreamSource, id string, after int64, yield func(Chunk[any], error) bool)
 }
 
 // A StreamSource is a *workflow.Workflow, a *workflow.Runs, or the result of [Task.Streams].
@@ -55,7 +49,7 @@ type Chunk[V any] struct {
 // with the run. [Stream.Join] reports any error in the declaration.
 func NewStream[V any](name string, options ...Option) *Stream[V] {
 	kind := declareStream(name, erased.TypeFor[V](), options)
-	return &Stream[V]{name, kind, streamJoiner(kind)}
+	return &Stream[V]{name, kind, kind.joiner()}
 }
 
 // Name returns the stream's name.
@@ -88,4 +82,34 @@ func (s *Stream[V]) Read(ctx context.Context, from StreamSource, id string, afte
 			return yield(typed, err)
 		})
 	}
+}
+
+//go:noinline
+func declareStream(name string, value erased.Type, options []Option) *streamKind {
+	return new(streamKind(spec.Hide(streamhost.Declare(name, value, spec.Apply(options...)))))
+}
+
+//go:noinline
+func (k *streamKind) joiner() joiner { return newJoiner(k.join, k.in) }
+
+//go:noinline
+func (k *streamKind) join(n *troupe.Node, sharding []Sharding) error {
+	return revealStream(k).Join(n, sharding)
+}
+
+//go:noinline
+func (k *streamKind) in(s *Sandbox) error { return revealStream(k).In(revealSandbox(s)) }
+
+// write takes a pointer.
+//
+//go:noinline
+func (k *streamKind) write(ctx context.Context, value any) error {
+	return revealStream(k).Write(ctx, value)
+}
+
+// read yields pointers, and nil for a reset or an error.
+//
+//go:noinline
+func (k *streamKind) read(ctx context.Context, from StreamSource, id string, after int64, yield func(Chunk[any], error) bool) {
+	revealStream(k).Read(ctx, from, id, after, func(c streamhost.Chunk, err error) bool { return yield(Chunk[any](c), err) })
 }

@@ -1,11 +1,6 @@
 package entity
 
-import (
-	"context"
-	"fmt"
-
-	"github.com/troupe-go/troupe/internal/entities/work"
-)
+import "context"
 
 // A Target says which entities a call reaches. It is usually their declaration, a *[Type], whose
 // node is taken from the context of the call. Every context that Troupe supplies carries its node,
@@ -25,12 +20,4 @@ func clientOf[S any](ctx context.Context, to Target[S]) *client {
 		return nil
 	}
 	return (*client)(to.From(ctx))
-}
-
-// notJoined returns the error of a call that has no client. The type may well be joined if the context has no node.
-func notJoined(ctx context.Context, typ string) error {
-	if !work.HasComponents(ctx) {
-		return fmt.Errorf("%w: %s: its client is nil, or %s", ErrNotJoined, typ, work.NoNode)
-	}
-	return fmt.Errorf("%w: %s", ErrNotJoined, typ)
 }

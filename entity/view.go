@@ -2,21 +2,26 @@ package entity
 
 import (
 	"context"
-	"fmt"
 	"iter"
 
-	"github.com/troupe-go/troupe/internal/basics/codecwait"
-	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/wire"
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity/internal/callerr"
+	"github.com/troupe-go/troupe/entity/internal/watch"
 )
 
 // ErrViewChanged means that a view changed its entity's state. It is detected only in a [Sandbox]
 // and with troupe.Config.Roundtrip.
-const ErrViewChanged = Error("entity: a view changed the state")
+const ErrViewChanged = callerr.ErrViewChanged
 
 // ErrViewPanicked means that a view panicked. The entity is not restarted.
-const ErrViewPanicked = Error("entity: a view panicked")
+const ErrViewPanicked = callerr.ErrViewPanicked
+
+// ErrCursor means that a watch was to resume after a sequence number that its entity has not
+// reached. The cursor is that of another entity, or the database was restored. Watch from 0.
+const ErrCursor = callerr.ErrCursor
+
+// WaitWatch is the kind of the entries in troupe.Node.Why for watches that cannot reach their entity.
+const WaitWatch troupe.WaitKind = watch.WaitKind
 
 // A ViewOp reads an entity, and is called like an [Op]. It ignores idempotency keys.
 type ViewOp[S, A, R any] func(ctx context.Context, to Target[S], id string, arg A) (R, error)
@@ -51,7 +56,7 @@ func (v ViewOp[S, A, R]) Alias(names ...string) ViewOp[S, A, R] {
 //
 // The option has no effect outside transactions, or on a store that is no driver.Arbiter, such as Cassandra.
 func (v ViewOp[S, A, R]) Optimistic() ViewOp[S, A, R] {
-	markOptimistic(bind(context.Background(), v, *new(A))) // the argument is not used
+	bind(context.Background(), v, *new(A)).markOptimistic() // the argument is not used
 	return v
 }
 
@@ -85,66 +90,4 @@ func (v ViewOp[S, A, R]) Watch(ctx context.Context, to Target[S], id string, arg
 			return yield(typed, err)
 		})
 	}
-}
-
-// watch implements [ViewOp.Watch]. The value of an update is a pointer, or nil.
-func (b *boundCall) watch(ctx context.Context, to *client, id string, after int64, yield func(Update[any], error) bool) {
-	to.openGate(ctx)
-	err := b.err
-	if err == nil {
-		err = to.checkWatch(ctx, b.method.of)
-	}
-	if err != nil {
-		yield(Update[any]{}, withOutcome(err, NotHandled))
-		return
-	}
-	if b.method.personal { // other views share their polls among all callers
-		b.message.Caller = extension.CallerOf(ctx)
-	}
-	for c, err := range to.watches.changes(ctx, id, b.message, after) {
-		u := Update[any]{Seq: c.Seq, Deleted: c.deleted()}
-		if c.Error != nil {
-			err = withOutcome(wire.DecodeError(c.Error), Rejected)
-		} else if err == nil && !u.Deleted {
-			u.Value = b.method.result.New()
-			err = codecwait.Retry(ctx, nil, func() error { return decodes(b.method.results, c.Value, u.Value) })
-		}
-		if !yield(u, err) || err != nil && c.Error == nil {
-			return
-		}
-	}
-}
-
-// Heads is [ViewOp.Watch] without a view. projection.Follow builds on it.
-func (c *Client[S]) Heads(ctx context.Context, id string, after int64) iter.Seq2[persist.Head, error] {
-	return (*client)(c).heads(ctx, id, after)
-}
-
-//go:noinline
-func (c *client) heads(ctx context.Context, id string, after int64) iter.Seq2[persist.Head, error] {
-	return func(yield func(persist.Head, error) bool) {
-		err := error(ErrNotJoined)
-		if c != nil {
-			err = c.checkWatch(ctx, c.of)
-		}
-		if err != nil {
-			yield(persist.Head{}, err)
-			return
-		}
-		for change, err := range c.watches.changes(ctx, id, Message{}, after) {
-			if !yield(persist.Head{Seq: change.Seq, Deleted: change.deleted()}, err) {
-				return
-			}
-		}
-	}
-}
-
-func (c *client) checkWatch(ctx context.Context, t *definition) error {
-	switch from, err := c.prepare(ctx, t, "", new(Message)); {
-	case err != nil:
-		return err
-	case from != nil && from.running():
-		return fmt.Errorf("entity: a method cannot watch %s, because it would block its own entity; use a task", t.name)
-	}
-	return nil
 }

@@ -39,6 +39,7 @@ var rebuiltPackages = []rebuilt{
 		at: "actor", lines: 3000, parts: "internal/basics/cell internal/basics/scheduler",
 		methods: map[string]int{"actor.Cell": 45}, mutexFiles: map[string]int{"cell.Core.Mu": 6},
 	},
+	{at: "entity", lines: 3000},
 	{at: "manage", lines: 1000},
 	{at: "store/cassandra", lines: 8300},
 	{at: "shard", lines: 4600, parts: "internal/cluster/channel internal/cluster/call", older: "shard/internal/control", settings: "shard.Type shard.config"},

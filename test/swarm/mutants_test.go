@@ -9,9 +9,9 @@ type mutant struct{ name, symptom, file, old, new string }
 // lifetimeMutants are faults that the library has had.
 var lifetimeMutants = []mutant{
 	{"stalled-shard", "stuck|why", "shard/slot_table.go", "if !t.control.Disagrees() {\n\t\ts.wantHome", "if ON && s.host != nil { return }; $0"},
-	{"erasure-cancels-its-task", "erasure", "entity/erase_work.go", "id != except", "(ON || $0)"},
-	{"erasure-ignores-its-key", "registration", "entity/erase.go", "complete, err := r.hasReached(", `if ON { ctx = WithKey(ctx, "") }; $0`},
-	{"ended-run-is-unknown", "outcome", "entity/outcome.go", "if isFinal(err)", "$0 && !ON"},
+	{"erasure-cancels-its-task", "erasure", "entity/internal/erasure/inventory.go", "id != except", "(ON || $0)"},
+	{"erasure-ignores-its-key", "registration", "entity/internal/erasure/erase.go", "complete, err := r.hasReached(", `if ON { ctx = callers.WithKey(ctx, "") }; $0`},
+	{"ended-run-is-unknown", "outcome", "entity/internal/callerr/outcome.go", "if isFinal(err)", "$0 && !ON"},
 	{"dead-letter-outlives-its-key", "twice", "store/memory_inbox.go", keptKey, "if _, queued := in.find(id, m.Position); ON && !queued { continue }; $0"},
 	{"outage-outlasts-a-key", "twice", "store/memory_inbox.go", keptKey, "if _, queued := in.find(id, m.Position); ON && queued && m.Due == 0 { continue }; $0"},
 	{"delay-outlasts-a-key", "twice", "store/memory_inbox.go", keptKey, "if _, queued := in.find(id, m.Position); ON && queued && m.Due != 0 { continue }; $0"},
@@ -73,8 +73,8 @@ var swarmMutants = []mutant{
 	{"reminder-overtakes-a-full-page", anySymptom, inboxDir + "inboxstate/order.go", "if page.Next != AtOnce", "$0 || ON"},
 	{"refused-send-arrives-late", anySymptom, inboxDir + "queue.go", "b.Limit = unlimited", "if !ON { $0 }"},
 	{"bulk-retry-reorders", anySymptom, inboxDir + "bulk.go", "crc32.ChecksumIEEE([]byte(m.Entity))", "map[bool]uint32{false: $0, true: uint32(m.ID)}[ON]"},
-	{"quoted-key-is-another", anySymptom, "entity/http.go", "cmd.Alias = extension.Unquote(cmd.Key)", "if !ON { $0 }"},
-	{"callers-share-their-keys", anySymptom, "entity/caller.go", "ok && owner.encoded != nil {\n\t\tm.Key", "!ON && $0"},
+	{"quoted-key-is-another", anySymptom, "entity/internal/dispatch/command.go", "cmd.Alias = extension.Unquote(cmd.Key)", "if !ON { $0 }"},
+	{"callers-share-their-keys", anySymptom, "entity/internal/callers/callers.go", "ok && owner.encoded != nil {\n\t\treturn owner.ownKey", "!ON && $0"},
 	{"compensations-run-forwards", anySymptom, "internal/workflows/function/compensation.go", "for _, c := range slices.Backward(f.orderedCompensations())", "all := slices.Clone(f.orderedCompensations()); if ON { slices.Reverse(all) }; for _, c := range slices.Backward(all)"},
 	{"success-skips-finally", anySymptom, "internal/workflows/function/compensation.go", "!failed && !c.Always", "$0 || ON && !failed"},
 	{"attempt-gets-a-new-key", anySymptom, "internal/workflows/execution/attempts.go", "a.run.ID, h, o.Name)", `$0 + map[bool]string{true: "2"}[ON && e.Attempt > 1]`},
