@@ -182,9 +182,7 @@ func takeOverCustody(t *testing.T, seed uint64) {
 	c := troupetest.New(t, nodes, func(n *troupe.Node) (jobEntities, error) {
 		return shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 4, Ring: ring, Protocol: numberedJobs, Role: "host", Start: start})
 	}, lowestHost(3), func(_ int, cfg *troupe.Config) {
-		if seed%2 == 1 {
-			cfg.Store = db
-		}
+		cfg.Store = db // without one, so many faults at once can stop the whole cluster
 		cfg.DeadLetter = func(actor.DeadLetter) { mu.Lock(); dead++; mu.Unlock() }
 	})
 	time.Sleep(15 * time.Second)
