@@ -51,7 +51,7 @@ func TestAnOutsideServiceGetsOneKeyThroughACrash(t *testing.T) {
 
 func TestAnOutsideEffectFollowsOnlyCommittedResults(t *testing.T) {
 	for name, reach := range map[string]func(entity.Ctx) error{
-		"with a key": func(c entity.Ctx) error { c.Key("charge"); return nil },
+		"with a key": func(c entity.Ctx) error { c.Key("charge"); return nil }, //nolint:unparam // the table fixes its signature
 		"after Err":  entity.Ctx.Err,
 		"with a derived context": func(c entity.Ctx) error {
 			ctx, cancel := context.WithTimeout(c, time.Second)

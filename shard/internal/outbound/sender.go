@@ -134,7 +134,7 @@ type lateRefusal struct{ refusal error }
 func (e lateRefusal) Error() string { return e.refusal.Error() }
 
 func (e lateRefusal) Is(target error) bool {
-	cause, _ := target.(actor.Error) //nolint:errorlint // only the target itself is compared
+	cause, _ := target.(actor.Error)
 	isPromise := cause == actor.ErrNotHandled || cause == extension.Overloaded
 	return !isPromise && errors.Is(e.refusal, target)
 }
