@@ -16,12 +16,9 @@
 //	GET    /cluster/shards/{type}/slow   entities here that are at one message for ?over= (1s), and its type
 //	GET    /metrics                    Options.Metrics
 //	GET    /inbox                      the backlog of durable messages, by type
-//	PUT    /inbox?type=&id=            operation=SetAside makes a dead letter of the entity's failing message
 //	GET    /dead-letters               a page of them: ?after=ID&limit=N; with the token, also their data
-//	PUT    /dead-letters               operation=Retry or Discard, dryRun=true: those of ?type=&id=&method=&cause=&error=&after=&until=
 //	GET    /dead-letters/groups        their number for each type, method and cause: ?after=NEXT
 //	GET    /dead-letters/{id}          one of them
-//	PUT    /dead-letters/{id}          operation=Retry or Discard
 //	GET    /indexes                    the stored indexes, and their builds
 //	GET    /reminders?type=T&id=ID     a page of an entity's reminders: &after=NAME&limit=N
 //	GET    /projections                the lag and progress of each projection, read from the store
@@ -36,7 +33,6 @@
 //	GET    /access                     whether the node has a token and allows repairs; 401 for a wrong token
 //	GET    /limits?name=N              a limit's numbers, pauses and changed keys
 //	GET    /workflows/{name}/items?id= the counts of a run's sweeps, and the failures of one: &sweep=S&after=NEXT&limit=N
-//	PUT    /workflows/{name}/items?id= operation=Retry or Skip, with sweep=S and items=all or items=1,2,3
 //	GET    /replicated-data            a page of keys with types and sizes: ?after=KEY&limit=N
 //	GET    /bootstrap/seed-nodes       whom a new node can join through
 //	GET    /ready                      may traffic come?
@@ -61,6 +57,10 @@
 //	                                   Restart (from=STEP or fromBeginning=true, dryRun=true),
 //	                                   or RestartWithKeys (also newKeys=["STEP"]); RetryNow; Signal (signal=NAME, value=JSON);
 //	                                   Skip (dryRun=true)
+//	PUT    /inbox?type=&id=            operation=SetAside makes a dead letter of the entity's failing message
+//	PUT    /dead-letters               operation=Retry or Discard, dryRun=true: those of ?type=&id=&method=&cause=&error=&after=&until=
+//	PUT    /dead-letters/{id}          operation=Retry or Discard
+//	PUT    /workflows/{name}/items?id= operation=Retry or Skip, with sweep=S and items=all or items=1,2,3
 //	POST   /cluster/members            address=A: this node joins through A
 //	PUT    /cluster/members/{address}  operation=Leave, Down or Force-Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves

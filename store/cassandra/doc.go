@@ -44,8 +44,8 @@
 //
 // # Layers
 //
-// The packages cql, coordination and hint in the folder internal are the lowest. The name of each other
-// file begins with its layer, and a file uses only its own layer and those above it in this list.
+// The packages cql, coordination and hint in the folder internal come first. The name of each other file
+// begins with its layer. A file uses only its own layer, the layers listed before it, and those packages.
 //
 //	entity  an entity's partition, and the mutations of it
 //	feed    feeds, projections, and the relay of outboxes
@@ -75,10 +75,10 @@
 //     of a type on their own, and starts the next batch of reads, sends or hints once the last has
 //     taken 20 ms. Beyond 128 requests they queue, which bounds the load. Commits that append to
 //     the same feed or inbox would conflict, so those that wait there share the next transaction.
-//   - The fields for messages and feeds have columns of their own, which a keyspace of the former
-//     basic mode lacks until it is converted.
-//   - Cassandra needs no cut for resharding. An entity keeps its first feed, and a commit wakes
-//     that feed's worker (driver.FeedLocator).
+//   - The fields for messages and feeds have columns of their own, which a keyspace from a release
+//     without those features lacks until it is converted.
+//   - Resharding need not divide a type's feeds into a part before and a part after it. An entity
+//     keeps its first feed, and a commit wakes that feed's worker (driver.FeedLocator).
 //
 // # Lanes
 //

@@ -11,7 +11,9 @@
 //	term      type          the highest term of any claim
 //	shard     shard         the fence, which is the highest epoch that has claimed it; its entries are rows
 //
-// An epoch orders the owners of a shard, and begins with the term of the authority that has chosen them.
+// A ring places a type's shards by hashing, among the nodes that hold its lease. A type's authority decides
+// where its shards live, and is either a coordinator or such a ring. An epoch orders the owners of a shard,
+// and begins with the term of the authority that has chosen them.
 //
 // Invariants:
 //   - Only the server's clock decides that a lease or a registration has expired.

@@ -8,8 +8,10 @@
 //
 // Invariants:
 //   - A request that may have taken effect fails with store.ErrUnknown; see [Unknown].
-//   - The version of a partition only rises, and is 0 only if the partition has no header.
-//   - No transaction is sent, and no header is read, once the [DB] has a refusal.
+//   - The version of a partition rises with each write. It is 0 if the partition has no header, also
+//     after that has expired.
+//   - No transaction is sent, and no header is read, once the [DB] has a refusal, which is a reason for
+//     which this store may no longer decide anything.
 //
 // A [Watchdog] and [Routing] keep requests away from servers that hang or are cut off. [Turns], [Cache] and
 // the watchdog each have one mutex for their own map, and do not wait while they hold it.
