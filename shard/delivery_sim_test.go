@@ -256,7 +256,11 @@ func simulate(w *world, seed uint64) {
 // Without a crash, every accepted message is handled once and in order, whatever the links do. With
 // crashes, only a crashed sender's messages are lost, and each repeat says that it is one.
 func TestDeliverySimulation(t *testing.T) {
+	all := []uint64{41, 295} // an owner's final report must pass between custodians, but not in a circle
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		all = append(all, seed)
+	}
+	for _, seed := range all {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			if seed >= 2 {
 				tier.Need(t, tier.Full)

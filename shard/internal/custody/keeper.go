@@ -215,6 +215,11 @@ func (k *Keeper) ApplyReport(r *envelope.Report) {
 	defer k.mu.Unlock()
 	now := time.Now()
 	if r.IsFinal {
+		// Two nodes can stand behind each other in different lines, and would pass it on without end.
+		isSame := func(kept keptReport) bool { return kept.Owner == r.Owner && kept.Sender == r.Sender }
+		if slices.ContainsFunc(k.reports, isSame) {
+			return
+		}
 		k.reports = append(k.reports, keptReport{r, now})
 		k.beatAfter(beatEvery)
 	}
