@@ -89,8 +89,12 @@ func (c *command) handleAs(cmd engine.Command, invoke invoker) error {
 	c.invoke = invoke
 	c.before, _ = c.of.entity.Seq() // a refused call makes no attempt
 	c.stored = c.call.CurrentDelivery()
+	// Handle may give the delivery back to the inbox, which can then change its position.
+	isImmediate := c.stored != nil && c.stored.Due == 0
 	err := c.of.entity.Handle(cmd, c)
-	c.noteMessage()
+	if isImmediate {
+		c.noteMessage()
+	}
 	if errors.Is(err, errTimerEnded) {
 		return nil
 	}

@@ -114,11 +114,11 @@ func (h *DurableHost) fitnessOf(c *running.Call, run txn.Key, data []byte, err e
 	return work.Fit
 }
 
-// noteMessage follows a command. An entity that has recently had stored messages declines direct
-// calls, which could overtake those. A request that could have been a direct call does not count,
-// or else an entity that has once declined them would go on declining.
+// noteMessage follows the command of a stored message that was not delayed. An entity that has
+// recently had those declines direct calls, which could overtake them. A request that could have
+// been a direct call does not count, or else an entity that has once declined would go on declining.
 func (c *command) noteMessage() {
-	if c.stored != nil && c.stored.Due == 0 && c.fitness != work.Fit {
+	if c.fitness != work.Fit {
 		c.of.lastMessage = time.Now().UnixMicro()
 	}
 }
