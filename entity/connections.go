@@ -2,7 +2,6 @@ package entity
 
 import (
 	"github.com/troupe-go/troupe/entity/internal/callers"
-	message "github.com/troupe-go/troupe/entity/internal/entity"
 	"github.com/troupe-go/troupe/entity/internal/spec"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 )
@@ -85,20 +84,27 @@ func (c Ctx) Session() (id string, resumed bool) {
 	return "", false
 }
 
-// A ConnectionID is a string that identifies one connection in the cluster. It stays the same when
-// the entity moves or crashes, and can be stored.
-type ConnectionID = message.ConnectionID
+// A ConnectionID identifies one connection in the cluster. It stays the same when the entity moves
+// or crashes, and can be stored.
+type ConnectionID string
 
 // Connection returns the socket that has called this method, or the connection that [OnConnect] decides on. Otherwise it is empty.
 //
 //go:noinline
-func (c Ctx) Connection() ConnectionID { return revealCall(c).Message.Socket }
+func (c Ctx) Connection() ConnectionID { return ConnectionID(revealCall(c).Message.Socket) }
 
 // Connections returns the entity's admitted connections, oldest first. In the function of [OnPresence], they
 // correspond to its list.
 //
 //go:noinline
-func (c Ctx) Connections() []ConnectionID { return revealCall(c).Connections() }
+func (c Ctx) Connections() []ConnectionID {
+	keys := revealCall(c).Connections()
+	ids := make([]ConnectionID, len(keys))
+	for i, key := range keys {
+		ids[i] = ConnectionID(key)
+	}
+	return ids
+}
 
 // Disconnect closes a connection if the method succeeds. The connection gets the pushes so far, and then the reason,
 // like a refusal of [OnConnect]. No later push or view reaches it, and no later call of it runs. An unknown ID is ignored.
@@ -106,7 +112,7 @@ func (c Ctx) Connections() []ConnectionID { return revealCall(c).Connections() }
 // The type must have OnConnect, which decides whether the client may return. Otherwise the method fails.
 //
 //go:noinline
-func (c Ctx) Disconnect(id ConnectionID, reason error) { revealCall(c).Disconnect(id, reason) }
+func (c Ctx) Disconnect(id ConnectionID, reason error) { revealCall(c).Disconnect(string(id), reason) }
 
 // DisconnectCaller is [Ctx.Disconnect] for all connections of the caller with a name; see [Identity]. In the function of
 // [OnConnect] it closes only those that were admitted before, so a second login can replace the first.

@@ -19,7 +19,7 @@ const ErrStreamFull = stream.ErrFull
 // ErrGap means that a full stream has dropped the chunks after a reader's cursor; see [Oldest].
 const ErrGap = persist.ErrGap
 
-// Oldest is the cursor for the oldest chunk that a stream has kept.
+// Oldest, which is -1, is the cursor for the oldest chunk that a stream has kept.
 const Oldest = streamhost.Oldest
 
 // A Stream carries chunks of type V, such as a model's tokens, from a task or a workflow's steps to any

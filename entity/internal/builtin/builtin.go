@@ -1,8 +1,9 @@
 // Package builtin declares and calls the methods of built-in types: the entity types with which
 // Troupe implements tasks, limits and streams.
 //
-// Package entity imports those, so they cannot use its declarations. This is the small part of that
-// API which they need, on the same hosts and clients. The package has no state.
+// Package entity imports the packages task, limithost and streamhost, so these cannot import it.
+// This package has the small part of its API that they need, on the same hosts and clients. It has
+// no state.
 package builtin
 
 import (

@@ -105,7 +105,7 @@ func (l *liveEntity) present(c *running.Call) error {
 		tables.Fail(id, callerr.EncodeReason(callerr.ErrNotFound))
 	case run.Admission:
 		c.EndsAt = time.Now().Add(admitWithin)
-		c.Message.Method, c.Message.Caller, c.Message.Socket = message.AdmitMethod, run.Callers[0], message.ConnectionID(run.Keys()[0])
+		c.Message.Method, c.Message.Caller, c.Message.Socket = message.AdmitMethod, run.Callers[0], run.Keys()[0]
 		return l.perform(c, run, "admission function panicked", func(state any, c *running.Call) error {
 			c.Session = &running.Session{ID: run.ClientSession, Resumed: run.Resumed}
 			return t.Admit(state, c.Handle())

@@ -23,7 +23,7 @@
 //
 //	In memory
 //	  plain               ->  live, at its first connection, move or watch
-//	  live                    from the start, if the type is live or remembered
+//	  live                    from the start, if the type is live or remembered, or the entity has connections
 //
 //	Durable
 //	  handleFirst         ->  handle, with the first message, which may create it without a load
@@ -38,7 +38,13 @@
 // # Locking
 //
 // The package has no mutex. An entity's actor handles one message at a time, and owns the
-// incarnation, its command and its live entity. Other goroutines reach them only while that actor
-// is idle and held: in a loan, and in the condition of a passivation. A host does not change once
-// Env.Joined is closed, and no entity starts before that.
+// incarnation, its command and its live entity. Other goroutines reach the incarnation only while
+// that actor is idle and held: in a loan, and in the condition of a passivation.
+//
+// But the actor does not wait for a commit. So the engine may run command.Reply, the methods of
+// measuredMessage and the effects of a call on another goroutine, while the actor handles later
+// messages. These may use their own command, its ended call and the host, but never the state or
+// the incarnation's fields.
+//
+// A host does not change once Env.Joined is closed, and no entity starts before that.
 package dispatch

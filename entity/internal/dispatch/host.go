@@ -96,7 +96,7 @@ func (h *base) invoke(state any, c *running.Call) (data []byte, err error) {
 // connection. Ask it after deduplication: the sender repeats a refused call as a new one, which
 // would apply a redelivered call twice.
 func (h *base) isUnlisted(c *running.Call) bool {
-	return c.Message.Socket != "" && !h.Tables.IsListed(c.Actor.Name(), string(c.Message.Socket))
+	return c.Message.Socket != "" && !h.Tables.IsListed(c.Actor.Name(), c.Message.Socket)
 }
 
 // runView runs a view. Its panic is only an error, because it has changed nothing that a restart

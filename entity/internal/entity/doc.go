@@ -1,9 +1,10 @@
 // Package entity has the message that every entity receives, and the envelopes in which Troupe's
 // own features use it. The other parts import it under the name message.
 //
-// It has the name of its public parent because Go prints a type with the name of its package. Logs,
-// the dashboard and recorded schemas therefore say entity.Message and entity.ConnectionID, which
-// are the names that applications know.
+// It has the name of its public parent because Go prints a type with the name of its package. Logs
+// and the dashboard therefore say entity.Message, which is the name that applications know. But the
+// name of a generic type shows the full path of each type argument, and enters stored schemas. So a
+// type that applications store, such as ConnectionID, is declared in the public package.
 //
 // # Terms
 //
@@ -18,5 +19,6 @@
 // Messages and envelopes are stored, and travel between nodes of different releases. Their field
 // names, CBOR keys and method names must not change.
 //
-// The package has no lock. All types are values, except for a [Timer], which belongs to one actor.
+// The package has no lock. All types are values, except for a [Timer], which belongs to one actor,
+// and a [Probe], which belongs to the goroutine that borrows an entity.
 package entity

@@ -12,15 +12,15 @@ import (
 // A Message is an encoded call. Package entity exports this type, so whatever only Troupe may use
 // is a function of this package, and not a method.
 type Message struct {
-	Method  string       // the name of the method, possibly after a reserved prefix
-	Arg     []byte       // the encoded argument, or an envelope
-	Key     string       `cbor:",omitempty"` // the idempotency key
-	Callers []string     `cbor:",omitempty"` // the entities that wait for this call, as type/ID
-	Timer   bool         `cbor:",omitempty"` // one of the entity's own timers has sent it
-	HTTP    bool         `cbor:",omitempty"` // a gateway has stored it, or has sent it with a quoted key
-	Caller  []byte       `cbor:",omitempty"` // the encoded identity on whose behalf it runs
-	Empties []byte       `cbor:",omitempty"` // the empty lists and maps that omitempty has left out of Arg
-	Socket  ConnectionID `cbor:",omitempty"` // the connection that has made the call
+	Method  string   // the name of the method, possibly after a reserved prefix
+	Arg     []byte   // the encoded argument, or an envelope
+	Key     string   `cbor:",omitempty"` // the idempotency key
+	Callers []string `cbor:",omitempty"` // the entities that wait for this call, as type/ID
+	Timer   bool     `cbor:",omitempty"` // one of the entity's own timers has sent it
+	HTTP    bool     `cbor:",omitempty"` // a gateway has stored it, or has sent it with a quoted key
+	Caller  []byte   `cbor:",omitempty"` // the encoded identity on whose behalf it runs
+	Empties []byte   `cbor:",omitempty"` // the empty lists and maps that omitempty has left out of Arg
+	Socket  string   `cbor:",omitempty"` // the key of the connection that has made the call
 
 	// Sent is in Unix microseconds. It is set for a plain message with the sender's own key, and
 	// for a call from work that may be repeated.
@@ -44,9 +44,6 @@ type Message struct {
 	// overload. It is never set in a stored message.
 	Refusable bool `cbor:",omitempty"`
 }
-
-// A ConnectionID identifies one live connection in the cluster.
-type ConnectionID string
 
 // WithReply implements [actor.Request].
 func (m Message) WithReply(r actor.Reply[[]byte]) Message {

@@ -32,8 +32,11 @@ func Erase(ctx context.Context, c *send.Client, id string) error {
 	if err != nil {
 		return callerr.WithOutcome(err, callerr.NotHandled)
 	}
-	ctx, cancel := c.Limit(ctx)
-	defer cancel()
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline || c.TimeoutOf(ctx) > 0 { // a negative timeout yields to a deadline
+		var cancel context.CancelFunc
+		ctx, cancel = c.Limit(ctx)
+		defer cancel()
+	}
 	_, err = r.Erase(ctx, id, console.AnySeq)
 	return err
 }

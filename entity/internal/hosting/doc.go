@@ -1,7 +1,7 @@
-// Package hosting joins an entity type to a node. It is the only part that looks up the node's
-// services, and it passes them to the host of package dispatch and to the client of package send.
+// Package hosting joins an entity type to a node. It builds the host of package dispatch and the
+// client of package send, and connects both to the node's services.
 //
-// [Join] takes these steps, and a Sandbox takes the second and the fourth:
+// [Join] takes these steps, and a Sandbox takes steps 2, 4 and 5:
 //
 //  1. The declaration is compared with those of earlier builds, and refused if it would misread
 //     their data.

@@ -19,24 +19,17 @@ type Session struct {
 	Resumed bool // the client has had a connection in this session before
 }
 
-// Connections returns the entity's admitted connections, oldest first.
-func (c Ctx) Connections() []message.ConnectionID {
-	var keys []string
+// Connections returns the keys of the entity's admitted connections, oldest first.
+func (c Ctx) Connections() []string {
 	if c.ListKeys != nil {
-		keys = c.ListKeys()
-	} else {
-		keys = c.Site.Tables.Keys(c.ID())
+		return c.ListKeys()
 	}
-	ids := make([]message.ConnectionID, len(keys))
-	for i, key := range keys {
-		ids[i] = message.ConnectionID(key)
-	}
-	return ids
+	return c.Site.Tables.Keys(c.ID())
 }
 
 // Disconnect closes one connection if the method succeeds.
-func (c Ctx) Disconnect(id message.ConnectionID, reason error) {
-	c.disconnect(live.Selection{Key: string(id)}, reason)
+func (c Ctx) Disconnect(key string, reason error) {
+	c.disconnect(live.Selection{Key: key}, reason)
 }
 
 // DisconnectCaller closes the connections of a caller if the method succeeds. The admission

@@ -30,7 +30,7 @@
 //
 // The entity's actor runs the method, and owns the Call. But the method may start goroutines that
 // use its Ctx as a context, and make nested calls. One mutex, that of the call's lifetime, guards
-// all that those can change: whether the call has ended, its context, its effects, its keys, and
-// additions to Tx. Their failures are recorded in atomic fields. All other fields belong to the
-// actor.
+// all that those can change: whether the call has ended, its context, its effects, its keys,
+// Message.Nonce, and additions to Tx. Their failures, and the two unexported flags of Direct, are
+// atomic. All other fields belong to the actor.
 package running

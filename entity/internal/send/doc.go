@@ -17,6 +17,8 @@
 //  3. From any other method, it leaves once that has succeeded.
 //  4. Any other message is queued at once.
 //
+// [Client.SendDurable] has no such choice. It always stores the message.
+//
 // # Nested calls
 //
 // A nested call is one that a method, a task or a workflow's step makes. A crash can repeat those,

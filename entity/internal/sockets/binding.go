@@ -64,7 +64,7 @@ func BindMethod(m *spec.Method, to *send.Client) live.Operation {
 // callFrom makes a socket's call. The entity runs it only while it lists the socket. After a crash,
 // the hub needs some time to have it listed again, so the call is repeated until then.
 func callFrom(ctx context.Context, from *live.Conn, to *send.Client, id string, m message.Message) ([]byte, error) {
-	m.Socket = message.ConnectionID(from.Key())
+	m.Socket = from.Key()
 	if to.Type.Admit != nil {
 		m.Method = message.AdmittedPrefix + m.Method
 	}

@@ -27,6 +27,9 @@
 // hosts the task finds it after a move or a crash. A task ends in one commit, which deletes its
 // entity and sends the result.
 //
+// Usually a task never reaches these states. If its caller's node has a free slot, that makes the
+// first attempt at once, and a quick success needs no entity; see local.go.
+//
 // # Locking
 //
 // A task's state belongs to its entity. An executor has two mutexes, one for its cancellations and

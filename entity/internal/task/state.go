@@ -75,6 +75,7 @@ type attempt struct {
 }
 
 // A report ends an attempt. It has a value or an encoded error, unless the attempt was interrupted.
+// The Go name is a part of the stored schema of its method, and must not change.
 type report struct {
 	Claim       work.Claim
 	Value       []byte

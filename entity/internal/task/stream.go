@@ -17,7 +17,8 @@ type writer struct {
 	Token int64      `cbor:"2,keyasint"`
 }
 
-// An openRequest asks for the token of a stream.
+// An openRequest asks for the token of a stream. The Go name is a part of the stored schema of its
+// method, and must not change.
 type openRequest struct {
 	Claim  work.Claim
 	Stream string
