@@ -234,7 +234,13 @@ func (c *committer) gather(w *writer, took time.Duration) {
 		runtime.Gosched() // lets the callers just answered join the next batch
 		return
 	}
-	wake.Pause(w.gathered, min(took/2, maxGather))
+	limit := time.NewTimer(min(took/2, maxGather))
+	defer limit.Stop()
+	select {
+	case <-w.gathered:
+	case <-limit.C:
+	case <-w.journal.ctx.Done(): // the goroutine must not outlast its node
+	}
 }
 
 // take returns a writer's next batch, in the array of room if it fits.
