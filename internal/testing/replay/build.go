@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -39,15 +38,18 @@ func Build(ctx context.Context, dir, pkg string, sources map[string]string) (*Pr
 	if err != nil {
 		return nil, err
 	}
+	if err := applyEdits(sources, library, libraryEdits); err != nil { // these do not depend on the release of Go
+		return nil, err
+	}
 	p := &Program{binary: filepath.Join(dir, "test.exe"), packageDir: packageDir}
-	p.Inexact = p.compileWithEdits(ctx, library, sources)
+	p.Inexact = p.compileWithEdits(ctx, sources)
 	if p.Inexact == nil {
 		return p, nil
 	}
 	return p, p.compile(ctx, sources)
 }
 
-func (p *Program) compileWithEdits(ctx context.Context, library string, sources map[string]string) error {
+func (p *Program) compileWithEdits(ctx context.Context, sources map[string]string) error {
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		return fmt.Errorf("they are for linux/amd64, and this is %s/%s", runtime.GOOS, runtime.GOARCH)
 	}
@@ -57,7 +59,7 @@ func (p *Program) compileWithEdits(ctx context.Context, library string, sources 
 	}
 	all := maps.Clone(sources)
 	all[filepath.Join(root, "src/runtime/replay.go")] = addedSource
-	err = errors.Join(applyEdits(all, filepath.Join(root, "src"), edits), applyEdits(all, library, libraryEdits))
+	err = applyEdits(all, filepath.Join(root, "src"), edits)
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ var edits = []edit{
 // libraryEdits remove what depends on addresses in Troupe itself. This cache draws a random number
 // after a miss, so two addresses that collide in it would change the rest of the run.
 var libraryEdits = []edit{
-	{"shard/directory.go", "uintptr(unsafe.Pointer(unsafe.StringData(id)))", "uintptr(maphash.String(d.seed, id))"},
+	{"shard/internal/host/directory.go", "uintptr(unsafe.Pointer(unsafe.StringData(id)))", "uintptr(maphash.String(d.seed, id))"},
 }
 
 // applyEdits edits files below root. It reads those that sources lacks, and stores the results there.
