@@ -97,7 +97,10 @@ func (sim *simulation) separatedIn(p period, a, b int) (separated bool) {
 // registrationLost returns the first failure of the layers that may have left a node's registration in the store expired
 // during a period. The failure must have lasted long enough for that, and its effect ends with the next renewal.
 func (sim *simulation) registrationLost(p period, layers layer, node int) (first failure, lost bool) {
-	const expiry, renewal = 18 * time.Second, 4 * time.Second
+	return sim.registrationLostAfter(18*time.Second, 4*time.Second, p, layers, node)
+}
+
+func (sim *simulation) registrationLostAfter(expiry, renewal time.Duration, p period, layers layer, node int) (first failure, lost bool) {
 	sim.locked(func() {
 		i := slices.IndexFunc(sim.failures, func(f failure) bool {
 			hasExpired := min(p.to.Sub(f.from), f.to.Sub(f.from)) >= expiry-renewal

@@ -176,6 +176,9 @@ func (v *verifier) mayExceedLimit(attempt permit, e excess) bool {
 	// A second cluster announces no removal. It replaces only members whose registrations have expired; see the guarantee "One cluster per name".
 	running := period{attempt.began, e.at}
 	_, hasExpired := v.registrationLost(running, database|suspension, p.index)
+	if v.on[relayed] { // such a registration expires sooner, because its node pauses its entities; its attempts run on
+		_, hasExpired = v.registrationLostAfter(6*time.Second, 1500*time.Millisecond, running, database|suspension, p.index)
+	}
 	replaced := hasExpired && slices.ContainsFunc(e.holders, func(other permit) bool {
 		inOtherCluster := other.of.node.View().Cluster != p.node.View().Cluster
 		return inOtherCluster && v.separatedIn(running, p.index, other.of.index)
