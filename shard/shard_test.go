@@ -353,6 +353,8 @@ func TestReceiveRefuses(t *testing.T) {
 		e := joinOn(t, n, l.declare(n))
 		s, _ := e.r.slots.of("#1")
 		request := func(shard int) []byte {
+			s.Lock()
+			defer s.Unlock()
 			header := envelope.Request{Token: 1, Shard: shard, Epoch: s.route.Target().Epoch}
 			return header.Append(nil, "#1")
 		}
