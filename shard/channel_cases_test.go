@@ -19,19 +19,19 @@ import (
 )
 
 type (
-	errand struct {
+	timedAsk struct {
 		Takes time.Duration
 		Reply actor.Reply[int] `cbor:"-"`
 	}
 	memo struct{}
 )
 
-func (m errand) WithReply(r actor.Reply[int]) any {
+func (m timedAsk) WithReply(r actor.Reply[int]) any {
 	m.Reply = r
 	return m
 }
 
-var errands = wire.MustProtocol[any](wire.Request("errand", errand{}), wire.Message("memo", memo{}))
+var timedProtocol = wire.MustProtocol[any](wire.Request("timed", timedAsk{}), wire.Message("memo", memo{}))
 
 func behaving(b actor.Behavior[any]) actor.Start[any] {
 	return func(*actor.Ctx[any]) (actor.Behavior[any], error) { return b, nil }
@@ -48,7 +48,7 @@ func firstHosts(i int, c *troupe.Config) {
 // withCaller starts a member and a call-only node. Both serve an actor, and count the memos that it gets.
 func withCaller(t *testing.T, memos *atomic.Int32) *troupetest.Cluster[*shard.Entities[any]] {
 	start := behaving(func(c *actor.Ctx[any], m any) error {
-		e, ok := m.(errand)
+		e, ok := m.(timedAsk)
 		if !ok {
 			memos.Add(1)
 			return nil
@@ -62,12 +62,12 @@ func withCaller(t *testing.T, memos *atomic.Int32) *troupetest.Cluster[*shard.En
 	return troupetest.New(t, 2, func(n *troupe.Node) (*shard.Entities[any], error) {
 		ref, err := actor.Spawn(n, "served", start)
 		if err == nil {
-			err = troupe.Serve(n, "served", ref, errands)
+			err = troupe.Serve(n, "served", ref, timedProtocol)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return shard.Join(n, shard.Type[any]{Name: "errands", Start: start, Protocol: errands})
+		return shard.Join(n, shard.Type[any]{Name: "timed", Start: start, Protocol: timedProtocol})
 	}, firstHosts, func(i int, c *troupe.Config) { c.CallOnly = i == 1 })
 }
 
@@ -75,7 +75,7 @@ func TestAnAskEndsWhenItsCallOnlyNodeLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, done := withCaller(t, new(atomic.Int32)), make(chan error, 1)
 		go func() {
-			_, err := actor.Ask(t.Context(), c.App(1).Ref("a"), errand{Takes: time.Minute})
+			_, err := actor.Ask(t.Context(), c.App(1).Ref("a"), timedAsk{Takes: time.Minute})
 			done <- err
 		}()
 		time.Sleep(5 * time.Second)
@@ -96,8 +96,8 @@ func TestAnAskEndsWhenItsCallOnlyNodeLeaves(t *testing.T) {
 func TestALateReplyReachesACallOnlyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCaller(t, new(atomic.Int32))
-		to := troupe.Remote(c.Node(1), c.Node(0).ID(), "served", errands)
-		if _, err := actor.AskWithin(t.Context(), to, errand{Takes: 12 * time.Minute}, 30*time.Minute); err != nil {
+		to := troupe.Remote(c.Node(1), c.Node(0).ID(), "served", timedProtocol)
+		if _, err := actor.AskWithin(t.Context(), to, timedAsk{Takes: 12 * time.Minute}, 30*time.Minute); err != nil {
 			t.Error(err)
 		}
 	})
@@ -108,7 +108,7 @@ func TestRareTellsReachACallOnlyNode(t *testing.T) {
 		var memos atomic.Int32
 		c := withCaller(t, &memos)
 		time.Sleep(3 * time.Second)
-		to := troupe.Remote(c.Node(0), c.Node(1).ID(), "served", errands)
+		to := troupe.Remote(c.Node(0), c.Node(1).ID(), "served", timedProtocol)
 		for _, pause := range []time.Duration{3, 12, 1} {
 			if err := to.Tell(t.Context(), memo{}); err != nil {
 				t.Error(err)
@@ -131,18 +131,18 @@ func TestAForwarderForgetsTheAsksThatNobodyAwaits(t *testing.T) {
 		isSingleton := name[1] == ' '
 		join := func(n *troupe.Node) (a app, err error) {
 			mute := behaving(func(*actor.Ctx[any], any) error { return nil })
-			if a.last, err = shard.Join(n, shard.Type[any]{Name: "last", Start: mute, Protocol: errands, Role: "last"}); err != nil {
+			if a.last, err = shard.Join(n, shard.Type[any]{Name: "last", Start: mute, Protocol: timedProtocol, Role: "last"}); err != nil {
 				return a, err
 			}
 			forward := behaving(func(c *actor.Ctx[any], m any) error { return a.last.Ref("a").Tell(c, m) })
 			if isSingleton {
-				s, err := singleton.Join(n, singleton.Type[any]{Name: "first", Start: forward, Protocol: errands})
+				s, err := singleton.Join(n, singleton.Type[any]{Name: "first", Start: forward, Protocol: timedProtocol})
 				if err == nil {
 					a.forwarder = s.Ref()
 				}
 				return a, err
 			}
-			first, err := shard.Join(n, shard.Type[any]{Name: "first", Start: forward, Protocol: errands, Role: "first"})
+			first, err := shard.Join(n, shard.Type[any]{Name: "first", Start: forward, Protocol: timedProtocol, Role: "first"})
 			if err == nil {
 				a.forwarder = first.Ref("a")
 			}
@@ -154,7 +154,7 @@ func TestAForwarderForgetsTheAsksThatNobodyAwaits(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				ctx, cancel := context.WithCancel(t.Context())
 				for range 20 {
-					go func() { _, _ = actor.Ask(ctx, c.App(2).forwarder, errand{}) }()
+					go func() { _, _ = actor.Ask(ctx, c.App(2).forwarder, timedAsk{}) }()
 				}
 				time.Sleep(2 * time.Second)
 				before := c.App(0).last.Region().Waiting()
@@ -181,10 +181,10 @@ func TestAFailingStartDelaysNoNeighbour(t *testing.T) {
 			return func(*actor.Ctx[any], any) error { heard.Add(1); return nil }, nil
 		}
 		c := troupetest.New(t, 2, func(n *troupe.Node) (*shard.Entities[any], error) {
-			return shard.Join(n, shard.Type[any]{Name: "errands", Shards: 1, Protocol: errands, Role: "host", Start: start})
+			return shard.Join(n, shard.Type[any]{Name: "timed", Shards: 1, Protocol: timedProtocol, Role: "host", Start: start})
 		}, firstHosts)
 		time.Sleep(10 * time.Second)
-		go func() { _, _ = actor.AskWithin(t.Context(), c.App(1).Ref("bad"), errand{}, 4*time.Minute) }()
+		go func() { _, _ = actor.AskWithin(t.Context(), c.App(1).Ref("bad"), timedAsk{}, 4*time.Minute) }()
 		synctest.Wait()
 		_ = c.App(1).Ref("bad").Tell(t.Context(), memo{})
 		time.Sleep(2 * time.Second)
@@ -209,12 +209,12 @@ func TestAStashedAskIsNotReportedAsUnhandled(t *testing.T) {
 			return c.Stash()
 		})
 		c := troupetest.New(t, 3, func(n *troupe.Node) (*shard.Entities[any], error) {
-			return shard.Join(n, shard.Type[any]{Name: "errands", Protocol: errands, Role: "host", DeliverWithin: time.Minute, Start: start})
+			return shard.Join(n, shard.Type[any]{Name: "timed", Protocol: timedProtocol, Role: "host", DeliverWithin: time.Minute, Start: start})
 		}, firstHosts)
 		time.Sleep(10 * time.Second)
 		_ = c.App(1).Ref("a").Tell(t.Context(), memo{})
 		time.AfterFunc(time.Second, func() { _ = c.Leave(0) })
-		_, err := actor.AskWithin(t.Context(), c.App(1).Ref("a"), errand{}, 4*time.Minute)
+		_, err := actor.AskWithin(t.Context(), c.App(1).Ref("a"), timedAsk{}, 4*time.Minute)
 		if begun.Load() != 1 || err == nil || actor.FateOf(err) == actor.NotHandled {
 			t.Errorf("begun %d times; fate %v: %v", begun.Load(), actor.FateOf(err), err)
 		}

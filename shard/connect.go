@@ -127,7 +127,7 @@ func (r *router) initDelivery(shell typed, x *executor) {
 	r.receiver = inbound.NewReceiver(r.self, call.Replies{
 		CheckSize: n.CheckSize, MaxSize: n.MaxPayload(), Lost: func() { r.accounts.Counts.Add(message.DropReply) },
 	})
-	r.custody = custody.NewKeeper(custody.Config{
+	r.custody = custody.NewCustodian(custody.Config{
 		Self: r.self, Links: r.links, Accounts: r.accounts, Routes: custodyRoutes{r}, DeliverWithin: t.DeliverWithin,
 	})
 

@@ -49,7 +49,7 @@
 //
 //  1. A cell has at most one runner, so the user's code never overlaps itself. Each runner takes the
 //     mutex before it begins, and so sees the writes of the previous one.
-//  2. A cell that has something to do has a runner, unless a pause has parked it. Whoever gives it
+//  2. A cell that has something to do has a runner, unless a pause has parked it. A goroutine that gives it
 //     something to do checks this under the mutex, and so does a runner that is about to leave.
 //  3. A closed mailbox never opens again, and no sender waits for room in it. An accepted message is
 //     therefore handled, or given to the routing package or to the dead letters when the cell ends.

@@ -16,7 +16,7 @@ import (
 // A Kind says what a record is.
 type Kind uint8
 
-// The kinds that all components use. Who has produced an error is part of the kind and not of the
+// The kinds that all components use. The origin of an error is part of the kind and not of the
 // error, so a handler that returns the error of another ask cannot pass that statement on.
 const (
 	Value      Kind = iota + 1 // the recipient's result

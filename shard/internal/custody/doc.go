@@ -30,6 +30,6 @@
 //
 // # Locks
 //
-// The [Keeper] has one mutex. It calls its [Routes] under that mutex, and they take the lock of a
-// shard, so no method of the Keeper may be called under a shard's lock.
+// The [Custodian] has one mutex. It calls its [Routes] under that mutex, and they take the lock of a
+// shard, so no method of the Custodian may be called under a shard's lock.
 package custody

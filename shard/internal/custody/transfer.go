@@ -40,8 +40,8 @@ func Candidates(v *member.View) (nodes []member.ID) {
 }
 
 // Leave stops the adoption of messages, because the node's routes are about to be emptied. It reports
-// whether the keeper has custodies to pass on.
-func (k *Keeper) Leave() (hasCustodies bool) {
+// whether the custodian has custodies to pass on.
+func (k *Custodian) Leave() (hasCustodies bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.statuses = map[statusKey]status{}
@@ -53,7 +53,7 @@ func (k *Keeper) Leave() (hasCustodies bool) {
 
 // FindCustodians returns the line for this node's messages. It is empty if no member has agreed in
 // time. Leave must have been called.
-func (k *Keeper) FindCustodians(ctx context.Context) (line []member.ID) {
+func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	candidates, asked := Candidates(k.Routes.View()), 0
 	for began := time.Now(); ; {
 		waves := 1 + int(time.Since(began)/offerWait)
@@ -70,7 +70,7 @@ func (k *Keeper) FindCustodians(ctx context.Context) (line []member.ID) {
 }
 
 // having returns the nodes whose last statement about a custody is one of those given.
-func (k *Keeper) having(nodes []member.ID, name member.ID, statements ...status) []member.ID {
+func (k *Custodian) having(nodes []member.ID, name member.ID, statements ...status) []member.ID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(nodes), func(node member.ID) bool {
@@ -80,7 +80,7 @@ func (k *Keeper) having(nodes []member.ID, name member.ID, statements ...status)
 
 // Transfer copies this node's holdings to the line, together with the custodies that it has. It
 // reports whether a custodian has taken them. The caller still has to refund or drop own.
-func (k *Keeper) Transfer(ctx context.Context, line []member.ID, own []message.Holding) (isHeld bool) {
+func (k *Custodian) Transfer(ctx context.Context, line []member.ID, own []message.Holding) (isHeld bool) {
 	acting := k.copyCustodies(line, own)
 	for {
 		holders := k.having(line, k.Self, holding, done)
@@ -103,7 +103,7 @@ func (k *Keeper) Transfer(ctx context.Context, line []member.ID, own []message.H
 
 // copyCustodies sends the records of a transfer, and returns the custodies in which this node acts.
 // Those become a part of its own. One in which it stands by keeps its name, and gets a longer line.
-func (k *Keeper) copyCustodies(line []member.ID, own []message.Holding) (acting []*custody) {
+func (k *Custodian) copyCustodies(line []member.ID, own []message.Holding) (acting []*custody) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, c := range k.custodies { // in any order
@@ -124,7 +124,7 @@ func (k *Keeper) copyCustodies(line []member.ID, own []message.Holding) (acting 
 	return acting
 }
 
-func (k *Keeper) copy(name member.ID, holdings []message.Holding, line, to []member.ID) {
+func (k *Custodian) copy(name member.ID, holdings []message.Holding, line, to []member.ID) {
 	for _, node := range to {
 		for i := range holdings {
 			h := &holdings[i]

@@ -25,7 +25,7 @@ type Routes interface {
 	View() *member.View
 }
 
-// Config describes a [Keeper].
+// Config describes a [Custodian].
 type Config struct {
 	Self          member.ID
 	Links         *channel.Set
@@ -44,8 +44,8 @@ const (
 	retention = channel.ForgetAfter
 )
 
-// A Keeper has the custodies of one type on one node. It is safe for concurrent use.
-type Keeper struct {
+// A Custodian has the custodies of one type on one node. It is safe for concurrent use.
+type Custodian struct {
 	Config
 
 	mu        sync.Mutex
@@ -63,17 +63,21 @@ type keptReport struct {
 
 type statusKey struct{ from, name member.ID }
 
-// NewKeeper returns a keeper without custodies.
-func NewKeeper(cfg Config) *Keeper { return &Keeper{Config: cfg, custodies: map[member.ID]*custody{}} }
+// NewCustodian returns a custodian without custodies.
+func NewCustodian(cfg Config) *Custodian {
+	return &Custodian{Config: cfg, custodies: map[member.ID]*custody{}}
+}
 
-func (k *Keeper) send(to member.ID, head, body []byte) { k.Links.Link(to).First().Put(0, head, body) }
+func (k *Custodian) send(to member.ID, head, body []byte) {
+	k.Links.Link(to).First().Put(0, head, body)
+}
 
-func (k *Keeper) tell(to member.ID, name member.ID, s status) {
+func (k *Custodian) tell(to member.ID, name member.ID, s status) {
 	k.send(to, record(envelope.KindStatus, uint64(s), name), nil)
 }
 
 // Receive takes a record of the kinds from KindOffer to KindStatus.
-func (k *Keeper) Receive(from member.ID, kind call.Kind, token uint64, body []byte) error {
+func (k *Custodian) Receive(from member.ID, kind call.Kind, token uint64, body []byte) error {
 	in := fields.Reader{Data: body}
 	name, now := in.Node(), time.Now()
 	if in.Err != nil {
@@ -106,7 +110,7 @@ func (k *Keeper) Receive(from member.ID, kind call.Kind, token uint64, body []by
 }
 
 // custodyOf returns a custody, and begins it if it is unknown.
-func (k *Keeper) custodyOf(name member.ID, since time.Time) *custody {
+func (k *Custodian) custodyOf(name member.ID, since time.Time) *custody {
 	c := k.custodies[name]
 	if c == nil {
 		c = &custody{name: name, since: since}
@@ -116,7 +120,7 @@ func (k *Keeper) custodyOf(name member.ID, since time.Time) *custody {
 	return c
 }
 
-func (k *Keeper) hold(c *custody, token uint64, in *fields.Reader, now time.Time) error {
+func (k *Custodian) hold(c *custody, token uint64, in *fields.Reader, now time.Time) error {
 	one, err := parseItem(token, in)
 	switch {
 	case c.state != stateReceiving:
@@ -129,7 +133,7 @@ func (k *Keeper) hold(c *custody, token uint64, in *fields.Reader, now time.Time
 	return err
 }
 
-func (k *Keeper) seal(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
+func (k *Custodian) seal(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
 	line, err := parseLine(in)
 	switch {
 	case c.state != stateReceiving:
@@ -146,7 +150,7 @@ func (k *Keeper) seal(from member.ID, c *custody, in *fields.Reader, now time.Ti
 // answer takes the inquiry of a custodian that stands by. A transfer that does not begin or has stopped
 // is refused for good, so that only one of the two acts. The inquiry can overtake a healthy transfer,
 // which therefore gets some time; each refusal costs a copy.
-func (k *Keeper) answer(from member.ID, c *custody, now time.Time) {
+func (k *Custodian) answer(from member.ID, c *custody, now time.Time) {
 	if c.state == stateReceiving && now.Sub(c.since) >= grace {
 		k.end(c, stateRefused, now)
 	}
@@ -156,7 +160,7 @@ func (k *Keeper) answer(from member.ID, c *custody, now time.Time) {
 	k.report(from, c)
 }
 
-func (k *Keeper) hear(from, name member.ID, s status, now time.Time) {
+func (k *Custodian) hear(from, name member.ID, s status, now time.Time) {
 	if k.statuses != nil {
 		k.statuses[statusKey{from, name}] = s
 	}
@@ -167,7 +171,7 @@ func (k *Keeper) hear(from, name member.ID, s status, now time.Time) {
 }
 
 // hearDone takes the end of a custody. That can overtake its transfer, and can reach a node outside its line.
-func (k *Keeper) hearDone(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
+func (k *Custodian) hearDone(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
 	line, err := parseLine(in)
 	if err != nil {
 		return err
@@ -184,7 +188,7 @@ func (k *Keeper) hearDone(from member.ID, c *custody, in *fields.Reader, now tim
 //
 // Each node that learns that a custody is done tells its whole line. A custodian that is cut off from the
 // acting one would otherwise take over when that has left, and repeat the messages.
-func (k *Keeper) end(c *custody, final state, now time.Time) {
+func (k *Custodian) end(c *custody, final state, now time.Time) {
 	for _, m := range c.takeAll() {
 		k.Accounts.Refund(&m)
 	}
@@ -201,7 +205,7 @@ func (k *Keeper) end(c *custody, final state, now time.Time) {
 }
 
 // report tells a node the status of a custody, and its line if it is done.
-func (k *Keeper) report(to member.ID, c *custody) {
+func (k *Custodian) report(to member.ID, c *custody) {
 	if c.state == stateDone {
 		k.send(to, appendLine(record(envelope.KindStatus, uint64(done), c.name), c.line), nil)
 	} else {
@@ -210,7 +214,7 @@ func (k *Keeper) report(to member.ID, c *custody) {
 }
 
 // ApplyReport takes an owner's report about another sender.
-func (k *Keeper) ApplyReport(r *envelope.Report) {
+func (k *Custodian) ApplyReport(r *envelope.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
@@ -238,7 +242,7 @@ func (k *Keeper) ApplyReport(r *envelope.Report) {
 	}
 }
 
-func (k *Keeper) apply(c *custody, r *envelope.Report, now time.Time) {
+func (k *Custodian) apply(c *custody, r *envelope.Report, now time.Time) {
 	for _, h := range c.holdings {
 		if h.Sender == r.Sender && h.Owner == r.Owner {
 			for _, m := range h.apply(r, now) {
@@ -248,7 +252,7 @@ func (k *Keeper) apply(c *custody, r *envelope.Report, now time.Time) {
 	}
 }
 
-func (k *Keeper) beatAfter(d time.Duration) {
+func (k *Custodian) beatAfter(d time.Duration) {
 	if k.timer == nil {
 		k.timer = time.AfterFunc(d, k.beat)
 	} else {
@@ -256,7 +260,7 @@ func (k *Keeper) beatAfter(d time.Duration) {
 	}
 }
 
-func (k *Keeper) beat() {
+func (k *Custodian) beat() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.hasEnded {
@@ -277,7 +281,7 @@ func (k *Keeper) beat() {
 }
 
 // advance does what is due in a custody.
-func (k *Keeper) advance(c *custody, now time.Time) {
+func (k *Custodian) advance(c *custody, now time.Time) {
 	if c.state == stateReceiving && now.Sub(c.since) >= k.DeliverWithin {
 		k.end(c, stateRefused, now)
 	}
@@ -293,7 +297,7 @@ func (k *Keeper) advance(c *custody, now time.Time) {
 	}
 }
 
-func (k *Keeper) standBy(c *custody, now time.Time) {
+func (k *Custodian) standBy(c *custody, now time.Time) {
 	for _, node := range slices.Clone(c.ahead) {
 		if !member.Lives(k.Routes.View(), node) {
 			c.skip(node, true)
@@ -312,7 +316,7 @@ func (k *Keeper) standBy(c *custody, now time.Time) {
 
 // claim asks the owners about the open messages. A custodian that stands by asks too, or one slow
 // handler would keep all its copies charged.
-func (k *Keeper) claim(c *custody) {
+func (k *Custodian) claim(c *custody) {
 	claims := map[[2]member.ID]uint64{}
 	for _, h := range c.holdings {
 		if last := h.lastOpen(); last > 0 && member.Lives(k.Routes.View(), h.Owner) {
@@ -329,7 +333,7 @@ func (k *Keeper) claim(c *custody) {
 }
 
 // judgeOwners stops waiting for the owners that are gone or silent.
-func (k *Keeper) judgeOwners(c *custody, now time.Time) {
+func (k *Custodian) judgeOwners(c *custody, now time.Time) {
 	view := k.Routes.View()
 	for _, h := range c.holdings {
 		last := h.lastOpen()
@@ -350,7 +354,7 @@ func (k *Keeper) judgeOwners(c *custody, now time.Time) {
 }
 
 // adopt gives the routes the holdings without open messages, and ends the custody when all is settled.
-func (k *Keeper) adopt(c *custody, now time.Time) {
+func (k *Custodian) adopt(c *custody, now time.Time) {
 	c.holdings = slices.DeleteFunc(c.holdings, func(h *held) bool {
 		isReady := h.lastOpen() == 0 && k.statuses == nil
 		if isReady && len(h.Items) > 0 {
@@ -366,7 +370,7 @@ func (k *Keeper) adopt(c *custody, now time.Time) {
 
 // Abandon gives up all custodies when the node ends. The messages become dead letters if no other
 // custodian stands by.
-func (k *Keeper) Abandon() {
+func (k *Custodian) Abandon() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.hasEnded = true
