@@ -53,22 +53,29 @@ const ErrDownRefused = actor.Error("troupe: this node may not know all members o
 // Down declares the member at an address dead, by hand. It returns before gossip has spread the
 // change. Stop an unreachable member's process first, or it may go on as a second cluster.
 //
-// Call it on a node that is Up in the member's data center, or on the member itself. Other nodes
-// return [ErrDownRefused]. If no such node is left, use [Node.ForceDown].
+// Call it on a node that is Up in the member's data center and is not paused, or on the member itself.
+// Other nodes return [ErrDownRefused]. If no such node is left, use [Node.ForceDown].
 func (n *Node) Down(ctx context.Context, a Address) error {
 	reason := n.downCheck.Load().(*gossip.DownCheck).Refusal(a)
-	if reason != "" && !n.env.IsEnding() {
-		return fmt.Errorf("%w, because %s: ask a node that is Up there, or stop all members there and force the down", ErrDownRefused, reason)
+	if reason == "" && a != n.id.Address && n.Paused() { // the others may have removed it, and admitted members since
+		reason = "this node is paused"
 	}
-	return n.ForceDown(ctx, a)
+	if reason != "" && !n.env.IsEnding() {
+		return fmt.Errorf("%w, because %s: ask a node that is Up there and is not paused, or make sure that no unlisted "+
+			"member runs there and use ForceDown", ErrDownRefused, reason)
+	}
+	return n.order(ctx, gossip.Down{Address: a})
 }
 
-// ForceDown is [Node.Down] for a data center that has no running member left, and works on any member.
+// ForceDown is [Node.Down] for a data center in which no member can accept that. It works on any member.
 //
-// First make sure that all members of that data center have stopped, including any that this node does
-// not list because they have joined behind a partition. Otherwise the next node that joins there forms
-// a second cluster beside them. Nodes that only wait to join may keep running.
+// First make sure that all members of that data center that this node cannot reach have stopped, including
+// any that it does not list because they have joined behind a partition. Otherwise a second cluster can
+// form beside them. Nodes that only wait to join may keep running.
 func (n *Node) ForceDown(ctx context.Context, a Address) error {
+	if _, isMember := n.View().SelfMember(); !isMember && !n.cfg.CallOnly && !n.env.IsEnding() {
+		return errors.New("troupe: this node is not a member at the moment, and so can down nobody: ask a member, or try again")
+	}
 	return n.order(ctx, gossip.Down{Address: a})
 }
 

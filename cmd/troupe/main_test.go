@@ -286,7 +286,7 @@ func TestDrillPoisonMessage(t *testing.T) {
 func TestDownInAnotherDataCenterMustBeForced(t *testing.T) {
 	withCluster(t, 1, func(c *cluster) {
 		c.Kill(2)
-		c.want("down --yes "+node2, exitFailure, "it is in data center default", "troupe down --force")
+		c.want("down --yes "+node2, exitFailure, "this node is in data center default", "troupe down --force")
 		time.Sleep(5 * time.Second)
 		c.want("members", 0, node2+" Up")
 		c.want("down --force "+node2, exitFailure, "not confirmed")

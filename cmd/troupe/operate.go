@@ -32,8 +32,8 @@ var memberOperations = []memberOperation{
 	{name: "down", short: "Remove a member without a handoff", warning: "The node's in-memory state and messages will be lost. If it is unreachable, stop its process first."},
 }
 
-const forceWarning = "All members of the node's data center must have stopped, including any that have joined behind a partition and " +
-	"are not listed. Otherwise entities can run twice."
+const forceWarning = "All unreachable members of the node's data center must have stopped, including any that have joined behind a partition and " +
+	"are not listed. Otherwise entities can run twice. Nodes that only wait to join may keep running."
 
 // progress describes how far an operation that began at the given time has come.
 func (op memberOperation) progress(target manage.NodeOverview, began time.Time, o manage.Overview) (string, progress) {
@@ -132,7 +132,7 @@ func memberCommand(a *app, op memberOperation) *cobra.Command {
 		})
 	}, a.nodeNames)
 	if op.name == "down" {
-		cmd.Flags().BoolVar(&force, "force", false, "down a member of a data center in which all members have stopped")
+		cmd.Flags().BoolVar(&force, "force", false, "down a member of a data center in which all members are paused or have stopped")
 	}
 	return cmd
 }

@@ -290,6 +290,7 @@ var rules = []rule{
 	{at: "test/ci", may: "internal/testing/inventory internal/testing/tier"},
 	{at: "test/stormtest", may: "internal/basics/member transport"},
 	{at: "test/nodetest"},
+	{at: "test/downs"},
 	{at: "test/relay"},
 	{at: "test/loadtest"},
 	{at: "test/sagas"},

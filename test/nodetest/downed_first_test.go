@@ -71,7 +71,11 @@ func setFault(stores []*storetest.Faulty, fault storetest.Fault) {
 func downByHand(t *testing.T, through *troupe.Node, nodes []*troupe.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		if err := through.Down(t.Context(), n.ID().Address); err != nil {
+		down := through.Down
+		if through.Paused() {
+			down = through.ForceDown
+		}
+		if err := down(t.Context(), n.ID().Address); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -139,7 +139,7 @@ func TestManualDownEndsThePause(t *testing.T) {
 		w.part(nodes[:2], nodes[2:])
 		time.Sleep(30 * time.Second)
 		w.wantPaused(true, nodes[:2])
-		if err := nodes[1].Down(t.Context(), nodes[2].ID().Address); err != nil {
+		if err := nodes[1].ForceDown(t.Context(), nodes[2].ID().Address); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)

@@ -10,9 +10,9 @@ import "github.com/troupe-go/troupe/internal/basics/member"
 // data center again beside the rest. It is not enough to spare the last listed member, because two
 // nodes could each down one of the last two.
 type DownCheck struct {
-	cfg           *Config
-	state         Perspective
-	isEstablished bool
+	state                Perspective
+	isEstablished        bool
+	isBeforeAnyPromotion bool
 }
 
 // Refusal returns why this node must not down the member at an address, or "" if it may.
@@ -22,14 +22,14 @@ func (c *DownCheck) Refusal(at member.Address) string {
 	switch {
 	case !found, target.ID == p.Self, target.Status == member.Down:
 		return ""
-	case len(seniorsOf(p, target.DataCenter)) == 0 && !mayMoveUp(c.cfg, p): // No member can be Up yet.
+	case c.isBeforeAnyPromotion:
 		return ""
 	case target.DataCenter != p.DataCenter:
-		return "it is in data center " + p.DataCenter
+		return "this node is in data center " + p.DataCenter
 	case !c.isEstablished:
-		return "it is not Up yet"
+		return "this node is not Up yet"
 	case !settled(p.selfMember().Status): // The others promote members without waiting for it.
-		return "it is " + p.selfMember().Status.String()
+		return "this node is " + p.selfMember().Status.String()
 	default:
 		return ""
 	}

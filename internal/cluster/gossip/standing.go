@@ -29,8 +29,21 @@ type standing struct {
 	// first members. Any other joiner may then be Up, although the news has not come.
 	mayHaveBegun bool
 
+	// mayHaveUp says that this node has seen a member Up, or enough members for a promotion. It stays
+	// set when the cluster shrinks, because a data center may have begun behind a partition.
+	mayHaveUp bool
+
 	unknownSince time.Time // since when members have sent only states without this node
 	aloneSince   time.Time // since when no reachable member can promote this node
+}
+
+// noteSize records whether a member of any data center may be Up by now.
+func (s *standing) noteSize(p Perspective) { s.mayHaveUp = !s.isBeforeAnyPromotion(p) }
+
+// isBeforeAnyPromotion reports whether the cluster still waits for its first required members.
+func (s *standing) isBeforeAnyPromotion(p Perspective) bool {
+	cameUp := func(m member.Member) bool { return m.UpNumber != member.NeverUp }
+	return !s.mayHaveUp && !mayMoveUp(s.cfg, p) && !slices.ContainsFunc(p.Members, cameUp)
 }
 
 // establish records who has seen this node Up. It reports whether the node has just become Up.
@@ -121,7 +134,7 @@ func (s *standing) checkReplacement(p Perspective, node member.ID) (reason strin
 	switch {
 	case !replaces:
 		return "", false
-	case len(seniors) == 0 && !mayMoveUp(s.cfg, p): // No member can be Up yet.
+	case s.isBeforeAnyPromotion(p):
 		return "", false
 	case old.DataCenter != p.DataCenter: // That data center promotes members without telling this one.
 		return "only a member of data center " + old.DataCenter + " can replace " + old.ID.String(), false

@@ -30,7 +30,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 		waits = append(waits, member.Wait{
 			What: member.WaitStore, Since: since,
 			Why: member.PausedForLease,
-			Act: "restore the store, or down the unreachable members if they have certainly stopped",
+			Act: "restore the store, or down the unreachable members with `troupe down --force` if they, and any that have joined them, have certainly stopped",
 		})
 	}
 	waits = slices.Concat(waits, c.removals.waits(), c.promotionWaits())
@@ -246,7 +246,7 @@ func (h *history) departures(v *member.View) []member.Wait {
 			w.Why = who + " is removed once it has handed over and all have seen that"
 			w.On = []member.Blocker{{Node: m.ID, Why: "must say that it has handed over"}}
 			if m.DataCenter != v.DataCenter { // This data center does not monitor it.
-				w.Act = "down it if it has stopped"
+				w.Act = "down it if it has stopped, at a node of its data center, or with `troupe down --force` if all have stopped there"
 			}
 		case member.Down:
 			w.Why = who + " was downed and is removed once the others agree"
