@@ -248,3 +248,85 @@ func takeOverCustody(t *testing.T, seed uint64) {
 		t.Errorf("%d problems, %q ... %q\n%q running %v", len(problems), problems[:min(3, len(problems))], problems[len(problems)-1], story, running)
 	}
 }
+
+type twoJobTypes struct{ jobs, other jobEntities }
+
+// The acting custodian stops without a leave while its claim is on the way. One of its own handlers
+// needs a moment to return, so its links stay open after Abandon.
+func TestACustodianThatStopsDoesNotDeclareItsCustodyDone(t *testing.T) {
+	for _, how := range []string{"Kill", "DownByOther"} {
+		t.Run(how, func(t *testing.T) {
+			lost := 0
+			for phase := range 10 {
+				synctest.Test(t, func(t *testing.T) {
+					var mu sync.Mutex
+					seen, dead := map[int]int{}, 0
+					start := handlingJobs(func(_ *actor.Ctx[any], j numberedJob) {
+						mu.Lock()
+						seen[j.N]++
+						mu.Unlock()
+						time.Sleep(j.Takes)
+					})
+					busy := handlingJobs(func(c *actor.Ctx[any], _ numberedJob) { <-c.Done(); time.Sleep(200 * time.Millisecond) })
+					db := store.NewMemory()
+					c := troupetest.New(t, 6, func(n *troupe.Node) (a twoJobTypes, err error) {
+						if a.jobs, err = shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start}); err != nil {
+							return a, err
+						}
+						a.other, err = shard.Join(n, shard.Type[any]{Name: "other", Protocol: numberedJobs, Role: "last", Start: busy})
+						return a, err
+					}, lowestHost(2), func(i int, cfg *troupe.Config) {
+						cfg.Store = db
+						cfg.DeadLetter = func(actor.DeadLetter) { mu.Lock(); dead++; mu.Unlock() }
+						if i == 5 {
+							cfg.Roles = []string{"last"}
+						}
+					})
+					time.Sleep(15 * time.Second)
+					c.Network().Delay(c.Address(0), c.Address(5), 25*time.Millisecond)
+					c.Network().Delay(c.Address(1), c.Address(5), 25*time.Millisecond)
+					_ = c.App(5).other.Ref("x").Tell(t.Context(), numberedJob{})
+					const sent = 100
+					for i := range sent {
+						j := numberedJob{N: i, Takes: 2 * time.Second}
+						if err := c.App(2).jobs.Ref("a").Tell(t.Context(), j); err != nil {
+							t.Fatal(err)
+						}
+					}
+					time.Sleep(time.Second)
+					home, _ := c.App(2).jobs.Region().Home("0")
+					owner := c.Index(home)
+					if err := c.Leave(2); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(2*time.Second + time.Duration(phase)*25*time.Millisecond)
+					before := c.App(3).jobs.Region().Waiting()
+					switch how {
+					case "Kill":
+						c.Node(5).Kill()
+					case "DownByOther":
+						_ = c.Node(0).Down(t.Context(), c.Address(5))
+					}
+					time.Sleep(time.Second)
+					after := c.App(3).jobs.Region().Waiting()
+					time.Sleep(30 * time.Second)
+					if err := c.Leave(owner); err != nil { // the owner leaves gracefully
+						t.Fatal(err)
+					}
+					time.Sleep(5 * time.Minute)
+					mu.Lock()
+					defer mu.Unlock()
+					if len(seen) != sent {
+						t.Logf("phase %d: handled %d of %d, dead letters %d, copies on a standby %d -> %d", phase, len(seen), sent, dead, before, after)
+					}
+					if len(seen) != sent {
+						lost++
+					}
+				})
+			}
+			if lost > 0 {
+				t.Errorf("messages were lost in %d of 10 phases", lost)
+			}
+		})
+	}
+}

@@ -85,6 +85,9 @@ func (k *Custodian) Receive(from member.ID, kind call.Kind, token uint64, body [
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.hasEnded { // see Abandon
+		return nil
+	}
 	switch kind {
 	case envelope.KindOffer:
 		if k.Routes.TakesCustody() {
@@ -141,6 +144,9 @@ func (k *Custodian) seal(from member.ID, c *custody, in *fields.Reader, now time
 		k.end(c, stateRefused, now)
 	default:
 		c.seal(line, k.Self)
+		for _, r := range k.reports { // these have overtaken the transfer
+			k.passAhead(c, r.Report)
+		}
 		k.advance(c, now)
 	}
 	k.report(from, c)
@@ -217,6 +223,9 @@ func (k *Custodian) report(to member.ID, c *custody) {
 func (k *Custodian) ApplyReport(r *envelope.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.hasEnded { // see Abandon
+		return
+	}
 	now := time.Now()
 	if r.IsFinal {
 		// Two nodes can stand behind each other in different lines, and would pass it on without end.
@@ -235,10 +244,15 @@ func (k *Custodian) ApplyReport(r *envelope.Report) {
 			k.adopt(c, now)
 		}
 		if c.state == stateStandby && r.IsFinal {
-			for _, node := range c.ahead { // the owner may have been cut off from the acting custodian
-				k.send(node, r.Record(), nil)
-			}
+			k.passAhead(c, r)
 		}
+	}
+}
+
+// passAhead forwards a final report, because its owner may have been cut off from the acting custodian.
+func (k *Custodian) passAhead(c *custody, r *envelope.Report) {
+	for _, node := range c.ahead {
+		k.send(node, r.Record(), nil)
 	}
 }
 
@@ -369,7 +383,8 @@ func (k *Custodian) adopt(c *custody, now time.Time) {
 }
 
 // Abandon gives up all custodies when the node ends. The messages become dead letters if no other
-// custodian stands by.
+// custodian stands by. Records can still arrive afterwards, and must be ignored: an emptied custody
+// would seem done, and the others would drop their copies.
 func (k *Custodian) Abandon() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
