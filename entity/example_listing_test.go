@@ -42,7 +42,7 @@ func ExampleChanges() {
 	ok(Put(ctx, Wishlists, "ann", "milk"))
 	ok(Put(ctx, Wishlists, "ann", "tea"))
 
-	for e, err := range projection.Events(ctx, Wishlists.From(ctx), "ann", 0) {
+	for e, err := range projection.Events(ctx, Wishlists, "ann", 0) {
 		switch v := e.Value.(type) {
 		case Wishlist:
 			fmt.Println(e.Seq, v.Items)

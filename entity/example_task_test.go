@@ -181,7 +181,7 @@ func Example_follow() {
 		_, _ = Say(ctx, Rooms, "lobby", "bye")
 	}()
 	const lastSeen = 1
-	for e, err := range projection.Follow(ctx, Rooms.From(ctx), "lobby", lastSeen) {
+	for e, err := range projection.Follow(ctx, Rooms, "lobby", lastSeen) {
 		fmt.Println(e.Seq, e.Value, err)
 		if e.Value == "bye" {
 			break

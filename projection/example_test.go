@@ -40,7 +40,7 @@ func Example() {
 	must(setPrice(ctx, products, "tea", 350))
 	fmt.Println(catalog.CatchUp(ctx))
 	fmt.Println(prices.Load("tea"))
-	for e, err := range projection.Events(ctx, products.From(ctx), "tea", 0) {
+	for e, err := range projection.Events(ctx, products, "tea", 0) {
 		fmt.Println(e.Seq, e.Name, e.Value, err)
 	}
 	// Output:

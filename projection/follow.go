@@ -30,9 +30,15 @@ const followRetry = 250 * time.Millisecond
 //
 // A reader that has seen all events gets the entity's deletion as an event whose Value is [Deleted].
 // One that has not gets [ErrGap]. An error is always the last value.
-func Follow(ctx context.Context, source LiveSource, id string, after int64) iter.Seq2[Event, error] {
+func Follow[S LiveSource](ctx context.Context, of Target[S], id string, after int64) iter.Seq2[Event, error] {
+	source, _ := sourceOf(ctx, of).(LiveSource) // nil if the type is not joined
+	return follow(ctx, source, id, after)
+}
+
+//go:noinline
+func follow(ctx context.Context, source LiveSource, id string, after int64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		feed, err := feedOf(source)
+		feed, err := joinedFeed(source)
 		if err != nil {
 			yield(Event{}, err)
 			return

@@ -72,7 +72,7 @@ func Example() {
 	check(db.QueryRowContext(ctx, `SELECT sum(items) FROM sales`).Scan(&total))
 	fmt.Println("total:", total)
 
-	for e, err := range projection.Events(ctx, shops.From(ctx), "oslo", 0) {
+	for e, err := range projection.Events(ctx, shops, "oslo", 0) {
 		fmt.Println(e.Seq, e.Name, e.Value, err)
 	}
 	// Output:
