@@ -16,7 +16,6 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
-	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -66,6 +65,7 @@ type command struct {
 	stored       *inbox.Delivery                     // nil unless it comes from the inbox
 	transaction  *txn.Transaction                    // nil unless it initiates one
 	bare         bool                                // it is no method, so the features do not add to its write
+	isRunRequest bool                                // it is a workflow's call that was stored as a request
 	repliesLater bool                                // it is a watch that waits for a change
 
 	// These belong to the current attempt.
@@ -74,7 +74,6 @@ type command struct {
 	entries   indexBaseline
 	execution *txn.Execution // nil unless it holds the locks of a transaction
 	answered  error          // the error in the answer to a request
-	fitness   work.Fitness   // of that request for direct calls
 }
 
 func (c *command) host() *DurableHost { return c.of.host }

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -23,6 +22,9 @@ type directInitiator interface {
 	// CallsDirectly reports whether a method should first be tried in a transaction. It does not
 	// use the state.
 	CallsDirectly(all work.Components, typ, method string) bool
+	// MayMeetDirectCalls reports whether a message for a method can arrive while the run makes
+	// direct calls. It does not use the state.
+	MayMeetDirectCalls(method string) bool
 }
 
 // minDirectTimeout is the time that the initiator's caller must have left, so that the method can
@@ -57,13 +59,11 @@ func (c *command) beginDirect(a *actor.Ctx[message.Message], m *message.Message)
 // runDirect is the part of participant.run for a direct call. The method gets the time limit of a
 // request, and not the transaction's.
 func (c *command) runDirect(ctx context.Context, branch *engine.Branch, n *txn.Call, scope *txn.Scope) (engine.Step, error) {
-	e, call := c.of, c.call
-	var run txn.Key
-	run.Type, run.ID, _ = strings.Cut(n.Callers[0], "/")
+	e, call, run := c.of, c.call, n.LastCaller()
 	call.Direct.ForRun, call.Direct.IsDirect = true, true
 	call.EndsAt, call.Message.Nonce = time.Now().Add(spec.DefaultTimeout), n.Nonce
 	c.invoke = func(state any, call *running.Call) ([]byte, error) {
-		if !e.host.allowsDirect(n.Method) {
+		if scope.Skips || !e.host.allowsDirect(n.Method) {
 			return nil, running.ErrNeedsRequest
 		}
 		data, err := invokeAnswering(e.invokeAsParticipant, state, call)
@@ -80,6 +80,9 @@ func (c *command) runDirect(ctx context.Context, branch *engine.Branch, n *txn.C
 // invokeAnswering runs the method of a request or a direct call. It times the method, and fails it
 // if its result would not fit into an answer.
 func invokeAnswering(invoke invoker, state any, c *running.Call) ([]byte, error) {
+	if c.Direct.ForRun {
+		defer c.LabelGoroutine()()
+	}
 	began := time.Now()
 	data, err := invoke(state, c)
 	c.Direct.IsSlow = time.Since(began) > work.MaxDirectTime
@@ -114,11 +117,15 @@ func (h *DurableHost) fitnessOf(c *running.Call, run txn.Key, data []byte, err e
 	return work.Fit
 }
 
-// noteMessage follows the command of a stored message that was not delayed. An entity that has
-// recently had those declines direct calls, which could overtake them. A request that could have
-// been a direct call does not count, or else an entity that has once declined would go on declining.
+// noteMessage follows the command of a stored message that was not delayed. It decides how direct
+// calls check the inboxes of the type; see txn.InboxForecast.
 func (c *command) noteMessage() {
-	if c.fitness != work.Fit {
-		c.of.lastMessage = time.Now().UnixMicro()
+	h := c.host()
+	switch {
+	case h.initiator != nil && !h.initiator.MayMeetDirectCalls(c.call.Message.Method):
+	case c.isRunRequest:
+		h.inboxes.NoteRequest()
+	default:
+		h.inboxes.NoteMessage()
 	}
 }

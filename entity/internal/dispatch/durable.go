@@ -38,6 +38,7 @@ type DurableHost struct {
 	ownerOf      func(*actor.Ctx[message.Message]) (driver.Owner, error)
 	repeats      *repeats.Recognizer
 	drift        *driftCheck // nil without ChecksDrift
+	inboxes      txn.InboxForecast
 
 	// The state of a built-in type may implement these two. Otherwise they are nil.
 	creator   engine.Creator // names the methods that may skip the load of a new entity
@@ -87,6 +88,7 @@ func (h *DurableHost) Connect(entities deliver.Host[message.Message], region sha
 			return entities.Offer(id, message.Message{Method: message.LockMethod}, r)
 		},
 		HasMessages: func(id string) bool { return messages.HasWaiting(h.Name, id) },
+		PeekInbox:   messages.Peek, Forecast: &h.inboxes,
 	})
 	return locate
 }

@@ -17,8 +17,6 @@ type incarnation struct {
 	entity engine.Entity // has the state, and the commits that are under way
 	open   running.OpenTasks
 	expiry *expiry // nil without Expire
-
-	lastMessage int64 // in Unix microseconds; see command.noteMessage
 }
 
 // handleFirst is the behavior of an entity that was started for a message that creates it, and so

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity/internal/callerr"
@@ -58,9 +57,6 @@ func (p participant) Open(session *txn.Session) {
 
 // Ended implements txn.Entity.
 func (p participant) Ended(before int64) { p.of.announce(p.actor, before) }
-
-// LastMessage implements txn.Entity; see command.noteMessage.
-func (p participant) LastMessage() time.Time { return time.UnixMicro(p.of.lastMessage) }
 
 // Run implements txn.Entity. The call has not passed through the actor's mailbox, so the
 // interceptors are called here.

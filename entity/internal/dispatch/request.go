@@ -31,15 +31,16 @@ func (c *command) answerRequest() error {
 	m.Arg, m.Caller = r.Arg, r.Caller
 	cmd := c.identify(inbox.Current(c.call.Actor))
 	cmd.Answer = func(data []byte, err error) driver.Message {
-		c.answered, c.fitness = err, e.host.fitnessOf(c.call, txn.Key{Type: r.Type, ID: string(r.Entity)}, data, err)
-		result := work.RawResult{Data: data, Fitness: c.fitness}
+		c.answered = err
+		result := work.RawResult{Data: data, Fitness: e.host.fitnessOf(c.call, txn.Key{Type: r.Type, ID: string(r.Entity)}, data, err)}
 		answer := r.Answer(spec.CodecName(e.host.Type.Settings.Codec), result, err)
 		answer.Receipt = &driver.Receipt{Order: true}
 		return answer
 	}
-	return c.handleAs(cmd, func(s any, c *running.Call) ([]byte, error) {
-		c.Direct.ForRun = strings.HasPrefix(r.Type, admission.RunPrefix)
-		return invokeAnswering(e.invoke, s, c)
+	c.isRunRequest = strings.HasPrefix(r.Type, admission.RunPrefix)
+	return c.handleAs(cmd, func(s any, call *running.Call) ([]byte, error) {
+		call.Direct.ForRun = c.isRunRequest
+		return invokeAnswering(e.invoke, s, call)
 	})
 }
 

@@ -41,6 +41,9 @@ func Find(ctx context.Context, d *index.Definition, in *send.Client, q index.Que
 	}
 	patience := in.TimeoutOf(ctx)
 	from := in.CallingMethod(ctx)
+	if err := running.NoticeUnlinkedCall(from); err != nil {
+		return err
+	}
 	if from != nil && from.Running() {
 		patience = min(patience, findPatienceInMethod)
 		if err := from.Ctx().Sync(); err != nil {

@@ -109,7 +109,8 @@ func (c *Client) prepare(ctx context.Context, t *spec.Type, id string, m *messag
 	if mayBeTooLarge && c.CheckSize(len(m.Arg)+len(m.Empties)+len(id)+len(m.Key)+len(m.Caller)+messageOverhead) != nil {
 		*m = t.Compact(*m)
 	}
-	return c.CallingMethod(ctx), nil
+	from = c.CallingMethod(ctx)
+	return from, running.NoticeUnlinkedCall(from)
 }
 
 // CheckWatch returns an error unless ctx may wait for changes of an entity of the type t. c may be

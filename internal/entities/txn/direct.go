@@ -16,9 +16,6 @@ import (
 // This file has the transactions in which a workflow's run makes direct calls. Each such call could also be a stored
 // request, so these transactions never insist. They have one execution, and a call whose lock is refused is taken
 // back without ending it. If the execution fails, its command runs again without a transaction.
-//
-// The commit is refused if a callee has a message in its inbox, and the methods then run again. So an entity that
-// is likely to get a message declines a direct call before its method runs.
 
 const (
 	// maxDirect is how long such a transaction waits for a method that is slower than expected. Its locks are in
@@ -51,7 +48,10 @@ func (s *Service) TakesDirectCalls(k Key) bool {
 }
 
 // MakeDirect precedes the only execution of a transaction for direct calls.
-func (t *Transaction) MakeDirect() { t.direct, t.optimistic, t.overlaps = true, false, false }
+func (t *Transaction) MakeDirect() {
+	t.direct, t.optimistic, t.overlaps = true, false, false
+	t.readsInbox = t.service.Locks.host(t.own.Type).Forecast.expectsMessages()
+}
 
 // IsDirect reports whether MakeDirect was called.
 func (t *Transaction) IsDirect() bool { return t.direct }
@@ -92,6 +92,7 @@ func (s *Scope) CallDirectly(ctx context.Context, k Key, c Call, from Caller) (w
 	}
 	first := len(x.members) == 0
 	c.Direct, c.Callers = true, []string{s.own.Type + "/" + s.own.ID}
+	c.ReadsRunInbox = x.of.readsInbox
 	call := &outgoing{Call: c, to: k, owner: owner, caller: progress{Sent: from.Sent}}
 	x.begin(ctx, call)
 	r := x.await(ctx, call)
@@ -103,6 +104,8 @@ func (s *Scope) CallDirectly(ctx context.Context, k Key, c Call, from Caller) (w
 		return work.DirectResult{Outcome: work.Declined}, nil
 	case r.Setback != nil:
 		return work.DirectResult{}, r.Setback.temporary()
+	case r.Skipped:
+		return work.DirectResult{Outcome: work.Declined}, nil
 	case r.Undone:
 		return work.DirectResult{Outcome: work.Undone, Fitness: r.Fitness}, nil
 	}
@@ -146,7 +149,7 @@ func (x *Execution) abandonDirect(command *engine.Tx) error {
 
 // commitDirect turns each rejection into an abort, because the requests will find out which call is at fault.
 func (x *Execution) commitDirect(own driver.Write, keep bool, send engine.Sender) engine.Outcome {
-	own.EmptyInbox = true // an answer would have arrived after the run's waiting signals and cancellations
+	own.EmptyInbox = !x.of.readsInbox // an answer would have arrived after the run's waiting signals and cancellations
 	g, outcome, began := newGroup(x, own, keep), engine.Outcome{Verdict: engine.Aborted}, time.Now()
 	if keep && g.check() == nil {
 		var err error
@@ -172,7 +175,7 @@ func (l *Lock) maxWait() time.Duration {
 }
 
 // declineIfBusy precedes the first call under a direct lock. It returns nil unless other work waits for the entity,
-// or has done so lately. The lock would keep that work from sharing a commit, and a message would abort the transaction.
+// or has done so lately. The lock would keep that work from sharing a commit.
 func (s *Session) declineIfBusy(l *Lock) *reply {
 	if !l.Direct || l.called {
 		return nil
@@ -182,8 +185,7 @@ func (s *Session) declineIfBusy(l *Lock) *reply {
 	_, waiting := p.table.State(s.key)
 	p.mu.Unlock()
 	left := busy.left(s.key)
-	getsMessages := time.Since(s.entity.LastMessage()) < busyFor || l.host.HasMessages(s.key.ID)
-	if left == 0 && waiting == 0 && s.entity.Idle() && !getsMessages {
+	if left == 0 && waiting == 0 && s.entity.Idle() && !l.host.HasMessages(s.key.ID) {
 		return nil
 	}
 	if left <= inFlight {
@@ -199,5 +201,8 @@ func (s *Session) declineIfBusy(l *Lock) *reply {
 func (s *Session) noteDirectEnd(l *Lock) {
 	if l.Direct && l.outcome.Verdict != engine.Committed {
 		s.partition.manager.busy.add(s.key, busyFor+inFlight)
+	}
+	if l.Direct && l.outcome.Outdated { // the store has found a message in an inbox
+		l.host.Forecast.NoteMessage()
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -95,10 +94,7 @@ func (x *Execution) place(c *outgoing) (m *method, turn <-chan struct{}, refused
 
 // callerOf returns the method that makes a call, or nil if that has returned. The caller holds the mutex.
 func (x *Execution) callerOf(c *Call) *method {
-	var k Key
-	if len(c.Callers) > 0 {
-		k.Type, k.ID, _ = strings.Cut(c.Callers[len(c.Callers)-1], "/")
-	}
+	k := c.LastCaller()
 	if k == x.of.own {
 		return &x.root
 	}

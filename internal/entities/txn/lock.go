@@ -118,6 +118,8 @@ func (l *Lock) request() locks.Request {
 
 func (l *Lock) perform(c *Call, s *Session) *reply {
 	scope := newScope(l.id.key, l.deadline, l.Isolated, l.Overlaps, l)
+	readsInbox := c.Direct && l.host.Forecast.expectsMessages()
+	scope.Skips = l.mayOvertake(s.ctx, c, readsInbox)
 	l.scope.Store(scope)
 	done, err := s.entity.Run(s.branch, c, scope)
 	if failed := scope.close(); failed != nil {
@@ -135,7 +137,7 @@ func (l *Lock) perform(c *Call, s *Session) *reply {
 	}
 	if c.Direct {
 		r.Fitness, r.Undone = scope.Fitness, done.Err != nil && engine.Temporary(done.Err)
-		r.Write.EmptyInbox = !r.Undone
+		r.Skipped, r.Write.EmptyInbox = scope.Skips, !r.Undone && !readsInbox
 	}
 	if done.Err != nil {
 		r.Error = wire.AppendError(nil, done.Err)

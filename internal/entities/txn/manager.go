@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"context"
 	"hash/fnv"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,9 @@ type Host struct {
 	Promises func(id, view string) bool
 	// HasMessages is inbox.Service.HasWaiting.
 	HasMessages func(id string) bool
+	// PeekInbox is inbox.Service.Peek.
+	PeekInbox func(typ, id string) (isEmpty func(context.Context) bool)
+	Forecast  *InboxForecast
 
 	pending *atomic.Int64 // the type's locks and requests
 }
@@ -55,8 +59,6 @@ type Entity interface {
 	Ended(before int64)
 	// Idle reports whether it has nothing to do but serve locks.
 	Idle() bool
-	// LastMessage returns when it has last handled a durable message that could not have been a direct call.
-	LastMessage() time.Time
 }
 
 // A Manager has the locks of a node's entities. Each entity grants its own, between messages.

@@ -18,6 +18,8 @@ import (
 type Scope struct {
 	Deadline time.Time
 	Fitness  work.Fitness // the entity sets it after a direct call
+	// Skips tells the entity to fail a direct call without running its method; see overtaking.go.
+	Skips bool
 
 	own       Key
 	isolated  bool // see Transaction.isolated

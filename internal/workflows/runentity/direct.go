@@ -22,6 +22,7 @@ import (
 
 const (
 	startMethod  = "start"
+	answerMethod = "answered"
 	directMethod = "record-calls"
 
 	// maxDirectCalls bounds the entities that one transaction keeps locked.
@@ -116,6 +117,12 @@ func (*State) CallsDirectly(all work.Components, typ, method string) bool {
 	}
 	host := HostOf(all, strings.TrimPrefix(typ, runlog.TypePrefix))
 	return host != nil && host.StartsWithCall.Load() && host.Runner.Free() > 0
+}
+
+// MayMeetDirectCalls is false for a run's start, which precedes its calls, and for an answer, because a run that
+// waits for one makes no direct call.
+func (*State) MayMeetDirectCalls(method string) bool {
+	return method != startMethod && method != answerMethod
 }
 
 // MayCallDirectly reports whether a call is worth a transaction.
