@@ -57,7 +57,11 @@ const ErrDownRefused = actor.Error("troupe: this node may not know all members o
 // Other nodes return [ErrDownRefused]. If no such node is left, use [Node.ForceDown].
 func (n *Node) Down(ctx context.Context, a Address) error {
 	reason := n.downCheck.Load().(*gossip.DownCheck).Refusal(a)
-	if reason == "" && a != n.id.Address && n.Paused() { // the others may have removed it, and admitted members since
+	switch {
+	case reason != "" || a == n.id.Address:
+	case n.waitsToJoin():
+		reason = "this node is not a member at the moment"
+	case n.Paused(): // the others may have removed it, and admitted members since
 		reason = "this node is paused"
 	}
 	if reason != "" && !n.env.IsEnding() {
@@ -73,11 +77,15 @@ func (n *Node) Down(ctx context.Context, a Address) error {
 // any that it does not list because they have joined behind a partition. Otherwise a second cluster can
 // form beside them. Nodes that only wait to join may keep running.
 func (n *Node) ForceDown(ctx context.Context, a Address) error {
-	if _, isMember := n.View().SelfMember(); !isMember && !n.cfg.CallOnly && !n.env.IsEnding() {
+	if n.waitsToJoin() && !n.env.IsEnding() {
 		return errors.New("troupe: this node is not a member at the moment, and so can down nobody: ask a member, or try again")
 	}
 	return n.order(ctx, gossip.Down{Address: a})
 }
+
+// waitsToJoin reports whether the node ignores orders about members. Its view does not show that, because
+// a node that starts its join over keeps the last one.
+func (n *Node) waitsToJoin() bool { return !n.cfg.CallOnly && !n.joined.Load() }
 
 // JoinThrough joins through the node at an address, overriding the configured seeds. The node's own
 // address bootstraps a cluster, unless there is a store. It has no effect on a member, and does not

@@ -180,3 +180,23 @@ func wantRefused(t *testing.T, err error) {
 		t.Errorf("the down has returned %v, want ErrDownRefused", err)
 	}
 }
+
+// A node that starts its join over keeps its last view, but takes no orders.
+func TestANodeThatIsNoMemberRefusesADown(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.start("a", troupe.Config{Seeds: seeds("a")})
+		w.up(a)
+		waiting := w.start("waiting", troupe.Config{Seeds: seeds("nobody")})
+		wantRefused(t, waiting.Down(w.t.Context(), a.ID().Address))
+
+		b := w.start("b", troupe.Config{Seeds: seeds("a")})
+		if !until(time.Minute, func() bool { _, isListed := b.View().SelfMember(); return isListed }) {
+			t.Fatalf("no join: %v", b)
+		}
+		a.Kill()
+		time.Sleep(2 * time.Minute)
+		if err := b.ForceDown(w.t.Context(), a.ID().Address); err == nil {
+			t.Errorf("the down was accepted, although it has no effect: %v", b)
+		}
+	})
+}
