@@ -330,3 +330,45 @@ func TestACustodianThatStopsDoesNotDeclareItsCustodyDone(t *testing.T) {
 		})
 	}
 }
+
+// The shard moves, so the acting custodian sends the messages itself. All but one of them are then handled.
+func TestCustodiansThatStandByFreeAdoptedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const sent = 200
+		var handled atomic.Int32
+		start := handlingJobs(func(c *actor.Ctx[any], j numberedJob) {
+			select {
+			case <-time.After(j.Takes):
+			case <-c.Done():
+			}
+			handled.Add(1)
+		})
+		c := troupetest.New(t, 6, func(n *troupe.Node) (jobEntities, error) {
+			return shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start})
+		}, lowestHost(2))
+		time.Sleep(10 * time.Second)
+		for i := range sent {
+			j := numberedJob{N: i, Takes: time.Second}
+			if i == sent-1 {
+				j.Takes = time.Hour
+			}
+			if err := c.App(2).Ref("a").Tell(t.Context(), j); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		owner, _ := c.App(2).Region().Home("0")
+		if err := errors.Join(c.Leave(2), c.Leave(c.Index(owner))); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Minute)
+		if n := handled.Load(); n != sent-1 {
+			t.Errorf("%d messages are handled, want %d", n, sent-1)
+		}
+		for i := 3; i < 6; i++ {
+			if n := c.App(i).Region().Waiting(); n != 1 {
+				t.Errorf("node %d has %d charged messages, want 1", i, n)
+			}
+		}
+	})
+}

@@ -1,7 +1,6 @@
 package custody
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -16,10 +15,10 @@ import (
 
 // Routes is the sending half, as a custodian uses it.
 type Routes interface {
-	// Adopt has charged messages sent to a shard, and returns a mark for IsSettled. It drops those
-	// that must not be sent again.
-	Adopt(shard int, all []message.Message) (mark uint64)
-	IsSettled(shard int, mark uint64) bool
+	// Adopt has charged messages sent to a shard. It drops those that must not be sent again.
+	Adopt(shard int, all []message.Message)
+	// VisitAdopted calls visit for each message of another node that is unsettled in a shard's route.
+	VisitAdopted(shard int, visit func(*message.Message))
 	// TakesCustody reports whether this node could deliver messages for some time to come.
 	TakesCustody() bool
 	View() *member.View
@@ -50,30 +49,28 @@ type Custodian struct {
 
 	mu        sync.Mutex
 	custodies map[member.ID]*custody
-	reports   []keptReport         // final ones that may concern a custody which has not arrived yet
-	statuses  map[statusKey]status // what others have said to this node while it leaves; nil before that
+	reports   []keptReport        // final ones that may concern a custody which has not arrived yet
+	answers   map[member.ID]state // of this node's own custody on other nodes; nil until it leaves
 	timer     *time.Timer
+	beatAt    time.Time // when the timer fires; zero if it is not set
 	hasEnded  bool
 }
-
-type keptReport struct {
-	*envelope.Report
-	at time.Time
-}
-
-type statusKey struct{ from, name member.ID }
 
 // NewCustodian returns a custodian without custodies.
 func NewCustodian(cfg Config) *Custodian {
 	return &Custodian{Config: cfg, custodies: map[member.ID]*custody{}}
 }
 
+func (k *Custodian) isLeaving() bool { return k.answers != nil }
+
 func (k *Custodian) send(to member.ID, head, body []byte) {
 	k.Links.Link(to).First().Put(0, head, body)
 }
 
-func (k *Custodian) tell(to member.ID, name member.ID, s status) {
-	k.send(to, record(envelope.KindStatus, uint64(s), name), nil)
+func (k *Custodian) refund(all []message.Message) {
+	for i := range all {
+		k.Accounts.Refund(&all[i])
+	}
 }
 
 // Receive takes a record of the kinds from KindOffer to KindStatus.
@@ -85,27 +82,22 @@ func (k *Custodian) Receive(from member.ID, kind call.Kind, token uint64, body [
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.hasEnded { // see Abandon
-		return nil
-	}
-	switch kind {
-	case envelope.KindOffer:
-		if k.Routes.TakesCustody() {
-			k.tell(from, name, willing)
-		} else {
-			k.tell(from, name, refused)
-		}
-	case envelope.KindEntrusted:
-		return k.hold(k.custodyOf(name, now), token, &in, now)
-	case envelope.KindSeal:
+	switch {
+	case k.hasEnded: // see Abandon
+	case kind == envelope.KindOffer && k.Routes.TakesCustody():
+		k.send(from, record(envelope.KindStatus, uint64(receiving), name), nil)
+	case kind == envelope.KindOffer:
+		k.send(from, record(envelope.KindStatus, uint64(withdrawn), name), nil)
+	case kind == envelope.KindEntrusted:
+		return k.hold(from, k.custodyOf(name, now), token, &in, now)
+	case kind == envelope.KindSeal:
 		return k.seal(from, k.custodyOf(name, now), &in, now)
-	case envelope.KindInquiry:
-		k.answer(from, k.custodyOf(name, now), now)
-	case envelope.KindStatus:
-		if status(token) == done {
-			return k.hearDone(from, k.custodyOf(name, now), &in, now)
-		}
-		k.hear(from, name, status(token), now)
+	case kind == envelope.KindInquiry:
+		k.answer(from, k.custodyOf(name, now), token, now)
+	case kind == envelope.KindStatus && name == k.Self && k.isLeaving():
+		k.answers[from] = state(token)
+	case kind == envelope.KindStatus:
+		return k.hear(from, name, state(token), &in, now)
 	default:
 		return envelope.ErrEnvelope
 	}
@@ -113,164 +105,58 @@ func (k *Custodian) Receive(from member.ID, kind call.Kind, token uint64, body [
 }
 
 // custodyOf returns a custody, and begins it if it is unknown.
-func (k *Custodian) custodyOf(name member.ID, since time.Time) *custody {
+func (k *Custodian) custodyOf(name member.ID, now time.Time) *custody {
 	c := k.custodies[name]
 	if c == nil {
-		c = &custody{name: name, since: since}
+		c = newCustody(name, now)
 		k.custodies[name] = c
-		k.beatAfter(beatEvery)
+		k.beatWithin(beatEvery, now)
 	}
 	return c
 }
 
-func (k *Custodian) hold(c *custody, token uint64, in *fields.Reader, now time.Time) error {
+// hold takes one message of a transfer.
+func (k *Custodian) hold(from member.ID, c *custody, token uint64, in *fields.Reader, now time.Time) error {
 	one, err := parseItem(token, in)
 	switch {
-	case c.state != stateReceiving:
+	case c.state != receiving:
 	case err != nil || !k.Accounts.Overdraw(&one.Items[0].Message):
-		k.end(c, stateRefused, now)
+		k.end(c, withdrawn, now)
 	default:
-		c.add(one)
+		c.add(from, one)
 		c.since = now
 	}
 	return err
 }
 
+// seal takes the end of a transfer. Only the first complete one counts.
 func (k *Custodian) seal(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
-	line, err := parseLine(in)
+	t, err := parseTerms(in)
 	switch {
-	case c.state != stateReceiving:
-	case err != nil || !slices.Contains(line, k.Self) || !k.Routes.TakesCustody():
-		k.end(c, stateRefused, now)
+	case c.state != receiving:
+		k.meet(c, t.line)
+	case err != nil || !slices.Contains(t.line, k.Self) || !k.Routes.TakesCustody():
+		k.meet(c, t.line)
+		k.end(c, withdrawn, now)
 	default:
-		c.seal(line, k.Self)
+		k.refund(c.seal(from, t))
 		for _, r := range k.reports { // these have overtaken the transfer
-			k.passAhead(c, r.Report)
+			k.apply(c, r.Report, now)
 		}
 		k.advance(c, now)
 	}
-	k.report(from, c)
+	k.send(from, c.status(), nil)
 	return err
 }
 
-// answer takes the inquiry of a custodian that stands by. A transfer that does not begin or has stopped
-// is refused for good, so that only one of the two acts. The inquiry can overtake a healthy transfer,
-// which therefore gets some time; each refusal costs a copy.
-func (k *Custodian) answer(from member.ID, c *custody, now time.Time) {
-	if c.state == stateReceiving && now.Sub(c.since) >= grace {
-		k.end(c, stateRefused, now)
-	}
-	if !c.isOver() && !slices.Contains(c.followers, from) {
-		c.followers = append(c.followers, from)
-	}
-	k.report(from, c)
-}
-
-func (k *Custodian) hear(from, name member.ID, s status, now time.Time) {
-	if k.statuses != nil {
-		k.statuses[statusKey{from, name}] = s
-	}
-	if c := k.custodies[name]; c != nil && c.state == stateStandby && s == refused {
-		c.skip(from, false)
-		k.advance(c, now)
-	}
-}
-
-// hearDone takes the end of a custody. That can overtake its transfer, and can reach a node outside its line.
-func (k *Custodian) hearDone(from member.ID, c *custody, in *fields.Reader, now time.Time) error {
-	line, err := parseLine(in)
-	if err != nil {
-		return err
-	}
-	k.hear(from, c.name, done, now)
-	if c.state == stateReceiving || c.state == stateStandby {
-		c.line = union(c.line, line)
-		k.end(c, stateDone, now)
-	}
-	return nil
-}
-
-// end frees the copies of a custody without a report, because another node has them or they are settled.
-//
-// Each node that learns that a custody is done tells its whole line. A custodian that is cut off from the
-// acting one would otherwise take over when that has left, and repeat the messages.
-func (k *Custodian) end(c *custody, final state, now time.Time) {
-	for _, m := range c.takeAll() {
-		k.Accounts.Refund(&m)
-	}
-	c.state, c.since = final, now
-	if final == stateDone {
-		c.followers = union(c.followers, c.line)
-	}
-	for _, node := range c.followers {
-		if node != k.Self {
-			k.report(node, c)
-		}
-	}
-	c.followers = nil
-}
-
-// report tells a node the status of a custody, and its line if it is done.
-func (k *Custodian) report(to member.ID, c *custody) {
-	if c.state == stateDone {
-		k.send(to, appendLine(record(envelope.KindStatus, uint64(done), c.name), c.line), nil)
-	} else {
-		k.tell(to, c.name, c.status())
-	}
-}
-
-// ApplyReport takes an owner's report about another sender.
-func (k *Custodian) ApplyReport(r *envelope.Report) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.hasEnded { // see Abandon
-		return
-	}
-	now := time.Now()
-	if r.IsFinal {
-		// Two nodes can stand behind each other in different lines, and would pass it on without end.
-		isSame := func(kept keptReport) bool { return kept.Owner == r.Owner && kept.Sender == r.Sender }
-		if slices.ContainsFunc(k.reports, isSame) {
-			return
-		}
-		k.reports = append(k.reports, keptReport{r, now})
-		k.beatAfter(beatEvery)
-	}
-	for _, c := range k.custodies { // in any order
-		if c.state == stateStandby || c.state == stateActing {
-			k.apply(c, r, now)
-		}
-		if c.state == stateActing {
-			k.adopt(c, now)
-		}
-		if c.state == stateStandby && r.IsFinal {
-			k.passAhead(c, r)
-		}
-	}
-}
-
-// passAhead forwards a final report, because its owner may have been cut off from the acting custodian.
-func (k *Custodian) passAhead(c *custody, r *envelope.Report) {
-	for _, node := range c.ahead {
-		k.send(node, r.Record(), nil)
-	}
-}
-
-func (k *Custodian) apply(c *custody, r *envelope.Report, now time.Time) {
-	for _, h := range c.holdings {
-		if h.Sender == r.Sender && h.Owner == r.Owner {
-			for _, m := range h.apply(r, now) {
-				k.Accounts.Refund(&m)
-			}
-		}
-	}
-}
-
-func (k *Custodian) beatAfter(d time.Duration) {
-	if k.timer == nil {
-		k.timer = time.AfterFunc(d, k.beat)
-	} else {
+// beatWithin makes sure that the next beat is not later than d from now.
+func (k *Custodian) beatWithin(d time.Duration, now time.Time) {
+	switch at := now.Add(d); {
+	case k.timer == nil:
+		k.timer, k.beatAt = time.AfterFunc(d, k.beat), at
+	case k.beatAt.IsZero() || at.Before(k.beatAt):
 		k.timer.Reset(d)
+		k.beatAt = at
 	}
 }
 
@@ -280,111 +166,48 @@ func (k *Custodian) beat() {
 	if k.hasEnded {
 		return
 	}
-	now, next := time.Now(), retention
-	for _, c := range k.custodies { // in any order
+	now := time.Now()
+	k.beatAt = time.Time{}
+	for name, c := range k.custodies { // in any order
 		k.advance(c, now)
-		if !c.isOver() {
-			next = beatEvery
+		switch {
+		case c.state == receiving || c.state.isHolding():
+			k.beatWithin(beatEvery, now)
+		case now.Sub(c.since) >= retention:
+			delete(k.custodies, name)
 		}
 	}
-	maps.DeleteFunc(k.custodies, func(_ member.ID, c *custody) bool { return c.isOver() && now.Sub(c.since) >= retention })
 	k.reports = slices.DeleteFunc(k.reports, func(r keptReport) bool { return now.Sub(r.at) >= retention })
 	if len(k.custodies)+len(k.reports) > 0 {
-		k.beatAfter(next)
+		k.beatWithin(retention, now)
 	}
 }
 
 // advance does what is due in a custody.
 func (k *Custodian) advance(c *custody, now time.Time) {
-	if c.state == stateReceiving && now.Sub(c.since) >= k.DeliverWithin {
-		k.end(c, stateRefused, now)
+	if c.state == receiving && now.Sub(c.since) >= k.DeliverWithin {
+		k.end(c, withdrawn, now)
 	}
-	if c.state == stateStandby {
-		k.standBy(c, now)
+	if c.state == standby {
+		k.inquire(c)
+		k.takeOverIfDue(c, now)
 	}
-	if c.state == stateStandby || c.state == stateActing {
+	if c.state.isHolding() {
 		k.claim(c)
 	}
-	if c.state == stateActing {
+	if c.state == acting {
 		k.judgeOwners(c, now)
-		k.adopt(c, now)
+		k.adopt(c)
+		k.forgetSettled(c)
 	}
-}
-
-func (k *Custodian) standBy(c *custody, now time.Time) {
-	for _, node := range slices.Clone(c.ahead) {
-		if !member.Lives(k.Routes.View(), node) {
-			c.skip(node, true)
-		} else if l := k.Links.Link(node); l.Queued() == 0 || l.Silence() < beatEvery {
-			k.send(node, record(envelope.KindInquiry, 0, c.name), nil)
-		}
-	}
-	if len(c.ahead) > 0 {
-		return
-	}
-	c.takeOver(now)
-	for _, r := range k.reports {
-		k.apply(c, r.Report, now)
-	}
-}
-
-// claim asks the owners about the open messages. A custodian that stands by asks too, or one slow
-// handler would keep all its copies charged.
-func (k *Custodian) claim(c *custody) {
-	claims := map[[2]member.ID]uint64{}
-	for _, h := range c.holdings {
-		if last := h.lastOpen(); last > 0 && member.Lives(k.Routes.View(), h.Owner) {
-			pair := [2]member.ID{h.Owner, h.Sender}
-			claims[pair] = max(claims[pair], last)
-		}
-	}
-	for pair, upto := range claims { // in any order
-		owner, sender := pair[0], pair[1]
-		if k.Links.Link(owner).Silence() < beatEvery {
-			k.send(owner, record(envelope.KindClaim, upto, sender), nil)
-		}
-	}
-}
-
-// judgeOwners stops waiting for the owners that are gone or silent.
-func (k *Custodian) judgeOwners(c *custody, now time.Time) {
-	view := k.Routes.View()
-	for _, h := range c.holdings {
-		last := h.lastOpen()
-		end, hasDeparted := view.End(h.Owner)
-		hasCrashed := hasDeparted && end != member.Exited || member.StatusIn(view, h.Owner) == member.Down
-		switch {
-		case last == 0:
-		case member.Lives(view, h.Owner) && now.Sub(h.heard) >= k.DeliverWithin:
-			k.Accounts.DropCharged(message.DropUnconfirmed, message.ErrUnconfirmed, h.take()...)
-		case member.Lives(view, h.Owner):
-			h.goneAt = time.Time{}
-		case hasCrashed || !h.goneAt.IsZero() && now.Sub(h.goneAt) >= grace:
-			h.doubt(hasCrashed)
-		case h.goneAt.IsZero():
-			h.goneAt = now
-		}
-	}
-}
-
-// adopt gives the routes the holdings without open messages, and ends the custody when all is settled.
-func (k *Custodian) adopt(c *custody, now time.Time) {
-	c.holdings = slices.DeleteFunc(c.holdings, func(h *held) bool {
-		isReady := h.lastOpen() == 0 && k.statuses == nil
-		if isReady && len(h.Items) > 0 {
-			c.adopted = append(c.adopted, adoption{h.Shard, k.Routes.Adopt(h.Shard, h.take())})
-		}
-		return len(h.Items) == 0
-	})
-	c.adopted = slices.DeleteFunc(c.adopted, func(a adoption) bool { return k.statuses == nil && k.Routes.IsSettled(a.shard, a.mark) })
-	if len(c.holdings)+len(c.adopted) == 0 {
-		k.end(c, stateDone, now)
+	if c.state == acting && c.count() == 0 {
+		k.end(c, settled, now)
 	}
 }
 
 // Abandon gives up all custodies when the node ends. The messages become dead letters if no other
-// custodian stands by. Records can still arrive afterwards, and must be ignored: an emptied custody
-// would seem done, and the others would drop their copies.
+// custodian will send or report them. Records can still arrive afterwards, and must be ignored: an
+// emptied custody would seem settled, and the others would drop their copies.
 func (k *Custodian) Abandon() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -393,12 +216,10 @@ func (k *Custodian) Abandon() {
 		k.timer.Stop()
 	}
 	for _, c := range k.custodies { // in any order
-		hasSuccessor := slices.ContainsFunc(c.followers, func(node member.ID) bool { return member.Stays(k.Routes.View(), node) })
-		for _, m := range c.takeAll() {
-			k.Accounts.Refund(&m)
-			if c.state == stateActing && !hasSuccessor {
-				k.Accounts.Drop(&m, message.DropUnconfirmed, message.ErrEnded)
-			}
+		if isLast := c.state.isHolding() && !c.hasOtherCustodian(k.Routes.View(), k.Self); isLast {
+			k.Accounts.DropCharged(message.DropUnconfirmed, message.ErrEnded, c.takeAll()...)
+		} else {
+			k.refund(c.takeAll())
 		}
 	}
 }

@@ -9,94 +9,199 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
-type state uint8
+// A state is that of one custody on one node. It is also the token of a record of KindStatus.
+type state uint64
 
 const (
-	stateReceiving state = iota
-	stateStandby
-	stateActing
-	stateRefused
-	stateDone
+	receiving state = iota + 1 // the node takes custodies, but has no complete copy of this one
+	standby
+	acting
+	withdrawn // the node has never sent these messages, and never will
+	settled   // no message is left
+	replaced  // the acting custodian has left, and its own custody has the rest
 )
+
+func (s state) isHolding() bool { return s == standby || s == acting }
+
+// isFinal reports whether the custody has ended on all nodes.
+func (s state) isFinal() bool { return s == settled || s == replaced }
 
 // A custody is this node's copy of one leaving node's messages. It does no I/O.
 type custody struct {
 	name  member.ID
 	state state
-	since time.Time // when the last record of its transfer arrived, or when it ended
+	since time.Time // when the last record of a transfer arrived, or when the custody ended here
+	terms
 
+	// arriving has the incomplete transfers by their source. Several custodians can leave at once.
+	arriving map[member.ID][]*held
 	holdings []*held
-	adopted  []adoption // the holdings that this node has begun to send by itself
+	adopted  map[int][]key // by shard, the unsettled messages that this node's routes have taken
 
-	line      []member.ID // all custodians, in order
-	ahead     []member.ID // those of them that may still act before this node
-	followers []member.ID // the other nodes that must hear of the end
-	isInDoubt bool        // one that was ahead may have sent the messages
+	goneAt map[member.ID]time.Time // when an owner or a custodian was first seen gone
+}
+
+// terms say when a custodian may act. They end each transfer.
+type terms struct {
+	line     []member.ID // the custodians in order, without those known to have withdrawn
+	replaces []member.ID // the older custodies that had these messages, and are not known to be replaced
 }
 
 type held struct {
 	message.Holding
-	heard  time.Time // the owner's last report, or the start of the wait for one
-	goneAt time.Time // when the owner was first seen gone; zero otherwise
+	heard time.Time // the owner's last report, or the start of the wait for one
 }
 
-type adoption struct {
-	shard int
-	mark  uint64
+// A key identifies a message in every copy.
+type key struct {
+	origin member.ID
+	shard  int
+	number uint64
 }
 
-func (c *custody) isOver() bool { return c.state == stateRefused || c.state == stateDone }
+func keyOf(shard int, m *message.Message) key { return key{*m.Origin, shard, m.Number} }
 
-// status returns what the custodian says about c.
-func (c *custody) status() status {
-	return [...]status{stateReceiving: willing, stateStandby: holding, stateActing: holding, stateRefused: refused, stateDone: done}[c.state]
+func newCustody(name member.ID, now time.Time) *custody {
+	return &custody{name: name, state: receiving, since: now}
 }
 
-// add takes the next message of the transfer, in which those of one holding come together.
-func (c *custody) add(one message.Holding) {
-	if n := len(c.holdings); n > 0 {
-		if last := c.holdings[n-1]; last.Sender == one.Sender && last.Owner == one.Owner && last.Shard == one.Shard {
+// add takes the next message of a transfer, in which those of one holding come together.
+func (c *custody) add(from member.ID, one message.Holding) {
+	all := c.arriving[from]
+	if n := len(all); n > 0 {
+		if last := all[n-1]; last.Sender == one.Sender && last.Owner == one.Owner && last.Shard == one.Shard {
 			last.Items = append(last.Items, one.Items...)
 			return
 		}
 	}
-	c.holdings = append(c.holdings, &held{Holding: one})
+	if c.arriving == nil {
+		c.arriving = map[member.ID][]*held{}
+	}
+	c.arriving[from] = append(all, &held{Holding: one})
 }
 
-// seal completes the transfer. self must be in the line.
-func (c *custody) seal(line []member.ID, self member.ID) {
-	at := slices.Index(line, self)
-	c.state, c.line = stateStandby, line
-	c.ahead, c.followers = slices.Clone(line[:at]), slices.Clone(line[at+1:])
+// seal makes a transfer this node's copy, and returns the messages of any other transfers.
+func (c *custody) seal(from member.ID, t terms) (surplus []message.Message) {
+	complete := c.arriving[from]
+	delete(c.arriving, from)
+	surplus = c.takeAll()
+	t.line = union(t.line, c.line) // those that have inquired already
+	c.state, c.terms, c.holdings = standby, t, complete
+	c.adopted, c.goneAt = map[int][]key{}, map[member.ID]time.Time{}
+	return surplus
 }
 
-// skip records that a custodian will not act, or not any more.
-func (c *custody) skip(node member.ID, mayHaveActed bool) {
-	if i := slices.Index(c.ahead, node); i >= 0 {
-		c.ahead = slices.Delete(c.ahead, i, i+1)
-		c.isInDoubt = c.isInDoubt || mayHaveActed
+// ahead returns the custodians that precede a node, which must be in the line.
+func (c *custody) ahead(node member.ID) []member.ID { return c.line[:slices.Index(c.line, node)] }
+
+// putAhead makes sure that first precedes second, if both are in the line. It moves only the node that
+// is not self, so that self keeps its order with all others.
+func (c *custody) putAhead(first, second, self member.ID) {
+	i, j := slices.Index(c.line, first), slices.Index(c.line, second)
+	switch {
+	case j < 0 || i <= j:
+	case first == self:
+		c.line = append(slices.Delete(c.line, j, j+1), second)
+	default:
+		c.line = slices.Insert(slices.Delete(c.line, i, i+1), j, first)
 	}
 }
 
+// isGone reports whether a node has ended, and its last records have had time to arrive through others.
+func (c *custody) isGone(view *member.View, node member.ID, now time.Time) bool {
+	if member.Lives(view, node) {
+		delete(c.goneAt, node)
+		return false
+	}
+	if _, wasSeen := c.goneAt[node]; !wasSeen {
+		c.goneAt[node] = now
+	}
+	return now.Sub(c.goneAt[node]) >= grace
+}
+
+// rivals returns the nodes that may be sending these messages, or may have caused others to send them.
+func (c *custody) rivals(self member.ID) []member.ID {
+	if len(c.replaces) > 0 {
+		return union(c.ahead(self), []member.ID{c.name})
+	}
+	return c.ahead(self)
+}
+
+// hasOtherCustodian reports whether a node stays to send the messages, or is ahead and will report their loss.
+func (c *custody) hasOtherCustodian(view *member.View, self member.ID) bool {
+	stays := func(node member.ID) bool { return node != self && member.Stays(view, node) }
+	lives := func(node member.ID) bool { return member.Lives(view, node) }
+	return slices.ContainsFunc(c.line, stays) || slices.ContainsFunc(c.ahead(self), lives)
+}
+
 // takeOver makes this node the acting custodian.
-func (c *custody) takeOver(now time.Time) {
-	c.state = stateActing
+func (c *custody) takeOver(isInDoubt bool, now time.Time) {
+	c.state = acting
 	for _, h := range c.holdings {
 		h.heard = now
 		for i := range h.Items {
-			if c.isInDoubt {
+			if isInDoubt {
 				h.Items[i].Flags |= envelope.FlagRepeat
 			}
 		}
 	}
 }
 
+// plainHoldings returns the messages that have not been adopted.
+func (c *custody) plainHoldings() (all []message.Holding) {
+	for _, h := range c.holdings {
+		all = append(all, h.Holding)
+	}
+	return all
+}
+
+// count returns the number of unsettled messages.
+func (c *custody) count() (n int) {
+	for _, h := range c.holdings {
+		n += len(h.Items)
+	}
+	for _, keys := range c.adopted {
+		n += len(keys)
+	}
+	return n
+}
+
+// unsettled returns the keys of those messages.
+func (c *custody) unsettled() (all []key) {
+	for _, h := range c.holdings {
+		for i := range h.Items {
+			all = append(all, keyOf(h.Shard, &h.Items[i].Message))
+		}
+	}
+	for _, keys := range c.adopted { // in any order
+		all = append(all, keys...)
+	}
+	return all
+}
+
+// keepOnly removes and returns the messages that are not among the unsettled ones.
+func (c *custody) keepOnly(unsettled map[key]bool) (removed []message.Message) {
+	for _, h := range c.holdings {
+		h.Items = slices.DeleteFunc(h.Items, func(item message.Item) bool {
+			isSettled := !unsettled[keyOf(h.Shard, &item.Message)]
+			if isSettled {
+				removed = append(removed, item.Message)
+			}
+			return isSettled
+		})
+	}
+	return removed
+}
+
 // takeAll removes and returns the messages that have not been adopted.
 func (c *custody) takeAll() (all []message.Message) {
+	for _, transfer := range c.arriving { // in any order
+		c.holdings = append(c.holdings, transfer...)
+	}
 	for _, h := range c.holdings {
 		all = append(all, h.take()...)
 	}
-	c.holdings = nil
+	c.arriving, c.holdings, c.adopted = nil, nil, nil
 	return all
 }
 
@@ -156,4 +261,8 @@ func (h *held) doubt(hasCrashed bool) {
 func union(a, b []member.ID) []member.ID {
 	added := slices.DeleteFunc(slices.Clone(b), func(node member.ID) bool { return slices.Contains(a, node) })
 	return slices.Concat(a, added)
+}
+
+func without(nodes []member.ID, node member.ID) []member.ID {
+	return slices.DeleteFunc(nodes, func(other member.ID) bool { return other == node })
 }

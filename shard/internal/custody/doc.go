@@ -5,28 +5,40 @@
 //
 //	leaving node                    custodian
 //	    -- Offer ---------------------->
-//	    <------------- Status: willing --
+//	    <----------- Status: receiving --
 //	    -- Entrusted, for each message ->
 //	    -- Seal, with the line --------->
-//	    <------------- Status: holding --
+//	    <--- Status: acting or standby --
 //
 // Each custodian sends a Claim to each owner that has open messages, and repeats it. The owner answers
 // with a report, and the custodian drops what has been handled. Once a shard has no open message left,
-// the acting custodian adopts the rest, and sends them as its own under their original identity. When
-// those are settled, it tells the line that the custody is done, and the others drop their copies.
+// the acting custodian adopts the rest, and sends them as its own under their original identity.
 //
-// A custodian that stands by sends an Inquiry to those ahead of it. It takes over when each of them
-// has refused the custody or is gone. One that is gone may have sent the messages, so they are
+// A custodian that stands by sends an Inquiry to those ahead of it. The acting one answers with the
+// messages that are still unsettled, and the inquirer drops its other copies. A standby takes over when
+// each node ahead has withdrawn or is gone. One that is gone may have sent the messages, so they are
 // then all marked as repeats.
+//
+// # Custodians that leave
+//
+// An acting custodian makes the rest a part of its own custody, and then announces that the old one is
+// replaced. Its successor waits for that news. If the news never comes, the old line may be sending the
+// same messages, so the successor marks them as repeats too.
+//
+// A standby extends the line with its own custodians, gives them its copy, and withdraws. Several can do
+// so at once, and a node keeps only the first complete copy. Their lines may differ in order, so that two
+// standbys could wait for each other. A standby therefore lets an inquirer with a lower ID pass.
 //
 // # The states of a custody on one node
 //
-//	receiving -> standby   the Seal has arrived
-//	receiving -> refused   there is no room, or the next in the line has asked and the Seal is overdue
-//	standby -> acting      nobody is ahead any more
-//	receiving -> done      the news of its end has overtaken the transfer
-//	standby -> done        one that is ahead has finished
-//	acting -> done         all is settled, or this node has left and has passed the rest on
+//	receiving -> standby     a Seal has arrived
+//	receiving -> withdrawn   there is no room, or a node behind has asked and the Seal is overdue
+//	standby -> acting        no node can be sending the messages any more
+//	standby -> withdrawn     this node has left, and has passed its copy on
+//	acting -> settled        no message is left
+//	acting -> replaced       this node has left, and has passed the rest on
+//
+// The last two states are final. A node that hears of one enters it from any other state, and tells its line.
 //
 // # Locks
 //

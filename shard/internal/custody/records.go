@@ -11,21 +11,20 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/message"
 )
 
-// A status is a custodian's statement about one custody. It is the token of a record of KindStatus.
-type status uint64
-
-const (
-	willing status = iota + 1 // it takes custodies, and may be receiving this one
-	holding
-	refused // it has never acted on this one, and never will
-	done
-)
-
 // A custody is named after the node that has made it, because a node leaves only once. All records but a
 // Claim have that name after their token.
 
 func record(kind call.Kind, token uint64, name member.ID) []byte {
 	return fields.AppendNode(call.AppendHeader(nil, kind, token), name)
+}
+
+// status returns the record of KindStatus with the custody's state on this node.
+func (c *custody) status() []byte {
+	head := record(envelope.KindStatus, uint64(c.state), c.name)
+	if c.state.isFinal() {
+		return appendTerms(head, c.terms)
+	}
+	return head
 }
 
 // appendItem encodes the rest of a record of KindEntrusted, up to the payload. Its token is the item's.
@@ -53,6 +52,9 @@ func parseItem(token uint64, in *fields.Reader) (message.Holding, error) {
 	if err != nil {
 		return h, err
 	}
+	if request.Origin == nil {
+		return h, envelope.ErrEnvelope
+	}
 	h.Shard = request.Shard
 	h.Items = []message.Item{{Token: token, Message: message.Message{
 		ID: string(id), Payload: append([]byte{}, payload...), Size: len(id) + len(payload), Tag: message.NewTag(observe.Metadata(request.Metadata)),
@@ -61,19 +63,57 @@ func parseItem(token uint64, in *fields.Reader) (message.Holding, error) {
 	return h, nil
 }
 
-func appendLine(dst []byte, line []member.ID) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(line)))
-	for _, node := range line {
+func appendNodes(dst []byte, nodes []member.ID) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(nodes)))
+	for _, node := range nodes {
 		dst = fields.AppendNode(dst, node)
 	}
 	return dst
 }
 
-func parseLine(in *fields.Reader) (line []member.ID, err error) {
+func readNodes(in *fields.Reader) (nodes []member.ID) {
 	for range in.Count(1 + 2 + 8) {
-		line = append(line, in.Node())
+		nodes = append(nodes, in.Node())
 	}
-	return line, envelope.Malformed(in.End())
+	return nodes
+}
+
+// appendTerms encodes the rest of a Seal, or of a Status with a final state.
+func appendTerms(dst []byte, t terms) []byte {
+	return appendNodes(appendNodes(dst, t.line), t.replaces)
+}
+
+func parseTerms(in *fields.Reader) (terms, error) {
+	t := terms{line: readNodes(in), replaces: readNodes(in)}
+	return t, envelope.Malformed(in.End())
+}
+
+// appendKeys encodes the optional rest of an acting custodian's Status. A key has its origin and
+// shard only if they differ from those of the previous one.
+func appendKeys(dst []byte, keys []key) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(keys)))
+	for i, k := range keys {
+		differs := i == 0 || k.origin != keys[i-1].origin || k.shard != keys[i-1].shard
+		dst = fields.AppendBool(dst, differs)
+		if differs {
+			dst = binary.AppendVarint(fields.AppendNode(dst, k.origin), int64(k.shard))
+		}
+		dst = binary.AppendUvarint(dst, k.number)
+	}
+	return dst
+}
+
+func parseKeys(in *fields.Reader) (map[key]bool, error) {
+	keys := map[key]bool{}
+	var k key
+	for range in.Count(2) {
+		if differs := in.Bool(); differs {
+			k.origin, k.shard = in.Node(), int(in.Int())
+		}
+		k.number = in.Uint()
+		keys[k] = true
+	}
+	return keys, envelope.Malformed(in.End())
 }
 
 // ParseClaim decodes the body of a record of KindClaim, whose token is the highest of the sender's

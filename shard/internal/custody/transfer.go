@@ -44,9 +44,9 @@ func Candidates(v *member.View) (nodes []member.ID) {
 func (k *Custodian) Leave() (hasCustodies bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.statuses = map[statusKey]status{}
+	k.answers = map[member.ID]state{}
 	for _, c := range k.custodies {
-		hasCustodies = hasCustodies || c.state == stateStandby || c.state == stateActing
+		hasCustodies = hasCustodies || c.state.isHolding()
 	}
 	return hasCustodies
 }
@@ -60,8 +60,8 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 		for ; asked < min(len(candidates), Custodians*waves); asked++ {
 			k.send(candidates[asked], record(envelope.KindOffer, 0, k.Self), nil)
 		}
-		line = k.having(candidates[:asked], k.Self, willing)
-		allHaveAnswered := len(line)+len(k.having(candidates[:asked], k.Self, refused)) == len(candidates)
+		line = k.having(candidates[:asked], receiving)
+		allHaveAnswered := len(line)+len(k.having(candidates[:asked], withdrawn)) == len(candidates)
 		isEnough := len(line) >= Custodians || len(line) > 0 && waves > 1 && asked == len(candidates) || len(line) > 0 && waves > 2
 		if isEnough || allHaveAnswered || !wake.Sleep(ctx, pollEvery) {
 			return line[:min(len(line), Custodians)]
@@ -69,62 +69,69 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	}
 }
 
-// having returns the nodes whose last statement about a custody is one of those given.
-func (k *Custodian) having(nodes []member.ID, name member.ID, statements ...status) []member.ID {
+// having returns the nodes whose last answer about this node's custody is one of the given states.
+func (k *Custodian) having(nodes []member.ID, states ...state) []member.ID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(nodes), func(node member.ID) bool {
-		return !slices.Contains(statements, k.statuses[statusKey{node, name}])
-	})
+	return slices.DeleteFunc(slices.Clone(nodes), func(node member.ID) bool { return !slices.Contains(states, k.answers[node]) })
 }
 
 // Transfer copies this node's holdings to the line, together with the custodies that it has. It
 // reports whether a custodian has taken them. The caller still has to refund or drop own.
 func (k *Custodian) Transfer(ctx context.Context, line []member.ID, own []message.Holding) (isHeld bool) {
-	acting := k.copyCustodies(line, own)
+	passedOn := k.copyCustodies(line, own)
 	for {
-		holders := k.having(line, k.Self, holding, done)
-		allHaveAnswered := len(holders)+len(k.having(line, k.Self, refused)) == len(line)
+		isHeld = len(k.having(line, standby, acting, settled, replaced)) > 0
+		allHaveAnswered := len(k.having(line, receiving)) == 0
 		if allHaveAnswered || !wake.Sleep(ctx, pollEvery) {
-			isHeld = len(holders) > 0
 			break
 		}
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, c := range acting {
-		if isHeld && !c.isOver() {
-			c.followers = union(c.followers, line) // they pass the news on
-			k.end(c, stateDone, time.Now())
-		}
+	if isHeld {
+		k.endAll(passedOn)
+	}
+	for _, node := range line { // the copies of other custodies follow the Seal
+		k.Links.Link(node).Flush(ctx, func(time.Duration) bool { return false })
 	}
 	return isHeld
 }
 
-// copyCustodies sends the records of a transfer, and returns the custodies in which this node acts.
-// Those become a part of its own. One in which it stands by keeps its name, and gets a longer line.
-func (k *Custodian) copyCustodies(line []member.ID, own []message.Holding) (acting []*custody) {
+func (k *Custodian) endAll(passedOn map[*custody]state) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, c := range k.custodies { // in any order
-		var holdings []message.Holding
-		for _, h := range c.holdings {
-			holdings = append(holdings, h.Holding)
-		}
-		switch c.state {
-		case stateActing:
-			own, acting = append(own, holdings...), append(acting, c)
-		case stateStandby:
-			longer := union(c.line, line)
-			k.copy(c.name, holdings, longer, longer[len(c.line):])
-		case stateReceiving, stateRefused, stateDone:
+	for c, last := range passedOn { // in any order
+		if c.state.isHolding() {
+			k.end(c, last, time.Now())
 		}
 	}
-	k.copy(k.Self, own, line, line)
-	return acting
 }
 
-func (k *Custodian) copy(name member.ID, holdings []message.Holding, line, to []member.ID) {
+// copyCustodies sends the records of a transfer. It returns this node's custodies, each with the state in
+// which it ends here if the transfer succeeds. One in which this node acts becomes a part of its own. One
+// in which it stands by keeps its name, and gets a longer line.
+func (k *Custodian) copyCustodies(line []member.ID, own []message.Holding) (passedOn map[*custody]state) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	passedOn = map[*custody]state{}
+	ownTerms := terms{line: line}
+	for _, c := range k.custodies { // in any order
+		if c.state == acting {
+			own, ownTerms.replaces = append(own, c.plainHoldings()...), append(ownTerms.replaces, c.name)
+			c.line, passedOn[c] = union(c.line, line), replaced
+		}
+	}
+	k.copy(k.Self, own, ownTerms, line) // these go first, because time is short and nobody else can send them
+	for _, c := range k.custodies {     // in any order
+		if c.state == standby {
+			known := len(c.line)
+			c.line, passedOn[c] = union(c.line, line), withdrawn
+			k.copy(c.name, c.plainHoldings(), c.terms, c.line[known:])
+		}
+	}
+	return passedOn
+}
+
+func (k *Custodian) copy(name member.ID, holdings []message.Holding, t terms, to []member.ID) {
 	for _, node := range to {
 		for i := range holdings {
 			h := &holdings[i]
@@ -133,6 +140,6 @@ func (k *Custodian) copy(name member.ID, holdings []message.Holding, line, to []
 				k.send(node, appendItem(record(envelope.KindEntrusted, item.Token, name), h, item), item.Payload)
 			}
 		}
-		k.send(node, appendLine(record(envelope.KindSeal, 0, name), line), nil)
+		k.send(node, appendTerms(record(envelope.KindSeal, 0, name), t), nil)
 	}
 }

@@ -106,6 +106,9 @@ func (q *Request) IsOrphaned() bool {
 func (q *Request) Adopt(m *message.Message) {
 	if q.peer.isGone() {
 		q.ask.Tracker.Abandon() // nobody waits for the reply
+		if q.origin != nil {    // the sender may have been a custodian, whose standby sends the message too
+			q.Doubt()
+		}
 	}
 	sender, _, number, _ := q.Identity()
 	m.Request = nil

@@ -80,8 +80,8 @@ func (r *Route) number(m *message.Message) {
 // IsSealed reports whether Entrust has taken messages.
 func (r *Route) IsSealed() bool { return r.isSealed }
 
-// Adopt queues the charged messages of a node that has left, and returns a mark for IsSettled. A Flush must follow.
-func (r *Route) Adopt(all []message.Message) (mark uint64) {
+// Adopt queues the charged messages of a node that has left. A Flush must follow.
+func (r *Route) Adopt(all []message.Message) {
 	r.Pause()
 	r.out.inspect(func(*window) {}) // a sender that had seen the route open has now taken its serial
 	for _, m := range all {
@@ -92,5 +92,22 @@ func (r *Route) Adopt(all []message.Message) (mark uint64) {
 		r.recalled.Push(m)
 	}
 	r.out.sender.Touch()
-	return r.LastSerial()
+}
+
+// VisitAdopted calls visit for each unsettled message that another node has sent first.
+func (r *Route) VisitAdopted(visit func(*message.Message)) {
+	r.out.inspect(func(w *window) {
+		for m := range w.all {
+			if m.Origin != nil {
+				visit(&m.Message)
+			}
+		}
+	})
+	for _, queue := range [][]message.Message{r.recalled.All(), r.backlog.All()} {
+		for i := range queue {
+			if queue[i].Origin != nil {
+				visit(&queue[i])
+			}
+		}
+	}
 }
