@@ -66,6 +66,5 @@
 //
 // # Extension API
 //
-// [Node.Component], [Node.Expect], [Node.Awaits], [Node.Redirect] and [Node.Replier] are for
-// packages such as shard. Applications do not need them.
+// [Node.Component] is for packages that extend a node, such as shard. Applications do not need it.
 package troupe

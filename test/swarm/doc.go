@@ -49,38 +49,38 @@
 //   - Nothing waits for a mutex that is held across a call of the store, since every call takes time.
 //
 // Beside those requests, every node sends sequences of numbered messages, most densely when a fault
-// begins or a shard moves. Trips are runs that log each of their steps. The numbers below are those of
-// docs/reference/guarantees.md:
+// begins or a shard moves. Trips are runs that log each of their steps. These checks cover the
+// guarantees that docs/reference/guarantees.md lists:
 //
-//   - 1, 4, 12: An entity and the singleton have one instance, and one side of a partition survives. Every
+//   - An entity and the singleton have one instance, and one side of a partition survives. Every
 //     node keeps calling them during faults. Only a node that is dead, frozen or paused at that moment may
 //     still have an instance that was replaced, and a paused one must not give it new messages. So may a node
 //     that has lost its ring lease, once the lease's margin has passed and while a callback misbehaves.
-//   - 2: The database accepts no write of a former owner once a new one has read the entity.
-//   - 5 to 8: A plain message is first handled in the order sent. It is
+//   - The database accepts no write of a former owner once a new one has read the entity.
+//   - A plain message is first handled in the order sent. It is
 //     lost only if that is reported or its sender fails, and a graceful move never repeats it.
-//   - 8, 36, 102: What OutcomeOf, a gateway's status and UndoOutcome report agrees with the entity's log.
-//   - 13: A second cluster forms only beside members that have lost both their links and the store.
+//   - What OutcomeOf, a gateway's status and UndoOutcome report agrees with the entity's log.
+//   - A second cluster forms only beside members that have lost both their links and the store.
 //     Only the views of those members may lack its changes.
-//   - 14: A node is downed only after a link or a process has failed. While the store answers, no member
+//   - A node is downed only after a link or a process has failed. While the store answers, no member
 //     stays unreachable for more than a minute.
-//   - 18, 40: At the moment of a reply, a message or an after-commit effect, the database has the change.
-//   - 19, 37: Duplicates take effect once and get the first reply, whether they race it or come late. An
+//   - At the moment of a reply, a message or an after-commit effect, the database has the change.
+//   - Duplicates take effect once and get the first reply, whether they race it or come late. An
 //     HTTP key is the same in quotes, and belongs to its caller. A key that was rejected stays rejected.
-//   - 21, 22: Durable messages keep their order across nodes, temporary errors and a bulk retry. Nothing
+//   - Durable messages keep their order across nodes, temporary errors and a bulk retry. Nothing
 //     runs before it is due, and a reminder follows the messages that were stored before then, unless
 //     those have been failing for long.
 //     A message is taken for poison only if three hosts of its entity have failed while it waited.
 //     One that always panics gets its ten attempts, and one that meets an outage is never given up.
-//   - 23: A projection skips no event, although its handler fails or panics in the middle of batches.
-//   - 30: A task that uses up its attempts gives one error, or one dead letter if no method awaits it.
-//   - 31: Requests between entities are applied once and in order, and each is answered once.
-//   - 43, 44: A step has one key and one result, and is not executed once that is stored. Signals keep
+//   - A projection skips no event, although its handler fails or panics in the middle of batches.
+//   - A task that uses up its attempts gives one error, or one dead letter if no method awaits it.
+//   - Requests between entities are applied once and in order, and each is answered once.
+//   - A step has one key and one result, and is not executed once that is stored. Signals keep
 //     their order, and one that precedes a timeout wins.
-//   - 47: Compensations run once, to their end and in reverse order, also across a stall. A success runs
+//   - Compensations run once, to their end and in reverse order, also across a stall. A success runs
 //     only those of Finally, and a termination none.
-//   - 65: Exactly those attempts of SQL steps have committed whose results the run has got.
-//   - 78: A transaction's messages and overlapping calls keep their order, and a participant finds its
+//   - Exactly those attempts of SQL steps have committed whose results the run has got.
+//   - A transaction's messages and overlapping calls keep their order, and a participant finds its
 //     caller's changes in an index.
 //
 // # TestLifetime
