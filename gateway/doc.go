@@ -24,7 +24,8 @@
 //
 // A path's wildcard is the ID of the entity or run. Several wildcards are joined by entity.JoinID,
 // and all routes of a type must have as many. [FromPath] makes one a part of the argument instead.
-// Like http.ServeMux, these functions panic if a route is invalid or overlaps another.
+// Like http.ServeMux, these functions panic if a route is invalid or overlaps another. If the route
+// waits for entity.Join, that returns an error instead, which lists all such routes.
 //
 // # Which options apply where
 //

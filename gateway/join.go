@@ -30,6 +30,22 @@ func (r unboundRoute) notJoined() error {
 	return fmt.Errorf("gateway: route %q: %w: pass its type or workflow to entity.Join too", r.path, entity.ErrNotJoined)
 }
 
+// bind adds the route, or returns why it cannot.
+func (r unboundRoute) bind(ctx context.Context) (err error) {
+	defer func() {
+		p := recover()
+		if invalid, isInvalid := p.(routeError); isInvalid {
+			err = invalid
+		} else if p != nil {
+			panic(p)
+		}
+	}()
+	if isJoined := r.add(ctx); !isJoined {
+		return r.notJoined()
+	}
+	return nil
+}
+
 // whenJoined adds a route as soon as its target has a node. A route also waits if an earlier one
 // does, because some routes must follow others, as that of Run follows that of Status.
 //
@@ -85,10 +101,15 @@ func (a *API) join(ctx context.Context, host entity.Host) error {
 	}
 	waiting := a.unbound
 	a.unbound = nil
+	var failures []error
 	for i, r := range waiting {
-		if isJoined := r.add(ctx); !isJoined {
-			a.unbound = waiting[i:]
-			return r.notJoined()
+		err := r.bind(ctx)
+		failures = append(failures, err)
+		if errors.Is(err, entity.ErrNotJoined) { // a later Join may bind the rest, in their order
+			a.unbound = append(a.unbound, waiting[i:]...)
+			break
+		} else if err != nil {
+			a.unbound = append(a.unbound, r)
 		}
 	}
 	for _, r := range a.allRoutes() {
@@ -96,7 +117,7 @@ func (a *API) join(ctx context.Context, host entity.Host) error {
 			r.series = a.record.Series(outcomes.Route, r.call.Type, r.pattern)
 		}
 	}
-	return nil
+	return errors.Join(failures...)
 }
 
 // refuseUnbound fails every request of an API that was not joined, because a 404 would hide that mistake.

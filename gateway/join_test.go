@@ -125,10 +125,22 @@ func TestAnEntityTypeCannotPassForAQuery(t *testing.T) {
 	api := gateway.New(gateway.AllowAll)
 	gateway.Query(api, "/top", func(context.Context, string, entity.None) (int, error) { return 0, nil })
 	gateway.Get(api, "/queries/{id}", queries, read)
-	defer func() {
-		if p := fmt.Sprint(recover()); !strings.Contains(p, "separate APIs") {
-			t.Errorf("the panic is %s; want a refusal of the route", p)
+	if _, err := entity.Join(t.Context(), sandboxOf(t), entity.Sharding{}, queries, api); !strings.Contains(fmt.Sprint(err), "separate APIs") {
+		t.Errorf("Join: %v; want a refusal of the route", err)
+	}
+}
+
+func TestJoinListsEveryInvalidRoute(t *testing.T) {
+	api := gateway.New(func(*http.Request, gateway.Call) error { return nil })
+	api.Log = slog.New(slog.DiscardHandler)
+	gateway.Get(api, "/first/{id}", Carts, Items)
+	gateway.Get(api, "/valid/{id}", Carts, Items, gateway.Reauthorize())
+	gateway.Get(api, "/second/{id}", Carts, Items)
+	_, err := entity.Join(t.Context(), sandboxOf(t), entity.Sharding{}, api, Carts)
+	for text, want := range map[string]bool{"/first/": true, "/valid/": false, "/second/": true, "gateway.Reauthorize()": true} {
+		if strings.Contains(fmt.Sprint(err), text) != want {
+			t.Errorf("Join: %v; want it to contain %q: %v", err, text, want)
 		}
-	}()
-	_, _ = entity.Join(t.Context(), sandboxOf(t), entity.Sharding{}, queries, api)
+	}
+	wantAnswer(t, api, "GET", "/valid/a", "", 500, "logged")
 }

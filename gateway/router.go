@@ -127,7 +127,12 @@ func (a *API) pathFor(r *route, verb, text string) *path {
 	return p
 }
 
-func (r *route) refuse(why string) { panic(fmt.Sprintf("gateway: route %q: %s", r.pattern, why)) }
+// A routeError is the value with which adding an invalid route panics. entity.Join returns it instead.
+type routeError struct{ pattern, why string }
+
+func (e routeError) Error() string { return fmt.Sprintf("gateway: route %q: %s", e.pattern, e.why) }
+
+func (r *route) refuse(why string) { panic(routeError{r.pattern, why}) }
 
 // segmentsOf splits a path at the slashes that the client did not escape.
 func segmentsOf(u *url.URL) []string {
