@@ -3,18 +3,15 @@ package gateway
 import (
 	"cmp"
 	"context"
-	_ "embed"
 	"errors"
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -134,7 +131,7 @@ func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 	case errors.Is(err, entity.ErrNoCaller):
 		p.Status, p.Detail = http.StatusUnauthorized, "the run was started without valid credentials"
 	default:
-		p.Detail = cmp.Or(applicationErrorIn(err), refusalIn(err))
+		p.Detail = cmp.Or(runlog.ApplicationErrorIn(err), refusalIn(err))
 	}
 	for _, m := range x.route.errors {
 		if errors.Is(err, m.err) {
@@ -160,26 +157,6 @@ func refusalIn(err error) string {
 		return "another run that it needs was started with a different input"
 	}
 	return ""
-}
-
-// runtimeErrors has the texts of the runtime's own constants, one on each line. Within a run's error they are
-// about some call of that run, but a client would take them for the outcome of its own request. A stored error
-// keeps only the text of a constant, and an application's texts may have the same prefixes, such as "store: ".
-//
-//go:embed runtime_errors.txt
-var runtimeErrors string
-
-// applicationErrorIn returns the text of the first entity.Error in err that is not the runtime's, or "".
-func applicationErrorIn(err error) (text string) {
-	listed := strings.FieldsFunc(runtimeErrors, unicode.IsControl)
-	errtree.Walk(err, func(part error) bool {
-		constant, _ := errors.AsType[entity.Error](part)
-		if text == "" && constant != entity.ErrTemporary && !slices.Contains(listed, string(constant)) {
-			text = string(constant)
-		}
-		return text == ""
-	})
-	return text
 }
 
 // acceptRun answers 202 with the URL of the run's status, if a route has one. That of the same path comes first.

@@ -3,6 +3,8 @@
 package gateway_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -40,10 +43,11 @@ func runtimeErrors(t *testing.T) (texts []string) {
 }
 
 func TestTheListOfTheRuntimesErrorsIsComplete(t *testing.T) {
-	listed, err := os.ReadFile("runtime_errors.txt")
+	const file = "internal/workflows/runlog/runtime_errors.txt"
+	listed, err := os.ReadFile("../" + file)
 	for _, text := range runtimeErrors(t) {
 		if !strings.Contains(string(listed), text) {
-			t.Fatalf("add the line %q to runtime_errors.txt (%v)", text, err)
+			t.Fatalf("add the line %q to %s (%v)", text, file, err)
 		}
 	}
 }
@@ -72,4 +76,43 @@ func TestAFailedRunShowsTheApplicationsError(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTheRejectionOfARunHasNoInternalText(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const errJammed = entity.Error("the lock is jammed")
+		causes := map[string]error{
+			"rejected": fmt.Errorf("lock-7.internal: %w", errJammed),
+			"offline":  errors.New("dial lock-7.internal: no answer"),
+			"runtime":  fmt.Errorf("lock-7.internal: %w", entity.ErrNotFound),
+		}
+		rentals := workflow.New("rental", func(w workflow.Ctx, _ entity.None) (int, error) {
+			return workflow.Step(w, "unlock", func(context.Context) (int, error) { return 0, causes[w.ID()] }, entity.Attempts(1))
+		})
+		api := gateway.New(gateway.AllowAll)
+		gateway.Status(api, "/rentals/{id}", rentals, func(run workflow.Run, _ int) []string { return []string{string(run.Status), run.Rejection} })
+		gateway.Run(api, "/rentals/{id}", rentals)
+		if _, err := entity.Join(t.Context(), sandboxOf(t), entity.Sharding{}, api, rentals); err != nil {
+			t.Fatal(err)
+		}
+		for id, want := range map[string]string{"rejected": string(errJammed), "offline": "", "runtime": ""} {
+			wantAnswer(t, api, "POST", "/rentals/"+id, "", 422, want)
+			wantAnswer(t, api, "GET", "/rentals/"+id, "", 200, fmt.Sprintf(`["failed",%q]`, want))
+		}
+	})
+}
+
+func TestACallWithAnEmptyIDSaysSo(t *testing.T) {
+	orders := workflow.New("order", func(w workflow.Ctx, cart string) (entity.None, error) {
+		return workflow.Call(w, "reserve", Adjust, cart, Line{})
+	})
+	ctx, err := entity.Join(t.Context(), sandboxOf(t), entity.Sharding{}, Carts, orders)
+	if err = errors.Join(err, orders.Start(ctx, "o", "")); err != nil {
+		t.Fatal(err)
+	}
+	_, err = orders.Result(ctx, "o")
+	const want = `step "reserve": the ID of the entity that it calls is empty`
+	if !errors.Is(err, store.ErrBadArgument) || !strings.HasSuffix(err.Error(), want) || strings.Contains(err.Error(), "store") {
+		t.Errorf("got %v; want ErrBadArgument with the text %q", err, want)
+	}
 }

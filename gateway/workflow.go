@@ -65,7 +65,7 @@ func (a *API) addCommand(path string, r *route, argument reflect.Type, options [
 
 // Status exposes a run as a GET, which streams as that of [Get] does. An unknown run gets 404. The response
 // is what body returns; result is zero unless the run has succeeded. The texts of errors in a run may be
-// internal, so do not return it whole to clients that you do not trust.
+// internal, so do not return it whole to clients that you do not trust. Its field Rejection is meant for them.
 func Status[I, R, B any](api *API, path string, of workflow.Target[I, R], body func(run workflow.Run, result R) B, options ...Option) {
 	withRuns(api, path, of, func(runs *workflow.Runs[I, R]) {
 		api.addStatus(path, callOf(api, runs, "status"), runs.Manager, reflect.TypeFor[B](), options, func(ctx context.Context, id string, run workflow.Run) (_ any, err error) {

@@ -70,7 +70,7 @@ type Run struct {
 	Started    time.Time  `json:"started"`
 	Ended      time.Time  `json:"ended,omitzero"`
 	Cancelling bool       `json:"cancelling,omitempty"` // it was cancelled and has not finished
-	Error      string     `json:"error,omitempty"`      // why it does not go on, or else the function's error
+	Error      string     `json:"error,omitempty"`      // why it does not go on, or else the function's error; for operators
 	Pending    []StepInfo `json:"pending,omitempty"`    // the first 100 steps that have begun and not ended
 
 	Failing   bool            `json:"failing,omitempty"`  // a step, or an item of a sweep, is being retried
@@ -79,6 +79,11 @@ type Run struct {
 	Deadline  time.Time       `json:"deadline,omitzero"`
 	Continued int             `json:"continued,omitempty"` // how often
 	Untaken   int             `json:"untaken,omitempty"`   // signals, also after its end
+
+	// Rejection is the text of the application's entity.Error with which the run has failed, such as "insufficient funds".
+	// It is empty if the run has not failed, or has failed for another reason. Show it to clients instead of Error, which
+	// can have internal details, such as the name of a host.
+	Rejection string `json:"rejection,omitempty"`
 
 	// Divergence says how a replay has differed from the stored steps, and is empty if none has. See [Manager.Skip].
 	Divergence string `json:"divergence,omitempty"`
@@ -173,6 +178,9 @@ func summarize(h *runlog.History, _ entity.None) (Run, error) {
 	}
 	if h.Failure != nil {
 		r.Error = cmp.Or(r.Error, runlog.ErrorText(h.Failure.Error))
+	}
+	if r.Status == Failed {
+		r.Rejection = runlog.ApplicationErrorIn(runlog.ErrorOf(h.Outcome.Error))
 	}
 	if h.Status.Finished() {
 		r.Ended = runlog.TimeOf(h.Outcome.At)
