@@ -69,10 +69,11 @@ func checkout(w workflow.Ctx, order Order) (string, error) {
 type Progress struct {
 	Status workflow.Status `json:"status"`
 	Parcel string          `json:"parcel,omitempty"`
+	Reason string          `json:"reason,omitempty"`
 }
 
 func checkoutRoutes(api *gateway.API) {
-	progress := func(run workflow.Run, parcel string) Progress { return Progress{run.Status, parcel} }
+	progress := func(run workflow.Run, parcel string) Progress { return Progress{run.Status, parcel, run.Rejection} }
 	gateway.Start(api, "/users/{user}/orders/{order}", Checkouts)
 	gateway.Status(api, "/users/{user}/orders/{order}", Checkouts, progress, gateway.Reauthorize())
 	gateway.Signal(api, "/staff/orders/{customer}/{order}/shipped", Checkouts, Shipped)

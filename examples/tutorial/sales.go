@@ -40,7 +40,7 @@ func salesReport(ctx context.Context, n *app.Node, api *gateway.API) (entity.Joi
 	if err != nil {
 		return nil, err
 	}
-	gateway.Query(api, "/sales/{item}", func(ctx context.Context, item string, _ entity.None) (s Sales, err error) {
+	gateway.Query(api, "/staff/sales/{item}", func(ctx context.Context, item string, _ entity.None) (s Sales, err error) {
 		err = db.QueryRowContext(ctx, `SELECT coalesce(sum(sold), 0) FROM sales WHERE item = $1`, item).Scan(&s.Sold)
 		return s, err
 	})

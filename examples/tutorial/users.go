@@ -16,13 +16,13 @@ func (u User) CallerName() string { return u.Name }
 // accounts stands for your own check of credentials.
 var accounts = map[string]User{"ann:demo": {Name: "ann"}, "sam:demo": {Name: "sam", Staff: true}}
 
-func authenticate(r *http.Request, call gateway.Call) (User, error) {
+func authenticate(r *http.Request, _ gateway.Call) (User, error) {
 	name, password, _ := r.BasicAuth()
 	user, known := accounts[name+":"+password]
 	switch {
 	case !known:
 		return User{}, gateway.ErrUnauthenticated
-	case user.Staff, user.Name == r.PathValue("user"), call.Type == "query":
+	case user.Staff, user.Name == r.PathValue("user"):
 		return user, nil
 	}
 	return User{}, gateway.ErrForbidden
