@@ -76,11 +76,12 @@ func newAttempt(w *writerState, b *driver.Batch, hints *inboxHints, m mode) *att
 }
 
 // isShareable reports whether the attempt is expected to succeed quickly. A writer's first batch must create its row, and one
-// whose last failure is after the given time may fail again. One that checks a read of an index waits for that index's lock.
+// whose last failure is after the given time may fail again. A batch of transactions never shares a request,
+// because its node has already gathered those of all types.
 func (a *attempt) isShareable(failedAfter time.Time) bool {
 	timeout := a.batch.Timeout
 	usualTimeout := timeout <= 0 || timeout >= 2*sharedTimeout && timeout < batch.IsolatedTimeout
-	return usualTimeout && a.previous > 0 && !a.mayExist && !a.writer.failed.After(failedAfter)
+	return usualTimeout && !a.transacts && a.previous > 0 && !a.mayExist && !a.writer.failed.After(failedAfter)
 }
 
 // useShards finds the bindings of the batch's shards, and the position that each write's events follow.

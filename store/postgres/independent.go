@@ -7,7 +7,7 @@ type independent struct {
 	users   map[resource]user
 }
 
-// A resource is a writer, a transaction, or an entity, shard or index of a type.
+// A resource is a writer, or an entity or shard of a type.
 type resource struct {
 	kind      resourceKind
 	typ, name string
@@ -17,10 +17,8 @@ type resourceKind uint8
 
 const (
 	aWriter resourceKind = iota
-	aTransaction
 	anEntity
 	aShard
-	anIndex
 )
 
 type user struct {
@@ -40,21 +38,12 @@ func (all *independent) add(a *attempt) bool {
 		all.users[r] = user{a, earlier.changes || changes}
 	}
 	use(resource{kind: aWriter, name: b.Writer}, true)
-	for _, read := range b.Reads { // a later attempt may change the index, because this one then counts as the first
-		fits = fits && !all.users[resource{anIndex, read.Type, read.Range.Index}].changes
-	}
 	for _, shard := range a.unbound {
 		use(resource{aShard, shard.tenure.Shard.Type, shard.tenure.Shard.ID}, true)
 	}
 	for i := range b.Writes {
 		w := &b.Writes[i]
 		use(resource{anEntity, w.Ownership.Shard.Type, w.Entity}, !w.Empty())
-		if a.transacts {
-			use(resource{kind: aTransaction, name: w.Transaction}, true)
-		}
-		for _, e := range w.Entries {
-			all.users[resource{anIndex, w.Ownership.Shard.Type, e.Index}] = user{a, true}
-		}
 	}
 	return fits
 }

@@ -134,14 +134,9 @@ func (r *request) addDependencies(a *attempt) {
 		r.indexes.add(lockOf(r.cluster, read.Type, read.Range.Index), true)
 		r.reads.row().index(i).indexRange(&r.payload, read.Type, read.Range).text(hex.EncodeToString([]byte(read.Digest)))
 	}
-	checked := map[driver.Promise]bool{}
 	for i := range a.batch.Writes {
 		w := &a.batch.Writes[i]
 		for _, p := range w.Promises {
-			if checked[p] && len(r.attempts) > 1 { // only a request with one part must name every refused write
-				continue
-			}
-			checked[p] = true
 			r.shards.add(p.Ownership, false, 0)
 			r.promises.row().index(i).text(driver.CommitKey(p.Name)).text(p.Ownership.Shard.Type).text(p.Entity).int(p.Seq)
 		}

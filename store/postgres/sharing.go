@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -77,13 +76,13 @@ func (s *sharedRequests) prepareCommits(calls []*batch.Call) func(context.Contex
 	var included []*batch.Call
 	var attempts []*attempt
 	others, timeout := independent{users: make(map[resource]user, 4*len(calls))}, s.timeout
-	for _, c := range readersFirst(calls) {
+	for _, c := range calls {
 		a := c.Item.(*attempt)
 		others.cluster = cmp.Or(others.cluster, a.batch.TypeID().Cluster)
 		fits := others.add(a)
 		if fits {
 			included, attempts = append(included, c), append(attempts, a)
-			timeout = min(timeout, max(a.batch.Timeout/2, sharedTimeout))
+			timeout = min(timeout, sharedPartOf(a.batch.Timeout))
 		}
 	}
 	r, q := newRequest(attempts...), s.script(timeout)
@@ -103,11 +102,8 @@ func (s *sharedRequests) prepareCommits(calls []*batch.Call) func(context.Contex
 	}
 }
 
-// readersFirst puts the commits that have read an index before the others, which may change it.
-func readersFirst(calls []*batch.Call) []*batch.Call {
-	place := func(c *batch.Call) int { return 1 - min(len(c.Item.(*attempt).batch.Reads), 1) }
-	return slices.SortedStableFunc(slices.Values(calls), func(a, b *batch.Call) int { return place(a) - place(b) })
-}
+// sharedPartOf returns how much of a batch's timeout a shared request may use.
+func sharedPartOf(timeout time.Duration) time.Duration { return max(timeout/2, sharedTimeout) }
 
 // A reading is one call's part of a read.
 type reading struct {

@@ -180,11 +180,11 @@ func TestAllKindsOfWriteShareARequest(t *testing.T) {
 	f, admin, fewest := newFleet(t, c), session(t, c), fleetSize
 	for range 10 {
 		must(t, errors.Join(f.commitRound(nil)...))
-		fewest = min(fewest, scalar[int](t, admin, `SELECT count(DISTINCT written) FROM journal_batches`))
+		fewest = min(fewest, scalar[int](t, admin, `SELECT count(DISTINCT written) FROM journal_batches WHERE writer::int < `+fmt.Sprint(fleetOwners)))
 	}
 	f.check()
 	if fewest != 1 {
-		t.Errorf("%d writers have needed at least %d transactions; want 1", fleetSize, fewest)
+		t.Errorf("%d writers have needed at least %d transactions; want 1", fleetOwners, fewest)
 	}
 	if n := scalar[int](t, admin, `SELECT count(*) - count(DISTINCT (shard, position)) FROM journal_events`); n != 0 {
 		t.Errorf("%d positions are repeated", n)
@@ -226,7 +226,7 @@ func TestOneWritersFailureIsNotShared(t *testing.T) {
 }
 
 // Each transaction adds an entity to an index only if that is empty, so they must not be checked against the same state.
-func TestTransactionsThatShareARequestStaySerializable(t *testing.T) {
+func TestConcurrentTransactionsStaySerializable(t *testing.T) {
 	f, errs := newFleet(t, fresh(t)), make([]error, fleetSize-fleetOwners)
 	together(t, &f.shared.commits, len(errs), func(i int) {
 		w := ofType(0, stateOf(fmt.Sprint(i, "/1"), 1))
@@ -236,34 +236,6 @@ func TestTransactionsThatShareARequestStaySerializable(t *testing.T) {
 	})
 	if left := slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, store.ErrAborted) }); len(left) != 1 || left[0] != nil {
 		t.Errorf("besides the aborted ones, the transactions have ended with %v; want one success", left)
-	}
-}
-
-// The readers count as earlier than the transaction that fills the index, whenever they arrive.
-func TestTransactionsThatHaveReadAnIndexShareARequest(t *testing.T) {
-	c := fresh(t)
-	f, admin, fewest := newFleet(t, c), session(t, c), fleetSize
-	for round := range int64(10) {
-		errs, index := make([]error, fleetSize-fleetOwners), fmt.Sprint("seat", round)
-		together(t, &f.shared.commits, len(errs), func(i int) {
-			w := ofType(0, stateOf(fmt.Sprint(i, "-", round, "/1"), 1))
-			w.Transaction, w.Results = w.Entity, markerOf(w.Entity)
-			b := driver.Batch{Writer: fmt.Sprint(fleetOwners + i), Previous: round + 1, Number: round + 2}
-			if i == 0 {
-				w.Entries = []driver.IndexEntries{{Index: index, Keys: []string{"a"}}}
-			} else {
-				b.Reads = []driver.IndexRead{{Type: "type0", Range: driver.IndexRange{Index: index, To: "z", Limit: 9}, Digest: driver.DigestRows(nil)}}
-			}
-			b.Writes = []driver.Write{w}
-			errs[i] = f.CommitAll(t.Context(), b)
-		})
-		if errors.Join(errs...) != nil { // the calls have not met, and a reader has come too late
-			break
-		}
-		fewest = min(fewest, scalar[int](t, admin, fmt.Sprint(`SELECT count(DISTINCT written) FROM journal_batches WHERE batch = `, round+2)))
-	}
-	if fewest != 1 {
-		t.Errorf("three transactions have needed at least %d requests; want 1", fewest)
 	}
 }
 

@@ -169,14 +169,22 @@ func (c *Combiner) dispatchLocked() {
 	}
 }
 
-// beginAfterYield lets the goroutines run that are ready, since they may add calls. A node with an idle processor does not wait.
-func (c *Combiner) beginAfterYield() {
+// YieldWhileBusy lets the goroutines run that are ready, since they may add work to a batch. It returns once it has
+// found none idleTurns times in a row, or after 5 ms. So a node with an idle processor does not wait.
+func YieldWhileBusy(idleTurns int) {
 	const idleTurn, atMost = 20 * time.Microsecond, 5 * time.Millisecond
-	for began, busy := time.Now(), true; busy && time.Since(began) < atMost; {
+	for began, idle := time.Now(), 0; idle < idleTurns && time.Since(began) < atMost; {
 		before := time.Now()
 		runtime.Gosched()
-		busy = time.Since(before) >= idleTurn
+		idle++
+		if time.Since(before) >= idleTurn {
+			idle = 0
+		}
 	}
+}
+
+func (c *Combiner) beginAfterYield() {
+	YieldWhileBusy(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.yielding = false

@@ -38,8 +38,8 @@ func (c *costs) worthWaiting() time.Duration {
 	return min(max(fixed+fixed/4, fixed*fixed/c.perRow), Slow)
 }
 
-// average moves a moving average towards a sample. An outlier counts as twice the average.
-func average(mean, sample time.Duration) time.Duration {
+// Average moves a moving average towards a sample. An outlier counts as twice the average.
+func Average(mean, sample time.Duration) time.Duration {
 	if mean == 0 {
 		return sample
 	}
@@ -53,9 +53,9 @@ func (c *costs) observe(r *request, now time.Time) {
 	c.fixed = cmp.Or(c.fixed, took)
 	slow := took > Slow+4*c.fixed
 	if r.rows <= 1 || took < c.fixed {
-		c.fixed = average(c.fixed, took)
+		c.fixed = Average(c.fixed, took)
 	}
-	c.perRow = average(c.perRow, took/time.Duration(max(r.rows, 1)))
+	c.perRow = Average(c.perRow, took/time.Duration(max(r.rows, 1)))
 	if c.alone == nil {
 		c.alone = map[Kind]time.Time{}
 	}

@@ -21,15 +21,21 @@ func OverlapFor(db any) time.Duration {
 	return 0
 }
 
-// Combining is embedded by a store that has a [Combiner] for its reads.
+// Combining is embedded by a store that has a [Combiner] for its reads, and that honors [IsMixed].
 type Combining struct{}
 
 func (Combining) combinesReads() {}
 
+// IsCombining reports whether a store embeds [Combining].
+func IsCombining(db any) bool {
+	_, ok := db.(interface{ combinesReads() })
+	return ok
+}
+
 // ReadOverlapFor is OverlapFor for loads. A store that embeds [Combining] decides itself how many requests they need, so a
 // queue before it must not keep them waiting behind a cold read.
 func ReadOverlapFor(db any) time.Duration {
-	if _, ok := db.(interface{ combinesReads() }); ok {
+	if IsCombining(db) {
 		return 2 * maxGather
 	}
 	return OverlapFor(db)

@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -79,6 +80,28 @@ func compatible(commits []*commit) int {
 		}
 	}
 	return len(commits)
+}
+
+// A batchRoom admits transactions to a batch until one does not fit.
+type batchRoom struct {
+	claims       claims
+	count, bytes int
+	closed       bool
+}
+
+func newBatchRoom() *batchRoom {
+	return &batchRoom{claims: claims{entities: map[entityName]*driver.Write{}, keys: map[[3]string]bool{}}}
+}
+
+// admit always accepts the first transaction.
+func (r *batchRoom) admit(c *commit) bool {
+	if r.closed {
+		return false
+	}
+	fits, isFirst := r.claims.add(c), r.count == 0
+	r.count, r.bytes = r.count+1, r.bytes+c.bytes
+	r.closed = !fits || r.count == batch.MaxItems || r.bytes >= batch.MaxBytes
+	return fits || isFirst
 }
 
 // fill adds the writes and reads of compatible commits to a batch. The holders of a shared lock confirm their entity once.

@@ -48,7 +48,8 @@ type committer struct {
 	shared   []*writer
 	slow     []*writer // several if the store commits each write on its own
 	retrying *writer
-	joint    []*writer // of transactions; the first hands each full batch to an idle one of the others
+	joint    []*writer   // of transactions; the first hands each full batch to an idle one of the others
+	node     *nodeWriter // sends the batches of the first of those; may be nil
 	solo     soloWriters
 	patience patience
 	intake   intake
@@ -79,7 +80,7 @@ func newCommitter(j *Journal) *committer {
 	if batch.IsSerial(j.db) || batch.IsPerEntity(j.db) {
 		processors = 1
 	}
-	c.width = newWidth(least, processors)
+	c.width, c.node = newWidth(least, processors), nodeWriterOf(j)
 	c.shared = make([]*writer, c.width.most)
 	for i := range c.shared {
 		c.shared[i] = newWriter(j, c, fmt.Sprint(group, "/", i))
@@ -185,17 +186,29 @@ func (c *committer) unlock() {
 // work is a writer's loop. It has a goroutine only while there are commits.
 func (c *committer) work(w *writer) {
 	stack.Grow()
-	for group := c.take(w, nil); len(group) > 0; group = c.take(w, group[:0]) {
+	for group := []*commit(nil); !w.joinsNode(); {
+		group = c.take(w, group[:0])
+		if len(group) == 0 {
+			return
+		}
 		began, work := time.Now(), c.queue.Work()
 		w.commit(group)
 		took := time.Since(began)
-		c.measure(w, group, work, took)
-		if !c.release(w, c.route(w, took)) {
+		if stillWriter := c.end(w, group, work, took); !stillWriter {
 			return
 		}
 		clear(group)
 		c.gather(w, took)
 	}
+	if mustWork := c.node.add(w); mustWork {
+		c.node.work()
+	}
+}
+
+// end follows a batch; see measure and release.
+func (c *committer) end(w *writer, group []*commit, work int, took time.Duration) (stillWriter bool) {
+	c.measure(w, group, work, took)
+	return c.release(w, c.route(w, took))
 }
 
 // measure tells admission control about a batch. work is that of the type when the batch began.

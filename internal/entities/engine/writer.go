@@ -40,7 +40,9 @@ type writer struct {
 	applied    atomic.Pointer[appliedBatch]
 	gathered   chan struct{} // of capacity 1
 
-	firstAttempt bool // of a solo writer's current write
+	firstAttempt bool      // of a solo writer's current write
+	isMixed      bool      // its current batch has the transactions of several types; see nodeWriter
+	aloneUntil   time.Time // it stays out of such batches
 
 	// The committer's mutex guards these.
 	waiting, flying []*commit
@@ -202,11 +204,18 @@ func (w *writer) attempt(group []*commit, b driver.Batch, timeout time.Duration)
 
 // commitTransactions makes one attempt. After an unknown outcome the writer takes a new name, as the store requires.
 func (w *writer) commitTransactions(b driver.Batch) error {
-	err := w.request(b, w.journal.db.CommitAll)
+	var err error
+	if w.isMixed {
+		err = w.requestMixed(b)
+	} else {
+		err = w.request(b, w.journal.db.CommitAll)
+	}
 	if err == nil || driver.Refused(err) {
 		return err
 	}
-	w.failing(err)
+	if !w.isMixed {
+		w.failing(err)
+	}
 	w.name = fmt.Sprint(w.role, "+", w.number)
 	return abandoned{error: err}
 }
