@@ -23,7 +23,7 @@ var anything = &schema{typ: reflect.TypeFor[any](), nullable: true}
 // A checker compares valid JSON with a schema. It changes the data where package json would misread it.
 type checker struct {
 	data    []byte
-	tokens  *json.Decoder
+	tokens  tokenizer
 	at      []string // the names and indexes that lead to the current value
 	lenient bool     // unknown fields are ignored
 	locate  bool     // decode each leaf, to find the one that package json has refused
@@ -53,8 +53,7 @@ func replace(data []byte, all []replacement) []byte {
 }
 
 func (c checker) check(data []byte, s *schema) error {
-	c.data, c.tokens = data, json.NewDecoder(bytes.NewReader(data))
-	c.tokens.UseNumber()
+	c.data, c.tokens = data, tokenizer{data: data}
 	_, err := c.value(s, false)
 	return err
 }
@@ -71,16 +70,16 @@ func (c *checker) refuse(format string, args ...any) error {
 }
 
 // since returns the name or value that was read after an offset.
-func (c *checker) since(offset int64) []byte {
-	return bytes.TrimLeft(c.data[offset:c.tokens.InputOffset()], " \t\r\n,:")
+func (c *checker) since(offset int) []byte {
+	return bytes.TrimLeft(c.data[offset:c.tokens.offset], " \t\r\n,:")
 }
 
 // value checks the next value and returns its JSON, or nil for null. optional says that it is a field that may be absent.
 func (c *checker) value(s *schema, optional bool) ([]byte, error) {
-	from := c.tokens.InputOffset()
-	token, err := c.tokens.Token()
-	if err != nil || len(c.at) > maxDepth {
-		return nil, c.refuse("nested more than %d deep", maxDepth) // the syntax is valid
+	from := c.tokens.offset
+	token := c.tokens.next()
+	if len(c.at) > maxDepth {
+		return nil, c.refuse("nested more than %d deep", maxDepth)
 	}
 	if token == nil {
 		return nil, c.null(s, optional)
@@ -171,7 +170,7 @@ func (c *checker) quoted(text string, s *schema) error {
 func (c *checker) decodeLeaf(data []byte, t reflect.Type) error {
 	err := json.Unmarshal(data, reflect.New(t).Interface())
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return c.refuse("at byte %d: %.80s does not fit the type %s", c.tokens.InputOffset(), mismatch.Value, mismatch.Type.Kind())
+		return c.refuse("at byte %d: %.80s does not fit the type %s", c.tokens.offset, mismatch.Value, mismatch.Type.Kind())
 	} else if err != nil && t == reflect.TypeFor[time.Time]() {
 		return c.refuse("expected an RFC 3339 time, such as 2026-01-31T15:04:05Z: %.200v", err)
 	} else if err != nil {
@@ -189,7 +188,7 @@ func (c *checker) makeInteger(number string) string {
 	if !ok || !n.IsInt() || n.Num().BitLen() > 64 || c.integers == nil {
 		return "number"
 	}
-	end := int(c.tokens.InputOffset())
+	end := c.tokens.offset
 	*c.integers = append(*c.integers, replacement{end - len(number), end, n.RatString()})
 	return "integer"
 }
@@ -201,7 +200,7 @@ func (c *checker) dropZeroFraction(number string) bool {
 	if !found || strings.Trim(fraction, "0") != "" {
 		return false
 	}
-	end, n := int(c.tokens.InputOffset()), len(fraction)+1
+	end, n := c.tokens.offset, len(fraction)+1
 	copy(c.data[end-n:end], strings.Repeat(" ", n))
 	return true
 }
@@ -232,10 +231,9 @@ func (c *checker) child(f field) error {
 
 func (c *checker) object(s *schema) error {
 	seen := map[string]bool{}
-	for c.tokens.More() {
-		from := c.tokens.InputOffset()
-		token, _ := c.tokens.Token() // the syntax is valid
-		name, _ := token.(string)
+	for c.tokens.more() {
+		from := c.tokens.offset
+		name, _ := c.tokens.next().(string)
 		ignored := c.lenient && s.form == structForm && s.byName[name] == nil
 		if seen[name] && !ignored {
 			return c.refuse("the field %.80q is repeated", name)
@@ -250,8 +248,8 @@ func (c *checker) object(s *schema) error {
 			return c.refuse("the field %q is missing", f.name)
 		}
 	}
-	_, err := c.tokens.Token()
-	return err
+	c.tokens.next()
+	return nil
 }
 
 // member checks the value that follows a name. key is that name in the data.
@@ -292,7 +290,7 @@ func (c *checker) array(s *schema) error {
 	if s.form == listForm {
 		item = s.elem
 	}
-	for ; c.tokens.More(); n++ {
+	for ; c.tokens.more(); n++ {
 		if err := c.child(field{name: strconv.Itoa(n), schema: item, required: true}); err != nil {
 			return err
 		}
@@ -300,8 +298,8 @@ func (c *checker) array(s *schema) error {
 	if s.form == listForm && s.typ.Kind() == reflect.Array && n != s.typ.Len() {
 		return c.refuse("expected %d items, not %d", s.typ.Len(), n)
 	}
-	_, err := c.tokens.Token()
-	return err
+	c.tokens.next()
+	return nil
 }
 
 func typeOf(token json.Token) string {
