@@ -43,10 +43,7 @@ func (s *Schema) rewrite(t *Type, data []byte, e edit) []byte {
 // has no item, if there is exactly one such field.
 func (s *Schema) resolve(t *Type, items []item) {
 	for i := range items {
-		key := s.Codec.keyText(items[i].key)
-		if at := slices.IndexFunc(t.Fields, func(f Field) bool { return f.Key == string(key) }); at >= 0 {
-			items[i].field = &t.Fields[at]
-		}
+		items[i].field = fieldWithKey(t, s.Codec.keyText(items[i].key))
 	}
 	for i := range items {
 		if items[i].field != nil {
@@ -88,16 +85,6 @@ func (s *Schema) Retag(data []byte) []byte {
 
 // unset reports whether an item is a known field with its zero value.
 func (it item) unset() bool { return it.field != nil && bytes.Equal(it.original, it.field.Zero) }
-
-// Compact removes the fields that have their zero value. The result decodes to the same value, and
-// does not change when the type gains a field that is not set.
-func (s *Schema) Compact(data []byte) []byte {
-	return s.rewrite(s.Root, data, func(_ *Type, fields []item) []item {
-		return slices.DeleteFunc(fields, func(it item) bool {
-			return it.unset() && !it.field.Needed || it.field != nil && it.field.Type.Kind == Struct && s.Codec.emptyMap(it.value)
-		})
-	})
-}
 
 // Expand adds the fields that [Schema.Compact] has removed, and any others that the type has gained since.
 func (s *Schema) Expand(data []byte) []byte {
