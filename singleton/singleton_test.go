@@ -211,6 +211,51 @@ func TestRole(t *testing.T) {
 	})
 }
 
+// During a deployment that changes Role, neither node is a candidate in the other's eyes.
+func TestNodesWithDifferentRolesRunOneInstance(t *testing.T) {
+	for _, joinsLate := range []bool{false, true} {
+		inWorld(t, troupe.Config{Roles: []string{"old"}}, func(w *world) {
+			old := w.up(9000)
+			w.at(w.join(old, singleton.Type[msg]{Role: "old"}), old, 20*time.Second)
+			w.cfg.Roles = []string{"new"}
+			next := w.up(9001)
+			if joinsLate {
+				time.Sleep(time.Minute)
+			}
+			s := w.join(next, singleton.Type[msg]{Role: "new"})
+			time.Sleep(2 * time.Minute)
+			w.at(s, old, time.Second)
+			if why := fmt.Sprint(s.Why()); !strings.Contains(why, "declares the singleton differently") {
+				t.Errorf("waits for %s; want the difference", why)
+			}
+			if err := old.Leave(w.t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			w.at(s, next, 20*time.Second)
+		})
+	}
+}
+
+func TestASilentNodeWithoutTheRoleDelaysNoHandoff(t *testing.T) {
+	for _, hasSingleton := range []bool{false, true} {
+		inWorld(t, troupe.Config{}, func(w *world) {
+			typ, edge := singleton.Type[msg]{Role: "office"}, w.up(9000)
+			if hasSingleton {
+				w.join(edge, typ)
+			}
+			w.cfg.Roles = []string{"office"}
+			first, second := w.up(9001), w.up(9002)
+			w.at(w.join(first, typ), first, time.Minute)
+			s := w.join(second, typ)
+			time.Sleep(time.Minute)
+			w.split([]*troupe.Node{edge}, []*troupe.Node{second})
+			go func() { _ = first.Leave(w.t.Context()) }()
+			time.Sleep(3 * time.Second)
+			w.at(s, second, time.Second)
+		})
+	}
+}
+
 // In a roll-out the older nodes do not have the singleton yet.
 func TestOldestNodeWithoutTheSingletonIsPassedOver(t *testing.T) {
 	inWorld(t, troupe.Config{}, func(w *world) {

@@ -73,8 +73,7 @@ func (c *Core) abandon() {
 // removed ones until their margin has passed.
 func (c *Core) missing(now time.Time) []member.ID {
 	awaited := func(m member.Member) bool {
-		mayRun := m.ID != c.self && c.claim.earlier.Has(m.ID) && c.mayHost(m)
-		return mayRun && !c.claim.granted[m.ID]
+		return m.ID != c.self && c.claim.earlier.Has(m.ID) && c.mayRun(m) && !c.claim.granted[m.ID]
 	}
 	ids := member.SelectIDs(c.view.Members, awaited)
 	for _, d := range c.gone.Gone() {
@@ -83,6 +82,14 @@ func (c *Core) missing(now time.Time) []member.ID {
 		}
 	}
 	return ids
+}
+
+// mayRun reports whether m could have an instance under its own declaration. A member that lacks the
+// role may have declared another one, so it counts until its declaration is known to be the same.
+func (c *Core) mayRun(m member.Member) bool {
+	differs, isKnown := c.differs[m.ID]
+	mayDiffer := differs || !isKnown
+	return c.mayHost(m) || mayDiffer && m.DataCenter == c.view.DataCenter
 }
 
 func (c *Core) granted(from member.ID, term Term) {

@@ -17,7 +17,9 @@ type Core struct {
 
 	heard  map[member.ID]bool // members that have said that they have the singleton
 	absent map[member.ID]bool // members that have said that they have not
-	top    uint64             // the highest number that was heard of
+	// differs has the members whose declaration is known, and says whether it differs from this node's.
+	differs map[member.ID]bool
+	top     uint64 // the highest number that was heard of
 
 	claim  *claim  // nil while this node does not ask to start
 	tenure *tenure // nil while it has no instance
@@ -34,7 +36,10 @@ type Core struct {
 
 // New makes the part of a node.
 func New(self member.ID, set Settings) *Core {
-	return &Core{self: self, set: set, heard: map[member.ID]bool{}, absent: map[member.ID]bool{}, gone: margin.NewWatch(set.Margin)}
+	return &Core{
+		self: self, set: set, gone: margin.NewWatch(set.Margin),
+		heard: map[member.ID]bool{}, absent: map[member.ID]bool{}, differs: map[member.ID]bool{},
+	}
 }
 
 // Step feeds one input to the machine and returns what the shell must do.
@@ -78,6 +83,8 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 	c.gone.See(now, before, v)
 	maps.DeleteFunc(c.heard, func(id member.ID, _ bool) bool { return member.StatusIn(v, id) == member.Removed })
 	maps.DeleteFunc(c.absent, func(id member.ID, _ bool) bool { return member.StatusIn(v, id) == member.Removed })
+	known := c.gone.Known(v)
+	maps.DeleteFunc(c.differs, func(id member.ID, _ bool) bool { return !known.Has(id) })
 	if !c.owner.IsZero() && c.owner.Node != c.self && !member.Stays(c.view, c.owner.Node) {
 		c.owner = Term{}
 		c.do(Hold{})
@@ -115,10 +122,14 @@ func (c *Core) received(now time.Time, from member.ID, m Message) {
 	if !c.lives(from) {
 		return // it asks again, or its view is not ours any more
 	}
+	isFirst := !c.heard[from]
 	delete(c.absent, from)
 	c.heard[from] = true
 	switch m := m.(type) {
 	case Hello:
+		if isFirst && c.set.Role != "" { // a newer node needs this one's declaration; see mayRun
+			c.say(from, Hello{c.set.Agree})
+		}
 		c.compare(from, m.Agree)
 		c.tellOwner(from)
 	case Here:
@@ -135,7 +146,8 @@ func (c *Core) received(now time.Time, from member.ID, m Message) {
 }
 
 func (c *Core) compare(from member.ID, theirs string) {
-	if theirs != c.set.Agree {
+	c.differs[from] = theirs != c.set.Agree
+	if c.differs[from] {
 		c.tell(Disagrees{Node: from, Theirs: theirs, Ours: c.set.Agree})
 	}
 }
@@ -147,6 +159,7 @@ func (c *Core) noPort(from member.ID) {
 		return
 	}
 	c.absent[from] = true
+	c.differs[from] = false // if it declares the singleton later, its claim says how
 	if c.claim != nil {
 		c.claim.granted[from] = true
 	}

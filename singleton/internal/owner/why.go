@@ -68,6 +68,8 @@ func (c *Core) whyClaim(now time.Time, w *member.Wait, name string) {
 			text = "was downed and is not removed yet"
 		case !c.view.Reachable(id):
 			text = "cannot be reached, and has to come back or be removed"
+		case c.differs[id]:
+			text = "declares the singleton differently, and has to leave or be deployed with the same declaration"
 		}
 		w.On = append(w.On, member.Blocker{Node: id, Why: text})
 	}
