@@ -4,8 +4,11 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/entity/internal/callers"
+	"github.com/troupe-go/troupe/entity/internal/running"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // An Identity is an application's type for callers, such as a user with a tenant and roles. It is
@@ -35,12 +38,48 @@ func WithCaller[U Identity](ctx context.Context, caller U) (context.Context, err
 // that code starts has the same caller: calls, messages, timers, reminders, tasks, their results and runs.
 //
 // It returns false if there is no caller, or if it does not have the same name when it is decoded as U.
-// If it cannot be decoded as U, slog's default logger also gets a rate-limited warning.
+//
+// If it has that name, but another field cannot be decoded because its type has changed, Caller does not return. The
+// method or the attempt fails with [ErrTemporary], and a workflow's run stalls. Elsewhere it panics.
 func Caller[U Identity](ctx interface{ Value(key any) any }) (caller U, ok bool) {
-	if !callers.Decode(extension.CallerOf(ctx), erased.TypeFor[U](), &caller) {
+	ok, err := decodeCaller(ctx, erased.TypeFor[U](), &caller)
+	if err != nil {
+		abort(ctx, err)
+	}
+	if !ok {
 		return *new(U), false
 	}
 	return caller, true
+}
+
+// decodeCaller fails temporarily for a caller of a changed type, which code of another release can decode.
+func decodeCaller(ctx interface{ Value(key any) any }, t erased.Type, into any) (ok bool, _ error) {
+	ok, err := callers.Decode(extension.CallerOf(ctx), t, into)
+	return ok, engine.Portable(err, true)
+}
+
+// requireCaller is decodeCaller for code that needs one.
+func requireCaller(c Ctx, t erased.Type, into any) error {
+	ok, err := decodeCaller(c, t, into)
+	if !ok && err == nil {
+		return ErrNoCaller
+	}
+	return err
+}
+
+// abort ends the method or the attempt of ctx with an error. A workflow's Ctx is no context.Context, and gets an ordinary
+// panic. That stalls the run, which an error would fail for good.
+//
+//go:noinline
+func abort(ctx any, err error) {
+	inner, isContext := ctx.(context.Context)
+	if !isContext {
+		panic(err)
+	}
+	if c := running.Of(inner); c != nil {
+		c.ExpectAbort()
+	}
+	panic(work.Abort{Err: err})
 }
 
 // NeedsCaller adapts a function that takes its caller, for [Method] or [Transaction]. Without a
@@ -51,10 +90,11 @@ func NeedsCaller[S any, U Identity, A, R any](f func(*S, Ctx, U, A) (R, error)) 
 		return nil // Join reports the method without a function
 	}
 	return func(s *S, c Ctx, arg A) (r R, _ error) {
-		if caller, ok := Caller[U](c); ok {
-			return f(s, c, caller, arg)
+		var caller U
+		if err := requireCaller(c, erased.TypeFor[U](), &caller); err != nil {
+			return r, err
 		}
-		return r, ErrNoCaller
+		return f(s, c, caller, arg)
 	}
 }
 
@@ -64,10 +104,11 @@ func CallerView[S any, U Identity, A, R any](t *Type[S], name string, f func(*S,
 	var read func(*S, Ctx, A) (R, error)
 	if f != nil {
 		read = func(s *S, c Ctx, arg A) (r R, _ error) {
-			if caller, ok := Caller[U](c); ok {
-				return f(s, caller, arg)
+			var caller U
+			if err := requireCaller(c, erased.TypeFor[U](), &caller); err != nil {
+				return r, err
 			}
-			return r, ErrNoCaller
+			return f(s, caller, arg)
 		}
 	}
 	view := declare(t, name, true, read)

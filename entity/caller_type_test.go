@@ -4,6 +4,7 @@ package entity_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -58,11 +59,16 @@ func TestACallerTypeMustNotDropFields(t *testing.T) {
 	asCaller(t, tenantUser[confirmed]{Name: "ann"})
 }
 
-func TestACallerThatCannotBeDecodedIsLogged(t *testing.T) {
+// A sensor is another kind of caller, whose field Name has another type than that of a tenantUser.
+type sensor struct{ Name int }
+
+func (r sensor) CallerName() string { return strings.Repeat("r", r.Name) }
+
+func TestACallerOfAnotherTypeIsLogged(t *testing.T) {
 	var text strings.Builder
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&text, nil)))
-	ctx := asCaller(t, tenantUser[string]{Name: "ann", Rights: "admin"})
+	ctx := asCaller(t, sensor{Name: 2})
 	for range 3 {
 		if _, ok := entity.Caller[tenantUser[[]string]](ctx); ok {
 			t.Error("got a caller")
@@ -71,4 +77,33 @@ func TestACallerThatCannotBeDecodedIsLogged(t *testing.T) {
 	if got := text.String(); strings.Count(got, "a caller cannot be decoded") != 1 || !strings.Contains(got, "tenantUser[[]string]") {
 		t.Errorf("want one warning that names the type, got %s", got)
 	}
+}
+
+func TestACallerWhoseTypeHasChangedFailsTemporarily(t *testing.T) {
+	type user = tenantUser[[]string]
+	counters := entity.Stored[int]("counter")
+	optional := entity.Method(counters, "optional", func(n *int, c entity.Ctx, _ entity.None) (int, error) {
+		*n++
+		_, _ = entity.Caller[user](c)
+		return *n, nil
+	})
+	required := entity.Method(counters, "required", entity.NeedsCaller(func(n *int, _ entity.Ctx, _ user, _ entity.None) (int, error) {
+		*n++
+		return *n, nil
+	}))
+	view := entity.CallerView(counters, "view", func(n *int, _ user, _ entity.None) (int, error) { return *n, nil })
+	sandbox := entity.NewStrictSandbox()
+	defer sandbox.Close()
+	ctx := ok(entity.Join(t.Context(), sandbox, entity.Sharding{}, counters))
+
+	older := ok(entity.WithCaller(ctx, tenantUser[string]{Name: "ann", Rights: "admin"}))
+	_, optionalErr := optional(older, counters, "a", entity.None{})
+	_, requiredErr := required(older, counters, "a", entity.None{})
+	_, viewErr := view(older, counters, "a", entity.None{})
+	for name, err := range map[string]error{"Caller": optionalErr, "NeedsCaller": requiredErr, "CallerView": viewErr} {
+		if !errors.Is(err, entity.ErrTemporary) || !strings.Contains(err.Error(), "tenantUser[[]string]") {
+			t.Errorf("%s: got %v, want a temporary error that names the type", name, err)
+		}
+	}
+	equal(t, ok(view(ok(entity.WithCaller(ctx, user{Name: "ann"})), counters, "a", entity.None{})), 0)
 }

@@ -43,7 +43,7 @@ func OnPresence[S any, U Identity](t *Type[S], f func(s *S, c Ctx, present []U) 
 	(*definition)(t).onPresence(caller, f != nil, func(state any, call *spec.Handle, list [][]byte) error {
 		present := make([]U, len(list))
 		for i, encoded := range list {
-			ok := callers.Decode(encoded, caller, &present[i])
+			ok, _ := callers.Decode(encoded, caller, &present[i]) // one connection must not fail the others
 			if !ok {
 				present[i] = *new(U)
 			}

@@ -145,3 +145,30 @@ func TestRunKeepsTheCallerOfItsStart(t *testing.T) {
 		}
 	})
 }
+
+// A rankedMember is a member with a field whose type changes between releases.
+type rankedMember[T any] struct {
+	Rank T
+	Name string
+}
+
+func (m rankedMember[T]) CallerName() string { return m.Name }
+
+func rankOf[T any](w workflow.Ctx) (string, error) {
+	m, _ := entity.Caller[rankedMember[T]](w)
+	return fmt.Sprint(m.Name, " ", m.Rank), nil
+}
+
+func TestARunWaitsForCodeThatCanDecodeItsCaller(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(rankOf[int])
+		check(l.Start(ok(entity.WithCaller(t.Context(), rankedMember[string]{"admin", "ann"})), "b", none))
+		time.Sleep(time.Minute)
+		run := ok(l.Status(t.Context(), "b"))
+		equal(t, run.Status, workflow.Stalled)
+		contains(t, run.Error, "the caller cannot be decoded")
+		l.deploy(rankOf[string])
+		check(l.Retry(t.Context(), "b"))
+		equal(t, ok(l.Result(t.Context(), "b")), "ann admin")
+	})
+}

@@ -93,19 +93,26 @@ func warnOfCaller(t reflect.Type, err error) {
 
 // Decode fills what into points to. It reports false if there is no caller, or if the value has
 // another name than was encoded. The latter happens when it is decoded as the wrong type.
-func Decode(encoded []byte, t erased.Type, into any) bool {
+//
+// It returns an error if the name is right although another field cannot be decoded. Names are unique among
+// all types, so that is a caller of this type from a release in which the field was different.
+func Decode(encoded []byte, t erased.Type, into any) (ok bool, _ error) {
 	if len(encoded) < nameHashSize {
-		return false
+		return false, nil
 	}
 	codec, err := CodecOf(t)
 	if err == nil {
 		_, err = codec.Decode(encoded[nameHashSize:], into)
 	}
-	if err != nil {
-		warnOfCaller(t.Type, err)
-		return false
+	hasName := bytes.HasPrefix(encoded, HashOfName(nameOf(into)))
+	switch {
+	case err == nil:
+		return hasName, nil
+	case hasName:
+		return false, fmt.Errorf("entity: the caller cannot be decoded as %v; deploy code whose fields have their former types: %s", t.Type, err.Error())
 	}
-	return bytes.HasPrefix(encoded, HashOfName(nameOf(into)))
+	warnOfCaller(t.Type, err)
+	return false, nil
 }
 
 // With returns a context with the caller that the pointer caller points to. A caller without a name
@@ -125,7 +132,8 @@ func With(ctx context.Context, t erased.Type, caller any) (context.Context, erro
 		return nil, err
 	case len(encoded) > MaxSize:
 		return nil, fmt.Errorf("%w: a caller of %d bytes, limit %d", persist.ErrTooLarge, len(encoded), MaxSize)
-	case !Decode(encoded, t, t.New()):
+	}
+	if ok, _ := Decode(encoded, t, t.New()); !ok {
 		return nil, fmt.Errorf("entity: the name of a caller of type %v must depend only on the fields that are encoded", t.Type)
 	}
 	return &callerContext{ctx, encoded}, nil
