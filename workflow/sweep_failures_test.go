@@ -30,6 +30,8 @@ type fileRow struct {
 	Text string
 }
 
+func (r fileRow) ItemID() string { return fmt.Sprint(r.Line) }
+
 func rowsTo(last, bytes int) func(context.Context, fileRow) iter.Seq2[fileRow, error] {
 	text := strings.Repeat("x", bytes)
 	return func(ctx context.Context, after fileRow) iter.Seq2[fileRow, error] {
@@ -542,7 +544,9 @@ type (
 	namedRow billedRow
 )
 
-func (r namedRow) ItemID() string { return fmt.Sprint(r.Line) }
+func (r billedRow) ItemID() string { return fmt.Sprint(r.Line, r.Note) }
+func (r bareRow) ItemID() string   { return fmt.Sprint(r.Line) }
+func (r namedRow) ItemID() string  { return fmt.Sprint(r.Line) }
 
 // chargingOne sweeps one row, whose attempts each take 2 s and then fail.
 func chargingOne[T comparable](row func() T, keys *sync.Map) function {
@@ -584,6 +588,39 @@ func TestItemKeySurvivesAChangedRow(t *testing.T) {
 		s.crashEach()
 		s.result("a")
 		same(t, &keys, namedRow{1, "1"}, namedRow{1, "2"})
+	})
+}
+
+func TestAStructWithoutItemIDGetsNoKey(t *testing.T) {
+	type plainRow billedRow
+	bubble(t, "it would get another after a crash", func(t *testing.T) {
+		var keys sync.Map
+		var reads atomic.Int64
+		s := newSite(t, 1, chargingOne(func() *plainRow { return &plainRow{1, fmt.Sprint(reads.Add(1))} }, &keys))
+		s.start("a")
+		time.Sleep(time.Second)
+		s.crashEach()
+		time.Sleep(5 * time.Minute)
+		for row, key := range keys.Range {
+			t.Errorf("%v has got the key %s", row, key)
+		}
+	})
+	inLab(t, func(t *testing.T, l *lab) {
+		var keys sync.Map
+		l.start(chargingOne(func() plainRow { return plainRow{1, "EUR"} }, &keys))
+		time.Sleep(time.Minute)
+		contains(t, ok(l.Sweeps(t.Context(), "a"))[0].Failures[0].Error, "give workflow_test.plainRow the method ItemID")
+		l.deploy(chargingOne(func() namedRow { return namedRow{1, "EUR"} }, &keys))
+		ok(l.RetryItems(t.Context(), "a", "all"))
+		time.Sleep(time.Minute)
+		_, hasKey := keys.Load(namedRow{1, "EUR"})
+		equal(t, hasKey, true)
+	})
+	bubble(t, "a time is its own identity", func(t *testing.T) {
+		var keys sync.Map
+		s := newSite(t, 1, chargingOne(time.Now, &keys))
+		s.start("a")
+		contains(t, s.result("a"), errDeclined.Error())
 	})
 }
 

@@ -37,6 +37,8 @@ type importRow struct {
 	Text string
 }
 
+func (r importRow) ItemID() string { return strconv.Itoa(r.Line) }
+
 func importRows(count int) func(context.Context, importRow) iter.Seq2[importRow, error] {
 	text := strings.Repeat("x", 2048)
 	return func(_ context.Context, after importRow) iter.Seq2[importRow, error] {
