@@ -52,9 +52,7 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 	if ended != nil {
 		err = ended
 	}
-	if p.Asker.Load() != asker {
-		p.Asker.Store(asker)
-	}
+	p.setAsker(asker)
 	if asker != nil {
 		asker.Asks.Add(1)
 		defer asker.Asks.Add(askstate.AskEnded - 1)
@@ -73,21 +71,42 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 	if asker != nil {
 		holdAsker(ctx)
 	}
+	recipient := askstate.Recipient{Door: to.door, Key: to.key}
+	if !answered {
+		recipient.Request = nameOfRequest(q)
+	}
+	return v, p.failure(ask, recipient, ended == nil)
+}
+
+func nameOfRequest(q any) string {
+	if named, ok := q.(interface{ MessageName() string }); ok {
+		return named.MessageName()
+	}
+	return fmt.Sprintf("%T", q)
+}
+
+// failure returns the error of an ask that has ended with one, and ends the use of the promise.
+func (p *promise[R]) failure(ask uint64, to askstate.Recipient, wasSent bool) error {
+	defer p.recycle()
+	p.memo = nil // the sender may still have the message
+	err := p.err
 	if p.requeued.Load() == ask {
 		err = afterRequeue(err)
 	}
-	if !answered {
-		failed := &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: FateOf(err), Err: err}
-		if named, ok := any(q).(interface{ MessageName() string }); ok {
-			failed.Request = named.MessageName()
-		}
-		if ended == nil { // otherwise it was never sent
-			explain(failed, to.door, to.key, askstate.Tracker{To: p, Ask: ask}.Stage())
-		}
-		err = failed
+	if p.answered {
+		return err
 	}
-	p.recycle()
-	return v, err
+	failed := &AskError{To: to.String(), Request: to.Request, Fate: FateOf(err), Err: err}
+	if wasSent {
+		explain(failed, to.Door, to.Key, askstate.Tracker{To: p, Ask: ask}.Stage())
+	}
+	return failed
+}
+
+func (p *promise[R]) setAsker(asker *askstate.Monitor) {
+	if p.Asker.Load() != asker {
+		p.Asker.Store(asker)
+	}
 }
 
 // explain adds to e what the door knows about an ask whose context has ended. Both of its methods are optional.
@@ -126,12 +145,14 @@ type promise[R any] struct {
 	answered bool             // by an actor; else the ask was dropped, or given up
 	timed    bool             // deadline is not zero; the asker's
 	linger   scheduler.Linger // the asker's
+	sleeper  askstate.Sleeper
+	memo     any // see askstate.Call.Memo
 
 	mu       sync.Mutex
 	deadline time.Time     // zero for none
 	limit    time.Duration // from the start of the ask to its deadline
-	expiry   expiry
-	hook     hookList // run at the end of the ask
+	expiry   askstate.Expiry
+	hook     askstate.Hooks // run at the end of the ask
 }
 
 // The bits of a promise's state.
@@ -172,6 +193,9 @@ func promiseFor[M, R any](door Door[M]) *promise[R] {
 
 // promisesOf gives the system's pool.
 func promisesOf[R any](s *System) *promisePool[R] {
+	if p, ok := s.callPromises.(*promisePool[R]); ok {
+		return p
+	}
 	return shared(s, func() *promisePool[R] { return &promisePool[R]{sys: s} })
 }
 
@@ -200,27 +224,27 @@ func (p *promise[R]) begin(ctx context.Context, timeout time.Duration) (ask uint
 
 // limitLocked applies a timeout, unless the context's deadline is earlier.
 func (p *promise[R]) limitLocked(ask uint64, timeout time.Duration) {
-	deadline := p.expiry.after(timeout)
+	deadline := p.expiry.After(timeout)
 	if p.timed && p.deadline.Before(deadline) {
 		p.limit = timeout - deadline.Sub(p.deadline)
 		return
 	}
-	p.deadline, p.limit, p.timed, p.expiry.ask = deadline, timeout, true, ask
-	if !p.expiry.covers(deadline) {
-		p.expiry.set(deadline, p.expire)
+	p.deadline, p.limit, p.timed, p.expiry.Ask = deadline, timeout, true, ask
+	if !p.expiry.Covers(deadline) {
+		p.expiry.Set(deadline, p.expire)
 	}
 }
 
 // expire runs when the expiry's timer fires.
 func (p *promise[R]) expire() {
 	p.mu.Lock()
-	ask, expired := p.expiry.ask, false
-	p.expiry.at = time.Time{}
+	ask, expired := p.expiry.Ask, false
+	p.expiry.Fired()
 	if p.Open(ask) {
 		if expired = time.Until(p.deadline) <= 0; expired {
 			askstate.Tracker{To: p, Ask: ask}.Abandon()
 		} else {
-			p.expiry.set(p.deadline, p.expire)
+			p.expiry.Set(p.deadline, p.expire)
 		}
 	}
 	p.mu.Unlock()
@@ -235,7 +259,12 @@ func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, 
 		runtime.Gosched()
 		p.linger.Paid(len(p.done) > 0)
 	}
-	if len(p.done) > 0 || ctx.Done() == nil {
+	if len(p.done) > 0 {
+		<-p.done
+		return p.value, p.answered, p.err
+	}
+	p.sleeper.Sleep()
+	if ctx.Done() == nil {
 		<-p.done // much cheaper than a select
 	} else {
 		select {
@@ -246,7 +275,16 @@ func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, 
 			<-p.done
 		}
 	}
+	p.sleeper.Wake()
 	return p.value, p.answered, p.err
+}
+
+// Sleeping serves [askstate.Wave]. It returns nil if the ask has ended.
+func (p *promise[R]) Sleeping(ask uint64) *askstate.Sleeper {
+	if !p.Open(ask) {
+		return nil
+	}
+	return &p.sleeper
 }
 
 // recycle lets another ask use the promise. Late replies are recognized by their number.
@@ -260,7 +298,7 @@ func (p *promise[R]) recycle() {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.expiry.stop()
+	p.expiry.Stop()
 }
 
 // Drop ends an ask that nobody has answered.
@@ -277,19 +315,19 @@ func (p *promise[R]) End(ask uint64, v R, err error, answered bool) bool {
 	}
 	p.value, p.err, p.answered = v, err, answered
 	p.done <- struct{}{}
-	hook.run()
+	hook.Run()
 	return true
 }
 
 // claim gives the right to end the ask to the first who comes.
-func (p *promise[R]) claim(ask uint64) (hook hookList, ok bool) {
+func (p *promise[R]) claim(ask uint64) (hook askstate.Hooks, ok bool) {
 	if p.state.CompareAndSwap(ask|waits, ask) {
 		return hook, true
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.state.CompareAndSwap(ask|waits|hooked, ask) {
-		hook, p.hook = p.hook, hookList{}
+		hook, p.hook = p.hook, askstate.Hooks{}
 		return hook, true
 	}
 	return hook, false
@@ -309,7 +347,7 @@ func (p *promise[R]) hooks(ask uint64, f func()) bool {
 	if !p.state.CompareAndSwap(ask|waits, ask|waits|hooked) && p.state.Load() != ask|waits|hooked {
 		return false
 	}
-	p.hook.add(f)
+	p.hook.Add(f)
 	return true
 }
 
@@ -345,25 +383,3 @@ func (p *promise[R]) TimeLimit(ask uint64) (time.Time, time.Duration) {
 }
 
 func (*promise[R]) Responder() askstate.Responder[R] { return nil }
-
-// A hookList is functions to run in order. Two, as a sharded ask has, need no allocation.
-type hookList struct{ earlier, last func() }
-
-func (h *hookList) add(f func()) { h.earlier, h.last = after(h.earlier, h.last), f }
-
-func (h hookList) run() {
-	if h.earlier != nil {
-		h.earlier()
-	}
-	if h.last != nil {
-		h.last()
-	}
-}
-
-// after gives a function that runs both, the first one if there is one.
-func after(first, then func()) func() {
-	if first == nil {
-		return then
-	}
-	return func() { first(); then() }
-}

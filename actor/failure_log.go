@@ -7,11 +7,12 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/cause"
 )
 
 // errStoreUnknown equals store.ErrUnknown, which this package cannot import.
@@ -28,10 +29,6 @@ const (
 	actorLines = 10
 	// maxOthers bounds the further actors that a summary names.
 	maxOthers = 100
-	// causeFrames is the number of stack frames that tell panics apart. The first few are those of the runtime.
-	causeFrames = 12
-	// causeBytes is how much of each end of a long error tells causes apart. A wrapped error has its root cause at the end.
-	causeBytes = 1000
 )
 
 // A failureLog throttles the log of failed actors by their cause, because one cause, such as a database outage or an unknown
@@ -163,53 +160,19 @@ func (p *causePeriod) summarize() {
 	}
 }
 
-var (
-	word   = regexp.MustCompile(`[\pL\d_@.+-]+`)
-	number = regexp.MustCompile(`\d+`)
-)
-
 // cause describes the failure without the actor's name and without numbers, which differ between the victims of one cause.
 // p is nil unless the failure is a panic.
 func (f failure) cause(p *panicked) string {
 	if errors.Is(f.err, errStoreUnknown) && p == nil {
 		return string(errStoreUnknown)
 	}
-	text := fmt.Sprint(f.err)
-	if len(text) > 2*causeBytes {
-		text = text[:causeBytes] + text[len(text)-causeBytes:]
-	}
-	text = strings.ReplaceAll(text, fmt.Sprintf("%.80q", f.name), "#")
-	if isShortWord := len(f.name) <= 8 && word.FindString(f.name) == f.name; !isShortWord { // such a name also occurs within other words
-		text = strings.ReplaceAll(text, f.name, "#")
+	var frames []string
+	if p != nil {
+		frames = cause.Frames(p.stack)
 	}
 	group, _, _ := strings.Cut(f.path, "/") // the type of an entity
 	if !f.isEntity {
-		group = word.ReplaceAllStringFunc(path.Dir(f.path), f.mask)
+		group = cause.MaskWords(path.Dir(f.path), f.name)
 	}
-	return fmt.Sprintln(group, f.restarts, word.ReplaceAllStringFunc(text, f.mask), p.place())
-}
-
-// mask hides what varies in a word. It keeps the letters around a single number, as in the event name opened.v2. A word
-// with more numbers, or with a long one, is taken for an ID.
-func (f failure) mask(word string) string {
-	numbers := number.FindAllString(word, 2)
-	isID := len(numbers) > 1 || len(numbers) == 1 && len(numbers[0]) > 2
-	if word == f.name || isID {
-		return "#"
-	}
-	return number.ReplaceAllString(word, "#")
-}
-
-// place returns the files and lines of the innermost frames, because unrelated bugs panic with the same message.
-func (p *panicked) place() (frames []string) {
-	if p == nil {
-		return nil
-	}
-	for line := range strings.Lines(string(p.stack)) {
-		if strings.HasPrefix(line, "\t") && len(frames) < causeFrames {
-			frame, _, _ := strings.Cut(line, " +0x")
-			frames = append(frames, frame)
-		}
-	}
-	return frames
+	return fmt.Sprintln(group, f.restarts, cause.Mask(fmt.Sprint(f.err), f.name), frames)
 }

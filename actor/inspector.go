@@ -14,10 +14,18 @@ import (
 type inspector[M any] Cell[M]
 
 func (in *inspector[M]) Waited() (_ time.Duration, ok bool) {
+	return in.waitedAt(time.Time{})
+}
+
+func (in *inspector[M]) WaitedForTurn() (_ time.Duration, ok bool) {
+	return in.waitedAt(cell.Runner{Core: &in.core}.FetchTime())
+}
+
+func (in *inspector[M]) waitedAt(now time.Time) (_ time.Duration, ok bool) {
 	if in.current == nil {
 		return 0, false
 	}
-	return track(in.current.m).Waited()
+	return (*Cell[M])(in).messageType().track(&in.current.m).WaitedAt(now)
 }
 
 func (in *inspector[M]) Current() extension.Message {

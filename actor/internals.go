@@ -53,6 +53,11 @@ func (internals) Requeue(actor Home, m any, r extension.Receipt) {
 	actor.System().requeued.add(actor.parent, m, r)
 }
 
+// NewCall returns an idle promise for the reply to a call.
+func (internals) NewCall(s *System) askstate.Call {
+	return (*callPromise)(promisesOf[[]byte](s).get())
+}
+
 // Interrupt ends the work of a paused system's managed cells. Call again at intervals while the pause lasts.
 func (internals) Interrupt(s *System) (again func()) {
 	return s.runtime.Interrupt().LookAgain

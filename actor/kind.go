@@ -3,7 +3,9 @@ package actor
 import (
 	"reflect"
 	"sync/atomic"
+	"unsafe"
 
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 )
@@ -16,6 +18,8 @@ type messageType[M any] struct {
 	roundtrip func(any) (any, error) // Config.Roundtrip
 	plain     cell.Kind              // of the cells without options
 	mayBeAsk  bool                   // an M may contain a Reply
+	concrete  reflect.Type           // M, or nil if that is an interface
+	reply     replyField             // of an M that is a struct; otherwise zero
 
 	chunks  chunkPool[M]
 	answers atomic.Pointer[any] // the *promisePool of the first type of reply that was asked for, or nil
@@ -25,6 +29,9 @@ type messageType[M any] struct {
 func messageTypeOf[M any](s *System) *messageType[M] {
 	return shared(s, func() *messageType[M] {
 		t := &messageType[M]{system: s, roundtrip: s.roundtrip, mayBeAsk: mayContainReply(reflect.TypeFor[M]())}
+		if m := reflect.TypeFor[M](); m.Kind() != reflect.Interface {
+			t.concrete, t.reply = m, findReplyAt(m, 0)
+		}
 		convert := converter[M](func(c *cell.Core) controls[M] { return c.Handle.(*Cell[M]) })
 		t.plain = cell.Kind{Runtime: s.runtime, Typed: t, Controls: convert, Mailbox: s.mailbox, Stash: defaultStash}
 		return t
@@ -33,6 +40,21 @@ func messageTypeOf[M any](s *System) *messageType[M] {
 
 func mayContainReply(t reflect.Type) bool {
 	return t.Kind() == reflect.Interface || findReply(t).track != nil
+}
+
+// typeOf and track save a large message the copy that its conversion to an interface would make.
+func (t *messageType[M]) typeOf(m *M) reflect.Type {
+	if t.concrete != nil {
+		return t.concrete
+	}
+	return reflect.TypeOf(*m)
+}
+
+func (t *messageType[M]) track(m *M) askstate.Tracker {
+	if t.reply.track != nil {
+		return t.reply.in(unsafe.Pointer(m))
+	}
+	return track(*m)
 }
 
 func (*messageType[M]) Run(c *cell.Core) (again bool) { return (*runner[M])(c.Handle.(*Cell[M])).run() }

@@ -3,6 +3,8 @@ package actor
 import (
 	"context"
 	"errors"
+
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 )
 
 // Start returns an actor's first behavior. It runs again at each restart; release its resources
@@ -51,12 +53,7 @@ func (r Ref[M]) Door() Door[M] { return r.door }
 func (r Ref[M]) IsZero() bool { return r.door == nil }
 
 // String names the recipient: the path of a local actor, type and id of an entity.
-func (r Ref[M]) String() string {
-	if r.door == nil {
-		return "nobody"
-	}
-	return r.door.Describe(r.key)
-}
+func (r Ref[M]) String() string { return askstate.Recipient{Door: r.door, Key: r.key}.String() }
 
 // A blockingDoor is a [Door] that can wait for capacity.
 type blockingDoor[M any] interface {

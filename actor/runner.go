@@ -3,7 +3,6 @@ package actor
 import (
 	"context"
 	"errors"
-	"reflect"
 	"runtime/debug"
 
 	"github.com/troupe-go/troupe/internal/basics/askstate"
@@ -45,7 +44,8 @@ func (r *runner[M]) run() (again bool) {
 func (r *runner[M]) batch() (again bool) {
 	core := &r.core
 	for budget := quantum; budget > 0 && !r.hasFailed() && !core.IsStopping(); {
-		if r.needsFetch() {
+		needsFetch := r.needsFetch()
+		if needsFetch {
 			if rests := r.fetch(false); rests {
 				return false
 			}
@@ -55,7 +55,9 @@ func (r *runner[M]) batch() (again bool) {
 		if (cell.Pause{Core: core}).Holds() {
 			break
 		}
+		core.HasJustFetched = needsFetch && r.owner != nil
 		budget = r.handle(budget)
+		core.HasJustFetched = false
 	}
 	switch reason := core.StopReason(); {
 	case r.hasFailed():
@@ -123,7 +125,7 @@ func (r *runner[M]) hasFailed() bool { return r.extras != nil && r.extras.failur
 // show publishes the type of a managed cell's current message. That takes the lock only if it differs
 // from that of the previous one.
 func (r *runner[M]) show(s *slot[M]) {
-	if t := reflect.TypeOf(s.m); any(t) != r.owner.monitor.Current {
+	if t := r.cell().messageType().typeOf(&s.m); any(t) != r.owner.monitor.Current {
 		cell.Runner{Core: &r.core}.SetCurrent(t)
 	}
 }
@@ -142,9 +144,9 @@ func (r *runner[M]) skips(s *slot[M], ask *askstate.Tracker) bool {
 	if s.self() != nil || !m.Has(askstate.FlagAskable) {
 		return false
 	}
-	switch t := track(s.m); {
+	switch t := r.cell().messageType().track(&s.m); {
 	case t.IsZero():
-	case t.Skippable():
+	case t.SkippableAt(cell.Runner{Core: &r.core}.FetchTime()):
 		countExpired(&r.core, s.m)
 		if d, ok := self.door.(expiryListener); ok {
 			d.Expired(self.key)
@@ -223,7 +225,7 @@ func (r *runner[M]) dropCurrent(reason Reason, err error) {
 // done ends the current message, if there is one, and calls its receipt.
 func (r *runner[M]) done() {
 	s := r.current
-	r.current = nil
+	r.current, r.core.HasJustFetched = nil, false
 	if s == nil || s.receipt == nil {
 		return
 	}

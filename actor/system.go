@@ -45,6 +45,8 @@ type System struct {
 	mailbox   int                    // the default limit
 	roundtrip func(any) (any, error) // may be nil
 
+	callPromises any // the *promisePool[[]byte], which each call of an entity needs
+
 	requeued  requeuedMessages
 	letters   deadLetters
 	failures  failureLog
@@ -78,6 +80,7 @@ func NewSystem(cfg Config) *System {
 		letters:   deadLetters{notify: cfg.DeadLetter},
 		random:    rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)),
 	}
+	s.callPromises = &promisePool[[]byte]{sys: s}
 	s.runtime = cell.NewRuntime(s, cell.NewGate(cfg.Shut, cfg.Gate))
 	return s
 }

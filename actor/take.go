@@ -1,7 +1,6 @@
 package actor
 
 import (
-	"reflect"
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/cell"
@@ -36,7 +35,7 @@ func (r *runner[M]) fetch(loopWillWait bool) (rests bool) {
 	}
 	r.taken = k
 	if m := core.Monitor; m != nil && k != nil {
-		m.Current = reflect.TypeOf(k.slots[k.r].m) // so that Working never finds a busy cell without a message
+		m.Current = r.cell().messageType().typeOf(&k.slots[k.r].m) // so that Working never finds a busy cell without a message
 		m.Touch(core.Runtime())
 	} else if m != nil {
 		m.Current = nil

@@ -2,6 +2,7 @@ package actor
 
 import (
 	"reflect"
+	"time"
 	"unsafe"
 
 	"github.com/troupe-go/troupe/internal/basics/askstate"
@@ -40,10 +41,10 @@ func track(m any) askstate.Tracker {
 	if data == nil {
 		return askstate.Tracker{}
 	}
-	return field.track(*(*anyReply)(unsafe.Add(data, field.offset)))
+	return field.in(data)
 }
 
-func (*promise[R]) Expired() bool { return false }
+func (*promise[R]) Expired(time.Time) bool { return false }
 
 func (p *promise[R]) Requeue(ask uint64) { p.requeued.Store(ask) }
 
@@ -57,6 +58,10 @@ type anyReply struct {
 type replyField struct {
 	offset uintptr
 	track  func(anyReply) askstate.Tracker
+}
+
+func (f replyField) in(message unsafe.Pointer) askstate.Tracker {
+	return f.track(*(*anyReply)(unsafe.Add(message, f.offset)))
 }
 
 var replyFields layout.Cache[replyField]

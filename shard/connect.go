@@ -120,7 +120,7 @@ func (r *router) setLayout(stored *fence.Layout) {
 func (r *router) initDelivery(shell typed, x *executor) {
 	t, n := r.typ, r.node
 	r.sender = outbound.NewSender(outbound.Config{
-		Self: r.self, Links: r.links, Accounts: r.accounts, DeliverWithin: t.DeliverWithin, CallOnly: callonly.Is(n),
+		Self: r.self, Shards: t.Shards, Links: r.links, Accounts: r.accounts, DeliverWithin: t.DeliverWithin, CallOnly: callonly.Is(n),
 		LacksLease: r.leaseCheck(), Wake: r.control.Wake,
 	})
 	r.sender.Once.Store(t.Delivery == AtMostOnce)

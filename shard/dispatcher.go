@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/custody"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/host"
 	"github.com/troupe-go/troupe/shard/internal/inbound"
 	"github.com/troupe-go/troupe/shard/internal/message"
 	"github.com/troupe-go/troupe/shard/internal/outbound"
@@ -44,25 +45,28 @@ type dispatcher struct {
 
 // A delivery is what the records of one batch share.
 type delivery struct {
-	from    *channel.Channel
-	owner   outbound.Owner
-	sender  *inbound.Peer // nil until the first request
-	arrived time.Time     // when the batch would have arrived without a wait in its channel; set with sender
-	waited  time.Duration
+	from      *channel.Channel
+	owner     outbound.Owner
+	sender    *inbound.Peer // nil until the first request
+	arrived   time.Time     // when the batch would have arrived without a wait in its channel; set with sender
+	waited    time.Duration
+	preloaded int // the requests ahead whose entities have been preloaded
 }
 
 // Receive implements [channel.Handler]. While the node is paused, it takes replies, but waits at
 // the first other record.
 func (d *dispatcher) Receive(from *channel.Channel, b *channel.Batch) {
 	in := delivery{from: from, owner: d.sender.From(from.Link()), waited: b.Waited}
+	defer in.owner.End()
 	for record := b.Next(); record != nil; record = b.Next() {
 		var err error
 		switch kind, token, body := call.Parse(record); {
 		case kind.IsReply(), kind == call.Stage, kind == envelope.KindHandled, kind == envelope.KindReturned:
-			err = d.settle(in.owner, kind, token, body)
+			err = d.settle(&in.owner, kind, token, body)
 		case !d.awaitResume():
 			d.accounts.Counts.Add(message.DropEnded)
 		case kind == envelope.KindRequest:
+			d.preload(&in, record, b)
 			err = d.request(&in, token, body)
 		default:
 			err = d.other(&in, kind, token, body)
@@ -73,7 +77,7 @@ func (d *dispatcher) Receive(from *channel.Channel, b *channel.Batch) {
 	}
 }
 
-func (d *dispatcher) settle(owner outbound.Owner, kind call.Kind, token uint64, body []byte) error {
+func (d *dispatcher) settle(owner *outbound.Owner, kind call.Kind, token uint64, body []byte) error {
 	shard, needsFlush, err := owner.Settle(kind, token, body)
 	if needsFlush {
 		d.flush(shard)
@@ -84,6 +88,25 @@ func (d *dispatcher) settle(owner outbound.Owner, kind call.Kind, token uint64, 
 func (d *dispatcher) flush(shard int) {
 	if s, exists := d.slots.numbered(shard); exists {
 		s.flush(time.Now())
+	}
+}
+
+// preload prepares the entities of a request and of those behind it; see [host.Registry.Preload].
+func (d *dispatcher) preload(in *delivery, request []byte, b *channel.Batch) {
+	if in.preloaded > 0 {
+		in.preloaded--
+		return
+	}
+	ids := append(make([][]byte, 0, host.PreloadSize), envelope.RecipientOf(request))
+	for record := range b.Upcoming {
+		id := envelope.RecipientOf(record)
+		if id == nil || len(ids) == cap(ids) {
+			break
+		}
+		ids = append(ids, id)
+	}
+	if in.preloaded = len(ids) - 1; in.preloaded > 0 {
+		d.hosts.Preload(ids)
 	}
 }
 
@@ -101,7 +124,7 @@ func (d *dispatcher) request(in *delivery, token uint64, body []byte) error {
 	if header.Left > 0 {
 		deadline = in.arrived.Add(header.Left)
 	}
-	q, isAdmitted := in.sender.Admit(in.from, &header, deadline)
+	q, isAdmitted := in.sender.Admit(in.from, &header, deadline, header.Left-in.waited)
 	a := arrival{from: in.from.Link().Peer(), epoch: header.Epoch, isAdmitted: isAdmitted && !d.hasReached(retired)}
 	if d.loads != nil {
 		d.countBytes(header.Shard, len(payload))

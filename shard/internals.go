@@ -17,6 +17,14 @@ type bridge = extension.Bridge[internals]
 // LocalOf takes an *Entities of any message type.
 func (internals) LocalOf(entities interface{ local() any }) any { return entities.local() }
 
+// DraftsOf takes one too.
+func (internals) DraftsOf(entities interface{ drafts() any }) any { return entities.drafts() }
+
+// DecodePlainWith takes one too, and a decoder for its type.
+func (internals) DecodePlainWith(entities interface{ decodePlainWith(any) }, decoder any) {
+	entities.decodePlainWith(decoder)
+}
+
 // OwnerOf takes the door and the name of an actor.
 func (internals) OwnerOf(door any, id string) (driver.Owner, error) {
 	f, err := fenceOf(door, id)

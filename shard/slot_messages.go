@@ -25,32 +25,6 @@ import (
 // Most messages take neither this path nor the slot's lock: see [shell.Deliver] and [dispatcher.request].
 type traffic struct{ *slot }
 
-// leadsAway reports whether the route is open and leads to another node. It needs no lock.
-func (s traffic) leadsAway() bool {
-	to := s.route.Direct()
-	return to != nil && to.Home != s.self
-}
-
-// trySend sends a sender's message without the lock. If it reports false without an error, the
-// route has changed, and the caller still has p.
-func (s traffic) trySend(p *outbound.Pending) (sent bool, err error) {
-	p.Size = len(p.Payload) + len(p.ID)
-	switch err := s.checkSize(p.ID, len(p.Payload)); {
-	case err != nil:
-		return false, s.accounts.Refuse(p.ID, err)
-	case s.hasReached(sealed) || s.control.Disagrees():
-		return false, nil
-	}
-	if err := s.accounts.Charge(&p.Message); err != nil {
-		return false, err
-	}
-	if sent, err = s.route.TrySend(p); !sent {
-		s.accounts.Refund(&p.Message)
-		return false, s.accounts.Refuse(p.ID, err)
-	}
-	return true, nil
-}
-
 // tell takes a sender's message. isSmall means that no value of its type is large.
 func (s traffic) tell(ctx context.Context, m *message.Message, isSmall bool) error {
 	if !isSmall && m.Payload == nil {
@@ -135,7 +109,7 @@ func (s traffic) sendHereLocked(m *message.Message) (taken bool) {
 		return taken
 	}
 	self := s.links.Link(s.self)
-	q, isAdmitted := s.receiver.From(self).Admit(self.First(), &header, m.Deadline)
+	q, isAdmitted := s.receiver.From(self).Admit(self.First(), &header, m.Deadline, header.Left)
 	a := arrival{from: s.self, epoch: header.Epoch, isAdmitted: isAdmitted}
 	if body == nil {
 		body, a.err = s.codec.receive(payload, q, nil)

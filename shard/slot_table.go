@@ -20,15 +20,21 @@ type slotTable struct {
 	byIndex []atomic.Pointer[slot]
 }
 
-// of finds the slot of an entity's shard.
-func (t *slotTable) of(id string) (*slot, error) {
+// numberOf returns an entity's shard, which may not exist.
+func (t *slotTable) numberOf(id string) (int, error) {
 	if err := checkID(id); err != nil {
-		return nil, err
+		return 0, err
 	}
 	number, err := shardid.Of(t.typ.ShardOf, id, t.typ.Shards)
-	if err == nil {
-		err = t.typ.memorable(id)
+	if err != nil {
+		return 0, err
 	}
+	return number, t.typ.memorable(id)
+}
+
+// of finds the slot of an entity's shard.
+func (t *slotTable) of(id string) (*slot, error) {
+	number, err := t.numberOf(id)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func Request[M, R any, Q actor.Request[M, R]](name string, zero Q, opts ...Entry
 	if e.err != nil {
 		return e
 	}
-	short, hasShortForm := e.codec.(shortform.Form[Q])
+	short, hasShortForm := e.codec.(shortform.Form[M, actor.Reply[R]])
 	if hasShortForm {
 		e.codec = CBOR
 	}
@@ -164,15 +164,15 @@ type asked[M, R any, Q actor.Request[M, R]] struct {
 	// shadow is Q with the Reply hidden from the codecs that work by
 	// reflection: the same memory, other tags. Nil if the codec sees a Q.
 	shadow reflect.Type
-	short  shortform.Form[Q] // nil for all but Troupe's own requests
+	short  shortform.Form[M, actor.Reply[R]] // nil for all but Troupe's own requests
 }
 
-func newAsked[M, R any, Q actor.Request[M, R]](zero Q, c Codec, short shortform.Form[Q]) (form, error) {
+func newAsked[M, R any, Q actor.Request[M, R]](zero Q, c Codec, short shortform.Form[M, actor.Reply[R]]) (form, error) {
 	field, err := replyField(reflect.TypeFor[Q](), reflect.TypeFor[actor.Reply[R]]())
 	if err != nil {
 		return nil, err
 	}
-	a := asked[M, R, Q]{offset: field.Offset, short: short}
+	a := &asked[M, R, Q]{offset: field.Offset, short: short}
 	probe := actorhook.ReplyTo[R](&answerer[R]{})
 	with, ok := any(zero.WithReply(probe)).(Q)
 	if !ok || a.replyOf(with) != probe {
@@ -223,17 +223,17 @@ func shadowOf(q reflect.Type, hide string) (t reflect.Type, err error) {
 }
 
 // replyOf reads the Reply of q, which may be unexported, in place.
-func (a asked[M, R, Q]) replyOf(q Q) actor.Reply[R] {
+func (a *asked[M, R, Q]) replyOf(q Q) actor.Reply[R] {
 	return *(*actor.Reply[R])(unsafe.Add(unsafe.Pointer(&q), a.offset))
 }
 
-func (a asked[M, R, Q]) append(n *named, dst []byte, m M) ([]byte, error) {
-	q := any(m).(Q)
+func (a *asked[M, R, Q]) append(n *named, dst []byte, m M) ([]byte, error) {
 	if a.short != nil {
-		if out := a.short.AppendShort(append(dst, n.header...), q); out != nil {
+		if out := a.short.AppendShort(append(dst, n.header...), m); out != nil {
 			return out, nil
 		}
 	}
+	q := any(m).(Q)
 	switch out := n.message.encode(append(dst, n.header...), unsafe.Pointer(&q)); {
 	case out != nil:
 		return out, nil
@@ -247,18 +247,22 @@ func (a asked[M, R, Q]) append(n *named, dst []byte, m M) ([]byte, error) {
 }
 
 // asShadow is the same memory, as a pointer to the shadow type.
-func (a asked[M, R, Q]) asShadow(q *Q) any {
+func (a *asked[M, R, Q]) asShadow(q *Q) any {
 	return reflect.NewAt(a.shadow, unsafe.Pointer(q)).Interface()
 }
 
-func (a asked[M, R, Q]) decode(n *named, payload []byte, r Replier) (M, error) {
+func (a *asked[M, R, Q]) decode(n *named, payload []byte, r Replier) (M, error) {
 	var none M
 	var q Q
-	isShort := false
-	if a.short != nil {
-		q, isShort = a.short.DecodeShort(payload)
+	var reply actor.Reply[R]
+	if r != nil {
+		to := &answerer[R]{named: n, to: r}
+		reply = to.end.Reply(to, r)
 	}
-	if !isShort && !n.message.decode(payload, unsafe.Pointer(&q)) {
+	if a.short != nil && a.short.IsShort(payload) {
+		return a.short.DecodeShort(payload, reply), nil
+	}
+	if !n.message.decode(payload, unsafe.Pointer(&q)) {
 		var err error
 		if q, err = a.decodeBy(n, payload); err != nil {
 			return none, err
@@ -267,11 +271,11 @@ func (a asked[M, R, Q]) decode(n *named, payload []byte, r Replier) (M, error) {
 	if r == nil {
 		return any(q).(M), nil
 	}
-	return q.WithReply(actorhook.ReplyTo[R](&answerer[R]{n, r})), nil
+	return q.WithReply(reply), nil
 }
 
 // decodeBy has the codec decode a request.
-func (a asked[M, R, Q]) decodeBy(n *named, payload []byte) (Q, error) {
+func (a *asked[M, R, Q]) decodeBy(n *named, payload []byte) (Q, error) {
 	q := new(Q)
 	into := any(q)
 	if a.shadow != nil {
@@ -281,14 +285,14 @@ func (a asked[M, R, Q]) decodeBy(n *named, payload []byte) (Q, error) {
 	return *q, err
 }
 
-func (a asked[M, R, Q]) pending(n *named, m M) Pending {
+func (a *asked[M, R, Q]) pending(n *named, m M) Pending {
 	if p, ok := actorhook.PromiseOf(a.replyOf(any(m).(Q))); ok {
 		return promised[R]{p, n}
 	}
 	return nil
 }
 
-func (a asked[M, R, Q]) keepReply(from, to M, via roundtrip) M {
+func (a *asked[M, R, Q]) keepReply(from, to M, via roundtrip) M {
 	reply := a.replyOf(any(from).(Q))
 	if via.checkSize != nil {
 		reply = actorhook.Filtered(reply, replyRoundtrip[R](via))
@@ -296,7 +300,7 @@ func (a asked[M, R, Q]) keepReply(from, to M, via roundtrip) M {
 	return any(to).(Q).WithReply(reply)
 }
 
-func (a asked[M, R, Q]) types() (message, reply reflect.Type) {
+func (a *asked[M, R, Q]) types() (message, reply reflect.Type) {
 	message = a.shadow
 	if message == nil {
 		message = reflect.TypeFor[Q]()

@@ -60,8 +60,8 @@ func (p promised[R]) Resolve(payload []byte) {
 }
 
 func (p promised[R]) Replier() Replier {
-	if a, ok := p.Responder().(*answerer[R]); ok {
-		return a.to
+	if remote, ok := p.Responder().(interface{ Replier() Replier }); ok {
+		return remote.Replier()
 	}
 	return nil
 }
@@ -83,7 +83,10 @@ func decodeReplyBy[R any](n *named, payload []byte) (v R, err error) {
 type answerer[R any] struct {
 	named *named
 	to    Replier
+	end   actorhook.Distant[R]
 }
+
+func (a *answerer[R]) Replier() Replier { return a.to }
 
 // Respond encodes v; if that fails, the asker learns so at once.
 func (a *answerer[R]) Respond(v R) error {
@@ -118,13 +121,6 @@ func (a *answerer[R]) Fail(err error) error { return a.to.Answer(err) }
 
 // Reject ends a request that its recipient has not answered.
 func (a *answerer[R]) Reject(err error) { _ = a.to.Fail(err) }
-
-func (a *answerer[R]) Deadline() (time.Time, bool) {
-	if d, ok := a.to.(interface{ Deadline() (time.Time, bool) }); ok {
-		return d.Deadline()
-	}
-	return time.Time{}, false
-}
 
 // buffer is what a reply is encoded into; keep has the next one use it again.
 func (n *named) buffer() *[]byte {

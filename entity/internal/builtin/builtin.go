@@ -80,7 +80,7 @@ func declare[S, A, R any](t *spec.Type, name string, view bool, f func(*S, runni
 		if err != nil {
 			return nil, err
 		}
-		return m.CompactResult(erased.Encode(m.Results, r))
+		return m.CompactResult(erased.Append(m.Results, nil, r))
 	}
 	return Op[A, R]{m}
 }
@@ -90,7 +90,7 @@ func (op Op[A, R]) encode(arg A) (data, empties []byte, err error) {
 	if op.Err != nil {
 		return nil, nil, op.Err
 	}
-	data, err = erased.Encode(op.Args, arg)
+	data, err = erased.Append(op.Args, nil, arg)
 	if op.Args.HasEmpties() {
 		empties = op.Args.Empties(new(arg))
 	}
@@ -101,7 +101,7 @@ func (op Op[A, R]) encode(arg A) (data, empties []byte, err error) {
 func (op Op[A, R]) Call(ctx context.Context, to *send.Client, id string, arg A) (r R, _ error) {
 	data, empties, err := op.encode(arg)
 	if err == nil {
-		data, err = to.Call(ctx, op.Method, id, data, empties)
+		data, err = to.Call(ctx, op.Method, id, send.Draft{Payload: data}, empties)
 	}
 	if err != nil {
 		return r, err

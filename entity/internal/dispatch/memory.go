@@ -46,7 +46,11 @@ func (h *MemoryHost) Start(a *actor.Ctx[message.Message]) (actor.Behavior[messag
 		if isForLive(a, &m) || strings.HasPrefix(m.Method, message.WatchPrefix) {
 			return h.newLive(a, state).become(m)
 		}
-		h.admit(a, func() { h.handle(state, running.New(h.Site, a, &m), h.invoke) })
+		h.admit(a, func() {
+			c := running.Lend(h.Site, a, &m)
+			h.handle(state, c, h.invoke)
+			c.TakeBack()
+		})
 		return nil
 	}, nil
 }

@@ -53,7 +53,7 @@ func (p admissionPolicy) Connected(id string) bool { return p.Tables.Has(id) }
 // admit calls handle, unless the current message of an in-memory entity is refused. For a durable
 // entity, the engine decides that.
 func (h *base) admit(a *actor.Ctx[message.Message], handle func()) {
-	permit, admitted := h.admission.Admit(a, admission.Request{})
+	permit, admitted := h.admission.Admit(a, admission.Request{IsFirstStep: true})
 	if admitted {
 		handle()
 		permit.Replied()

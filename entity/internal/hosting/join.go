@@ -52,10 +52,12 @@ func Join(t *spec.Type, n *troupe.Node, sharding ...Sharding) (*send.Client, err
 	if err != nil {
 		return nil, err
 	}
+	shardhook.DecodePlainWith(entities, message.PlainCalls)
 	if isRecorded(t, n) {
 		builds.Of(n).AddType(joined)
 	}
 	r := &send.Route{Type: t, Ref: entities.Ref, Region: entities.Region(), CheckSize: n.CheckSize, Gate: closedGate(t, n)}
+	r.Drafts, r.System = shardhook.DraftsOf(entities), n.System()
 	return h.Publish(r, shardhook.LocalOf(entities), s.RollOut)
 }
 

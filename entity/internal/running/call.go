@@ -23,7 +23,7 @@ import (
 
 // A Call is one run of a method. Make one with [New] or [Call.Init].
 type Call struct {
-	handle  spec.Handle // of this call
+	handle  spec.Handle // of this call, or of its ticket if it is from Lend
 	Site    *Site
 	Actor   *actor.Ctx[message.Message]
 	Message message.Message // a copy, from which the host may remove a reserved prefix and an envelope
@@ -56,6 +56,12 @@ type Call struct {
 // New returns the call for an actor's current message. It ends at the sender's deadline. A message
 // without a waiting sender gets the default time.
 func New(s *Site, a *actor.Ctx[message.Message], m *message.Message) *Call {
+	c := new(Call)
+	c.initFor(s, a, m)
+	return c
+}
+
+func (c *Call) initFor(s *Site, a *actor.Ctx[message.Message], m *message.Message) {
 	var deadline time.Time
 	if p, ok := actorhook.PromiseOf(message.ReplyOf(m)); ok && !m.SenderWaits {
 		deadline, _ = p.Deadline()
@@ -63,10 +69,8 @@ func New(s *Site, a *actor.Ctx[message.Message], m *message.Message) *Call {
 	if deadline.IsZero() {
 		deadline = time.Now().Add(spec.DefaultTimeout)
 	}
-	c := new(Call)
 	c.Init(a.MessageContext(), s, a, deadline)
 	c.Message = *m
-	return c
 }
 
 // Init prepares a zero Call that does not come from the actor's mailbox. The caller sets its
@@ -77,10 +81,20 @@ func (c *Call) Init(parent context.Context, s *Site, a *actor.Ctx[message.Messag
 }
 
 // Handle returns what the application's closures in package spec take. [FromHandle] is its inverse.
-func (c *Call) Handle() *spec.Handle { return &c.handle }
+func (c *Call) Handle() *spec.Handle {
+	if t := ticketOf(&c.handle); t != nil {
+		return &t.handle
+	}
+	return &c.handle
+}
 
 // FromHandle returns the call of a handle.
-func FromHandle(h *spec.Handle) Ctx { return Ctx{spec.Reveal(h).(*Call)} }
+func FromHandle(h *spec.Handle) Ctx {
+	if t := ticketOf(h); t != nil {
+		return Ctx{t.redeem()}
+	}
+	return Ctx{spec.Reveal(h).(*Call)}
+}
 
 // Ctx returns the application's view of the call.
 func (c *Call) Ctx() Ctx { return Ctx{c} }

@@ -25,7 +25,7 @@ import (
 
 // Call is the whole of an operation between the encoding of its argument and the decoding of its
 // result. empties is Message.Empties. c may be nil.
-func (c *Client) Call(ctx context.Context, m *spec.Method, id string, arg, empties []byte) (result []byte, err error) {
+func (c *Client) Call(ctx context.Context, m *spec.Method, id string, d Draft, empties []byte) (result []byte, err error) {
 	if err := c.checkNestedWrite(ctx, m); err != nil {
 		return nil, err
 	}
@@ -37,11 +37,11 @@ func (c *Client) Call(ctx context.Context, m *spec.Method, id string, arg, empti
 	if m.View && ctx.Value(extension.IdempotencyKey{}) != nil { // a view has no effect, so a stored result would only be outdated
 		ctx = callers.WithKey(ctx, "")
 	}
-	call := message.Message{Method: m.Name, Arg: arg, Empties: empties}
+	call := message.Message{Method: m.Name, Arg: d.Argument(m), Empties: empties}
 	if c != nil && c.Intercepted {
 		result, err = c.callTraced(ctx, m.Type, id, &call)
 	} else {
-		result, err = c.CallMessage(ctx, m.Type, id, &call)
+		result, err = c.callMessage(ctx, m.Type, id, &call, d)
 	}
 	return result, used.end(err)
 }
@@ -62,6 +62,10 @@ func (c *Client) callTraced(ctx context.Context, t *spec.Type, id string, m *mes
 // CallMessage chooses the route of a call to an entity of the type t, and returns the encoded
 // result. It changes m. c may be nil.
 func (c *Client) CallMessage(ctx context.Context, t *spec.Type, id string, m *message.Message) ([]byte, error) {
+	return c.callMessage(ctx, t, id, m, Draft{})
+}
+
+func (c *Client) callMessage(ctx context.Context, t *spec.Type, id string, m *message.Message, d Draft) ([]byte, error) {
 	if c != nil && c.stores {
 		return c.callDurable(ctx, t, id, *m)
 	}
@@ -87,7 +91,7 @@ func (c *Client) CallMessage(ctx context.Context, t *spec.Type, id string, m *me
 	if c.maxAge > 0 && t.IsView(m.Method) {
 		return c.cache.read(ctx, c, from, id, *m)
 	}
-	return c.ask(ctx, from, id, m)
+	return c.ask(ctx, from, id, m, d)
 }
 
 // isRefusableStart reports whether a call from outside any method starts a run, and may be refused.
@@ -126,13 +130,16 @@ func (c *Client) CheckWatch(ctx context.Context, t *spec.Type) error {
 }
 
 // ask sends a prepared call to its entity's actor. from is nil outside a method.
-func (c *Client) ask(ctx context.Context, from *running.Call, id string, m *message.Message) (data []byte, err error) {
+func (c *Client) ask(ctx context.Context, from *running.Call, id string, m *message.Message, d Draft) (data []byte, err error) {
 	if err := from.BeforeNestedCall(); err != nil {
 		return nil, err
 	}
-	if c.Type.IsTransaction(m.Method) {
+	switch {
+	case c.Type.IsTransaction(m.Method):
 		data, err = c.askUntilRun(ctx, id, *m)
-	} else {
+	case d.Record != nil && from == nil:
+		data, err = d.ask(ctx, c, id, m)
+	default:
 		data, err = c.askOnce(ctx, id, m)
 	}
 	c.Invalidate(id, m.Method)
@@ -143,12 +150,19 @@ func (c *Client) ask(ctx context.Context, from *running.Call, id string, m *mess
 	return data, err
 }
 
-// askOnce applies the same time limit as [Client.Limit], without the cost of a context.
 func (c *Client) askOnce(ctx context.Context, id string, m *message.Message) ([]byte, error) {
-	if _, hasDeadline := ctx.Deadline(); hasDeadline && c.timeout == 0 {
-		return actor.Ask(ctx, c.Ref(id), *m)
+	if timeout := c.askTimeout(ctx); timeout != 0 {
+		return actor.AskWithin(ctx, c.Ref(id), *m, timeout)
 	}
-	return actor.AskWithin(ctx, c.Ref(id), *m, cmp.Or(c.timeout, spec.DefaultTimeout))
+	return actor.Ask(ctx, c.Ref(id), *m)
+}
+
+// askTimeout gives an ask the same time limit as [Client.Limit], without the cost of a context. It is zero if ctx has that limit.
+func (c *Client) askTimeout(ctx context.Context) time.Duration {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline && c.timeout == 0 {
+		return 0
+	}
+	return cmp.Or(c.timeout, spec.DefaultTimeout)
 }
 
 // countUnanswered records the error of an ask, unless the entity's node has recorded it. series may

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/entities/live"
+	"github.com/troupe-go/troupe/internal/entities/shardhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/persist"
@@ -31,7 +32,9 @@ import (
 type Route struct {
 	Type   *spec.Type
 	Ref    func(id string) actor.Ref[message.Message]
-	Region shard.Region // nil in a Sandbox
+	Region shard.Region     // nil in a Sandbox
+	Drafts shardhook.Drafts // likewise
+	System *actor.System    // likewise
 	// Locate returns the node that hosts an entity, or the zero ID if that is not known yet.
 	Locate func(id string) (troupe.ID, error)
 	// CheckSize fails for a message that is too large for a link. It is nil in a Sandbox.

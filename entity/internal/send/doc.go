@@ -8,7 +8,7 @@
 //  1. With Op.CallDurable, it goes through the inbox, which is a queue in the database.
 //  2. From a method that is a transaction, it joins that transaction.
 //  3. A view of a client with a maximum age is read through the node's cache.
-//  4. Any other call is an ask of the entity's actor.
+//  4. Any other call is an ask of the entity's actor. A [Draft] makes that cheaper across nodes.
 //
 // [Client.Tell] chooses that of a one-way message:
 //

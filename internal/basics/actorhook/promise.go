@@ -56,3 +56,9 @@ func (p Promise[R]) Deadline() (time.Time, bool) { return p.to.DeadlineOf(p.ask)
 
 // Responder returns the value passed to [ReplyTo] for a remote request, or nil for a local ask.
 func (p Promise[R]) Responder() askstate.Responder[R] { return p.to.Responder() }
+
+// NewCall returns the promise of one call.
+func NewCall(s *actor.System) askstate.Call { return actors.NewCall(s) }
+
+// PromiseFrom takes the results of [askstate.Call.Begin].
+func PromiseFrom[R any](to askstate.Answerer[R], ask uint64) Promise[R] { return Promise[R]{to, ask} }

@@ -10,34 +10,50 @@ import (
 )
 
 // ReplyTo makes a Reply that answers through r: routing packages attach it when they decode a request.
-func ReplyTo[R any](r askstate.Responder[R]) actor.Reply[R] {
-	d := &distant[R]{to: r}
-	return Promise[R]{d, numberOfRemoteAsk(d.DeadlineOf(0))}.Reply()
-}
+func ReplyTo[R any](r askstate.Responder[R]) actor.Reply[R] { return new(Distant[R]).Reply(r, r) }
 
-// numberOfRemoteAsk returns the time until the deadline, or 0. A distant serves only one ask, so any number will do, and
-// this one saves it a field.
-func numberOfRemoteAsk(deadline time.Time, timed bool) uint64 {
-	if !timed {
-		return 0
-	}
-	return uint64(max(time.Until(deadline), 0))
-}
-
-// distant is the end of an asker elsewhere. It sees to it that its Responder is called once.
-//
-// It has 48 bytes. In an entity's size class of 64, its garbage would fragment their memory.
-type distant[R any] struct {
+// A Distant is the end of an asker elsewhere. It sees to it that its Responder is called once. A
+// Responder can contain its Distant, which saves an allocation.
+type Distant[R any] struct {
 	askstate.Progress
-	to   askstate.Responder[R]
-	hook atomic.Pointer[func()] // run at the end; nil for none, &finished afterwards
+	to       askstate.Responder[R]
+	hook     atomic.Pointer[func()] // run at the end; nil for none, &finished afterwards
+	deadline time.Time              // zero for none
+}
+
+// Reply prepares a zero Distant, and returns its only ask. The asker may have a deadline.
+func (d *Distant[R]) Reply(to askstate.Responder[R], asker any) actor.Reply[R] {
+	deadline, left := timeLimitOf(asker)
+	return d.Begin(to, deadline, left).Reply()
+}
+
+// Begin is Reply for a known deadline, which may be zero. left is the time from the arrival until then.
+// That becomes the number of the ask: any number would do, and this one saves a field.
+func (d *Distant[R]) Begin(to askstate.Responder[R], deadline time.Time, left time.Duration) Promise[R] {
+	d.to, d.deadline = to, deadline
+	return Promise[R]{d, uint64(max(left, 0))}
+}
+
+// timeLimitOf uses one of two optional methods. Both results are zero without a deadline.
+func timeLimitOf(asker any) (deadline time.Time, left time.Duration) {
+	switch asker := asker.(type) {
+	case interface {
+		TimeLimit() (time.Time, time.Duration)
+	}:
+		return asker.TimeLimit()
+	case interface{ Deadline() (time.Time, bool) }:
+		if deadline, ok := asker.Deadline(); ok {
+			return deadline, time.Until(deadline)
+		}
+	}
+	return time.Time{}, 0
 }
 
 // finished is used only for its address.
 var finished func()
 
 // finish ends it; false if it had ended before.
-func (d *distant[R]) finish() bool {
+func (d *Distant[R]) finish() bool {
 	hook := d.hook.Swap(&finished)
 	if hook != nil && hook != &finished {
 		(*hook)()
@@ -45,7 +61,7 @@ func (d *distant[R]) finish() bool {
 	return hook != &finished
 }
 
-func (d *distant[R]) Answer(c context.Context, _ uint64, v R) error {
+func (d *Distant[R]) Answer(c context.Context, _ uint64, v R) error {
 	if !d.finish() {
 		actors.Lost(c, v, actor.ReasonLateReply)
 		return nil
@@ -57,7 +73,7 @@ func (d *distant[R]) Answer(c context.Context, _ uint64, v R) error {
 	return nil
 }
 
-func (d *distant[R]) Fail(c context.Context, _ uint64, err error) error {
+func (d *Distant[R]) Fail(c context.Context, _ uint64, err error) error {
 	if !d.finish() {
 		actors.Lost(c, err, actor.ReasonLateReply)
 		return nil
@@ -70,7 +86,7 @@ func (d *distant[R]) Fail(c context.Context, _ uint64, err error) error {
 }
 
 // End ends it for somebody who is no actor: the responder itself tells the asker what cannot be sent, and nobody else waits.
-func (d *distant[R]) End(_ uint64, v R, err error, answered bool) bool {
+func (d *Distant[R]) End(_ uint64, v R, err error, answered bool) bool {
 	if !d.finish() {
 		return false
 	}
@@ -85,9 +101,9 @@ func (d *distant[R]) End(_ uint64, v R, err error, answered bool) bool {
 	return true
 }
 
-func (d *distant[R]) Open(uint64) bool { return d.hook.Load() != &finished }
+func (d *Distant[R]) Open(uint64) bool { return d.hook.Load() != &finished }
 
-func (d *distant[R]) OnEnd(_ uint64, f func()) {
+func (d *Distant[R]) OnEnd(_ uint64, f func()) {
 	for old := d.hook.Load(); old != &finished; old = d.hook.Load() {
 		all := f
 		if old != nil {
@@ -101,28 +117,21 @@ func (d *distant[R]) OnEnd(_ uint64, f func()) {
 	f()
 }
 
-func (d *distant[R]) DeadlineOf(uint64) (time.Time, bool) {
-	if to, ok := d.to.(interface{ Deadline() (time.Time, bool) }); ok {
-		return to.Deadline()
-	}
-	return time.Time{}, false
+func (d *Distant[R]) DeadlineOf(uint64) (time.Time, bool) { return d.deadline, !d.deadline.IsZero() }
+
+func (d *Distant[R]) Responder() askstate.Responder[R] { return d.to }
+
+func (d *Distant[R]) Expired(now time.Time) bool {
+	return !d.deadline.IsZero() && askstate.Left(d.deadline, now) <= 0
 }
 
-func (d *distant[R]) Responder() askstate.Responder[R] { return d.to }
-
-func (d *distant[R]) Expired() bool {
-	deadline, ok := d.DeadlineOf(0)
-	return ok && time.Until(deadline) <= 0
+func (d *Distant[R]) TimeLimit(ask uint64) (time.Time, time.Duration) {
+	return d.deadline, time.Duration(ask)
 }
 
-func (d *distant[R]) TimeLimit(ask uint64) (time.Time, time.Duration) {
-	deadline, _ := d.DeadlineOf(ask)
-	return deadline, time.Duration(ask)
-}
+func (*Distant[R]) Requeue(uint64) {} // the receipt of a remote ask records that
 
-func (*distant[R]) Requeue(uint64) {} // the receipt of a remote ask records that
-
-func (d *distant[R]) Drop(ask uint64, err error) {
+func (d *Distant[R]) Drop(ask uint64, err error) {
 	var none R
 	d.End(ask, none, err, false)
 }

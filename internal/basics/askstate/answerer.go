@@ -13,8 +13,6 @@ type Answerer[R any] interface {
 	// End ends the ask with v or err if it is still open; false if it is not. answered tells that the recipient has said so.
 	End(ask uint64, v R, err error, answered bool) bool
 	Open(ask uint64) bool
-	// OnEnd runs f at the end of the ask, at once if that has been.
-	OnEnd(ask uint64, f func())
 	DeadlineOf(ask uint64) (time.Time, bool)
 	// Responder is who answers elsewhere; nil for an ask of this process.
 	Responder() Responder[R]

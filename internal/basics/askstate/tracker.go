@@ -34,8 +34,10 @@ func (p *Progress) Tracking() *Progress { return p }
 // Tracked is the part of an Answerer that does not depend on the reply type.
 type Tracked interface {
 	Tracking() *Progress
-	// Expired reports whether the deadline of a remote asker has passed.
-	Expired() bool
+	// Expired reports whether the deadline of a remote asker has passed. now is as for [Left].
+	Expired(now time.Time) bool
+	// OnEnd registers f to run once when the ask ends, or runs it at once if it has ended.
+	OnEnd(ask uint64, f func())
 	// Drop fails the ask if it is still open.
 	Drop(ask uint64, err error)
 	// TimeLimit returns the ask's deadline, or zero, and the time that was left of it when the ask arrived on this node.
@@ -85,12 +87,25 @@ func (t Tracker) Abandon() {
 }
 
 // Abandoned reports whether the ask is known to have expired or been cancelled.
-func (t Tracker) Abandoned() bool {
-	return t.To != nil && (t.To.Tracking().Abandoned.Load() == t.Ask+1 || t.To.Expired())
+func (t Tracker) Abandoned() bool { return t.abandonedAt(time.Time{}) }
+
+func (t Tracker) abandonedAt(now time.Time) bool {
+	return t.To != nil && (t.Cancelled() || t.To.Expired(now))
+}
+
+// Left returns the time from now until a deadline. It reads the clock if now is zero.
+func Left(deadline, now time.Time) time.Duration {
+	if now.IsZero() {
+		return time.Until(deadline)
+	}
+	return deadline.Sub(now)
 }
 
 // Skippable reports whether the ask was abandoned before any handler received it.
-func (t Tracker) Skippable() bool { return t.Abandoned() && !t.Started() }
+func (t Tracker) Skippable() bool { return t.SkippableAt(time.Time{}) }
+
+// SkippableAt is Skippable for a caller that may know the time; see [Left].
+func (t Tracker) SkippableAt(now time.Time) bool { return t.abandonedAt(now) && !t.Started() }
 
 // remoteAsker stands for a managed actor on another node.
 var remoteAsker Monitor
@@ -112,8 +127,9 @@ func (t Tracker) Asker() (managed, draining bool) {
 	return m != nil, m != nil && m.Flags.Load()&FlagDraining != 0
 }
 
-// Waited returns how long ago the ask has arrived on this node. ok is false unless it has a deadline.
-func (t Tracker) Waited() (_ time.Duration, ok bool) {
+// WaitedAt returns how long ago the ask has arrived on this node. ok is false unless it has a deadline.
+// now is as for [Left].
+func (t Tracker) WaitedAt(now time.Time) (_ time.Duration, ok bool) {
 	if t.IsZero() {
 		return 0, false
 	}
@@ -121,7 +137,7 @@ func (t Tracker) Waited() (_ time.Duration, ok bool) {
 	if deadline.IsZero() {
 		return 0, false
 	}
-	return limit - time.Until(deadline), true
+	return limit - Left(deadline, now), true
 }
 
 // Cancelled reports whether [Tracker.Abandon] was called. It panics for the zero Tracker, like the methods below.

@@ -41,9 +41,14 @@ type Core struct {
 
 	stop atomic.Uint32 // the Reason of a requested stop; it is written under Mu, and read for each message
 
-	// The runner owns these.
-	Reason Reason // why the incarnation ends, from the phase Unwinding on; never Interrupted
-	InUser bool   // the user's code is running, so a deferred call that finds this set follows a panic
+	Reason Reason // why the incarnation ends, from the phase Unwinding on; never Interrupted; the runner owns it
+	Turn
+}
+
+// A Turn has the state of the runner at its current message. It is embedded in the [Core].
+type Turn struct {
+	InUser         bool // the user's code is running, so a deferred call that finds this set follows a panic
+	HasJustFetched bool // nothing has run or waited since a managed cell has taken messages; see [Runner.FetchTime]
 }
 
 // A Phase is where a cell is in its life. The package comment has the transitions.

@@ -58,6 +58,14 @@ func (r Runner) SetCurrent(message any) {
 	}
 }
 
+// FetchTime returns the present time if the cell has just read the clock to take its messages, and otherwise zero.
+func (r Runner) FetchTime() time.Time {
+	if !r.Core.HasJustFetched {
+		return time.Time{}
+	}
+	return r.Core.IdleSince()
+}
+
 // IdleSince returns about when the cell last took messages out of its mailbox, or was created or
 // restarted. For a cell that is not managed, it returns the start of the system. It needs no lock.
 func (c *Core) IdleSince() time.Time {
@@ -86,6 +94,12 @@ func (c *Core) Working() (message fmt.Stringer, since time.Time, ok bool) {
 		return message, c.IdleSince(), ok
 	}
 	return nil, time.Time{}, false
+}
+
+// Preload reads both ends of a managed cell's core, and its monitor, so that they enter the processor's
+// cache. It needs no lock, and its result means nothing.
+func (c *Core) Preload() uint32 {
+	return uint32(c.Kind.Mailbox) + c.stop.Load() + c.Monitor.Flags.Load()
 }
 
 // Queued returns Core.Waiting.

@@ -79,7 +79,7 @@ func TestTypedDecodeAllocatesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := point{300, -4}
-	data, err := erased.Encode(c, want)
+	data, err := erased.Append(c, nil, want)
 	if err != nil {
 		t.Fatal(err)
 	}

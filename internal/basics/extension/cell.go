@@ -12,6 +12,8 @@ var ErrUnwanted = errors.New("the entity was not loaded, because no caller waits
 type Cell interface {
 	// Waited returns how long ago the current message has arrived. ok is false unless that message is an ask with a deadline.
 	Waited() (_ time.Duration, ok bool)
+	// WaitedForTurn is a cheaper Waited for a handler that has only just got the message.
+	WaitedForTurn() (_ time.Duration, ok bool)
 	// Current returns the message that the actor is handling.
 	Current() Message
 	// Queued yields the messages that the actor will handle, in order. The mailbox is locked meanwhile.

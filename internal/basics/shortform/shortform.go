@@ -2,10 +2,13 @@
 // its reply and its schema remain those of the default codec.
 package shortform
 
-// A Form encodes requests of type Q. Package wire recognizes one that is given to it as a codec.
-type Form[Q any] interface {
-	// AppendShort appends q without its Reply, or returns nil if q needs the general encoding.
-	AppendShort(dst []byte, q Q) []byte
-	// DecodeShort reports false if data has the general encoding, or is malformed. The result owns its memory.
-	DecodeShort(data []byte) (q Q, ok bool)
+// A Form encodes the messages of a protocol whose only request has a Reply. Package wire
+// recognizes one that is given to it as a codec.
+type Form[M, Reply any] interface {
+	// AppendShort appends m without its Reply, or returns nil if m needs the general encoding.
+	AppendShort(dst []byte, m M) []byte
+	// IsShort reports false if data has the general encoding, or is malformed.
+	IsShort(data []byte) bool
+	// DecodeShort takes data for which IsShort is true. The result has the reply, and owns its memory.
+	DecodeShort(data []byte, reply Reply) M
 }

@@ -39,15 +39,21 @@ type Replies struct {
 // Send sends a reply. If that is too large or the asking node has not taken its earlier replies,
 // the ask fails with ErrReplyLost instead. A large result first waits for room, which slows its
 // actor to the pace of the link.
-func (r *Replies) Send(to *channel.Channel, kind Kind, token uint64, body []byte) {
-	if len(body) > tinyReply {
-		if cause := r.admit(to.Link(), kind, len(body)); cause != nil {
+//
+// The reply is head, which has at most MaxHead bytes, followed by body.
+func (r *Replies) Send(to *channel.Channel, kind Kind, token uint64, head, body []byte) {
+	if size := len(head) + len(body); size > tinyReply {
+		if cause := r.admit(to.Link(), kind, size); cause != nil {
 			r.Lost()
-			kind, body = Unanswered, wire.AppendError(nil, lostReply(kind, cause))
+			kind, head, body = Unanswered, nil, wire.AppendError(nil, lostReply(kind, cause))
 		}
 	}
-	Put(to, kind, token, body)
+	var space [HeaderSize + MaxHead]byte
+	to.Put(token, append(AppendHeader(space[:0], kind, token), head...), body)
 }
+
+// MaxHead is the size of the longest head of a CBOR item.
+const MaxHead = 9
 
 func lostReply(kind Kind, cause error) error {
 	err := fmt.Errorf("%w: %w", ErrReplyLost, cause)

@@ -127,6 +127,12 @@ func (c *Channel) scheduleAndUnlock() {
 		c.armLocked(time.Now().Add(ackAfter))
 	}
 	c.mu.Unlock()
+	if h, _ := c.link.set.hold.Load().(*Hold); h == nil || !h.keep(c) {
+		c.wakeWriter()
+	}
+}
+
+func (c *Channel) wakeWriter() {
 	if accepted := c.port.BeforeWrite(c.link.peer, c.lane, c.flushFunc); !accepted {
 		c.flush()
 	}

@@ -18,6 +18,10 @@
 // sender sends everything again from there. A sender that gets no acknowledgement sends a probe
 // behind its batches, which reveals the loss of the last ones.
 //
+// # Holds
+//
+// A [Hold] delays the next write for a moment, while more records are about to come.
+//
 // # Large records
 //
 // A record that does not fit into a batch travels in parts, one in each write. Later records of
@@ -37,6 +41,6 @@
 //
 // # Locks
 //
-// Each Channel and the Set have one mutex. No [Handler] is called under either, so callers may
+// Each Channel, each Hold and the Set have one mutex. No [Handler] is called under any, so callers may
 // hold their own locks when they put a record.
 package channel

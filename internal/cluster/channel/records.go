@@ -41,6 +41,16 @@ func (b *Batch) Next() []byte {
 	return nil
 }
 
+// Upcoming yields the next records of the batch without taking them. It ends before a large one.
+func (b *Batch) Upcoming(yield func([]byte) bool) {
+	for ahead := (Batch{entries: b.entries}); ; {
+		kind, data := ahead.cutEntry()
+		if kind != entryRecord || !yield(data) {
+			return
+		}
+	}
+}
+
 // cutEntry removes the next entry. The kind is zero if the entry is cut short.
 func (b *Batch) cutEntry() (kind byte, data []byte) {
 	if len(b.entries) < entryHeader {

@@ -67,6 +67,7 @@ type Set struct {
 	handler      Handler
 	origin       time.Time
 	view         atomic.Pointer[member.View]
+	hold         atomic.Value // the latest *Hold, or nil once that is released
 
 	port  Port
 	ready chan struct{} // is closed once port is set, because frames can arrive before that

@@ -194,3 +194,20 @@ func TestAStreamKeepsItsOrderWhenItChangesItsLane(t *testing.T) {
 		owner.want(t, "[c]")
 	})
 }
+
+func TestAChannelWaitsForOneHoldAtMost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, owner := pair(t)
+		var first, second Hold
+		first.Begin(caller.Set)
+		caller.put("a")
+		second.Begin(caller.Set)
+		caller.put("b")
+		owner.want(t, "[]")
+		first.Release()
+		owner.want(t, "[a b]")
+		second.Release()
+		caller.put("c")
+		owner.want(t, "[c]")
+	})
+}

@@ -6,9 +6,11 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store/driver"
+	"github.com/troupe-go/troupe/wire"
 )
 
 var shards = extension.Open((*shard.State)(nil))
@@ -26,6 +28,38 @@ type Local[M any] interface {
 
 // LocalOf returns the Local of a type.
 func LocalOf[M any](e *shard.Entities[M]) Local[M] { return shards.LocalOf(e).(Local[M]) }
+
+// Drafts lets a sender encode a message for another node by itself, into the record that keeps it.
+type Drafts interface {
+	// Begin returns a draft and its empty buffer. The draft is nil if the message must go through the
+	// entity's ref. One that is neither sent nor discarded is garbage collected.
+	Begin(id string) (draft any, buffer []byte)
+	// Send uses a draft up, for an ask that has only just begun. The payload must be what the type's protocol would append. If Send reports
+	// false, the caller still owns the payload. Without an error, it must then use the entity's ref.
+	Send(draft any, payload []byte, ask wire.Pending) (sent bool, err error)
+	// Discard ends the use of a draft and of its buffer.
+	Discard(draft any)
+
+	// These are the methods that package actor expects of the door behind an entity's ref.
+	Describe(id string) string
+	Explain(id string) string
+	Stage(id string, recorded askstate.Stage) askstate.Stage
+}
+
+// DraftsOf returns the Drafts of a type.
+func DraftsOf[M any](e *shard.Entities[M]) Drafts { return shards.DraftsOf(e).(Drafts) }
+
+// A PlainDecoder decodes the most common requests of a type without its protocol. Their replies are bytes
+// in the codec wire.CBOR.
+type PlainDecoder[M any] interface {
+	// IsPlain reports whether DecodePlain can take a payload.
+	IsPlain(payload []byte) bool
+	// DecodePlain returns what the protocol would, with the given reply. It must not fail or panic.
+	DecodePlain(payload []byte, reply actor.Reply[[]byte]) M
+}
+
+// DecodePlainWith makes a type use a decoder from now on. Call it once.
+func DecodePlainWith[M any](e *shard.Entities[M], d PlainDecoder[M]) { shards.DecodePlainWith(e, d) }
 
 // OwnerOf returns this node's ownership of the calling entity's shard, for packages that make
 // fenced writes. Errors are as for [shard.StateOf].

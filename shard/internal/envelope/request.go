@@ -110,6 +110,16 @@ func (r *Request) Parse(token uint64, body []byte) (id, message []byte, err erro
 	return id, message, err
 }
 
+// RecipientOf returns the entity's ID in a whole record, or nil if that is no request.
+func RecipientOf(record []byte) []byte {
+	kind, _, body := call.Parse(record)
+	if kind != KindRequest || len(body) < fixedSize {
+		return nil
+	}
+	length, rest := le.Uint32(body[37:]), body[fixedSize:]
+	return rest[:min(uint64(length), uint64(len(rest)))]
+}
+
 func (r *Request) parseOptional(flags Flags, data []byte) (rest []byte, err error) {
 	in := fields.Reader{Data: data}
 	if flags.Has(flagResume) {

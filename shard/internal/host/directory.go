@@ -89,6 +89,20 @@ func (d *directory) find(id string) *Entity {
 	}
 }
 
+// guess returns the first entity with a hash, or nil.
+func (d *directory) guess(h uint64) *Entity {
+	t := d.parts[h>>(64-directoryBits)].table.Load()
+	if t == nil {
+		return nil
+	}
+	places := *t
+	for i := uint32(h); ; i++ {
+		if e := places[i&uint32(len(places)-1)].Load(); e == nil || e.hash == uint32(h) {
+			return e
+		}
+	}
+}
+
 // add puts e in; there must be none with its id.
 func (d *directory) add(e *Entity) {
 	h := maphash.String(d.seed, e.id)

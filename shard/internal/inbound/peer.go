@@ -1,6 +1,7 @@
 package inbound
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,18 +23,17 @@ type Peer struct {
 	follower *call.Follower
 
 	mu     sync.Mutex
-	open   map[uint64]int // the shard of each open request, by token
-	peak   int            // the highest len(open) since that map was made
-	shards map[int]*intake
+	open   openRequests
+	last   lastTokens
+	shards map[int]*intake // only those in which a request has been returned or lost
 
 	claimed    uint64      // custodians have the copies of the requests up to this token
 	custodians []member.ID // those that have said so
 	idleSince  time.Time   // when a sweep first found the sender gone and unasked for; zero otherwise
 }
 
-// An intake is what the owner knows of one sender and shard.
+// An intake is what has gone wrong with the requests of one sender and shard.
 type intake struct {
-	last     uint64 // the token of the last request that has arrived
 	lostUpto uint64 // the open requests up to this token were with a host that has lost the shard
 	refuses  bool   // a request has been returned, and the sender has not resumed since
 
@@ -48,60 +48,56 @@ type returned struct {
 }
 
 // Admit records a request that has arrived on a channel. The caller must settle it, and must return it
-// unless isAdmitted. deadline is zero if the sender waits without a limit.
-func (p *Peer) Admit(from *channel.Channel, h *envelope.Request, deadline time.Time) (q *Request, isAdmitted bool) {
+// unless isAdmitted. deadline is zero if the sender waits without a limit. left is the time from the
+// arrival until then.
+func (p *Peer) Admit(from *channel.Channel, h *envelope.Request, deadline time.Time, left time.Duration) (q *Request, isAdmitted bool) {
 	q = &Request{
 		Tag: message.NewTag(observe.Metadata(h.Metadata)), peer: p, origin: h.Origin,
-		number: h.Number, deadline: deadline, shard: int32(h.Shard), flags: h.Flags,
+		number: h.Number, shard: int32(h.Shard), flags: h.Flags,
 	}
 	q.ask.From, q.ask.Token = from, h.Token
+	q.ask.Tracker = q.end.Begin((*bytesResponder)(q), deadline, left).Tracker()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	in := p.shards[h.Shard]
+	p.last.set(h.Shard, h.Token)
+	q.place = p.open.add(h.Token, q.shard)
+	in, isClaimed := p.shards[h.Shard], h.Token <= p.claimed
 	if in == nil {
-		in = new(intake)
-		p.shards[h.Shard] = in
+		return q, !isClaimed
 	}
-	isClaimed := h.Token <= p.claimed
 	if h.Resumes && !isClaimed {
 		in.refuses = false
 		in.returned = slices.DeleteFunc(in.returned, func(r returned) bool { return r.token >= h.ResumeFrom && r.token > p.claimed })
 	}
-	in.last = h.Token
-	p.open[h.Token] = h.Shard
-	p.peak = max(p.peak, len(p.open))
 	return q, !in.refuses && !isClaimed
 }
 
-// close removes a request that has been answered or handled.
-func (p *Peer) close(token uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closeLocked(token)
+func (p *Peer) intakeLocked(shard int) *intake {
+	if p.shards[shard] == nil {
+		p.shards[shard] = new(intake)
+	}
+	return p.shards[shard]
 }
 
-// shrinkAbove is the number of entries from which an emptied map is replaced, because it keeps its memory.
-const shrinkAbove = 4096
-
-func (p *Peer) closeLocked(token uint64) {
-	delete(p.open, token)
-	if p.peak > shrinkAbove && len(p.open) == 0 {
-		p.open, p.peak = map[uint64]int{}, 0
-	}
+// close removes a request that has been answered or handled.
+func (p *Peer) close(q *Request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.open.remove(q.place, q.ask.Token)
 }
 
 // giveBack records the return of a request.
-func (p *Peer) giveBack(shard int, token uint64, mayHaveRun bool) {
+func (p *Peer) giveBack(q *Request, mayHaveRun bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	outcome := envelope.NotHandled
 	if mayHaveRun {
 		outcome = envelope.Doubtful
 	}
-	in := p.shards[shard]
+	in := p.intakeLocked(int(q.shard))
 	in.refuses, in.sweptAt = true, time.Time{}
-	in.returned = append(in.returned, returned{token, outcome})
-	p.closeLocked(token)
+	in.returned = append(in.returned, returned{q.ask.Token, outcome})
+	p.open.remove(q.place, q.ask.Token)
 }
 
 // isOrphaned reports whether nobody would send a returned request of this shard again. If an earlier
@@ -109,7 +105,8 @@ func (p *Peer) giveBack(shard int, token uint64, mayHaveRun bool) {
 func (p *Peer) isOrphaned(shard int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.isGone() && p.claimed == 0 && !p.shards[shard].refuses
+	in := p.shards[shard]
+	return p.isGone() && p.claimed == 0 && (in == nil || !in.refuses)
 }
 
 func (p *Peer) isGone() bool {
@@ -120,8 +117,8 @@ func (p *Peer) isGone() bool {
 func (p *Peer) lose(ownership envelope.Notice) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if in := p.shards[ownership.Shard]; in != nil {
-		in.lostUpto = in.last
+	if last := p.last.of(ownership.Shard); last > 0 {
+		p.intakeLocked(ownership.Shard).lostUpto = last
 		p.link.Load().First().Put(0, ownership.Record(envelope.KindLost), nil)
 	}
 }
@@ -144,16 +141,15 @@ func (p *Peer) claimants() []member.ID {
 func (p *Peer) report(owner member.ID) *envelope.Report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r := &envelope.Report{Owner: owner, Sender: p.id, Last: map[int]uint64{}, Unhandled: map[uint64]envelope.Outcome{}}
-	for shard, in := range p.shards {
-		r.Last[shard] = in.last
+	r := &envelope.Report{Owner: owner, Sender: p.id, Last: maps.Collect(p.last.all), Unhandled: map[uint64]envelope.Outcome{}}
+	for _, in := range p.shards {
 		for _, back := range in.returned {
 			r.Unhandled[back.token] = back.outcome
 		}
 	}
-	for token, shard := range p.open {
+	for token, shard := range p.open.all {
 		r.Unhandled[token] = envelope.Open
-		if token <= p.shards[shard].lostUpto {
+		if in := p.shards[shard]; in != nil && token <= in.lostUpto {
 			r.Unhandled[token] = envelope.Doubtful
 		}
 	}
@@ -166,7 +162,7 @@ func (p *Peer) sweep(now time.Time) (isObsolete, hasRest bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.isGone() {
-		if p.idleSince.IsZero() || len(p.open) > 0 {
+		if p.idleSince.IsZero() || p.open.len() > 0 {
 			p.idleSince = now
 		}
 		return now.Sub(p.idleSince) >= retention, true

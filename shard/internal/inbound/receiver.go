@@ -48,7 +48,7 @@ func (r *Receiver) peer(id member.ID) *Peer {
 	defer r.mu.Unlock()
 	p := r.peers[id]
 	if p == nil {
-		p = &Peer{id: id, replies: &r.replies, follower: &r.follower, open: map[uint64]int{}, shards: map[int]*intake{}}
+		p = &Peer{id: id, replies: &r.replies, follower: &r.follower, last: lastTokens{}, shards: map[int]*intake{}}
 		r.peers[id] = p
 	}
 	return p

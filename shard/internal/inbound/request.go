@@ -3,6 +3,7 @@ package inbound
 import (
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/actorhook"
 	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/call"
@@ -18,13 +19,14 @@ import (
 // which record is the last.
 type Request struct {
 	*message.Tag
-	ask      call.Ask
-	peer     *Peer
-	origin   *member.ID // nil if the peer is the original sender
-	number   uint64
-	deadline time.Time // zero for none
-	shard    int32
-	flags    envelope.Flags
+	ask    call.Ask
+	peer   *Peer
+	origin *member.ID // nil if the peer is the original sender
+	number uint64
+	end    actorhook.Distant[[]byte] // has the deadline, and is the end of the ask after BytesReply
+	shard  int32
+	place  int32 // in Peer.open
+	flags  envelope.Flags
 }
 
 // Replier returns q if it is an ask, and otherwise nil.
@@ -76,7 +78,7 @@ func (q *Request) Doubt() {
 // Handled implements extension.Receipt. The reply to an ask has settled it already.
 func (q *Request) Handled() {
 	if !q.ask.Answered.Load() {
-		q.peer.close(q.ask.Token)
+		q.peer.close(q)
 		call.Put(q.ask.From, envelope.KindHandled, q.ask.Token, nil)
 	}
 }
@@ -91,7 +93,7 @@ func (q *Request) Return() {
 	if q.ask.Tracker.Started() {
 		flags |= envelope.FlagStarted
 	}
-	q.peer.giveBack(int(q.shard), q.ask.Token, flags != 0)
+	q.peer.giveBack(q, flags != 0)
 	var header [call.HeaderSize]byte
 	q.ask.From.Link().First().Put(0, call.AppendHeader(header[:0], envelope.KindReturned, q.ask.Token), []byte{byte(flags)})
 }
@@ -117,22 +119,31 @@ func (q *Request) Adopt(m *message.Message) {
 }
 
 // Deadline returns when the asker gives up.
-func (q *Request) Deadline() (time.Time, bool) { return q.deadline, !q.deadline.IsZero() }
+func (q *Request) Deadline() (time.Time, bool) { return q.end.DeadlineOf(0) }
+
+// TimeLimit saves the decoder a reading of the clock; see actorhook.Distant.
+func (q *Request) TimeLimit() (deadline time.Time, left time.Duration) {
+	return q.ask.Tracker.TimeLimit()
+}
 
 // Reply implements wire.Replier.
-func (q *Request) Reply(payload []byte) error { return q.answer(call.Value, payload) }
+func (q *Request) Reply(payload []byte) error { return q.answer(call.Value, nil, payload) }
 
 // Answer implements wire.Replier.
-func (q *Request) Answer(err error) error { return q.answer(call.Error, wire.AppendError(nil, err)) }
+func (q *Request) Answer(err error) error {
+	return q.answer(call.Error, nil, wire.AppendError(nil, err))
+}
 
 // Fail implements wire.Replier.
-func (q *Request) Fail(err error) error { return q.answer(call.Unanswered, wire.AppendError(nil, err)) }
+func (q *Request) Fail(err error) error {
+	return q.answer(call.Unanswered, nil, wire.AppendError(nil, err))
+}
 
 // answer never fails: if the reply cannot be sent, the asker gets an error, and the drop is counted.
-func (q *Request) answer(kind call.Kind, body []byte) error {
+func (q *Request) answer(kind call.Kind, head, body []byte) error {
 	if !q.ask.Answered.Swap(true) {
-		q.peer.close(q.ask.Token)
-		q.peer.replies.Send(q.ask.From, kind, q.ask.Token, body)
+		q.peer.close(q)
+		q.peer.replies.Send(q.ask.From, kind, q.ask.Token, head, body)
 	}
 	return nil
 }

@@ -125,7 +125,7 @@ func (m *Message) Receipt() extension.Receipt {
 	return nil
 }
 
-// Describe fills in the fields of a request that the message itself determines.
+// Describe fills in the fields of a request that the message itself determines. It keeps a time left that is known.
 func (m *Message) Describe(r *envelope.Request) {
 	r.Flags, r.Number, r.Origin = m.Flags, m.Number, m.Origin
 	if m.Tag != nil {
@@ -135,7 +135,7 @@ func (m *Message) Describe(r *envelope.Request) {
 		return
 	}
 	r.Flags |= envelope.FlagAsk
-	if !m.Deadline.IsZero() {
+	if r.Left <= 0 && !m.Deadline.IsZero() {
 		r.Left = max(time.Until(m.Deadline), time.Microsecond)
 	}
 }

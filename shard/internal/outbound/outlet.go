@@ -47,6 +47,7 @@ func (o *outlet) send(w *window, m *Pending, mustBeDirect bool, request *envelop
 		m.Flags |= envelope.FlagOnce
 	}
 	m.fit()
+	request.Left = m.left
 	m.Describe(request)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,7 +63,7 @@ func (o *outlet) send(w *window, m *Pending, mustBeDirect bool, request *envelop
 	}
 	request.Token, request.Shard, request.Epoch = s.tokens.Add(1), o.shard, w.to.Epoch
 	request.Resumes, request.ResumeFrom = w.resumes, w.resumeFrom
-	if w.to.Home != s.Self {
+	if w.isAway {
 		var space [128]byte
 		if err := w.stream.Offer(request.Append(space[:0], m.ID), m.Payload); err != nil {
 			return err
@@ -173,7 +174,7 @@ func (o *outlet) bind(to Destination) *window {
 		return old
 	}
 	p := o.sender.peerAt(to.Home)
-	w := &window{peer: p, to: to, shard: o.shard, resumes: true}
+	w := &window{peer: p, to: to, shard: o.shard, isAway: to.Home != o.sender.Self, resumes: true}
 	w.stream = channel.NewStream(p.link, uint64(uint32(o.shard)))
 	if old != nil {
 		old.retire(w)

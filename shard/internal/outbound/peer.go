@@ -27,9 +27,6 @@ const (
 
 	// watchAfter is the age from which an ask has its end watched. That costs too much for quick ones.
 	watchAfter = 25 * time.Millisecond
-
-	// shrinkAbove is the number of entries from which an emptied map is replaced, because it keeps its memory.
-	shrinkAbove = 4096
 )
 
 // A peer has the unsettled messages at one node. It lasts as long as its link.
@@ -38,9 +35,8 @@ type peer struct {
 	accounts *message.Accounts
 
 	mu      sync.Mutex
-	pending map[uint64]*Pending // by token
-	peak    int                 // the highest len(pending) since that map was made
-	windows map[int]*window     // the present one of each shard
+	pending table
+	windows map[int]*window // the present one of each shard
 
 	unwatched []uint64 // the tokens of the asks since the last call of watch
 	watcher   *time.Timer
@@ -65,8 +61,7 @@ func (p *peer) awaitsReport(now time.Time) bool {
 // addLocked keeps a message that has been sent in a window.
 func (p *peer) addLocked(w *window, m *Pending) {
 	w.push(m)
-	p.pending[m.token] = m
-	p.peak = max(p.peak, len(p.pending))
+	p.pending.add(m)
 	if m.Ask == nil {
 		return
 	}
@@ -84,10 +79,7 @@ func (p *peer) removeLocked(m *Pending) {
 	if m.window != nil {
 		m.window.remove(m)
 	}
-	delete(p.pending, m.token)
-	if p.peak > shrinkAbove && len(p.pending) == 0 {
-		p.pending, p.peak = map[uint64]*Pending{}, 0
-	}
+	p.pending.remove(m)
 }
 
 // release frees a message that has been removed, and needs no report.
@@ -97,9 +89,9 @@ func (p *peer) release(m *Pending) {
 }
 
 // settle applies an owner's record about one request. It returns the request's window if its route must act.
-func (p *peer) settle(kind call.Kind, token uint64, body []byte) (needsRoute *window) {
+func (p *peer) settle(o *Owner, kind call.Kind, token uint64, body []byte) (needsRoute *window) {
 	p.mu.Lock()
-	m := p.pending[token]
+	m := p.pending.find(token)
 	if m == nil {
 		p.mu.Unlock()
 		if kind == call.Value || kind == call.Error {
@@ -123,6 +115,7 @@ func (p *peer) settle(kind call.Kind, token uint64, body []byte) (needsRoute *wi
 	isRepeat := m.IsRepeat()
 	p.release(m)
 	if ask != nil && kind.IsReply() {
+		o.wake(ask.Tracker())
 		resolve(ask, kind, body, isRepeat)
 	}
 	return needsRoute
@@ -153,18 +146,21 @@ func (p *peer) applyLocked(m *Pending, kind call.Kind, body []byte) (isSettled b
 
 // watch has askEnded called for the asks that are still unsettled.
 func (p *peer) watch() {
-	var slow []Pending
+	type slowAsk struct {
+		token uint64
+		ask   askstate.Tracker // Pending.Ask may serve another ask once the lock is released
+	}
+	var slow []slowAsk
 	p.mu.Lock()
 	for _, token := range p.unwatched {
-		if m := p.pending[token]; m != nil {
-			slow = append(slow, Pending{Message: message.Message{Ask: m.Ask}, token: token})
+		if m := p.pending.find(token); m != nil {
+			slow = append(slow, slowAsk{token, m.Tracker()})
 		}
 	}
 	p.unwatched = nil
 	p.mu.Unlock()
-	for i := range slow {
-		token := slow[i].token
-		slow[i].Ask.OnEnd(func() { p.askEnded(token) })
+	for _, s := range slow {
+		s.ask.To.OnEnd(s.ask.Ask, func() { p.askEnded(s.token) })
 	}
 }
 
@@ -172,7 +168,7 @@ func (p *peer) watch() {
 // it as wasted. The copy is dropped, unless a handler has begun the ask; see message.Message.IsExpired.
 func (p *peer) askEnded(token uint64) {
 	p.mu.Lock()
-	m := p.pending[token]
+	m := p.pending.find(token)
 	if m == nil {
 		p.mu.Unlock()
 		return
@@ -235,7 +231,7 @@ func (p *peer) review(now time.Time) (lost []*Pending, isObsolete bool) {
 	var abandoned []*Pending
 	p.mu.Lock()
 	isObsolete = p.isGone() && !p.awaitsReport(now)
-	for _, m := range p.pending { // in any order
+	for m := range p.pending.all {
 		switch {
 		case m.state != handled:
 		case m.Tracker().Abandoned():
@@ -259,7 +255,7 @@ func (p *peer) review(now time.Time) (lost []*Pending, isObsolete bool) {
 func (p *peer) takeAll() (all []*Pending) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.pending { // in any order
+	for m := range p.pending.all {
 		all = append(all, m)
 	}
 	for _, m := range all {
@@ -272,7 +268,7 @@ func (p *peer) takeAll() (all []*Pending) {
 func (p *peer) has(match func(*Pending) bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.pending { // in any order
+	for m := range p.pending.all {
 		if match(m) {
 			return true
 		}

@@ -3,9 +3,11 @@ package outbound
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/message"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // A Pending is the sender's only record of a message, from its encoding to its settlement. It has
@@ -15,8 +17,11 @@ type Pending struct {
 
 	token      uint64
 	state      state
-	window     *window  // nil for a handled ask whose shard has moved on
-	prev, next *Pending // in that window, oldest first
+	window     *window       // nil for a handled ask whose shard has moved on
+	prev, next *Pending      // in that window, oldest first
+	chained    *Pending      // the next in its bucket of the peer's table
+	left       time.Duration // of an ask that has only just begun, until it is sent; otherwise zero
+	shard      int
 }
 
 type state uint8
@@ -39,11 +44,29 @@ const (
 	spareFactor = 4
 )
 
-// NewPending returns a record whose Payload is an empty buffer, to which the message is appended.
-func NewPending(id string, tag *message.Tag) *Pending {
+// Begin returns a record whose Payload is an empty buffer, to which the message is appended. It returns
+// nil unless the shard's route is open and leads to another node. It needs no lock.
+func (s *Sender) Begin(shard int, id string, tag *message.Tag) *Pending {
+	o := s.outlets.find(shard)
+	if o == nil {
+		return nil
+	}
+	if w := o.direct.Load(); w == nil || !w.isAway {
+		return nil
+	}
+	return newPending(shard, id, tag)
+}
+
+func newPending(shard int, id string, tag *message.Tag) *Pending {
 	p := pendings.Get().(*Pending)
-	p.ID, p.Tag = id, tag
+	p.ID, p.Tag, p.shard = id, tag, shard
 	return p
+}
+
+// SetNewAsk is SetEncoding for an ask that has only just begun. All its time is left, so sending it needs no clock.
+func (p *Pending) SetNewAsk(payload []byte, ask wire.Pending) {
+	p.Payload, p.Ask = payload, ask
+	p.Deadline, p.left = ask.Tracker().TimeLimit()
 }
 
 // fit gives up a reused buffer that is much larger than the message.

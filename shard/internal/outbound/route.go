@@ -25,7 +25,7 @@ import (
 // It is open only while nothing is queued, so a new message overtakes nothing. Queued messages are
 // charged, and leave in this order: moves, recalled messages, the backlog, the buffer.
 type Route struct {
-	out    outlet
+	out    *outlet
 	target *Destination // nil while the route is homeless
 
 	recalled message.Queue // what has been sent before, and must be sent again
@@ -40,7 +40,7 @@ type Route struct {
 }
 
 // Init prepares the route of a shard.
-func (r *Route) Init(s *Sender, shard int) { r.out.sender, r.out.shard = s, shard }
+func (r *Route) Init(s *Sender, shard int) { r.out = s.outlets.of(s, shard) }
 
 // Target returns the shard's destination, or nil.
 func (r *Route) Target() *Destination { return r.target }
@@ -85,15 +85,16 @@ func (r *Route) notify(to member.ID, kind call.Kind, e protocol.Epoch) {
 // AddBacklog queues a charged message that this node's host has left.
 func (r *Route) AddBacklog(m message.Message) { r.backlog.Push(m) }
 
-// TrySend sends an encoded and charged message if the route is open and leads to another node. It needs
+// TrySend sends an encoded and charged message if its route is open and leads to another node. It needs
 // no lock. If it reports false without an error, the caller still has m, and must take the lock.
-func (r *Route) TrySend(m *Pending) (sent bool, err error) {
-	w := r.out.direct.Load()
-	if w == nil || w.to.Home == r.out.sender.Self {
+func (s *Sender) TrySend(m *Pending) (sent bool, err error) {
+	o := s.outlets.find(m.shard)
+	w := o.direct.Load()
+	if w == nil || !w.isAway {
 		return false, nil
 	}
 	var request envelope.Request
-	err = r.out.send(w, m, true, &request)
+	err = o.send(w, m, true, &request)
 	if err != nil && !errors.Is(err, transport.ErrFull) {
 		return false, nil
 	}
@@ -108,7 +109,7 @@ func (r *Route) Send(m *message.Message, request *envelope.Request) (taken bool)
 		r.out.sender.Accounts.DropCharged(message.DropUnsent, err, *m)
 		return true
 	}
-	p := NewPending(m.ID, m.Tag)
+	p := newPending(r.out.shard, m.ID, m.Tag)
 	p.Message = *m
 	p.Body = nil
 	if m.IsMove() { // it is useless unless it is the first message of its entity
@@ -213,7 +214,7 @@ func (s Status) IsIdle() bool { return s.Queued+s.Unsettled+s.Unanswered == 0 }
 func (r *Route) Status(now time.Time) Status {
 	s := Status{Queued: r.Queued(), Backlog: r.backlog.Len()}
 	r.out.inspect(func(w *window) {
-		s.Unsettled, s.Unanswered, s.IsBlocked = w.counts[open]+w.counts[returned], w.counts[handled], w.isBlocked()
+		s.Unsettled, s.Unanswered, s.IsBlocked = int(w.counts[open]+w.counts[returned]), int(w.counts[handled]), w.isBlocked()
 		s.Owner, s.Silence = w.to.Home, w.stream.Silence(now)
 	})
 	return s

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/call"
@@ -24,6 +25,7 @@ import (
 // Config describes a [Sender].
 type Config struct {
 	Self          member.ID
+	Shards        int
 	Links         *channel.Set
 	Accounts      *message.Accounts
 	DeliverWithin time.Duration
@@ -42,15 +44,18 @@ type Sender struct {
 	// Once makes new messages go at most once. A call-only node learns that from the members.
 	Once atomic.Bool
 
-	tokens atomic.Uint64 // the last one that was given out
-	isBusy atomic.Bool   // a message has been sent since the last call of Rest
+	outlets outlets
+	tokens  atomic.Uint64 // the last one that was given out
+	isBusy  atomic.Bool   // a message has been sent since the last call of Rest
 
 	mu    sync.RWMutex
 	peers map[*channel.Link]*peer
 }
 
 // NewSender returns a sender without routes.
-func NewSender(cfg Config) *Sender { return &Sender{Config: cfg, peers: map[*channel.Link]*peer{}} }
+func NewSender(cfg Config) *Sender {
+	return &Sender{Config: cfg, outlets: newOutlets(cfg.Shards), peers: map[*channel.Link]*peer{}}
+}
 
 // peerAt returns the peer for the present link to a node.
 func (s *Sender) peerAt(node member.ID) *peer {
@@ -59,7 +64,7 @@ func (s *Sender) peerAt(node member.ID) *peer {
 	defer s.mu.Unlock()
 	p := s.peers[l]
 	if p == nil {
-		p = &peer{link: l, accounts: s.Accounts, pending: map[uint64]*Pending{}, windows: map[int]*window{}}
+		p = &peer{link: l, accounts: s.Accounts, windows: map[int]*window{}}
 	}
 	if !l.IsClosed() {
 		s.peers[l] = p
@@ -87,32 +92,65 @@ func (s *Sender) IsBusy() bool { return s.isBusy.Load() }
 func (s *Sender) Rest() { s.isBusy.Store(false) }
 
 // An Owner takes the records of one link that settle this node's messages.
-type Owner struct{ peer *peer }
+type Owner struct {
+	peer    *peer
+	links   *channel.Set
+	replies int   // so far
+	wave    *wave // nil until there are several replies
+}
+
+// A wave holds the requests of the callers that one batch has woken, until all of those have run.
+type wave struct {
+	callers askstate.Wave
+	hold    channel.Hold
+}
+
+// End follows the last record of the batch.
+func (o *Owner) End() {
+	if o.wave != nil {
+		o.wave.callers.Leave()
+		o.wave = nil
+	}
+}
+
+// wake precedes the end of an ask. A single reply holds nothing back.
+func (o *Owner) wake(ask askstate.Tracker) {
+	o.replies++
+	if o.replies == 1 {
+		return
+	}
+	if o.wave == nil {
+		o.wave = new(wave)
+		o.wave.callers.Begin(&o.wave.hold)
+		o.wave.hold.Begin(o.links)
+	}
+	o.wave.callers.Add(ask)
+}
 
 // From returns the owner at the other end of a link.
 func (s *Sender) From(l *channel.Link) Owner {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return Owner{s.peers[l]}
+	return Owner{peer: s.peers[l], links: s.Links}
 }
 
 // Settle applies a record about one request: a reply, a stage, or one of KindHandled and KindReturned.
 // If needsFlush, the caller must then flush the route of the shard.
-func (o Owner) Settle(kind call.Kind, token uint64, body []byte) (shard int, needsFlush bool, err error) {
+func (o *Owner) Settle(kind call.Kind, token uint64, body []byte) (shard int, needsFlush bool, err error) {
 	if (kind == call.Stage || kind == envelope.KindReturned) && len(body) != 1 {
 		return 0, false, envelope.ErrEnvelope
 	}
 	if o.peer == nil {
 		return 0, false, nil
 	}
-	if w := o.peer.settle(kind, token, body); w != nil {
+	if w := o.peer.settle(o, kind, token, body); w != nil {
 		return w.shard, true, nil
 	}
 	return 0, false, nil
 }
 
 // Lose applies a record of KindLost, and reports whether the caller must flush the shard's route.
-func (o Owner) Lose(n envelope.Notice) (needsFlush bool) {
+func (o *Owner) Lose(n envelope.Notice) (needsFlush bool) {
 	return o.peer != nil && o.peer.lose(n) != nil
 }
 

@@ -11,8 +11,8 @@ import (
 
 // A Destination is a shard's owner at one epoch.
 type Destination struct {
-	Home  member.ID
 	Epoch protocol.Epoch
+	Home  member.ID
 }
 
 // retryAfter is how long returned messages wait before they go to the same destination again, and how
@@ -20,25 +20,28 @@ type Destination struct {
 const retryAfter = 250 * time.Millisecond
 
 // A window has the unsettled messages of one shard at one destination, in the order in which they
-// were sent. The first three fields never change, and the peer's mutex guards the others.
+// were sent. The fields peer, isAway, to and shard never change, and the peer's mutex guards the others.
+// What each message needs comes first, because a node has too many windows to keep them in its cache.
 type window struct {
-	peer  *peer
-	to    Destination
-	shard int
-
-	stream      channel.Stream
+	peer        *peer
 	first, last *Pending
-	counts      [returned + 1]int // of its messages, by state
+	counts      [returned + 1]int32 // of its messages, by state
 
-	isLost    bool      // the owner has lost the shard, so its open messages are in doubt
-	hasFailed bool      // it has lost the shard without saying so, and has therefore crashed or is cut off
-	isMarked  bool      // this node has taken part in a handoff from it
-	blockedAt time.Time // when the route first found it blocked; zero otherwise
-	isAwaited bool      // the route waits for the open messages, and must hear when there are none
+	isAway    bool // the destination is another node
+	isLost    bool // the owner has lost the shard, so its open messages are in doubt
+	isAwaited bool // the route waits for the open messages, and must hear when there are none
 
 	// resumes makes the next request end the owner's refusal. See [envelope.Request].
 	resumes    bool
 	resumeFrom uint64
+
+	stream channel.Stream
+	to     Destination
+	shard  int
+
+	hasFailed bool      // the owner has lost the shard without saying so, and has therefore crashed or is cut off
+	isMarked  bool      // this node has taken part in a handoff from it
+	blockedAt time.Time // when the route first found it blocked; zero otherwise
 }
 
 // isBlocked reports whether a new message would overtake one that must be sent again, or could not arrive.
@@ -144,7 +147,7 @@ func (w *window) hasWaited(now time.Time) bool {
 
 // hasOpenBehindReturned reports whether the owner is still returning messages.
 func (w *window) hasOpenBehindReturned() bool {
-	seen := 0
+	seen := int32(0)
 	for p := w.last; p != nil && seen < w.counts[returned]; p = p.prev {
 		switch p.state {
 		case open:

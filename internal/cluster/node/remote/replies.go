@@ -250,6 +250,6 @@ func (r *replier) Fail(err error) error { return r.send(call.Unanswered, wire.Ap
 
 func (r *replier) send(kind call.Kind, body []byte) error {
 	r.Answered.Store(true)
-	r.sender.Send(r.From, kind, r.Token, body)
+	r.sender.Send(r.From, kind, r.Token, nil, body)
 	return nil
 }

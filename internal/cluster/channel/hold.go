@@ -1,0 +1,44 @@
+package channel
+
+import "sync"
+
+// A Hold keeps the channels of a set from waking their writers, while more records are about to come.
+// A write costs as much as a dozen small calls, so fewer and larger batches pay.
+//
+// Only the latest hold of a set takes channels. A channel therefore waits for one hold at most, however
+// many follow it.
+type Hold struct {
+	set *Set
+
+	mu         sync.Mutex
+	held       []*Channel
+	room       [4]*Channel // the first memory of held
+	isReleased bool
+}
+
+// Begin makes h the hold of a set. Release must follow soon.
+func (h *Hold) Begin(s *Set) {
+	h.set, h.held = s, h.room[:0]
+	s.hold.Store(h)
+}
+
+// keep takes a channel that has output, and reports false if it is too late for that.
+func (h *Hold) keep(c *Channel) (isKept bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.isReleased {
+		h.held = append(h.held, c)
+	}
+	return !h.isReleased
+}
+
+// Release has the output of the held channels sent.
+func (h *Hold) Release() {
+	h.set.hold.CompareAndSwap(h, (*Hold)(nil))
+	h.mu.Lock()
+	h.isReleased = true
+	h.mu.Unlock()
+	for _, c := range h.held {
+		c.wakeWriter()
+	}
+}
