@@ -14,6 +14,13 @@ func loopback(work, name, peer string) comparison {
 	return feature(work, "Database on loopback", "loopback "+name, peer)
 }
 
+// withLogic compares a command with SQL that does the same work, which takes two requests.
+func withLogic(database, setting string) comparison {
+	c := feature("Command with its logic in Go", database, "", "SQL that reads, then writes")
+	c.Page, c.ours, c.theirs = "features.md#a-command-with-its-logic-in-go", "logic/"+setting+" logic troupe", "logic/"+setting+" logic peer"
+	return c
+}
+
 func feature(work, database, row, peer string) comparison {
 	return comparison{
 		work, database + "; median latency at 50 a second on three nodes", "features.md", peer,
@@ -84,6 +91,8 @@ var comparisons = []comparison{
 	// Features at a moderate rate.
 	distant("Command with an idempotency key", "command", oneStatement).inReadme(),
 	loopback("Command with an idempotency key", "command", oneStatement),
+	withLogic("Database 1 ms away", "distant"),
+	withLogic("Database on loopback", "loopback"),
 	distant("Transfer between two entities", "transfer", oneStatement),
 	loopback("Transfer between two entities", "transfer", oneStatement),
 	distant("Command that resets a reminder", "reminder", oneStatement),

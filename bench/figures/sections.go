@@ -44,8 +44,9 @@ const (
 
 // sections lists the short ones first, so that a mistake shows early.
 var sections = []section{
+	{"logic", 1, []step{{command: onLargeServer + "./bench/features -- -only logic", trial: briefFeatures}}},
 	{"features", 1, []step{
-		{command: onLargeServer + "./bench/features --", trial: briefFeatures},
+		{command: onLargeServer + "./bench/features -- -only 'command|transfer|reminder|signup|message|task|steps|webhook|calls'", trial: briefFeatures},
 		// These ratios differ more between two runs than between the rounds of one, so their ranges need a second run.
 		{command: onLargeServer + "./bench/features -- -only 'distant (steps|webhook|calls)'", trial: briefFeatures},
 	}},
