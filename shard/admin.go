@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/shard/internal/locate"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/wire"
@@ -122,8 +123,8 @@ type (
 	askLocations struct {
 		Type   string
 		Shards []int
-		Owners []troupe.ID            // that have messages of the asking node, and do not answer it as members
-		Reply  actor.Reply[locations] `cbor:"-"`
+		Owners []troupe.ID                // that have messages of the asking node, and do not answer it as members
+		Reply  actor.Reply[locate.Answer] `cbor:"-"`
 	}
 	relocate struct {
 		Type       string
@@ -145,7 +146,7 @@ func (askStats) adminRequest() {}
 
 func (askLocations) adminRequest() {}
 
-func (m askLocations) WithReply(r actor.Reply[locations]) adminRequest { m.Reply = r; return m }
+func (m askLocations) WithReply(r actor.Reply[locate.Answer]) adminRequest { m.Reply = r; return m }
 
 func (relocate) adminRequest() {}
 
@@ -164,7 +165,7 @@ type adminKey struct{}
 // openAdmin opens the admin actor of a node, if it is not open yet.
 func openAdmin(n *troupe.Node) (*admin, error) {
 	o := n.Component(adminKey{}, func() any { return &admin{node: n} }).(*admin)
-	o.open.Do(func() { o.err = cmp.Or(o.serve(), joinedOn(n).routes.start(n)) })
+	o.open.Do(func() { o.err = cmp.Or(o.serve(), joinedOn(n).routes.Start(n, joinedOn(n).slotOf)) })
 	return o, o.err
 }
 

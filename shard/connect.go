@@ -75,16 +75,12 @@ func (r *router) init(n node, t config, x *executor) (err error) {
 	r.maxMessage = int(min(int64(n.MaxPayload()-envelope.MaxOverhead), t.BufferBytes))
 	r.node, r.chain, r.metrics, r.roundtrip = n, observe.Of(n).Chain, observe.Of(n).Meter(t.Name), n.Roundtrip()
 	r.storeUse, r.routes = storeuse.Of(n), &joinedOn(n).routes
-	r.revokeRoutes = r.routes.revoke
+	r.revokeRoutes = r.routes.Revoke
 	r.monitor.r, r.departure.r = r, r
 	r.slots = slotTable{env: r.env, byIndex: make([]atomic.Pointer[slot], 2*t.Shards)}
 	r.accounts = &message.Accounts{
 		Type: t.Name, Buffer: t.Buffer, Budget: budget.New(int64(t.Buffer), t.BufferBytes),
 		Warnings: drops.NewLog(r.log), App: application{r.env, n},
-	}
-	r.homes = memberHomes{r.env}
-	if callonly.Is(n) {
-		r.homes = newLocator(r)
 	}
 	if t.Ring == nil {
 		r.loads = newLoads(t.Strategy)
@@ -124,6 +120,10 @@ func (r *router) initDelivery(shell typed, x *executor) {
 		LacksLease: r.leaseCheck(), Wake: r.control.Wake,
 	})
 	r.sender.Once.Store(t.Delivery == AtMostOnce)
+	r.homes = memberHomes{r.env}
+	if callonly.Is(n) {
+		r.homes = newLocator(r)
+	}
 	r.receiver = inbound.NewReceiver(r.self, call.Replies{
 		CheckSize: n.CheckSize, MaxSize: n.MaxPayload(), Lost: func() { r.accounts.Counts.Add(message.DropReply) },
 	})

@@ -40,7 +40,7 @@ type env struct {
 	control  *control.Loop
 	homes    homeFinder
 
-	// revokeRoutes ends the confirmations that this node has given; see [routeChecker].
+	// revokeRoutes ends the confirmations that this node has given; see [routecheck.Checker].
 	revokeRoutes func()
 
 	phase     atomic.Uint32

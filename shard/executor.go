@@ -56,7 +56,11 @@ func (x *executor) beatEvery() time.Duration {
 func (x *executor) Do(now time.Time, a region.Action) {
 	switch a := a.(type) {
 	case region.Route:
-		x.on(a.Shard, func(s *slot) { x.routes.track(s, s.setRoute(a, now)) })
+		x.on(a.Shard, func(s *slot) {
+			if to := s.setRoute(a, now); to != nil && !s.isLocal(to) {
+				x.routes.Track(checkedSlot{s}, to)
+			}
+		})
 	case region.Host:
 		x.on(a.Shard, func(s *slot) { s.setHost(a, now) })
 	case region.Open:

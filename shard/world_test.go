@@ -457,3 +457,11 @@ func (n *fakeNode) AfterHandoff(_ string, f func(context.Context) error) error {
 
 func (n *fakeNode) MaxPayload() int     { return 16 << 20 }
 func (n *fakeNode) CheckSize(int) error { return nil }
+
+// setIn sets a key of a map that is made on first use.
+func setIn[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[key] = value
+}

@@ -26,7 +26,6 @@ type rebuilt struct {
 	at    string
 	lines int    // the limit on its own lines of code, without blank lines and comments
 	parts string // further folders, separated by spaces
-	older string // folders below internal that have not been rebuilt, and so are no parts
 
 	// The exceptions name a type as "package.Type", and a mutex as "package.Type.field".
 	settings   string         // structs of settings, which may have any number of fields
@@ -42,7 +41,7 @@ var rebuiltPackages = []rebuilt{
 	{at: "entity", lines: 3000},
 	{at: "manage", lines: 1000},
 	{at: "store/cassandra", lines: 8300},
-	{at: "shard", lines: 4600, parts: "internal/cluster/channel internal/cluster/call", older: "shard/internal/control", settings: "shard.Type shard.config"},
+	{at: "shard", lines: 4300, parts: "internal/cluster/channel internal/cluster/call", settings: "shard.Type shard.config"},
 }
 
 func TestRebuiltPackagesKeepTheirLimits(t *testing.T) {
@@ -50,7 +49,7 @@ func TestRebuiltPackagesKeepTheirLimits(t *testing.T) {
 		found := false
 		for _, s := range load(t, root(t), "") {
 			isPart := strings.HasPrefix(s.at, r.at+"/internal/") || slices.Contains(strings.Fields(r.parts), s.at)
-			if s.at != r.at && !isPart || slices.Contains(strings.Fields(r.older), s.at) {
+			if s.at != r.at && !isPart {
 				continue
 			}
 			found = found || s.at == r.at

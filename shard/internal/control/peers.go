@@ -11,14 +11,6 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// Peers returns the other nodes that the type needs, as of at most a second ago. It does not block.
-func (c *Loop) Peers() []observe.Peer {
-	if peers := c.peers.Load(); peers != nil {
-		return *peers
-	}
-	return nil
-}
-
 // publishPeers records the hosts, the coordinator, and the nodes that the given waits name.
 func (c *Loop) publishPeers(now time.Time, waiting []protocol.Waiting) {
 	ids := slices.Concat(c.region.Peers(), c.authority.Awaited())

@@ -1,4 +1,7 @@
-package shard
+// Package routecheck has the routes of a node confirmed by the nodes that they lead to.
+//
+// The Checker's mutex guards the versions of its peers, and no slot is called under it.
+package routecheck
 
 import (
 	"log/slog"
@@ -17,17 +20,29 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/outbound"
-	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 const checkRoutesEvery = 500 * time.Millisecond
 
-// A routeChecker has each route of its node confirmed by the route's home, because the announcement
+// A Slot is one shard on this node. Each method takes the shard's lock.
+type Slot interface {
+	// Review describes a route. isCurrent is false once the slot has another target. confirmed is the
+	// version at which the home has last confirmed the route, or zero.
+	Review(to *outbound.Destination) (r envelope.Route, confirmed uint64, isCurrent bool)
+	// Confirm records a home's answer, unless the slot's route has changed.
+	Confirm(home outbound.Destination, version uint64)
+	// Check reports whether this node hosts the shard at an epoch. If it will not, it tells the asking node.
+	Check(from troupe.ID, at protocol.Epoch) (isHosted bool)
+}
+
+// A Checker has each route of its node confirmed by the route's home, because the announcement
 // of a new owner can be lost. A confirmation holds until the home's version rises. In each round,
 // a peer gets one frame if a route to it is unconfirmed, or if it has not acknowledged this node's
 // version. Lost frames are thus repeated, and a settled cluster exchanges none.
-type routeChecker struct {
+type Checker struct {
 	node     *troupe.Node
+	slotOf   func(envelope.Route) Slot
 	port     atomic.Pointer[mux.Port]
 	warnings *drops.Log
 	version  atomic.Uint64            // starts at 1, and rises whenever this node stops hosting a shard
@@ -41,7 +56,7 @@ type routeChecker struct {
 
 // A trackedRoute is a route to another node. It is outdated once its slot has another target.
 type trackedRoute struct {
-	slot *slot
+	slot Slot
 	to   *outbound.Destination
 }
 
@@ -54,8 +69,9 @@ type homeRoutes struct {
 // peerVersions has a peer's version, and the version of this node that the peer has acknowledged.
 type peerVersions struct{ theirs, acknowledged uint64 }
 
-// start runs the checker until the node ends.
-func (c *routeChecker) start(n *troupe.Node) error {
+// Start runs the checker until the node ends. slotOf returns nil for an unknown shard.
+func (c *Checker) Start(n *troupe.Node, slotOf func(envelope.Route) Slot) error {
+	c.slotOf = slotOf
 	c.node, c.warnings, c.changed, c.peers = n, drops.NewLog(n.Log()), make(chan struct{}, 1), map[troupe.ID]peerVersions{}
 	c.homes = map[troupe.ID]homeRoutes{}
 	c.version.Store(1)
@@ -72,23 +88,21 @@ func (c *routeChecker) start(n *troupe.Node) error {
 	return nil
 }
 
-func (c *routeChecker) requestRound() { wake.Signal(c.changed) }
+func (c *Checker) requestRound() { wake.Signal(c.changed) }
 
-// track has a slot's new route confirmed. to may be nil.
-func (c *routeChecker) track(s *slot, to *outbound.Destination) {
-	if to != nil && !s.isLocal(to) {
-		c.added.Add(trackedRoute{s, to})
-		c.requestRound()
-	}
+// Track has a slot's new route to another node confirmed.
+func (c *Checker) Track(s Slot, to *outbound.Destination) {
+	c.added.Add(trackedRoute{s, to})
+	c.requestRound()
 }
 
-// revoke ends the confirmations that this node has given.
-func (c *routeChecker) revoke() {
+// Revoke ends the confirmations that this node has given.
+func (c *Checker) Revoke() {
 	c.version.Add(1)
 	c.requestRound()
 }
 
-func (c *routeChecker) round() {
+func (c *Checker) round() {
 	view, peers := c.members()
 	version := c.version.Load()
 	unconfirmed := c.unconfirmed(view, peers)
@@ -105,7 +119,7 @@ func (c *routeChecker) round() {
 }
 
 // members forgets the peers that are no longer members. It returns the view, and a copy of the other peers.
-func (c *routeChecker) members() (*troupe.View, map[troupe.ID]peerVersions) {
+func (c *Checker) members() (*troupe.View, map[troupe.ID]peerVersions) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	view := c.node.View()
@@ -118,7 +132,7 @@ func (c *routeChecker) members() (*troupe.View, map[troupe.ID]peerVersions) {
 
 // unconfirmed returns the routes that need a confirmation, by home. It skips the homes that have
 // confirmed all routes at their present version.
-func (c *routeChecker) unconfirmed(view *troupe.View, peers map[troupe.ID]peerVersions) map[troupe.ID][]envelope.Route {
+func (c *Checker) unconfirmed(view *troupe.View, peers map[troupe.ID]peerVersions) map[troupe.ID][]envelope.Route {
 	for _, r := range c.added.Take() {
 		c.homes[r.to.Home] = homeRoutes{routes: append(c.homes[r.to.Home].routes, r)}
 	}
@@ -140,15 +154,13 @@ func (c *routeChecker) unconfirmed(view *troupe.View, peers map[troupe.ID]peerVe
 func (h *homeRoutes) review(version uint64) (unconfirmed []envelope.Route) {
 	current := h.routes[:0]
 	for _, r := range h.routes {
-		s := r.slot
-		s.Lock()
-		if s.route.Target() == r.to {
+		route, confirmed, isCurrent := r.slot.Review(r.to)
+		if isCurrent {
 			current = append(current, r)
 		}
-		if s.route.Target() == r.to && s.confirmed < version {
-			unconfirmed = append(unconfirmed, envelope.Route{Type: s.typ.Name, Shard: s.number, Epoch: r.to.Epoch})
+		if isCurrent && confirmed < version {
+			unconfirmed = append(unconfirmed, route)
 		}
-		s.Unlock()
 	}
 	h.routes = current
 	if len(unconfirmed) == 0 {
@@ -158,7 +170,7 @@ func (h *homeRoutes) review(version uint64) (unconfirmed []envelope.Route) {
 }
 
 // send splits a check that does not fit into one frame.
-func (c *routeChecker) send(to troupe.ID, check envelope.RouteCheck) {
+func (c *Checker) send(to troupe.ID, check envelope.RouteCheck) {
 	frame, routes := check.Append(nil), check.Routes
 	if len(frame) > c.node.MaxPayload()/2 && len(routes) > 1 {
 		for check.Routes = range slices.Chunk(routes, len(routes)/2) {
@@ -170,7 +182,7 @@ func (c *routeChecker) send(to troupe.ID, check envelope.RouteCheck) {
 }
 
 // Receive implements mux.Handler.
-func (c *routeChecker) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
+func (c *Checker) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	check, err := envelope.ParseRouteCheck(frame)
 	if err != nil {
 		c.warnings.Warn("control message dropped", string(control.DropControl), slog.Any("from", from), slog.Any("error", err))
@@ -185,35 +197,17 @@ func (c *routeChecker) Receive(from troupe.ID, _ peerlink.Lane, frame []byte) {
 	c.requestRound()
 
 	// The version is read first, so that it is outdated if a shard stops after its check.
-	answer, types := envelope.RouteCheck{IsAnswer: true, Version: c.version.Load(), Seen: check.Version}, joinedOn(c.node)
+	answer := envelope.RouteCheck{IsAnswer: true, Version: c.version.Load(), Seen: check.Version}
 	for _, r := range check.Routes {
-		s, found := types.slotOf(r)
-		if !found {
-			continue
-		}
-		s.Lock()
-		to, h := s.route.Target(), s.host
-		switch {
+		switch s := c.slotOf(r); {
+		case s == nil:
 		case check.IsAnswer:
-			if to != nil && to.Home == from && to.Epoch == r.Epoch {
-				s.confirmed = check.Version
-			}
-		case !h.Serves(r.Epoch):
-			s.control.Note(region.StaleRoute{From: from, Shard: s.shard, Epoch: r.Epoch})
-		case h.IsRunning():
+			s.Confirm(outbound.Destination{Home: from, Epoch: r.Epoch}, check.Version)
+		case s.Check(from, r.Epoch):
 			answer.Routes = append(answer.Routes, r)
 		}
-		s.Unlock()
 	}
 	if !check.IsAnswer {
 		c.send(from, answer)
 	}
-}
-
-func (j *joined) slotOf(r envelope.Route) (_ *slot, found bool) {
-	typ, err := j.named(r.Type)
-	if err != nil {
-		return nil, false
-	}
-	return typ.r.slots.numbered(r.Shard)
 }

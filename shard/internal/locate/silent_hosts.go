@@ -1,4 +1,4 @@
-package shard
+package locate
 
 import (
 	"maps"
@@ -42,7 +42,10 @@ func (h *silentHosts) record(shard int, host troupe.ID, answers bool, now time.T
 		s = silence{host: host, first: now}
 	}
 	s.last = now
-	setIn(&h.byShard, shard, s)
+	if h.byShard == nil {
+		h.byShard = map[int]silence{}
+	}
+	h.byShard[shard] = s
 }
 
 // list returns each host once, in order.
