@@ -1,28 +1,15 @@
 package running
 
 import (
-	"context"
-	"runtime/pprof"
-	"unsafe"
-
 	"github.com/troupe-go/troupe/entity/internal/callerr"
+	"github.com/troupe-go/troupe/internal/basics/proflabel"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // A method can call an entity with a client and a context that do not come from its Ctx. In a
 // direct call that is then undone, such a call would be applied twice. Only its goroutine connects
-// it with the method.
-//
-// A goroutine has one value of its own, which is the pointer to its profiler labels. The goroutines
-// that it starts inherit that pointer. So each method that a workflow calls gets an empty set of
-// labels, whose address identifies it. Package pprof cannot read that address, but the runtime has
-// promised to keep these two functions (go.dev/issue/67401).
-
-//go:linkname goroutineLabels runtime/pprof.runtime_getProfLabel
-func goroutineLabels() unsafe.Pointer
-
-//go:linkname setGoroutineLabels runtime/pprof.runtime_setProfLabel
-func setGoroutineLabels(unsafe.Pointer)
+// it with the method. So each method that a workflow calls gets a copy of its goroutine's profiler
+// labels, whose address identifies it.
 
 // labelledCalls has the running methods that workflows have called, by the address of their labels.
 // All nodes of the process share it, because a method may use the client of any of them.
@@ -31,13 +18,17 @@ var labelledCalls syncmap.Map
 // LabelGoroutine lets [NoticeUnlinkedCall] find c from the current goroutine, and from those that
 // it starts. The same goroutine must call restore.
 func (c *Call) LabelGoroutine() (restore func()) {
-	earlier := goroutineLabels()
-	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels()))
-	own := goroutineLabels()
+	earlier := proflabel.Current()
+	own := proflabel.Renew()
 	labelledCalls.Store(own, c)
 	return func() {
 		labelledCalls.Delete(own)
-		setGoroutineLabels(earlier)
+		// A method that sets labels of its own hides its calls, so it must not qualify. A direct call is
+		// not undone for that, because undoing it is what would repeat those calls.
+		if isReplaced := proflabel.Current() != own; isReplaced && !c.Direct.IsDirect {
+			c.Direct.reachedOutside.Store(true)
+		}
+		proflabel.Set(earlier)
 	}
 }
 
@@ -46,7 +37,7 @@ func (c *Call) LabelGoroutine() (restore func()) {
 // workflow's call, the called method stops qualifying for direct calls. In a direct call the result
 // is then an error, and the method runs again as a request.
 func NoticeUnlinkedCall(from *Call) error {
-	labels := goroutineLabels()
+	labels := proflabel.Current()
 	if labels == nil {
 		return nil
 	}

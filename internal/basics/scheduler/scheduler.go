@@ -3,6 +3,8 @@ package scheduler
 import (
 	"runtime"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/basics/proflabel"
 )
 
 // A Runner is the work of a [Task].
@@ -159,6 +161,7 @@ func (s *Scheduler) crowded() bool {
 
 // work is a worker's loop. again is a task that has more to do, or nil.
 func (s *Scheduler) work(w *worker, again *Task, searching bool) {
+	proflabel.Detach()
 	var t *Task
 	defer func() {
 		// A turn that calls runtime.Goexit, as testing.T.FailNow does, ends this goroutine but not its task, nor the worker.
