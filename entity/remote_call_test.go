@@ -2,6 +2,7 @@ package entity_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -50,6 +51,25 @@ func TestCallersThatAreWokenTogetherGetTheirOwnResultsWithoutDelay(t *testing.T)
 		}
 		callers.Wait()
 		equal(t, time.Since(began), 0)
+	})
+}
+
+// A marshalingCodec returns the encoding in place of the buffer that it is given.
+type marshalingCodec struct{}
+
+func (marshalingCodec) Name() string                           { return "marshaling" }
+func (marshalingCodec) Append(_ []byte, v any) ([]byte, error) { return json.Marshal(v) }
+func (marshalingCodec) Decode(data []byte, into any) error     { return json.Unmarshal(data, into) }
+
+func TestAnArgumentArrivesWholeIfItsCodecIgnoresTheBuffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const sent = int64(1234567890123456789)
+		typ := entity.InMemory[int]("echo", entity.Codec(marshalingCodec{}))
+		echo := entity.Method(typ, "e", func(_ *int, _ entity.Ctx, n int64) (int64, error) { return n, nil })
+		client := clientOfAnotherNode(t, typ)
+		for range 3 { // the first call waits for a route
+			equal(t, ok(echo(t.Context(), client, "a", sent)), sent)
+		}
 	})
 }
 
