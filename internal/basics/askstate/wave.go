@@ -4,8 +4,6 @@ import "sync/atomic"
 
 // A Wave counts the callers that one batch of replies has woken, until each of them has run. Most will
 // ask again at once, so their node holds its next requests back until then, and writes them together.
-//
-// Those callers only wait for a processor. A wave therefore needs no time limit.
 type Wave struct {
 	left  atomic.Int32
 	ended interface{ Release() }

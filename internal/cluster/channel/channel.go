@@ -27,6 +27,7 @@ type Channel struct {
 	mu        sync.Mutex
 	core      core
 	scheduled bool        // the writer will call flush
+	isHeld    bool        // a Hold has kept the writer from learning that
 	timer     *time.Timer // nil before its first use
 	timerAt   time.Time   // zero unless the timer is running
 	counted   int         // the queued bytes as the link knows them
@@ -122,12 +123,25 @@ func (c *Channel) scheduleAndUnlock() {
 		c.mu.Unlock()
 		return
 	}
-	c.scheduled = true
-	if c.timerAt.IsZero() { // the silence must also be measured if the writer is blocked
+	h, _ := c.link.set.hold.Load().(*Hold)
+	isHeld := h != nil && h.keep(c)
+	c.scheduled, c.isHeld = true, isHeld
+	if isHeld || c.timerAt.IsZero() { // the timer ends a hold, and measures the silence if the writer is blocked
 		c.armLocked(time.Now().Add(ackAfter))
 	}
 	c.mu.Unlock()
-	if h, _ := c.link.set.hold.Load().(*Hold); h == nil || !h.keep(c) {
+	if !isHeld {
+		c.wakeWriter()
+	}
+}
+
+// endHold has the output sent if it is held.
+func (c *Channel) endHold() {
+	c.mu.Lock()
+	wasHeld := c.isHeld
+	c.isHeld = false
+	c.mu.Unlock()
+	if wasHeld {
 		c.wakeWriter()
 	}
 }
@@ -180,6 +194,7 @@ func (c *Channel) armLocked(by time.Time) {
 }
 
 func (c *Channel) tick() {
+	defer c.endHold()
 	maxProbe, isRunning := c.link.probeLimit()
 	c.mu.Lock()
 	c.timerAt = time.Time{}

@@ -42,5 +42,5 @@
 // # Locks
 //
 // Each Channel, each Hold and the Set have one mutex. No [Handler] is called under any, so callers may
-// hold their own locks when they put a record.
+// hold their own locks when they put a record. A Hold's mutex is taken under a Channel's.
 package channel

@@ -6,7 +6,7 @@ import "sync"
 // A write costs as much as a dozen small calls, so fewer and larger batches pay.
 //
 // Only the latest hold of a set takes channels. A channel therefore waits for one hold at most, however
-// many follow it.
+// many follow it. It also waits no longer than ackAfter, because the holder may be blocked in a codec.
 type Hold struct {
 	set *Set
 
@@ -39,6 +39,6 @@ func (h *Hold) Release() {
 	h.isReleased = true
 	h.mu.Unlock()
 	for _, c := range h.held {
-		c.wakeWriter()
+		c.endHold()
 	}
 }

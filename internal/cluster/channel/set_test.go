@@ -86,7 +86,12 @@ func (n *node) put(record string) { n.Link(n.peer.id).First().Put(0, []byte(reco
 
 func (n *node) want(t *testing.T, events string) {
 	t.Helper()
-	time.Sleep(3 * time.Second)
+	n.wantAfter(t, 3*time.Second, events)
+}
+
+func (n *node) wantAfter(t *testing.T, wait time.Duration, events string) {
+	t.Helper()
+	time.Sleep(wait)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if got := fmt.Sprint(n.events); got != events {
@@ -195,6 +200,9 @@ func TestAStreamKeepsItsOrderWhenItChangesItsLane(t *testing.T) {
 	})
 }
 
+// oneFrame is a little more than a frame takes in the first lane, and less than a hold may last.
+const oneFrame = 11 * time.Millisecond
+
 func TestAChannelWaitsForOneHoldAtMost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, owner := pair(t)
@@ -203,11 +211,22 @@ func TestAChannelWaitsForOneHoldAtMost(t *testing.T) {
 		caller.put("a")
 		second.Begin(caller.Set)
 		caller.put("b")
-		owner.want(t, "[]")
+		owner.wantAfter(t, oneFrame, "[]")
 		first.Release()
-		owner.want(t, "[a b]")
+		owner.wantAfter(t, oneFrame, "[a b]")
 		second.Release()
 		caller.put("c")
-		owner.want(t, "[c]")
+		owner.wantAfter(t, oneFrame, "[c]")
+	})
+}
+
+func TestAHoldThatIsNeverReleasedDelaysEachWriteOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, owner := pair(t)
+		new(Hold).Begin(caller.Set)
+		for _, record := range []string{"a", "b"} {
+			caller.put(record)
+			owner.wantAfter(t, ackAfter+oneFrame, "["+record+"]")
+		}
 	})
 }
