@@ -68,6 +68,8 @@ func (c *Core) dispatch(now time.Time, in Input) {
 	case Leave:
 		n.departure.limitPatience(in.Until)
 		n.departure.leave(now)
+	case CancelHosted:
+		c.cancelHosted(now)
 	case SetDrained:
 		hasChanged := n.departure.setDrained(now, in.On)
 		if hasChanged {
@@ -118,6 +120,14 @@ func (c *Core) routesToGoneNode() bool {
 		}
 	}
 	return false
+}
+
+func (c *Core) cancelHosted(now time.Time) {
+	for _, s := range c.shards.sorted {
+		if s.hosting != nil && s.hosting.stage != cancelled {
+			s.cancel(now, &c.node)
+		}
+	}
 }
 
 // removed cancels all hosted shards, because other nodes may start them after the downing margin.

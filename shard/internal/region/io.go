@@ -64,6 +64,8 @@ type (
 	// that could take them are unreachable, it waits for them until the given time. With the zero
 	// time, it waits for as long as they are members.
 	Leave struct{ Until time.Time }
+	// CancelHosted says that a leave has no time left for its handoffs, so all hosted shards must stop at once.
+	CancelHosted struct{}
 	// SetDrained drains or resumes this node. A drained node takes no shards, and hands off those
 	// that another node can take.
 	SetDrained struct{ On bool }
@@ -86,6 +88,7 @@ func (Fenced) input()        {}
 func (EntitiesEnded) input() {}
 func (Flushed) input()       {}
 func (Leave) input()         {}
+func (CancelHosted) input()  {}
 func (SetDrained) input()    {}
 func (Alone) input()         {}
 func (Measured) input()      {}
