@@ -61,6 +61,7 @@ func (d *Distant[R]) finish() bool {
 	return hook != &finished
 }
 
+// Answer implements [askstate.Answerer].
 func (d *Distant[R]) Answer(c context.Context, _ uint64, v R) error {
 	if !d.finish() {
 		actors.Lost(c, v, actor.ReasonLateReply)
@@ -73,6 +74,7 @@ func (d *Distant[R]) Answer(c context.Context, _ uint64, v R) error {
 	return nil
 }
 
+// Fail implements [askstate.Answerer].
 func (d *Distant[R]) Fail(c context.Context, _ uint64, err error) error {
 	if !d.finish() {
 		actors.Lost(c, err, actor.ReasonLateReply)
@@ -101,8 +103,10 @@ func (d *Distant[R]) End(_ uint64, v R, err error, answered bool) bool {
 	return true
 }
 
+// Open implements [askstate.Answerer].
 func (d *Distant[R]) Open(uint64) bool { return d.hook.Load() != &finished }
 
+// OnEnd implements [askstate.Tracked].
 func (d *Distant[R]) OnEnd(_ uint64, f func()) {
 	for old := d.hook.Load(); old != &finished; old = d.hook.Load() {
 		all := f
@@ -117,20 +121,26 @@ func (d *Distant[R]) OnEnd(_ uint64, f func()) {
 	f()
 }
 
+// DeadlineOf implements [askstate.Answerer].
 func (d *Distant[R]) DeadlineOf(uint64) (time.Time, bool) { return d.deadline, !d.deadline.IsZero() }
 
+// Responder implements [askstate.Answerer].
 func (d *Distant[R]) Responder() askstate.Responder[R] { return d.to }
 
+// Expired implements [askstate.Tracked].
 func (d *Distant[R]) Expired(now time.Time) bool {
 	return !d.deadline.IsZero() && askstate.Left(d.deadline, now) <= 0
 }
 
+// TimeLimit implements [askstate.Tracked].
 func (d *Distant[R]) TimeLimit(ask uint64) (time.Time, time.Duration) {
 	return d.deadline, time.Duration(ask)
 }
 
-func (*Distant[R]) Requeue(uint64) {} // the receipt of a remote ask records that
+// Requeue does nothing, because the receipt of a remote ask records that.
+func (*Distant[R]) Requeue(uint64) {}
 
+// Drop implements [askstate.Tracked].
 func (d *Distant[R]) Drop(ask uint64, err error) {
 	var none R
 	d.End(ask, none, err, false)
