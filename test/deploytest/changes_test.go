@@ -103,7 +103,7 @@ func changes() map[string][]way {
 		},
 		"Add a field to an event, argument or result": {
 			harmless(addsOne, addsBoth(two{N: 1}), addsBoth(two{Extra: 1})),
-			{releases: []release{addsOne, addsBoth(two{Extra: 1})}, finding: `unknown fields.*one\.Extra`, unseen: "which older code ignores"},
+			named(`unknown fields.*one\.Extra`, "the new events would ignore", addsOne, addsBoth(two{Extra: 1})),
 		},
 		"Remove a field": {
 			harmless(sets, clears, removesExtra), harmless(sets, clears, keepsExtra), harmless(sets, keepsExtra),

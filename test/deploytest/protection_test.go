@@ -318,6 +318,93 @@ func TestAnEventSourcedStateDeclaresANewField(t *testing.T) {
 	}
 }
 
+// afterRolledBackEvent stores an event with the field Extra, and returns the release before that field.
+func afterRolledBackEvent(s *site, options ...entity.Option) *hosted[one] {
+	adds := func(s *one, e one) { s.N += e.N }
+	host(s, metersOf(adds, options...)).stop()
+	next := host(s, metersOf(func(s *one, e two) { s.N += e.N + e.Extra }, options...))
+	emit(next, two{1, 100}, 1)
+	must(0, next.do("unset", func(_ *one, c entity.Ctx) { c.Emit(two{N: 1}) }))
+	next.stop()
+	return host(s, metersOf(adds, options...))
+}
+
+// payOut emits an event that depends on the whole state.
+func payOut(s *one, c entity.Ctx) { c.Emit(one{-s.N}) }
+
+func TestOlderCodeEmitsNoEventFromAStateThatLacksAnEventsField(t *testing.T) {
+	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, scrambled{wire.CBOR}} {
+		t.Run(codec.Name(), func(t *testing.T) {
+			atSite(t, func(s *site) {
+				old := afterRolledBackEvent(s, entity.Codec(codec))
+				err := old.do("a", payOut)
+				if !errors.Is(err, entity.ErrTemporary) {
+					t.Errorf("the method gives %v, want ErrTemporary", err)
+				}
+				for _, text := range []any{err, old.why()} {
+					wantText(s.T, text, `the field Extra of event "charged"`, `entity.Removed("charged:Extra")`, "troupe accept")
+				}
+				must(0, old.do("a", func(*one, entity.Ctx) {}))
+				must(0, old.do("unset", payOut))
+				old.wantState("a", "{1}")
+				old.stop()
+				host(s, metersOf(func(s *one, e two) { s.N += e.N + e.Extra }, entity.Codec(codec))).wantState("a", "{101}")
+			})
+		})
+	}
+}
+
+func TestARefusedEventIsEmittedAfterItsRemedy(t *testing.T) {
+	for name, remedy := range map[string]func(*hosted[one], error){
+		"acceptance": func(old *hosted[one], refusal error) { accept(old.T, old.node, refusal) },
+		"deletion":   func(old *hosted[one], _ error) { must(0, old.do("a", func(_ *one, c entity.Ctx) { c.Delete() })) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			atSite(t, func(s *site) {
+				old := afterRolledBackEvent(s)
+				refusal := old.do("a", payOut)
+				wantText(s.T, refusal, "Extra")
+				remedy(old, refusal)
+				time.Sleep(builds.AcceptedWithin)
+				must(0, old.do("a", payOut))
+				old.wantState("a", "{0}")
+			})
+		})
+	}
+}
+
+func TestAnUpcastThatLeavesOutAnEventsFieldRefusesNoEvent(t *testing.T) {
+	type paid struct{ N int }
+	atSite(t, func(s *site) {
+		first := host(s, metersOf(func(s *one, e two) { s.N += e.N }))
+		emit(first, two{1, 100}, 1)
+		first.stop()
+		upcast := entity.Upcast("charged", func(old one) paid { return paid(old) })
+		next := host(s, entity.EventSourced("meter", func(s *one, e any) { s.N += e.(paid).N }, entity.Event[paid]("paid"), upcast))
+		emit(next, paid{1}, 1)
+		next.wantState("a", "{2}")
+	})
+}
+
+func TestAnEventsFieldThatWasDroppedBeforeTheLedgerRefusesNoEvent(t *testing.T) {
+	atSite(t, func(s *site) {
+		adds := func(s *one, e one) { s.N += e.N }
+		first := host(s, metersOf(func(s *one, e two) { s.N += e.N }))
+		emit(first, two{1, 100}, 1)
+		first.stop()
+		accepting := s.node()
+		_, refusal := metersOf(adds).Join(accepting)
+		builds.Of(accepting).Accept(acceptCommand.FindStringSubmatch(refusal.Error())[1:]) // as an old release that refused nothing
+		must(metersOf(adds).Join(accepting))
+		time.Sleep(time.Minute)
+		must(0, accepting.Leave(s.Context()))
+		s.replaceLedgers(nil)
+		upgraded := host(s, metersOf(adds))
+		emit(upgraded, one{1}, 1)
+		upgraded.wantState("a", "{2}")
+	})
+}
+
 func TestOlderCodeStoresNoSnapshotWithoutAnEventsField(t *testing.T) {
 	for _, keep := range []entity.Option{entity.KeepEvents(0), entity.KeepEvents(1)} {
 		atSite(t, func(s *site) {
@@ -523,13 +610,13 @@ func TestOlderCodeStoresNoSnapshotWithoutAnEventsPointerToFalse(t *testing.T) {
 	}
 	for flag, isData := range map[*bool]bool{nil: false, new(false): true} {
 		atSite(t, func(s *site) {
-			adds := func(s *one, e one) { s.N += e.N }
+			adds := func(s *one, e keeping) { s.N += e.N }
 			host(s, metersOf(adds)).stop()
 			next := host(s, metersOf(func(s *one, e flagged) { s.N += e.N }))
 			emit(next, flagged{1, flag}, 1)
 			next.stop()
 			old := host(s, metersOf(adds))
-			emit(old, one{1}, 9)
+			emit(old, keeping{N: 1}, 9)
 			if why := old.why(); strings.Contains(why, "no snapshot") != isData {
 				t.Errorf("with the flag %v, /why has: %s", flag, why)
 			}

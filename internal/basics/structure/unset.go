@@ -21,6 +21,8 @@ type SkippedValue struct {
 	Codec Codec
 	// Encoded is empty if the value is not known. It then counts as data.
 	Encoded string
+	// IsHeld means that the value's struct embeds wire.Unknown.
+	IsHeld bool
 }
 
 // LooksZero reports whether the value looks like a zero value, if its type is not known.

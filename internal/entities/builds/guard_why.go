@@ -126,6 +126,9 @@ func (g *Guard) effectOf(k structure.Key) string {
 		return fmt.Sprintf("the calls to type %q that have data in it fail, and such stored work waits", own.Name)
 	case own.Storage == structure.Stored:
 		return fmt.Sprintf("the entities of type %q that have data in it cannot be changed", own.Name)
+	case k.Role == structure.Event:
+		return fmt.Sprintf("the entities of type %q that have data in it are computed without it, get no snapshot, "+
+			"and cannot be changed unless its struct embeds wire.Unknown", own.Name)
 	}
 	return fmt.Sprintf("the entities of type %q that have data in it are computed without it, and get no snapshot", own.Name)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
-// This file has the rule for a save and an argument: code must not drop data under a key that nobody has given up.
+// This file has the rule for a save, an event and an argument: code must not drop data under a key that nobody has given up.
 
 // A verdict says whether code may drop a value that it has skipped.
 type verdict int
@@ -77,4 +77,11 @@ func (l *ledger) refusesArgument(v verdict, stored time.Time) bool {
 	// A caller can be ahead of all hosts, so an unlisted key counts too. Only before the ledger could a host drop one silently.
 	precedesLedger := !stored.IsZero() && stored.Before(l.Since)
 	return v == protected || v == unlisted && !precedesLedger
+}
+
+// refusesEvents reports whether an entity must emit no event, because its replay has skipped a value under k.
+// A key that a deployment dropped before the ledger began must not block its entities after the upgrade.
+func (l *ledger) refusesEvents(k structure.Key, v verdict) bool {
+	needsKey := func(b binding) bool { return !b.SavesOnly && b.Record.Declares(k) }
+	return v == protected && slices.ContainsFunc(l.Bindings, needsKey)
 }
