@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/troupe-go/troupe/entity"
 )
@@ -79,6 +80,56 @@ func TestACallerOfAnotherTypeIsLogged(t *testing.T) {
 	}
 }
 
+// An employee always has a department, so its name does not expect nil.
+type employee struct {
+	Tenant     string
+	Department *struct{ ID string }
+	Rights     []string
+}
+
+func (e employee) CallerName() string { return entity.JoinID(e.Tenant, e.Department.ID) }
+
+func TestACallerOfAnotherTypeIsNoneEvenIfItsRemainsHaveNoName(t *testing.T) {
+	ctx := asCaller(t, tenantUser[int]{Tenant: "acme", Name: "ann", Rights: 1})
+	if got, ok := entity.Caller[employee](ctx); ok {
+		t.Errorf("got the caller %v", got)
+	}
+}
+
+// A sessionUser has its name in a nested struct, after a field whose type changes.
+type sessionUser[T any] struct {
+	Account struct {
+		Age T
+		ID  string `json:"identifier"`
+	}
+	Expires time.Time
+}
+
+func (u sessionUser[T]) CallerName() string { return u.Account.ID }
+
+// A widerUser has fields that a sessionUser lacks.
+type widerUser struct {
+	sessionUser[string]
+	B, Trailing int
+}
+
+func TestAChangedCallerIsRecognizedWhereverItsNameIs(t *testing.T) {
+	var older sessionUser[string]
+	older.Account.Age, older.Account.ID, older.Expires = "old", "ann", time.Now()
+	for name, ctx := range map[string]context.Context{
+		"the same keys": asCaller(t, older), "unknown keys": asCaller(t, widerUser{older, 1, 1}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer func() {
+				if p := recover(); p == nil {
+					t.Error("the code goes on without its caller")
+				}
+			}()
+			_, _ = entity.Caller[sessionUser[int]](ctx)
+		})
+	}
+}
+
 func TestACallerWhoseTypeHasChangedFailsTemporarily(t *testing.T) {
 	type user = tenantUser[[]string]
 	counters := entity.Stored[int]("counter")
@@ -96,7 +147,7 @@ func TestACallerWhoseTypeHasChangedFailsTemporarily(t *testing.T) {
 	defer sandbox.Close()
 	ctx := ok(entity.Join(t.Context(), sandbox, entity.Sharding{}, counters))
 
-	older := ok(entity.WithCaller(ctx, tenantUser[string]{Name: "ann", Rights: "admin"}))
+	older := ok(entity.WithCaller(ctx, tenantUser[string]{Tenant: "acme", Name: "ann", Rights: "admin"})) // Rights is encoded between the others
 	_, optionalErr := optional(older, counters, "a", entity.None{})
 	_, requiredErr := required(older, counters, "a", entity.None{})
 	_, viewErr := view(older, counters, "a", entity.None{})

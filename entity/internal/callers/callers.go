@@ -25,6 +25,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // MaxSize is the size limit of an encoded caller, in bytes.
@@ -104,15 +105,28 @@ func Decode(encoded []byte, t erased.Type, into any) (ok bool, _ error) {
 	if err == nil {
 		_, err = codec.Decode(encoded[nameHashSize:], into)
 	}
-	hasName := bytes.HasPrefix(encoded, HashOfName(nameOf(into)))
 	switch {
 	case err == nil:
-		return hasName, nil
-	case hasName:
+		return hasName(encoded, into), nil
+	case hasNameInOtherFields(encoded, t):
 		return false, fmt.Errorf("entity: the caller cannot be decoded as %v; deploy code whose fields have their former types: %s", t.Type, err.Error())
 	}
 	warnOfCaller(t.Type, err)
 	return false, nil
+}
+
+// hasName reports whether the identity that caller points to has the name that was encoded.
+func hasName(encoded []byte, caller any) bool {
+	return bytes.HasPrefix(encoded, HashOfName(nameOf(caller)))
+}
+
+// hasNameInOtherFields is hasName for those fields of a caller that can be decoded as t. Unlike
+// the type's codec, wire.CBOR goes on after a field that fails, and leaves the others filled.
+func hasNameInOtherFields(encoded []byte, t erased.Type) bool {
+	defer func() { _ = recover() }() // CallerName may expect a pointer that another type's value lacks
+	partial := t.New()
+	_ = wire.CBOR.Decode(encoded[nameHashSize:], partial)
+	return hasName(encoded, partial)
 }
 
 // With returns a context with the caller that the pointer caller points to. A caller without a name
