@@ -12,8 +12,13 @@ import (
 	"github.com/troupe-go/troupe/store/driver"
 )
 
-// maxMixedWait is how long the store lets a batch with several types wait for a lock.
-const maxMixedWait = 100 * time.Millisecond
+const (
+	// maxMixedWait is how long the store lets a batch with several types wait for a lock.
+	maxMixedWait = 100 * time.Millisecond
+	// maxPause is how long a batch with several transactions counts as evidence of load. Even under load the writer is
+	// idle between batches, while their callers prepare the next transactions.
+	maxPause = 20 * time.Millisecond
+)
 
 // A nodeWriter sends the waiting transactions of all of a node's types as one batch; see "One writer for a node's
 // transactions" in docs/design/commits.md.
@@ -21,12 +26,13 @@ const maxMixedWait = 100 * time.Millisecond
 // It has no commits of its own. They stay in the queue of their type's first joint writer, so admission, orphans and
 // reports remain that type's. A batch uses the name and the next number of one of those writers.
 type nodeWriter struct {
-	crowded atomic.Bool // the last batch has had several transactions
+	crowded atomic.Bool // the last batch has had several transactions, and no pause has followed it
 
-	mu      sync.Mutex
-	usual   time.Duration // a moving average of the duration of batches
-	ready   []*writer     // each may have waiting commits, and has none in flight
-	running bool
+	mu        sync.Mutex
+	usual     time.Duration // a moving average of the duration of batches
+	ready     []*writer     // each may have waiting commits, and has none in flight
+	running   bool
+	lastEnded time.Time // of a batch
 }
 
 type nodeWriterKey struct{}
@@ -49,6 +55,9 @@ func (w *writer) joinsNode() bool {
 func (n *nodeWriter) add(w *writer) (mustWork bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if hasPaused := !n.running && time.Since(n.lastEnded) > maxPause; hasPaused {
+		n.crowded.Store(false)
+	}
 	n.ready = append(n.ready, w)
 	mustWork, n.running = !n.running, true
 	return mustWork
@@ -95,7 +104,7 @@ func (n *nodeWriter) observe(took time.Duration) (isSlow bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	isSlow = took > maxMixedWait+4*n.usual
-	n.usual = batch.Average(n.usual, took)
+	n.usual, n.lastEnded = batch.Average(n.usual, took), time.Now()
 	return isSlow
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
@@ -37,6 +38,7 @@ func (s *mixingStore) CommitAll(ctx context.Context, b driver.Batch) error {
 // A payer is a type whose transaction adds one to another entity of that type.
 type payer struct {
 	pay              func(from, to string) (sum int, _ error)
+	payOnce          func(from, to string) (sum int, _ error) // with an idempotency key
 	executions, paid atomic.Int64
 }
 
@@ -51,6 +53,10 @@ func startPayers(t *testing.T, onMixed func(driver.Batch, func() error) error) (
 	must(t, err)
 	t.Cleanup(func() { c.sql.Close() })
 	c.sql.SetMaxOpenConns(1)
+	return c, joinPayers(t, c.node)
+}
+
+func joinPayers(t *testing.T, n *troupe.Node) []*payer {
 	payers := []*payer{{}, {}, {}}
 	for i, p := range payers {
 		typ := entity.Stored[int](fmt.Sprint("payer", i))
@@ -62,11 +68,14 @@ func startPayers(t *testing.T, onMixed func(driver.Batch, func() error) error) (
 			p.executions.Add(1)
 			return add(ctx, typ.On(ctx), to, 1)
 		})
-		client, err := typ.Join(c.node, entity.Sharding{Shards: 1})
+		client, err := typ.Join(n, entity.Sharding{Shards: 1})
 		must(t, err)
 		p.pay = func(from, to string) (int, error) { return pay(t.Context(), client.WithTimeout(time.Minute), from, to) }
+		p.payOnce = func(from, to string) (int, error) {
+			return pay(entity.WithKey(t.Context(), "once"), client.WithTimeout(time.Minute), from, to)
+		}
 	}
-	return c, payers
+	return payers
 }
 
 // keepPaying runs transactions of each type until stop is called, and checks that each is applied once. stop also checks
