@@ -92,6 +92,7 @@ func TestACallFindsAStoredMessageBeforeItsMethodRuns(t *testing.T) {
 			s.run("r", "a", "b", "a", "b")
 			equal(t, s.entries("b"), c.want)
 			equal(t, fmt.Sprint(s.repeated()), "[]")
+			equal(t, fmt.Sprint(s.failures), "[]")
 		})
 	}
 }

@@ -83,6 +83,8 @@ type ledgerSite struct {
 
 	mu  sync.Mutex
 	ran map[string]int // the methods and the steps, by their text
+	// failures has the errors that an interceptor has seen of the method write.
+	failures []error
 }
 
 type clerk string
@@ -129,7 +131,7 @@ func newLedgerSite(t *testing.T, nodes int, mode directtest.Mode) *ledgerSite {
 		app.runs, errs[1] = s.flow.Join(n, entity.Sharding{Shards: 6})
 		return app, errors.Join(errs[:]...)
 	}, func(_ int, c *troupe.Config) {
-		c.Store, c.Log, c.Interceptors = s.db, slog.New(slog.DiscardHandler), []intercept.Interceptor{tenants}
+		c.Store, c.Log, c.Interceptors = s.db, slog.New(slog.DiscardHandler), []intercept.Interceptor{tenants, {Handle: s.noteFailure}}
 		c.Roundtrip = false // its replays would repeat "think"
 	})
 	for i := range 30 { // places the shards, and shows each node that the method qualifies
@@ -161,6 +163,16 @@ func (s *ledgerSite) follow(w workflow.Ctx, items []string) (results []string, e
 		results = append(results, result)
 	}
 	return results, nil
+}
+
+func (s *ledgerSite) noteFailure(ctx context.Context, m intercept.Message) (context.Context, func(error)) {
+	return ctx, func(err error) {
+		if m.Name == "write" && err != nil {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.failures = append(s.failures, err)
+		}
+	}
 }
 
 // extend has f end the method write.

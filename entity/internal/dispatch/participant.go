@@ -59,11 +59,12 @@ func (p participant) Open(session *txn.Session) {
 func (p participant) Ended(before int64) { p.of.announce(p.actor, before) }
 
 // Run implements txn.Entity. The call has not passed through the actor's mailbox, so the
-// interceptors are called here.
+// interceptors are called here. They see a direct call that skips its method only as the request
+// that follows.
 func (p participant) Run(branch *engine.Branch, nested *txn.Call, scope *txn.Scope) (engine.Step, error) {
 	defer p.actor.Label(observe.LockLabel)
 	h := p.of.host
-	if len(h.Chain) == 0 {
+	if len(h.Chain) == 0 || scope.Skips {
 		return p.run(context.Background(), branch, nested, scope)
 	}
 	values, handled := h.Chain.Handle(intercept.Message{Type: h.Name, ID: p.actor.Name(), Name: nested.Method}, *nested)
