@@ -73,6 +73,26 @@ func TestACallOfAMethodThatSetsProfilerLabelsIsAppliedOnce(t *testing.T) {
 	})
 }
 
+// The first direct call that sets labels is kept, because undoing it would repeat the calls that the labels have hidden.
+func TestAQualifiedMethodThatSetsProfilerLabelsGetsRequests(t *testing.T) {
+	bubble(t, "after its first pprof.Do", func(t *testing.T) {
+		s := newLedgerSite(t, 1, directtest.Default)
+		s.extend(func(c entity.Ctx, text string) (string, error) {
+			if c.ID() == "card" {
+				pprof.Do(context.Background(), pprof.Labels("phase", "audit"), func(ctx context.Context) {
+					_, _ = s.note(ctx, s.App(0).ledgers, "audit", "by "+text) // the entries show its outcome
+				})
+			}
+			return "", nil
+		})
+		time.Sleep(time.Minute)
+		s.run("first", "card")
+		s.db.failOnce(func(func() error) error { return store.ErrUnknown })
+		s.run("second", "card")
+		equal(t, s.entries("audit"), "[by first.0 by second.0]")
+	})
+}
+
 // A method that wakes an actor may start one of the scheduler's workers, which all actors and entities share.
 func TestADirectCallFailsNoCallOfAnActor(t *testing.T) {
 	bubble(t, "on a new worker", func(t *testing.T) {

@@ -107,7 +107,7 @@ func (h *DurableHost) fitnessOf(c *running.Call, run txn.Key, data []byte, err e
 	}
 	stored := c.Stored
 	switch {
-	case !h.allowsDirect(c.Message.Method) || c.NeedsRequest(run):
+	case !h.allowsDirect(c.Message.Method) || c.NeedsRequest(run) || c.Direct.HasSetLabels:
 		return work.Unfit
 	case c.Direct.IsSlow || c.Tx.Size()+len(data) > work.MaxDirectBytes:
 		return work.Doubtful

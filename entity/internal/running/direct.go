@@ -18,6 +18,9 @@ type Directness struct {
 	ForRun   bool // a workflow has made the call, directly or as a request
 	IsDirect bool // implies ForRun
 	IsSlow   bool // the method has taken too long to hold a transaction's locks
+	// HasSetLabels means that the method has hidden its calls from [NoticeUnlinkedCall], so it must
+	// not qualify. A direct call is not undone for that, because undoing it would repeat those calls.
+	HasSetLabels bool
 
 	synced         atomic.Bool // the method has called Sync
 	reachedOutside atomic.Bool // see Call.ReachOutside

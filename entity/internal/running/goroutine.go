@@ -23,11 +23,7 @@ func (c *Call) LabelGoroutine() (restore func()) {
 	labelledCalls.Store(own, c)
 	return func() {
 		labelledCalls.Delete(own)
-		// A method that sets labels of its own hides its calls, so it must not qualify. A direct call is
-		// not undone for that, because undoing it is what would repeat those calls.
-		if isReplaced := proflabel.Current() != own; isReplaced && !c.Direct.IsDirect {
-			c.Direct.reachedOutside.Store(true)
-		}
+		c.Direct.HasSetLabels = proflabel.Current() != own
 		proflabel.Set(earlier)
 	}
 }
