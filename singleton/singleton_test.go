@@ -236,6 +236,27 @@ func TestNodesWithDifferentRolesRunOneInstance(t *testing.T) {
 	}
 }
 
+// A new node's greeting can arrive before the news of its join, and is then ignored. The nodes start together for that.
+func TestASilentNewerNodeWithoutTheRoleDelaysNoHandoff(t *testing.T) {
+	inWorld(t, troupe.Config{Roles: []string{"office"}}, func(w *world) {
+		typ := singleton.Type[msg]{Role: "office"}
+		first, second := w.up(9000), w.up(9001)
+		w.at(w.join(first, typ), first, time.Minute)
+		s := w.join(second, typ)
+		w.cfg.Roles = nil
+		var edges []*troupe.Node
+		for port := 9002; port < 9008; port++ {
+			edges = append(edges, w.start(port))
+			w.join(edges[len(edges)-1], typ)
+		}
+		time.Sleep(time.Minute)
+		w.split(edges, []*troupe.Node{second})
+		go func() { _ = first.Leave(w.t.Context()) }()
+		time.Sleep(3 * time.Second)
+		w.at(s, second, time.Second)
+	})
+}
+
 func TestASilentNodeWithoutTheRoleDelaysNoHandoff(t *testing.T) {
 	for _, hasSingleton := range []bool{false, true} {
 		inWorld(t, troupe.Config{}, func(w *world) {

@@ -110,6 +110,7 @@ func (c *Core) greet(now time.Time, before *member.View) {
 			continue
 		}
 		if before != nil && member.Absent(before, m.ID) {
+			c.introduce(m.ID) // its own greeting may have come before the news of its join, and was then ignored
 			c.tellOwner(m.ID)
 			if t := c.tenure; t != nil && t.stage == closing { // somebody else may have told it
 				t.unmarked, t.askAt = append(t.unmarked, m.ID), now
@@ -118,17 +119,26 @@ func (c *Core) greet(now time.Time, before *member.View) {
 	}
 }
 
+// introduce sends this node's declaration, which a member answers with its own the first time. With a role, a
+// claim would otherwise wait for a silent member that cannot host the singleton; see mayRun.
+func (c *Core) introduce(to member.ID) {
+	if c.set.Role != "" {
+		c.say(to, Hello{c.set.Agree})
+	}
+}
+
 func (c *Core) received(now time.Time, from member.ID, m Message) {
 	if !c.lives(from) {
 		return // it asks again, or its view is not ours any more
 	}
-	isFirst := !c.heard[from]
+	_, isCompared := c.differs[from]
+	isFirst := !c.heard[from] || !isCompared
 	delete(c.absent, from)
 	c.heard[from] = true
 	switch m := m.(type) {
 	case Hello:
-		if isFirst && c.set.Role != "" { // a newer node needs this one's declaration; see mayRun
-			c.say(from, Hello{c.set.Agree})
+		if isFirst {
+			c.introduce(from)
 		}
 		c.compare(from, m.Agree)
 		c.tellOwner(from)
