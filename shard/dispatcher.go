@@ -171,11 +171,7 @@ func (d *dispatcher) other(in *delivery, kind call.Kind, token uint64, body []by
 	case envelope.KindMarker, envelope.KindBacklogEnd, envelope.KindLost:
 		return d.notice(in, kind, body)
 	case envelope.KindClaim:
-		sender, err := custody.ParseClaim(body)
-		if err == nil {
-			in.from.Put(0, d.receiver.Claim(peer, sender, token).Record(), nil)
-		}
-		return err
+		return d.claim(in, token, body)
 	case envelope.KindReport:
 		return d.report(peer, body)
 	default:
@@ -201,6 +197,19 @@ func (d *dispatcher) notice(in *delivery, kind call.Kind, body []byte) error {
 		d.control.Mark(region.BacklogDone{From: peer, Shard: s.shard, Epoch: n.Epoch})
 	case in.owner.Lose(n):
 		s.flush(time.Now())
+	}
+	return nil
+}
+
+// claim records a custodian of a sender's requests. It answers unless the claim is that sender's introduction.
+func (d *dispatcher) claim(in *delivery, upto uint64, body []byte) error {
+	sender, custodian, err := custody.ParseClaim(body)
+	if err != nil {
+		return err
+	}
+	report := d.receiver.Claim(custodian, sender, upto)
+	if custodian == in.from.Link().Peer() {
+		in.from.Put(0, report.Record(), nil)
 	}
 	return nil
 }

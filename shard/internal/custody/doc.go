@@ -12,7 +12,9 @@
 //
 // Each custodian sends a Claim to each owner that has open messages, and repeats it. The owner answers
 // with a report, and the custodian drops what has been handled. Once a shard has no open message left,
-// the acting custodian adopts the rest, and sends them as its own under their original identity.
+// the acting custodian adopts the rest, and sends them as its own under their original identity. An owner
+// can leave before the first Claim arrives, so the leaving node introduces its custodians to the owners
+// before the transfer.
 //
 // A custodian that stands by sends an Inquiry to those ahead of it. The acting one answers with the
 // messages that are still unsettled, and the inquirer drops its other copies. A standby takes over when

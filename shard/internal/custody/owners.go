@@ -29,7 +29,18 @@ func (k *Custodian) claim(c *custody) {
 	for pair, upto := range claims { // in any order
 		owner, sender := pair[0], pair[1]
 		if k.Links.Link(owner).Silence() < beatEvery {
-			k.send(owner, record(envelope.KindClaim, upto, sender), nil)
+			k.send(owner, claimRecord(sender, k.Self, upto), nil)
+		}
+	}
+}
+
+// Introduce names this leaving node's custodians to the owners of its messages. It must precede the
+// emptying of the routes, after which this node acknowledges outcomes and ignores them. An owner that
+// leaves before a custodian has asked would otherwise not know who needs its final report.
+func (k *Custodian) Introduce(line, owners []member.ID) {
+	for _, owner := range without(owners, k.Self) {
+		for _, custodian := range line {
+			k.send(owner, claimRecord(k.Self, custodian, 0), nil)
 		}
 	}
 }

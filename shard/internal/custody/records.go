@@ -116,10 +116,15 @@ func parseKeys(in *fields.Reader) (map[key]bool, error) {
 	return keys, envelope.Malformed(in.End())
 }
 
-// ParseClaim decodes the body of a record of KindClaim, whose token is the highest of the sender's
-// that the custodian holds.
-func ParseClaim(body []byte) (sender member.ID, err error) {
+// claimRecord returns a record of KindClaim. upto is the highest of the sender's tokens that the custodian
+// holds, or zero if the sender only introduces that custodian.
+func claimRecord(sender, custodian member.ID, upto uint64) []byte {
+	return fields.AppendNode(record(envelope.KindClaim, upto, sender), custodian)
+}
+
+// ParseClaim decodes the body of such a record.
+func ParseClaim(body []byte) (sender, custodian member.ID, err error) {
 	in := fields.Reader{Data: body}
-	sender = in.Node()
-	return sender, envelope.Malformed(in.End())
+	sender, custodian = in.Node(), in.Node()
+	return sender, custodian, envelope.Malformed(in.End())
 }

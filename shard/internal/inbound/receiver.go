@@ -84,7 +84,7 @@ func (r *Receiver) Claim(custodian, sender member.ID, upto uint64) *envelope.Rep
 type Legacy struct {
 	Report     *envelope.Report
 	Link       *channel.Link // to the sender; nil if there has been none
-	Custodians []member.ID   // that have claimed the sender's requests
+	Custodians []member.ID   // that have claimed the sender's requests, or that it has introduced
 }
 
 // Legacies returns the final reports. The caller must have stopped giving requests to entities.

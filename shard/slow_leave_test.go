@@ -1,0 +1,105 @@
+//go:build full || acceptance
+
+package shard_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+// In these tests, links are slow but never break, and no node crashes. No message may be repeated.
+
+// A jobCluster has one shard, which lives on node 0 or 1. It counts the runs of the jobs with positive numbers.
+type jobCluster struct {
+	*troupetest.Cluster[jobEntities]
+	t     *testing.T
+	owner int
+
+	mu   sync.Mutex
+	runs map[int]int
+}
+
+func newJobCluster(t *testing.T, nodes int, options ...troupetest.Option) *jobCluster {
+	c := &jobCluster{t: t, runs: map[int]int{}}
+	start := handlingJobs(func(_ *actor.Ctx[any], j numberedJob) {
+		c.mu.Lock()
+		c.runs[j.N]++
+		c.mu.Unlock()
+		time.Sleep(j.Takes)
+	})
+	c.Cluster = troupetest.New(t, nodes, func(n *troupe.Node) (jobEntities, error) {
+		return shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start})
+	}, append(options, lowestHost(2))...)
+	time.Sleep(5 * time.Second)
+	c.tell(2, numberedJob{})
+	time.Sleep(time.Second)
+	home, _ := c.App(2).Region().Home("0")
+	c.owner = c.Index(home)
+	return c
+}
+
+func (c *jobCluster) tell(from int, j numberedJob) {
+	if err := c.App(from).Ref("a").Tell(c.t.Context(), j); err != nil {
+		c.t.Error(err)
+	}
+}
+
+func (c *jobCluster) delay(from, to int, d time.Duration) {
+	c.Network().Delay(c.Address(from), c.Address(to), d)
+}
+
+func (c *jobCluster) wantEachOnce(sent int) {
+	c.t.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	lost, repeats := 0, 0
+	for n := 1; n <= sent; n++ {
+		lost += max(0, 1-c.runs[n])
+		repeats += max(0, c.runs[n]-1)
+	}
+	if lost+repeats > 0 {
+		c.t.Errorf("of %d messages, %d were lost and %d repeated", sent, lost, repeats)
+	}
+}
+
+// The owner handles a message after its call-only sender has taken the copy out, and has left before a
+// custodian asks. If the link to the owner is slow too, that node does not learn who the custodians are.
+func TestAnOwnerReportsOnACallOnlySenderThatIsLeaving(t *testing.T) {
+	const sender = 9 // with so many members, the two nodes would choose different custodians
+	for _, isOwnerDistant := range []bool{false, true} {
+		for takes := 3800 * time.Millisecond; takes <= 5*time.Second; takes += 400 * time.Millisecond {
+			t.Run(fmt.Sprint(isOwnerDistant, takes), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newJobCluster(t, sender+1, func(i int, cfg *troupe.Config) { cfg.CallOnly = i == sender })
+					c.tell(sender, numberedJob{})
+					var all sync.WaitGroup
+					all.Go(func() { _ = c.App(sender).Ref("a").Tell(t.Context(), numberedJob{1, takes}) }) // its node ends first
+					time.Sleep(time.Second)
+					for member := range sender {
+						if member != c.owner || isOwnerDistant {
+							c.delay(sender, member, time.Second)
+						}
+					}
+					for _, node := range []int{sender, c.owner} {
+						all.Go(func() {
+							if err := c.Leave(node); err != nil {
+								t.Error(err)
+							}
+						})
+					}
+					all.Wait()
+					time.Sleep(30 * time.Second)
+					c.wantEachOnce(1)
+				})
+			})
+		}
+	}
+}
