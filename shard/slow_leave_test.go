@@ -3,6 +3,7 @@
 package shard_test
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -102,4 +103,46 @@ func TestAnOwnerReportsOnACallOnlySenderThatIsLeaving(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The acting custodian leaves, and the answers to it become slow: at once, or after those to its offers.
+func TestALateConfirmationOfCustodyRepeatsNothing(t *testing.T) {
+	for _, slowAfter := range []time.Duration{0, 300 * time.Millisecond} {
+		t.Run(slowAfter.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { confirmLate(t, slowAfter) })
+		})
+	}
+}
+
+func confirmLate(t *testing.T, slowAfter time.Duration) {
+	const sender, acting, sent = 2, 6, 100
+	c := newJobCluster(t, acting+1)
+	for n := 1; n <= sent; n++ {
+		c.tell(sender, numberedJob{n, time.Second})
+	}
+	if err := errors.Join(c.Leave(sender), c.Leave(c.owner)); err != nil { // so the custodian sends the messages itself
+		t.Fatal(err)
+	}
+	for other := range acting {
+		c.delay(acting, other, 60*time.Millisecond)
+	}
+	var slowing sync.WaitGroup
+	slowing.Go(func() {
+		for c.App(acting).Ref("b").Tell(t.Context(), numberedJob{}) == nil { // until the node begins to pass its messages on
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(slowAfter)
+		for other := range acting {
+			c.delay(other, acting, 2500*time.Millisecond)
+		}
+	})
+	if err := c.Leave(acting); err != nil {
+		t.Fatal(err)
+	}
+	slowing.Wait()
+	if drops := c.App(acting).Region().Drops(); drops[shard.DropUnconfirmed] == 0 {
+		t.Fatalf("a confirmation has arrived in time; the drops are %v", drops)
+	}
+	time.Sleep(5 * time.Minute)
+	c.wantEachOnce(sent)
 }

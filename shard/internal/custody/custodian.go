@@ -190,6 +190,7 @@ func (k *Custodian) advance(c *custody, now time.Time) {
 	}
 	if c.state == standby {
 		k.inquire(c)
+		k.endFormer(c, now)
 		k.takeOverIfDue(c, now)
 	}
 	if c.state.isHolding() {

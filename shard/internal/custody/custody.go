@@ -19,12 +19,13 @@ const (
 	withdrawn // the node has never sent these messages, and never will
 	settled   // no message is left
 	replaced  // the acting custodian has left, and its own custody has the rest
+	inherited // the same, but the news comes from a successor, because that node has left without a confirmation
 )
 
 func (s state) isHolding() bool { return s == standby || s == acting }
 
 // isFinal reports whether the custody has ended on all nodes.
-func (s state) isFinal() bool { return s == settled || s == replaced }
+func (s state) isFinal() bool { return s == settled || s == replaced || s == inherited }
 
 // A custody is this node's copy of one leaving node's messages. It does no I/O.
 type custody struct {
@@ -43,8 +44,9 @@ type custody struct {
 
 // terms say when a custodian may act. They end each transfer.
 type terms struct {
-	line     []member.ID // the custodians in order, without those known to have withdrawn
-	replaces []member.ID // the older custodies that had these messages, and are not known to be replaced
+	line       []member.ID // the custodians in order, without those known to have withdrawn
+	replaces   []member.ID // the older custodies that had these messages, and are not known to be replaced
+	formerLine []member.ID // the custodians of those
 }
 
 type held struct {

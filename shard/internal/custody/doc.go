@@ -25,7 +25,8 @@
 //
 // An acting custodian makes the rest a part of its own custody, and then announces that the old one is
 // replaced. Its successor waits for that news. If the news never comes, the old line may be sending the
-// same messages, so the successor marks them as repeats too.
+// same messages, so the successor marks them as repeats too. If that node has exited gracefully, only the
+// confirmations were late. Each successor then ends the old custody itself, before the old line takes over.
 //
 // A standby extends the line with its own custodians, gives them its copy, and withdraws. Several can do
 // so at once, and a node keeps only the first complete copy. Their lines may differ in order, so that two
@@ -39,8 +40,10 @@
 //	standby -> withdrawn     this node has left, and has passed its copy on
 //	acting -> settled        no message is left
 //	acting -> replaced       this node has left, and has passed the rest on
+//	any -> inherited         this node has the rest, and the acting custodian has exited without saying so
 //
-// The last two states are final. A node that hears of one enters it from any other state, and tells its line.
+// The last three states are final. A node that hears of one enters it unless it is in one already, and
+// tells its line.
 //
 // # Locks
 //

@@ -105,6 +105,30 @@ func (k *Custodian) announce(c *custody, to []member.ID) {
 	}
 }
 
+// endFormer ends the custodies that c replaces, if its node has exited without doing so. That node has then
+// got no confirmation in time, and their standbys would soon send the messages too. One may have begun
+// already, so this is not the news that c waits for. After a crash, the standbys keep their copies,
+// because the transfer may have reached only this node.
+func (k *Custodian) endFormer(c *custody, now time.Time) {
+	if !hasExited(k.Routes.View(), c.name) {
+		return
+	}
+	for _, name := range c.replaces {
+		if former := k.custodyOf(name, now); !former.state.isFinal() {
+			former.line = union(former.line, c.formerLine)
+			k.end(former, inherited, now)
+		}
+	}
+}
+
+func hasExited(view *member.View, node member.ID) bool {
+	if view == nil {
+		return false
+	}
+	end, _ := view.End(node)
+	return end == member.Exited
+}
+
 // takeOverIfDue makes this node act once all its rivals are gone. Any of them may have sent the messages.
 func (k *Custodian) takeOverIfDue(c *custody, now time.Time) {
 	c.replaces = slices.DeleteFunc(c.replaces, func(name member.ID) bool {

@@ -94,8 +94,7 @@ func (k *Custodian) judgeOwners(c *custody, now time.Time) {
 		switch {
 		case h.lastOpen() == 0:
 		case c.isGone(view, h.Owner, now):
-			end, _ := view.End(h.Owner)
-			h.doubt(end != member.Exited)
+			h.doubt(!hasExited(view, h.Owner))
 		case member.Lives(view, h.Owner) && now.Sub(h.heard) >= k.DeliverWithin:
 			k.Accounts.DropCharged(message.DropUnconfirmed, message.ErrUnconfirmed, h.take()...)
 		}

@@ -80,11 +80,11 @@ func readNodes(in *fields.Reader) (nodes []member.ID) {
 
 // appendTerms encodes the rest of a Seal, or of a Status with a final state.
 func appendTerms(dst []byte, t terms) []byte {
-	return appendNodes(appendNodes(dst, t.line), t.replaces)
+	return appendNodes(appendNodes(appendNodes(dst, t.line), t.replaces), t.formerLine)
 }
 
 func parseTerms(in *fields.Reader) (terms, error) {
-	t := terms{line: readNodes(in), replaces: readNodes(in)}
+	t := terms{line: readNodes(in), replaces: readNodes(in), formerLine: readNodes(in)}
 	return t, envelope.Malformed(in.End())
 }
 

@@ -52,7 +52,7 @@ func (k *Custodian) Leave() (hasCustodies bool) {
 }
 
 // FindCustodians returns the line for this node's messages. It is empty if no member has agreed in
-// time. Leave must have been called.
+// time, and none stands by behind this node. Leave must have been called.
 func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	candidates, asked := Candidates(k.Routes.View()), 0
 	for began := time.Now(); ; {
@@ -64,9 +64,33 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 		allHaveAnswered := len(line)+len(k.having(candidates[:asked], withdrawn)) == len(candidates)
 		isEnough := len(line) >= Custodians || len(line) > 0 && waves > 1 && asked == len(candidates) || len(line) > 0 && waves > 2
 		if isEnough || allHaveAnswered || !wake.Sleep(ctx, pollEvery) {
-			return line[:min(len(line), Custodians)]
+			break
 		}
 	}
+	if len(line) == 0 {
+		line = k.presumeStandbysAgree(candidates)
+	}
+	return line[:min(len(line), Custodians)]
+}
+
+// presumeStandbysAgree returns the candidates that stand by behind this node, and have not refused its
+// offer. Without a transfer they would repeat each message that this node has sent for their custody.
+func (k *Custodian) presumeStandbysAgree(candidates []member.ID) (line []member.ID) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var standbys []member.ID
+	for _, c := range k.custodies { // in any order
+		if c.state == acting {
+			standbys = union(standbys, c.line)
+		}
+	}
+	for _, node := range candidates {
+		if slices.Contains(standbys, node) && k.answers[node] != withdrawn {
+			k.answers[node] = receiving
+			line = append(line, node)
+		}
+	}
+	return line
 }
 
 // having returns the nodes whose last answer about this node's custody is one of the given states.
@@ -81,7 +105,7 @@ func (k *Custodian) having(nodes []member.ID, states ...state) []member.ID {
 func (k *Custodian) Transfer(ctx context.Context, line []member.ID, own []message.Holding) (isHeld bool) {
 	passedOn := k.copyCustodies(line, own)
 	for {
-		isHeld = len(k.having(line, standby, acting, settled, replaced)) > 0
+		isHeld = len(k.having(line, standby, acting, settled, replaced, inherited)) > 0
 		allHaveAnswered := len(k.having(line, receiving)) == 0
 		if allHaveAnswered || !wake.Sleep(ctx, pollEvery) {
 			break
@@ -117,6 +141,7 @@ func (k *Custodian) copyCustodies(line []member.ID, own []message.Holding) (pass
 	for _, c := range k.custodies { // in any order
 		if c.state == acting {
 			own, ownTerms.replaces = append(own, c.plainHoldings()...), append(ownTerms.replaces, c.name)
+			ownTerms.formerLine = union(ownTerms.formerLine, c.line)
 			c.line, passedOn[c] = union(c.line, line), replaced
 		}
 	}
