@@ -91,6 +91,44 @@ func TestCustodiansThatStandByFreeHandledMessages(t *testing.T) {
 	})
 }
 
+// A crashed owner sends no final report, so a custodian waits for it no longer than a living sender does.
+func TestACustodianResendsAsSoonAsTheOwnerHasCrashed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const departed, living = 2, 3
+		var mu sync.Mutex
+		latestRun := map[int]time.Time{} // by sender
+		start := handlingJobs(func(c *actor.Ctx[any], j numberedJob) {
+			mu.Lock()
+			latestRun[j.N] = time.Now()
+			mu.Unlock()
+			<-c.Done()
+		})
+		db := store.NewMemory()
+		c := troupetest.New(t, 5, func(n *troupe.Node) (jobEntities, error) {
+			return shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start})
+		}, lowestHost(2), func(_ int, cfg *troupe.Config) { cfg.Store = db })
+		time.Sleep(10 * time.Second)
+		for _, sender := range []int{departed, living} {
+			if err := c.App(sender).Ref(fmt.Sprint(sender)).Tell(t.Context(), numberedJob{N: sender}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := c.Leave(departed); err != nil {
+			t.Fatal(err)
+		}
+		owner, _ := c.App(living).Region().Home("0")
+		killed := time.Now()
+		c.Kill(c.Index(owner))
+		time.Sleep(time.Minute)
+		mu.Lock()
+		defer mu.Unlock()
+		byCustodian, bySender := latestRun[departed].Sub(killed), latestRun[living].Sub(killed)
+		if byCustodian <= 0 || bySender <= 0 || byCustodian > bySender+500*time.Millisecond {
+			t.Errorf("the custodian has resent after %v, and the living sender after %v", byCustodian, bySender)
+		}
+	})
+}
+
 // The owner's leave times out on a handler, and the sender gets the final report through another node.
 func TestAtMostOnceIsNotRepeatedAfterAFinalReport(t *testing.T) {
 	for cutAt := 10 * time.Second; cutAt < 19*time.Second; cutAt += 3 * time.Second {

@@ -121,6 +121,24 @@ func (c *custody) isGone(view *member.View, node member.ID, now time.Time) bool 
 	return now.Sub(c.goneAt[node]) >= grace
 }
 
+// hasExited reports whether a node is known to have left gracefully. view may be nil.
+func hasExited(view *member.View, node member.ID) bool {
+	if view == nil {
+		return false
+	}
+	end, _ := view.End(node)
+	return end == member.Exited
+}
+
+// hasCrashed reports whether a node is known to have gone in any other way. view may be nil.
+func hasCrashed(view *member.View, node member.ID) bool {
+	if view == nil {
+		return false
+	}
+	end, hasDeparted := view.End(node)
+	return hasDeparted && end != member.Exited || member.StatusIn(view, node) == member.Down
+}
+
 // rivals returns the nodes that may be sending these messages, or may have caused others to send them.
 func (c *custody) rivals(self member.ID) []member.ID {
 	if len(c.replaces) > 0 {
@@ -246,14 +264,14 @@ func (h *held) apply(r *envelope.Report, now time.Time) (handled []message.Messa
 }
 
 // doubt follows the end of an owner that has not settled its open messages.
-func (h *held) doubt(hasCrashed bool) {
+func (h *held) doubt(isFailure bool) {
 	for i := range h.Items {
 		item := &h.Items[i]
 		if item.Token == 0 {
 			continue
 		}
 		item.Token, item.Flags = 0, item.Flags|envelope.FlagRepeat
-		if hasCrashed {
+		if isFailure {
 			item.Failures++
 		}
 	}

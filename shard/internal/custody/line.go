@@ -121,14 +121,6 @@ func (k *Custodian) endFormer(c *custody, now time.Time) {
 	}
 }
 
-func hasExited(view *member.View, node member.ID) bool {
-	if view == nil {
-		return false
-	}
-	end, _ := view.End(node)
-	return end == member.Exited
-}
-
 // takeOverIfDue makes this node act once all its rivals are gone. Any of them may have sent the messages.
 func (k *Custodian) takeOverIfDue(c *custody, now time.Time) {
 	c.replaces = slices.DeleteFunc(c.replaces, func(name member.ID) bool {

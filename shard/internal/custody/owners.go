@@ -93,7 +93,7 @@ func (k *Custodian) judgeOwners(c *custody, now time.Time) {
 	for _, h := range c.holdings {
 		switch {
 		case h.lastOpen() == 0:
-		case c.isGone(view, h.Owner, now):
+		case hasCrashed(view, h.Owner), c.isGone(view, h.Owner, now): // a crashed owner sends no final report
 			h.doubt(!hasExited(view, h.Owner))
 		case member.Lives(view, h.Owner) && now.Sub(h.heard) >= k.DeliverWithin:
 			k.Accounts.DropCharged(message.DropUnconfirmed, message.ErrUnconfirmed, h.take()...)
