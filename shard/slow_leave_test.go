@@ -146,3 +146,27 @@ func confirmLate(t *testing.T, slowAfter time.Duration) {
 	time.Sleep(5 * time.Minute)
 	c.wantEachOnce(sent)
 }
+
+// No node hosts the shard, so the messages exist only on their sender. Its lanes to the other members are
+// not open yet, and opening them takes longer than it can wait for an answer to its offers.
+func TestADistantNodePassesOnItsMessagesWithoutAnAnswerToItsOffers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const sender, sent = 4, 100
+		c := newJobCluster(t, sender+1)
+		if err := errors.Join(c.Leave(0), c.Leave(1)); err != nil {
+			t.Fatal(err)
+		}
+		for other := range sender {
+			c.delay(sender, other, 200*time.Millisecond)
+			c.delay(other, sender, 200*time.Millisecond)
+		}
+		for n := 1; n <= sent; n++ {
+			c.tell(sender, numberedJob{N: n})
+		}
+		if err := errors.Join(c.Leave(sender), c.Restart(0)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		c.wantEachOnce(sent)
+	})
+}

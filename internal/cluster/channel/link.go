@@ -77,6 +77,9 @@ func (l *Link) Silence() (longest time.Duration) {
 	return longest
 }
 
+// IsAbsent reports whether the peer has said that it lacks the port, and nothing since.
+func (l *Link) IsAbsent() bool { return l.isAbsent.Load() }
+
 // pollEvery is the interval at which a caller checks whether the peer has caught up. Such waits are
 // rare, so the channels keep no list of waiters.
 const pollEvery = time.Millisecond

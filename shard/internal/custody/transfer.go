@@ -51,8 +51,8 @@ func (k *Custodian) Leave() (hasCustodies bool) {
 	return hasCustodies
 }
 
-// FindCustodians returns the line for this node's messages. It is empty if no member has agreed in
-// time, and none stands by behind this node. Leave must have been called.
+// FindCustodians returns the line for this node's messages. It is empty if each member has refused
+// or lacks the type. Leave must have been called.
 func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	candidates, asked := Candidates(k.Routes.View()), 0
 	for began := time.Now(); ; {
@@ -68,24 +68,19 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 		}
 	}
 	if len(line) == 0 {
-		line = k.presumeStandbysAgree(candidates)
+		line = k.presumeAgreement(candidates[:asked])
 	}
 	return line[:min(len(line), Custodians)]
 }
 
-// presumeStandbysAgree returns the candidates that stand by behind this node, and have not refused its
-// offer. Without a transfer they would repeat each message that this node has sent for their custody.
-func (k *Custodian) presumeStandbysAgree(candidates []member.ID) (line []member.ID) {
+// presumeAgreement returns the nodes that have not refused this node's offer, and may have the type. Their
+// answers may only be slow, and a transfer that arrives counts without a confirmation. Without one, this
+// node's messages would be lost, and its standbys would repeat those that it has sent as a custodian.
+func (k *Custodian) presumeAgreement(asked []member.ID) (line []member.ID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	var standbys []member.ID
-	for _, c := range k.custodies { // in any order
-		if c.state == acting {
-			standbys = union(standbys, c.line)
-		}
-	}
-	for _, node := range candidates {
-		if slices.Contains(standbys, node) && k.answers[node] != withdrawn {
+	for _, node := range asked {
+		if k.answers[node] != withdrawn && !k.Links.Link(node).IsAbsent() {
 			k.answers[node] = receiving
 			line = append(line, node)
 		}
