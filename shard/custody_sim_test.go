@@ -12,7 +12,9 @@ import (
 
 // The checks are those of TestDeliverySimulation. Here nodes leave with a backlog that outlasts them, and
 // their custodians and owners then leave together or in a chain, crash, or are cut off from each other.
-func TestDeliverySimulationOfCustody(t *testing.T) { runSeeds(t, simulateCustody) }
+func TestDeliverySimulationOfCustody(t *testing.T) {
+	runSeeds(t, simulateCustody, 70357) // the last message of a custody is handled while its custodian passes it on
+}
 
 // staying is the number of nodes that do not leave, so that a leaving node finds all its custodians
 // although one link is cut.

@@ -201,7 +201,10 @@ func (k *Custodian) advance(c *custody, now time.Time) {
 		k.adopt(c)
 		k.forgetSettled(c)
 	}
-	if c.state == acting && c.count() == 0 {
+	switch isComplete := c.state == acting && c.count() == 0; {
+	case isComplete && k.isLeaving(): // a successor may have a copy, and would doubt all its messages without this news
+		k.end(c, replaced, now)
+	case isComplete:
 		k.end(c, settled, now)
 	}
 }

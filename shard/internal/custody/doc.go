@@ -39,7 +39,7 @@
 //	standby -> acting        no node can be sending the messages any more
 //	standby -> withdrawn     this node has left, and has passed its copy on
 //	acting -> settled        no message is left
-//	acting -> replaced       this node has left, and has passed the rest on
+//	acting -> replaced       this node is leaving, and has passed the rest on or has none
 //	any -> inherited         this node has the rest, and the acting custodian has exited without saying so
 //
 // The last three states are final. A node that hears of one enters it unless it is in one already, and
