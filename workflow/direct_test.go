@@ -167,6 +167,9 @@ func (s *ledgerSite) follow(w workflow.Ctx, items []string) (results []string, e
 
 func (s *ledgerSite) noteFailure(ctx context.Context, m intercept.Message) (context.Context, func(error)) {
 	return ctx, func(err error) {
+		if m.Name == "troupe.lock:" {
+			s.t.Errorf("an interceptor has seen the internal message %s to %s", m.Name, m.ID)
+		}
 		if m.Name == "write" && err != nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
