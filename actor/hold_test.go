@@ -247,8 +247,9 @@ func TestPauseRightAfterACheckHoldsLaterMessages(t *testing.T) {
 			tell("during")
 			close(thaw)
 			synctest.Wait()
-			if len(heard) > 0 {
-				t.Errorf("the paused %s handled %v", name, heard)
+			// A behavior is checked once, after it has taken its messages, and that check has passed.
+			if want := map[string][]any{"behavior": {"before"}}[name]; !slices.Equal(heard, want) {
+				t.Errorf("the paused %s handled %v, want %v", name, heard, want)
 			}
 			g.reopen()
 			synctest.Wait()

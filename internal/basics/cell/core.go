@@ -130,8 +130,12 @@ func (c *Core) StopReason() Reason { return Reason(c.stop.Load()) }
 func (c *Core) IsStopping() bool { return c.stop.Load() != uint32(NoStop) }
 
 // Run implements scheduler.Runner. A paused cell is parked instead of being run.
+//
+// A running cell asks its gates itself, after it has taken its messages. Asking reads the clock, so such
+// a cell is parked only if one of the gates is already known to be shut.
 func (c *Core) Run() (again bool) {
-	isParked := Pause{c}.park()
+	mayBePaused := c.phase != Running || Pause{c}.isKnown()
+	isParked := mayBePaused && Pause{c}.park()
 	return !isParked && c.Kind.Typed.Run(c)
 }
 

@@ -35,6 +35,9 @@ func (g *Gate) holds(r *Runtime) bool {
 	return true
 }
 
+// isKnownShut is holds without asking the gate. g may be nil.
+func (g *Gate) isKnownShut() bool { return g != nil && g.isAwaited.Load() }
+
 // resumeWhenOpen is the goroutine of a shut gate. If the system's gate never opens, it holds all cells
 // until they are stopped. Any other gate may get new cells later, which must ask it afresh.
 func (g *Gate) resumeWhenOpen(r *Runtime) {
@@ -69,6 +72,15 @@ func (p Pause) shutGate() *Gate {
 		}
 	}
 	return nil
+}
+
+// isKnown reports whether a cell has found one of this cell's gates shut, and that has not opened since.
+func (p Pause) isKnown() bool {
+	isKnown := p.Core.Runtime().gate.isKnownShut()
+	for c := p.Core; !isKnown && c.links.parent != nil; c = c.links.parent {
+		isKnown = c.Kind.Gate.isKnownShut()
+	}
+	return isKnown
 }
 
 // Pass waits at each of the cell's gates, and returns false if one of them will never open. It does
