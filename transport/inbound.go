@@ -103,11 +103,10 @@ func (c *inbound) read() (why peerlink.Refusal, err error) {
 		if err = s.fill(c.conn); err != nil {
 			break
 		}
-		select {
-		case c.line.turn <- struct{}{}:
+		if hasTurn := c.takeTurn(); hasTurn {
 			err = c.deliver(&s)
 			<-c.line.turn
-		case <-c.stop:
+		} else {
 			err = c.discard(&s)
 		}
 	}
@@ -121,6 +120,21 @@ func (c *inbound) read() (why peerlink.Refusal, err error) {
 			c.e.reportBreak(c.key.from, err)
 		}
 		return 0, err
+	}
+}
+
+// takeTurn waits for the line's turn, and reports false if the connection has ended first.
+func (c *inbound) takeTurn() bool {
+	select {
+	case c.line.turn <- struct{}{}: // it is nearly always free, and a single case is much cheaper
+		return true
+	default:
+	}
+	select {
+	case c.line.turn <- struct{}{}:
+		return true
+	case <-c.stop:
+		return false
 	}
 }
 

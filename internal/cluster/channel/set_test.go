@@ -203,20 +203,36 @@ func TestAStreamKeepsItsOrderWhenItChangesItsLane(t *testing.T) {
 // oneFrame is a little more than a frame takes in the first lane, and less than a hold may last.
 const oneFrame = 11 * time.Millisecond
 
-func TestAChannelWaitsForOneHoldAtMost(t *testing.T) {
+func TestAChannelWaitsForTwoHoldsAtMost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caller, owner := pair(t)
+		var first, second, third Hold
+		first.Begin(caller.Set)
+		caller.put("a")
+		second.Begin(caller.Set)
+		first.Release()
+		owner.wantAfter(t, oneFrame, "[]")
+		caller.put("b")
+		third.Begin(caller.Set)
+		second.Release()
+		owner.wantAfter(t, oneFrame, "[a b]")
+		third.Release()
+		caller.put("c")
+		owner.wantAfter(t, oneFrame, "[c]")
+	})
+}
+
+func TestTheLastHoldReleasesItsChannelsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, owner := pair(t)
 		var first, second Hold
 		first.Begin(caller.Set)
 		caller.put("a")
 		second.Begin(caller.Set)
-		caller.put("b")
+		second.Release()
 		owner.wantAfter(t, oneFrame, "[]")
 		first.Release()
-		owner.wantAfter(t, oneFrame, "[a b]")
-		second.Release()
-		caller.put("c")
-		owner.wantAfter(t, oneFrame, "[c]")
+		owner.wantAfter(t, oneFrame, "[a]")
 	})
 }
 
