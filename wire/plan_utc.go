@@ -51,20 +51,18 @@ func parseUTC(text []byte) (_ time.Time, ok bool) {
 	if !hasLength || text[n-1] != 'Z' || text[4] != '-' || text[7] != '-' || text[10] != 'T' || text[13] != ':' || text[16] != ':' {
 		return time.Time{}, false
 	}
-	ok = true
-	digit := func(at int) int {
-		ok = ok && text[at]-'0' <= 9
-		return int(text[at] - '0')
+	// A copy of full length, whose missing digits are zeros, needs neither a loop nor a check of an index.
+	padded := [finest]byte([]byte("0000-00-00T00:00:00.000000000Z"))
+	copy(padded[:], text[:n-1])
+	var largest byte
+	pair := func(at int) int {
+		tens, ones := padded[at]-'0', padded[at+1]-'0'
+		largest = max(largest, tens, ones)
+		return int(tens)*10 + int(ones)
 	}
-	pair := func(at int) int { return digit(at)*10 + digit(at+1) }
 	year, month, day := pair(0)*100+pair(2), pair(5), pair(8)
-	hour, minute, second, nanos := pair(11), pair(14), pair(17), 0
-	for at := whole; at < finest-1; at++ {
-		nanos *= 10
-		if at < n-1 {
-			nanos += digit(at)
-		}
-	}
+	hour, minute, second := pair(11), pair(14), pair(17)
+	nanos := pair(20)*1e7 + pair(22)*1e5 + pair(24)*1e3 + pair(26)*10 + pair(27)%10
 	isValid := 1 <= month && month <= 12 && 1 <= day && day <= 28 && hour < 24 && minute < 60 && second < 60
-	return time.Date(year, time.Month(month), day, hour, minute, second, nanos, time.UTC), ok && isValid
+	return time.Date(year, time.Month(month), day, hour, minute, second, nanos, time.UTC), largest <= 9 && isValid
 }
