@@ -18,6 +18,8 @@ func (c *callPromise) Begin(ctx context.Context, timeout time.Duration) (askstat
 	return p, p.begin(ctx, timeout)
 }
 
+func (c *callPromise) OwnLimit() (time.Time, time.Duration) { return c.deadline, c.limit }
+
 func (c *callPromise) Memo() *any { return &c.memo }
 
 func (c *callPromise) Wait(ctx context.Context, ask uint64, to askstate.Recipient) ([]byte, error) {

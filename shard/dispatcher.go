@@ -45,12 +45,13 @@ type dispatcher struct {
 
 // A delivery is what the records of one batch share.
 type delivery struct {
-	from      *channel.Channel
-	owner     outbound.Owner
-	sender    *inbound.Peer // nil until the first request
-	arrived   time.Time     // when the batch would have arrived without a wait in its channel; set with sender
-	waited    time.Duration
-	preloaded int // the requests ahead whose entities have been preloaded
+	from     *channel.Channel
+	owner    outbound.Owner
+	sender   *inbound.Peer // nil until the first request
+	arrived  time.Time     // when the batch would have arrived without a wait in its channel; set with sender
+	waited   time.Duration
+	prepared int           // the requests ahead that prepare has seen
+	slab     *inbound.Slab // for those; may be nil
 }
 
 // Receive implements [channel.Handler]. While the node is paused, it takes replies, but waits at
@@ -66,7 +67,7 @@ func (d *dispatcher) Receive(from *channel.Channel, b *channel.Batch) {
 		case !d.awaitResume():
 			d.accounts.Counts.Add(message.DropEnded)
 		case kind == envelope.KindRequest:
-			d.preload(&in, record, b)
+			d.prepare(&in, record, b)
 			err = d.request(&in, token, body)
 		default:
 			err = d.other(&in, kind, token, body)
@@ -91,22 +92,30 @@ func (d *dispatcher) flush(shard int) {
 	}
 }
 
-// preload prepares the entities of a request and of those behind it; see [host.Registry.Preload].
-func (d *dispatcher) preload(in *delivery, request []byte, b *channel.Batch) {
-	if in.preloaded > 0 {
-		in.preloaded--
+// prepare does the work that is cheaper for a request and those behind it together. It preloads their
+// entities, and allocates their memory.
+func (d *dispatcher) prepare(in *delivery, request []byte, b *channel.Batch) {
+	if in.prepared > 0 {
+		in.prepared--
 		return
 	}
+	if in.sender == nil {
+		in.sender, in.arrived = d.receiver.From(in.from.Link()), time.Now().Add(-in.waited)
+	}
 	ids := append(make([][]byte, 0, host.PreloadSize), envelope.RecipientOf(request))
+	size := inbound.RoomFor(request)
 	for record := range b.Upcoming {
 		id := envelope.RecipientOf(record)
 		if id == nil || len(ids) == cap(ids) {
 			break
 		}
 		ids = append(ids, id)
+		size += inbound.RoomFor(record)
 	}
-	if in.preloaded = len(ids) - 1; in.preloaded > 0 {
+	in.prepared, in.slab = len(ids)-1, nil
+	if in.prepared > 0 {
 		d.hosts.Preload(ids)
+		in.slab = in.sender.NewSlab(len(ids), size)
 	}
 }
 
@@ -117,14 +126,11 @@ func (d *dispatcher) request(in *delivery, token uint64, body []byte) error {
 	if err != nil {
 		return err
 	}
-	if in.sender == nil {
-		in.sender, in.arrived = d.receiver.From(in.from.Link()), time.Now().Add(-in.waited)
-	}
 	var deadline time.Time
 	if header.Left > 0 {
 		deadline = in.arrived.Add(header.Left)
 	}
-	q, isAdmitted := in.sender.Admit(in.from, &header, deadline, header.Left-in.waited)
+	q, isAdmitted := in.sender.Admit(in.from, &header, deadline, header.Left-in.waited, in.slab)
 	a := arrival{from: in.from.Link().Peer(), epoch: header.Epoch, isAdmitted: isAdmitted && !d.hasReached(retired)}
 	if d.loads != nil {
 		d.countBytes(header.Shard, len(payload))
@@ -135,7 +141,7 @@ func (d *dispatcher) request(in *delivery, token uint64, body []byte) error {
 	if e != nil && a.isAdmitted {
 		mailbox = e.MailboxAt(header.Shard, header.Epoch)
 	}
-	decoded, err := d.codec.receive(payload, q, mailbox)
+	decoded, err := d.codec.receive(payload, q, mailbox, in.slab)
 	if isDelivered := decoded == nil && err == nil; isDelivered {
 		e.CountUse()
 		return nil

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"time"
 
 	"github.com/troupe-go/troupe/shard/internal/message"
 	"github.com/troupe-go/troupe/shard/internal/outbound"
@@ -27,9 +28,9 @@ func (d drafts) Begin(id string) (draft any, buffer []byte) {
 	return p, p.Payload
 }
 
-func (d drafts) Send(draft any, payload []byte, ask wire.Pending) (sent bool, err error) {
+func (d drafts) Send(draft any, payload []byte, ask wire.Pending, deadline time.Time, limit time.Duration) (sent bool, err error) {
 	p := draft.(*outbound.Pending)
-	p.SetNewAsk(payload, ask)
+	p.SetNewAsk(payload, ask, deadline, limit)
 	if sent, err = d.r.trySend(p); !sent {
 		p.Extract()
 	}

@@ -109,10 +109,10 @@ func (s traffic) sendHereLocked(m *message.Message) (taken bool) {
 		return taken
 	}
 	self := s.links.Link(s.self)
-	q, isAdmitted := s.receiver.From(self).Admit(self.First(), &header, m.Deadline, header.Left)
+	q, isAdmitted := s.receiver.From(self).Admit(self.First(), &header, m.Deadline, header.Left, nil)
 	a := arrival{from: s.self, epoch: header.Epoch, isAdmitted: isAdmitted}
 	if body == nil {
-		body, a.err = s.codec.receive(payload, q, nil)
+		body, a.err = s.codec.receive(payload, q, nil, nil)
 	}
 	s.acceptLocked(&message.Message{ID: m.ID, Body: body, Size: m.Size, Payload: payload, Deadline: m.Deadline}, q, a)
 	return true

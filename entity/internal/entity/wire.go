@@ -96,8 +96,8 @@ func (p *PendingCall) Resolve(payload []byte) {
 // Replier implements [wire.Pending].
 func (*PendingCall) Replier() wire.Replier { return nil }
 
-// maxJoined is the size up to which a method's name and its argument share one allocation. Code that
-// keeps the name then keeps little else.
+// maxJoined is the size up to which a method's name and its argument share their memory. Code that
+// keeps the name then keeps no large argument.
 const maxJoined = 512
 
 // IsShort reports false for data in the long form.
@@ -107,7 +107,7 @@ func (*plainCalls) IsShort(data []byte) bool {
 
 // DecodeShort copies the argument, because the link reuses its buffer.
 func (*plainCalls) DecodeShort(data []byte, reply actor.Reply[[]byte]) (m Message) {
-	m.setPlain(data, reply)
+	m.setPlain(bytes.Clone(data), reply)
 	return m
 }
 
@@ -116,23 +116,21 @@ func (p *plainCalls) IsPlain(payload []byte) bool {
 	return len(payload) > len(linkName) && string(payload[:len(linkName)]) == linkName && p.IsShort(payload[len(linkName):])
 }
 
-// DecodePlain is DecodeShort for a whole payload.
+// DecodePlain is DecodeShort for a whole payload, which it keeps and which must not change any more.
 func (*plainCalls) DecodePlain(payload []byte, reply actor.Reply[[]byte]) (m Message) {
 	m.setPlain(payload[len(linkName):], reply)
 	return m
 }
 
 func (m *Message) setPlain(data []byte, reply actor.Reply[[]byte]) {
-	m.Method, m.Arg = copyCall(data[plainHeader:], int(data[plainHeader-1]))
+	m.Method, m.Arg = splitCall(data[plainHeader:], int(data[plainHeader-1]))
 	m.Nonce, m.reply = binary.LittleEndian.Uint64(data[1:]), reply
 }
 
-// copyCall splits data behind the method's name.
-func copyCall(data []byte, nameLength int) (method string, arg []byte) {
+// splitCall splits data behind the method's name.
+func splitCall(data []byte, nameLength int) (method string, arg []byte) {
 	if len(data) > maxJoined {
-		return string(data[:nameLength]), bytes.Clone(data[nameLength:])
+		return string(data[:nameLength]), data[nameLength:]
 	}
-	joined := make([]byte, len(data))
-	copy(joined, data)
-	return unsafe.String(unsafe.SliceData(joined), nameLength), joined[nameLength:]
+	return unsafe.String(unsafe.SliceData(data), nameLength), data[nameLength:]
 }

@@ -51,6 +51,8 @@ type Call struct {
 
 	Direct   Directness
 	measured measurement
+
+	spareTickets []ticket // for later uses by Lend; nil before the first
 }
 
 // New returns the call for an actor's current message. It ends at the sender's deadline. A message

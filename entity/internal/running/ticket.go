@@ -46,9 +46,27 @@ func Lend(s *Site, a *actor.Ctx[message.Message], m *message.Message) *Call {
 	}
 	c := idleCalls.Get().(*Call)
 	c.initFor(s, a, m)
-	t := &ticket{lent: c, site: s, actor: a, parent: c.Parent, endsAt: c.EndsAt, method: m.Method, nonce: m.Nonce}
+	t := c.newTicket()
+	*t = ticket{lent: c, site: s, actor: a, parent: c.Parent, endsAt: c.EndsAt, method: m.Method, nonce: m.Nonce}
 	t.handle, c.handle = spec.Hide(t), spec.Hide(t)
 	return c
+}
+
+// ticketsAtOnce is how many tickets a reused call allocates together. A Ctx that is kept keeps all of them.
+const ticketsAtOnce = 4
+
+// newTicket returns a zero ticket. A new call allocates only one, because the methods that use their Ctx
+// never return a call to the pool.
+func (c *Call) newTicket() *ticket {
+	switch {
+	case c.spareTickets == nil:
+		c.spareTickets = make([]ticket, 1)
+	case len(c.spareTickets) == 0:
+		c.spareTickets = make([]ticket, ticketsAtOnce)
+	}
+	t := &c.spareTickets[0]
+	c.spareTickets = c.spareTickets[1:]
+	return t
 }
 
 // TakeBack ends the host's use of a call from [Lend].
@@ -58,7 +76,9 @@ func (c *Call) TakeBack() {
 		return
 	}
 	if isUnused := t.kept.CompareAndSwap(nil, &takenBack); isUnused {
+		spare := c.spareTickets
 		*c = Call{}
+		c.spareTickets = spare
 		idleCalls.Put(c)
 	}
 }

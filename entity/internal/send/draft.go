@@ -59,7 +59,8 @@ func (d Draft) ask(ctx context.Context, c *Client, id string, m *message.Message
 	to, ask := call.Begin(ctx, c.askTimeout(ctx))
 	pending := pendingOf(call)
 	pending.Promise = actorhook.PromiseFrom(to, ask)
-	sent, refusal := c.Drafts.Send(d.Record, d.Payload, pending)
+	deadline, limit := call.OwnLimit()
+	sent, refusal := c.Drafts.Send(d.Record, d.Payload, pending, deadline, limit)
 	if !sent {
 		to.Drop(ask, actorhook.Fated(cmp.Or[error](refusal, errNotDrafted), actor.NotHandled))
 	}

@@ -10,6 +10,8 @@ import (
 type Call interface {
 	// Begin returns the two fields of the ask's actor.Reply. A zero timeout is none.
 	Begin(ctx context.Context, timeout time.Duration) (to Answerer[[]byte], ask uint64)
+	// OwnLimit is [Tracker.TimeLimit] for the goroutine that has called Begin, which needs no lock.
+	OwnLimit() (deadline time.Time, limit time.Duration)
 	// Memo has what the user of an earlier ask has left there, or nil. Only an ask with a result leaves anything.
 	Memo() *any
 	// Wait returns what actor.AskWithin would, and ends the use of the Call.

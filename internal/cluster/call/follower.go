@@ -65,6 +65,8 @@ type Follower struct {
 	mustPurge bool            // a link has closed since the last scan
 	scanning  bool            // a scan is scheduled or running
 
+	slow atomic.Int64 // see Slow
+
 	// These belong to the scan.
 	watched    []*Ask
 	parked     map[askKey]*Ask // they cost nothing until they are cancelled or purged
@@ -89,6 +91,9 @@ func (f *Follower) Follow(ask *Ask) {
 	f.added = append(f.added, ask)
 	f.scheduleLocked(scanEvery)
 }
+
+// Slow returns the number of asks that were watched or parked after the last scan.
+func (f *Follower) Slow() int { return int(f.slow.Load()) }
 
 // Cancel applies a [Cancel] record at the next scan. It reports false if too many are waiting.
 func (f *Follower) Cancel(from member.ID, token uint64) (accepted bool) {
@@ -143,6 +148,7 @@ func (f *Follower) scan() {
 		}
 		return !f.visit(a)
 	})
+	f.slow.Store(int64(len(f.watched) + len(f.parked)))
 
 	f.mu.Lock()
 	defer f.mu.Unlock()

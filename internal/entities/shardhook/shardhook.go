@@ -34,9 +34,10 @@ type Drafts interface {
 	// Begin returns a draft and its empty buffer. The draft is nil if the message must go through the
 	// entity's ref. One that is neither sent nor discarded is garbage collected.
 	Begin(id string) (draft any, buffer []byte)
-	// Send uses a draft up, for an ask that has only just begun. The payload must be what the type's protocol would append. If Send reports
-	// false, the caller still owns the payload. Without an error, it must then use the entity's ref.
-	Send(draft any, payload []byte, ask wire.Pending) (sent bool, err error)
+	// Send uses a draft up, for an ask that has only just begun and has the given time limit. The payload must
+	// be what the type's protocol would append. If Send reports false, the caller still owns the payload.
+	// Without an error, it must then use the entity's ref.
+	Send(draft any, payload []byte, ask wire.Pending, deadline time.Time, limit time.Duration) (sent bool, err error)
 	// Discard ends the use of a draft and of its buffer.
 	Discard(draft any)
 
@@ -54,7 +55,8 @@ func DraftsOf[M any](e *shard.Entities[M]) Drafts { return shards.DraftsOf(e).(D
 type PlainDecoder[M any] interface {
 	// IsPlain reports whether DecodePlain can take a payload.
 	IsPlain(payload []byte) bool
-	// DecodePlain returns what the protocol would, with the given reply. It must not fail or panic.
+	// DecodePlain returns what the protocol would, with the given reply. It must not fail or panic. It may
+	// keep the payload.
 	DecodePlain(payload []byte, reply actor.Reply[[]byte]) M
 }
 

@@ -74,8 +74,7 @@ func (g *gauge) take(n, own, entities int64) bool {
 	}
 }
 
-// A Key identifies an entity's account: a 64-bit hash of its ID, with a random seed. It is stored
-// with each unacknowledged message, so that a refund need not hash the ID again.
+// A Key identifies an entity's account: a 64-bit hash of its ID, with a random seed.
 type Key uint64
 
 // KeyOf returns the key of an entity.
@@ -130,19 +129,16 @@ func (b *Budget) charge(id string, size int64, force bool) Verdict {
 }
 
 // Give returns what Take or Force charged, and wakes a blocked sender.
-func (b *Budget) Give(id string, size int) { b.GiveTo(b.KeyOf(id), size) }
-
-// GiveTo is [Budget.Give] by key.
-func (b *Budget) GiveTo(key Key, size int) {
+func (b *Budget) Give(id string, size int) {
 	count, bytes, closed := int64(1), int64(size), true
 	if b.entities.Load() > 0 {
-		count, bytes, closed = b.credit(key, bytes)
+		count, bytes, closed = b.credit(b.KeyOf(id), bytes)
 	}
 	b.count.used.Add(-count)
 	b.bytes.used.Add(-bytes)
 	b.Waiters.Wake(1)
-	if closed {
-		b.Waiters.wakeFor(key) // the first waiter may be blocked by its own entity
+	if closed && b.Waiters.length.Load() > 0 {
+		b.Waiters.wakeFor(b.KeyOf(id)) // the first waiter may be blocked by its own entity
 	}
 }
 

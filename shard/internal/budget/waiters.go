@@ -51,9 +51,6 @@ func (l *Waiters) Wake(n int) {
 }
 
 func (l *Waiters) wakeFor(key Key) {
-	if l.length.Load() == 0 {
-		return
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := slices.IndexFunc(l.waiting, func(w *Waiter) bool { return w.key == key }); i >= 0 {

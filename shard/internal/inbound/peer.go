@@ -49,12 +49,11 @@ type returned struct {
 
 // Admit records a request that has arrived on a channel. The caller must settle it, and must return it
 // unless isAdmitted. deadline is zero if the sender waits without a limit. left is the time from the
-// arrival until then.
-func (p *Peer) Admit(from *channel.Channel, h *envelope.Request, deadline time.Time, left time.Duration) (q *Request, isAdmitted bool) {
-	q = &Request{
-		Tag: message.NewTag(observe.Metadata(h.Metadata)), peer: p, origin: h.Origin,
-		number: h.Number, shard: int32(h.Shard), flags: h.Flags,
-	}
+// arrival until then. slab may be nil.
+func (p *Peer) Admit(from *channel.Channel, h *envelope.Request, deadline time.Time, left time.Duration, slab *Slab) (q *Request, isAdmitted bool) {
+	q = slab.newRequest()
+	q.Tag, q.peer, q.origin = message.NewTag(observe.Metadata(h.Metadata)), p, h.Origin
+	q.number, q.shard, q.flags = h.Number, int32(h.Shard), h.Flags
 	q.ask.From, q.ask.Token = from, h.Token
 	q.ask.Tracker = q.end.Begin((*bytesResponder)(q), deadline, left).Tracker()
 	p.mu.Lock()

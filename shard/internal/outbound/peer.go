@@ -1,6 +1,7 @@
 package outbound
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -38,7 +39,7 @@ type peer struct {
 	pending table
 	windows map[int]*window // the present one of each shard
 
-	unwatched []uint64 // the tokens of the asks since the last call of watch
+	unwatched []uint64 // the tokens of the asks since the last call of watch, without some that are settled
 	watcher   *time.Timer
 
 	fate      Fate
@@ -65,9 +66,14 @@ func (p *peer) addLocked(w *window, m *Pending) {
 	if m.Ask == nil {
 		return
 	}
+	isFirst := len(p.unwatched) == 0
+	if len(p.unwatched) == cap(p.unwatched) { // most are settled by now, so the list stays short
+		p.unwatched = slices.DeleteFunc(p.unwatched, func(token uint64) bool { return p.pending.find(token) == nil })
+		p.unwatched = slices.Grow(p.unwatched, len(p.unwatched)+1)
+	}
 	p.unwatched = append(p.unwatched, m.token)
 	switch {
-	case len(p.unwatched) > 1:
+	case !isFirst:
 	case p.watcher == nil:
 		p.watcher = time.AfterFunc(watchAfter, p.watch)
 	default:

@@ -64,9 +64,9 @@ func newPending(shard int, id string, tag *message.Tag) *Pending {
 }
 
 // SetNewAsk is SetEncoding for an ask that has only just begun. All its time is left, so sending it needs no clock.
-func (p *Pending) SetNewAsk(payload []byte, ask wire.Pending) {
+func (p *Pending) SetNewAsk(payload []byte, ask wire.Pending, deadline time.Time, limit time.Duration) {
 	p.Payload, p.Ask = payload, ask
-	p.Deadline, p.left = ask.Tracker().TimeLimit()
+	p.Deadline, p.left = deadline, limit
 }
 
 // fit gives up a reused buffer that is much larger than the message.
