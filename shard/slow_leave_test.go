@@ -29,14 +29,23 @@ type jobCluster struct {
 }
 
 func newJobCluster(t *testing.T, nodes int, options ...troupetest.Option) *jobCluster {
+	return newMixedJobCluster(t, nodes, 0, options...)
+}
+
+// newMixedJobCluster adds a number of members that do not join the type. They are the youngest.
+func newMixedJobCluster(t *testing.T, nodes, strangers int, options ...troupetest.Option) *jobCluster {
 	c := &jobCluster{t: t, runs: map[int]int{}}
+	started := 0
 	start := handlingJobs(func(_ *actor.Ctx[any], j numberedJob) {
 		c.mu.Lock()
 		c.runs[j.N]++
 		c.mu.Unlock()
 		time.Sleep(j.Takes)
 	})
-	c.Cluster = troupetest.New(t, nodes, func(n *troupe.Node) (jobEntities, error) {
+	c.Cluster = troupetest.New(t, nodes+strangers, func(n *troupe.Node) (jobEntities, error) {
+		if started++; started > nodes && started <= nodes+strangers {
+			return nil, nil
+		}
 		return shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start})
 	}, append(options, lowestHost(2))...)
 	time.Sleep(5 * time.Second)
@@ -147,26 +156,35 @@ func confirmLate(t *testing.T, slowAfter time.Duration) {
 	c.wantEachOnce(sent)
 }
 
-// No node hosts the shard, so the messages exist only on their sender. Its lanes to the other members are
-// not open yet, and opening them takes longer than it can wait for an answer to its offers.
+// The sender's lanes to the other members are not open yet, and opening them takes longer than it can wait
+// for an answer to its offers. It therefore cannot tell which members lack the type.
 func TestADistantNodePassesOnItsMessagesWithoutAnAnswerToItsOffers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const sender, sent = 4, 100
-		c := newJobCluster(t, sender+1)
-		if err := errors.Join(c.Leave(0), c.Leave(1)); err != nil {
-			t.Fatal(err)
+	for _, strangers := range []int{0, 1, 3} {
+		t.Run(fmt.Sprint(strangers, " lack the type"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, strangers, 200*time.Millisecond) })
+		})
+	}
+}
+
+// leaveWithoutHosts lets a sender leave while no node hosts the shard, so that it has the only copies of its messages.
+func leaveWithoutHosts(t *testing.T, strangers int, delay time.Duration) {
+	const sender, sent = 4, 100
+	c := newMixedJobCluster(t, sender+1, strangers)
+	if err := errors.Join(c.Leave(0), c.Leave(1)); err != nil {
+		t.Fatal(err)
+	}
+	for other := range c.Size() {
+		if other != sender {
+			c.delay(sender, other, delay)
+			c.delay(other, sender, delay)
 		}
-		for other := range sender {
-			c.delay(sender, other, 200*time.Millisecond)
-			c.delay(other, sender, 200*time.Millisecond)
-		}
-		for n := 1; n <= sent; n++ {
-			c.tell(sender, numberedJob{N: n})
-		}
-		if err := errors.Join(c.Leave(sender), c.Restart(0)); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Minute)
-		c.wantEachOnce(sent)
-	})
+	}
+	for n := 1; n <= sent; n++ {
+		c.tell(sender, numberedJob{N: n})
+	}
+	if err := errors.Join(c.Leave(sender), c.Restart(0)); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Minute)
+	c.wantEachOnce(sent)
 }

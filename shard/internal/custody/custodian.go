@@ -39,6 +39,8 @@ const (
 	// grace is how long a final report or a Status may take to arrive after its node has gone, and
 	// how long a transfer may pause before the next in the line passes this node over.
 	grace = time.Second
+	// joinGrace is how long a node that lacks the type could still join it and receive a transfer.
+	joinGrace = 10 * time.Second
 	// retention is how long a node remembers that a custody has ended, for those that still ask.
 	retention = channel.ForgetAfter
 )
@@ -65,6 +67,11 @@ func (k *Custodian) isLeaving() bool { return k.answers != nil }
 
 func (k *Custodian) send(to member.ID, head, body []byte) {
 	k.Links.Link(to).First().Put(0, head, body)
+}
+
+// lacksType reports whether a member has said that it has not joined the type.
+func (k *Custodian) lacksType(node member.ID) bool {
+	return member.Lives(k.Routes.View(), node) && k.Links.Link(node).IsAbsent()
 }
 
 func (k *Custodian) refund(all []message.Message) {

@@ -21,6 +21,9 @@
 // each node ahead has withdrawn or is gone. One that is gone may have sent the messages, so they are
 // then all marked as repeats.
 //
+// If no member answers its Offer in time, the leaving node forms a longer line from those that have not
+// refused. Some of them may lack the type, and count as gone if they still lack it ten seconds later.
+//
 // # Custodians that leave
 //
 // An acting custodian makes the rest a part of its own custody, and then announces that the old one is

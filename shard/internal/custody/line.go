@@ -129,7 +129,9 @@ func (k *Custodian) takeOverIfDue(c *custody, now time.Time) {
 	})
 	rivals, gone := c.rivals(k.Self), 0
 	for _, node := range rivals {
-		if c.isGone(k.Routes.View(), node, now) {
+		// A node that was put in the line without an answer may lack the type. It would never withdraw.
+		neverActs := now.Sub(c.since) >= joinGrace && k.lacksType(node)
+		if c.isGone(k.Routes.View(), node, now) || neverActs {
 			gone++
 		}
 	}

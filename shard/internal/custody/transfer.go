@@ -17,6 +17,8 @@ const (
 	// Custodians is how many nodes get a leaving node's messages. The copies are not renewed after a
 	// crash, so the messages survive any two.
 	Custodians = 3
+	// maxPresumed is how many nodes get them if none has answered. Some of those may lack the type.
+	maxPresumed = 3 * Custodians
 	// offerWait is how long a member may take to answer before further ones are asked. It may not have
 	// joined the type.
 	offerWait = 200 * time.Millisecond
@@ -68,7 +70,7 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 		}
 	}
 	if len(line) == 0 {
-		line = k.presumeAgreement(candidates[:asked])
+		return k.presumeAgreement(candidates[:asked])
 	}
 	return line[:min(len(line), Custodians)]
 }
@@ -80,7 +82,8 @@ func (k *Custodian) presumeAgreement(asked []member.ID) (line []member.ID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, node := range asked {
-		if k.answers[node] != withdrawn && !k.Links.Link(node).IsAbsent() {
+		mayAgree := k.answers[node] != withdrawn && !k.lacksType(node)
+		if mayAgree && len(line) < maxPresumed {
 			k.answers[node] = receiving
 			line = append(line, node)
 		}
