@@ -188,3 +188,7 @@ func leaveWithoutHosts(t *testing.T, strangers int, delay time.Duration) {
 	time.Sleep(time.Minute)
 	c.wantEachOnce(sent)
 }
+
+func TestALeavingNodeFindsCustodiansBehindManyMembersThatLackTheType(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, 16, 0) })
+}

@@ -19,8 +19,7 @@ const (
 	Custodians = 3
 	// maxPresumed is how many nodes get them if none has answered. Some of those may lack the type.
 	maxPresumed = 3 * Custodians
-	// offerWait is how long a member may take to answer before further ones are asked. It may not have
-	// joined the type.
+	// offerWait is how long a member may take to answer before further ones are asked.
 	offerWait = 200 * time.Millisecond
 	pollEvery = 2 * time.Millisecond
 )
@@ -59,7 +58,9 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	candidates, asked := Candidates(k.Routes.View()), 0
 	for began := time.Now(); ; {
 		waves := 1 + int(time.Since(began)/offerWait)
-		for ; asked < min(len(candidates), Custodians*waves); asked++ {
+		// Two more are asked for each that lacks the type, because most members of a large cluster may lack it.
+		due := Custodians*waves + 2*k.countLacking(candidates[:asked])
+		for ; asked < min(len(candidates), due); asked++ {
 			k.send(candidates[asked], record(envelope.KindOffer, 0, k.Self), nil)
 		}
 		line = k.having(candidates[:asked], receiving)
@@ -73,6 +74,15 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 		return k.presumeAgreement(candidates[:asked])
 	}
 	return line[:min(len(line), Custodians)]
+}
+
+func (k *Custodian) countLacking(nodes []member.ID) (n int) {
+	for _, node := range nodes {
+		if k.lacksType(node) {
+			n++
+		}
+	}
+	return n
 }
 
 // presumeAgreement returns the nodes that have not refused this node's offer, and may have the type. Their
