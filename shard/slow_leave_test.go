@@ -43,7 +43,8 @@ func newMixedJobCluster(t *testing.T, nodes, strangers int, options ...troupetes
 		time.Sleep(j.Takes)
 	})
 	c.Cluster = troupetest.New(t, nodes+strangers, func(n *troupe.Node) (jobEntities, error) {
-		if started++; started > nodes && started <= nodes+strangers {
+		started++
+		if started > nodes && started <= nodes+strangers {
 			return nil, nil
 		}
 		return shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start})

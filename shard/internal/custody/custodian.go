@@ -70,8 +70,8 @@ func (k *Custodian) send(to member.ID, head, body []byte) {
 }
 
 // lacksType reports whether a member has said that it has not joined the type.
-func (k *Custodian) lacksType(node member.ID) bool {
-	return member.Lives(k.Routes.View(), node) && k.Links.Link(node).IsAbsent()
+func lacksType(view *member.View, links *channel.Set, node member.ID) bool {
+	return member.Lives(view, node) && links.Link(node).IsAbsent()
 }
 
 func (k *Custodian) refund(all []message.Message) {

@@ -130,7 +130,7 @@ func (k *Custodian) takeOverIfDue(c *custody, now time.Time) {
 	rivals, gone := c.rivals(k.Self), 0
 	for _, node := range rivals {
 		// A node that was put in the line without an answer may lack the type. It would never withdraw.
-		neverActs := now.Sub(c.since) >= joinGrace && k.lacksType(node)
+		neverActs := now.Sub(c.since) >= joinGrace && lacksType(k.Routes.View(), k.Links, node)
 		if c.isGone(k.Routes.View(), node, now) || neverActs {
 			gone++
 		}

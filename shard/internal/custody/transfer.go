@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/channel"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/message"
 )
@@ -59,7 +60,7 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	for began := time.Now(); ; {
 		waves := 1 + int(time.Since(began)/offerWait)
 		// Two more are asked for each that lacks the type, because most members of a large cluster may lack it.
-		due := Custodians*waves + 2*k.countLacking(candidates[:asked])
+		due := Custodians*waves + 2*countLacking(k.Routes.View(), k.Links, candidates[:asked])
 		for ; asked < min(len(candidates), due); asked++ {
 			k.send(candidates[asked], record(envelope.KindOffer, 0, k.Self), nil)
 		}
@@ -76,9 +77,9 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	return line[:min(len(line), Custodians)]
 }
 
-func (k *Custodian) countLacking(nodes []member.ID) (n int) {
+func countLacking(view *member.View, links *channel.Set, nodes []member.ID) (n int) {
 	for _, node := range nodes {
-		if k.lacksType(node) {
+		if lacksType(view, links, node) {
 			n++
 		}
 	}
@@ -92,7 +93,7 @@ func (k *Custodian) presumeAgreement(asked []member.ID) (line []member.ID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, node := range asked {
-		mayAgree := k.answers[node] != withdrawn && !k.lacksType(node)
+		mayAgree := k.answers[node] != withdrawn && !lacksType(k.Routes.View(), k.Links, node)
 		if mayAgree && len(line) < maxPresumed {
 			k.answers[node] = receiving
 			line = append(line, node)
