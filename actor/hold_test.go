@@ -259,3 +259,31 @@ func TestPauseRightAfterACheckHoldsLaterMessages(t *testing.T) {
 		})
 	}
 }
+
+// A drain is an orderly end, whose cleanup may save the actor's state. That must wait for the end of a pause, even if
+// the drained actor is the first to meet the shut gate.
+func TestDrainWaitsForTheEndOfAPause(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := newGate()
+		var hasStopped atomic.Bool
+		cell, err := actor.NewCell(actortest.NewSystem(t, g.config()), actor.CellConfig[any]{Name: "idle", Start: func(c ctx) (behavior, error) {
+			c.Cleanup(func() { hasStopped.Store(true) })
+			return func(ctx, any) error { return nil }, nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		g.shut.Store(true)
+		cell.Drain()
+		synctest.Wait()
+		if hasStopped.Load() {
+			t.Error("the drained actor has run its cleanup during the pause")
+		}
+		g.reopen()
+		synctest.Wait()
+		if !hasStopped.Load() {
+			t.Error("the drained actor has not stopped after the pause")
+		}
+	})
+}

@@ -47,7 +47,8 @@ func (r *runner[M]) fetch(loopWillWait bool) (rests bool) {
 	}
 	rests = cell.Runner{Core: core}.RestLocked(loopWillWait)
 	core.Mu.Unlock()
-	if !rests && !core.IsStopping() {
+	// A drain is an orderly end, whose cleanup may save the actor's state. So its stop waits for the end of a pause.
+	if isDrained := !rests && !core.IsStopping(); isDrained && !(cell.Pause{Core: core}).Holds() {
 		core.Stop()
 	}
 	return rests
