@@ -287,3 +287,25 @@ func TestDrainWaitsForTheEndOfAPause(t *testing.T) {
 		}
 	})
 }
+
+// The first actor to meet a shut gate has already taken its message. Reports must not show that as a slow handler.
+func TestPausedActorIsNotWorking(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := newGate()
+		cell, err := actor.NewCell(actortest.NewSystem(t, g.config()), actor.CellConfig[any]{Name: "held", Start: on(func(ctx, any) error { return nil })})
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		g.shut.Store(true)
+		if err := cell.Deliver(t.Context(), "", "waiting"); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if message, _, isWorking := cell.Working(); isWorking {
+			t.Errorf("the paused actor is said to handle a %v", message)
+		}
+		g.reopen()
+		cell.Stop()
+	})
+}

@@ -86,6 +86,7 @@ func (c *Core) Working() (message fmt.Stringer, since time.Time, ok bool) {
 	case m == nil:
 	case c.phase == Starting:
 		return nil, c.IdleSince(), true
+	case c.phase == Running && !c.queued: // a pause has parked it, perhaps with messages that it has taken
 	case c.phase == Running, c.phase == Looping:
 		if m.Current != nil {
 			m.Flags.Or(askstate.FlagWatched)
