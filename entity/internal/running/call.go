@@ -23,7 +23,8 @@ import (
 
 // A Call is one run of a method. Make one with [New] or [Call.Init].
 type Call struct {
-	handle  spec.Handle // of this call, or of its ticket if it is from Lend
+	handles
+
 	Site    *Site
 	Actor   *actor.Ctx[message.Message]
 	Message message.Message // a copy, from which the host may remove a reserved prefix and an envelope
@@ -51,8 +52,12 @@ type Call struct {
 
 	Direct   Directness
 	measured measurement
+}
 
-	spareTickets []ticket // for later uses by Lend; nil before the first
+// handles has the handle that a call's Ctx refers to, and the memory for those of the call's later uses.
+type handles struct {
+	handle       spec.Handle // of this call, or of its ticket if it is from Lend
+	spareTickets []ticket    // nil before the first use by Lend
 }
 
 // New returns the call for an actor's current message. It ends at the sender's deadline. A message
