@@ -127,10 +127,12 @@ func (k *Custodian) takeOverIfDue(c *custody, now time.Time) {
 		old := k.custodies[name]
 		return old != nil && old.state == replaced
 	})
+	// A long leave still sends its transfer to a node that joins the type meanwhile.
+	transferHasEnded := now.Sub(c.since) >= joinGrace && !member.Lives(k.Routes.View(), c.name)
 	rivals, gone := c.rivals(k.Self), 0
 	for _, node := range rivals {
 		// A node that was put in the line without an answer may lack the type. It would never withdraw.
-		neverActs := now.Sub(c.since) >= joinGrace && lacksType(k.Routes.View(), k.Links, node)
+		neverActs := transferHasEnded && lacksType(k.Routes.View(), k.Links, node)
 		if c.isGone(k.Routes.View(), node, now) || neverActs {
 			gone++
 		}
