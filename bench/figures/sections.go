@@ -81,7 +81,7 @@ var sections = []section{
 	{"memory", 1, []step{{command: needJDK25 + "go run ./bench -pekko -systems troupe -works idle-entity-bytes", full: "-rounds 3", trial: "-rounds 1"}}},
 	{"asks", 1, []step{{
 		command: needJDK25 + "go run ./bench -pekko -systems troupe -works '^(ask-actors-64|sharded-ask-64|sharded-ask-64-entity)$'",
-		full:    "-rounds 9", trial: "-rounds 1",
+		full:    "-rounds 15", trial: "-rounds 1",
 	}}},
 	{"cassandra-events", 1, []step{{command: "make bench-cassandra-append", read: readPasses}}},
 	{"cassandra-nodes", 1, []step{{command: "make bench-cassandra-nodes", read: readTables}}},
