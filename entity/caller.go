@@ -39,7 +39,7 @@ func WithCaller[U Identity](ctx context.Context, caller U) (context.Context, err
 //
 // It returns false if there is no caller, or if it does not have the same name when it is decoded as U.
 //
-// If it has that name, but another field cannot be decoded because its type has changed, Caller does not return. The
+// If it has that name, but another field has changed its type or seems to have been renamed, Caller does not return. The
 // method or the attempt fails with [ErrTemporary], and a workflow's run stalls. Elsewhere it panics.
 func Caller[U Identity](ctx interface{ Value(key any) any }) (caller U, ok bool) {
 	ok, err := decodeCaller(ctx, erased.TypeFor[U](), &caller)

@@ -95,24 +95,41 @@ func warnOfCaller(t reflect.Type, err error) {
 // Decode fills what into points to. It reports false if there is no caller, or if the value has
 // another name than was encoded. The latter happens when it is decoded as the wrong type.
 //
-// It returns an error if the name is right although another field cannot be decoded. Names are unique among
-// all types, so that is a caller of this type from a release in which the field was different.
+// It returns an error if the name is right although another field cannot be decoded, or seems to have been renamed.
+// Names are unique among all types, so that is a caller of this type from a release in which the field was different.
 func Decode(encoded []byte, t erased.Type, into any) (ok bool, _ error) {
 	if len(encoded) < nameHashSize {
 		return false, nil
 	}
+	var hasUnknown bool
 	codec, err := CodecOf(t)
 	if err == nil {
-		_, err = codec.Decode(encoded[nameHashSize:], into)
+		hasUnknown, err = codec.Decode(encoded[nameHashSize:], into)
 	}
 	switch {
+	case err == nil && !hasName(encoded, into):
+		return false, nil
 	case err == nil:
-		return hasName(encoded, into), nil
+		if hasUnknown || codec.CanKeep() { // a wire.Unknown keeps a renamed field where the code does not read it
+			err = checkRenames(encoded, t, codec)
+		}
+		return err == nil, err
 	case hasNameInOtherFields(encoded, t):
 		return false, fmt.Errorf("entity: the caller cannot be decoded as %v; deploy code whose fields have their former types: %s", t.Type, err.Error())
 	}
 	warnOfCaller(t.Type, err)
 	return false, nil
+}
+
+// checkRenames returns an error if a field of a caller would read as zero because its data is under another key. That
+// could lift a restriction such as ReadOnly. No ledger lists the type of callers, so only the keys can show a rename.
+func checkRenames(encoded []byte, t erased.Type, codec *erased.Codec) error {
+	renamed := codec.Fields().RenamedOrMoved(encoded[nameHashSize:])
+	if len(renamed) == 0 {
+		return nil
+	}
+	return fmt.Errorf("entity: the caller has data in the fields %.100q, which %v seems to have renamed; "+
+		"deploy code that keeps a renamed field's key with a cbor tag, or that declares a removed or newer field", renamed, t.Type)
 }
 
 // hasName reports whether the identity that caller points to has the name that was encoded.
@@ -147,7 +164,8 @@ func With(ctx context.Context, t erased.Type, caller any) (context.Context, erro
 	case len(encoded) > MaxSize:
 		return nil, fmt.Errorf("%w: a caller of %d bytes, limit %d", persist.ErrTooLarge, len(encoded), MaxSize)
 	}
-	if ok, _ := Decode(encoded, t, t.New()); !ok {
+	decoded := t.New()
+	if _, err := codec.Decode(encoded[nameHashSize:], decoded); err != nil || !hasName(encoded, decoded) {
 		return nil, fmt.Errorf("entity: the name of a caller of type %v must depend only on the fields that are encoded", t.Type)
 	}
 	return &callerContext{ctx, encoded}, nil

@@ -108,6 +108,42 @@ func (s *Schema) Renamed(data []byte, w Writer, ignored []string) (renamed []str
 	return renamed, nil
 }
 
+// RenamedOrMoved is [Schema.Renamed] for a value in a built-in codec whose writer is not known. It also finds
+// a field that seems to have moved to another struct of the value.
+func (s *Schema) RenamedOrMoved(data []byte) []string {
+	if renamed, _ := s.Renamed(data, Writer{}, nil); len(renamed) > 0 { // only an application's codec can fail
+		return renamed
+	}
+	var incomplete []encodedStruct
+	unknown := map[string][]item{}
+	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
+		declared := 0
+		for _, it := range fields {
+			if it.field != nil {
+				declared++
+				continue
+			}
+			name := lineOf(t.Name + "." + string(s.Codec.keyText(it.key)))
+			unknown[name] = append(unknown[name], it)
+		}
+		if declared < len(t.Fields) {
+			incomplete = append(incomplete, encodedStruct{t, fields})
+		}
+		return fields
+	})
+	hasMoved := func(it item) bool {
+		return slices.ContainsFunc(incomplete, func(to encodedStruct) bool { return s.hasNewName(to.Type, to.fields, it, Writer{}) })
+	}
+	maps.DeleteFunc(unknown, func(_ string, items []item) bool { return !slices.ContainsFunc(items, hasMoved) })
+	return slices.Sorted(maps.Keys(unknown))
+}
+
+// An encodedStruct is one struct within an encoded value.
+type encodedStruct struct {
+	*Type
+	fields []item
+}
+
 // lineOf returns a name that may come from any bytes as one short line of UTF-8.
 func lineOf(name string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(fmt.Sprintf("%.200s", name), "\n", " "), "?")
