@@ -122,6 +122,8 @@ func TestARenamedFieldStallsItsRun(t *testing.T) {
 							contains(t, ok(runs.Status(t.Context(), "a")).Error, `fields ["quote.Cents"], which the code seems to have renamed`)
 							equal(t, fmt.Sprint(names(ok(runs.Skip(t.Context(), "a")))), "[quote.Cents]")
 							want = "[bill 0]"
+						} else if version == "removed" && where == "signal" {
+							skipLackedField(t, runs, "quote.Legacy")
 						}
 						time.Sleep(time.Minute)
 						equal(t, fmt.Sprint(l.executed()), want)
@@ -130,6 +132,14 @@ func TestARenamedFieldStallsItsRun(t *testing.T) {
 			}
 		}
 	}
+}
+
+// skipLackedField expects the run "a" to have stalled at a signal's field that counts as no rename, and lets it go on.
+func skipLackedField(t *testing.T, runs *workflow.Manager, field string) {
+	t.Helper()
+	contains(t, ok(runs.Status(t.Context(), "a")).Error, fmt.Sprintf("fields [%q], which this build lacks", field))
+	equal(t, fmt.Sprint(names(ok(runs.Skip(t.Context(), "a")))), "["+field+"]")
+	time.Sleep(time.Minute)
 }
 
 func TestAnInputWithDataThatTheCodeLacksStallsItsRun(t *testing.T) {
@@ -185,7 +195,7 @@ func TestACheckDecodesTheUntakenSignals(t *testing.T) {
 	for want, stored := range map[string]any{
 		"<nil>":                     map[string]int{"Amount": 250},
 		"seems to have renamed":     map[string]int{"Cents": 250},
-		"unknown fields":            map[string]int{"Amount": 250, "Tax": 1},
+		"which this build lacks":    map[string]int{"Amount": 250, "Tax": 1},
 		"decode the untaken signal": "text",
 	} {
 		inLab(t, func(t *testing.T, l *lab) {
@@ -227,8 +237,11 @@ func TestAFieldThatIsRemovedBesideAnOmittedOneIsNoRename(t *testing.T) {
 				t.Run(codec.Name()+"/"+where+"/"+want, func(t *testing.T) {
 					inLab(t, func(t *testing.T, l *lab) {
 						stored(t, l, where, workflow.Codec(codec))
-						deploy(t, l, where, workflow.Codec(codec))
+						runs := deploy(t, l, where, workflow.Codec(codec))
 						time.Sleep(25 * time.Hour)
+						if where == "signal" && want != "[]" {
+							skipLackedField(t, runs, "quote.Legacy")
+						}
 						equal(t, fmt.Sprint(l.executed()), want)
 					})
 				})
@@ -416,8 +429,11 @@ func TestAnOmittedFieldIsComparedWithStoredText(t *testing.T) {
 					Cents int
 					Tax   int `cbor:",omitempty"`
 				}
-				deployQuote(t, l, where, quote{}, func(q quote) int { return q.Cents }, nil)
+				runs := deployQuote(t, l, where, quote{}, func(q quote) int { return q.Cents }, nil)
 				time.Sleep(25 * time.Hour)
+				if where == "signal" {
+					skipLackedField(t, runs, "quote.Email")
+				}
 				equal(t, fmt.Sprint(l.executed()), "[bill 250]")
 			})
 		})

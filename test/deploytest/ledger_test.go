@@ -171,8 +171,27 @@ func TestARollbackDropsNoNewField(t *testing.T) {
 	})
 }
 
+func TestARollbackIgnoresNoNewFieldOfASignal(t *testing.T) {
+	forEachKind(t, []string{"signal"}, func(t till) {
+		t.deploy(original).stop()
+		t.deploy(tipping).storing(tipped).stop()
+		old := t.deploy(original)
+		_, err := old.using()
+		wantText(t.T, err, `the signal "quoted" has data`, "Tip", "this build lacks", "workflow.Removed")
+		old.stop()
+		t.deploy(tipping).want(tipped)
+	})
+}
+
+func TestARollbackPassesASignalWhoseNewFieldIsNotSet(t *testing.T) {
+	forEachKind(t, []string{"signal"}, func(t till) {
+		t.deploy(tipping).storing(amounts{Cents: 250}).stop()
+		t.deploy(original).want(amounts{Cents: 250})
+	})
+}
+
 func TestARollbackReadsTheOldFieldsOfAnyOtherValue(t *testing.T) {
-	forEachKind(t, []string{"result", "child's result", "signal", "step result"}, func(t till) {
+	forEachKind(t, []string{"result", "child's result", "step result"}, func(t till) {
 		t.deploy(original).stop()
 		t.deploy(tipping).storing(tipped).stop()
 		t.deploy(original).want(amounts{Cents: 250})
@@ -311,7 +330,7 @@ func TestAMissingOrDamagedLedgerIsSeededFromTheRecordedBuilds(t *testing.T) {
 
 // Release 0.13.0 let a build drop the field of an argument without Removed.
 func TestWorkFromBeforeTheLedgerGoesOn(t *testing.T) {
-	forEachKind(t, []string{"argument", "task", "input"}, func(t till) {
+	forEachKind(t, []string{"argument", "task", "input", "signal"}, func(t till) {
 		t.deploy(tipping).storing(tipped).stop()
 		t.deploy(original).stop()
 		t.replaceLedgers(nil)

@@ -1,9 +1,7 @@
 package control
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,9 +13,9 @@ import (
 
 // This file checks the signals that a run has not taken, which no replay reads.
 
-// CheckUntaken returns why a run would stall at such a signal, or would ignore one of its fields. It
-// passes a signal that this program has not declared, because the function may declare it when it waits.
-func (c Client) CheckUntaken(ctx context.Context, h *runlog.History) (problem error) {
+// CheckUntaken returns why a run would stall at such a signal. It passes a signal that this program has not
+// declared, because the function may declare it when it waits.
+func (c Client) CheckUntaken(ctx context.Context, h *runlog.History) error {
 	for _, e := range h.Signals.All() {
 		var data []byte
 		err := codecwait.Retry(ctx, nil, func() (err error) {
@@ -28,17 +26,16 @@ func (c Client) CheckUntaken(ctx context.Context, h *runlog.History) (problem er
 			return fmt.Errorf("decrypt the untaken signal %q: %w", e.Name, err)
 		}
 		err = checkSignal(e, data, h.Start.IgnoredFields, c.Declared().RemovedFields())
-		if err != nil && !errors.Is(err, runlog.ErrIgnoresField) {
+		if err != nil {
 			return err
 		}
-		problem = cmp.Or(problem, err)
 	}
-	return problem
+	return nil
 }
 
 // checkSignal returns nil if each type for which the run may wait fits the data. Only the function knows which one it
 // takes, so those are all that have the signal's name, except the ones that its sender has declared beside its own.
-func checkSignal(e *runlog.Signalled, data []byte, ignored, removed []string) (problem error) {
+func checkSignal(e *runlog.Signalled, data []byte, ignored, removed []string) error {
 	declared := declaredSignals(e.Name)
 	candidates := slices.DeleteFunc(slices.Clone(declared), func(s signalType) bool { return strings.Contains(e.Keys, s.id) })
 	if len(candidates) == 0 {
@@ -49,12 +46,11 @@ func checkSignal(e *runlog.Signalled, data []byte, ignored, removed []string) (p
 		if err != nil && len(candidates) > 1 {
 			err = fmt.Errorf("%w; the program has several signals of that name, and this applies if the run waits for a %v", err, s.value.Type)
 		}
-		if err != nil && !errors.Is(err, runlog.ErrIgnoresField) {
+		if err != nil {
 			return err
 		}
-		problem = cmp.Or(problem, err)
 	}
-	return problem
+	return nil
 }
 
 func (s signalType) check(name string, data []byte, w structure.Writer, ignored, removed []string) error {
@@ -67,8 +63,9 @@ func (s signalType) check(name string, data []byte, w structure.Writer, ignored,
 		return fmt.Errorf("the untaken signal %q has data in the fields %.200q, which the code seems to have renamed", name, renamed)
 	}
 	dropped := s.codec.Fields().WithoutRemoved(s.codec.Dropped(data), data, name, removed)
+	dropped = slices.DeleteFunc(dropped, func(field string) bool { return slices.Contains(ignored, field) })
 	if hasUnknown && len(dropped) > 0 {
-		return fmt.Errorf("%w: the untaken signal %q has the unknown fields %.200q", runlog.ErrIgnoresField, name, dropped)
+		return fmt.Errorf("the untaken signal %q has data in the fields %.200q, which this build lacks: %s", name, dropped, runlog.SignalFieldAdvice)
 	}
 	return nil
 }

@@ -96,6 +96,9 @@ const (
 	ErrFull          = entity.Error("workflow: the run is full")
 )
 
+// SignalFieldAdvice is the remedy for a signal that has data in a field that the code lacks.
+const SignalFieldAdvice = "deploy a build that declares the field, or name it in workflow.Removed"
+
 // ErrIgnoresField means that a replay would go on without some of the run's stored data.
 var ErrIgnoresField = errors.New("the replay would ignore stored data")
 
