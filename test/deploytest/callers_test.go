@@ -42,13 +42,13 @@ type desk struct {
 }
 
 func deskOf[R any](s *site, d *diary, rights R) desk {
-	note := func(ctx interface{ Value(any) any }, where string) (int, error) {
+	note := func(ctx interface{ Value(any) any }, where string) int {
 		g, _ := entity.Caller[guest[R]](ctx)
 		d.note(fmt.Sprint(where, g.Rights))
-		return 0, nil
+		return 0
 	}
 	desks := entity.Stored[int]("desk")
-	read := entity.Method(desks, "read", func(_ *int, c entity.Ctx, where string) (int, error) { return note(c, where) })
+	read := entity.Method(desks, "read", func(_ *int, c entity.Ctx, where string) (int, error) { return note(c, where), nil })
 	done := entity.Method(desks, "done", func(*int, entity.Ctx, entity.Result[int]) (int, error) { return 0, nil })
 	task := entity.NewTask[int, int]("task")
 	store := entity.Method(desks, "store", func(_ *int, c entity.Ctx, _ int) (int, error) {
@@ -58,14 +58,14 @@ func deskOf[R any](s *site, d *diary, rights R) desk {
 	})
 	run := workflow.New("run", func(w workflow.Ctx, _ int) (int, error) {
 		must(0, workflow.Sleep(w, "wait", dueIn))
-		return note(w, "run")
+		return note(w, "run"), nil
 	})
 	n := s.node()
 	must(0, task.Join(n, func(ctx context.Context, _ int) (int, error) {
 		if entity.TaskAttempt(ctx) == 1 {
 			return 0, entity.RetryAfter(dueIn, errors.New("not yet"))
 		}
-		return note(ctx, "task")
+		return note(ctx, "task"), nil
 	}, fewShards))
 	ctx := must(entity.Join(s.Context(), n, fewShards, desks, run))
 	ctx = must(entity.WithCaller(ctx, guest[R]{"ann", rights}))
