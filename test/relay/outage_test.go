@@ -115,6 +115,7 @@ func TestNodesStopAndStartDuringAnOutage(t *testing.T) {
 		if err := p.stop(all[1]); err == nil || time.Since(began) > (10+1+28)*second {
 			p.t.Errorf("the leave has ended after %v with %v", time.Since(began), err)
 		}
+		time.Sleep(time.Until(began.Add(35 * second))) // the leave's length varies, and Join waits only 30 s for the store
 		p.start(2)
 		time.Sleep(20 * second)
 		must(p.t, p.underLoad(func() {}))
