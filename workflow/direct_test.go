@@ -416,7 +416,7 @@ func TestAMethodThatRarelyNeedsARequestRunsTwiceOnlyOnce(t *testing.T) {
 	})
 }
 
-func TestAMethodThatIsSometimesTooSlowGetsALongerTrial(t *testing.T) {
+func TestAMethodThatIsSometimesTooSlowRunsOnce(t *testing.T) {
 	bubble(t, "each tenth call", func(t *testing.T) {
 		s := newLedgerSite(t, 1, directtest.Default)
 		s.extend(func(c entity.Ctx, _ string) (string, error) {
@@ -429,7 +429,7 @@ func TestAMethodThatIsSometimesTooSlowGetsALongerTrial(t *testing.T) {
 			s.run(fmt.Sprint("r", i), fmt.Sprint(i%10))
 			time.Sleep(time.Second)
 		}
-		equal(t, fmt.Sprint(s.repeated()), "[r9.0]")
+		equal(t, fmt.Sprint(s.repeated()), "[]")
 	})
 }
 
@@ -607,14 +607,14 @@ func TestADeadlineDuringADirectCallStopsTheNextCall(t *testing.T) {
 		notes := entity.Stored[int]("note")
 		add := entity.Method(notes, "add", func(_ *int, c entity.Ctx, _ entity.None) (entity.None, error) {
 			called = append(called, c.ID())
-			time.Sleep(300 * time.Millisecond)
+			time.Sleep(90 * time.Millisecond)
 			return none, nil
 		})
 		flow := declare(func(w workflow.Ctx) (string, error) {
 			_, first := workflow.Call(w, "first", add, "a", none)
 			_, second := workflow.Call(w, "second", add, "b", none)
 			return "", errors.Join(first, second)
-		}, workflow.Deadline(200*time.Millisecond))
+		}, workflow.Deadline(60*time.Millisecond))
 		cluster := troupetest.New(t, 1, func(n *troupe.Node) (*workflow.Runs[entity.None, string], error) {
 			directtest.Always.Set(n)
 			ok(notes.Join(n, entity.Sharding{Shards: 1}))

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"bytes"
 	"context"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/store/driver"
 )
 
 // This file has both entities' parts in a direct call; see running.Directness. The run's entity is
@@ -62,10 +64,16 @@ func (c *command) runDirect(ctx context.Context, branch *engine.Branch, n *txn.C
 	e, call, run := c.of, c.call, n.LastCaller()
 	call.Direct.ForRun, call.Direct.IsDirect = true, true
 	call.EndsAt, call.Message.Nonce = time.Now().Add(spec.DefaultTimeout), n.Nonce
+	overran := false
 	c.invoke = func(state any, call *running.Call) ([]byte, error) {
 		if scope.Skips || !e.host.allowsDirect(n.Method) {
 			return nil, running.ErrNeedsRequest
 		}
+		defer func(stop func() bool) {
+			if overran = stop(); overran {
+				call.Tx.SetAside()
+			}
+		}(scope.WatchMethod())
 		data, err := invokeAnswering(e.invokeAsParticipant, state, call)
 		if call.NeedsRequest(run) {
 			return nil, running.ErrNeedsRequest
@@ -74,7 +82,35 @@ func (c *command) runDirect(ctx context.Context, branch *engine.Branch, n *txn.C
 	}
 	step, err := branch.Run(ctx, c.identify(nil), c)
 	scope.Fitness = e.host.fitnessOf(call, run, step.Data, step.Err)
+	isFinal := err == nil && (step.Err == nil || !engine.Temporary(step.Err))
+	if overran && isFinal {
+		scope.AnswerRequest(e.host.answererOf(n, step, scope.Fitness))
+	}
 	return step, err
+}
+
+// answererOf takes a direct call whose method has overrun, and which its run has therefore stored as a request.
+func (h *DurableHost) answererOf(n *txn.Call, step engine.Step, fitness work.Fitness) txn.Answerer {
+	return func(stored *driver.Message) (driver.Message, bool) {
+		r, isOwn := requestFor(n, stored)
+		if !isOwn {
+			return driver.Message{}, false
+		}
+		answer := h.answerTo(r, step.Data, step.Err, fitness)
+		answer.Metadata = stored.Metadata
+		return answer, true
+	}
+}
+
+// requestFor decodes a stored message, and reports whether it makes the same call as n. The nonce alone does not
+// show that, because a step keeps it through a restart of its run.
+func requestFor(n *txn.Call, stored *driver.Message) (_ message.Request, isSame bool) {
+	m, err := message.Protocol.Decode(stored.Data, nil)
+	if err != nil || m.Nonce != n.Nonce || m.Method != message.RequestPrefix+n.Method {
+		return message.Request{}, false
+	}
+	r, _, err := message.Requests.Decode(m.Arg)
+	return r, err == nil && bytes.Equal(r.Arg, n.Arg) && bytes.Equal(r.Caller, n.Caller)
 }
 
 // invokeAnswering runs the method of a request or a direct call. It times the method, and fails it

@@ -87,8 +87,7 @@ func (h *DurableHost) Connect(entities deliver.Host[message.Message], region sha
 		Wake: func(id string, r extension.LocalReceipt) bool {
 			return entities.Offer(id, message.Message{Method: message.LockMethod}, r)
 		},
-		HasMessages: func(id string) bool { return messages.HasWaiting(h.Name, id) },
-		PeekInbox:   messages.Peek, Forecast: &h.inboxes,
+		Inbox: messages, Forecast: &h.inboxes,
 	})
 	return locate
 }

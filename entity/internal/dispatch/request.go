@@ -32,16 +32,20 @@ func (c *command) answerRequest() error {
 	cmd := c.identify(inbox.Current(c.call.Actor))
 	cmd.Answer = func(data []byte, err error) driver.Message {
 		c.answered = err
-		result := work.RawResult{Data: data, Fitness: e.host.fitnessOf(c.call, txn.Key{Type: r.Type, ID: string(r.Entity)}, data, err)}
-		answer := r.Answer(spec.CodecName(e.host.Type.Settings.Codec), result, err)
-		answer.Receipt = &driver.Receipt{Order: true}
-		return answer
+		return e.host.answerTo(r, data, err, e.host.fitnessOf(c.call, txn.Key{Type: r.Type, ID: string(r.Entity)}, data, err))
 	}
 	c.isRunRequest = strings.HasPrefix(r.Type, admission.RunPrefix)
 	return c.handleAs(cmd, func(s any, call *running.Call) ([]byte, error) {
 		call.Direct.ForRun = c.isRunRequest
 		return invokeAnswering(e.invoke, s, call)
 	})
+}
+
+// answerTo returns the message that gives a method's outcome to the sender of its request.
+func (h *DurableHost) answerTo(r message.Request, data []byte, err error, fitness work.Fitness) driver.Message {
+	answer := r.Answer(spec.CodecName(h.Type.Settings.Codec), work.RawResult{Data: data, Fitness: fitness}, err)
+	answer.Receipt = &driver.Receipt{Order: true}
+	return answer
 }
 
 // takeResult is the invoker of a task's result. It runs the method only if the task is still open,

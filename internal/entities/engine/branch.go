@@ -16,6 +16,8 @@ type Branch struct {
 	write   *driver.Write // of all parts; it is the first one's until that is sealed
 	first   part
 	current *part
+	aside   *part   // nil unless the last call has left its execution; see Tx.SetAside
+	ownEnd  Outcome // of that part
 	chain   chain
 	undone  bool // a call has failed after a change
 }
@@ -56,6 +58,7 @@ func (e *Entity) Branch() (*Branch, error) {
 func (b *Branch) Run(ctx context.Context, cmd Command, h Handler) (Step, error) {
 	c := command{Command: cmd, entity: b.entity, handler: h, sender: ctx, branch: b}
 	c.reset()
+	before := b.entity.image.position
 	if isNew := c.admit(); isNew {
 		c.run()
 	}
@@ -64,8 +67,12 @@ func (b *Branch) Run(ctx context.Context, cmd Command, h Handler) (Step, error) 
 		return Step{}, err
 	}
 	step := Step{Write: b.entity.gate.forTransaction(c.write), Data: c.out.data, Err: c.out.err}
-	p := b.current
-	if p != &b.first {
+	if c.tx != nil && c.tx.isAside {
+		b.aside = &part{change: change{before: before, write: driver.Write{After: before.seq}}}
+		b.ownEnd.Verdict = Aborted
+	}
+	p := b.last()
+	if p == b.current && p != &b.first {
 		MergeWrite(b.write, c.write)
 	}
 	MergeWrite(&p.write, c.write)
@@ -79,8 +86,22 @@ func (b *Branch) Run(ctx context.Context, cmd Command, h Handler) (Step, error) 
 	return step, nil
 }
 
-// Observe calls f with nil if the current execution is committed, and otherwise with an error.
-func (b *Branch) Observe(f func(error)) { b.current.observers = append(b.current.observers, f) }
+func (b *Branch) last() *part { return cmp.Or(b.aside, b.current) }
+
+// Observe calls f with nil if the last call is committed, and otherwise with an error.
+func (b *Branch) Observe(f func(error)) { b.last().observers = append(b.last().observers, f) }
+
+// CommitAside commits the call that was set aside together with some mail, as a transaction of its own. The current
+// execution must have been committed. Without this, End undoes that call.
+func (b *Branch) CommitAside(execution string, mail driver.Mail) {
+	s, w := &b.entity.gate.stream, &b.aside.write
+	MergeWrite(w, driver.Write{After: w.Head(), Mail: mail})
+	var err error
+	b.ownEnd, err = s.sendAll([]driver.Write{AsInitiator(s.forTransaction(*w), execution, true)}, nil)
+	if b.ownEnd.Verdict == Aborted && !errors.Is(err, store.ErrAborted) {
+		b.ownEnd.Verdict = Refused
+	}
+}
 
 // Seal ends the calls of the current execution, and adds it to the chain. The caller must soon send one value, which does not block.
 // Another execution may follow at once, unless the chain is full or broken, or the entity must be activated again.
@@ -158,6 +179,9 @@ func (b *Branch) End(outcome Outcome) {
 		settle(&l.write, l.outcome, l.parts...)
 	}
 	settle(&b.current.write, outcome, b.current)
+	if b.aside != nil {
+		settle(&b.aside.write, b.ownEnd, b.aside)
+	}
 	unerased := g.concludeTransactions(stored)
 	g.phase = loaded
 	for _, p := range committed {

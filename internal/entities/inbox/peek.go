@@ -69,3 +69,22 @@ func mayHaveImmediate(p driver.MessagePage) bool {
 	}
 	return p.Messages[0].Due == 0
 }
+
+// ReadImmediate returns the first immediate messages of an entity, or none if the store fails. An entity that
+// acknowledges one of them without its delivery must then call [Service.ReadAgain].
+func (s *Service) ReadImmediate(typ, entity string) []driver.Message {
+	var page driver.MessagePage
+	_ = s.request("receive", func(ctx context.Context) (err error) { // logged; the messages are delivered as usual
+		page, err = receive(ctx, s.db, driver.TypeID{Cluster: s.cluster, Type: typ}, entity, 0)
+		return err
+	})
+	s.delivered.addPage(&page) // a copy that is handed over later is then left to a read
+	return page.Messages
+}
+
+// ReadAgain has an entity skip the messages that were read so far. The next round reads those that are still stored.
+func (s *Service) ReadAgain(typ, entity string) {
+	if q := s.queue(typ); q != nil {
+		q.dispatcher.interrupt(entity)
+	}
+}

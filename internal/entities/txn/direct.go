@@ -18,8 +18,8 @@ import (
 // back without ending it. If the execution fails, its command runs again without a transaction.
 
 const (
-	// maxDirect is how long such a transaction waits for a method that is slower than expected. Its locks are in
-	// doubt after work.DirectWindow and outcomeGrace, which leaves time for the commit.
+	// maxDirect is how long such a transaction waits for its callees' nodes, which decline a slow method sooner. Its locks
+	// are in doubt after work.DirectWindow and outcomeGrace, which leaves time for the commit.
 	maxDirect = 400 * time.Millisecond
 	// slowCommit is the duration of a commit at which the next would risk the end of that grace.
 	slowCommit = 200 * time.Millisecond
@@ -79,7 +79,7 @@ func (t *Transaction) directRequest(limit time.Time) *lockRequest {
 func (s *Scope) MayCallDirectly(k Key) bool {
 	x := s.execution.(*Execution)
 	service := x.of.service
-	return service.TakesDirectCalls(k) && k != s.own && !x.hasSentTo(k) && !service.Locks.host(s.own.Type).HasMessages(s.own.ID)
+	return service.TakesDirectCalls(k) && k != s.own && !x.hasSentTo(k) && !service.Locks.host(s.own.Type).Inbox.HasWaiting(s.own.Type, s.own.ID)
 }
 
 // CallDirectly makes a call in the initiator's method. After an error, the execution has failed.
@@ -132,11 +132,15 @@ func (x *Execution) hasSentTo(k Key) bool {
 
 // withdraw takes back a call that was declined. Only the entity's own reply may say so. If its method had run, and
 // it missed the end of the execution, it would take the commit's marker for the commit of its changes.
+//
+// An entity whose method has overrun stays a member, because it waits for the outcome and may have had earlier calls.
 func (x *Execution) withdraw(call *method, r *reply) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	call.end(r)
-	delete(x.members, call.entity)
+	if !r.Overran {
+		delete(x.members, call.entity)
+	}
 }
 
 // abandonDirect has the command undone and repeated.
@@ -185,7 +189,7 @@ func (s *Session) declineIfBusy(l *Lock) *reply {
 	_, waiting := p.table.State(s.key)
 	p.mu.Unlock()
 	left := busy.left(s.key)
-	if left == 0 && waiting == 0 && s.entity.Idle() && !l.host.HasMessages(s.key.ID) {
+	if left == 0 && waiting == 0 && s.entity.Idle() && !l.host.Inbox.HasWaiting(s.key.Type, s.key.ID) {
 		return nil
 	}
 	if left <= inFlight {
@@ -197,12 +201,17 @@ func (s *Session) declineIfBusy(l *Lock) *reply {
 	return r
 }
 
-// noteDirectEnd takes a lock that has its outcome. Whatever has aborted a direct call would probably abort the next.
-func (s *Session) noteDirectEnd(l *Lock) {
-	if l.Direct && l.outcome.Verdict != engine.Committed {
-		s.partition.manager.busy.add(s.key, busyFor+inFlight)
+// endDirect takes a lock that has its outcome, and has run a call.
+func (s *Session) endDirect(l *Lock) {
+	if !l.Direct {
+		return
 	}
-	if l.Direct && l.outcome.Outdated { // the store has found a message in an inbox
+	if l.outcome.Verdict == engine.Committed {
+		l.scope.Load().overrun.commit(s.branch)
+		return
+	}
+	s.partition.manager.busy.add(s.key, busyFor+inFlight) // whatever has aborted the call would probably abort the next
+	if l.outcome.Outdated {                               // the store has found a message in an inbox
 		l.host.Forecast.NoteMessage()
 	}
 }

@@ -116,13 +116,22 @@ func (l *Lock) request() locks.Request {
 	}
 }
 
-func (l *Lock) perform(c *Call, s *Session) *reply {
+// perform runs a call. A reply with Overran must not be sent, because the call has had one.
+func (l *Lock) perform(next step, s *Session) *reply {
+	c := next.Call
 	scope := newScope(l.id.key, l.deadline, l.Isolated, l.Overlaps, l)
 	readsInbox := c.Direct && l.host.Forecast.expectsMessages()
 	scope.Skips = l.mayOvertake(s.ctx, c, readsInbox)
+	if c.Direct {
+		scope.overrun = &overrun{lock: l, asker: next.asker, readInbox: readsInbox}
+	}
 	l.scope.Store(scope)
 	done, err := s.entity.Run(s.branch, c, scope)
-	if failed := scope.close(); failed != nil {
+	failed := scope.close()
+	if c.Direct && scope.overrun.happened {
+		return &reply{Overran: true}
+	}
+	if failed != nil {
 		return &reply{Setback: failed}
 	}
 	if errors.Is(err, inbox.ErrUndeclared) {

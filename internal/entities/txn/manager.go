@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"context"
 	"hash/fnv"
 	"sync/atomic"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/sorting"
 	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 )
 
 const (
@@ -32,11 +32,8 @@ type Host struct {
 	IsView func(method string) bool
 	// Promises is engine.Journal.Promises.
 	Promises func(id, view string) bool
-	// HasMessages is inbox.Service.HasWaiting.
-	HasMessages func(id string) bool
-	// PeekInbox is inbox.Service.Peek.
-	PeekInbox func(typ, id string) (isEmpty func(context.Context) bool)
-	Forecast  *InboxForecast
+	Inbox    *inbox.Service
+	Forecast *InboxForecast
 
 	pending *atomic.Int64 // the type's locks and requests
 }

@@ -56,7 +56,7 @@ func (l *Lock) mayOvertake(ctx context.Context, c *Call, readsOwn bool) bool {
 	defer cancel()
 	isEmpty := make([]func(context.Context) bool, len(inboxes))
 	for i, k := range inboxes {
-		isEmpty[i] = l.host.PeekInbox(k.Type, k.ID)
+		isEmpty[i] = l.host.Inbox.Peek(k.Type, k.ID)
 	}
 	overtakes := false
 	for _, await := range isEmpty {

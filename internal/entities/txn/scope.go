@@ -25,6 +25,7 @@ type Scope struct {
 	isolated  bool // see Transaction.isolated
 	overlaps  bool // otherwise a call begins only when the last one has returned
 	execution coordinator
+	overrun   *overrun         // nil unless the call is direct
 	turn      chan struct{}    // has a value while a call has the turn, so that only that call waits for changed
 	overlays  []*index.Overlay // the turn guards these
 

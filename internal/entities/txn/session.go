@@ -142,7 +142,9 @@ func (s *Session) serveHolders() *engine.Outcome {
 			if r.Sealed {
 				s.sealEarly(l)
 			}
-			l.answer(next.asker, r)
+			if !r.Overran {
+				l.answer(next.asker, r)
+			}
 		case sessionstate.Seal:
 			chain := s.seal(l)
 			chain <- handOverOf(s.partition.manager.link, next.asker, next.request)
@@ -152,7 +154,7 @@ func (s *Session) serveHolders() *engine.Outcome {
 			s.branch.Confirm(*l.outcome, l.readings)
 			s.release(l)
 		case sessionstate.End:
-			s.noteDirectEnd(l)
+			s.endDirect(l)
 			return l.outcome
 		case sessionstate.Check:
 			for _, l := range s.holders {
@@ -180,7 +182,7 @@ func (s *Session) serveGuests() {
 	}()
 	for ; len(guests) > 0; guests = guests[1:] {
 		l := guests[0]
-		r := l.perform(l.step.Call, s)
+		r := l.perform(l.step, s)
 		var promise *driver.Promise
 		if len(l.readings) > 0 {
 			promise = s.branch.Promise(l.readings[0])
@@ -292,7 +294,7 @@ func (s *Session) perform(l *Lock, next step) *reply {
 	if l.Shared && !next.Call.Optimistic && s.partition.manager.arbitrates {
 		s.view = next.Call.Method
 	}
-	r := l.perform(next.Call, s)
+	r := l.perform(next, s)
 	r.View, r.Chained = next.view, s.branch.Chained() > 0
 	if next.Lock != nil {
 		r.Waited = l.granted.Sub(l.requested)
