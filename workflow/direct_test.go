@@ -433,6 +433,24 @@ func TestAMethodThatIsSometimesTooSlowRunsOnce(t *testing.T) {
 	})
 }
 
+func TestAMethodThatSometimesFailsGetsALongerTrial(t *testing.T) {
+	bubble(t, "each tenth call", func(t *testing.T) {
+		s := newLedgerSite(t, 1, directtest.Default)
+		s.extend(func(c entity.Ctx, text string) (string, error) {
+			if c.ID() == "9" && s.count("failure of "+text) == 1 {
+				return "", entity.ErrTemporary
+			}
+			return "", nil
+		})
+		before := s.db.transactions.Load()
+		for i := range 100 {
+			s.run(fmt.Sprint("r", i), fmt.Sprint(i%10))
+			time.Sleep(time.Second)
+		}
+		equal(t, s.db.transactions.Load()-before, 10)
+	})
+}
+
 func TestATakenKeyRejectsOnlyItsCall(t *testing.T) {
 	bubble(t, "forced", func(t *testing.T) {
 		users := entity.Stored[string]("user")
