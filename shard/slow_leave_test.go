@@ -23,6 +23,7 @@ type jobCluster struct {
 	*troupetest.Cluster[jobEntities]
 	t     *testing.T
 	owner int
+	jobs  shard.Type[any]
 
 	mu   sync.Mutex
 	runs map[int]int
@@ -42,12 +43,13 @@ func newMixedJobCluster(t *testing.T, nodes, strangers int, options ...troupetes
 		c.mu.Unlock()
 		time.Sleep(j.Takes)
 	})
+	c.jobs = shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start}
 	c.Cluster = troupetest.New(t, nodes+strangers, func(n *troupe.Node) (jobEntities, error) {
 		started++
 		if started > nodes && started <= nodes+strangers {
 			return nil, nil
 		}
-		return shard.Join(n, shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start})
+		return shard.Join(n, c.jobs)
 	}, append(options, lowestHost(2))...)
 	time.Sleep(5 * time.Second)
 	c.tell(2, numberedJob{})
@@ -192,4 +194,49 @@ func leaveWithoutHosts(t *testing.T, strangers int, delay time.Duration) {
 
 func TestALeavingNodeFindsCustodiansBehindManyMembersThatLackTheType(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, 16, 0) })
+}
+
+// The sender gets no answer to its offers, so the first in its line is a member that lacks the type. That member
+// joins the type after more than ten seconds of the transfer, and still gets the messages.
+func TestAMemberThatJoinsTheTypeDuringALongLeaveIsTheOnlyCustodianToAct(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const sender, stranger, sent = 4, 5, 100
+		const leaveWithin, offersWait = 14 * time.Minute, 23 * time.Second // the transfer then waits as long as the offers
+		c := newMixedJobCluster(t, sender+1, 1, func(_ int, cfg *troupe.Config) {
+			cfg.LeaveWithin, cfg.Times.AcceptablePause = leaveWithin, time.Minute
+		})
+		if err := errors.Join(c.Leave(0), c.Leave(1)); err != nil {
+			t.Fatal(err)
+		}
+		for other := range c.Size() {
+			c.delay(sender, other, 50*time.Millisecond)
+		}
+		for n := 1; n <= sent; n++ {
+			c.tell(sender, numberedJob{N: n})
+		}
+		left := make(chan error, 1)
+		go func() { left <- c.Leave(sender) }()
+		for c.App(sender).Ref("b").Tell(t.Context(), numberedJob{}) == nil { // until the node begins to pass its messages on
+			time.Sleep(10 * time.Millisecond)
+		}
+		for other := range c.Size() {
+			c.Network().Cut(c.Address(other), c.Address(sender))
+		}
+		time.Sleep(offersWait)
+		for other := range c.Size() {
+			c.Network().Heal(c.Address(other), c.Address(sender))
+		}
+		time.Sleep(13 * time.Second)
+		if len(left) > 0 {
+			t.Fatal("the leave has ended before the member could join the type")
+		}
+		if _, err := shard.Join(c.Node(stranger), c.jobs); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(<-left, c.Restart(0)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		c.wantEachOnce(sent)
+	})
 }
