@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store/driver"
 )
 
@@ -70,4 +71,21 @@ func TestTheMigrationToLZ4FailsNoCommitOfRunningNodes(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		execute(t, admin, "BEGIN; "+steps()[30]+"; COMMIT")
 	}
+}
+
+// The server cancels an autovacuum only for a lock request that has waited for deadlock_timeout. That of a large table can take hours.
+func TestTheMigrationToLZ4DoesNotWaitForAutovacuums(t *testing.T) {
+	c := Config{URL: pgtest.New(t).URL(), Schema: "troupe"}
+	admin := migratedTo(t, c, 27)
+	const slowly = ` SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)`
+	execute(t, admin, `ALTER TABLE journal_snapshots`+slowly, `ALTER TABLE journal_results`+slowly, `
+INSERT INTO journal_snapshots (cluster, type, entity, seq, origin, checksum, name, data)
+SELECT 'c', 't', n, 1, 0, 0, 'state', repeat('x', 1000)::bytea FROM generate_series(1, 10000) n`, `
+INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+SELECT 'c', 't', n, 'key:k', now(), repeat('x', 1000)::bytea FROM generate_series(1, 10000) n`)
+	execute(t, admin, `ALTER SYSTEM SET autovacuum = on`, `ALTER SYSTEM SET autovacuum_naptime = 1`, `SELECT pg_reload_conf()`)
+	eventually(t, "two autovacuums", func() bool {
+		return scalar[int](t, admin, `SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'autovacuum: % troupe.journal%'`) == 2
+	})
+	must(t, Migrate(t.Context(), c))
 }

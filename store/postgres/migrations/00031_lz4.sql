@@ -4,16 +4,22 @@
 -- Running nodes lock these tables in several orders, so a wait for one of them can close a cycle. Each attempt therefore
 -- gives its locks back before a commit would time out, and the next begins with the table that was busy. After two
 -- seconds the migration fails, as the others do if a backup or a long query holds a table.
-SET LOCAL lock_timeout = '20ms';
+--
+-- The server cancels an autovacuum only for a request that has waited for deadlock_timeout, which no attempt does. So the
+-- migration first waits for the lock that an autovacuum takes. That lock delays no read and no commit.
+SET LOCAL lock_timeout = '2s';
 DO $$
 DECLARE
 	tables text[] := '{inbox_messages, journal_events, journal_snapshots, journal_results}';
 	one text;
-	deadline timestamptz := clock_timestamp() + interval '2s';
+	deadline timestamptz;
 BEGIN
 	IF NOT EXISTS (SELECT FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)) THEN -- as before version 14
 		RETURN;
 	END IF;
+	EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', array_to_string(tables, ', '));
+	SET LOCAL lock_timeout = '20ms';
+	deadline := clock_timestamp() + interval '2s';
 	LOOP
 		BEGIN
 			FOREACH one IN ARRAY tables LOOP

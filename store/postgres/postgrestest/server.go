@@ -74,7 +74,7 @@ func start(createData func(*process) error) (*Server, error) {
 	}
 	p.args = []string{
 		"-D", "data", "-k", p.dir, "-p", port, "-F", "-c", "listen_addresses=",
-		"-c", "max_connections=100", "-c", "shared_buffers=32MB", "-c", "autovacuum=off",
+		"-c", "max_connections=100", "-c", "shared_buffers=32MB",
 		"-c", "dynamic_shared_memory_type=mmap", // in the directory, so a crash leaks nothing
 	}
 	err = createData(p)

@@ -30,6 +30,10 @@ var emptyDatabase = sync.OnceValues(func() (_ template, err error) {
 	if err := p.runTool("initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "-D", "data", "--no-sync"); err != nil {
 		return nil, err
 	}
+	// ALTER SYSTEM can change a setting of this file, but not one of the command line.
+	if err := os.WriteFile(filepath.Join(p.dir, "data", "postgresql.auto.conf"), []byte("autovacuum = off\n"), 0o600); err != nil {
+		return nil, err
+	}
 	return readTemplate(os.DirFS(p.dir))
 })
 
