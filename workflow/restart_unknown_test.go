@@ -374,3 +374,39 @@ func TestARunWithUnknownOutcomesOnTooManyPathsKeepsEveryMarker(t *testing.T) {
 		}
 	})
 }
+
+// chargeAfter returns a function that reads a T from a signal or from a step, and then charges.
+func chargeAfter[T any](l *lab, b *muteBank, source string, value T) function {
+	approved := workflow.NewSignal[T]("approved")
+	read := func(w workflow.Ctx) (err error) {
+		if source == "signal" {
+			_, err = approved.Wait(w, "read", entity.Forever)
+		} else {
+			_, err = workflow.Step(w, "read", func(context.Context) (T, error) { return value, nil })
+		}
+		return err
+	}
+	return asFunction(inOrder(l.paired("reserve"), read, b.charge("charge")))
+}
+
+// The restart repeats the step, so its old result needs no workflow.Removed. The wait gets the same signal again.
+func TestAReplacedFieldOfADroppedResultDoesNotMakeARestartDiverge(t *testing.T) {
+	type noted struct{ Note string }
+	type reasoned struct{ Reason string }
+	for _, source := range []string{"signal", "step"} {
+		t.Run(source, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				b := new(muteBank)
+				l.deploy(chargeAfter(l, b, source, noted{"x"}))
+				check(workflow.NewSignal[noted]("approved").SendOrStart(t.Context(), l.Runs, "a", none, noted{"x"}))
+				l.awaitStatus(workflow.Failed)
+				b.mended.Store(true)
+
+				l.deploy(chargeAfter(l, b, source, reasoned{"x"}), workflow.Removed("approved:Note"))
+				ok(l.Restart(t.Context(), "a", workflow.From("reserve")))
+				l.awaitStatus(workflow.Succeeded)
+				equal(t, b.count(), 1)
+			})
+		})
+	}
+}

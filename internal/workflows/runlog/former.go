@@ -84,7 +84,7 @@ func (e *Former) AsStep(kind StepKind) *Step {
 		return nil
 	}
 	end := &Ended{Began: e.Began, Result: e.Result, Error: e.Error, Winner: e.Winner, Keys: e.Keys}
-	s := &Step{StepInfo: StepInfo{Step: e.Step, Kind: kind}, End: end}
+	s := &Step{StepInfo: StepInfo{Step: e.Step, Kind: kind}, End: end, IsFormer: true}
 	if kind == KindSignal && e.Error == nil {
 		s.Signal = &Signalled{Value: e.Result, Codec: e.Codec}
 	}

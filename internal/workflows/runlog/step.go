@@ -29,6 +29,8 @@ type Step struct {
 	Sweep      *SweepState // of a page that has stored a checkpoint
 	// Invented means that a trial replay passes a new step, as if it had succeeded with the zero value.
 	Invented bool
+	// IsFormer means that the result is a [Former]. It only leads a trial replay, so its fields need no check.
+	IsFormer bool
 }
 
 // Done reports whether the step has its result or its final error.
