@@ -28,18 +28,22 @@ type stepTrap struct {
 }
 
 // kindOf returns the kind of a frame, or "" if the trap ignores it. A frame begins with its port's number. On the port
-// of a type's shards, one byte marks a control message, and the next is its kind.
+// of a type's shards, the next byte is its kind.
 func (t *stepTrap) kindOf(frame []byte) string {
-	const control = 4
 	switch {
-	case len(frame) < 6 || t.shardPorts[binary.BigEndian.Uint32(frame)] == t.membership:
+	case len(frame) < 5 || t.shardPorts[binary.BigEndian.Uint32(frame)] == t.membership:
 		return ""
 	case t.membership: // the length of gossip changes with the members' state
 		return fmt.Sprint(frame[:5], len(frame))
-	case frame[4] == control:
-		return fmt.Sprint(frame[5])
 	}
-	return ""
+	return fmt.Sprint(frame[4])
+}
+
+// watchShards adds the ports of all types that a node has joined.
+func (t *stepTrap) watchShards(n *troupe.Node) {
+	for _, region := range shard.Regions(n) {
+		t.shardPorts[portOf(region.TypeName())] = true
+	}
 }
 
 func portOf(typ string) uint32 {
@@ -58,9 +62,7 @@ func (sim *simulation) interruptProtocol(s fault) {
 	if cause != "drain" && cause != "move" && random.IntN(2) == 0 {
 		trap.membership, trap.step = true, 1+random.IntN(16)
 	}
-	for _, region := range shard.Regions(sim.cluster.Node(s.node)) {
-		trap.shardPorts[portOf(region.TypeName())] = true
-	}
+	trap.watchShards(sim.cluster.Node(s.node))
 	if sim.on["sequences"] && !trap.membership && random.IntN(3) > 0 { // their shards have a backlog
 		trap.shardPorts = sequenceSteps.shardPorts
 	}

@@ -59,6 +59,34 @@ func TestALongSplitEndsWithOneVerdict(t *testing.T) {
 	}
 }
 
+// The trap of atStep reads frames, so a change of their format must not blind it unnoticed.
+func TestTheStepTrapSeesEachStepOfAMove(t *testing.T) {
+	const steps = 5 // the announcement, its acknowledgement, the handoff, the stop of the entities, and the new home
+	force := map[string]bool{long: false, large: false, relayed: false}
+	for _, name := range slices.Concat(allFeatures, allFaults) {
+		force[name] = name == atStep
+	}
+	trap := &stepTrap{shardPorts: map[uint32]bool{}, seen: map[string]bool{}}
+	runSeed(t, 0, func(*testing.T, uint64) (*simulation, func()) {
+		p := newPlan(0, force)
+		p.faults = nil
+		sim := newSimulation(p)
+		return sim, func() {
+			time.AfterFunc(loadDuration/2, func() {
+				trap.watchShards(sim.cluster.Node(1))
+				sim.trap.Store(trap)
+				within, end := sim.startProtocol("drain", fault{node: 1})
+				time.Sleep(within)
+				end()
+			})
+			sim.run()
+		}
+	}, map[string]int{})
+	if len(trap.seen) < steps {
+		t.Errorf("the trap has seen the kinds %v, want at least %d", trap.seen, steps)
+	}
+}
+
 // A preparation returns the simulation of a seed, and the function that runs it.
 type preparation func(t *testing.T, seed uint64) (_ *simulation, run func())
 
