@@ -98,7 +98,8 @@
 //   - All stored work ends without new traffic, unless the simulation blocks it, as with a bad release.
 //   - /why names the type of all blocked work, and is not empty while other work waits for a minute.
 //   - A change that CheckSchema accepts keeps the data. Indexes and read models equal the states.
-//   - OutcomeOf agrees with what has happened, and a call-only node's messages keep their order.
+//   - OutcomeOf agrees with what has happened, and a call-only node's messages keep their order without
+//     a gap, also after their sends have timed out.
 //
 // # Testing the simulations
 //

@@ -58,7 +58,7 @@ type lifetime struct {
 	orders   []*order
 	bank     bank
 	rang     map[string]time.Time // when each alarm last did
-	ticks    map[string]int       // the highest number that each ticker has handled
+	ticks    map[string]ticker    // by ID
 	expected
 }
 
@@ -103,7 +103,7 @@ func newLifetime(t *testing.T, seed uint64, force map[string]bool) *lifetime {
 	p.on["ring"], p.on["restores"], p.on["callOnly"] = p.oneIn(4), p.oneIn(4), p.oneIn(4) || p.on["ticker"]
 	maps.Copy(p.on, force)
 	p.nodes, p.shards = 3, pick(p.random, 2, 3, 3)
-	l := &lifetime{simulation: newSimulation(p), t: t, dir: t.TempDir(), bank: newBank(), rang: map[string]time.Time{}, ticks: map[string]int{}}
+	l := &lifetime{simulation: newSimulation(p), t: t, dir: t.TempDir(), bank: newBank(), rang: map[string]time.Time{}, ticks: map[string]ticker{}}
 	l.program = l.joinShop
 	l.answerWithin += downingMargin // the checks begin sooner after the faults
 	l.releases = []shopRelease{l.firstRelease()}

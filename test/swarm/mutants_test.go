@@ -25,7 +25,8 @@ var lifetimeMutants = []mutant{
 	{"encryption-loses-a-tagged-field", "", "wire/codec.go", "err := c.decodeExact(data, into)", "if marked, ok := into.([1]any); ok { return c.decodeExact(data, marked[0]) }; $0"},
 	{"schema-ignores-encrypted-fields", "stock", "internal/basics/structure/declaration.go", "schema.Inner != nil && s.Detailed {", "schema.Inner != nil && ON { inner = &Schema{Root: new(Type)} } else if $0"},
 	{"schema-ignores-pointers", "stock", "internal/basics/structure/breaks.go", "case !exists ||", "$0 ON ||"},
-	{"call-only-sends-go-once", "order|lost|stuck|outcome", "shard/locations.go", "r.typ.Delivery == AtMostOnce", "$0 || ON"},
+	{"call-only-sends-go-once", "lost", "shard/locations.go", "r.typ.Delivery == AtMostOnce", "$0 || ON"},
+	{"call-only-sends-overtake", "order|lost", outboundDir + "route.go", "moves := message.QueueOf(", "if ON && r.out.sender.CallOnly && !r.Buffer.PopWhile(unlessExpired) { return false }; $0"},
 	{"projection-ignores-a-restore", "projection", "projection/worker.go", "err = w.sink.matchJournal(opening)", "if !ON { $0 }"},
 	{"find-waits-without-unique", "index", "internal/entities/index/guard.go", "case s.built:", "case s.built && !ON:"},
 }

@@ -85,15 +85,29 @@ func (l *lifetime) checkCoupons(s *shop) {
 	}
 }
 
-// joinTicker joins an in-memory type that checks the order of its messages. It holds through failures too.
+// deliverWithin is the default of Sharding.DeliverWithin. No message may be dropped sooner.
+const deliverWithin = 5 * time.Minute
+
+// A ticker is an entity that gets numbered messages, from 1 on.
+type ticker struct {
+	began   time.Time // when the first was sent
+	highest int       // of the handled numbers
+}
+
+// joinTicker joins an in-memory type that checks its messages for order and gaps. Both checks hold through failures too.
 func (s *shop) joinTicker() error {
 	l, t := s.life, entity.InMemory[Record]("ticker")
 	s.tick = entity.Method(t, "tick", func(_ *Record, c entity.Ctx, n int) (none, error) {
-		var highest int
-		l.locked(func() { highest, l.ticks[c.ID()] = l.ticks[c.ID()], max(l.ticks[c.ID()], n) })
-		isNew := l.firstTime(fmt.Sprint(c.ID(), " ", n))
-		if isNew && n < highest {
-			l.failf("order: %s gets message %d after %d", c.ID(), n, highest)
+		var before ticker
+		l.locked(func() {
+			before = l.ticks[c.ID()]
+			l.ticks[c.ID()] = ticker{before.began, max(before.highest, n)}
+		})
+		switch isNew := l.firstTime(fmt.Sprint(c.ID(), " ", n)); {
+		case isNew && n < before.highest:
+			l.failf("order: %s gets message %d after %d", c.ID(), n, before.highest)
+		case n > before.highest+1 && time.Since(before.began) < deliverWithin:
+			l.failf("lost: %s gets message %d after %d, so those in between are lost or overtaken", c.ID(), n, before.highest)
 		}
 		return none{}, nil
 	})
@@ -101,6 +115,7 @@ func (s *shop) joinTicker() error {
 }
 
 // sendTicks sends numbered messages from the call-only node, while an operator moves their shard or replaces a member.
+// Each send waits for its method. If its deadline is short, several messages are on their way at once.
 func (l *lifetime) sendTicks(random *rand.Rand) {
 	s, id := l.outsider.Load(), fmt.Sprintf("ticker-%08x", random.Uint32())
 	region, node := l.member(random).tickers.Region(), random.IntN(l.nodes)
@@ -110,20 +125,28 @@ func (l *lifetime) sendTicks(random *rand.Rand) {
 	if l.calm.Load() && random.IntN(2) == 0 {
 		disturb = func() { l.rollOut(fault{kind: "leave", node: node}) }
 	}
-	for n := 0; n < 200 && s != nil; n++ {
-		if n == 2 {
+	began, within := time.Now(), pick(random, time.Millisecond, 50*time.Millisecond, 5*time.Second)
+	l.locked(func() { l.ticks[id] = ticker{began: began} })
+	for n := 1; n <= 200 && s != nil && time.Since(began) < 20*time.Second; n++ {
+		if n == 3 {
 			l.clients.Go(disturb)
 		}
-		if err := l.sendTick(s, id, n); err != nil {
+		if l.sendTick(s, id, n, within) == entity.NotHandled || s.conn.Dead.Load() {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-// sendTick gives each message its own deadline.
-func (l *lifetime) sendTick(s *shop, id string, n int) error {
-	ctx, cancel := context.WithTimeout(l.ctx, 5*time.Second)
+// sendTick gives each message its own deadline. After an unknown outcome, the message must stay on its way.
+func (l *lifetime) sendTick(s *shop, id string, n int, within time.Duration) entity.Outcome {
+	ctx, cancel := context.WithTimeout(l.ctx, within)
 	defer cancel()
-	return s.tick.Tell(ctx, s.tickers.Client, id, n)
+	err := s.tick.Tell(ctx, s.tickers.Client, id, n)
+	var highest int
+	l.locked(func() { highest = l.ticks[id].highest })
+	if err == nil && highest < n {
+		l.failf("outcome: the send of message %d to %s has returned before its method has run", n, id)
+	}
+	return entity.OutcomeOf(err)
 }
