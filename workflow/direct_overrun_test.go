@@ -60,7 +60,7 @@ func TestASlowDirectCallRunsOnceWithTheOutcomeOfARequest(t *testing.T) {
 	for name, end := range map[string]func(*ledgerSite, entity.Ctx) error{
 		"success":   func(*ledgerSite, entity.Ctx) error { return nil },
 		"rejection": func(*ledgerSite, entity.Ctx) error { return errBlotted },
-		"deletion":  func(_ *ledgerSite, c entity.Ctx) error { c.Delete(); return nil },
+		"deletion":  func(_ *ledgerSite, c entity.Ctx) error { c.Delete(); return nil }, //nolint:unparam // the other methods can fail
 		"message and callback": func(s *ledgerSite, c entity.Ctx) error {
 			c.AfterCommit(func(context.Context) { effects.Add(1) })
 			return s.note.Send(c, s.ledgers.On(c), "a", "from the slow method")
@@ -162,5 +162,45 @@ func TestASlowDirectCallIsAppliedOnceThroughFailedCommits(t *testing.T) {
 				equal(t, s.entries("a")+s.entries("b")+s.entries("c"), "[r.1][r.0 r.2][r.3]")
 			})
 		}
+	}
+}
+
+// The other run's request is ahead of the slow call's own, and only a read before the method shows that it came later.
+func TestOnlyTheFirstRequestBesideASlowDirectCallRepeatsIt(t *testing.T) {
+	bubble(t, "a type that gets only requests", func(t *testing.T) {
+		s := newLedgerSite(t, 1, directtest.Always)
+		for _, run := range []string{"first", "second", "third"} {
+			time.Sleep(time.Minute)
+			directtest.Always.Set(s.Node(0))
+			s.slowAt(run+".1", succeed)
+			time.AfterFunc(50*time.Millisecond, func() {
+				directtest.Never.Set(s.Node(0))
+				s.run("beside "+run, "b")
+			})
+			s.run(run, "a", "b")
+		}
+		time.Sleep(time.Minute)
+		equal(t, fmt.Sprint(s.repeated()), "[first.1]")
+		equal(t, s.entries("b"), "[beside first.0 first.1 second.1 beside second.0 third.1 beside third.0]")
+	})
+}
+
+// The run's commit has stored the callee's earlier call by the time that the method fails.
+func TestASlowDirectCallThatFailsIsRepeatedAsARequest(t *testing.T) {
+	for name, fail := range map[string]func() error{
+		"temporary error": func() error { return entity.ErrTemporary },
+		"panic":           func() error { panic("a test") },
+	} {
+		bubble(t, name, func(t *testing.T) {
+			s := newLedgerSite(t, 3, directtest.Default)
+			s.slowAt("r.2", func(entity.Ctx) error {
+				if s.repeated() == nil {
+					return fail()
+				}
+				return nil
+			})
+			equal(t, s.run("r", "b", "a", "b"), "[r.0 r.1 r.2] <nil>")
+			equal(t, fmt.Sprint(s.entries("b"), s.repeated()), "[r.0 r.2][r.2]")
+		})
 	}
 }

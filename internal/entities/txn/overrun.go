@@ -58,15 +58,18 @@ func (o *overrun) commit(branch *engine.Branch) {
 	}
 	inbox, id := o.lock.host.Inbox, o.lock.id.key
 	waiting := inbox.ReadImmediate(id.Type, id.ID)
-	if !o.readInbox && len(waiting) > 1 { // the first may have been stored before the call began
-		waiting = waiting[:1]
-	}
 	for i := range waiting {
-		if answer, isOwn := o.answer(&waiting[i]); isOwn {
-			branch.Observe(func(error) { inbox.ReadAgain(id.Type, id.ID) }) // the entity's mailbox may have the request
-			mail := driver.Mail{Acks: []driver.Ack{{Position: waiting[i].Position}}, Outbox: []driver.Message{answer}}
-			branch.CommitAside(newExecutionID(o.lock.partition.manager.arbitrates), mail)
+		answer, isOwn := o.answer(&waiting[i])
+		if !isOwn {
+			continue
+		}
+		if mayOvertake := i > 0 && !o.readInbox; mayOvertake { // the first may have been stored before the call began
+			o.lock.host.Forecast.NoteMessage()
 			return
 		}
+		branch.Observe(func(error) { inbox.ReadAgain(id.Type, id.ID) }) // the entity's mailbox may have the request
+		mail := driver.Mail{Acks: []driver.Ack{{Position: waiting[i].Position}}, Outbox: []driver.Message{answer}}
+		branch.CommitAside(newExecutionID(o.lock.partition.manager.arbitrates), mail)
+		return
 	}
 }
