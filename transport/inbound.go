@@ -98,18 +98,7 @@ func (c *inbound) end(why peerlink.Refusal) {
 // read hands frames to the handler until the connection ends. why is zero when
 // the peer ended it.
 func (c *inbound) read() (why peerlink.Refusal, err error) {
-	s := scanner{limit: c.e.cfg.MaxFrame}
-	for err == nil && !c.ended.Load() { // looked at after each change of the deadline, see end
-		if err = s.fill(c.conn); err != nil {
-			break
-		}
-		if hasTurn := c.takeTurn(); hasTurn {
-			err = c.deliver(&s)
-			<-c.line.turn
-		} else {
-			err = c.discard(&s)
-		}
-	}
+	err = c.readAll()
 	switch {
 	case c.ended.Load():
 		return c.why, fmt.Errorf("connection of %v, lane %v, ended here: %v", c.key.from, c.key.lane, c.why)

@@ -38,6 +38,9 @@ func (r *Runtime) Root() *Core { return r.root }
 // Now returns the time since the runtime's start, by the monotonic clock.
 func (r *Runtime) Now() time.Duration { return time.Since(r.start) }
 
+// Scheduler returns what runs the cells.
+func (r *Runtime) Scheduler() *scheduler.Scheduler { return r.scheduler }
+
 // Workers returns the number of goroutines that run cells or wait to.
 func (r *Runtime) Workers() int { return r.scheduler.Workers() }
 

@@ -16,7 +16,7 @@
 //     a task that is neither. The turns of one task therefore never overlap.
 //  2. While any task is queued, one worker is searching, or is about to. A task that blocks therefore
 //     delays no other, and no timer has to detect it. Go's scheduler keeps a spinning thread by the
-//     same rule.
+//     same rule. The exception is a [Helper], which runs tasks in that worker's place, and has a timer.
 //  3. No task gets more than two turns while another waits, apart from the new children that
 //     runQueue describes.
 //

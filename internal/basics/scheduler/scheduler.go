@@ -3,6 +3,7 @@ package scheduler
 import (
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/proflabel"
 )
@@ -29,12 +30,14 @@ type Scheduler struct {
 	queues    runQueues
 	searching atomic.Bool // a worker is searching, or the goroutine that has set this is providing one
 	workers   workerPool
+	origin    time.Time    // of now
+	helpFrom  atomic.Int64 // the end of the pause after overdue shifts of a [Helper]; a result of now
 }
 
 // New returns a Scheduler with a run queue for each processor. It starts workers only when there are tasks.
 func New() *Scheduler {
 	processors := runtime.GOMAXPROCS(0)
-	s := new(Scheduler)
+	s := &Scheduler{origin: time.Now()}
 	s.queues.init(processors)
 	s.workers.init(max(16, 2*processors))
 	return s

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/scheduler"
 )
 
 // A Handler receives. Its methods should return soon.
@@ -35,6 +36,13 @@ type BatchHandler interface {
 	// at once, on the same goroutine: so what is worth doing once for all of them
 	// need not be done for each.
 	Batch(from member.ID, lane Lane)
+}
+
+// An ActorHandler is a [Handler] whose frames wake actors. The goroutine that has called Receive may then run them.
+type ActorHandler interface {
+	Handler
+	// Scheduler returns that of the actors.
+	Scheduler() *scheduler.Scheduler
 }
 
 // A BreakHandler is a [Handler] that also wants the failures that LinkDown does not report,

@@ -1,0 +1,136 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type taskFunc func()
+
+func (f taskFunc) Run() bool { f(); return false }
+
+// notedDuties records when a helper has first made each call.
+type notedDuties struct {
+	began   time.Time
+	onFlush func()
+
+	mu    sync.Mutex
+	calls map[string]time.Duration
+}
+
+func (d *notedDuties) note(call string) (isFirst bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, known := d.calls[call]
+	if !known {
+		d.calls[call] = time.Since(d.began)
+	}
+	return !known
+}
+
+func (d *notedDuties) String() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return fmt.Sprint(maps.Clone(d.calls))
+}
+
+func (d *notedDuties) Hold()    { d.note("hold") }
+func (d *notedDuties) Release() { d.note("release") }
+func (d *notedDuties) Replace() { d.note("replace") }
+func (d *notedDuties) Flush()   { d.note("flush"); d.onFlush() }
+
+func withHelper(t *testing.T, f func(*testing.T, *Scheduler, *Helper, *notedDuties)) {
+	synctest.Test(t, func(t *testing.T) {
+		s, d := New(), &notedDuties{began: time.Now(), onFlush: func() {}, calls: map[string]time.Duration{}}
+		f(t, s, s.NewHelper(d), d)
+		time.Sleep(time.Hour)
+		s.Close()
+		<-s.Done()
+	})
+}
+
+// The first task makes the second ready, and then does what the case says.
+func TestAShiftEndsWhateverBlocks(t *testing.T) {
+	nothing, block := func() {}, func() { time.Sleep(time.Second) }
+	for name, c := range map[string]struct {
+		queueing, turn, flush func()
+		want                  string
+	}{
+		"nothing":      {nothing, nothing, nothing, "map[flush:0s hold:0s replaced false:0s second:0s]"},
+		"a long turn":  {nothing, func() { time.Sleep(helpFor) }, nothing, "map[flush:500µs hold:0s replaced false:500µs second:500µs]"},
+		"the queueing": {block, nothing, nothing, "map[hold:0s release:1ms replaced false:1s second:1ms]"},
+		"a turn":       {nothing, block, nothing, "map[hold:0s release:1ms replace:1ms replaced true:1s second:1ms]"},
+		"the flush":    {nothing, nothing, block, "map[flush:0s hold:0s release:1ms replace:1ms replaced true:1s second:0s]"},
+		"Goexit":       {nothing, runtime.Goexit, nothing, "map[first again:1ms hold:0s release:1ms replace:1ms second:1ms]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHelper(t, func(t *testing.T, s *Scheduler, h *Helper, d *notedDuties) {
+				d.onFlush = c.flush
+				hasRun := false
+				first := func() {
+					if hasRun {
+						d.note("first again")
+						return
+					}
+					hasRun = true
+					s.Ready(&Task{Runner: taskFunc(func() { d.note("second") })}, false)
+					c.turn()
+				}
+				go func() {
+					if !h.Begin() {
+						t.Error("the first shift has not begun")
+					}
+					s.Ready(&Task{Runner: taskFunc(first)}, false)
+					c.queueing()
+					d.note(fmt.Sprint("replaced ", h.Work()))
+				}()
+				time.Sleep(time.Minute)
+				if got := d.String(); got != c.want {
+					t.Errorf("got  %s\nwant %s", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+// countShifts makes a task ready every millisecond for 100 seconds, unless turn is nil.
+func countShifts(s *Scheduler, h *Helper, turn func(number int)) (shifts int) {
+	for i := range 100_000 {
+		hasBegun := h.Begin()
+		if turn != nil {
+			s.Ready(&Task{Runner: taskFunc(func() { turn(i) })}, false)
+		}
+		if hasBegun {
+			shifts++
+			go h.Work()
+		}
+		time.Sleep(time.Millisecond)
+		synctest.Wait()
+	}
+	return shifts
+}
+
+func TestShiftsThatDoNotPayAreRare(t *testing.T) {
+	for name, c := range map[string]struct {
+		turn        func(int)
+		least, most int
+	}{
+		"quick turns":            {func(int) {}, 100_000, 100_000},
+		"no tasks":               {nil, 300, 500},
+		"each turn blocks":       {func(int) { time.Sleep(time.Second) }, 300, 500},
+		"each tenth turn blocks": {func(i int) { time.Sleep(time.Duration(i%10/9) * time.Second) }, 1000, 6000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHelper(t, func(t *testing.T, s *Scheduler, h *Helper, _ *notedDuties) {
+				if shifts := countShifts(s, h, c.turn); shifts < c.least || shifts > c.most {
+					t.Errorf("got %d shifts, want %d to %d", shifts, c.least, c.most)
+				}
+			})
+		})
+	}
+}
