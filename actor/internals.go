@@ -6,7 +6,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/askstate"
 	"github.com/troupe-go/troupe/internal/basics/cell"
 	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/internal/basics/scheduler"
 )
 
 // internals has the operations for Troupe's other packages, which reach it through the bridge in [System].
@@ -58,9 +57,6 @@ func (internals) Requeue(actor Home, m any, r extension.Receipt) {
 func (internals) NewCall(s *System) askstate.Call {
 	return (*callPromise)(promisesOf[[]byte](s).get())
 }
-
-// Scheduler returns what runs a system's actors.
-func (internals) Scheduler(s *System) *scheduler.Scheduler { return s.runtime.Scheduler() }
 
 // Interrupt ends the work of a paused system's managed cells. Call again at intervals while the pause lasts.
 func (internals) Interrupt(s *System) (again func()) {
