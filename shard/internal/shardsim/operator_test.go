@@ -152,6 +152,7 @@ func (o *operator) act() {
 		o.after(soon, func() { o.release(shard) })
 	case 4:
 		o.drain(n, o.chance(0.6))
+		o.resumeAtRelease(n)
 	case 5:
 		o.drain(n, !n.drained)
 		o.after(soon, func() { o.drain(n, !n.drained) })
@@ -195,6 +196,17 @@ func (o *operator) replaceOldest(shard string, n *node) {
 		}
 	}
 	poll()
+}
+
+// resumeAtRelease resumes a drained node of a ring just after it has begun to release its lease.
+func (o *operator) resumeAtRelease(n *node) {
+	switch {
+	case o.who != byRing || n.dead || o.quiet || !n.drained || n.keeper == nil:
+	case n.keeper.desired.Wanted:
+		o.after(time.Millisecond+o.faults.delay/4, func() { o.resumeAtRelease(n) })
+	default:
+		o.drain(n, false)
+	}
 }
 
 // awake reports whether a node can take a request now.
