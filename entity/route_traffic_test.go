@@ -44,7 +44,7 @@ func (w routeTap) Listen(ctx context.Context, c transport.Config, h peerlink.Han
 func (w routeTap) Receive(from troupe.ID, lane peerlink.Lane, frame []byte) {
 	port := binary.BigEndian.Uint32(frame)
 	isCheck := port == fields.Hash("troupe.routes")
-	if isCheck || port == fields.Hash("troupe.shard/t0") && lane != peerlink.Control {
+	if isCheck || port == fields.Hash("troupe.messages/t0") {
 		w.frames.Add(1)
 		w.bytes.Add(int64(len(frame)))
 	}
