@@ -36,7 +36,10 @@
 // # Concurrency
 //
 // Endpoint is safe for concurrent use. Send copies the payload into a queue that is bounded in
-// bytes, and one goroutine per connection writes in batches. The handler's Receive is called
+// bytes, and one goroutine at a time writes to a connection, in batches. The handler's Receive is called
 // sequentially per lane and peer; a slow call blocks only that lane. LinkUp and LinkDown of one
 // peer are in order.
+//
+// On a data lane over TCP, the reader may also run the node's actors and write their replies. A slow
+// call of Receive can then delay those actors too, until a timer hands them to the workers.
 package transport

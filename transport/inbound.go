@@ -69,7 +69,7 @@ func (l *line) endAll(why peerlink.Refusal) {
 	}
 }
 
-// An inbound is an accepted connection; one goroutine reads it.
+// An inbound is an accepted connection; one goroutine at a time reads it.
 type inbound struct {
 	e      *endpoint
 	conn   net.Conn

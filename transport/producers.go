@@ -11,7 +11,7 @@ import (
 type producers struct {
 	waiting []func()
 
-	// These belong to the writer.
+	// These belong to whoever holds the writer's turn.
 	called   []func() // the memory of the last round
 	produced int      // queue.made after the last round, or -1 until the writer has read it
 }
@@ -46,7 +46,7 @@ func (e *endpoint) BeforeWrite(to member.ID, lane peerlink.Lane, f func()) bool 
 
 // gather calls the waiting producers, once the frames of their last round have been taken. If it
 // called them before each write, they could fill the queue, and a small message would wait behind all
-// parts of a large one. Only the writer calls it.
+// parts of a large one. The caller holds the writer's turn.
 func (q *queue) gather() {
 	p := &q.producers
 	q.mu.Lock()

@@ -102,9 +102,11 @@ func (w *writer) writeOnce() {
 		return
 	}
 	defer w.turn.Unlock()
-	if w.err == nil && !w.queue.flushDue() {
-		w.queue.gather()
-		w.sendNext()
+	if w.err == nil {
+		w.queue.gather() // before flushDue, which fixes the last segment of a flush
+		if !w.queue.flushDue() {
+			w.sendNext()
+		}
 	}
 	hasMore := w.queue.rest(w.wakeUp)
 	if hasMore || w.err != nil {

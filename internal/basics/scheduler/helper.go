@@ -131,6 +131,9 @@ func (h *Helper) Work() (isReplaced bool) {
 		if t == nil {
 			break
 		}
+		if s.needsSearch() { // the timer has ended the shift, and may have found the queue locked by pop
+			s.ensureSearch()
+		}
 		s.run(t)
 		turns++
 	}

@@ -23,14 +23,12 @@ type notedDuties struct {
 	calls map[string]time.Duration
 }
 
-func (d *notedDuties) note(call string) (isFirst bool) {
+func (d *notedDuties) note(call string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_, known := d.calls[call]
-	if !known {
+	if _, known := d.calls[call]; !known {
 		d.calls[call] = time.Since(d.began)
 	}
-	return !known
 }
 
 func (d *notedDuties) String() string {
@@ -133,4 +131,23 @@ func TestShiftsThatDoNotPayAreRare(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The timer wakes no worker if it ends a shift while the helper has locked the only queue with tasks.
+// The first task leaves the scheduler in that state, and the second is the one that the helper was taking.
+func TestAHelperThatLosesItsShiftWhileTakingATaskWakesAWorker(t *testing.T) {
+	withHelper(t, func(t *testing.T, s *Scheduler, h *Helper, d *notedDuties) {
+		h.Begin()
+		for _, turn := range []taskFunc{
+			func() { s.searching.Store(false) },
+			func() { time.Sleep(time.Second) },
+			func() { d.note("third") },
+		} {
+			s.queues.push(0, &Task{Runner: turn}, false)
+		}
+		h.Work()
+		if got, want := d.String(), "map[hold:0s release:1ms replace:1ms third:0s]"; got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	})
 }
