@@ -17,7 +17,10 @@ const (
 	// a system's time. Pauses begin only beyond pauseCredit, because a busy machine also delays quick turns.
 	pauseFactor = 200
 	pauseCredit = 2 * time.Second
-	maxPause    = 10 * time.Second // a longer shift means that the process was frozen
+	// A turn that computes, or waits in a system call, also holds up the timer, until Go takes its processor
+	// away. Such a delay is noticeable, so it is followed by a long pause at once.
+	noticeable = 8 * time.Millisecond
+	longPause  = time.Minute
 )
 
 // Duties are the other work of a [Helper]'s goroutine. Only Flush may block.
@@ -201,8 +204,11 @@ func (s *Scheduler) now() time.Duration { return time.Since(s.origin) }
 
 // pauseHelp follows an overdue shift. If two helpers call it at once, one pause may be lost, which is harmless.
 func (s *Scheduler) pauseHelp(now, shift time.Duration) {
-	from := max(time.Duration(s.helpFrom.Load()), now-pauseCredit)
-	s.helpFrom.Store(int64(from + min(pauseFactor*shift, maxPause)))
+	until := max(time.Duration(s.helpFrom.Load()), now-pauseCredit) + pauseFactor*shift
+	if shift >= noticeable {
+		until = now + longPause
+	}
+	s.helpFrom.Store(int64(until))
 }
 
 // endSearch follows a helper's search, and provides a worker for the tasks that are left.

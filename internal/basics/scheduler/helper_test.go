@@ -151,3 +151,17 @@ func TestAHelperThatLosesItsShiftWhileTakingATaskWakesAWorker(t *testing.T) {
 		}
 	})
 }
+
+func TestANoticeableDelayPausesAllHelpers(t *testing.T) {
+	withHelper(t, func(t *testing.T, s *Scheduler, h *Helper, _ *notedDuties) {
+		s.pauseHelp(s.now(), 20*time.Millisecond)
+		time.Sleep(59 * time.Second)
+		if h.Begin() {
+			t.Error("a shift has begun within a minute")
+		}
+		time.Sleep(time.Second)
+		if !h.Begin() {
+			t.Error("no shift has begun after a minute")
+		}
+	})
+}
