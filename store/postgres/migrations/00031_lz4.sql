@@ -3,11 +3,10 @@
 --
 -- Running nodes lock these tables in several orders, so a wait for one of them can close a cycle. Each attempt therefore
 -- gives its locks back before a commit would time out, and the next begins with the table that was busy. After two
--- seconds the migration fails, as the others do if a backup or a long query holds a table.
+-- seconds of attempts the migration fails, as the others do if a backup or a long query holds a table.
 --
 -- The server cancels an autovacuum only for a request that has waited for deadlock_timeout, which no attempt does. So the
 -- migration first waits for the lock that an autovacuum takes. That lock delays no read and no commit.
-SET LOCAL lock_timeout = '2s';
 DO $$
 DECLARE
 	tables text[] := '{inbox_messages, journal_events, journal_snapshots, journal_results}';
@@ -17,6 +16,7 @@ BEGIN
 	IF NOT EXISTS (SELECT FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)) THEN -- as before version 14
 		RETURN;
 	END IF;
+	PERFORM set_config('lock_timeout', (setting::int + 1000)::text, true) FROM pg_settings WHERE name = 'deadlock_timeout';
 	EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', array_to_string(tables, ', '));
 	SET LOCAL lock_timeout = '20ms';
 	deadline := clock_timestamp() + interval '2s';
