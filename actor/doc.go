@@ -14,8 +14,8 @@
 //
 // Tell never blocks: a full or closed mailbox refuses the message. TellWait waits for capacity. An
 // actor's own ticks, notices and results are never refused. A blocked handler occupies one worker
-// and delays no other actor. The exception is a node that uses TCP, where others may wait 1 ms
-// for it, and up to about 20 ms once a minute. An actor yields after 64 messages.
+// and delays no other actor. The exception is a node that uses TCP, where others may rarely wait
+// a few milliseconds for it, and about 20 ms once a minute. An actor yields after 64 messages.
 //
 // # Concurrency
 //

@@ -16,6 +16,13 @@ type producers struct {
 	produced int      // queue.made after the last round, or -1 until the writer has read it
 }
 
+// endRound takes queue.made. Frames that are queued later do not delay the next round.
+func (p *producers) endRound(made int) {
+	if p.produced < 0 {
+		p.produced = made
+	}
+}
+
 // release calls the waiting functions, because the lane has lost its writer.
 func (p *producers) release() {
 	for _, f := range p.waiting {
@@ -51,9 +58,7 @@ func (q *queue) gather() {
 	p := &q.producers
 	q.mu.Lock()
 	p.called = p.called[:0]
-	if p.produced < 0 {
-		p.produced = q.made
-	}
+	p.endRound(q.made)
 	if q.popped >= p.produced && len(p.waiting) > 0 {
 		p.waiting, p.called, p.produced = p.called, p.waiting, -1
 	}

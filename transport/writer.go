@@ -137,5 +137,6 @@ func (q *queue) rest(wakeUp chan struct{}) (hasWork bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.wake = wakeUp
+	q.producers.endRound(q.made)
 	return !q.empty() || q.flush != nil || len(q.producers.waiting) > 0
 }

@@ -163,6 +163,9 @@ func (h *Helper) endWork(own uint32, hasPaid bool) (goesOn bool) {
 		return false
 	}
 	h.state = flushing
+	if now := h.scheduler.now(); now-h.began >= overdueAfter { // a turn has held up the timer
+		h.scheduler.pauseHelp(now, now-h.began)
+	}
 	h.trial.note(hasPaid)
 	h.scheduler.endSearch()
 	return true

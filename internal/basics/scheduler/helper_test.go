@@ -152,16 +152,22 @@ func TestAHelperThatLosesItsShiftWhileTakingATaskWakesAWorker(t *testing.T) {
 	})
 }
 
-func TestANoticeableDelayPausesAllHelpers(t *testing.T) {
-	withHelper(t, func(t *testing.T, s *Scheduler, h *Helper, _ *notedDuties) {
-		s.pauseHelp(s.now(), 20*time.Millisecond)
-		time.Sleep(59 * time.Second)
-		if h.Begin() {
-			t.Error("a shift has begun within a minute")
-		}
-		time.Sleep(time.Second)
-		if !h.Begin() {
-			t.Error("no shift has begun after a minute")
-		}
-	})
+// A turn that computes holds up the timer, which is imitated here by stopping it.
+func TestTurnsThatHoldUpTheTimerTakeLittleOfTheTime(t *testing.T) {
+	for turn, most := range map[time.Duration]time.Duration{3 * time.Millisecond: 400 * time.Millisecond, 20 * time.Millisecond: 20 * time.Millisecond} {
+		withHelper(t, func(t *testing.T, s *Scheduler, h *Helper, _ *notedDuties) {
+			var delay time.Duration
+			for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
+				if hasBegun := h.Begin(); hasBegun {
+					h.timer.Stop()
+					s.Ready(&Task{Runner: taskFunc(func() { time.Sleep(turn) })}, false)
+					h.Work()
+					delay += turn
+				}
+			}
+			if delay == 0 || delay > most {
+				t.Errorf("turns of %v have delayed others by %v in a minute, want at most %v", turn, delay, most)
+			}
+		})
+	}
 }

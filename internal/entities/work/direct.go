@@ -34,7 +34,7 @@ type DirectOutcome uint8
 const (
 	Answered  DirectOutcome = iota + 1
 	Postponed               // it must be the first call of the next transaction
-	Declined                // it must be a request, and its method has not run
+	Declined                // it must be a request; its method has not run, or is slow and may answer that request
 	Undone                  // it must be a request, although its method may have run
 )
 
