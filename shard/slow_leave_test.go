@@ -25,6 +25,8 @@ type jobCluster struct {
 	owner int
 	jobs  shard.Type[any]
 
+	skipsJoin bool // for the nodes that start from now on
+
 	mu   sync.Mutex
 	runs map[int]int
 }
@@ -46,7 +48,7 @@ func newMixedJobCluster(t *testing.T, nodes, strangers int, options ...troupetes
 	c.jobs = shard.Type[any]{Name: "jobs", Shards: 1, Protocol: numberedJobs, Role: "host", Start: start}
 	c.Cluster = troupetest.New(t, nodes+strangers, func(n *troupe.Node) (jobEntities, error) {
 		started++
-		if started > nodes && started <= nodes+strangers {
+		if c.skipsJoin || started > nodes && started <= nodes+strangers {
 			return nil, nil
 		}
 		return shard.Join(n, c.jobs)
@@ -196,47 +198,86 @@ func TestALeavingNodeFindsCustodiansBehindManyMembersThatLackTheType(t *testing.
 	synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, 16, 0) })
 }
 
-// The sender gets no answer to its offers, so the first in its line is a member that lacks the type. That member
-// joins the type after more than ten seconds of the transfer, and still gets the messages.
-func TestAMemberThatJoinsTheTypeDuringALongLeaveIsTheOnlyCustodianToAct(t *testing.T) {
+// The sender cannot reach the shard's owner, and the twelve youngest members lack the type. It knows that the
+// former owner has it.
+func TestADistantNodeOffersItsMessagesToTheMembersThatItKnows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const sender, stranger, sent = 4, 5, 100
-		const leaveWithin, offersWait = 14 * time.Minute, 23 * time.Second // the transfer then waits as long as the offers
-		c := newMixedJobCluster(t, sender+1, 1, func(_ int, cfg *troupe.Config) {
-			cfg.LeaveWithin, cfg.Times.AcceptablePause = leaveWithin, time.Minute
-		})
-		if err := errors.Join(c.Leave(0), c.Leave(1)); err != nil {
+		const sender, sent = 2, 100
+		c := newMixedJobCluster(t, sender+1, 12, func(_ int, cfg *troupe.Config) { cfg.Times.AcceptablePause = time.Minute })
+		owner := 1 - c.owner
+		if err := c.App(sender).Region().Move(t.Context(), "0", c.Address(owner)); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(5 * time.Second)
+		c.Network().Cut(c.Address(sender), c.Address(owner))
 		for other := range c.Size() {
-			c.delay(sender, other, 50*time.Millisecond)
+			c.delay(other, sender, time.Second)
 		}
 		for n := 1; n <= sent; n++ {
 			c.tell(sender, numberedJob{N: n})
 		}
-		left := make(chan error, 1)
-		go func() { left <- c.Leave(sender) }()
-		for c.App(sender).Ref("b").Tell(t.Context(), numberedJob{}) == nil { // until the node begins to pass its messages on
-			time.Sleep(10 * time.Millisecond)
-		}
-		for other := range c.Size() {
-			c.Network().Cut(c.Address(other), c.Address(sender))
-		}
-		time.Sleep(offersWait)
-		for other := range c.Size() {
-			c.Network().Heal(c.Address(other), c.Address(sender))
-		}
-		time.Sleep(13 * time.Second)
-		if len(left) > 0 {
-			t.Fatal("the leave has ended before the member could join the type")
-		}
-		if _, err := shard.Join(c.Node(stranger), c.jobs); err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(<-left, c.Restart(0)); err != nil {
+		if err := c.Leave(sender); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		c.wantEachOnce(sent)
 	})
+}
+
+// The sender gets no answer to its offers, so the first in its line is a member that lacks the type. That member
+// joins the type after more than ten seconds of the transfer, and still gets the messages.
+func TestAMemberThatJoinsTheTypeDuringALongLeaveIsTheOnlyCustodianToAct(t *testing.T) {
+	for _, isCallOnly := range []bool{false, true} {
+		t.Run(fmt.Sprint("call-only ", isCallOnly), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { joinDuringALongLeave(t, isCallOnly) })
+		})
+	}
+}
+
+func joinDuringALongLeave(t *testing.T, isCallOnly bool) {
+	const sender, stranger, sent = 4, 2, 100
+	leaveWithin, offersWait := 14*time.Minute, 23*time.Second // the transfer then waits as long as the offers
+	if isCallOnly {
+		leaveWithin, offersWait = 3*time.Minute, 32*time.Second
+	}
+	c := newJobCluster(t, sender+1, func(i int, cfg *troupe.Config) {
+		cfg.LeaveWithin, cfg.Times.AcceptablePause = leaveWithin, time.Minute
+		cfg.CallOnly = isCallOnly && i == sender
+	})
+	c.skipsJoin = true // the restarted member is the youngest and has the lowest address, so each kind of sender asks it first
+	if err := errors.Join(c.Leave(0), c.Leave(1), c.Leave(stranger), c.Restart(stranger)); err != nil {
+		t.Fatal(err)
+	}
+	c.skipsJoin = false
+	time.Sleep(10 * time.Second)
+	for other := range c.Size() {
+		c.delay(sender, other, 50*time.Millisecond)
+	}
+	for n := 1; n <= sent; n++ {
+		c.tell(sender, numberedJob{N: n})
+	}
+	left := make(chan error, 1)
+	go func() { left <- c.Leave(sender) }()
+	for c.App(sender).Ref("b").Tell(t.Context(), numberedJob{}) == nil { // until the node begins to pass its messages on
+		time.Sleep(10 * time.Millisecond)
+	}
+	for other := range c.Size() {
+		c.Network().Cut(c.Address(other), c.Address(sender))
+	}
+	time.Sleep(offersWait)
+	for other := range c.Size() {
+		c.Network().Heal(c.Address(other), c.Address(sender))
+	}
+	time.Sleep(13 * time.Second)
+	if len(left) > 0 {
+		t.Fatal("the leave has ended before the member could join the type")
+	}
+	if _, err := shard.Join(c.Node(stranger), c.jobs); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(<-left, c.Restart(0)); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Minute)
+	c.wantEachOnce(sent)
 }

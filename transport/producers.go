@@ -11,7 +11,7 @@ import (
 type producers struct {
 	waiting []func()
 
-	// These belong to whoever holds the writer's turn.
+	// These belong to the goroutine that holds the writer's turn.
 	called   []func() // the memory of the last round
 	produced int      // queue.made after the last round, or -1 until the writer has read it
 }

@@ -23,7 +23,7 @@ type writer struct {
 	conn    *boundedConn
 	wakeUp  chan struct{}
 
-	// turn is held by whoever takes frames from the queue, and for good once run has returned.
+	// turn is held by the goroutine that takes frames from the queue, and for good once run has returned.
 	turn sync.Mutex
 	err  error // of a write, after which none may follow
 }

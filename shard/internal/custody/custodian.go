@@ -39,7 +39,7 @@ const (
 	// grace is how long a final report or a Status may take to arrive after its node has gone, and
 	// how long a transfer may pause before the next in the line passes this node over.
 	grace = time.Second
-	// joinGrace is how long a node that lacks the type could still join it and receive a transfer.
+	// joinGrace is how long after its deadline a transfer could still reach a node that joins the type.
 	joinGrace = 10 * time.Second
 	// retention is how long a node remembers that a custody has ended, for those that still ask.
 	retention = channel.ForgetAfter

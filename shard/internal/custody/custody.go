@@ -47,6 +47,8 @@ type terms struct {
 	line       []member.ID // the custodians in order, without those known to have withdrawn
 	replaces   []member.ID // the older custodies that had these messages, and are not known to be replaced
 	formerLine []member.ID // the custodians of those
+
+	sendsFor time.Duration // how long the transfers to the line may go on after they have begun
 }
 
 type held struct {

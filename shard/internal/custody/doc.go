@@ -22,8 +22,8 @@
 // then all marked as repeats.
 //
 // If no member answers its Offer in time, the leaving node forms a longer line from those that have not
-// refused. Some of them may lack the type, and count as gone if they still lack it ten seconds later,
-// and after the leave has ended.
+// refused. That line includes members which it knows to have the type. The others may lack it, and count
+// as gone if they still do so ten seconds after the transfer's deadline, and after the leave has ended.
 //
 // # Custodians that leave
 //

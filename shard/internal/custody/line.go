@@ -127,8 +127,8 @@ func (k *Custodian) takeOverIfDue(c *custody, now time.Time) {
 		old := k.custodies[name]
 		return old != nil && old.state == replaced
 	})
-	// A long leave still sends its transfer to a node that joins the type meanwhile.
-	transferHasEnded := now.Sub(c.since) >= joinGrace && !member.Lives(k.Routes.View(), c.name)
+	// A node that joins the type during a transfer still gets it. A member that pauses can exceed its deadline.
+	transferHasEnded := now.Sub(c.since)-joinGrace >= c.sendsFor && !member.Lives(k.Routes.View(), c.name)
 	rivals, gone := c.rivals(k.Self), 0
 	for _, node := range rivals {
 		// A node that was put in the line without an answer may lack the type. It would never withdraw.

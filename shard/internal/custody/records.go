@@ -2,6 +2,7 @@ package custody
 
 import (
 	"encoding/binary"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -80,11 +81,12 @@ func readNodes(in *fields.Reader) (nodes []member.ID) {
 
 // appendTerms encodes the rest of a Seal, or of a Status with a final state.
 func appendTerms(dst []byte, t terms) []byte {
-	return appendNodes(appendNodes(appendNodes(dst, t.line), t.replaces), t.formerLine)
+	dst = appendNodes(appendNodes(appendNodes(dst, t.line), t.replaces), t.formerLine)
+	return binary.AppendVarint(dst, int64(t.sendsFor))
 }
 
 func parseTerms(in *fields.Reader) (terms, error) {
-	t := terms{line: readNodes(in), replaces: readNodes(in), formerLine: readNodes(in)}
+	t := terms{line: readNodes(in), replaces: readNodes(in), formerLine: readNodes(in), sendsFor: time.Duration(in.Int())}
 	return t, envelope.Malformed(in.End())
 }
 

@@ -16,7 +16,7 @@ func FuzzItem(f *testing.F) {
 	sender := member.ID{Address: member.Address{Host: "a", Port: 1}, UID: 2}
 	item := message.Item{Message: message.Message{ID: "x", Tag: message.NewTag("k=v"), History: message.History{Number: 4, Failures: 2, Flags: envelope.FlagRepeat}}}
 	f.Add(append(appendItem(nil, &message.Holding{Sender: sender, Shard: -3}, &item), "payload"...))
-	f.Add(appendTerms(nil, terms{line: []member.ID{sender}, replaces: []member.ID{sender}, formerLine: []member.ID{sender}}))
+	f.Add(appendTerms(nil, terms{line: []member.ID{sender}, replaces: []member.ID{sender}, formerLine: []member.ID{sender}, sendsFor: 5}))
 	f.Add(appendKeys(nil, []key{{sender, 1, 2}, {sender, 1, 3}, {sender, -1, 3}}))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if got, err := parseTerms(&fields.Reader{Data: body}); err == nil && len(got.line)+len(got.replaces)+len(got.formerLine) > len(body) {

@@ -56,7 +56,7 @@ func (k *Custodian) Leave() (hasCustodies bool) {
 // FindCustodians returns the line for this node's messages. It is empty if each member has refused
 // or lacks the type. Leave must have been called.
 func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
-	candidates, asked := Candidates(k.Routes.View()), 0
+	candidates, asked := promoteKnown(Candidates(k.Routes.View()), k.knownPeers()), 0
 	for began := time.Now(); ; {
 		waves := 1 + int(time.Since(began)/offerWait)
 		// Two more are asked for each that lacks the type, because most members of a large cluster may lack it.
@@ -75,6 +75,26 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 		return k.presumeAgreement(candidates[:asked])
 	}
 	return line[:min(len(line), Custodians)]
+}
+
+// knownPeers returns the nodes with which this one has exchanged the type's messages or records.
+func (k *Custodian) knownPeers() map[member.ID]bool {
+	known := map[member.ID]bool{}
+	for _, l := range k.Links.Links() {
+		known[l.Peer()] = !l.IsAbsent()
+	}
+	return known
+}
+
+// promoteKnown moves the first known candidates up into the second wave of offers. If no answer comes in
+// time, the line then has nodes with the type, however many younger ones lack it. The first wave stays as it is,
+// because an owner that leaves sends its final report to the youngest members.
+func promoteKnown(candidates []member.ID, known map[member.ID]bool) []member.ID {
+	firstWave := candidates[:min(len(candidates), Custodians)]
+	later := slices.Clone(candidates[len(firstWave):])
+	promoted := slices.DeleteFunc(later, func(node member.ID) bool { return !known[node] })
+	promoted = promoted[:min(len(promoted), Custodians)]
+	return union(union(firstWave, promoted), candidates)
 }
 
 func countLacking(view *member.View, links *channel.Set, nodes []member.ID) (n int) {
@@ -110,9 +130,10 @@ func (k *Custodian) having(nodes []member.ID, states ...state) []member.ID {
 }
 
 // Transfer copies this node's holdings to the line, together with the custodies that it has. It
-// reports whether a custodian has taken them. The caller still has to refund or drop own.
+// reports whether a custodian has taken them. ctx must have a deadline. The caller still has to refund or drop own.
 func (k *Custodian) Transfer(ctx context.Context, line []member.ID, own []message.Holding) (isHeld bool) {
-	passedOn := k.copyCustodies(line, own)
+	deadline, _ := ctx.Deadline()
+	passedOn := k.copyCustodies(line, own, max(0, time.Until(deadline)))
 	for {
 		isHeld = len(k.having(line, standby, acting, settled, replaced, inherited)) > 0
 		allHaveAnswered := len(k.having(line, receiving)) == 0
@@ -142,11 +163,11 @@ func (k *Custodian) endAll(passedOn map[*custody]state) {
 // copyCustodies sends the records of a transfer. It returns this node's custodies, each with the state in
 // which it ends here if the transfer succeeds. One in which this node acts becomes a part of its own. One
 // in which it stands by keeps its name, and gets a longer line.
-func (k *Custodian) copyCustodies(line []member.ID, own []message.Holding) (passedOn map[*custody]state) {
+func (k *Custodian) copyCustodies(line []member.ID, own []message.Holding, timeLeft time.Duration) (passedOn map[*custody]state) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	passedOn = map[*custody]state{}
-	ownTerms := terms{line: line}
+	ownTerms := terms{line: line, sendsFor: timeLeft}
 	for _, c := range k.custodies { // in any order
 		if c.state == acting {
 			own, ownTerms.replaces = append(own, c.plainHoldings()...), append(ownTerms.replaces, c.name)
@@ -159,6 +180,7 @@ func (k *Custodian) copyCustodies(line []member.ID, own []message.Holding) (pass
 		if c.state == standby {
 			known := len(c.line)
 			c.line, passedOn[c] = union(c.line, line), withdrawn
+			c.sendsFor = max(c.sendsFor, timeLeft)
 			k.copy(c.name, c.plainHoldings(), c.terms, c.line[known:])
 		}
 	}
