@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/scheduler"
@@ -46,8 +47,7 @@ func (r *frameReader) read() {
 			continue
 		}
 		helps := r.helper != nil && r.helper.Begin()
-		r.err = c.deliver(&r.scanner)
-		<-c.line.turn
+		r.deliver()
 		if !helps {
 			continue
 		}
@@ -56,6 +56,22 @@ func (r *frameReader) read() {
 		}
 	}
 	close(r.ended)
+}
+
+var errHandlerExited = errors.New("the handler has called runtime.Goexit")
+
+// deliver gives the turn back. If the handler ends the goroutine, as t.Fatal in a codec does, the connection ends too.
+func (r *frameReader) deliver() {
+	hasReturned := false
+	defer func() {
+		<-r.of.line.turn
+		if !hasReturned {
+			r.err = errHandlerExited
+			close(r.ended)
+		}
+	}()
+	r.err = r.of.deliver(&r.scanner)
+	hasReturned = true
 }
 
 func (r *frameReader) Hold() {
