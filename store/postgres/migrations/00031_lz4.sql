@@ -16,7 +16,7 @@ BEGIN
 	IF NOT EXISTS (SELECT FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)) THEN -- as before version 14
 		RETURN;
 	END IF;
-	PERFORM set_config('lock_timeout', (setting::int + 1000)::text, true) FROM pg_settings WHERE name = 'deadlock_timeout';
+	PERFORM set_config('lock_timeout', greatest(2000, setting::int + 1000)::text, true) FROM pg_settings WHERE name = 'deadlock_timeout';
 	EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', array_to_string(tables, ', '));
 	SET LOCAL lock_timeout = '20ms';
 	deadline := clock_timestamp() + interval '2s';
