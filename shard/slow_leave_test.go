@@ -16,7 +16,7 @@ import (
 	"github.com/troupe-go/troupe/troupetest"
 )
 
-// In these tests, links are slow but never break, and no node crashes. No message may be repeated.
+// In these tests, the links of a leaving node are slow. No message may be lost, or repeated without a crash.
 
 // A jobCluster has one shard, which lives on node 0 or 1. It counts the runs of the jobs with positive numbers.
 type jobCluster struct {
@@ -203,7 +203,9 @@ func TestALeavingNodeFindsCustodiansBehindManyMembersThatLackTheType(t *testing.
 func TestADistantNodeOffersItsMessagesToTheMembersThatItKnows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const sender, sent = 2, 100
-		c := newMixedJobCluster(t, sender+1, 12, func(_ int, cfg *troupe.Config) { cfg.Times.AcceptablePause = time.Minute })
+		c := newMixedJobCluster(t, sender+1, 12, func(_ int, cfg *troupe.Config) {
+			cfg.Times.AcceptablePause, cfg.LeaveWithin = time.Minute, 5*time.Second // so only the first three get an offer
+		})
 		owner := 1 - c.owner
 		if err := c.App(sender).Region().Move(t.Context(), "0", c.Address(owner)); err != nil {
 			t.Fatal(err)
@@ -211,7 +213,7 @@ func TestADistantNodeOffersItsMessagesToTheMembersThatItKnows(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		c.Network().Cut(c.Address(sender), c.Address(owner))
 		for other := range c.Size() {
-			c.delay(other, sender, time.Second)
+			c.delay(other, sender, 300*time.Millisecond)
 		}
 		for n := 1; n <= sent; n++ {
 			c.tell(sender, numberedJob{N: n})
@@ -222,6 +224,39 @@ func TestADistantNodeOffersItsMessagesToTheMembersThatItKnows(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.wantEachOnce(sent)
 	})
+}
+
+// Only the owner answers the offer in time, because its lane is open already.
+func TestADistantNodesMessagesSurviveTheCrashOfTheirOwner(t *testing.T) {
+	for _, nodes := range []int{6, 12} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { crashAfterADistantLeave(t, nodes) })
+		})
+	}
+}
+
+func crashAfterADistantLeave(t *testing.T, nodes int) {
+	const sender, sent, distance = 2, 30, 150 * time.Millisecond
+	c := newJobCluster(t, nodes)
+	for other := range c.Size() {
+		if other != sender {
+			c.delay(sender, other, distance)
+			c.delay(other, sender, distance)
+		}
+	}
+	for n := 1; n <= sent; n++ {
+		c.tell(sender, numberedJob{n, time.Second})
+	}
+	if err := c.Leave(sender); err != nil {
+		t.Fatal(err)
+	}
+	c.Kill(c.owner)
+	time.Sleep(90 * time.Second)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if handled := len(c.runs) - 1; handled != sent { // without the first job, whose number is 0
+		t.Errorf("%d of %d messages were handled", handled, sent)
+	}
 }
 
 // The sender gets no answer to its offers, so the first in its line is a member that lacks the type. That member

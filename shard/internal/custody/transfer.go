@@ -18,7 +18,7 @@ const (
 	// Custodians is how many nodes get a leaving node's messages. The copies are not renewed after a
 	// crash, so the messages survive any two.
 	Custodians = 3
-	// maxPresumed is how many nodes get them if none has answered. Some of those may lack the type.
+	// maxPresumed is how many of the asked nodes get them if too few have answered. Some of those may lack the type.
 	maxPresumed = 3 * Custodians
 	// offerWait is how long a member may take to answer before further ones are asked.
 	offerWait = 200 * time.Millisecond
@@ -56,7 +56,8 @@ func (k *Custodian) Leave() (hasCustodies bool) {
 // FindCustodians returns the line for this node's messages. It is empty if each member has refused
 // or lacks the type. Leave must have been called.
 func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
-	candidates, asked := promoteKnown(Candidates(k.Routes.View()), k.knownPeers()), 0
+	candidates, asked := Candidates(k.Routes.View()), 0
+	known := linkedAmong(k.Links, candidates) // the offers will open further links
 	for began := time.Now(); ; {
 		waves := 1 + int(time.Since(began)/offerWait)
 		// Two more are asked for each that lacks the type, because most members of a large cluster may lack it.
@@ -71,31 +72,23 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 			break
 		}
 	}
-	if len(line) == 0 {
-		return k.presumeAgreement(candidates[:asked])
+	if len(line) >= Custodians {
+		return line[:Custodians]
 	}
-	return line[:min(len(line), Custodians)]
+	line = firstOf(union(line, k.presumeAgreement(candidates[:asked])), maxPresumed)
+	return union(line, firstOf(k.presumeAgreement(known), Custodians)) // all the youngest members may lack the type
 }
 
-// knownPeers returns the nodes with which this one has exchanged the type's messages or records.
-func (k *Custodian) knownPeers() map[member.ID]bool {
-	known := map[member.ID]bool{}
-	for _, l := range k.Links.Links() {
-		known[l.Peer()] = !l.IsAbsent()
+// linkedAmong returns those nodes to which this one has links for the type. Unless they have said otherwise, they have it.
+func linkedAmong(links *channel.Set, nodes []member.ID) []member.ID {
+	hasLink := map[member.ID]bool{}
+	for _, l := range links.Links() {
+		hasLink[l.Peer()] = true
 	}
-	return known
+	return slices.DeleteFunc(slices.Clone(nodes), func(node member.ID) bool { return !hasLink[node] })
 }
 
-// promoteKnown moves the first known candidates up into the second wave of offers. If no answer comes in
-// time, the line then has nodes with the type, however many younger ones lack it. The first wave stays as it is,
-// because an owner that leaves sends its final report to the youngest members.
-func promoteKnown(candidates []member.ID, known map[member.ID]bool) []member.ID {
-	firstWave := candidates[:min(len(candidates), Custodians)]
-	later := slices.Clone(candidates[len(firstWave):])
-	promoted := slices.DeleteFunc(later, func(node member.ID) bool { return !known[node] })
-	promoted = promoted[:min(len(promoted), Custodians)]
-	return union(union(firstWave, promoted), candidates)
-}
+func firstOf(nodes []member.ID, n int) []member.ID { return nodes[:min(len(nodes), n)] }
 
 func countLacking(view *member.View, links *channel.Set, nodes []member.ID) (n int) {
 	for _, node := range nodes {
@@ -109,12 +102,13 @@ func countLacking(view *member.View, links *channel.Set, nodes []member.ID) (n i
 // presumeAgreement returns the nodes that have not refused this node's offer, and may have the type. Their
 // answers may only be slow, and a transfer that arrives counts without a confirmation. Without one, this
 // node's messages would be lost, and its standbys would repeat those that it has sent as a custodian.
-func (k *Custodian) presumeAgreement(asked []member.ID) (line []member.ID) {
+// A line of only the quickest nodes would not do either: the first to answer is often the messages' owner.
+func (k *Custodian) presumeAgreement(nodes []member.ID) (line []member.ID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, node := range asked {
+	for _, node := range nodes {
 		mayAgree := k.answers[node] != withdrawn && !lacksType(k.Routes.View(), k.Links, node)
-		if mayAgree && len(line) < maxPresumed {
+		if mayAgree {
 			k.answers[node] = receiving
 			line = append(line, node)
 		}
