@@ -121,7 +121,7 @@ func TestAnOwnerReportsOnACallOnlySenderThatIsLeaving(t *testing.T) {
 
 // The acting custodian leaves, and the answers to it become slow: at once, or after those to its offers.
 func TestALateConfirmationOfCustodyRepeatsNothing(t *testing.T) {
-	for _, slowAfter := range []time.Duration{0, 300 * time.Millisecond} {
+	for _, slowAfter := range []time.Duration{0, 270 * time.Millisecond} {
 		t.Run(slowAfter.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { confirmLate(t, slowAfter) })
 		})
@@ -161,13 +161,14 @@ func confirmLate(t *testing.T, slowAfter time.Duration) {
 	c.wantEachOnce(sent)
 }
 
-// The sender's lanes to the other members are not open yet, and opening them takes longer than it can wait
-// for an answer to its offers. It therefore cannot tell which members lack the type.
+// At the longer delay, a round trip takes longer than the sender can wait for an answer to its offers.
 func TestADistantNodePassesOnItsMessagesWithoutAnAnswerToItsOffers(t *testing.T) {
-	for _, strangers := range []int{0, 1, 3} {
-		t.Run(fmt.Sprint(strangers, " lack the type"), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, strangers, 200*time.Millisecond) })
-		})
+	for _, delay := range []time.Duration{200 * time.Millisecond, 400 * time.Millisecond} {
+		for _, strangers := range []int{0, 1, 3, 10} {
+			t.Run(fmt.Sprint(delay, " and ", strangers, " lack the type"), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, strangers, delay) })
+			})
+		}
 	}
 }
 
@@ -198,13 +199,12 @@ func TestALeavingNodeFindsCustodiansBehindManyMembersThatLackTheType(t *testing.
 	synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, 16, 0) })
 }
 
-// The sender cannot reach the shard's owner, and the twelve youngest members lack the type. It knows that the
-// former owner has it.
-func TestADistantNodeOffersItsMessagesToTheMembersThatItKnows(t *testing.T) {
+// The sender cannot reach the shard's owner, and the twelve youngest members lack the type.
+func TestADistantNodeFindsACustodianDuringAShortLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const sender, sent = 2, 100
 		c := newMixedJobCluster(t, sender+1, 12, func(_ int, cfg *troupe.Config) {
-			cfg.Times.AcceptablePause, cfg.LeaveWithin = time.Minute, 5*time.Second // so only the first three get an offer
+			cfg.Times.AcceptablePause, cfg.LeaveWithin = time.Minute, 5*time.Second
 		})
 		owner := 1 - c.owner
 		if err := c.App(sender).Region().Move(t.Context(), "0", c.Address(owner)); err != nil {
@@ -226,7 +226,7 @@ func TestADistantNodeOffersItsMessagesToTheMembersThatItKnows(t *testing.T) {
 	})
 }
 
-// Only the owner answers the offer in time, because its lane is open already.
+// When the leave begins, only the lane to the owner is open.
 func TestADistantNodesMessagesSurviveTheCrashOfTheirOwner(t *testing.T) {
 	for _, nodes := range []int{6, 12} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {

@@ -227,7 +227,6 @@ func (k *Custodian) Abandon() {
 		k.timer.Stop()
 	}
 	for _, c := range k.custodies { // in any order
-		c.line = slices.DeleteFunc(c.line, func(node member.ID) bool { return lacksType(k.Routes.View(), k.Links, node) })
 		if isLast := c.state.isHolding() && !c.hasOtherCustodian(k.Routes.View(), k.Self); isLast {
 			k.Accounts.DropCharged(message.DropUnconfirmed, message.ErrEnded, c.takeAll()...)
 		} else {

@@ -1,6 +1,6 @@
 // Package custody keeps the messages of a node that has left, until their owners have handled them.
 //
-// A leaving node copies its unsettled messages to three members, the custodians. One such set
+// A leaving node copies its unsettled messages to up to three members, the custodians. One such set
 // of copies is a custody. The custodians form a line. Only the first acts, and the others stand by.
 //
 //	leaving node                    custodian
@@ -21,9 +21,9 @@
 // each node ahead has withdrawn or is gone. One that is gone may have sent the messages, so they are
 // then all marked as repeats.
 //
-// If fewer than three members accept its Offer in time, the leaving node extends the line with those that
-// have not refused, and then with members that it knows to have the type. A node of that line which lacks
-// the type counts as gone ten seconds after the transfer's deadline, once the leave has ended.
+// A [Scout] opens the lanes beforehand, so that an answer takes one round trip. If none comes in time, the
+// leaving node forms a longer line from the members that have not refused. Some of them may lack the type, and
+// count as gone if they still lack it ten seconds after the transfer's deadline, and after the leave has ended.
 //
 // # Custodians that leave
 //

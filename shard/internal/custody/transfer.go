@@ -18,10 +18,14 @@ const (
 	// Custodians is how many nodes get a leaving node's messages. The copies are not renewed after a
 	// crash, so the messages survive any two.
 	Custodians = 3
-	// maxPresumed is how many of the asked nodes get them if too few have answered. Some of those may lack the type.
+	// maxPresumed is how many nodes get them if none has answered. Some of those may lack the type.
 	maxPresumed = 3 * Custodians
 	// offerWait is how long a member may take to answer before further ones are asked.
 	offerWait = 200 * time.Millisecond
+	// askedPerLack is how many more are asked for each that lacks the type, because most members of a large cluster may lack it.
+	askedPerLack = 2
+	// jitter is how much later than the first answer those of equally distant members may arrive.
+	jitter    = 50 * time.Millisecond
 	pollEvery = 2 * time.Millisecond
 )
 
@@ -57,38 +61,29 @@ func (k *Custodian) Leave() (hasCustodies bool) {
 // or lacks the type. Leave must have been called.
 func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	candidates, asked := Candidates(k.Routes.View()), 0
-	known := linkedAmong(k.Links, candidates) // the offers will open further links
-	for began := time.Now(); ; {
+	began := time.Now()
+	for unansweredUntil := began; ; {
 		waves := 1 + int(time.Since(began)/offerWait)
-		// Two more are asked for each that lacks the type, because most members of a large cluster may lack it.
-		due := Custodians*waves + 2*countLacking(k.Routes.View(), k.Links, candidates[:asked])
+		due := Custodians*waves + askedPerLack*countLacking(k.Routes.View(), k.Links, candidates[:asked])
 		for ; asked < min(len(candidates), due); asked++ {
 			k.send(candidates[asked], record(envelope.KindOffer, 0, k.Self), nil)
 		}
 		line = k.having(candidates[:asked], receiving)
 		allHaveAnswered := len(line)+len(k.having(candidates[:asked], withdrawn)) == len(candidates)
-		isEnough := len(line) >= Custodians || len(line) > 0 && waves > 1 && asked == len(candidates) || len(line) > 0 && waves > 2
+		if len(line) == 0 {
+			unansweredUntil = time.Now()
+		}
+		othersAreLate := time.Since(unansweredUntil) >= jitter && (waves > 1 && asked == len(candidates) || waves > 2)
+		isEnough := len(line) >= Custodians || len(line) > 0 && othersAreLate
 		if isEnough || allHaveAnswered || !wake.Sleep(ctx, pollEvery) {
 			break
 		}
 	}
-	if len(line) >= Custodians {
-		return line[:Custodians]
+	if len(line) == 0 {
+		return k.presumeAgreement(candidates[:asked])
 	}
-	line = firstOf(union(line, k.presumeAgreement(candidates[:asked])), maxPresumed)
-	return union(line, firstOf(k.presumeAgreement(known), Custodians)) // all the youngest members may lack the type
+	return line[:min(len(line), Custodians)]
 }
-
-// linkedAmong returns those nodes to which this one has links for the type. Unless they have said otherwise, they have it.
-func linkedAmong(links *channel.Set, nodes []member.ID) []member.ID {
-	hasLink := map[member.ID]bool{}
-	for _, l := range links.Links() {
-		hasLink[l.Peer()] = true
-	}
-	return slices.DeleteFunc(slices.Clone(nodes), func(node member.ID) bool { return !hasLink[node] })
-}
-
-func firstOf(nodes []member.ID, n int) []member.ID { return nodes[:min(len(nodes), n)] }
 
 func countLacking(view *member.View, links *channel.Set, nodes []member.ID) (n int) {
 	for _, node := range nodes {
@@ -102,13 +97,12 @@ func countLacking(view *member.View, links *channel.Set, nodes []member.ID) (n i
 // presumeAgreement returns the nodes that have not refused this node's offer, and may have the type. Their
 // answers may only be slow, and a transfer that arrives counts without a confirmation. Without one, this
 // node's messages would be lost, and its standbys would repeat those that it has sent as a custodian.
-// A line of only the quickest nodes would not do either: the first to answer is often the messages' owner.
-func (k *Custodian) presumeAgreement(nodes []member.ID) (line []member.ID) {
+func (k *Custodian) presumeAgreement(asked []member.ID) (line []member.ID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, node := range nodes {
+	for _, node := range asked {
 		mayAgree := k.answers[node] != withdrawn && !lacksType(k.Routes.View(), k.Links, node)
-		if mayAgree {
+		if mayAgree && len(line) < maxPresumed {
 			k.answers[node] = receiving
 			line = append(line, node)
 		}
