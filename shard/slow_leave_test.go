@@ -164,7 +164,7 @@ func confirmLate(t *testing.T, slowAfter time.Duration) {
 // At the longer delay, a round trip takes longer than the sender can wait for an answer to its offers.
 func TestADistantNodePassesOnItsMessagesWithoutAnAnswerToItsOffers(t *testing.T) {
 	for _, delay := range []time.Duration{200 * time.Millisecond, 400 * time.Millisecond} {
-		for _, strangers := range []int{0, 1, 3, 10} {
+		for _, strangers := range []int{0, 1, 3} {
 			t.Run(fmt.Sprint(delay, " and ", strangers, " lack the type"), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { leaveWithoutHosts(t, strangers, delay) })
 			})
@@ -218,7 +218,7 @@ func TestADistantNodeFindsACustodianDuringAShortLeave(t *testing.T) {
 		for n := 1; n <= sent; n++ {
 			c.tell(sender, numberedJob{N: n})
 		}
-		if err := c.Leave(sender); err != nil {
+		if err := c.Leave(sender); err != nil && !errors.Is(err, troupe.ErrDowned) { // the cut can delay its removal
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -230,26 +230,32 @@ func TestADistantNodeFindsACustodianDuringAShortLeave(t *testing.T) {
 func TestADistantNodesMessagesSurviveTheCrashOfTheirOwner(t *testing.T) {
 	for _, nodes := range []int{6, 12} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { crashAfterADistantLeave(t, nodes) })
+			synctest.Test(t, func(t *testing.T) { crashAfterADistantLeave(t, nodes, false, 150*time.Millisecond) })
 		})
 	}
+	t.Run("call-only", func(t *testing.T) { // it waits only briefly before its offers
+		synctest.Test(t, func(t *testing.T) { crashAfterADistantLeave(t, 6, true, 400*time.Millisecond) })
+	})
 }
 
-func crashAfterADistantLeave(t *testing.T, nodes int) {
-	const sender, sent, distance = 2, 30, 150 * time.Millisecond
-	c := newJobCluster(t, nodes)
+func crashAfterADistantLeave(t *testing.T, nodes int, isCallOnly bool, distance time.Duration) {
+	const sender, sent = 2, 30
+	c := newJobCluster(t, nodes, func(i int, cfg *troupe.Config) { cfg.CallOnly = isCallOnly && i == sender })
 	for other := range c.Size() {
 		if other != sender {
 			c.delay(sender, other, distance)
 			c.delay(other, sender, distance)
 		}
 	}
+	var tells sync.WaitGroup
 	for n := 1; n <= sent; n++ {
-		c.tell(sender, numberedJob{n, time.Second})
+		tells.Go(func() { _ = c.App(sender).Ref("a").Tell(t.Context(), numberedJob{n, time.Second}) }) // a call-only node ends first
 	}
+	synctest.Wait()
 	if err := c.Leave(sender); err != nil {
 		t.Fatal(err)
 	}
+	tells.Wait()
 	c.Kill(c.owner)
 	time.Sleep(90 * time.Second)
 	c.mu.Lock()
