@@ -59,6 +59,8 @@ func TestCassandraCopy(t *testing.T) {
 	}
 	t.Run("outlasts a restart", func(t *testing.T) { moveOutlastsARestart(newMoving(t, true), server) })
 	t.Run("example", func(t *testing.T) { moveExample(newMoving(t, true)) })
+	// The server makes one schema change at a time. With more copies at once, a change can wait longer than the driver does.
+	slots := make(chan struct{}, 2)
 	for name, test := range map[string]func(*moving){
 		"both/keeps everything":                moveKeepsEverything,
 		"both/refuses what it must":            moveRefusals,
@@ -76,6 +78,8 @@ func TestCassandraCopy(t *testing.T) {
 		for source := range strings.FieldsSeq(strings.Replace(sources, "both", "sqlite postgres", 1)) {
 			t.Run(source+"/"+name, func(t *testing.T) {
 				t.Parallel()
+				slots <- struct{}{}
+				defer func() { <-slots }()
 				test(newMoving(t, source == "postgres"))
 			})
 		}
