@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -65,4 +66,31 @@ func TestRegionAsksForATermWhenCountingCannotHelp(t *testing.T) {
 			r.says(a, append(tt.says, protocol.ShardsStopped{Shards: []protocol.Tenure{at(3, 2)}})...)
 		})
 	}
+}
+
+// The coordinator cannot know of an epoch that a ring has taken in the same term. Its next host is fenced in
+// turn, but only if the messages reach that host.
+func TestAFencedRegionSendsItsBacklogToAHomeBelowTheStoresEpoch(t *testing.T) {
+	r := registered(t)
+	r.host(at(3, 1), nobody)
+	r.step(Fenced{Shard: "1", Epoch: epoch(3, 1), Highest: epoch(3, 27)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(3, 1)})
+	r.home(at(3, 3), c)
+	r.does(Route{Shard: "1", Home: c, Epoch: epoch(3, 3), Mark: true})
+}
+
+// After a restore of the store, the ring can still have the lock of a tenure whose successor is known.
+func TestARingHearsOfAFencedTenuresEndIfTheNextHomeIsKnown(t *testing.T) {
+	r := newRig(t)
+	r.core = New(b, Settings{InRing: true})
+	r.step(ViewChanged{View: &member.View{Self: b, Members: []member.Member{
+		{ID: b, Status: member.Up, UpNumber: 1}, {ID: c, Status: member.Up, UpNumber: 2},
+	}}})
+	r.claim(b, 1)
+	r.from(b, protocol.Registered{Header: r.head(1)})
+	r.from(b, protocol.HostShards{Header: r.head(1), Shards: []protocol.Assignment{{Tenure: at(1, 9)}}})
+	r.from(b, protocol.ShardHomes{Header: r.head(1), Homes: []protocol.Home{{Tenure: at(1, 10), Node: c}}})
+	r.step(Fenced{Shard: "1", Epoch: epoch(1, 9), Highest: epoch(1, 10)})
+	r.step(EntitiesEnded{Shard: "1", Epoch: epoch(1, 9)})
+	r.says(b, protocol.ShardsStopped{Shards: []protocol.Tenure{at(1, 9)}})
 }

@@ -17,6 +17,10 @@ type shard struct {
 	route   route
 	hosting *hosting       // nil unless the shard is hosted here
 	ended   protocol.Epoch // the latest epoch that has ended here, or was refused
+
+	// storeHas is the highest epoch for which the store has refused a write of this node. It does not limit the routes:
+	// the authority may not know it, and learns of it only when messages make the host write.
+	storeHas protocol.Epoch
 }
 
 // hosts reports whether the shard is hosted here with this epoch.
@@ -73,8 +77,11 @@ func (s *shard) start(now time.Time, n *node, a protocol.Assignment) {
 	}
 }
 
+// highest returns the highest epoch that this region has heard of, from an authority or from the store.
+func (s *shard) highest() protocol.Epoch { return protocol.Later(s.route.known, s.storeHas) }
+
 func (s *shard) mayStart(n *node, epoch protocol.Epoch) bool {
-	isLatest := s.ended.Less(epoch) && !epoch.Less(s.route.known)
+	isLatest := s.ended.Less(epoch) && !epoch.Less(s.highest())
 	return isLatest && !n.departure.refusesShards() && !n.isProxy() && n.set.Exists(s.name)
 }
 
@@ -83,7 +90,7 @@ func (s *shard) refuse(n *node, epoch protocol.Epoch) {
 	if n.departure.refusesShards() {
 		n.sendToAuthority(protocol.GracefulShutdown{})
 	}
-	n.registration.demandTerm(termNeeded(epoch, s.route.known), &n.out)
+	n.registration.demandTerm(termNeeded(epoch, s.highest()), &n.out)
 	s.disclaim(n, epoch)
 }
 
@@ -191,7 +198,8 @@ func (s *shard) stopRoutingHere(now time.Time, n *node) {
 }
 
 // entitiesEnded is the last step of a handoff on the host. ShardsStopped is sent until the next home is
-// known, to which the backlog then goes.
+// known, to which the backlog then goes. A ring is told even if that home is known already, because it
+// would otherwise keep a lock that a restored store has given back to it.
 func (s *shard) entitiesEnded(now time.Time, n *node, epoch protocol.Epoch) {
 	if !s.hosts(epoch) || !s.hosting.isStopping() {
 		return
@@ -199,6 +207,9 @@ func (s *shard) entitiesEnded(now time.Time, n *node, epoch protocol.Epoch) {
 	s.hosting, s.ended = nil, protocol.Later(s.ended, epoch)
 	n.hosted--
 	s.route.addBacklog(now, &n.out)
+	if n.set.InRing && !s.route.home.IsZero() {
+		s.disclaim(n, epoch)
+	}
 	s.route.confirmStop(now, s.ended, n)
 }
 
@@ -219,7 +230,7 @@ func (s *shard) fenced(now time.Time, n *node, in Fenced) {
 	if !s.hosts(in.Epoch) || s.hosting.stage == cancelled {
 		return
 	}
-	s.route.hear(in.Highest)
+	s.storeHas = protocol.Later(s.storeHas, in.Highest)
 	n.out.emit(ShardFenced(in))
 	s.cancel(now, n)
 	n.registration.demandTerm(in.Highest.Term, &n.out)
