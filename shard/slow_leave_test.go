@@ -234,7 +234,7 @@ func TestADistantNodesMessagesSurviveTheCrashOfTheirOwner(t *testing.T) {
 		})
 	}
 	t.Run("call-only", func(t *testing.T) { // it waits only briefly before its offers
-		synctest.Test(t, func(t *testing.T) { crashAfterADistantLeave(t, 6, true, 400*time.Millisecond) })
+		synctest.Test(t, func(t *testing.T) { crashAfterADistantLeave(t, 6, true, 200*time.Millisecond) })
 	})
 }
 

@@ -24,9 +24,9 @@ const (
 	offerWait = 200 * time.Millisecond
 	// askedPerLack is how many more are asked for each that lacks the type, because most members of a large cluster may lack it.
 	askedPerLack = 2
-	// coldFactor is how many times longer an answer takes if its lanes must first be opened.
-	coldFactor = 8
-	pollEvery  = 2 * time.Millisecond
+	// jitter is how much later than the first answer those of equally distant members may arrive.
+	jitter    = 50 * time.Millisecond
+	pollEvery = 2 * time.Millisecond
 )
 
 // Candidates returns the reachable members that are staying, youngest first, because those leave
@@ -61,8 +61,8 @@ func (k *Custodian) Leave() (hasCustodies bool) {
 // or lacks the type. Leave must have been called.
 func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 	candidates, asked := Candidates(k.Routes.View()), 0
-	var firstAnswerTook time.Duration
-	for began := time.Now(); ; {
+	began := time.Now()
+	for unansweredUntil := began; ; {
 		waves := 1 + int(time.Since(began)/offerWait)
 		due := Custodians*waves + askedPerLack*countLacking(k.Routes.View(), k.Links, candidates[:asked])
 		for ; asked < min(len(candidates), due); asked++ {
@@ -71,9 +71,9 @@ func (k *Custodian) FindCustodians(ctx context.Context) (line []member.ID) {
 		line = k.having(candidates[:asked], receiving)
 		allHaveAnswered := len(line)+len(k.having(candidates[:asked], withdrawn)) == len(candidates)
 		if len(line) == 0 {
-			firstAnswerTook = time.Since(began)
+			unansweredUntil = time.Now()
 		}
-		othersAreLate := time.Since(began) >= coldFactor*firstAnswerTook && (waves > 1 && asked == len(candidates) || waves > 2)
+		othersAreLate := time.Since(unansweredUntil) >= jitter && (waves > 1 && asked == len(candidates) || waves > 2)
 		isEnough := len(line) >= Custodians || len(line) > 0 && othersAreLate
 		if isEnough || allHaveAnswered || !wake.Sleep(ctx, pollEvery) {
 			break
