@@ -275,6 +275,9 @@ func (w *world) strike() {
 		w.db.away = w.now.Add(w.upTo(w.faults.outage))
 		w.note("the store is away")
 		w.ledger.seen["outages"]++
+		if w.who == byCoordinator && len(w.hosts()) > 3 { // the next coordinator cannot get its term from the store
+			w.leave(w.hosts()[0])
+		}
 	case what >= 5 && w.faults.outage > 0:
 		n.cutOff = w.now.Add(w.upTo(w.faults.outage))
 		w.note("%s is cut off from the store", n.name)
