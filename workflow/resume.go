@@ -47,7 +47,7 @@ func resumeDiverged(n *troupe.Node, m *Manager) {
 // resumeFitting returns an error if the store or a run's node has not answered, so that the pass must be repeated.
 func resumeFitting(ctx context.Context, m *Manager) (resumed int, failure error) {
 	began := time.Now()
-	for e, err := range m.List(ctx, Stalled, 0) {
+	for e, err := range joinedOf(m).MayHaveDiverged(ctx) {
 		if err != nil {
 			return resumed, err
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net/url"
 	"regexp"
 	"slices"
@@ -20,13 +21,14 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A Failure says why a run has failed, stalled or ended otherwise. That of a failed run is stored in its marker's metadata,
+// A Failure says why a run has failed, stalled or ended otherwise. That of a failed or stalled run is stored in its marker's metadata,
 // so it needs no row of its own, and a release that does not know it still deletes it with the marker.
 type Failure struct {
 	Step     string // with "*" for each number and UUID; empty if no step has returned the error
-	Cause    string // see causeOf; empty if there is no error, or if release 0.7.0 or older has stored the marker
+	Cause    string // see causeOf; empty if there is no error, or if an older release has stored the marker without it
 	Error    string // when it is read from a marker, its first maxError bytes
 	Rejected bool   // see runlog.IsRejection
+	Diverged bool   // the run has stalled at a divergence
 }
 
 const maxError = 500
@@ -39,7 +41,7 @@ func FailureOf(id string, h *runlog.History) Failure {
 	if stored == nil {
 		return Failure{}
 	}
-	f := Failure{Error: runlog.ErrorText(stored), Rejected: runlog.IsRejection(stored)}
+	f := Failure{Error: runlog.ErrorText(stored), Rejected: runlog.IsRejection(stored), Diverged: h.StallingDivergence() != nil}
 	constant, _ := errors.AsType[entity.Error](runlog.ErrorOf(stored))
 	f.Cause = causeOf(f.Error, rootOf(h, h.Steps[step], f.Error), id, string(constant))
 	if step != "" {
@@ -102,7 +104,11 @@ func failedStep(h *runlog.History) string {
 
 // Values returns the fields of the stored form.
 func (f Failure) Values() url.Values {
-	return url.Values{"step": {f.Step}, "cause": {f.Cause}, "error": {f.Error[:min(len(f.Error), maxError)]}, "rejected": {strconv.FormatBool(f.Rejected)}}
+	v := url.Values{"step": {f.Step}, "cause": {f.Cause}, "error": {f.Error[:min(len(f.Error), maxError)]}, "rejected": {strconv.FormatBool(f.Rejected)}}
+	if f.Diverged {
+		v.Set("diverged", "true")
+	}
+	return v
 }
 
 func decodeFailure(metadata string) Failure {
@@ -110,7 +116,7 @@ func decodeFailure(metadata string) Failure {
 	if !v.Has("rejected") {          // it is the metadata of interceptors
 		return Failure{}
 	}
-	return Failure{v.Get("step"), v.Get("cause"), v.Get("error"), v.Get("rejected") == "true"}
+	return Failure{v.Get("step"), v.Get("cause"), v.Get("error"), v.Get("rejected") == "true", v.Has("diverged")}
 }
 
 // MayContain reports whether the error of a marker may have a text, either in its stored part or beyond that.
@@ -133,6 +139,30 @@ func (l Listing) addFailures(ctx context.Context, entries []Entry) error {
 		}
 	}
 	return err
+}
+
+// Stalls is [Listing.List] for the stalled runs, with the failures that their markers have. It reads no run. It can yield
+// a run that is no longer stalled.
+func (l Listing) Stalls(ctx context.Context, after int64) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		at := driver.Position{Due: Marker(l.typ, runlog.StatusStalled).UnixMicro(), ID: after}
+		for limit := 8; ; limit = min(2*limit, driver.MaxPage) { // a page goes on with the markers of other statuses
+			page, err := l.node.Store().Messages(ctx, l.node.Name(), at, limit)
+			if err != nil {
+				yield(Entry{}, err)
+				return
+			}
+			for _, m := range page {
+				if m.Due != at.Due || m.Type == l.typ && !yield(entryOf(m, runlog.StatusStalled), nil) {
+					return
+				}
+				at = m.Position
+			}
+			if len(page) == 0 {
+				return
+			}
+		}
+	}
 }
 
 // RestartMarker and a sequence number name the reminder that records a restart or a retry. It is stored. The record is no

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -17,8 +19,9 @@ import (
 	"github.com/troupe-go/troupe/store/driver"
 )
 
-// This file finds a workflow's stalled runs, and reports each of their causes in /why. The cause is only
-// in a run's log, so a node reads each run once, and a few in each pass.
+// This file finds a workflow's stalled runs, and reports each of their causes in /why. A run's marker has
+// its cause. A node reads only the first run of each cause for its whole error, and those whose markers are from an
+// older release.
 
 const (
 	stallsPerPass = 50 // runs whose logs one pass reads
@@ -31,13 +34,13 @@ type stalledRuns struct {
 
 	entries []listing.Entry // the oldest first
 	listed  time.Time
-	stalls  map[listing.Entry]stall // of the entries that have been read
+	stalls  map[listing.Entry]stall // the cause is empty for an entry whose marker lacks it, until its run has been read
 }
 
 // A stall is why one run has stalled.
 type stall struct {
 	cause    string // without its values, as a search for runs takes it
-	text     string
+	text     string // empty until the run has been read
 	diverged bool
 }
 
@@ -51,23 +54,77 @@ func (host *Host) findStalled(p *jobs.Pass) {
 	if err != nil {
 		return
 	}
-	found.stalls = map[listing.Entry]stall{}
-	reads := stallsPerPass
+	found.stalls, err = host.markedStalls(p, found.entries, old.stalls)
+	if err != nil {
+		return
+	}
+	reads, seen := stallsPerPass, map[stall]bool{}
 	for _, e := range found.entries {
-		s, isKnown := old.stalls[e]
-		if !isKnown && reads > 0 {
-			reads--
-			s, err = host.readStall(p, e.ID)
-			isKnown = s.text != ""
+		s := found.stalls[e]
+		kind := stall{cause: s.cause, diverged: s.diverged}
+		isFirst := s.cause == "" || !seen[kind]
+		seen[kind] = true
+		if !isFirst || s.text != "" || reads == 0 {
+			continue
 		}
-		if err != nil { // the next reads would wait for the store too
+		reads--
+		if read, err := host.readStall(p, e.ID); err != nil { // the next reads would wait for the store too
 			reads = 0
-		}
-		if isKnown {
-			found.stalls[e] = s
+		} else {
+			found.stalls[e] = read
 		}
 	}
 	host.Counters.Stalled.Store(found)
+}
+
+// markedStalls returns the stall of each entry: the known one, or else that of its marker.
+func (host *Host) markedStalls(p *jobs.Pass, entries []listing.Entry, known map[listing.Entry]stall) (map[listing.Entry]stall, error) {
+	stalls, unknown := map[listing.Entry]stall{}, map[int64]listing.Entry{}
+	first, last := int64(math.MaxInt64), int64(0)
+	for _, e := range entries {
+		s, isKnown := known[e]
+		stalls[e] = s
+		if !isKnown {
+			unknown[e.Cursor], first, last = e, min(first, e.Cursor), max(last, e.Cursor)
+		}
+	}
+	if len(unknown) == 0 {
+		return stalls, nil
+	}
+	return stalls, p.Query(func(ctx context.Context) (rows int, _ error) {
+		for marked, err := range host.Stalls(ctx, first-1) {
+			if err != nil || marked.Cursor > last {
+				return rows, err
+			}
+			rows++
+			if e, isWanted := unknown[marked.Cursor]; isWanted {
+				stalls[e] = stall{cause: marked.Failure.Cause, diverged: marked.Failure.Diverged}
+			}
+		}
+		return rows, nil
+	})
+}
+
+// MayHaveDiverged yields the stalled runs, except those whose markers name another cause than a divergence.
+func (host *Host) MayHaveDiverged(ctx context.Context) iter.Seq2[listing.Entry, error] {
+	return func(yield func(listing.Entry, error) bool) {
+		for e, err := range host.Stalls(ctx, host.Counters.Stalled.Load().beforeDivergences()) {
+			s := stall{cause: e.Failure.Cause, diverged: e.Failure.Diverged}
+			if s.mayHaveDiverged() && !yield(e, err) {
+				return
+			}
+		}
+	}
+}
+
+func (s stall) mayHaveDiverged() bool { return s.diverged || s.cause == "" }
+
+// beforeDivergences returns the cursor up to which no run has diverged. r may be nil.
+func (r *stalledRuns) beforeDivergences() (cursor int64) {
+	for i := 0; r != nil && i < len(r.entries) && !r.stalls[r.entries[i]].mayHaveDiverged(); i++ {
+		cursor = r.entries[i].Cursor
+	}
+	return cursor
 }
 
 // listStalled counts and lists the stalled runs. The nodes share the count of many, and each lists those
@@ -107,7 +164,7 @@ func (host *Host) readStall(p *jobs.Pass, id string) (s stall, _ error) {
 			return 0, err
 		case h.Stall != nil:
 			failure := listing.FailureOf(id, h)
-			s = stall{failure.Cause, printable.Text(failure.Error), h.StallingDivergence() != nil}
+			s = stall{failure.Cause, printable.Text(failure.Error), failure.Diverged}
 		}
 		return 1, nil
 	})
