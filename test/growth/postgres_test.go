@@ -53,7 +53,8 @@ func (d database) beginBackup(t *testing.T) {
 }
 
 func (d database) open(t *testing.T) *postgres.Store {
-	db, err := postgres.Open(t.Context(), postgres.Config{URL: d.url, MaxConns: 2, Timeout: time.Minute})
+	url := d.url + "&pool_max_conn_idle_time=1h" // a new session reads a thousand buffers of the catalog
+	db, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 2, Timeout: time.Minute})
 	check(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
