@@ -55,36 +55,30 @@ func (host *Host) findStalled(p *jobs.Pass) {
 		return
 	}
 	found.stalls, err = host.markedStalls(p, found.entries, old.stalls)
-	if err != nil {
-		return
-	}
-	reads, seen := stallsPerPass, map[stall]bool{}
+	reads, hasText := stallsPerPass, map[stall]bool{}
 	for _, e := range found.entries {
 		s := found.stalls[e]
 		kind := stall{cause: s.cause, diverged: s.diverged}
-		isFirst := s.cause == "" || !seen[kind]
-		seen[kind] = true
-		if !isFirst || s.text != "" || reads == 0 {
-			continue
+		needsText := s.text == "" && (s.cause == "" || !hasText[kind])
+		if needsText && reads > 0 && err == nil { // after an error, the next reads would wait for the store too
+			reads--
+			if s, err = host.readStall(p, e.ID); err == nil {
+				found.stalls[e] = s
+			}
 		}
-		reads--
-		if read, err := host.readStall(p, e.ID); err != nil { // the next reads would wait for the store too
-			reads = 0
-		} else {
-			found.stalls[e] = read
-		}
+		hasText[kind] = hasText[kind] || s.text != ""
 	}
 	host.Counters.Stalled.Store(found)
 }
 
-// markedStalls returns the stall of each entry: the known one, or else that of its marker.
+// markedStalls returns the stalls of the entries: the known one, or else that of the marker. After an error, some are missing.
 func (host *Host) markedStalls(p *jobs.Pass, entries []listing.Entry, known map[listing.Entry]stall) (map[listing.Entry]stall, error) {
 	stalls, unknown := map[listing.Entry]stall{}, map[int64]listing.Entry{}
 	first, last := int64(math.MaxInt64), int64(0)
 	for _, e := range entries {
-		s, isKnown := known[e]
-		stalls[e] = s
-		if !isKnown {
+		if s, isKnown := known[e]; isKnown {
+			stalls[e] = s
+		} else {
 			unknown[e.Cursor], first, last = e, min(first, e.Cursor), max(last, e.Cursor)
 		}
 	}
@@ -93,12 +87,12 @@ func (host *Host) markedStalls(p *jobs.Pass, entries []listing.Entry, known map[
 	}
 	return stalls, p.Query(func(ctx context.Context) (rows int, _ error) {
 		for marked, err := range host.Stalls(ctx, first-1) {
-			if err != nil || marked.Cursor > last {
-				return rows, err
-			}
 			rows++
 			if e, isWanted := unknown[marked.Cursor]; isWanted {
 				stalls[e] = stall{cause: marked.Failure.Cause, diverged: marked.Failure.Diverged}
+			}
+			if err != nil || marked.Cursor >= last {
+				return rows, err
 			}
 		}
 		return rows, nil
@@ -121,8 +115,15 @@ func (s stall) mayHaveDiverged() bool { return s.diverged || s.cause == "" }
 
 // beforeDivergences returns the cursor up to which no run has diverged. r may be nil.
 func (r *stalledRuns) beforeDivergences() (cursor int64) {
-	for i := 0; r != nil && i < len(r.entries) && !r.stalls[r.entries[i]].mayHaveDiverged(); i++ {
-		cursor = r.entries[i].Cursor
+	if r == nil {
+		return 0
+	}
+	for _, e := range r.entries {
+		isRecent := r.listed.Sub(e.Since) < time.Minute // the list may lack an earlier marker that was committed later
+		if isRecent || r.stalls[e].mayHaveDiverged() {
+			break
+		}
+		cursor = e.Cursor
 	}
 	return cursor
 }
