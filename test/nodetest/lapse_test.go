@@ -5,6 +5,7 @@ package nodetest
 import (
 	"context"
 	"errors"
+	"maps"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -49,6 +50,12 @@ func (x *exclusiveWork) host(name string) *troupe.Node {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.running[name]
+}
+
+func (x *exclusiveWork) hosts() map[string]*troupe.Node {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return maps.Clone(x.running)
 }
 
 // run works until ctx is done.
@@ -126,17 +133,18 @@ func TestWorkEndsBeforeItsSuccessorStarts(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			f := w.startFleet(size, defaults)
 			x, startAll := f.joinExclusiveWork()
-			before := len(x.running)
+			before := len(x.hosts())
 			f.stores[0].Set(storetest.Hang)
 			f.isolate(0)
 			startAll[1]()
-			for name, host := range x.running {
+			after := x.hosts()
+			for name, host := range after {
 				if host == f.nodes[0] {
 					t.Errorf("%s still runs on the isolated node", name)
 				}
 			}
-			if len(x.running) != before || before != 4+6*8 {
-				t.Errorf("%d pieces of work ran before the failure, and %d run after it; want 52", before, len(x.running))
+			if len(after) != before || before != 4+6*8 {
+				t.Errorf("%d pieces of work ran before the failure, and %d run after it; want 52", before, len(after))
 			}
 		})
 	}
