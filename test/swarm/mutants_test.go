@@ -42,7 +42,7 @@ const (
 
 // swarmMutants each break a clause of a guarantee.
 var swarmMutants = []mutant{
-	{"both-sides-of-a-partition-survive", "split brain|owner", "internal/cluster/node/sbrlease/client.go", "a.cluster, id, r.Slot", "a.cluster+map[bool]string{true: a.env.Self.Host}[ON], id, r.Slot"},
+	{"both-sides-of-a-partition-survive", "split brain|owner", "internal/cluster/node/sbrlease/client.go", "a.cluster, id, r.Slot", "a.cluster+map[bool]string{true: a.env.Self.Address.String()}[ON], id, r.Slot"},
 	{"evicted-node-keeps-its-entities", "owner", "internal/cluster/node/pause/guard.go", "p.expiry.Store(p.offset(t))", "if !ON { $0 }"},
 	{"shard-skips-the-downing-margin", "owner", "shard/internal/coordinator/settings.go", "if s.Margin == nil", "$0 || ON"},
 	{"shard-moves-before-its-entities-stop", "owner", "shard/internal/host/host.go", "len(h.entities) == 0 && ", "(ON || len(h.entities) == 0) && "},
