@@ -5,8 +5,8 @@ package nodetest
 import (
 	"context"
 	"errors"
-	"maps"
 	"log/slog"
+	"maps"
 	"strconv"
 	"strings"
 	"sync"
