@@ -143,6 +143,8 @@ func (l Listing) addFailures(ctx context.Context, entries []Entry) error {
 
 // Stalls is [Listing.List] for the stalled runs, with the failures that their markers have. It reads no run. It can yield
 // a run that is no longer stalled.
+//
+//go:noinline
 func (l Listing) Stalls(ctx context.Context, after int64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		at := driver.Position{Due: Marker(l.typ, runlog.StatusStalled).UnixMicro(), ID: after}

@@ -100,6 +100,8 @@ func (host *Host) markedStalls(p *jobs.Pass, entries []listing.Entry, known map[
 }
 
 // MayHaveDiverged yields the stalled runs, except those whose markers name another cause than a divergence.
+//
+//go:noinline
 func (host *Host) MayHaveDiverged(ctx context.Context) iter.Seq2[listing.Entry, error] {
 	return func(yield func(listing.Entry, error) bool) {
 		for e, err := range host.Stalls(ctx, host.Counters.Stalled.Load().beforeDivergences()) {
