@@ -109,9 +109,7 @@ func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
 				if slices.ContainsFunc(downed, mayAct) {
 					t.Error("a downed node may still act after its shards have moved")
 				}
-				// An evicted node is paused when its shards move, and ends once it has read the log. A read that
-				// has begun in the outage hangs until its timeout.
-				time.Sleep(3*time.Second + tt.outage)
+				time.Sleep(3 * time.Second) // An evicted node is paused when its shards move, and ends once it has read the log.
 				for _, n := range downed {
 					if !errors.Is(n.Err(), troupe.ErrDowned) {
 						t.Errorf("after its shards have moved, a downed node has the error %v, want ErrDowned", n.Err())

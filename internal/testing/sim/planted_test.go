@@ -71,6 +71,10 @@ var plants = []planted{
 		"a tie leaves both sides", "internal/cluster/downing/majority.go",
 		"case here > there:", "case here >= there:",
 	},
+	{
+		"resolvers do not wait until it is stable", "internal/cluster/downing/resolver.go",
+		"case !r.responsible() || now.Before(r.stableAt()):", "case !r.responsible():",
+	},
 }
 
 // rules remove one safety rule each from the verdict log and the fence.
@@ -160,6 +164,11 @@ var rules = []planted{
 		"\t\tif true {\n\t\t\treleased",
 	},
 	{
+		"an unanswered write stays open", "internal/cluster/verdict/log.go",
+		"if len(down) == 0 && !l.open {",
+		"if len(down) == 0 {",
+	},
+	{
 		"no slot is read again", "internal/cluster/verdict/log.go",
 		"l.recent.compare(a); changed {",
 		"l.recent.compare(a); changed && false {",
@@ -176,24 +185,10 @@ var rules = []planted{
 	},
 }
 
-// missed has the faults that 2,000 seeds do not show, so the tests of their own packages must find them. Each can
-// remove a healthy member, but only through the verdict log, so neither gives a shard two owners.
-var missed = []planted{
-	{
-		"resolvers do not wait until it is stable", "internal/cluster/downing/resolver.go",
-		"case !r.responsible() || now.Before(r.stableAt()):", "case !r.responsible():",
-	},
-	{
-		"an unanswered write stays open", "internal/cluster/verdict/log.go",
-		"if len(down) == 0 && !l.open {",
-		"if len(down) == 0 {",
-	},
-}
-
 // A planted fault says where it is to be planted; the source must not have
 // moved on.
 func TestPlantsApply(t *testing.T) {
-	for _, p := range slices.Concat(plants, rules, missed) {
+	for _, p := range slices.Concat(plants, rules) {
 		if _, err := p.plant(root); err != nil {
 			t.Error(err)
 		}
@@ -224,15 +219,6 @@ func TestStormsFindPlants(t *testing.T) {
 	}
 	findAll(t, plants, "TestStorm")
 	findAll(t, rules, "TestStormOf(Splits|Promotions)")
-	for _, p := range missed {
-		t.Run(strings.ReplaceAll(p.name, " ", "-"), func(t *testing.T) {
-			run := exec.CommandContext(t.Context(), "go", "test", "-overlay", p.overlay(t), "./"+filepath.Dir(p.file))
-			run.Dir = root
-			if out, _ := run.CombinedOutput(); !strings.Contains(string(out), "--- FAIL") {
-				t.Errorf("%s: no test of its package fails:\n%s", p.name, out)
-			}
-		})
-	}
 }
 
 func findAll(t *testing.T, all []planted, test string) {
@@ -249,8 +235,8 @@ func findAll(t *testing.T, all []planted, test string) {
 	}
 }
 
-// overlay returns the file for the go command's flag -overlay.
-func (p planted) overlay(t *testing.T) string {
+// storm runs storms over a faulty core; nil means that they did not find it.
+func (p planted) storm(t *testing.T, test string) (string, error) {
 	t.Helper()
 	top, err := filepath.Abs(root)
 	if err != nil {
@@ -261,7 +247,7 @@ func (p planted) overlay(t *testing.T) string {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	faulty, overlay := filepath.Join(dir, "faulty.go"), filepath.Join(dir, "overlay.json")
+	faulty, overlay, binary := filepath.Join(dir, "faulty.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "sim.test")
 	lay, err := json.Marshal(map[string]any{"Replace": map[string]string{filepath.Join(top, p.file): faulty}})
 	if err != nil {
 		t.Fatal(err)
@@ -271,19 +257,13 @@ func (p planted) overlay(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	return overlay
-}
-
-// storm runs storms over a faulty core; nil means that they did not find it.
-func (p planted) storm(t *testing.T, test string) (string, error) {
-	t.Helper()
-	binary := filepath.Join(t.TempDir(), "sim.test")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=full", "-overlay", p.overlay(t), "-o", binary, "./internal/testing/sim")
-	build.Dir = root
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=full", "-overlay", overlay, "-o", binary, "./internal/testing/sim")
+	build.Dir = top
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%s does not build: %v\n%s", p.name, err, out)
 	}
 	run := exec.CommandContext(t.Context(), binary, "-test.run", "^"+test+"$", "-test.failfast", "-test.timeout", (10 * time.Minute).String(), "-seeds", "2000", "-whole")
+	run.Dir = filepath.Join(top, "internal", "testing", "sim")
 	out, err := run.CombinedOutput()
 	if err != nil && !strings.Contains(string(out), "seed ") {
 		t.Fatalf("%s: %v\n%s", p.name, err, out)
