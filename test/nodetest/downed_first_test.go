@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/troupe-go/troupe"
@@ -103,13 +104,18 @@ func TestAPartitionedNodeThatIsDownedByHandStops(t *testing.T) {
 				time.Sleep(tt.after)
 				downByHand(t, others[0], downed)
 				time.Sleep(tt.outage)
-				setFault(f.stores, storetest.None)
+				setFault(f.stores[tt.downed:], storetest.None)
+				// In the worst case, a downed node's read has just missed the verdict.
+				time.AfterFunc(time.Millisecond, func() { setFault(f.stores[:tt.downed], storetest.None) })
 				f.callDurable(tt.downed)
 				f.callVolatile(tt.downed)
 				if slices.ContainsFunc(downed, mayAct) {
 					t.Error("a downed node may still act after its shards have moved")
 				}
-				time.Sleep(3 * time.Second) // An evicted node is paused when its shards move, and ends once it has read the log.
+				// An evicted node is paused when its shards move. It reads the log within a second, and then tries
+				// for two seconds to flush its links. So it can end at the very instant at which the sleep does.
+				time.Sleep(3 * time.Second)
+				synctest.Wait()
 				for _, n := range downed {
 					if !errors.Is(n.Err(), troupe.ErrDowned) {
 						t.Errorf("after its shards have moved, a downed node has the error %v, want ErrDowned", n.Err())
