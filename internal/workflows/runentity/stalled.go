@@ -20,8 +20,8 @@ import (
 )
 
 // This file finds a workflow's stalled runs, and reports each of their causes in /why. A run's marker has
-// its cause. A node reads only the first run of each cause for its whole error, and those whose markers are from an
-// older release.
+// its cause. A node reads only the first run of each reported cause for its whole error, and those whose markers
+// are from an older release.
 
 const (
 	stallsPerPass = 50 // runs whose logs one pass reads
@@ -55,20 +55,40 @@ func (host *Host) findStalled(p *jobs.Pass) {
 		return
 	}
 	found.stalls, err = host.markedStalls(p, found.entries, old.stalls)
-	reads, hasText := stallsPerPass, map[stall]bool{}
-	for _, e := range found.entries {
-		s := found.stalls[e]
-		kind := stall{cause: s.cause, diverged: s.diverged}
-		needsText := s.text == "" && (s.cause == "" || !hasText[kind])
-		if needsText && reads > 0 && err == nil { // after an error, the next reads would wait for the store too
-			reads--
-			if s, err = host.readStall(p, e.ID); err == nil {
-				found.stalls[e] = s
-			}
-		}
-		hasText[kind] = hasText[kind] || s.text != ""
+	if err == nil { // otherwise the reads would wait for the store too
+		host.readStalls(p, found)
 	}
 	host.Counters.Stalled.Store(found)
+}
+
+// readStalls reads the runs of which the report needs more than their markers have. It stops at an error.
+func (host *Host) readStalls(p *jobs.Pass, found *stalledRuns) {
+	isRead := map[listing.Entry]bool{} // a run that is no longer stalled has no text afterwards either
+	for range stallsPerPass {
+		unread := slices.DeleteFunc(found.needed(), func(e listing.Entry) bool { return isRead[e] || found.stalls[e].text != "" })
+		if len(unread) == 0 {
+			return
+		}
+		next := unread[0] // only one, because its result can change the groups
+		s, err := host.readStall(p, next.ID)
+		if err != nil {
+			return
+		}
+		found.stalls[next], isRead[next] = s, true
+	}
+}
+
+// needed returns the first entry of each group, whose error is shown, and then the entries without a cause.
+func (r *stalledRuns) needed() (entries []listing.Entry) {
+	for _, g := range r.groups() {
+		entries = append(entries, g.first)
+	}
+	for _, e := range r.entries {
+		if r.stalls[e].cause == "" {
+			entries = append(entries, e)
+		}
+	}
+	return entries
 }
 
 // markedStalls returns the stalls of the entries: the known one, or else that of the marker. After an error, some are missing.
