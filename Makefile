@@ -19,6 +19,8 @@ export GOFLAGS += -tags=full
 TSC_VERSION  = 7.1.2
 LINT_VERSION = 2.12.2
 LINT         = bin/golangci-lint-$(LINT_VERSION)
+# Its cache has absolute paths. With those of another checkout, it would report generated files and exclude the wrong ones.
+export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/lint-cache
 # golangci-lint and the check of conditions report only the lines added since this commit.
 SINCE ?= $(shell sed -nE 's/^\#\# [0-9.]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHANGELOG.md | head -n 1)
 
