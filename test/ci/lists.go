@@ -12,6 +12,11 @@ const (
 	commitPath = "./persist/... ./internal/entities/engine ./entity ./internal/basics/batch ./internal/entities/inbox ./internal/entities/txn/... ./store ./deliver/internal/e2e ./test/swarm"
 	// besideCommits matches those tests of these packages that are about other features.
 	besideCommits = "Task|Attempt|Limit|Permit|Slot|Stream|Watch|Connection|Push|Presence|Expir|Reminder|Index|Poison|Crashes|Argument|Fields"
+
+	// Under the race detector, these packages together take longer than one job may.
+	slowClusters  = "./shard ./test/nodetest"
+	slowScenarios = "./test/deploytest ./test/outcomes ./manage/internal/e2e"
+	slowWorkflows = "./workflow/..."
 )
 
 // commit is CI.
@@ -72,7 +77,11 @@ var release = list{niceness: 5, foreground: []job{
 	{name: longTests, packages: "./...", groups: "long"},
 	{name: "race-features", runner: ".ci/race", packages: commitPath, run: besideCommits}, // CI's race has their other tests
 	{name: "race-load", runner: ".ci/race", groups: "postgres", packages: "./store/postgres ./test/overload", run: "Share(ARequest|d)|RefusedCall|HangOrPanic|OnlyPlain|Patient"},
-	{name: "race-rest", runner: ".ci/race", except: commitPath + " ./test/overload", packages: "./... ./bench/internal/report ./test/chaos/... ./test/linear"},
+	{name: "race-clusters", runner: ".ci/race", packages: slowClusters},
+	{name: "race-scenarios", runner: ".ci/race", packages: slowScenarios},
+	{name: "race-workflows", runner: ".ci/race", packages: slowWorkflows},
+	{name: "race-modules", runner: ".ci/race", packages: "./bench/internal/report ./test/chaos/... ./test/linear"},
+	{name: "race-rest", runner: ".ci/race", packages: "./...", except: commitPath + " ./test/overload " + slowClusters + " " + slowScenarios + " " + slowWorkflows},
 	{name: "fuzz", packages: "./... ./bench/... ./test/...", run: "^Fuzz", script: ".ci/fuzz 60"},
 	{name: "vet-cross", script: "make vet-cross"},
 	{name: "image", script: "test/install/image"},
