@@ -55,6 +55,10 @@
 //     two data centers that no longer know any running member of each other.
 //   - The operator forces a down that a node refuses, unless a member that this node does not list
 //     runs in that data center.
+//   - In a tenth of the seeds, one node of the recovered cluster is then cut off for 7 s, and no
+//     member may stop (recovery_test.go). In TestStorm this checks that the resolver waits for
+//     StableAfter. In the storms of splits and promotions, the node loses the store too, and each
+//     verdict takes 15 s to get there, so its writer must close the slot when the node is back.
 //   - Each injected fault has its own random source, so one can be disabled without changing the
 //     others. A failing seed is shrunk by disabling them one by one, and the report says how to
 //     replay it.

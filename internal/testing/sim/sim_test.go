@@ -80,6 +80,9 @@ func choose(w *World) {
 func storm(w *World) {
 	choose(w)
 	rage(w)
+	if w.chance(0.1) {
+		surviveShortPartition(w)
+	}
 }
 
 // rage has a cluster of 3 to 7 nodes form, by its first one or by all at once,

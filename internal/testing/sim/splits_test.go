@@ -37,6 +37,9 @@ func splitScript(w *World, combined []fault) {
 	w.Eventually(3*time.Minute, Converged)
 	w.Eventually(time.Minute, allServe)
 	surviveOutage(w)
+	if w.chance(0.1) {
+		surviveLateVerdict(w)
+	}
 }
 
 // chooseDeployment draws the settings of a cluster with the verdict log.

@@ -20,6 +20,8 @@ type store struct {
 	loses      float64       // probability that an answer gets lost, after the request was carried out
 	stale      float64       // probability that a request is overtaken by those of the next seconds
 
+	verdictDelay time.Duration // added to the way of each write that names a member
+
 	lostAt       time.Time // when it last lost writes
 	lostUnreadAt time.Time // when it last lost a verdict or a fence that a running member had not read
 }
@@ -44,14 +46,14 @@ func (w *World) storeBackAt(n *node) time.Time {
 }
 
 // callStore carries out a request of a node, even if the node has ended meanwhile. The node gets the
-// answer that execute returns, or else calls timedOut.
-func (w *World) callStore(n *node, execute func() (answer func()), timedOut func()) {
+// answer that execute returns, or else calls timedOut. delay is added to the request's way there.
+func (w *World) callStore(n *node, delay time.Duration, execute func() (answer func()), timedOut func()) {
 	s, timeout := &w.store, n.global(n.local(w.now).Add(verdict.Timeout)).Sub(w.now)
 	if n.storeCutUntil.After(w.now) {
 		w.afterOn(n, timeout, timedOut)
 		return
 	}
-	there := max(0, s.hangsUntil.Sub(w.now)) + w.storeDelay()
+	there := delay + max(0, s.hangsUntil.Sub(w.now)) + w.storeDelay()
 	if w.chance(s.stale) {
 		there += time.Duration(w.rand.Int64N(int64(maxOvertaken)))
 	}

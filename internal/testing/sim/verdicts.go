@@ -55,7 +55,11 @@ func (w *World) requestSlot(n *node, r verdict.Request) {
 		}
 		return func() { answer(a) }
 	}
-	w.callStore(n, execute, func() { answer(verdict.Answer{Request: r}) })
+	var delay time.Duration
+	if r.Entry != nil && len(r.Entry.Down) > 0 {
+		delay = w.store.verdictDelay
+	}
+	w.callStore(n, delay, execute, func() { answer(verdict.Answer{Request: r}) })
 }
 
 // slot returns the entry of a slot, or nil if it is free.
