@@ -74,12 +74,15 @@ func TestANodeReadsOnlyTheStalledRunsThatItReports(t *testing.T) {
 	})
 }
 
-func TestWhyReportsManyUnreadableStalledRuns(t *testing.T) {
+func TestWhyReportsStalledRunsWhileTheyAreUnreadableAndAfterwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := withStalledRuns(t, func(int) string { return "Rome" })
 		s.isDamaged.Store(true)
 		c := s.start(t)
 		time.Sleep(3 * time.Minute)
-		contains(t, c.Node(0).Why().Waits, `300 stalled runs; the first is "run-000"`)
+		contains(t, c.Node(0).Why().Waits, `300 stalled runs; the first is "run-000": recover workflow.tariff`)
+		s.isDamaged.Store(false)
+		time.Sleep(3 * time.Minute)
+		contains(t, c.Node(0).Why().Waits, `300 stalled runs; the first is "run-000": panicked: no tariff for Rome`)
 	})
 }

@@ -39,9 +39,10 @@ type stalledRuns struct {
 
 // A stall is why one run has stalled.
 type stall struct {
-	cause    string // without its values, as a search for runs takes it
-	text     string // empty until the run has been read
-	diverged bool
+	cause      string // without its values, as a search for runs takes it
+	text       string // empty until the run has been read
+	diverged   bool
+	unreadable bool // the text is the error of reading the run, and the other fields are those of its marker
 }
 
 // findStalled reads the stalled runs, without activating any. If the store fails, the old result stays.
@@ -63,14 +64,14 @@ func (host *Host) findStalled(p *jobs.Pass) {
 
 // readStalls reads the runs of which the report needs more than their markers have. It stops at an error.
 func (host *Host) readStalls(p *jobs.Pass, found *stalledRuns) {
-	isRead := map[listing.Entry]bool{} // a run that is no longer stalled has no text afterwards either
+	isRead := map[listing.Entry]bool{} // A run stays needed if it is unreadable, or no longer stalled.
 	for range stallsPerPass {
-		unread := slices.DeleteFunc(found.needed(), func(e listing.Entry) bool { return isRead[e] || found.stalls[e].text != "" })
+		unread := slices.DeleteFunc(found.needed(), func(e listing.Entry) bool { return isRead[e] })
 		if len(unread) == 0 {
 			return
 		}
 		next := unread[0] // only one, because its result can change the groups
-		s, err := host.readStall(p, next.ID)
+		s, err := host.readStall(p, next.ID, found.stalls[next])
 		if err != nil {
 			return
 		}
@@ -78,13 +79,16 @@ func (host *Host) readStalls(p *jobs.Pass, found *stalledRuns) {
 	}
 }
 
-// needed returns the first entry of each group, whose error is shown, and then the entries without a cause.
+// needed returns the entries to read: the first of each group, whose error is shown, and then those
+// without a cause. Only the first of a group is read again if it was unreadable, which may have ended.
 func (r *stalledRuns) needed() (entries []listing.Entry) {
 	for _, g := range r.groups() {
-		entries = append(entries, g.first)
+		if s := r.stalls[g.first]; s.text == "" || s.unreadable {
+			entries = append(entries, g.first)
+		}
 	}
 	for _, e := range r.entries {
-		if r.stalls[e].cause == "" {
+		if s := r.stalls[e]; s.cause == "" && s.text == "" {
 			entries = append(entries, e)
 		}
 	}
@@ -176,18 +180,19 @@ func (host *Host) listStalled(p *jobs.Pass, old *stalledRuns) (*stalledRuns, err
 }
 
 // readStall returns the zero stall for a run that is no longer stalled.
-func (host *Host) readStall(p *jobs.Pass, id string) (s stall, _ error) {
+func (host *Host) readStall(p *jobs.Pass, id string, known stall) (s stall, _ error) {
 	err := p.Query(func(ctx context.Context) (int, error) {
 		h, err := host.Peek(ctx, id)
 		switch {
 		case errors.Is(err, persist.ErrUnreadable):
-			s.text = printable.Text(err.Error())
+			s = known
+			s.text, s.unreadable = printable.Text(err.Error()), true
 		case errors.Is(err, runlog.ErrNotFound):
 		case err != nil:
 			return 0, err
 		case h.Stall != nil:
 			failure := listing.FailureOf(id, h)
-			s = stall{failure.Cause, printable.Text(failure.Error), failure.Diverged}
+			s = stall{cause: failure.Cause, text: printable.Text(failure.Error), diverged: failure.Diverged}
 		}
 		return 1, nil
 	})
