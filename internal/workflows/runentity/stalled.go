@@ -64,7 +64,7 @@ func (host *Host) findStalled(p *jobs.Pass) {
 
 // readStalls reads the runs of which the report needs more than their markers have. It stops at an error.
 func (host *Host) readStalls(p *jobs.Pass, found *stalledRuns) {
-	isRead := map[listing.Entry]bool{} // A run stays needed if it is unreadable, or no longer stalled.
+	isRead := map[listing.Entry]bool{} // prevents a second read, in this pass, of a run that is unreadable or no longer stalled
 	for range stallsPerPass {
 		unread := slices.DeleteFunc(found.needed(), func(e listing.Entry) bool { return isRead[e] })
 		if len(unread) == 0 {
@@ -80,7 +80,7 @@ func (host *Host) readStalls(p *jobs.Pass, found *stalledRuns) {
 }
 
 // needed returns the entries to read: the first of each group, whose error is shown, and then those
-// without a cause. Only the first of a group is read again if it was unreadable, which may have ended.
+// without a cause. The first of a group is read again while it is unreadable, because that failure may be temporary.
 func (r *stalledRuns) needed() (entries []listing.Entry) {
 	for _, g := range r.groups() {
 		if s := r.stalls[g.first]; s.text == "" || s.unreadable {
@@ -251,6 +251,9 @@ func (host *Host) stalledWait(g stallGroup) troupe.Wait {
 	}
 	if g.cause != "" {
 		w.About.Group = "cause " + g.cause
+	}
+	if g.unreadable { // The text says nothing about the other runs of the group.
+		w.Why += "; the recorded cause is " + printable.Quote(g.cause)
 	}
 	if g.text == "" {
 		w.Why = fmt.Sprintf("workflow %q has %s whose causes this node has yet to read; the first is %s", name, count, printable.Quote(g.first.ID))
